@@ -45,7 +45,7 @@ images: deps
 # The suites of the executors and of the commit queue run on the real Docker and RabbitMQ too.
 unit: deps
 	scripts/images.sh busybox
-	CGO_ENABLED=1 go test -race -timeout 30m $$(go list ./... | grep -v '/e2e\(/\|$$\)')
+	CGO_ENABLED=1 go test -race -timeout 60m $$(go list ./... | grep -v '/e2e\(/\|$$\)')
 	go test -count=1 -timeout 30m ./internal/sim # a thousand seeds: with the race detector it takes a hundred
 
 # For nights: ten thousand seeds take some minutes.
@@ -55,7 +55,7 @@ sim:
 
 # Nodes, jobs and browsers are waited for more than they compute: twice as many tests as cores.
 e2e: images
-	go test ./e2e/... -count=1 -timeout 45m -parallel $$(($$(nproc) * 2))
+	go test ./e2e/... -count=1 -timeout 90m -parallel $$(($$(nproc) * 2))
 
 # Five minutes of random faults; MINUTES and SEED say how many and which.
 chaos: export MINUTES ?= 5

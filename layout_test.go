@@ -30,13 +30,14 @@ var mayImport = map[string][]string{
 	"cluster": {},                          // gossip + Raft: who is here, who leads, one ordered log
 	"sched":   {"fsm", "pipeline", "link"}, // which job runs where
 	"runner":  {"fsm", "pipeline", "link", "joblog", "executor", "archive", "junit"},
-	"agent":   {"fsm", "inbox"},                                                                    // the forge side: webhooks, RabbitMQ in and out
-	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "archive", "junit", "inbox"}, // REST, live streams
+	"agent":   {"fsm", "inbox"},                                                                                   // the forge side: webhooks, RabbitMQ in and out
+	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox"}, // REST, live streams
 
 	// What the siblings stand on.
 	"access":      {"fsm"},                                                 // who asks, and what they may
 	"link":        {"fsm", "pipeline"},                                     // the stream between a node and its leader
 	"joblog/ansi": {},                                                      // a log's lines as HTML
+	"joblog/book": {"joblog", "joblog/ansi"},                               // a log whose lines are had by their number
 	"joblog/mask": {},                                                      // secret values in what is printed
 	"joblog":      {"joblog/mask"},                                         // the log of an attempt, as a file
 	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask"}, // a job's first process: its steps
@@ -60,7 +61,7 @@ var mayImport = map[string][]string{
 	"pipeline/sketch": {}, // the first narwhal.yml of a repository
 
 	"api/client": {"fsm", "api", "inbox"},                                      // the Go client of the REST API
-	"web":        {"fsm", "pipeline", "api", "inbox", "joblog", "joblog/ansi"}, // the pages that people see, on the API
+	"web":        {"fsm", "pipeline", "api", "inbox", "joblog", "joblog/book"}, // the pages that people see, on the API
 }
 
 // anyImport are the packages that put the others together: the binary, and what

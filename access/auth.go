@@ -26,10 +26,10 @@ const (
 
 // What a request is refused with.
 var (
-	// ErrNothing is returned when a request shows neither a token nor a session.
+	// ErrNothing is returned when a request shows neither a token nor a session that is
+	// still good.
 	ErrNothing = errors.New("it shows no token")
-	// ErrUnknown is returned when the token, or that of the session, is not good, or not
-	// any more.
+	// ErrUnknown is returned when the token is not good, or not any more.
 	ErrUnknown = errors.New("its token is not good")
 )
 

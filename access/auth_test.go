@@ -88,10 +88,11 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 			t.Errorf("session of %s: %+v, %v", name, s, err)
 		}
 		end(c)
-		for what, headers := range map[string][]string{"token": {"Authorization", "Bearer " + token}, "session": {"Cookie", cookie}} {
-			if c, err := d.caller(headers...); !errors.Is(err, ErrUnknown) || c.Known() {
-				t.Errorf("%s that is %s: %+v, %v", what, name, c, err)
-			}
+		if c, err := d.caller("Authorization", "Bearer "+token); !errors.Is(err, ErrUnknown) || c.Known() {
+			t.Errorf("token that is %s: %+v, %v", name, c, err)
+		}
+		if c, err := d.caller("Cookie", cookie); !errors.Is(err, ErrNothing) || c.Known() {
+			t.Errorf("session of a token that is %s: %+v, %v", name, c, err)
 		}
 	}
 }

@@ -16,6 +16,8 @@ type Caller struct {
 	// Scope are the repositories that it is about; none is all. Anybody's are those that
 	// are open.
 	Scope []string
+	// Open are those that anybody may read, too, where the request only reads.
+	Open []string
 	// Session says that a browser sent it, unasked, by its cookie.
 	Session bool
 	// Origin is that of the page that has shown a ticket; empty where none has.
@@ -30,7 +32,7 @@ func (c Caller) Known() bool { return c.Role != "" }
 
 // Sees reports whether what is of a repository is the caller's business.
 func (c Caller) Sees(repo string) bool {
-	return (c.Known() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo)
+	return (c.Known() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo) || len(c.Open) > 0 && fsm.Covers(c.Open, repo)
 }
 
 // is says in words what the caller has.

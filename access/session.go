@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -19,7 +20,8 @@ const (
 	maxCodes      = 100
 )
 
-// bySession says who opened the session that a request carries.
+// bySession says who opened the session that a request carries. One that has ended, as by
+// the end of its token, is nothing shown: browsers send it unasked, for days.
 func (a *Auth) bySession(r *http.Request, find Grants) (Caller, error) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
@@ -41,7 +43,11 @@ func (a *Auth) bySession(r *http.Request, find Grants) (Caller, error) {
 		if err != nil {
 			return Caller{}, ErrNothing
 		}
-		if c, err = a.holder(r.Context(), id, find); err != nil {
+		c, err = a.holder(r.Context(), id, find)
+		if errors.Is(err, ErrUnknown) {
+			return Caller{}, ErrNothing
+		}
+		if err != nil {
 			return Caller{}, err
 		}
 	}

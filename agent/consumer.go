@@ -23,6 +23,10 @@ const (
 // only while this node leads; that two of them run for a moment is harmless: the
 // queue feeds one at a time, and the log knows a commit's key.
 type Consumer struct {
+	// Back is given a token whenever the broker can be consumed from again: what could not be
+	// handed to it meanwhile is with nobody. Optional.
+	Back chan<- struct{}
+
 	broker    Broker
 	names     topology
 	proposer  Proposer
@@ -63,6 +67,10 @@ func (c *Consumer) session(ctx context.Context, conn *amqp.Connection, ready fun
 		return fmt.Errorf("consume %s: %w", c.names.commits, err)
 	}
 	ready()
+	select {
+	case c.Back <- struct{}{}:
+	default: // nobody wants it, or the last one has not been taken
+	}
 	for {
 		batch, err := gather(ctx, deliveries)
 		if err != nil {

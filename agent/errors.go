@@ -15,6 +15,9 @@ var (
 	// ErrBadCommit is returned when a commit from outside is not one that narwhal
 	// would hand to git; the text names the field.
 	ErrBadCommit = errors.New("bad commit")
+	// ErrLate is returned by a Proposer for a push that came in so late that a later one to its
+	// branch has been built: it is not to be taken for the newest.
+	ErrLate = errors.New("a later push to its branch has been built")
 	// ErrBadMessage is returned when a message of the queue can't be read. It is
 	// dead-lettered: no other node would read it either.
 	ErrBadMessage = errors.New("bad message")

@@ -21,6 +21,7 @@ const (
 	eventWindow    = 256 // events on their way to the broker at a time
 	metricInterval = 10 * time.Second
 	ackRetry       = time.Second
+	maxEventPause  = 30 * time.Second // between two tries to publish an event
 )
 
 // Outbox is the replicated list of what has to be told outside.
@@ -43,10 +44,11 @@ type NodeMetrics struct {
 // Events tells RabbitMQ's topic exchange <prefix>.events what happens. Routing
 // keys are build.<repo>.<status>, job.<repo>.<status> and node.<name>.metrics; in
 // names dots and the wildcards are escaped as in URLs (%2E). Events are told at
-// least once and in the order of their Seq; the MessageId <cluster>-<seq> tells
+// least once and in the order of their Seq; the MessageId <series>-<seq> tells
 // repeats. It runs only while this node leads.
 type Events struct {
 	Cluster   string
+	Series    string // what Seq counts in: see cluster.Identity
 	Publisher *Publisher
 	Outbox    Outbox
 	Proposer  Proposer
@@ -87,6 +89,7 @@ func (e *Events) Run(ctx context.Context) error {
 
 func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 	var after uint64
+	pause := ackRetry
 	for {
 		news, err := e.Outbox.Wait(ctx, after)
 		if ctx.Err() != nil {
@@ -102,13 +105,21 @@ func (e *Events) publishLoop(ctx context.Context, confirmed chan uint64) error {
 				after = window[n-1].Seq
 				news = news[n:]
 				replace(confirmed, after)
+				pause = ackRetry
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			if err != nil {
-				// The publisher has waited for the broker already: no pause here.
 				e.Log.Warn("events wait for RabbitMQ", "from_seq", after+1, "error", err)
+			}
+			if err != nil && n == 0 { // one full queue refuses what all others have got: each try doubles it there
+				select {
+				case <-time.After(pause):
+				case <-ctx.Done():
+					return ctx.Err()
+				}
+				pause = min(2*pause, maxEventPause)
 			}
 		}
 	}
@@ -150,7 +161,7 @@ func (e *Events) request(t *fsm.Transition) (*request, error) {
 	}
 	key := t.Kind + "." + escapeKey(t.Repo) + "." + string(t.Status)
 	return newRequest(e.Publisher.names.events, key, false, amqp.Publishing{
-		DeliveryMode: amqp.Persistent, MessageId: e.Cluster + "-" + strconv.FormatUint(t.Seq, 10), Type: t.Kind, AppId: "narwhal",
+		DeliveryMode: amqp.Persistent, MessageId: e.Series + "-" + strconv.FormatUint(t.Seq, 10), Type: t.Kind, AppId: "narwhal",
 		ContentType: "application/json", Timestamp: t.At, Body: body,
 	}), nil
 }

@@ -46,8 +46,11 @@ func (h *Hooks) handIn(ctx context.Context, d *inbox.Delivery, body []byte, agai
 		} else {
 			receipt, err = h.record.Again(ctx, v.commit, again)
 		}
-		if o.Build = receipt.Build; receipt.Known {
+		switch o.Build = receipt.Build; {
+		case receipt.Known:
 			o.Status = inbox.Known
+		case receipt.Late:
+			o.Status, o.Reason = inbox.Ignored, "it waited here, and "+ErrLate.Error()+" since: replay it with --force if it is wanted"
 		}
 	}
 	if err != nil {

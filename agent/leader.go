@@ -30,6 +30,7 @@ type deskCall struct {
 type deskAnswer struct {
 	Build fsm.BuildID `json:"build,omitempty"`
 	Known bool        `json:"known,omitempty"`
+	Late  bool        `json:"late,omitempty"`
 	Bad   string      `json:"bad,omitempty"`
 }
 
@@ -57,7 +58,7 @@ func (q LeaderQueue) call(ctx context.Context, call deskCall) (Receipt, error) {
 	if a.Bad != "" {
 		return Receipt{}, fmt.Errorf("%w: the leader refused it: %s", ErrBadCommit, a.Bad)
 	}
-	return Receipt{Build: a.Build, Known: a.Known}, nil
+	return Receipt{Build: a.Build, Known: a.Known, Late: a.Late}, nil
 }
 
 // Desk takes what other nodes hand to the leader, by POST. It is served to nodes of the
@@ -89,7 +90,7 @@ func (d *Desk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		d.Log.Warn("a commit that another node handed in was not taken", "key", call.key(), "repo", call.repo(), "error", err)
 		writeJSON(w, http.StatusServiceUnavailable, problem{Title: "not taken", Status: http.StatusServiceUnavailable, Detail: err.Error()})
 	default:
-		writeJSON(w, http.StatusOK, deskAnswer{Build: receipt.Build, Known: receipt.Known})
+		writeJSON(w, http.StatusOK, deskAnswer{Build: receipt.Build, Known: receipt.Known, Late: receipt.Late})
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const deadline = 30 * time.Second
+const deadline = 2 * time.Minute
 
 // fakeLog is a replicated log of one node in memory, around the real state
 // machine. fault, where set, is asked before a command is applied.

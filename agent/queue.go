@@ -25,6 +25,7 @@ type Queue interface {
 type Receipt struct {
 	Build fsm.BuildID // 0 where it is not known yet
 	Known bool        // the commit had made this build before
+	Late  bool        // nothing is built: see ErrLate
 }
 
 // Proposer takes commands to the replicated log. It must be safe for use by many
@@ -53,6 +54,8 @@ func (q LogQueue) propose(ctx context.Context, add *fsm.AddBuild) (Receipt, erro
 		err = result.Err
 	}
 	switch {
+	case errors.Is(err, ErrLate):
+		return Receipt{Late: true}, nil
 	case errors.Is(err, fsm.ErrInvalid):
 		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, err)
 	case err != nil:

@@ -173,7 +173,7 @@ func testBrokerQueue(t *testing.T, url string) {
 	r.consume(t, r.log)
 	names := r.broker.topology()
 	r.publish(t, 0)
-	r.publisher.broker.PublishTimeout = 2 * time.Second
+	r.publisher.broker.PublishTimeout = 15 * time.Second // two hundred at once take their time on a busy machine
 	testQueue(t, r.publisher, r.log, func(t *testing.T, down bool) {
 		// What a queue that takes no more looks like from outside: it can't be routed to.
 		bind := r.ch.QueueUnbind(names.commits, "commit.#", names.ingest, nil)
@@ -419,7 +419,7 @@ func testEvents(t *testing.T, url string) {
 	propose(t, r.log, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}})
 	r.consume(t, r.log)
 	events := &Events{
-		Cluster: "c1", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: quiet(), MetricInterval: 50 * time.Millisecond,
+		Cluster: "c1", Series: "c1-2", Publisher: r.publisher, Outbox: r.log, Proposer: r.log, Log: quiet(), MetricInterval: 50 * time.Millisecond,
 		Metrics: func() []NodeMetrics {
 			return []NodeMetrics{{Node: "n1", Name: "host.lan", CPU: 0.5, Memory: 1 << 30, Running: 2}}
 		},
@@ -463,7 +463,7 @@ func checkEvent(t *testing.T, d amqp.Delivery, seq uint64) {
 	if err := json.Unmarshal(d.Body, &e); err != nil {
 		t.Fatal(err)
 	}
-	if e.Version != 1 || e.Cluster != "c1" || e.Seq != seq || d.MessageId != fmt.Sprint("c1-", seq) ||
+	if e.Version != 1 || e.Cluster != "c1" || e.Seq != seq || d.MessageId != fmt.Sprint("c1-2-", seq) ||
 		d.RoutingKey != e.Kind+".acme/api%2Ev2."+e.Status || d.DeliveryMode != amqp.Persistent {
 		t.Fatalf("event %d: %s %s %s", seq, d.RoutingKey, d.MessageId, d.Body)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -17,7 +18,13 @@ import (
 // order and once by SIGKILL, and started again: what was confirmed must all be built.
 func testBrokerRestarts(t *testing.T, url string, server *rabbit.Broker) {
 	r := newRig(t, url, "restarts")
-	r.consume(t, r.log)
+	back := make(chan struct{}, 1)
+	consumer, err := NewConsumer(r.broker, r.log, r.log.overtaken, quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	consumer.Back = back
+	running(t, consumer.Run)
 	r.publish(t, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -49,7 +56,16 @@ func testBrokerRestarts(t *testing.T, url string, server *rabbit.Broker) {
 		before := r.log.builds()
 		r.log.mustUntil(t, "commits flow", func(s *fsm.State) bool { return s.BuildCount() > before+100 })
 		end(t)
+		select {
+		case <-back: // of the start before
+		default:
+		}
 		server.Restart(t)
+		select {
+		case <-back:
+		case <-time.After(deadline):
+			t.Error("nobody is told that the broker is back")
+		}
 	}
 	before := r.log.builds()
 	r.log.mustUntil(t, "commits flow again", func(s *fsm.State) bool { return s.BuildCount() > before+100 })

@@ -13,6 +13,7 @@ var (
 	open      = access.Need{Repos: true}                 // what --public-read opens to anybody, else a reader's
 	watched   = access.Need{Repos: true, Ticket: true}   // the same, and a page that another node has served
 	reader    = access.Need{Role: fsm.RoleReader, Repos: true}
+	explained = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // the same, for a page that another node has served: it asks the leader
 	developer = access.Need{Role: fsm.RoleDeveloper, Repos: true}
 	admin     = access.Need{Role: fsm.RoleAdmin, Repos: true}
 
@@ -43,11 +44,13 @@ var needs = map[string]access.Need{
 	"GET " + prefix + "/builds/events":               watched,
 	"GET " + prefix + "/builds/{id}":                 open,
 	"GET " + prefix + "/builds/{id}/events":          watched,
+	"GET " + prefix + "/builds/{id}/inputs":          open,
 	"GET " + prefix + "/builds/{id}/tests":           open,
 	"GET " + prefix + "/builds/{id}/timeline":        open,
 	"GET " + prefix + "/jobs":                        open,
 	"GET " + prefix + "/jobs/{id}":                   open,
 	"GET " + prefix + "/jobs/{id}/logs":              open,
+	"GET " + prefix + "/jobs/{id}/logs/search":       watched,
 	"GET " + prefix + "/jobs/{id}/logs/stream":       watched,
 	"GET " + prefix + "/jobs/{id}/artifacts":         open, // their names
 	"GET " + prefix + "/jobs/{id}/artifacts/archive": reader,
@@ -55,7 +58,7 @@ var needs = map[string]access.Need{
 	"GET " + prefix + "/jobs/{id}/why":               reader,
 	"GET " + prefix + "/repos":                       open,
 	"GET " + prefix + "/repos/{repo...}":             open,
-	"GET " + prefix + "/jobs/why":                    reader,
+	"GET " + prefix + "/jobs/why":                    explained,
 	"GET " + prefix + "/schedules":                   reader,
 	"GET /badges/{repo...}":                          feed,
 	"GET /cc.xml":                                    feed,
@@ -114,6 +117,7 @@ var needs = map[string]access.Need{
 	"GET /builds/{id}":             watched,
 	"GET /jobs/{id}/log":           open,
 	"GET /jobs/{id}/log/heads":     watched,
+	"GET /jobs/{id}/log/lines":     watched,
 	"GET /jobs/{id}/artifacts":     open,
 	"GET /repos":                   watched,
 	"GET /repos/{repo...}":         watched,

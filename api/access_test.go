@@ -116,6 +116,11 @@ func TestScope(t *testing.T) {
 	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", shown...).Want(404)
 	body := `{"repo": "other/secret", "clone_url": "https://example.org/x", "sha": "` + sha + `"}`
 	n.Bare("POST", "/api/v1/builds", body, shown...).WantProblem(403, api.CodeForbidden)
+	for url, status := range map[string]int{
+		"https://example.org/other/secret.git": 403, "https://example.org/x/acme/api": 403, "https://example.org/acme/api.git": 201, "https://example.org/Acme/api": 201,
+	} {
+		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, shown...).Want(status)
+	}
 	n.Bare("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, shown...).WantProblem(403, api.CodeForbidden)
 	for _, repo := range []string{"", "other/secret"} {
 		n.Bare("PUT", "/api/v1/secrets/TOKEN?repo="+repo, `{"value": "x"}`, shown...).WantProblem(403, api.CodeForbidden)
@@ -157,6 +162,38 @@ func TestPublicRead(t *testing.T) {
 		n.Bare("POST", strings.Replace(path, "@", itoa(shown), 1), "").Want(401)
 	}
 	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized) // a wrong token is told, and not passed over
+}
+
+// TestPublicReadWithAToken: who shows a token for something else sees no less than who shows
+// none, and may do no more.
+func TestPublicReadWithAToken(t *testing.T) {
+	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
+	w.Nodes["b"].Follows = false
+	shown, own, hidden := of(w, "oss/tool"), of(w, "acme/api"), of(w, "other/app")
+	held := token(w, "ci", fsm.RoleDeveloper, "acme/*")
+	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
+		for id, want := range map[fsm.BuildID]int{shown: 200, own: 200, hidden: 404} {
+			n.Bare("GET", "/api/v1/builds/"+itoa(id), "", held...).Want(want)
+		}
+	}
+	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(shown)+"/cancel", "", held...).Want(404)
+	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", held...).Want(200)
+}
+
+// TestPublicReadAfterASession has a browser keep the cookie of a session whose token was
+// revoked: it is anybody again, and sees what is open.
+func TestPublicReadAfterASession(t *testing.T) {
+	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a")
+	n := w.Nodes["a"]
+	shown, hidden := of(w, "oss/tool"), of(w, "acme/api")
+	_, secret, _ := strings.Cut(token(w, "ci", fsm.RoleReader)[1], " ")
+	in := n.Post("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	cookie, _, _ := strings.Cut(in.Header.Get("Set-Cookie"), ";")
+	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(200)
+	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
+	n.Bare("GET", "/builds/"+itoa(shown), "", "Cookie", cookie).Want(200)
+	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(404)
+	n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(401)
 }
 
 // TestTokensOverTheAPI makes a token, loses the answer, and ends it; another node hears of

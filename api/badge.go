@@ -46,9 +46,10 @@ type standing struct {
 }
 
 // standings looks at the builds of repositories, from the newest on, each at the branch
-// that speaks for it. Pull requests speak for nobody.
+// that speaks for it. Pull requests speak for nobody, and what somebody has pushed from
+// their machine, which nobody else may ever see, only where there is nothing else.
 func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[string]standing {
-	type found struct{ at [4]standing } // by how much the branch speaks
+	type found struct{ at [2 * weights]standing } // by how much the branch speaks; what was pushed from a machine comes first
 	all := make(map[string]*found)
 	for b := range s.Builds(0) {
 		c := &b.Commit
@@ -61,6 +62,9 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 			all[c.Repo] = f
 		}
 		for _, weight := range speaks(c.Branch(), branch) {
+			if c.Bundle == "" {
+				weight += weights
+			}
 			st := &f.at[weight]
 			switch {
 			case st.ended != nil:
@@ -83,6 +87,8 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 	}
 	return out
 }
+
+const weights = 4 // that speaks gives, from 0
 
 // speaks says how much a build of a branch speaks for its repository: one that was asked
 // for alone, else main before master before all.

@@ -31,6 +31,40 @@ func branch(w *apitest.World, repo, name string, event fsm.Event, status fsm.Sta
 	}
 }
 
+// pushed builds what somebody has brought from their machine for a branch.
+func pushed(w *apitest.World, repo, name string, status fsm.Status) {
+	w.T.Helper()
+	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
+		Repo: repo, SHA: sha, Ref: "refs/heads/" + name, Event: fsm.EventManual, Bundle: strings.Repeat("b", 64), Holders: []fsm.NodeID{"a"},
+	}}}).Build
+	w.Assign(job(id, 0), "a")
+	w.Finish(job(id, 0), fsm.Outcome{Status: status, Cause: fsm.CauseConfig})
+}
+
+// TestFeedsOfWhatWasPushed: uncommitted work speaks for a branch, or a repository, that has
+// no other builds, and for no other.
+func TestFeedsOfWhatWasPushed(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	branch(w, "r/main", "main", fsm.EventPush, fsm.Passed)
+	pushed(w, "r/main", "main", fsm.Failed)
+	branch(w, "r/trunk", "trunk", fsm.EventPush, fsm.Passed)
+	pushed(w, "r/trunk", "main", fsm.Failed)
+	pushed(w, "r/local", "main", fsm.Failed)
+	pushed(w, "r/local", "next", fsm.Errored)
+	n := w.Nodes["a"]
+	for path, word := range map[string]string{
+		"r/main.svg": "passed", "r/main.svg?branch=main": "passed", "r/trunk.svg": "passed", "r/trunk.svg?branch=main": "failed", "r/local.svg": "failed", "r/local.svg?branch=next": "errored",
+	} {
+		if a := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(a.Body, ">narwhal: "+word+"<") {
+			t.Errorf("%s: want %s, got %s", path, word, a.Body)
+		}
+	}
+	feed := n.Call("GET", "/cc.xml", "").Want(200).Body
+	if strings.Count(feed, `lastBuildStatus="Success"`) != 2 || strings.Count(feed, `lastBuildStatus="Failure"`) != 1 {
+		t.Errorf("the feed has %s", feed)
+	}
+}
+
 // TestFeeds reads badges and the feed of repositories that stand in each way: the newest
 // build that has ended counts, of the branch that speaks for the repository.
 func TestFeeds(t *testing.T) {

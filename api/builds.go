@@ -9,8 +9,10 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -208,6 +210,10 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 		if err := errors.Join(s.config.Check(c.Commit), checkInputs(c.Inputs)); err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
+		if !callerOf(ctx).Whole() && !fromItsOwn(s.deps.State.State(), c.Commit) {
+			return nil, problem(http.StatusForbidden, CodeForbidden,
+				"clone_url: a token for some repositories has %.200s built from where it is, and %.200q is neither that nor what an earlier build of it had", c.Commit.Repo, c.Commit.CloneURL)
+		}
 	}
 	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{AddBuild: &c})
 	switch {
@@ -229,6 +235,21 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was used for build %d, of another commit or with other inputs: use a new one", b.ID)
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
+}
+
+// fromItsOwn reports whether a commit is fetched from the repository that it is said to be of: the
+// nodes may read others, too. The URL says so, or an earlier build had the same.
+func fromItsOwn(s *fsm.State, c fsm.Commit) bool {
+	u, err := url.Parse(c.CloneURL)
+	if c.CloneURL == "" || err == nil && strings.EqualFold(strings.TrimSuffix(strings.TrimPrefix(u.Path, "/"), ".git"), c.Repo) {
+		return true
+	}
+	for b := range s.Builds(0) {
+		if b.Commit.Repo == c.Repo && b.Commit.CloneURL == c.CloneURL {
+			return true
+		}
+	}
+	return false
 }
 
 // asked reports whether a build is what a command asks for.

@@ -12,6 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
 	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // What the interfaces below answer with; cmd puts these in the place of the
@@ -79,6 +80,8 @@ type Member struct {
 	Leader  bool       `json:"leader"`
 	Alive   bool       `json:"alive"`
 	Full    bool       `json:"disk_full" doc:"Its disk is full: it takes no jobs"`
+	Hangs   bool       `json:"disk_hangs,omitempty" doc:"Its disk does not answer: it takes no jobs, and those that it had run elsewhere"`
+	Open    bool       `json:"ports_open,omitempty" doc:"Nothing keeps its jobs' containers off the ports of other nodes"`
 	Version string     `json:"version"`
 	// Protocol and StateVersion are 0 and 1 on a node of before they were told.
 	Protocol     uint32 `json:"protocol" doc:"Of the messages between nodes, the newest that it speaks"`
@@ -171,7 +174,7 @@ type Deliveries interface {
 	Replay(ctx context.Context, id, again string) (inbox.Delivery, error)
 }
 
-// Deps is what the API stands on. All are needed but Rooms, Hooks, Heads, Metrics, Measure,
+// Deps is what the API stands on. All are needed but Rooms, Hooks, Heads, Inputs, Metrics, Measure,
 // Debug and Crash.
 type Deps struct {
 	State     State
@@ -199,12 +202,16 @@ type Deps struct {
 	Commits http.Handler
 	// Heads asks a remote for its branches and tags; nil where this node can't.
 	Heads func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
+	// Inputs reads which inputs a commit's file declares, where this node has the commit; nil
+	// where it has no git.
+	Inputs func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)
 	// Metrics answers /metrics.
 	Metrics http.Handler
 	// Rooms are the jobs here that people can look into; nil on a node that runs none.
 	Rooms Rooms
-	// Measure stands around all routes; nil for nothing.
-	Measure func(*http.ServeMux) http.Handler
+	// Measure stands around all that the API answers, refusals too; nil for nothing. The
+	// request's Pattern is set when it has been answered.
+	Measure func(http.Handler) http.Handler
 	// Debug answers below /debug/: what each loop does, and Go's profiles; nil for nothing.
 	Debug http.Handler
 	// Crash ends the process, which stays away for down, at least. It returns only

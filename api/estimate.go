@@ -41,7 +41,7 @@ func (s *Server) Estimates(ctx context.Context, b *fsm.Build) map[fsm.JobID]Esti
 		return nil
 	}
 	state := stateOf(ctx)
-	f := forecast{jobs: make(map[string]*fsm.Job), usual: usual(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: s.config.Now()}
+	f := forecast{jobs: make(map[string]*fsm.Job), usual: usual(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: s.config.Now(), known: make(map[fsm.JobID]forecastEnd)}
 	for j := range state.Jobs(b.ID) {
 		f.jobs[j.Name] = j
 	}
@@ -83,6 +83,13 @@ type forecast struct {
 	jobs  map[string]*fsm.Job
 	usual map[string]time.Duration
 	now   time.Time
+	known map[fsm.JobID]forecastEnd // many ways may lead to a job
+}
+
+// forecastEnd is in how long a job will have ended.
+type forecastEnd struct {
+	in time.Duration
+	ok bool // it can be known
 }
 
 func (f *forecast) of(j *fsm.Job) (e Estimate) {
@@ -120,6 +127,15 @@ func (f *forecast) begins(j *fsm.Job) (in time.Duration, ok bool) {
 }
 
 func (f *forecast) ends(j *fsm.Job) (in time.Duration, ok bool) {
+	end, known := f.known[j.ID]
+	if !known {
+		end.in, end.ok = f.reckon(j)
+		f.known[j.ID] = end
+	}
+	return end.in, end.ok
+}
+
+func (f *forecast) reckon(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Status.Terminal() {
 		return 0, true
 	}

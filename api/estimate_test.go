@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -41,4 +42,28 @@ func TestEstimates(t *testing.T) {
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Passed})
 	want(1, api.Estimate{})
 	want(2, api.Estimate{Usual: time.Minute})
+}
+
+// TestEstimatesOfADeepGraph has 2^40 ways from the last job to the first.
+func TestEstimatesOfADeepGraph(t *testing.T) {
+	now := time.Now()
+	w := newWorld(t, func(c *api.Config) { c.Now = func() time.Time { return now } }, "a")
+	jobs, needs := []string{}, ""
+	for layer := range 40 {
+		left, right := fmt.Sprintf("l%d", layer), fmt.Sprintf("r%d", layer)
+		jobs, needs = append(jobs, left+needs, right+needs), ":"+left+" "+right
+	}
+	before := w.Build(jobs...)
+	for i := range jobs {
+		id := job(before, uint32(i+1))
+		w.Assign(id, "a")
+		w.Start(id)
+		now = now.Add(time.Minute)
+		w.Finish(id, fsm.Outcome{Status: fsm.Passed})
+	}
+	var e api.Explanation
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/"+job(w.Build(jobs...), uint32(len(jobs))).String()+"/why", "").Want(200).Into(&e)
+	if want := (api.Estimate{Usual: time.Minute, BeginsIn: 39 * time.Minute}); e.Estimate != want {
+		t.Errorf("%+v, want %+v", e.Estimate, want)
+	}
 }

@@ -24,7 +24,7 @@ func (s *Server) followBuild(w http.ResponseWriter, r *http.Request) {
 		noBuild(id).write(w)
 		return
 	}
-	out := s.newEvents(w)
+	out, ctx := s.newEvents(w, r)
 	defer out.close()
 	var build *fsm.Build
 	var jobs []*fsm.Job
@@ -47,7 +47,7 @@ func (s *Server) followBuild(w http.ResponseWriter, r *http.Request) {
 		}
 		select {
 		case <-changed:
-		case <-r.Context().Done():
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -78,7 +78,7 @@ func newest(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 func (s *Server) followBuilds(w http.ResponseWriter, r *http.Request) {
 	sees := callerOf(r.Context()).Sees
 	last := newest(stateOf(r.Context()))
-	out := s.newEvents(w)
+	out, ctx := s.newEvents(w, r)
 	defer out.close()
 	pause := time.NewTicker(followEvery)
 	defer pause.Stop()
@@ -96,12 +96,12 @@ func (s *Server) followBuilds(w http.ResponseWriter, r *http.Request) {
 		last = now
 		select {
 		case <-changed:
-		case <-r.Context().Done():
+		case <-ctx.Done():
 			return
 		}
 		select {
 		case <-pause.C:
-		case <-r.Context().Done():
+		case <-ctx.Done():
 			return
 		}
 	}

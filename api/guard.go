@@ -35,7 +35,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer s.recoverPanic(w, r)
 		secure(w.Header())
-		need := s.needOf(r)
+		_, r.Pattern = s.mux.mux.Handler(r) // for who measures, too: the mux sees a copy of the request, or none
+		need := s.needOf(r.Pattern)
 		if need.Free {
 			next.ServeHTTP(w, r)
 			return
@@ -67,9 +68,8 @@ func safe(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
-// needOf is what the request's route takes; one that access.go does not have is closed.
-func (s *Server) needOf(r *http.Request) access.Need {
-	_, pattern := s.mux.mux.Handler(r)
+// needOf is what a route takes; one that access.go does not have is closed.
+func (s *Server) needOf(pattern string) access.Need {
 	if need, ok := needs[pattern]; ok {
 		return need
 	}
@@ -82,6 +82,9 @@ func (s *Server) admit(r *http.Request, need access.Need) (access.Caller, *Probl
 	caller, refused := s.identify(r, need)
 	if refused != nil {
 		return caller, refused
+	}
+	if caller.Open = nil; need.Role == "" { // who shows a token sees no less than who shows none
+		caller.Open = s.config.PublicRead
 	}
 	if why := need.Refuses(caller); why != "" {
 		if !caller.Known() {
@@ -99,8 +102,12 @@ func (s *Server) admit(r *http.Request, need access.Need) (access.Caller, *Probl
 	return caller, tooMany(s.rate.Take(key))
 }
 
-// identify says who sent a request.
+// identify says who sent a request. What a page reads is for who was let in to the page,
+// however they were: a ticket is in the page's own address alone.
 func (s *Server) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
+	if r.Method == http.MethodGet && r.Context().Value(fromPage) != nil {
+		return callerOf(r.Context()), nil
+	}
 	caller, err := s.deps.Auth.Caller(r, need, s.grantsFor(r))
 	var p *Problem
 	switch {

@@ -71,7 +71,7 @@ func (s *Server) sendLog(w http.ResponseWriter, r *http.Request) {
 	}
 	_ = probe.Close()
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	out := newLive(w, "\n", s.config.StreamPing)
+	out := newLive(w, func() string { return "\n" }, s.config.StreamPing)
 	defer out.close()
 	for line, err := range s.localLines(r.Context(), logRef{job, attempt, offset, follow}) {
 		if err != nil {

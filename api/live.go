@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"net/http"
 	"sync"
@@ -22,9 +23,9 @@ type live struct {
 	err error
 }
 
-// newLive sends the headers. While nothing comes, ping is written at each pause; an
-// empty one writes nothing. close must be called before the handler returns.
-func newLive(w http.ResponseWriter, ping string, pause time.Duration) *live {
+// newLive sends the headers. While nothing comes, what ping gives is written at each
+// pause. close must be called before the handler returns.
+func newLive(w http.ResponseWriter, ping func() string, pause time.Duration) *live {
 	l := &live{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	w.WriteHeader(http.StatusOK)
 	l.loop.Go(func() { l.run(ping, pause) })
@@ -32,7 +33,7 @@ func newLive(w http.ResponseWriter, ping string, pause time.Duration) *live {
 	return l
 }
 
-func (l *live) run(ping string, pause time.Duration) {
+func (l *live) run(ping func() string, pause time.Duration) {
 	ticker := time.NewTicker(pause)
 	defer ticker.Stop()
 	for {
@@ -40,9 +41,7 @@ func (l *live) run(ping string, pause time.Duration) {
 		case <-l.wake:
 			ticker.Reset(pause)
 		case <-ticker.C:
-			if ping != "" {
-				_ = l.put([]byte(ping)) // it is remembered, and ends the stream with the next write
-			}
+			_ = l.put([]byte(ping())) // an error is remembered, and ends the stream with the next write
 		case <-l.done:
 			l.flush()
 			return
@@ -125,12 +124,36 @@ func (l *live) close() {
 	l.loop.Wait()
 }
 
-// newEvents begins a stream of server-sent events.
-func (s *Server) newEvents(w http.ResponseWriter) *live {
+// newEvents begins a stream of server-sent events, which is to end with the context. That
+// ends with the request, with the rights of who follows, and where this node follows the log no
+// more: its state would never change again. Clients connect anew by themselves, and are passed on
+// to the leader.
+func (s *Server) newEvents(w http.ResponseWriter, r *http.Request) (*live, context.Context) {
+	ctx, end := context.WithCancel(r.Context())
+	ping := func() string {
+		if !s.deps.Cluster.HasLog() {
+			end()
+		}
+		return "event: ping\ndata: {}\n\n" // scripts of pages would not see a comment
+	}
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("X-Accel-Buffering", "no") // a proxy in front is not to hold it back
-	l := newLive(w, ": still here\n\n", s.config.StreamPing)
+	l := newLive(w, ping, s.config.StreamPing)
+	l.loop.Go(func() {
+		look := time.NewTicker(min(rightsEvery, s.config.StreamPing))
+		defer look.Stop()
+		for {
+			select {
+			case <-look.C:
+				if !s.mayStay(r) {
+					end()
+				}
+			case <-l.done:
+				return
+			}
+		}
+	})
 	_ = l.put([]byte("retry: 500\n\n")) // browsers would wait some seconds; an error ends the stream with the next write
-	return l
+	return l, ctx
 }

@@ -43,6 +43,9 @@ func (s *Server) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset
 	return func(yield func(joblog.Line, error) bool) {
 		var failed error
 		for _, from := range s.sources(job, a) {
+			if !follow && from.node == a.Node && errors.Is(failed, errOnlyCopy) {
+				break // it is the last since it is away: nobody is to wait for it
+			}
 			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
 			var err error
 			for line, readErr := range s.read(ctx, from, ref) {
@@ -54,16 +57,20 @@ func (s *Server) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset
 					return
 				}
 			}
-			if err == nil && from.sealed == nil && from.node != a.Node && (follow || offset < a.LogBytes) {
-				err = errOnlyCopy
-			}
-			if err == nil {
+			whole := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
+			if err == nil && whole {
 				return
 			}
+			if err == nil {
+				err = errOnlyCopy
+			}
 			failed = worse(failed, err)
-			if ctx.Err() != nil || errors.Is(err, errOnlyCopy) {
+			if ctx.Err() != nil {
 				break
 			}
+		}
+		if errors.Is(failed, errOnlyCopy) && !follow && offset >= a.LogBytes {
+			return
 		}
 		yield(joblog.Line{}, failed)
 	}
@@ -83,9 +90,9 @@ func written(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt
 }
 
 // worse is the error that says more: that there is no log anywhere is only known
-// where all could be asked.
+// where all could be asked, and where there was a copy nobody had more.
 func worse(a, b error) error {
-	if a != nil && errors.Is(b, errNoLog) {
+	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
 		return a
 	}
 	return b
@@ -97,11 +104,8 @@ type source struct {
 	node   fsm.NodeID
 }
 
-// maxCopies is how many nodes are asked for a copy, the likeliest first.
-const maxCopies = 4
-
-// sources are where the log may be, the best first. A node that gossip does not see is
-// asked last.
+// sources are where the log may be, the best first, and any node may have a copy, or a newer
+// one than another. A node that gossip does not see is asked last.
 func (s *Server) sources(job fsm.JobID, a fsm.Attempt) []source {
 	var list []source
 	if a.Log != nil {
@@ -121,8 +125,7 @@ func (s *Server) sources(job fsm.JobID, a fsm.Attempt) []source {
 	if !away {
 		list = append(list, source{node: a.Node})
 	}
-	others = fsm.Rank(fsm.LogKey(job, a.N), others)
-	for _, id := range others[:min(len(others), maxCopies)] {
+	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
 		list = append(list, source{node: id})
 	}
 	if away {

@@ -4,17 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"iter"
 	"net"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 
+	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/joblog"
 )
 
 // Pages are what people are shown where programs get JSON. Package web has them; what
@@ -92,24 +89,6 @@ func ViewBuild(b *fsm.Build) Build { return buildView(b) }
 // ViewJob is a job as the API shows it.
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }
 
-// Lines are what there is of an attempt's log now, wherever it is. The error says to
-// people what is missing.
-func (s *Server) Lines(ctx context.Context, job fsm.JobID, a fsm.Attempt) iter.Seq2[joblog.Line, error] {
-	return func(yield func(joblog.Line, error) bool) {
-		for line, err := range s.lines(ctx, job, a, 0, false) {
-			if errors.Is(err, errNoLog) {
-				if a.LogBytes == 0 {
-					return // there never was one
-				}
-				err = fmt.Errorf("%w%s", err, s.config.LogsKept)
-			}
-			if !yield(line, err) {
-				return
-			}
-		}
-	}
-}
-
 // maxOnward is how many other nodes a page knows.
 const maxOnward = 4
 
@@ -127,10 +106,14 @@ func (s *Server) Onward(r *http.Request) Onward {
 	if !caller.Session || !strings.HasPrefix(origin, "http:") {
 		return Onward{}
 	}
+	server := s.deps.Cluster.Self()
+	if from := r.Header.Get(headerPassed); from != "" {
+		server = fsm.NodeID(from)
+	}
 	var nodes []string
 	for _, m := range s.deps.Cluster.Members() {
 		_, _, err := net.SplitHostPort(m.APIAddr)
-		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == s.deps.Cluster.Self() {
+		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == server {
 			continue
 		}
 		if nodes = append(nodes, "http://"+m.APIAddr); len(nodes) == maxOnward {
@@ -138,22 +121,6 @@ func (s *Server) Onward(r *http.Request) Onward {
 		}
 	}
 	return Onward{nodes, s.deps.Auth.NewTicket(caller, origin), s.deps.Auth.NewPass(caller, origin)}
-}
-
-// Origin is the address that a browser has sent a request to.
-func Origin(r *http.Request) string {
-	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
-		return "https://" + r.Host
-	}
-	return "http://" + r.Host
-}
-
-// Address is where forges and readers of a README are to find the cluster.
-func (s *Server) Address(r *http.Request) string {
-	if s.config.Found {
-		return Origin(r)
-	}
-	return strings.TrimRight(s.config.URL, "/")
 }
 
 // Call is a request that a page makes to the API in the name of who looks at it.
@@ -179,6 +146,10 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	if err != nil {
 		return 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
+	if q := req.URL.Query(); callerOf(ctx).Origin != "" { // the leader may be another node, and looks for itself
+		q.Set(access.TicketParam, r.URL.Query().Get(access.TicketParam))
+		req.URL.RawQuery = q.Encode()
+	}
 	req.Header, req.Host, req.TLS, req.RemoteAddr = r.Header.Clone(), r.Host, r.TLS, r.RemoteAddr
 	for _, own := range []string{"Accept", "Accept-Encoding", "Content-Length", "Content-Type", "If-None-Match"} {
 		req.Header.Del(own)
@@ -190,7 +161,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		req.Header.Set("Idempotency-Key", c.Key)
 	}
 	a := &inside{header: http.Header{}}
-	s.Handler().ServeHTTP(a, req)
+	s.guard(s.mux).ServeHTTP(a, req) // it is a part of the page's request, which is measured
 	if a.status >= http.StatusMultipleChoices {
 		p := &Problem{}
 		if json.Unmarshal(a.body.Bytes(), p) != nil || p.Detail == "" {

@@ -20,6 +20,9 @@ type Repo struct {
 	Trend  Trend         `json:"trend" doc:"Its newest builds that have passed or failed, from the newest on: 30 in a list, 120 of a single repository"`
 	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Of the trend's builds; with a single repository only"`
 	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Those that failed and passed at the same commit; with a single repository only"`
+
+	Webhooks []ForgeHook `json:"webhooks,omitempty" doc:"Where its forge is to send pushes and pull requests; with a single repository only"`
+	Badge    string      `json:"badge,omitempty" doc:"The address of its badge; with a single repository only"`
 }
 
 // Trend are builds that have passed or failed, from the newest on.
@@ -116,7 +119,7 @@ func (s *Server) repoRoutes(api huma.API) {
 	}, s.listRepos)
 	huma.Register(api, huma.Operation{
 		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}", Tags: []string{"repositories"},
-		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: s.tagged(ofState),
+		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: s.tagged(ofMore),
 	}, s.showRepo)
 }
 
@@ -139,6 +142,7 @@ func (s *Server) listRepos(ctx context.Context, in *struct {
 
 func (s *Server) showRepo(ctx context.Context, in *struct {
 	ReadInput
+	AskedAt
 	Repo string `path:"repo" example:"acme/api" doc:"Its name; a slash in it may be written as it is, or as %2F"`
 },
 ) (*struct{ Body Repo }, error) {
@@ -146,5 +150,7 @@ func (s *Server) showRepo(ctx context.Context, in *struct {
 	if none != nil {
 		return nil, none
 	}
+	base := s.addressFor(in.origin)
+	v.Webhooks, v.Badge = HooksAt(base), BadgeAt(base, v.Name)
 	return &struct{ Body Repo }{v}, nil
 }

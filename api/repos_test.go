@@ -54,8 +54,10 @@ func TestRepos(t *testing.T) {
 	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") || !strings.Contains(body, "oss/b") {
 		t.Errorf("anybody is told of %s", body)
 	}
-	narrow := token(w, "narrow", fsm.RoleReader, "acme/*")
-	if body := n.Bare("GET", "/api/v1/repos", "", narrow...).Want(200).Body; !strings.Contains(body, "acme/c") || strings.Contains(body, "oss/b") {
-		t.Errorf("a token for acme/* is told of %s", body)
+	for name, of := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // and of what is open
+		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, of)...).Want(200).Body
+		if strings.Contains(body, "acme/c") != (name == "told") || !strings.Contains(body, "oss/b") {
+			t.Errorf("a token for %s is told of %s", of, body)
+		}
 	}
 }

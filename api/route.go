@@ -205,6 +205,8 @@ func (s *Server) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, wh
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL.Scheme, pr.Out.URL.Host = "http", string(to)
 			pr.Out.Host = pr.In.Host // what the other node compares the origin with
+			scheme, _, _ := strings.Cut(Origin(pr.In), ":")
+			pr.Out.Header.Set("X-Forwarded-Proto", scheme)
 			pr.Out.Header.Set(headerPassed, string(s.deps.Cluster.Self()))
 		},
 		ModifyResponse: func(resp *http.Response) error {

@@ -239,7 +239,8 @@ func TestStatusAndHealth(t *testing.T) {
 	}
 	var l api.LeaderView
 	w.Nodes["a"].Call("GET", "/api/v1/leader", "").Want(200).Into(&l)
-	if l.ID != "a" || l.Name != "host-a" || !l.Self || "http://"+l.APIAddr != w.Nodes["a"].Public.URL {
+	if l.ID != "a" || l.Name != "host-a" || !l.Self || "http://"+l.APIAddr != w.Nodes["a"].Public.URL ||
+		len(l.Others) != 1 || "http://"+l.Others[0] != n.Public.URL {
 		t.Errorf("leader %+v", l)
 	}
 	n.Bare("GET", "/readyz", "").Want(200)

@@ -36,12 +36,14 @@ type Server struct {
 	openAPI *huma.OpenAPI
 	pages   Pages
 
-	rate   *access.Limiter // requests of a token, or an address without one
-	tries  *access.Limiter // to sign in, that were wrong, by address
-	doubts *access.Limiter // tokens that were not good, by address
-	asked  askedGrants
-	kept   answers
-	tails  tails
+	rate     *access.Limiter // requests of a token, or an address without one
+	tries    *access.Limiter // to sign in, that were wrong, by address
+	doubts   *access.Limiter // tokens that were not good, by address
+	asked    askedGrants
+	kept     answers
+	tails    tails
+	books    books
+	declared declared
 }
 
 // What an address may be wrong about in a minute, until it is told to wait.
@@ -62,6 +64,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 		rate:   access.NewLimiter(config.RateLimit, time.Second, config.Now),
 		tries:  access.NewLimiter(triesAMinute, time.Minute, config.Now),
 		doubts: access.NewLimiter(doubtsAMinute, time.Minute, config.Now),
+		books:  books{searches: make(chan struct{}, searchesAtATime)},
 	}
 	if err := s.routes(); err != nil {
 		return nil, err
@@ -94,6 +97,8 @@ func (s *Server) routes() error {
 	s.webhookRoutes(api)
 	s.tokenRoutes(api)
 	s.testRoutes(api)
+	s.bookRoutes(api)
+	s.inputRoutes(api)
 	s.timelineRoutes(api)
 	s.artifactRoutes(api)
 	s.nodeRoutes(api)
@@ -178,7 +183,7 @@ func (s *Server) document(op *huma.Operation, where place, handle http.HandlerFu
 // Handler is for the public port.
 func (s *Server) Handler() http.Handler {
 	if s.deps.Measure != nil {
-		return s.guard(s.deps.Measure(s.mux.mux))
+		return s.deps.Measure(s.guard(s.mux))
 	}
 	return s.guard(s.mux)
 }
@@ -194,7 +199,9 @@ func (s *Server) NodeHandler() http.Handler {
 			s.nodes.ServeHTTP(w, r)
 			return
 		}
-		public.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), fromNode, true)))
+		r = r.WithContext(context.WithValue(r.Context(), fromNode, true))
+		r.TLS = nil // it is the nodes': how the client came is in a header
+		public.ServeHTTP(w, r)
 	})
 }
 

@@ -2,8 +2,11 @@ package api_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -99,6 +102,41 @@ func TestPanic(t *testing.T) {
 	length, _ := resp.Body.Read(body)
 	if text := string(body[:length]); resp.StatusCode != 500 || !strings.Contains(text, api.CodeInternal) || strings.Contains(text, "hunter2") {
 		t.Errorf("answered %d %s", resp.StatusCode, text)
+	}
+}
+
+// TestMeasure sees what clients are answered, once a request: who is turned away and what
+// panics too, and not what a page asks the API in between.
+func TestMeasure(t *testing.T) {
+	n := newWorld(t, nil, "a").Nodes["a"]
+	deps := n.Deps()
+	var seen []string
+	deps.Measure = func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			answer := httptest.NewRecorder()
+			next.ServeHTTP(answer, r)
+			seen = append(seen, fmt.Sprint(r.Pattern, " ", answer.Code))
+		})
+	}
+	var server *api.Server
+	deps.Hooks = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/commit" {
+			panic("a bug")
+		}
+		r.Header.Set("Authorization", "Bearer "+n.Auth.Token())
+		if _, err := server.Do(r, api.Call{Method: "GET", Path: "/api/v1/builds"}, &struct{}{}); err != nil {
+			t.Error(err)
+		}
+	})
+	var err error
+	if server, err = api.New(api.Config{URL: "http://x", Check: func(fsm.Commit) error { return nil }}, deps, discard()); err != nil {
+		t.Fatal(err)
+	}
+	serve(server.Handler(), "/api/v1/builds/7", "")
+	serveMethod(server.Handler(), "POST", "/commit", "")
+	serveMethod(server.Handler(), "POST", "/hooks/github", "")
+	if want := []string{"GET /api/v1/builds/{id} 401", "POST /commit 500", "POST /hooks/github 200"}; !slices.Equal(seen, want) {
+		t.Errorf("measured %q, want %q", seen, want)
 	}
 }
 

@@ -198,15 +198,16 @@ func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWr
 	})
 }
 
-// mayStay reports whether who was let in still would be. Where that can't be known now,
-// they are not thrown out.
+// mayStay reports whether who was let in still would be, and as the same. Where that can't be
+// known now, they are not thrown out.
 func (s *Server) mayStay(r *http.Request) bool {
-	need := s.needOf(r)
+	need := s.needOf(r.Pattern)
 	caller, refused := s.identify(r, need)
 	if refused != nil {
 		return refused.Status == http.StatusServiceUnavailable
 	}
-	return need.Refuses(caller) == ""
+	was := callerOf(r.Context())
+	return need.Refuses(caller) == "" && caller.Name == was.Name && caller.Grant == was.Grant
 }
 
 type writer func(p []byte) (int, error)

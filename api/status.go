@@ -45,6 +45,8 @@ type LeaderView struct {
 	Name    string     `json:"name,omitempty"`
 	APIAddr string     `json:"api_addr"`
 	Self    bool       `json:"self" doc:"It is the node that answers"`
+	// Others is for who follows a stream, with a token for some repositories too.
+	Others []string `json:"others,omitempty" doc:"Where the API of the nodes that are there answers, host:port, but for this one: any of them goes on where this one dies"`
 }
 
 func (s *Server) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
@@ -60,6 +62,9 @@ func (s *Server) leaderView(leader Leader) LeaderView {
 	for _, m := range s.deps.Cluster.Members() {
 		if m.ID == leader.ID {
 			v.Name = m.Name
+		}
+		if m.Alive && m.ID != s.deps.Cluster.Self() {
+			v.Others = append(v.Others, m.APIAddr)
 		}
 	}
 	return v

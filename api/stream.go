@@ -118,9 +118,10 @@ func (s *Server) followLog(w http.ResponseWriter, r *http.Request) {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "Last-Event-ID, or last: %s", err).write(w)
 		return
 	}
-	f.out = s.newEvents(w)
+	var ctx context.Context
+	f.out, ctx = s.newEvents(w, r)
 	defer f.out.close()
-	for f.attempt(r.Context()) {
+	for f.attempt(ctx) {
 		f.n, f.offset, f.says.colour = f.n+1, 0, ansi.Colours{}
 	}
 }

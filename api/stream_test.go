@@ -164,8 +164,30 @@ func TestQuietStreams(t *testing.T) {
 	w.Build()
 	s := w.Nodes["a"].Stream("/api/v1/builds/1/events")
 	for range 3 {
-		if text := s.Comment(); text != "still here" {
-			t.Errorf("a sign of life: %q", text)
+		s.Ping()
+	}
+}
+
+// TestStreamsEndWithTheLog takes a node out of the log while clients follow there: its state
+// never changes again, so they have to ask anew, and are passed on to the leader.
+func TestStreamsEndWithTheLog(t *testing.T) {
+	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a", "b")
+	w.Build("test")
+	w.Assign(job(1, 1), "a")
+	w.Start(job(1, 1))
+	w.Nodes["a"].Logs.Write(t, job(1, 1), 1, "one")
+	b := w.Nodes["b"]
+	build, builds := b.Stream("/api/v1/builds/1/events"), b.Stream("/api/v1/builds/events")
+	log := b.Stream("/api/v1/jobs/1.1/logs/stream")
+	build.WantNext("build 0 running")
+	log.WantNext("status 1 running")
+	log.WantNext("line 1 one")
+	b.Unfollow()
+	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
+	for name, s := range map[string]*apitest.Events{"a build": build, "all builds": builds, "a log": log} {
+		if got := s.Tale(); len(got) > 0 {
+			t.Errorf("the stream of %s goes on with %q", name, got)
 		}
 	}
+	b.Stream("/api/v1/builds/1/events").WantNext("end 0 passed")
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,7 +22,7 @@ const (
 	// ofState is made of the replicated state and the request alone: as long as the state
 	// has the same index it is the same answer, and need not be made to know that.
 	ofState basis = iota
-	// ofMore is made of gossip, files or the clock too: it has to be made.
+	// ofMore is made of gossip, files, the clock or the address of the request too: it has to be made.
 	ofMore
 	// ofNodes is made of what each node holds, by any that is asked, also without a leader.
 	ofNodes
@@ -82,7 +83,7 @@ func (s *Server) about(r *http.Request) question {
 	params.Del("index") // these say how new the state has to be, and not what is asked
 	params.Del("consistent")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
-	parts := append([]string{r.URL.Path, params.Encode(), string(c.Role), s.config.Version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope...)
+	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), s.config.Version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
 	return question{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
 }
 

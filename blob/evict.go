@@ -96,20 +96,29 @@ func sum(list []Info) (total int64) {
 func atLeastBlock(bytes int64) int64 { return max(bytes, 4<<10) }
 
 // drop removes blobs of the list from its front until they have had that many
-// bytes. Under mu.
+// bytes, those that are still needed only when no others are left. Under mu.
 func (s *Store) drop(list []Info, bytes int64, keep string) (freed int64, err error) {
-	for _, b := range list {
-		if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.noted() {
-			break
+	if len(list) == 0 || bytes <= 0 {
+		return 0, nil
+	}
+	var needed map[string]bool
+	if s.cfg.Needed != nil {
+		needed = s.cfg.Needed()
+	}
+	for _, last := range []bool{false, true} {
+		for _, b := range list {
+			if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.noted() {
+				break
+			}
+			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 || needed[b.Digest] != last {
+				continue
+			}
+			if rmErr := os.Remove(s.path(b.Digest)); rmErr != nil {
+				err = errors.Join(err, rmErr)
+				continue
+			}
+			freed += b.Size
 		}
-		if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 {
-			continue
-		}
-		if rmErr := os.Remove(s.path(b.Digest)); rmErr != nil {
-			err = errors.Join(err, rmErr)
-			continue
-		}
-		freed += b.Size
 	}
 	return freed, err
 }

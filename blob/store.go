@@ -51,6 +51,9 @@ type Config struct {
 	// Spared is how long a blob is safe after its last use when others fill the disk (Free).
 	// Default: as long as from the budget.
 	Spared time.Duration
+	// Needed are the digests of blobs that somebody has yet to read: they go last. Nil: none are
+	// known.
+	Needed func() map[string]bool
 	// Limit is how many bytes one that is fetched may have. Default: 1 GiB.
 	Limit int64
 	// Fetch reads a blob from a node that holds it: ErrNotFound where that node
@@ -120,7 +123,7 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 		return "", 0, err
 	}
 	sum := sha256.New()
-	size, err = io.Copy(io.MultiWriter(f, sum), io.LimitReader(untilDone{ctx, r}, limit+1))
+	size, err = io.Copy(io.MultiWriter(&writeBehind{file: f}, sum), io.LimitReader(untilDone{ctx, r}, limit+1))
 	if err == nil {
 		// For all to read, by way of a link from an attempt's folder: this one is closed.
 		err = errors.Join(f.Chmod(0o444), f.Sync())

@@ -392,3 +392,32 @@ func TestNearestHolder(t *testing.T) {
 		t.Errorf("asked %v, want %v", asked, want)
 	}
 }
+
+// TestExpire drops by age, whatever room there is.
+func TestExpire(t *testing.T) {
+	s, dir := open(t, blob.Config{})
+	old, young := put(t, s, "old"), put(t, s, "young")
+	age(t, dir, old, 31*24*time.Hour)
+	age(t, dir, young, 29*24*time.Hour)
+	if err := s.Expire(time.Now().Add(-30 * 24 * time.Hour)); err != nil || s.Has(old) || !s.Has(young) {
+		t.Errorf("%v; left are %v", err, names(t, dir))
+	}
+}
+
+// TestNeededGoLast: what a build has yet to read outlives younger blobs, and not the budget.
+func TestNeededGoLast(t *testing.T) {
+	needed := make(map[string]bool)
+	s, dir := open(t, blob.Config{Needed: func() map[string]bool { return needed }})
+	var d []string
+	for i := range 3 {
+		d = append(d, put(t, s, fmt.Sprintf("%010d", i)))
+		age(t, dir, d[i], time.Duration(9-i)*time.Hour)
+	}
+	needed[d[0]] = true
+	if freed, err := s.Free(15); err != nil || freed != 20 || !s.Has(d[0]) {
+		t.Errorf("freed %d, %v; left are %v", freed, err, names(t, dir))
+	}
+	if freed, err := s.Free(1); err != nil || freed != 10 || s.Has(d[0]) {
+		t.Errorf("freed %d, %v; left are %v", freed, err, names(t, dir))
+	}
+}

@@ -210,7 +210,7 @@ func TestProbe(t *testing.T) {
 func TestOutage(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
-	b := claimed(t, Config{URL: url, Retry: 10 * time.Millisecond, Patience: 5 * time.Second}, "c1")
+	b := claimed(t, Config{URL: url, Retry: 10 * time.Millisecond, Patience: time.Minute}, "c1")
 	var wg sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	wg.Go(func() {

@@ -23,6 +23,8 @@ type Config struct {
 	Dir string
 	// Budget is how many bytes are kept. Default: package blob's.
 	Budget int64
+	// Needed is package blob's.
+	Needed func() map[string]bool
 	// Limit is how many bytes one that is fetched may have. Default: package blob's.
 	Limit int64
 	// Fetch reads a bundle from a node that holds it.
@@ -34,7 +36,7 @@ type Store struct{ *blob.Store }
 
 // Open readies the folder and throws away what a crash left half written.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
-	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
+	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget, Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package checkout
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -43,17 +44,34 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 	if c.Event == fsm.EventPullRequest {
 		span = c.Before + "..." + c.SHA
 	}
-	var out bytes.Buffer
+	var out pathList
 	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out}, "diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--end-of-options", span, "--")
+	if out.paths > maxChanged {
+		return nil, false, nil
+	}
 	if err != nil {
 		return nil, false, fmt.Errorf("list changed files: %w", locally(err))
 	}
-	paths = strings.Split(strings.TrimSuffix(out.String(), "\x00"), "\x00")
-	if len(paths) > maxChanged {
-		return nil, false, nil
-	}
+	paths = strings.Split(strings.TrimSuffix(out.text.String(), "\x00"), "\x00")
 	if len(paths) == 1 && paths[0] == "" {
 		paths = nil
 	}
 	return paths, true, nil
+}
+
+// pathList is what git lists, as far as it may go: a few kilobytes of trees that hold each other
+// name millions of paths.
+type pathList struct {
+	text  bytes.Buffer
+	paths int
+}
+
+var errManyPaths = errors.New("more paths than are looked at")
+
+// Write implements io.Writer.
+func (l *pathList) Write(p []byte) (int, error) {
+	if l.paths += bytes.Count(p, []byte{0}); l.paths > maxChanged {
+		return 0, errManyPaths
+	}
+	return l.text.Write(p)
 }

@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -56,6 +57,26 @@ func TestChangedTakesNoOption(t *testing.T) {
 		c.Before = before
 		if got, known, err := s.Changed(context.Background(), c); err == nil {
 			t.Errorf("before %q: %q, known %v", before, got, known)
+		}
+	}
+}
+
+// TestChangedIsBounded: a commit may name more paths than a machine has memory for.
+func TestChangedIsBounded(t *testing.T) {
+	t.Parallel()
+	o := newOrigin(t)
+	first := o.commit("refs/heads/main", files{"a": "1"})
+	for _, paths := range []int{maxChanged, maxChanged + 1} {
+		many := files{"a": "1"}
+		for i := range paths {
+			many[fmt.Sprint("many/", i)] = "x"
+		}
+		s, c := open(t), o.at(o.commit("refs/heads/main", many, first), "refs/heads/main")
+		c.Before = first
+		ensure(t, s, c)
+		got, known, err := s.Changed(t.Context(), c)
+		if want := paths <= maxChanged; err != nil || known != want || want && len(got) != paths {
+			t.Errorf("of %d paths %d are told, known %v, %v", paths, len(got), known, err)
 		}
 	}
 }

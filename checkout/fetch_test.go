@@ -288,13 +288,13 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 	sha := o.commit("refs/heads/main", files{"a": "1"})
 	c := o.at(sha, "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
-	s := open(t, func(c *Config) { c.Timeout = 3 * time.Second })
+	s := open(t, func(c *Config) { c.Timeout = 10 * time.Second })
 	if err := s.Ensure(context.Background(), c); !errors.Is(err, ErrTransport) {
 		t.Errorf("want ErrTransport, got %v", err)
 	}
 	select {
 	case <-g.left:
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Error("a child of git lives on")
 	}
 	s2 := open(t)

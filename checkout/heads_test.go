@@ -87,7 +87,7 @@ func TestHeadsAreNotWaitedForForEver(t *testing.T) {
 		asked <- struct{}{}
 		<-r.Context().Done()
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	stop := context.AfterFunc(t.Context(), cancel)
 	defer stop()

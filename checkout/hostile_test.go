@@ -96,6 +96,30 @@ func TestNothingOfARepositoryRuns(t *testing.T) {
 	}
 }
 
+// TestLFSGoesNowhereElse has git-lfs be sent to another host, in each way in which it reads its
+// file otherwise than git does.
+func TestLFSGoesNowhereElse(t *testing.T) {
+	t.Parallel()
+	o := newOrigin(t)
+	s := open(t)
+	const url = "http://169.254.169.254/latest"
+	for name, tree := range map[string]files{
+		"a setting":            {".lfsconfig": "[lfs]\n\turl = " + url + "\n"},
+		"of a remote":          {".lfsconfig": "[remote \"origin\"]\n\tlfsurl = " + url + "\n"},
+		"another file":         {".lfsconfig": "[include]\n\tpath = x/c\n", "x/c": "[lfs]\n\turl = " + url + "\n"},
+		"a value of two lines": {".lfsconfig": "[lfs]\n\tfetchinclude = \"a\\nlfs.url=" + url + "\"\n"},
+		"a link's text":        {".lfsconfig": "-> [lfs]url=" + url},
+	} {
+		c := o.at(o.commit("refs/heads/main", tree), "refs/heads/main")
+		ensure(t, s, c)
+		if err := s.Checkout(t.Context(), c, pipeline.Clone{LFS: true}, t.TempDir()); !errors.Is(err, ErrForbidden) {
+			t.Errorf("%s: want ErrForbidden, got %v", name, err)
+		}
+	}
+	honest := o.at(o.commit("refs/heads/main", files{".lfsconfig": "[lfs]\n\tfetchexclude = docs\n", "a": "a"}), "refs/heads/main")
+	work(t, s, honest, pipeline.Clone{LFS: true})
+}
+
 func TestDotGitInATree(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

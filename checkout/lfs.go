@@ -1,11 +1,13 @@
 package checkout
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // pullLFS brings the large files themselves: from the remote's server, or where the
@@ -30,14 +32,30 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 // wherever the repository sends it, and copies files of this machine for a file URL.
 func (w *workspace) judgeLFS(ctx context.Context, c call) error {
 	file := filepath.Join(w.dir, ".lfsconfig")
-	if _, err := os.Lstat(file); errors.Is(err, os.ErrNotExist) {
+	info, err := os.Lstat(file)
+	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	urls, err := w.settings(ctx, c, "--file="+file, `^(lfs|remote\..*)\.(lfs)?url$`)
 	if err != nil {
 		return err
 	}
-	for key, url := range urls {
+	if !info.Mode().IsRegular() { // git-lfs reads the text of a link that leads nowhere
+		return fmt.Errorf("clone.lfs: .lfsconfig is no file: %w", ErrForbidden)
+	}
+	var read bytes.Buffer
+	c.stdout = &read
+	if err := w.mirror.git.run(ctx, c, "config", "--file="+file, "--no-includes", "--list"); err != nil {
+		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", locally(err))
+	}
+	// Line by line, as git-lfs does, which takes the second line of a value for a setting.
+	for line := range strings.Lines(read.String()) {
+		key, url, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
+		if key = strings.ToLower(key); strings.HasPrefix(key, "include") {
+			return fmt.Errorf("clone.lfs: .lfsconfig includes another file: %w", ErrForbidden)
+		}
+		if !strings.HasSuffix(key, "url") {
+			continue
+		}
 		r, err := parseRemote(url, w.allowed)
 		if err != nil {
 			return fmt.Errorf("clone.lfs: %s of .lfsconfig: %w", key, err)

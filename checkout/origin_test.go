@@ -240,7 +240,7 @@ func serve(t testing.TB, root string, filter func(w http.ResponseWriter, r *http
 // until waits for what another goroutine is on its way to.
 func until(t testing.TB, what string, done func() bool) {
 	t.Helper()
-	end := time.After(20 * time.Second)
+	end := time.After(2 * time.Minute)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !done() {

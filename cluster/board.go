@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -92,7 +93,8 @@ func (b *board) see(m Member, now time.Time) State {
 		m.Since, news = old.Since, ""
 	}
 	b.members[m.ID] = m
-	if m.ID != b.self {
+	// One that has begun without a network says that it is at 127.0.0.1, where nobody finds it.
+	if m.ID != b.self && (!loopback(m.Addr) || loopback(b.known[m.ID])) {
 		b.known[m.ID] = m.Addr
 	}
 	if m.ID != b.self && m.State == Alive {
@@ -105,14 +107,26 @@ func (b *board) see(m Member, now time.Time) State {
 	return news
 }
 
-// prune forgets who has been gone for long.
+// maxKnown is how many addresses of nodes that are gone are kept at most: after a cut of
+// days each side finds the other by them.
+const maxKnown = 100
+
+// loopback reports whether only the machine itself has an address, or there is none.
+func loopback(addr string) bool {
+	at, err := netip.ParseAddrPort(addr)
+	return err != nil || at.Addr().IsLoopback()
+}
+
+// prune forgets who has been gone for long, but for where they were.
 func (b *board) prune(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, m := range b.members {
 		if m.State != Alive && now.Sub(m.Since) > forgetAfter {
 			delete(b.members, id)
-			delete(b.known, id)
+			if len(b.known) > maxKnown {
+				delete(b.known, id)
+			}
 			b.touch()
 		}
 	}

@@ -42,6 +42,7 @@ type Config struct {
 	ProbeInterval time.Duration // gossip's probe of one random member, default 500ms
 	ProbeTimeout  time.Duration // of a probe, default 250ms
 
+	LookAround        time.Duration // how often to make sure that this node is where it told the others, default 5s
 	Reconcile         time.Duration // the leader's look at the voter set, default 1s
 	StabilizationTime time.Duration // caught up until made a voter, default 3s
 	DeadVoterAfter    time.Duration // gone until replaced as voter, default 60s
@@ -72,15 +73,18 @@ type Offer struct {
 
 // Load is how busy a node is. It changes while the node runs.
 type Load struct {
-	Running int   `cbor:"1,keyasint,omitempty"` // jobs
-	CPU     int64 `cbor:"2,keyasint,omitempty"` // milli-CPUs that are busy, with jobs or with all else
-	Memory  int64 `cbor:"3,keyasint,omitempty"` // bytes that are in use
-	Disk    int64 `cbor:"8,keyasint,omitempty"` // bytes that are free below its data directory
-	Full    bool  `cbor:"4,keyasint,omitempty"` // its disk is: it takes no jobs
+	Running int   `cbor:"1,keyasint,omitempty"`  // jobs
+	CPU     int64 `cbor:"2,keyasint,omitempty"`  // milli-CPUs that are busy, with jobs or with all else
+	Memory  int64 `cbor:"3,keyasint,omitempty"`  // bytes that are in use
+	Disk    int64 `cbor:"8,keyasint,omitempty"`  // bytes that are free below its data directory
+	Full    bool  `cbor:"4,keyasint,omitempty"`  // its disk is: it takes no jobs
+	Hangs   bool  `cbor:"10,keyasint,omitempty"` // its disk does: it takes no jobs, and no copies
 
 	Bucket     string `cbor:"5,keyasint,omitempty"` // the ID of the one that it puts blobs into
 	BucketDown bool   `cbor:"6,keyasint,omitempty"` // it can't use it now
 	Waiting    int    `cbor:"7,keyasint,omitempty"` // blobs that stay on it until they are there
+
+	Open bool `cbor:"9,keyasint,omitempty"` // nothing keeps its containers off other nodes' ports
 }
 
 func (c Config) withDefaults() Config {
@@ -94,6 +98,7 @@ func (c Config) withDefaults() Config {
 	c.TrailingLogs = orDefault(c.TrailingLogs, 10240)
 	c.ProbeInterval = orDefault(c.ProbeInterval, 500*time.Millisecond)
 	c.ProbeTimeout = orDefault(c.ProbeTimeout, 250*time.Millisecond)
+	c.LookAround = orDefault(c.LookAround, 5*time.Second)
 	c.Reconcile = orDefault(c.Reconcile, time.Second)
 	c.StabilizationTime = orDefault(c.StabilizationTime, 3*time.Second)
 	c.DeadVoterAfter = orDefault(c.DeadVoterAfter, time.Minute)

@@ -29,6 +29,8 @@ var (
 	// ErrProtocol is returned when the versions of this node and of the cluster's are too
 	// far apart for them to talk to each other.
 	ErrProtocol = errors.New("the versions are too far apart")
+	// ErrMoved is returned by Run when this machine has got another address. Start again.
+	ErrMoved = errors.New("this machine's address has changed")
 	// ErrNotRunning is returned before Run has started the log and after it ended.
 	ErrNotRunning = errors.New("the node is not running")
 	// ErrNotLeader is returned when what was asked can be done by the leader only.

@@ -34,10 +34,11 @@ type gossip struct {
 	seen      func(Member)  // is told of every announcement; must not block
 	apart     func(error)   // is told of nodes that this one can't talk to; must not block
 	news      chan struct{} // of self, one slot
+	turn      chan struct{} // to announce it: memberlist takes one announcement at a time
 }
 
 func newGossip(cfg Config, id Identity, b *board, self func() Member, seen func(Member), apart func(error), t *transport, log *slog.Logger) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, board: b, self: self, seen: seen, apart: apart, news: make(chan struct{}, 1)}
+	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, board: b, self: self, seen: seen, apart: apart, news: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	if _, err := encodeMeta(g.clusterID, self()); err != nil {
 		return nil, err
 	}
@@ -147,11 +148,18 @@ func (g *gossip) tell() {
 	}
 }
 
+// announce tells the others what this node is now.
+func (g *gossip) announce() error {
+	g.turn <- struct{}{}
+	defer func() { <-g.turn }()
+	return g.list.UpdateNode(tellTimeout)
+}
+
 func (g *gossip) tellLoop(ctx context.Context) error {
 	for {
 		select {
 		case <-g.news:
-			if err := g.list.UpdateNode(tellTimeout); err != nil {
+			if err := g.announce(); err != nil {
 				g.log.Debug("announce this node", "err", err)
 			}
 		case <-ctx.Done():

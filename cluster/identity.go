@@ -40,6 +40,15 @@ type Identity struct {
 	Left     bool `json:"left,omitempty"`     // has left the cluster for good
 }
 
+// Series is what the numbers of the cluster's messages count in: a restored cluster gives them
+// out again, and who has seen the earlier ones must not take the new ones for those.
+func (id *Identity) Series() string {
+	if id.Generation <= 1 {
+		return id.ClusterID
+	}
+	return fmt.Sprintf("%s-%d", id.ClusterID, id.Generation)
+}
+
 func (id *Identity) token() token {
 	return token{digest: caDigest(id.CACert), secret: id.JoinSecret}
 }

@@ -85,10 +85,17 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 	delay, told := 100*time.Millisecond, time.Time{}
 	for {
 		var last error
+		others := len(j.cfg.Join)
 		for _, host := range j.cfg.Join {
 			peers, err := j.ask(ctx, host)
 			if err == nil {
 				return peers, nil
+			}
+			if errors.Is(err, ErrJoinSelf) {
+				others--
+			}
+			if errors.Is(err, ErrJoinSelf) && others > 0 {
+				continue // one list for all hosts
 			}
 			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrForeign) || errors.Is(err, ErrJoinSelf) || errors.Is(err, ErrProtocol) {
 				return nil, fmt.Errorf("join %s: %w", host, err)

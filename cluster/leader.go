@@ -210,16 +210,18 @@ func (c *Cluster) Barrier(ctx context.Context) error {
 // was committed under earlier leaders is applied here: a node leads some time before it
 // has. The state that is read after it holds whatever was acknowledged before it was asked.
 func (c *Cluster) VerifyLeader(ctx context.Context) error {
-	r, t := c.raft.Load(), c.office.current()
-	if r == nil {
-		return ErrNotRunning
-	}
+	t := c.office.current()
 	if t == nil {
 		return fmt.Errorf("verify leadership: %w", ErrNotLeader)
 	}
 	if err := t.catchUp(func() error { return c.Barrier(ctx) }); err != nil {
 		return err
 	}
+	r := c.lent.take(&c.raft)
+	if r == nil {
+		return ErrNotRunning
+	}
+	defer c.lent.back()
 	if err := r.VerifyLeader().Error(); err != nil {
 		return fmt.Errorf("verify leadership: %w", logError(err))
 	}

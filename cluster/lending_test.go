@@ -34,3 +34,17 @@ func TestEveryApplyIsAnswered(t *testing.T) {
 		})
 	}
 }
+
+// TestEndWithoutAnAnswer stops a leader whose entries stay uncommitted while its followers answer.
+func TestEndWithoutAnAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := leaderOf(t, time.Minute, virtualNodes(t, memory(t), 1)...)
+		if n.lent.take(&n.raft) == nil {
+			t.Fatal("it has no Raft")
+		}
+		if err := n.stop(); err != nil {
+			t.Error(err)
+		}
+		n.lent.back()
+	})
+}

@@ -40,6 +40,7 @@ func (s *storeHealth) StoreLogs(logs []*raft.Log) error {
 		}
 		l.Extensions = checksum(l)
 	}
+	defer s.hang.watch()()
 	err := s.BoltStore.StoreLogs(logs)
 	s.failing.Store(err != nil)
 	if err == nil {

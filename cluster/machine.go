@@ -37,7 +37,9 @@ type driver struct {
 	broken error
 }
 
-func newDriver(m Machine) *driver { return &driver{machine: m, fatal: make(chan error, 1)} }
+func newDriver(m Machine) *driver {
+	return &driver{machine: m, fatal: make(chan error, 1)}
+}
 
 // breakDown stops the machine for good: an entry must not be skipped.
 func (d *driver) breakDown(err error) error {
@@ -98,8 +100,10 @@ func (d *driver) Restore(r io.ReadCloser) error {
 	return nil
 }
 
+// snapshot writes the state as it was at an entry.
 type snapshot func(io.Writer) error
 
+// Persist implements raft.FSMSnapshot.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s(sink); err != nil {
 		_ = sink.Cancel()
@@ -108,4 +112,5 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
+// Release implements raft.FSMSnapshot.
 func (snapshot) Release() {}

@@ -26,8 +26,14 @@ func newMemPipe(n *Memory, a, b net.Addr) (*memConn, *memConn) {
 	return x, y
 }
 
-func (c *memConn) Read(b []byte) (int, error)  { return c.in.read(b) }
-func (c *memConn) Write(b []byte) (int, error) { return c.out.write(b) }
+func (c *memConn) Read(b []byte) (int, error) { return c.in.read(b) }
+
+func (c *memConn) Write(b []byte) (int, error) {
+	if c.net.loses(c.local, c.remote) {
+		return len(b), nil
+	}
+	return c.out.write(b)
+}
 
 func (c *memConn) Close() error {
 	c.net.mu.Lock()

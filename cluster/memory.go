@@ -20,6 +20,7 @@ type Memory struct {
 	packets map[string]*memPacketConn
 	conns   map[*memConn]struct{}
 	cut     func(from, to string) bool // IPs
+	lost    func(from, to string) bool // the same
 }
 
 // NewMemory returns a network on which every host reaches every other.
@@ -42,6 +43,20 @@ func (m *Memory) Cut(cut func(from, to string) bool) {
 	for _, c := range broken {
 		_ = c.Close()
 	}
+}
+
+// Lose sets between which pairs of IPs whatever is sent on connections stays on its way, as it
+// does when the sender's process is about to end.
+func (m *Memory) Lose(lost func(from, to string) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lost = lost
+}
+
+func (m *Memory) loses(from, to net.Addr) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.lost != nil && m.lost(hostOf(from), hostOf(to))
 }
 
 // Crash ends what listens on a host and breaks its connections, as the death of a
@@ -154,6 +169,8 @@ func (h *memHost) Resolve(_ context.Context, addr string) ([]string, error) {
 }
 
 func (h *memHost) LocalIP(string) (net.IP, error) { return h.ip.AsSlice(), nil }
+
+func (h *memHost) Has(ip netip.Addr) bool { return ip == h.ip }
 
 type memListener struct {
 	net   *Memory

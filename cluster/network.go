@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 )
 
@@ -20,6 +21,8 @@ type Network interface {
 	// LocalIP is the address from which packets to a peer leave, which is the one
 	// where it can answer. An empty peer stands for the world.
 	LocalIP(peer string) (net.IP, error)
+	// Has reports whether ip is one of this machine's.
+	Has(ip netip.Addr) bool
 }
 
 type sockets struct{}
@@ -77,6 +80,14 @@ func (sockets) LocalIP(peer string) (net.IP, error) {
 	}
 	defer conn.Close()
 	return conn.LocalAddr().(*net.UDPAddr).IP, nil
+}
+
+func (sockets) Has(ip netip.Addr) bool {
+	addrs, err := net.InterfaceAddrs()
+	return err != nil || slices.ContainsFunc(addrs, func(a net.Addr) bool {
+		prefix, err := netip.ParsePrefix(a.String())
+		return err == nil && prefix.Addr().Unmap() == ip.Unmap()
+	})
 }
 
 // advertised is the address that the others are told: what was configured, else

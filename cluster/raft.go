@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,9 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make log directory: %w", err)
 	}
+	if err := removeTorn(dir); err != nil {
+		return nil, err
+	}
 	path := filepath.Join(dir, storeFile)
 	if err := checkLogStore(path); err != nil {
 		return nil, fmt.Errorf("open log %s: %w; %s", path, err, joinAnew)
@@ -92,6 +96,7 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 type storeHealth struct {
 	*raftboltdb.BoltStore
 	failing atomic.Bool
+	hang    hang
 
 	file *os.File // the same
 	end  int64    // of the file when room was last taken
@@ -103,7 +108,7 @@ func newStoreHealth(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) (
 	if err != nil {
 		return nil, fmt.Errorf("reserve room for the log: %w", err)
 	}
-	s := &storeHealth{BoltStore: bolt, file: file, end: -reserved, log: log}
+	s := &storeHealth{BoltStore: bolt, file: file, end: -reserved, log: log, hang: hang{after: hangsAfter, log: log}}
 	return s, s.reserve()
 }
 
@@ -128,12 +133,8 @@ func (s *storeHealth) reserve() error {
 		return nil
 	}
 	s.end = info.Size()
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EOPNOTSUPP) {
+	if err != nil { // there is none, the file system can't, or a quota is in the way
 		s.log.Warn("no room can be kept free for the log: it may have none when the disk is full", "file", s.file.Name(), "err", err)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("reserve room for the log: %w", err)
 	}
 	return nil
 }
@@ -207,20 +208,29 @@ type streams struct {
 	self func() hello
 
 	hungUp func(peer string) // a node has closed a connection that it had opened
+	hang   *hang             // this node's disk
 }
 
-func newStreams(ctx context.Context, m *mux, addr net.Addr, self func() hello, hungUp func(string), log *slog.Logger) *streams {
-	s := &streams{ctx: ctx, log: log, addr: addr, self: self, hungUp: hungUp}
+func newStreams(ctx context.Context, m *mux, addr net.Addr, self func() hello, hungUp func(string), disk *hang, log *slog.Logger) *streams {
+	s := &streams{ctx: ctx, log: log, addr: addr, self: self, hungUp: hungUp, hang: disk}
 	s.lane = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
 	return s
 }
 
 func (s *streams) Addr() net.Addr { return s.addr }
 
+// Dial takes an address as roster gives it.
 func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if s.hang.now.Load() {
+		return nil, errHangs
+	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	c, err := s.mux.dial(ctx, string(address), alpnRaft, "")
+	node, addr, ok := strings.Cut(string(address), "@")
+	if !ok {
+		return nil, fmt.Errorf("dial %s for the log: %w", address, ErrUnknownNode)
+	}
+	c, err := s.mux.dial(ctx, addr, alpnRaft, node)
 	if err != nil {
 		return nil, err
 	}
@@ -233,17 +243,31 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 		return nil, fmt.Errorf("greet %s: %w", address, err)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return c, nil
+	return outgoing{c, s.hang}, nil
 }
 
-// ServerAddr finds a node by gossip, or where it was last: that its address has
-// changed since the log was told is no event.
-func (b *board) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	addr, ok := b.address(string(id))
-	if !ok {
-		return "", fmt.Errorf("find node %s: %w", id, ErrUnknownNode)
+// roster says where the log's nodes are.
+type roster struct {
+	board *board
+	raft  *atomic.Pointer[raft.Raft]
+}
+
+// ServerAddr finds a node by gossip, or where it was last: that its address has changed since
+// the log was told is no event. Another node may have got that address since, and Raft would
+// count what it says for the one that was asked, its vote too. So the address is NODE@HOST:PORT,
+// and whoever dials it talks to that node or to none.
+func (r roster) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if addr, ok := r.board.address(string(id)); ok {
+		return raft.ServerAddress(string(id) + "@" + addr), nil
 	}
-	return raft.ServerAddress(addr), nil
+	if log := r.raft.Load(); log != nil {
+		for _, s := range log.GetConfiguration().Configuration().Servers {
+			if s.ID == id {
+				return raft.ServerAddress(string(id)+"@") + s.Address, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("find node %s: %w", id, ErrUnknownNode)
 }
 
 // oneAtATime has Raft send a follower no entries before it has answered those before. With
@@ -259,9 +283,9 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 		return hello{Cluster: id.ClusterID, Generation: id.Generation, Node: id.NodeID}
 	}
 	c.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider:   c.board,
+		ServerAddressProvider:   roster{c.board, &c.raft},
 		Logger:                  newRaftLog(c.log),
-		Stream:                  newStreams(ctx, c.mux, addr, self, c.noteHangUp, c.log),
+		Stream:                  newStreams(ctx, c.mux, addr, self, c.noteHangUp, &c.store.bolt.hang, c.log),
 		MaxPool:                 3,
 		Timeout:                 max(2*time.Second, 4*c.cfg.HeartbeatTimeout),
 		MaxRPCsInFlight:         oneAtATime,

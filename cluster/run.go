@@ -71,7 +71,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	for _, loop := range []func(context.Context) error{
-		c.drainNotify, c.observe, c.succeed, c.followGeneration, c.admitNewcomers, c.answerPeers,
+		c.drainNotify, c.observe, c.succeed, c.followGeneration, c.admitNewcomers, c.answerPeers, c.stayPut,
 		c.gossip.tellLoop, c.gossip.joinLoop, c.gossip.saveLoop,
 	} {
 		g.Go(func() error { return loop(ctx) })
@@ -89,7 +89,7 @@ func (c *Cluster) advertise(ctx context.Context) (*net.TCPAddr, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	peer := ""
-	for _, addr := range c.board.missing() {
+	for _, addr := range c.board.knownAddresses() {
 		peer = addr
 	}
 	addr, err := advertised(ctx, c.cfg, c.mux.ln.Addr(), peer)
@@ -165,13 +165,14 @@ func (c *Cluster) look() {
 }
 
 // seen notices a cluster that was recovered without this node, and another
-// process that runs as this node: two voters with one vote would be fatal.
+// process that runs as this node: two voters with one vote would be fatal. What is still told of
+// an earlier start is none.
 func (c *Cluster) seen(m Member) {
 	id := c.Identity()
 	if m.ID != id.NodeID && m.State == Alive {
 		c.met.Store(true)
 	}
-	if m.ID == id.NodeID && m.State == Alive && (m.Incarnation > id.Incarnation || m.Addr != c.addr) {
+	if m.ID == id.NodeID && m.State == Alive && (m.Incarnation > id.Incarnation || m.Incarnation == id.Incarnation && m.Addr != c.addr) {
 		select {
 		case c.end <- fmt.Errorf("%w: node %s, at %s since its start %d; this is start %d at %s; remove one of the two data directories and join anew", ErrTwin, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
 		default:
@@ -228,7 +229,7 @@ func (c *Cluster) sayGoodbye() {
 		c.log.Info("stopping as leader", "err", err)
 	}
 	c.stopping.Store(true)
-	if err := c.gossip.list.UpdateNode(tellTimeout); err != nil {
+	if err := c.gossip.announce(); err != nil {
 		c.log.Debug("say that this node stops", "err", err)
 	}
 	if err := c.gossip.list.Leave(leaveGossip); err != nil {

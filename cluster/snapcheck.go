@@ -11,6 +11,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+const tornSuffix = ".tmp" // of a snapshot that is being written
+
+// removeTorn removes the snapshots that were being written when the process ended: Raft passes
+// over them for good.
+func removeTorn(dir string) error {
+	torn, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"+tornSuffix))
+	for _, path := range torn {
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	if err != nil {
+		return fmt.Errorf("remove half a snapshot: %w", err)
+	}
+	return nil
+}
+
 // checkSnapshots makes sure that the newest snapshot can be read, and that the log goes on
 // from it. Raft would take the one before it where there is one, whose entries the log may
 // not hold any more, or none. The error is ErrDamaged. It returns the last entry that the
@@ -22,7 +37,7 @@ func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore
 	}
 	there := 0
 	for _, e := range entries {
-		if e.IsDir() && !strings.HasSuffix(e.Name(), ".tmp") { // that was being written when the process ended
+		if e.IsDir() && !strings.HasSuffix(e.Name(), tornSuffix) {
 			there++
 		}
 	}

@@ -20,8 +20,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func real(t testing.TB, name string, join ...*node) Config {
 	cfg := Config{
 		DataDir: filepath.Join(t.TempDir(), name), Bind: "127.0.0.1:0", Offer: Offer{Name: name, CPU: 2000},
-		HeartbeatTimeout: 200 * time.Millisecond, Reconcile: 50 * time.Millisecond, StabilizationTime: 100 * time.Millisecond,
-		ProbeInterval: 200 * time.Millisecond, ProbeTimeout: 100 * time.Millisecond,
+		HeartbeatTimeout: time.Second, Reconcile: 50 * time.Millisecond, StabilizationTime: 100 * time.Millisecond,
+		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 250 * time.Millisecond, // a busy machine is to keep its leader
 	}
 	for _, n := range join {
 		cfg.Join, cfg.Token = append(cfg.Join, n.Addr().String()), n.Token()
@@ -29,7 +29,7 @@ func real(t testing.TB, name string, join ...*node) Config {
 	return cfg
 }
 
-const soon = 20 * time.Second
+const soon = 2 * time.Minute
 
 func threeNodes(t testing.TB) (a, b, c *node) {
 	a = start(t, real(t, "a"))
@@ -39,6 +39,22 @@ func threeNodes(t testing.TB) (a, b, c *node) {
 		n.untilVoters(3, soon)
 	}
 	return a, b, c
+}
+
+// agreed has the leader apply an entry, and returns it. Where the machine is busy, another may
+// lead by then.
+func agreed(t *testing.T, text string, nodes ...*node) *node {
+	t.Helper()
+	for {
+		leads := leaderOf(t, soon, nodes...)
+		_, _, err := leads.Apply(t.Context(), []byte(text))
+		if err == nil {
+			return leads
+		}
+		if !errors.Is(err, ErrNotLeader) {
+			t.Fatalf("apply %q: %v", text, err)
+		}
+	}
 }
 
 func TestFoundAndJoin(t *testing.T) {
@@ -112,16 +128,22 @@ func TestForeignTokenIsNotShownTheSecret(t *testing.T) {
 	}
 }
 
-func TestJoinItself(t *testing.T) {
-	cfg := real(t, "a")
-	cfg.Token = token{secret: make([]byte, secretSize)}.String()
+// freePort is an address that nobody listens at.
+func freePort(t *testing.T) string {
+	t.Helper()
 	probe, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Bind = probe.Addr().String()
-	cfg.Join = []string{cfg.Bind}
-	_ = probe.Close()
+	defer func() { _ = probe.Close() }()
+	return probe.Addr().String()
+}
+
+func TestJoinItself(t *testing.T) {
+	cfg := real(t, "a")
+	cfg.Token = token{secret: make([]byte, secretSize)}.String()
+	cfg.Bind = freePort(t)
+	cfg.Join = []string{cfg.Bind, cfg.Bind}
 	a := open(t, cfg)
 	defer a.Close()
 	if err := a.Join(t.Context()); !errors.Is(err, ErrJoinSelf) {
@@ -151,8 +173,7 @@ func TestForeignClusterIsRefusedAtRestart(t *testing.T) {
 
 func TestLeaderStops(t *testing.T) {
 	a, b, c := threeNodes(t)
-	old := leaderOf(t, soon, a, b, c)
-	old.mustApply("before")
+	old := agreed(t, "before", a, b, c)
 	if err := old.stop(); err != nil {
 		t.Fatalf("stop leader: %v", err)
 	}
@@ -160,8 +181,7 @@ func TestLeaderStops(t *testing.T) {
 	for _, n := range rest {
 		n.until("a new leader", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != old.nodeID })
 	}
-	next := leaderOf(t, soon, rest...)
-	next.mustApply("after")
+	next := agreed(t, "after", rest...)
 	next.until("3 voters still", soon, func(Snapshot) bool { return len(next.voters()) == 3 })
 
 	// It comes back on another port, with the same identity.
@@ -179,7 +199,7 @@ func TestLeaderStops(t *testing.T) {
 
 func TestAllRestartWithOtherPorts(t *testing.T) {
 	a, b, c := threeNodes(t)
-	leaderOf(t, soon, a, b, c).mustApply("kept")
+	agreed(t, "kept", a, b, c)
 	for _, n := range []*node{a, b, c} {
 		if err := n.stop(); err != nil {
 			t.Fatal(err)
@@ -190,12 +210,7 @@ func TestAllRestartWithOtherPorts(t *testing.T) {
 	cfgB.Join, cfgB.Token = []string{a2.Addr().String()}, ""
 	cfgC.Join, cfgC.Token = cfgB.Join, ""
 	b2, c2 := start(t, cfgB), start(t, cfgC)
-	for err := ErrNotLeader; err != nil; { // where the machine is busy, another may lead by then
-		_, _, err = leaderOf(t, soon, a2, b2, c2).Apply(t.Context(), []byte("more"))
-		if err != nil && !errors.Is(err, ErrNotLeader) {
-			t.Fatal(err)
-		}
-	}
+	agreed(t, "more", a2, b2, c2)
 	for _, n := range []*node{a2, b2, c2} {
 		n.until("both entries", soon, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"kept", "more"}) })
 	}
@@ -231,8 +246,8 @@ func readFrom(addr string, protos []string, certs []tls.Certificate) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(200 * time.Millisecond))
-	_, err = conn.Read(make([]byte, 1)) // in TLS 1.3 a client hears of a refusal only now
+	_ = conn.SetDeadline(time.Now().Add(soon)) // nobody is let in: a refusal may be long in coming
+	_, err = conn.Read(make([]byte, 1))        // in TLS 1.3 a client hears of a refusal only now
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() {
 		return nil // connected, and the server waits for us to speak
@@ -315,7 +330,7 @@ func TestLeave(t *testing.T) {
 
 func TestRecover(t *testing.T) {
 	a, b, c := threeNodes(t)
-	leaderOf(t, soon, a, b, c).mustApply("one")
+	agreed(t, "one", a, b, c)
 	a.until("the entry", soon, func(Snapshot) bool { return len(a.journal.all()) == 1 })
 	d := start(t, real(t, "d", a)) // never holds the log
 	d.until("the leader", soon, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 4 })

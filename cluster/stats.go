@@ -42,7 +42,7 @@ func (c *Cluster) Stats() Stats {
 		return s
 	}
 	s.Term, s.LastIndex, s.CommitIndex, s.Applied = r.CurrentTerm(), r.LastIndex(), r.CommitIndex(), r.AppliedIndex()
-	s.HasLog = c.HasLog()
+	s.HasLog = c.HasLog() && !c.store.bolt.hang.now.Load()
 	state := r.State()
 	if last := r.LastContact(); state == raft.Leader {
 		s.LastContact = 0

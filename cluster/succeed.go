@@ -90,13 +90,19 @@ func (c *Cluster) standFor(ctx context.Context, leader raft.ServerID) error {
 	r := c.raft.Load()
 	term := r.CurrentTerm()
 	turn := c.turn(leader)
-	if turn < 0 || !c.follows(leader, term) || !c.processGone(ctx, leader) {
+	if _, now := r.LeaderWithID(); turn < 0 || now != leader || !c.processGone(ctx, leader) {
 		return nil
 	}
-	if !wait(ctx, time.Duration(turn)*standAfter) || !c.follows(leader, term) {
+	if !wait(ctx, time.Duration(turn)*standAfter) {
+		return nil
+	}
+	if _, now := r.LeaderWithID(); now != leader && !wait(ctx, standAfter) { // another has stood, and Raft may still be storing this node's vote
+		return nil
+	}
+	if !c.vacant(leader, term) {
 		return nil // another was faster
 	}
-	c.log.Info("the leader's process is gone, standing for election", "leader", leader, "term", term+1)
+	c.log.Info("the leader's process is gone, standing for election", "leader", leader, "term", r.CurrentTerm()+1)
 	self := c.trans.LocalAddr()
 	request := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.nodeID), Addr: []byte(self),
@@ -104,11 +110,16 @@ func (c *Cluster) standFor(ctx context.Context, leader raft.ServerID) error {
 	return c.trans.TimeoutNow(raft.ServerID(c.nodeID), self, &request, &raft.TimeoutNowResponse{})
 }
 
-// follows reports whether nothing has happened since term, in which another leads.
-func (c *Cluster) follows(leader raft.ServerID, term uint64) bool {
+// lastVote is Raft's key for the term in which this node has last voted.
+var lastVote = []byte("LastVoteTerm")
+
+// vacant reports whether this node knows of no leader after the one of a term, nor has voted
+// for one. Who stood before, and lacks what was committed last, got no vote of those that have it.
+func (c *Cluster) vacant(last raft.ServerID, term uint64) bool {
 	r := c.raft.Load()
 	_, now := r.LeaderWithID()
-	return r.State() == raft.Follower && r.CurrentTerm() == term && now == leader
+	voted, _ := c.store.bolt.GetUint64(lastVote) // an error where it never has
+	return r.State() == raft.Follower && (now == last || now == "") && voted <= term
 }
 
 // turn is this node's place among the voters that may succeed a leader, from 0; -1 where
@@ -127,24 +138,32 @@ func (c *Cluster) turn(leader raft.ServerID) int {
 // processGone reports whether a node's host says that nothing listens on its port. It is
 // false where the host says nothing.
 func (c *Cluster) processGone(ctx context.Context, id raft.ServerID) bool {
-	addr, err := c.board.ServerAddr(id)
-	if err != nil {
-		return false
+	_, refuses := c.Knock(ctx, string(id))
+	return refuses
+}
+
+// Knock asks a node's host for its port: whether the host answers at all, and whether it refuses
+// connections, since the node's process has ended. It takes up to a second.
+func (c *Cluster) Knock(ctx context.Context, id string) (answers, refuses bool) {
+	addr, ok := c.board.address(id)
+	if !ok {
+		return false, false
 	}
 	for range probes {
 		dialing, cancel := context.WithTimeout(ctx, probeTimeout)
-		conn, err := c.cfg.Network.Dial(dialing, string(addr))
+		conn, err := c.cfg.Network.Dial(dialing, addr)
 		cancel()
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
-			return true
+			return true, true
 		case err != nil:
-			return false
+			return answers, false
 		}
+		answers = true
 		_ = conn.Close()
 		if !wait(ctx, probePause) {
-			return false
+			return answers, false
 		}
 	}
-	return false
+	return answers, false
 }

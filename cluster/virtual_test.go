@@ -130,6 +130,29 @@ func TestVirtualSuccession(t *testing.T) {
 	})
 }
 
+// TestVirtualSuccessionOfTheNewest has the first in turn lack what was committed last: nobody
+// votes for it, and the next one leads as soon.
+func TestVirtualSuccessionOfTheNewest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memory(t)
+		nodes := virtualNodes(t, network, 3)
+		first := leaderOf(t, time.Minute, nodes...)
+		rest := without(nodes, first)
+		slices.SortFunc(rest, func(a, b *node) int { return strings.Compare(a.nodeID, b.nodeID) })
+		time.Sleep(time.Second)
+
+		leads, behind := hostOf(first.Addr()), hostOf(rest[0].Addr())
+		network.Lose(func(from, to string) bool { return from == leads && to == behind })
+		first.mustApply("newest")
+		network.Crash(leads)
+		died := time.Now()
+		second := leaderOf2(t, rest, first.nodeID)
+		if took := time.Since(died); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
+			t.Errorf("%s leads after %s, want %s before Raft's timeout of %s", second.nodeID, took, rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
+		}
+	})
+}
+
 // TestVirtualVerifyLeader has a leader that has not applied yet what was committed before
 // it led: it does not vouch for its state until it has.
 func TestVirtualVerifyLeader(t *testing.T) {
@@ -148,6 +171,9 @@ func TestVirtualVerifyLeader(t *testing.T) {
 		time.Sleep(time.Second) // for the others to hear that it is committed
 		network.Crash(hostOf(first.Addr()))
 		second := leaderOf2(t, rest, first.nodeID)
+		if _, err := second.office.await(t.Context()); err != nil { // others may hear of it first
+			t.Fatal(err)
+		}
 
 		verified := make(chan error, 1)
 		var wg sync.WaitGroup
@@ -217,6 +243,37 @@ func TestVirtualSevenNodes(t *testing.T) {
 		for _, n := range rest {
 			n.until("the leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == next.nodeID })
 		}
+	})
+}
+
+// TestVirtualSpareThatNeverCatchesUp is to take a dead voter's place, and its disk is full: another
+// spare gets it.
+func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := memory(t)
+		nodes := virtualNodes(t, network, 5)
+		leader := leaderOf(t, time.Minute, nodes...)
+		voters := leader.voters()
+		dead := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n != leader && slices.Contains(voters, n.nodeID) })]
+		network.Cut(func(from, _ string) bool { return from == hostOf(dead.Addr()) })
+		var chosen *node
+		leader.until("a spare to be asked", 2*time.Minute, func(Snapshot) bool {
+			for _, s := range leader.Stats().Servers {
+				if !s.Voter {
+					chosen = nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.nodeID == s.ID })]
+				}
+			}
+			return chosen != nil
+		})
+		chosen.until("its first entries", time.Minute, func(Snapshot) bool { return chosen.Stats().HasLog })
+		if err := chosen.store.bolt.BoltStore.Close(); err != nil { // it takes no entry from now on
+			t.Fatal(err)
+		}
+		leader.mustApply("one too many")
+		leader.until("the other spare in its place", 10*time.Minute, func(Snapshot) bool {
+			v := leader.voters()
+			return len(v) == 3 && !slices.Contains(v, dead.nodeID) && !slices.Contains(v, chosen.nodeID)
+		})
 	})
 }
 

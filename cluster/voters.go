@@ -23,6 +23,7 @@ type candidate struct {
 	Started  time.Time
 	Ready    bool // caught up, and for long enough
 	CaughtUp bool
+	Lagging  bool // it should have by now: its disk may be full
 	Avoid    bool // did not answer a moment ago
 	InLog    bool // believes to be in the configuration
 }
@@ -161,12 +162,18 @@ func dismiss(t *tally) change {
 	return none
 }
 
-// replace removes a dead voter when another node is ready to take its place.
+// replace removes a dead voter when another node is ready to take its place, or when the
+// others stand no fewer deaths without it: of four voters it is one that all of them need.
 // Removing comes first: with the newcomer's help it would take one death more to
 // lose the majority, but without it one less.
 func replace(t *tally) change {
-	if len(t.gone) > 0 && len(t.ready()) > 0 && t.survivesWithout(t.gone[0].ID) {
+	switch {
+	case len(t.gone) == 0 || !t.survivesWithout(t.gone[0].ID):
+		return none
+	case len(t.ready()) > 0:
 		return change{changeRemove, t.gone[0].ID, "it is dead and another node is ready"}
+	case len(t.voters)%2 == 0 || t.kept >= t.target:
+		return change{changeRemove, t.gone[0].ID, "it is dead and the others are enough"}
 	}
 	return none
 }
@@ -186,13 +193,7 @@ func promote(t *tally) change {
 
 // add brings in as many non-voters as voters are missing.
 func add(t *tally) change {
-	coming := 0
-	for _, m := range t.nonvoters {
-		if m.alive() && !m.unwanted() && !m.Avoid {
-			coming++
-		}
-	}
-	if t.target-t.kept <= coming {
+	if t.target-t.kept <= t.coming() {
 		return none
 	}
 	var able []candidate
@@ -222,7 +223,7 @@ func shrink(t *tally) change {
 // tidy takes out non-voters that are not needed once they know of it, and has a
 // node that was removed behind its back told so.
 func tidy(t *tally) change {
-	spare := len(t.nonvoters) - max(0, t.target-t.kept)
+	spare := t.coming() - max(0, t.target-t.kept)
 	for _, m := range t.nonvoters {
 		if !m.alive() && m.GoneFor >= t.DeadVoterAfter || spare > 0 && m.CaughtUp {
 			return change{changeRemove, m.ID, "it is not needed"}
@@ -234,6 +235,18 @@ func tidy(t *tally) change {
 		}
 	}
 	return none
+}
+
+// coming counts the non-voters that may be expected to vote. add and tidy go by the same count,
+// or one would take out whom the other has brought in.
+func (t *tally) coming() int {
+	n := 0
+	for _, m := range t.nonvoters {
+		if m.alive() && !m.unwanted() && !m.Avoid && !m.Lagging {
+			n++
+		}
+	}
+	return n
 }
 
 // ready are the non-voters that can be promoted, the best first.

@@ -12,8 +12,8 @@ import (
 // parseElectorate reads "a:vL b:v- c:n…": a node's ID, "v" for voter, "n" for
 // non-voter, "." for neither, and flags: "+" alive, "d" dead for long, "s" gone a
 // moment ago, "r" ready, "l" leaving, "w" witness, "x" never votes, "z" in zone z, "i" thinks
-// it is in the log, "a" does not answer. The first node is the leader. IDs sort
-// by age.
+// it is in the log, "a" does not answer, "b" stays behind. The first node is the leader. IDs
+// sort by age.
 func parseElectorate(text string) electorate {
 	e := electorate{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
@@ -43,6 +43,8 @@ func parseElectorate(text string) electorate {
 				m.InLog = true
 			case 'a':
 				m.Avoid = true
+			case 'b':
+				m.Lagging = true
 			}
 		}
 		e.Members = append(e.Members, m)
@@ -80,8 +82,12 @@ func TestDecide(t *testing.T) {
 		{"a dead voter with no other", "a:v+ b:v+ c:vd", "none"},
 		{"a dead voter and a spare", "a:v+ b:v+ c:vd d:.+", "add d"},
 		{"the spare is coming", "a:v+ b:v+ c:vd d:n+", "none"},
+		{"the spare never comes", "a:v+ b:v+ c:vd d:nb e:.+", "add e"},
+		{"it is slow, and all there is", "a:v+ b:nr c:nb", "none"},
 		{"the spare is ready", "a:v+ b:v+ c:vd d:nr", "remove c"},
 		{"and takes its place", "a:v+ b:v+ d:nr", "promote d"},
+		{"two of five dead, the others are enough", "a:v+ b:v+ c:v+ d:vd e:vd", "remove d"},
+		{"and the second, which died later", "a:v+ b:v+ c:v+ e:vd", "remove e"},
 		{"two of five dead, one spare", "a:v+ b:v+ c:v+ d:vd e:vd f:nr", "remove d"},
 		{"a voter leaves", "a:v+ b:v+ c:vl", "remove c"},
 		{"two are left of three", "a:v+ b:v+", "remove b"},
@@ -149,6 +155,9 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 		alive, voters := majority(e)
 		if c := count(e); alive == voters && voters%2 == 0 {
 			t.Fatalf("rests at %d voters of target %d: %+v", voters, c.target, e)
+		}
+		if c := count(e); len(c.gone) > 0 && voters%2 == 0 {
+			t.Fatalf("rests at %d voters, of whom one is dead: %+v", voters, e)
 		}
 		if c := count(e); c.kept < c.target && len(c.gone) == 0 && alive == voters {
 			t.Fatalf("rests at %d of %d voters: %+v", c.kept, c.target, e)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/blob"
@@ -89,14 +88,19 @@ type entry struct {
 	claimed bool // somebody deals with the peer
 
 	// Of who has claimed the entry.
-	peer  fsm.NodeID // who has the copy; empty for none
-	tries int        // how many peers did not answer
-	sent  int64      // what the peer has; -1 where it isn't known
-	most  int64      // what a peer can have, where this node has lost nothing
+	peer    fsm.NodeID // who has the copy; empty for none
+	tries   int        // how many peers did not answer
+	greeted time.Time  // when the peer was last asked what it has
+	allAt   time.Time  // when it was last seen to have all
+	sent    int64      // what the peer has; -1 where it isn't known
+	most    int64      // what a peer can have, where this node has lost nothing
 
-	cut      int64       // what an earlier start of this node has written: see restore.go
-	doubtful atomic.Bool // something may be lost
-	askedAt  time.Time   // when others were first asked for it
+	// Of a log during which the machine went down: see restore.go.
+	torn bool
+	cut  int64 // what there was of it then, the first time
+	last int64 // the same, the last time
+
+	askedAt time.Time // when others were first asked for it
 
 	seal     *fsm.SealLog
 	packed   []byte    // the sealed log, where it is small
@@ -135,7 +139,9 @@ func (c *Copier) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, over b
 	if !ok {
 		e = &entry{ref: ref, path: path, owner: owner, sent: -1}
 		if owner == c.cfg.Self {
-			e.found(c.began)
+			if err := c.found(e); err != nil {
+				c.cfg.Log.Warn("see what a log has lost", "attempt", ref.String(), "error", err)
+			}
 		}
 		c.logs[ref] = e
 	}

@@ -59,6 +59,28 @@ func TestQuietLogCostsNothing(t *testing.T) {
 	})
 }
 
+// TestSilentLogKeepsItsCopy is of a job that has said nothing for a day, and runs.
+func TestSilentLogKeepsItsCopy(t *testing.T) {
+	onLab(t, func(l *lab) {
+		l.add("n1", "n2")
+		a := l.nodes["n1"].begin(7)
+		a.w.Printf("one")
+		pass(3 * time.Second)
+		held, ok := l.nodes["n2"].shelf.Find(a.ref.Job, a.ref.N)
+		if !ok {
+			t.Fatal("there is no copy")
+		}
+		long := time.Now().Add(time.Hour - abandoned)
+		if err := os.Chtimes(held.Path, long, long); err != nil {
+			t.Fatal(err)
+		}
+		pass(greetEvery + 10*time.Minute)
+		if text, _ := l.copyOf(a, "n1"); text != read(t, a.path) {
+			t.Errorf("the copy is %q", text)
+		}
+	})
+}
+
 // TestPeerThatDoesNotAnswer is one that gossip still sees: the next one is asked.
 func TestPeerThatDoesNotAnswer(t *testing.T) {
 	onLab(t, func(l *lab) {
@@ -331,13 +353,20 @@ func TestShelf(t *testing.T) {
 	if !ok || c.Ref != ref || c.Owner != "n1" || read(t, c.Path) != "abcdef" {
 		t.Errorf("found %+v", c)
 	}
+	restored := fsm.AttemptRef{Job: ref.Job, N: ref.N, Token: fsm.Token{Epoch: 2, Index: 7}} // a cluster that has forgotten ref
+	if _, err := s.Append("n1", restored, 0, []byte("new")); err != nil {
+		t.Fatal(err)
+	}
+	if c, ok := s.Find(ref.Job, ref.N); !ok || c.Ref != restored {
+		t.Errorf("found %+v, want that of the restored cluster", c)
+	}
 	if _, ok := s.Find(fsm.JobID{Build: 4, Seq: 2}, 30); ok {
 		t.Error("found another attempt's")
 	}
 	if err := os.WriteFile(filepath.Join(s.dir, "rubbish"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := s.List(); err != nil || len(list) != 1 {
+	if list, err := s.List(); err != nil || len(list) != 2 {
 		t.Errorf("listed %v: %v", list, err)
 	}
 }

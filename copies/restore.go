@@ -12,15 +12,25 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/joblog"
 )
 
 // A log is not synced before its end: that would cost an fsync a second for each. So a
-// node that loses its power may find a log shorter than its copy is, or with holes, which
-// read as zeros. What it has lost it gets back from the copy, before the log is sealed.
+// machine that loses its power may find a log shorter than its copy is, or with holes, which
+// read as zeros. What is lost of it is taken from the copy when the log is sealed. The file
+// itself stays as it was found, with a mark beside it that says how much of it is from before:
+// the machine may go down again, and another copy come back.
 
-// askedForCopies is how many nodes may have a copy, the likeliest first.
-const askedForCopies = 4
+// tornSuffix is that of the mark's name. The mark is a symbolic link to what it says: a short
+// one takes no room, and the machine may be back with a full disk.
+const tornSuffix = ".torn"
+
+// asked is how many nodes are asked for a copy at a time. Any of them may have it: which one is
+// the first choice changes with every node that joins or leaves.
+const asked = 8
 
 // fetchWithin is how long one of them has to give it back.
 const fetchWithin = time.Minute
@@ -28,26 +38,78 @@ const fetchWithin = time.Minute
 // knownAfter is how long after the start of this node gossip may not know all others yet.
 const knownAfter = 10 * time.Second
 
-// found notes what an earlier start of this node has left of a log: this one begins to
-// write after it.
-func (e *entry) found(since time.Time) {
-	info, err := os.Stat(e.path)
+// Torn notes that the machine went down while the log at path was written. It is to be called
+// before Watch and Over. Of several times the first and the last count.
+func (c *Copier) Torn(path string) {
+	err := func() error {
+		info, err := os.Stat(path)
+		if errors.Is(err, fs.ErrNotExist) { // nothing was written
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		first, _, err := cuts(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			first, err = info.Size(), nil
+		}
+		if err != nil {
+			return err
+		}
+		next := path + tornSuffix + ".new"
+		if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crash has left it
+			return err
+		}
+		if err := os.Symlink(fmt.Sprint(first, info.Size()), next); err != nil {
+			return err
+		}
+		return os.Rename(next, path+tornSuffix)
+	}()
 	if err != nil {
-		return // there is none yet
+		c.cfg.Log.Warn("note that a log is torn", "path", path, "error", err)
 	}
-	e.cut, e.most = info.Size(), info.Size()
-	e.doubtful.Store(e.cut > 0 || info.ModTime().Before(since)) // all of it may be lost
 }
 
-// restore gets back what is lost of a log that has ended. While a node that may have it does
-// not answer, it is an error, for as long as Config.Orphaned.
-func (c *Copier) restore(ctx context.Context, e *entry) error {
-	if info, err := os.Stat(e.path); err != nil || info.Size() < e.cut { // it was cut to its limit
-		return err
-	}
-	from, err := firstHole(e.path, e.cut)
+// cuts are what there was of a log when the machine first and last went down.
+func cuts(path string) (first, last int64, err error) {
+	mark, err := os.Readlink(path + tornSuffix)
 	if err != nil {
-		return err
+		return 0, 0, err
+	}
+	if _, err := fmt.Sscan(mark, &first, &last); err != nil {
+		return 0, 0, fmt.Errorf("read %s: %w", path+tornSuffix, err)
+	}
+	return first, last, nil
+}
+
+// found notes what there is of a log that earlier starts of this node have written to.
+func (c *Copier) found(e *entry) error {
+	if info, err := os.Stat(e.path); err == nil {
+		e.most = info.Size()
+	}
+	first, last, err := cuts(e.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	e.torn = true
+	e.cut, e.last = min(first, e.most), min(last, e.most) // it may be torn again
+	e.most = e.cut
+	return err
+}
+
+// restore gives the path of what is to be sealed of a log that has ended: where something of it
+// is lost, a file beside it with what others have. While a node that may have more does not
+// answer, it is an error, for as long as Config.Orphaned.
+func (c *Copier) restore(ctx context.Context, e *entry) (path string, err error) {
+	info, err := os.Stat(e.path)
+	if err != nil {
+		return "", err
+	}
+	size := info.Size()
+	cut, last := min(e.cut, size), min(e.last, size) // it may have been cut to its limit since
+	from, err := firstHole(e.path, cut)
+	if err != nil {
+		return "", err
 	}
 	if e.askedAt.IsZero() {
 		e.askedAt = time.Now()
@@ -55,27 +117,26 @@ func (c *Copier) restore(ctx context.Context, e *entry) error {
 	theirs, err := c.longest(ctx, Want{Ref: e.ref, From: from})
 	if err != nil {
 		if ctx.Err() != nil || time.Since(e.askedAt) < c.cfg.Orphaned {
-			return err
+			return "", err
 		}
 		c.cfg.Log.Warn("a log is sealed that others may have more of", "attempt", e.ref.String(), "error", err)
 	}
-	if e.most > e.cut { // what they have beyond that was sent since
-		theirs = theirs[:min(len(theirs), int(e.cut-from))]
+	if size < e.last { // and what was cut away stays so
+		theirs = theirs[:min(int64(len(theirs)), size-from)]
 	}
-	if len(theirs) == 0 && from == e.cut {
-		return nil
+	if len(theirs) == 0 && from == last {
+		return e.path, nil
 	}
 	log, err := os.ReadFile(e.path)
 	if err != nil {
-		return err
+		return "", err
 	}
-	whole := fill(log, from, e.cut, theirs)
-	if bytes.Equal(whole, log) { // its job has written zeros
-		return nil
+	whole := fill(log, from, cut, last, theirs)
+	if bytes.Equal(whole, log) {
+		return e.path, nil
 	}
 	c.cfg.Log.Warn("a log has lost some of its lines with a crash of this machine, taking them from its copy", "attempt", e.ref.String(), "bytes", len(log), "then", len(whole))
-	e.most = int64(len(whole))
-	return replace(e.path, whole)
+	return e.path + ".whole", os.WriteFile(e.path+".whole", whole, 0o600)
 }
 
 // longest is what the other nodes have of a log from there on.
@@ -87,12 +148,21 @@ func (c *Copier) longest(ctx context.Context, want Want) (data []byte, err error
 	if len(ranked) == 0 || time.Since(c.began) < knownAfter {
 		return nil, errors.New("the nodes that may have a copy are not known yet")
 	}
-	var failed []error
-	for _, peer := range ranked[:min(len(ranked), askedForCopies)] {
-		theirs, err := c.fetch(ctx, peer, want)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			failed = append(failed, fmt.Errorf("ask node %s for its copy: %w", peer, err))
-		}
+	var asking errgroup.Group
+	asking.SetLimit(asked)
+	found, failed := make([][]byte, len(ranked)), make([]error, len(ranked))
+	for i, peer := range ranked {
+		asking.Go(func() error {
+			theirs, err := c.fetch(ctx, peer, want)
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
+				failed[i] = fmt.Errorf("ask node %s for its copy: %w", peer, err)
+			}
+			found[i] = theirs
+			return nil
+		})
+	}
+	_ = asking.Wait() // each has told of its own
+	for _, theirs := range found {
 		if len(theirs) > len(data) {
 			data = theirs
 		}
@@ -138,36 +208,43 @@ func firstHole(path string, cut int64) (at int64, err error) {
 }
 
 // fill puts what others have of a log from an offset on into its holes, and after the cut,
-// before what was written since. What is a hole beyond that goes.
-func fill(log []byte, from, cut int64, theirs []byte) []byte {
-	before, since := bytes.Clone(log[from:cut]), log[cut:]
+// before what was written since. What is a hole beyond that goes, with a word: also of what was
+// written between the cut and the last one.
+func fill(log []byte, from, cut, last int64, theirs []byte) []byte {
+	if len(theirs) <= int(cut-from) || agree(log[cut:last], theirs[cut-from:]) {
+		cut = last // the copy went on with the log
+	}
+	before, between, since := bytes.Clone(log[from:cut]), log[cut:last], log[last:]
 	both := min(len(theirs), len(before))
 	for i := range both {
 		if before[i] == 0 {
 			before[i] = theirs[i]
 		}
 	}
-	rest := slices.DeleteFunc(before[both:], func(b byte) bool { return b == 0 })
-	whole := slices.Concat(log[:from], before[:both], theirs[both:], rest)
-	if len(whole) > 0 && len(since) > 0 && whole[len(whole)-1] != '\n' {
+	more := theirs[both:]
+	if bytes.HasPrefix(since, more) { // it was sent since
+		more = nil
+	}
+	text := slices.Concat(before[:both], more, before[both:], between)
+	kept := slices.DeleteFunc(bytes.Clone(text), func(b byte) bool { return b == 0 })
+	holes := len(text) - len(kept)
+	whole := slices.Concat(log[:from], kept)
+	if len(whole) > 0 && (len(since) > 0 || holes > 0) && whole[len(whole)-1] != '\n' {
 		whole = append(whole, '\n')
+	}
+	if holes > 0 {
+		whole = append(whole, joblog.After(whole, fmt.Sprintf(
+			"%d bytes are missing here: this machine went down before they were on its disk, or on another node", holes))...)
 	}
 	return append(whole, since...)
 }
 
-// replace has a file be another one as a whole, also where the power goes once more.
-func replace(path string, data []byte) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
+// agree reports whether two texts can be the same one, of which each has lost something.
+func agree(a, b []byte) bool {
+	for i := range min(len(a), len(b)) {
+		if a[i] != b[i] && a[i] != 0 && b[i] != 0 {
+			return false
+		}
 	}
-	file, err := os.OpenFile(path+".whole", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, info.Mode())
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(data)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), path)
+	return true
 }

@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -53,14 +54,14 @@ func (c *Copier) release(list ...*entry) {
 // are written to, and of those that have ended the ones that are not safe yet. What has just
 // ended, and was not sent before, goes as a whole; what may have lost something is restored
 // first.
-func (c *Copier) claimUnsent(now time.Time) (list []*entry) {
+func (c *Copier) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.logs {
-		if e.claimed || e.given || e.done || e.owner != c.cfg.Self {
+		if e.claimed || e.given || e.done || e.owner != c.cfg.Self || e.whole(alive) {
 			continue
 		}
-		if !e.over || !e.doubtful.Load() && (e.sent >= 0 || now.Sub(e.overAt) > c.cfg.Every) {
+		if !e.over || !e.torn && (e.sent >= 0 || now.Sub(e.overAt) > c.cfg.Every) {
 			e.claimed = true
 			list = append(list, e)
 		}
@@ -68,10 +69,15 @@ func (c *Copier) claimUnsent(now time.Time) (list []*entry) {
 	return list
 }
 
+// whole reports whether a peer has all of a log that has ended. Who would look again and again
+// would keep the sealed log from being given.
+func (e *entry) whole(alive []fsm.NodeID) bool {
+	return e.over && e.allAt.After(e.overAt) && slices.Contains(alive, e.peer)
+}
+
 // byPeer sorts entries, which the caller has claimed, by who has their copies. Nobody is
 // there to have those that are alone.
-func (c *Copier) byPeer(list []*entry) (groups map[fsm.NodeID][]*entry, alone []*entry) {
-	alive := c.cfg.Peers.Alive()
+func (c *Copier) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, alone []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
 		if c.choose(e, alive); e.peer == "" {
@@ -85,7 +91,8 @@ func (c *Copier) byPeer(list []*entry) (groups map[fsm.NodeID][]*entry, alone []
 
 // copy sends what was written since, to each peer by itself: a slow one holds up no other.
 func (c *Copier) copy(ctx context.Context) {
-	groups, alone := c.byPeer(c.claimUnsent(time.Now()))
+	alive := c.cfg.Peers.Alive()
+	groups, alone := c.byPeer(c.claimUnsent(time.Now(), alive), alive)
 	c.release(alone...)
 	for peer, list := range groups {
 		c.work.Go(func() { c.copyTo(ctx, peer, list) })
@@ -122,14 +129,18 @@ func (c *Copier) copyTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 	}
 }
 
+// greetEvery is how often the peer hears of a log to which nothing is added: long before it
+// takes it for abandoned.
+const greetEvery = abandoned / 24
+
 // next is the chunk to be sent of a log now; nil for nothing. more says that another
 // one follows it.
 func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
-	if e.sent < 0 {
+	if now := time.Now(); e.sent < 0 || now.Sub(e.greeted) > greetEvery {
+		e.greeted = now
 		return &Chunk{Ref: e.ref}, true // the answer says what the peer has
 	}
-	if e.sent > e.most { // what this node has lost: nothing can follow it before it is back
-		e.doubtful.Store(true)
+	if e.sent > e.most { // what this node has lost, or cut: nothing can follow it
 		return nil, false
 	}
 	file, err := os.Open(e.path)
@@ -144,6 +155,7 @@ func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
 	info, err := file.Stat()
 	if err == nil {
 		if size = min(info.Size(), c.cfg.Limit); size <= e.sent {
+			e.allAt = time.Now()
 			return nil, false
 		}
 	}
@@ -155,6 +167,9 @@ func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
 	if err != nil {
 		c.cfg.Log.Warn("copy log", "attempt", e.ref.String(), "error", err)
 		return nil, false
+	}
+	if before := min(int64(len(data)), e.last-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
+		return nil, false // a hole, as far as can be told: no copy is to have that for the log
 	}
 	end := e.sent + int64(len(data))
 	e.most = max(e.most, end)
@@ -213,7 +228,7 @@ func (c *Copier) give(ctx context.Context, over []*entry) {
 	defer func() { c.release(ready...) }()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	groups, alone := c.byPeer(ready)
+	groups, alone := c.byPeer(ready, c.cfg.Peers.Alive())
 	for _, e := range alone {
 		c.gave(e)
 	}

@@ -41,8 +41,10 @@ func (c *Copier) ended(now time.Time) (over []*entry) {
 		case e.doneAt.IsZero() || !e.wasKnown:
 			over = append(over, e)
 		case now.Sub(e.doneAt) >= c.grace(e):
-			if err := os.Remove(e.path); err != nil && !errors.Is(err, os.ErrNotExist) {
-				c.cfg.Log.Warn("remove log that is sealed", "attempt", ref.String(), "error", err)
+			for _, path := range []string{e.path, e.path + tornSuffix} {
+				if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+					c.cfg.Log.Warn("remove log that is sealed", "attempt", ref.String(), "error", err)
+				}
 			}
 			delete(c.logs, ref)
 		}
@@ -53,28 +55,35 @@ func (c *Copier) ended(now time.Time) (over []*entry) {
 // grace is how long a log stays that is sealed. The copy of one whose node has died may be
 // more than that node finds when it is back.
 func (c *Copier) grace(e *entry) time.Duration {
-	if e.owner != c.cfg.Self {
+	switch {
+	case e.owner != c.cfg.Self:
 		return abandoned
+	case e.torn: // its copy goes now: a next start would seal it again, with what that has filled missing
+		return 0
 	}
 	return c.cfg.Grace
 }
 
 // pack seals a log into this node's store.
 func (c *Copier) pack(ctx context.Context, e *entry) {
-	if e.doubtful.Load() {
+	path := e.path
+	if e.torn {
 		if !c.claim(e) { // the next round sees what its peer has answered
 			return
 		}
 		defer c.release(e)
-		if err := c.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
+		var err error
+		if path, err = c.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
 			if ctx.Err() == nil {
 				c.cfg.Log.Debug("look for what a log has lost, trying again", "attempt", e.ref.String(), "error", err)
 			}
 			return
 		}
-		e.doubtful.Store(false)
+		if path != e.path {
+			defer func() { _ = os.Remove(path) }() // it is overwritten the next time
+		}
 	}
-	b, bytes, packed, err := c.seal(ctx, e.path)
+	b, bytes, packed, err := c.seal(ctx, path)
 	switch {
 	case errors.Is(err, os.ErrNotExist): // it never had one, or it is sealed already
 		e.wasKnown = true

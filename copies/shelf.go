@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ type Copy struct {
 	Owner fsm.NodeID // who writes the log
 	Path  string
 	Bytes int64
-	At    time.Time // when more of it came
+	At    time.Time // when its owner was last heard of it
 }
 
 // OpenShelf readies the folder.
@@ -64,6 +65,10 @@ func (s *Shelf) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data 
 			return size, fmt.Errorf("keep copy of log: %w", err)
 		}
 	}
+	now := time.Now()
+	if err := os.Chtimes(file.Name(), now, now); err != nil { // it may have brought nothing new
+		return size, fmt.Errorf("keep copy of log: %w", err)
+	}
 	return size, nil
 }
 
@@ -89,7 +94,8 @@ func (s *Shelf) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	return nil
 }
 
-// Find is the copy of an attempt's log that is here; of several the longest.
+// Find is the copy of an attempt's log that is here; of several the longest, of those that
+// came after the cluster was last restored.
 func (s *Shelf) Find(job fsm.JobID, attempt int) (Copy, bool) {
 	found, err := filepath.Glob(filepath.Join(s.dir, fmt.Sprintf("%s-%d-*", job, attempt)))
 	if err != nil {
@@ -97,7 +103,7 @@ func (s *Shelf) Find(job fsm.JobID, attempt int) (Copy, bool) {
 	}
 	var best Copy
 	for _, path := range found {
-		if c, ok := look(path); ok && (best.Path == "" || c.Bytes > best.Bytes) {
+		if c, ok := look(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(c.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(c.Bytes, best.Bytes)) > 0) {
 			best = c
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/internal/lab"
 )
 
@@ -20,6 +22,8 @@ func TestExamplesOfTheAPI(t *testing.T) {
 	l := cluster(t, lab.Options{})
 	r := repository(t)
 	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
+	_, err := anyNode(t, l).CreateBuild(deadline(t, patience), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
+	must(t, err) // from then on it is known where the repository is
 	script, blocks := "set -euo pipefail\n", 0
 	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/api.md"), -1) {
 		if m[1] == "sh" {

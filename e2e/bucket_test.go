@@ -159,11 +159,14 @@ func TestBucketOutlivesNodes(t *testing.T) {
 			t.Errorf("%s, which ran nothing, has %v", n.Name, kept)
 		}
 	}
-	list, err := c.Artifacts(deadline(t, patience), id, 0)
-	must(t, err)
-	if holders := list.Artifacts.Archive.Holders; len(holders) != 2 || holders[0] != ran.ID || !holders[1].IsBucket() {
-		t.Errorf("the artifacts are held by %v", holders)
-	}
+	await(t, "the artifacts to be held by their node and the bucket", func(ctx context.Context) (bool, error) {
+		list, err := c.Artifacts(ctx, id, 0)
+		if err != nil {
+			return false, err
+		}
+		holders := list.Artifacts.Archive.Holders
+		return len(holders) == 2 && holders[0] == ran.ID && holders[1].IsBucket(), fmt.Errorf("they are held by %v", holders)
+	})
 
 	must(t, ran.Crash())
 	must(t, os.RemoveAll(ran.Dir))

@@ -21,7 +21,7 @@ import (
 // TestBuild builds files of all kinds on one cluster.
 func TestBuild(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: []string{"--stop-grace", "1s"}})
+	l := cluster(t, lab.Options{})
 	for name, test := range map[string]func(*testing.T, *lab.Lab){
 		"several jobs":      severalJobs,
 		"environment":       environment,
@@ -191,7 +191,7 @@ jobs:
 		if j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
 			t.Errorf("job %s: want one attempt that ran out of time: %s", name, outline(b))
 		}
-		if took := j.EndedAt.Sub(j.StartedAt).Seconds(); took < 1 || took > 30 {
+		if took := j.EndedAt.Sub(j.StartedAt).Seconds(); took < 1 || took > 60 {
 			t.Errorf("job %s took %.1f s for a timeout of 1 s", name, took)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -40,7 +41,9 @@ func newTab(t *testing.T) *tab {
 		t.Fatalf("%v: run scripts/deps.sh chromium", err)
 	}
 	profile := t.TempDir()
+	said := &tail{}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.CombinedOutput(said), chromedp.Flag("disable-gpu-process-crash-limit", true), // else it gives up on a busy machine
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
 		chromedp.WSURLReadTimeout(patience),
@@ -49,6 +52,9 @@ func newTab(t *testing.T) *tab {
 	ctx, closeTab := chromedp.NewContext(allocator)
 	b := &tab{t: t, ctx: ctx}
 	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the browser's last words:\n%s", said)
+		}
 		if err := chromedp.Cancel(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("end the browser: %v", err)
 		}
@@ -77,6 +83,27 @@ func newTab(t *testing.T) *tab {
 	return b
 }
 
+// tail keeps the end of what is written, without the complaints about a desktop that is not there.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (w *tail) Write(data []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.text = append(w.text, data...)
+	w.text = w.text[max(0, len(w.text)-(16<<10)):]
+	return len(data), nil
+}
+
+func (w *tail) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	lines := slices.DeleteFunc(strings.Split(string(w.text), "\n"), func(l string) bool { return strings.Contains(l, "dbus") })
+	return strings.Join(lines, "\n")
+}
+
 func (b *tab) problem(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,11 +125,13 @@ func (b *tab) with(part func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
 		whole := b.t
 		b.t = t
-		defer func() { b.t = whole }()
+		defer func() {
+			if t.Failed() {
+				b.tell()
+			}
+			b.t = whole
+		}()
 		part(t)
-		if t.Failed() {
-			b.tell()
-		}
 	}
 }
 

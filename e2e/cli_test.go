@@ -60,7 +60,7 @@ func TestCLI(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "json": isJSON, "keep": keep, "fill": fill, "await": awaitFile,
-			"held": heldJob(nodeClient(t, l.Nodes[0])),
+			"held": heldJob(nodeClient(t, l.Nodes[0])), "runs": runningJob(nodeClient(t, l.Nodes[0])),
 		},
 		RequireExplicitExec: true,
 	})
@@ -157,6 +157,23 @@ func awaitFile(ts *testscript.TestScript, neg bool, args []string) {
 		case err != nil && !errors.Is(err, os.ErrNotExist), time.Now().After(end):
 			ts.Fatalf("%s has no %q: %q, %v", args[0], args[1], data, err)
 		}
+	}
+}
+
+// runningJob awaits that the cluster knows of it: a step may have written by then.
+func runningJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args []string) {
+	return func(ts *testscript.TestScript, neg bool, args []string) {
+		if neg || len(args) != 1 {
+			ts.Fatalf("usage: runs JOB")
+		}
+		id, err := fsm.ParseJobID(args[0])
+		ts.Check(err)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		ts.Check(lab.Await(ctx, "job "+args[0]+" to run", func(ctx context.Context) (bool, error) {
+			j, err := c.Job(ctx, id)
+			return j.Status == fsm.Running, err
+		}))
 	}
 }
 

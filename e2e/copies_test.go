@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
@@ -19,7 +19,7 @@ import (
 
 // TestLogStreamDoesNotBreak follows a job whose log grows, by a client that was given
 // one node's address. First that node dies, then the one that the job runs on: the
-// stream goes on with what was printed two seconds before, and with the second
+// stream goes on with what had been copied by then, and with the second
 // attempt, no line missing or twice.
 func TestLogStreamDoesNotBreak(t *testing.T) {
 	t.Parallel()
@@ -83,7 +83,7 @@ steps:
 	must(t, leads.Crash())
 	atLeast(1, count(1)+50)
 	printed := count(1)
-	time.Sleep(2 * time.Second) // as far as the copy of the log may be behind
+	awaitCopy(t, l, id, fmt.Sprintf("line %d of attempt 1\n", printed))
 	must(t, runs.Crash())
 	atLeast(2, 10)
 	must(t, os.WriteFile(sign, nil, 0o600))
@@ -101,7 +101,7 @@ steps:
 		t.Errorf("the stream ended with %+v", end)
 	}
 	if next[1]-1 < printed {
-		t.Errorf("of attempt 1 %d lines were followed, %d were printed two seconds before its node died", next[1]-1, printed)
+		t.Errorf("of attempt 1 %d lines were followed, %d were copied before its node died", next[1]-1, printed)
 	}
 	if next[2]-1 != count(2) {
 		t.Errorf("of attempt 2 %d lines were followed, %d were printed", next[2]-1, count(2))
@@ -118,4 +118,21 @@ steps:
 			t.Errorf("%s shows %d lines of attempt 1, %d were printed", n.Name, got, printed)
 		}
 	}
+}
+
+// awaitCopy waits until a node has a copy of the log of a job's first attempt with a text.
+func awaitCopy(t *testing.T, l *lab.Lab, id fsm.JobID, text string) {
+	t.Helper()
+	await(t, fmt.Sprintf("a copy of the log with %q", text), func(context.Context) (bool, error) {
+		for _, n := range l.Nodes {
+			copies, err := filepath.Glob(filepath.Join(n.Dir, "copies", id.String()+"-1-*"))
+			must(t, err)
+			for _, path := range copies {
+				if data, err := os.ReadFile(path); err == nil && n.Running() && strings.Contains(string(data), text) {
+					return true, nil
+				}
+			}
+		}
+		return false, errors.New("no node that runs has one")
+	})
 }

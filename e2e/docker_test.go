@@ -27,7 +27,7 @@ const inBusybox = "image: " + busyboxImage + "\nresources: {cpu: 250m, memory: 3
 // is executor's to test; here it is that a file's words arrive there.
 func TestDocker(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Args: []string{"--stop-grace", "1s"}})
+	l, e := dockerCluster(t, lab.Options{Args: []string{"--restart-within", "0s"}}) // a node that is killed counts as its machine
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *lab.Lab, engine){
 			"what a step sees":    whatAStepSees,
@@ -152,7 +152,7 @@ func labelsAndLimits(t *testing.T, l *lab.Lab, e engine) {
 	if host.Memory != 32<<20 || host.MemorySwap != 32<<20 || host.NanoCPUs != 250e6 || host.PidsLimit == nil || *host.PidsLimit <= 0 {
 		t.Errorf("limits %+v", host.Resources)
 	}
-	if host.NetworkMode != container.NetworkMode("narwhal-"+string(j.Node)) || len(host.PortBindings) != 0 {
+	if !strings.HasPrefix(string(host.NetworkMode), "narwhal-"+string(j.Node)+"-") || len(host.PortBindings) != 0 {
 		t.Errorf("it is on network %s, with the ports %v", host.NetworkMode, host.PortBindings)
 	}
 	put(t, seen, "go")

@@ -96,7 +96,7 @@ func TestDrill(t *testing.T) {
 		cancel()
 		must(t, tender.Wait())
 	})
-	d := drill(t, env, "--yes", "--runner-down", "9s", "--leader-down", "1s")
+	d := drill(t, env, "--yes", "--runner-down", "25s", "--leader-down", "1s")
 	d.check(t, 2*45)
 	if d.Leader.Dispatch.N != 1 || d.Runner.Rerun.N < 1 || d.Runner.Rerun.Max <= d.Leader.Dispatch.Max {
 		t.Errorf("%+v", d)

@@ -9,8 +9,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -97,20 +99,74 @@ func dockerCluster(t *testing.T, opts lab.Options) (*lab.Lab, engine) {
 	must(t, err)
 	e.cluster = status.ClusterID
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 		defer cancel()
-		var stops errgroup.Group
+		killed := make(map[*lab.Node]bool)
 		for _, n := range l.Nodes {
-			stops.Go(n.Stop)
+			killed[n] = !n.Running()
 		}
-		if err := stops.Wait(); err != nil {
-			t.Error(err)
+		err := e.clearedUp(ctx, l)
+		for _, n := range l.Nodes {
+			if dropTable(ctx, n) && !killed[n] {
+				t.Errorf("%s has left its nftables table", n.Name)
+			}
 		}
-		if err := e.empty(ctx); err != nil {
+		if err = errors.Join(err, e.empty(ctx)); err != nil {
 			t.Error(err)
 		}
 	})
 	return l, e
+}
+
+// clearedUp stops all nodes. A node waits some seconds for its engine, and says so when it
+// leaves something to its next start: that one has to clear it up.
+func (e engine) clearedUp(ctx context.Context, l *lab.Lab) error {
+	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return !n.Running() })
+	for range 3 {
+		var again atomic.Bool
+		if err := each(nodes, func(n *lab.Node) error {
+			from := len(n.Log())
+			err := n.Stop()
+			if strings.Contains(n.Log()[from:], "to the next start") {
+				again.Store(true)
+			}
+			return err
+		}); err != nil || !again.Load() {
+			return err
+		}
+		left, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelled()})
+		if err != nil {
+			return err
+		}
+		if err := each(nodes, func(n *lab.Node) error { return n.Start(ctx) }); err != nil {
+			return err
+		}
+		if err := e.gone(ctx, left); err != nil {
+			return err
+		}
+	}
+	return each(nodes, (*lab.Node).Stop)
+}
+
+// gone waits until the engine has none of these containers any more.
+func (e engine) gone(ctx context.Context, these []container.Summary) error {
+	return lab.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
+		for _, c := range these {
+			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
+				return false, errors.Join(err, fmt.Errorf("container %.12s %s is there", c.ID, c.Names))
+			}
+		}
+		return true, nil
+	})
+}
+
+// each does something with all nodes at a time.
+func each(nodes []*lab.Node, do func(*lab.Node) error) error {
+	var all errgroup.Group
+	for _, n := range nodes {
+		all.Go(func() error { return do(n) })
+	}
+	return all.Wait()
 }
 
 // empty tells what the cluster has left, and removes it: it is not to make other

@@ -75,6 +75,7 @@ type example struct {
 var (
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	imageOf = regexp.MustCompile(`\bimage: ("?)`)
+	readyIn = regexp.MustCompile(`(\bready: \{.*?)(, timeout: \w+)?\}`)
 )
 
 func examples(t *testing.T) (all []*example) {
@@ -101,7 +102,11 @@ func examplesOf(name, text string) (all []*example) {
 	return all
 }
 
-func shelved(file string) string { return imageOf.ReplaceAllString(file, "image: ${1}"+shelf) }
+// shelved is an example with the images of the test, whose services have time to come up
+// beside those of all other examples.
+func shelved(file string) string {
+	return readyIn.ReplaceAllString(imageOf.ReplaceAllString(file, "image: ${1}"+shelf), "${1}, timeout: 10m}")
+}
 
 // sketches are the files that `narwhal init` writes, for a repository of each kind.
 func sketches(t *testing.T) (all []*example) {

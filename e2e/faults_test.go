@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,8 +20,8 @@ import (
 )
 
 // quick are the flags of clusters whose nodes are lost: the same everywhere, so
-// that a node counts as lost soon, and four jobs of half a CPU fit on each.
-var quick = []string{"--suspect-after", "2s", "--lost-after", "6s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}
+// that a node counts as lost soon, though not where it only waits for its turn, and four jobs of half a CPU fit on each.
+var quick = []string{"--suspect-after", "2s", "--lost-after", "15s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}
 
 // TestNodesDieUnderLoad crashes the leader, and then all nodes, with builds queued
 // and running and more coming in.
@@ -42,10 +41,11 @@ func TestNodesDieUnderLoad(t *testing.T) {
 
 func dieUnderLoad(t *testing.T, l *lab.Lab, crash func(*testing.T) []*lab.Node) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	sha := commit(t, r, ran.file(`
+	died := filepath.Join(t.TempDir(), "died") // until then the jobs run
+	sha := commit(t, r, strings.ReplaceAll(ran.file(`
 resources: {cpu: 500m, memory: 16Mi}
-steps: [{command: "sleep 0.5; echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER"}]
-`))
+steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER"}]
+`), "DIED", died))
 	before := allBuilds(t, c)
 	ids := make([]fsm.BuildID, 36)
 	first, rest := ids[:24], ids[24:]
@@ -55,6 +55,7 @@ steps: [{command: "sleep 0.5; echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER"}]
 	for _, n := range dead {
 		must(t, n.Crash())
 	}
+	must(t, os.WriteFile(died, nil, 0o600))
 	if len(dead) == len(l.Nodes) {
 		for _, n := range dead {
 			must(t, n.Launch())
@@ -284,7 +285,7 @@ func gone(t *testing.T, pid int) bool {
 func machineDies(t *testing.T, l *lab.Lab) {
 	victim := follower(t, l)
 	h := hold(t, l, victim)
-	time.Sleep(2 * time.Second) // as far as a copy of the log may be behind
+	awaitCopy(t, l, fsm.JobID{Build: h.build, Seq: 1}, "1 begins")
 	must(t, victim.Crash())
 	h.begun(t, 2)
 	h.release(t)

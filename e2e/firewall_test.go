@@ -43,7 +43,7 @@ func TestFirewallOfThePage(t *testing.T) {
 		greet(t, space, net.JoinHostPort(other, port))
 	}
 	c, r := anyNode(t, l), repository(t)
-	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 3 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo knocked'}]`+"\n")
+	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo knocked'}]`+"\n")
 	knock := func(want ...string) {
 		t.Helper()
 		b := ended(t, c, trigger(t, c, r, sha).ID)

@@ -57,8 +57,10 @@ func TestNoRoomForTheLog(t *testing.T) {
 	must(t, n.Start(deadline(t, patience)))
 	settle(t, l)
 	t.Run("a follower", func(t *testing.T) {
-		if leader(t, l) == n {
-			t.Fatal("it leads")
+		for leader(t, l) == n { // a busy machine may have made it so
+			must(t, n.Stop())
+			must(t, n.Start(deadline(t, patience)))
+			settle(t, l)
 		}
 		noRoom(t, l, n, disk)
 	})

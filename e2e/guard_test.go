@@ -1,12 +1,16 @@
 package e2e
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,10 +23,11 @@ import (
 
 // TestJobsAreKeptOffThePorts: a job reaches its machine by its network's gateway, and
 // there hears nothing of narwhal: not after narwhal was killed while the job ran, not
-// while it starts again, and not from a network that the killed one has made.
+// while it starts again, and not from a network that the killed one has made. That is so
+// without the firewall too.
 func TestJobsAreKeptOffThePorts(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--warm", "0"}})
+	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
 	n := l.Nodes[0]
 	host := bridge(t, e) // lab nodes have loopback alone, where no job comes anyway
 	must(t, n.Kill())
@@ -55,7 +60,7 @@ func TestJobsAreKeptOffThePorts(t *testing.T) {
     steps:
       - command: |
           gw=$(ip route | sed -n 's/default via \([0-9.]*\).*/\1/p')
-          printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 ` + host + ` ` + port + ` | grep -q HTTP && echo knocking
+          until printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 ` + host + ` ` + port + ` | grep -q HTTP; do :; done; echo knocking
           while test ! -e go; do ` + knock.String() + `done
           ` + knock.String() + `
           echo knocked
@@ -95,6 +100,120 @@ jobs:
 			}
 		}
 	}
+}
+
+// TestJobsAreKeptOffOtherNodes: to a job the ports of all nodes are closed, also while its own
+// is killed and starts again, and nothing else is at their address. A node that is told not
+// to see to that doesn't, and says so.
+func TestJobsAreKeptOffOtherNodes(t *testing.T) {
+	t.Parallel()
+	l, e := dockerCluster(t, lab.Options{Nodes: 2, Args: []string{"--warm", "0"}})
+	walled, open := l.Nodes[0], l.Nodes[1]
+	host := bridge(t, e)
+	open.Args = []string{"--job-firewall=false"}
+	for _, n := range l.Nodes {
+		must(t, n.Kill())
+		must(t, n.Move(host))
+	}
+	var ports []string
+	for _, n := range l.Nodes {
+		must(t, n.Start(deadline(t, patience)))
+		for _, addr := range []string{strings.TrimPrefix(n.API, "http://"), n.Cluster()} {
+			_, port, err := net.SplitHostPort(addr)
+			must(t, err)
+			ports = append(ports, port)
+		}
+	}
+	settle(t, l)
+	other, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	must(t, err)
+	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: patience}
+	t.Cleanup(func() { _ = plain.Close() })
+	go func() { _ = plain.Serve(other) }()
+	_, port, err := net.SplitHostPort(other.Addr().String())
+	must(t, err)
+
+	knock := `for p in ` + strings.Join(ports, " ") + `; do nc -w 2 ` + host + ` $p </dev/null 2>&1 | grep -q refused || echo "reached $p"; done`
+	steps := `
+    steps:
+      - command: |
+          until printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 ` + host + ` ` + port + ` | grep -q HTTP; do :; done; echo knocking
+          while test ! -e go; do ` + knock + `; done
+          ` + knock + `
+          echo knocked
+`
+	c, r := anyNode(t, l), repository(t)
+	made := trigger(t, c, r, commit(t, r, inBusybox+`
+jobs:
+  walled:
+    labels: {node: n1}`+steps+`
+  beside:
+    labels: {node: n1}
+    services: [{name: db, image: `+busyboxImage+`, command: [sleep, "600"]}]`+steps+`
+  open:
+    labels: {node: n2}`+steps))
+	names := []string{"walled", "beside", "open"}
+	for _, name := range names {
+		awaitLog(t, c, running(t, c, made.ID, name).ID, "knocking\n")
+	}
+	must(t, walled.Kill())
+	must(t, walled.Start(deadline(t, patience)))
+	settle(t, l)
+	await(t, "the status to name the open node alone", func(ctx context.Context) (bool, error) {
+		s, err := c.Status(ctx)
+		says := make(map[fsm.NodeID]bool)
+		for _, m := range s.Members {
+			says[m.ID] = m.Open
+		}
+		return says[open.ID] && !says[walled.ID], err
+	})
+	for _, name := range names {
+		for _, found := range e.containers(t, running(t, c, made.ID, name).ID) {
+			if found.Config.Labels["narwhal.role"] == "job" {
+				put(t, found, "go")
+			}
+		}
+	}
+	b := ended(t, c, made.ID)
+	wantStatus(t, b, fsm.Passed)
+	for _, name := range names {
+		text := logText(t, c, job(t, b, name).ID)
+		for _, port := range ports {
+			if got, want := strings.Contains(text, "reached "+port), name == "open"; got != want {
+				t.Errorf("job %s reaches port %s: %t, want %t:\n%.2000s", name, port, got, want, text)
+			}
+		}
+	}
+}
+
+// TestNoFirewall: where a machine has no nft, a node that was told to have the firewall
+// doesn't start. Any other does, and says what is missing.
+func TestNoFirewall(t *testing.T) {
+	t.Parallel()
+	git, err := exec.LookPath("git")
+	must(t, err)
+	path := t.TempDir()
+	must(t, os.Symlink(git, filepath.Join(path, "git")))
+	env := []string{"PATH=" + path}
+	_, stderr, code := cli(t, env, "node", "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--cluster-listen", "127.0.0.1:0", "--job-firewall")
+	if code != 1 || !strings.Contains(stderr, "--job-firewall: ") || !strings.Contains(stderr, `"nft": executable file not found`) {
+		t.Errorf("exit status %d: %s", code, stderr)
+	}
+	l, _ := dockerCluster(t, lab.Options{Nodes: 1, Env: env})
+	n := l.Nodes[0]
+	await(t, "the status to say it", func(ctx context.Context) (bool, error) {
+		s, err := nodeClient(t, n).Status(ctx)
+		return err == nil && s.Members[0].Open, err
+	})
+	out, _, _ := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
+	if !strings.Contains(out, "no job firewall") || !strings.Contains(out, "on n1") || strings.Count(n.Log(), `"nft\": executable file not found`) != 1 {
+		t.Errorf("the status is\n%s\nthe log\n%s", out, n.Log())
+	}
+}
+
+// dropTable removes the nftables table of a node, and reports whether there was one.
+func dropTable(ctx context.Context, n *lab.Node) bool {
+	return exec.CommandContext(ctx, "nft", "delete", "table", "inet", "narwhal_"+string(n.ID)).Run() == nil
 }
 
 // TestContainersAsTheOperatorSays: where they have their addresses from, how many

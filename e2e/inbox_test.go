@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -48,10 +49,11 @@ func hooks(t *testing.T, n *lab.Node, out any, args ...string) (stderr string, e
 func deliveriesAt(t *testing.T, n *lab.Node, args ...string) []api.Delivery {
 	t.Helper()
 	var l api.DeliveryList
-	said, err := hooks(t, n, &l, append([]string{"list"}, args...)...)
-	if err != nil {
-		t.Fatal(err, said)
-	}
+	await(t, "all nodes to tell their deliveries", func(context.Context) (bool, error) {
+		l = api.DeliveryList{}
+		said, err := hooks(t, n, &l, append([]string{"list"}, args...)...)
+		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s, without %v", err, said, l.Missing)
+	})
 	return l.Deliveries
 }
 
@@ -246,5 +248,65 @@ func TestNoLeaderForAWhile(t *testing.T) {
 	}
 	if a, err = send(deadline(t, patience), n, "/hooks/github", body, delivery("d1", secret, body)); err != nil || !a.Known || a.Build != b.ID {
 		t.Errorf("sent again, it is answered %+v, %v", a, err)
+	}
+}
+
+// TestLateWebhook has a node be frozen with a webhook that it could not hand in, while its branch
+// is pushed to again: the older commit is not built as the newest.
+func TestLateWebhook(t *testing.T) {
+	t.Parallel()
+	f := newForge(t)
+	l := webhooked(t, f)
+	n := follower(t, l)
+	r := f.repository(t, "acme/api")
+	first := commit(t, r, small+"steps: [{command: 'true'}]\n")
+	push := func(n *lab.Node, sha, id string) answer {
+		t.Helper()
+		body := f.push(t, r, sha)
+		a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery(id, secret, body))
+		must(t, err)
+		return a
+	}
+	if a := push(anotherThan(l, n), first, "d1"); a.code != http.StatusAccepted {
+		t.Fatalf("it is answered %+v", a)
+	}
+	for _, other := range l.Nodes { // not halted: the leader would read later what it was sent
+		if other != n {
+			must(t, other.Kill())
+		}
+	}
+	if a := push(n, commit(t, r, small+"steps: [{command: 'true # old'}]\n"), "d2"); a.code != http.StatusServiceUnavailable {
+		t.Errorf("without a leader it is answered %+v", a)
+	}
+	must(t, n.Signal(syscall.SIGSTOP))
+	newest := commit(t, r, small+"steps: [{command: 'true # new'}]\n") // before a leader can ask the remote
+	for _, other := range l.Nodes {
+		if other != n {
+			must(t, other.Start(deadline(t, patience)))
+		}
+	}
+	var made fsm.BuildID
+	await(t, "the newest push to be taken", func(context.Context) (bool, error) {
+		a := push(anotherThan(l, n), newest, "d3")
+		made = a.Build
+		return a.code == http.StatusAccepted, fmt.Errorf("it is answered %+v", a)
+	})
+	wantStatus(t, ended(t, nodeClient(t, anotherThan(l, n)), made), fsm.Passed)
+	pass(t, 10*time.Second) // what has waited for less is on its usual way
+	must(t, n.Signal(syscall.SIGCONT))
+	var waited api.Delivery
+	await(t, "the old webhook to be handed in", func(context.Context) (bool, error) {
+		for _, d := range deliveriesAt(t, n) {
+			if d.ForgeID == "d2" {
+				waited = d
+			}
+		}
+		return waited.ID != "" && waited.Status != inbox.Waiting, fmt.Errorf("it is %+v", waited)
+	})
+	if waited.Status != inbox.Ignored || !strings.Contains(waited.Reason, "a later push to its branch has been built") {
+		t.Errorf("it is %+v", waited)
+	}
+	if builds := allBuilds(t, anyNode(t, l)); len(builds) != 2 {
+		t.Errorf("the builds are %v", builds)
 	}
 }

@@ -76,14 +76,32 @@ func othersToken(t *testing.T, ours, theirs *lab.Lab) {
 	unharmed(t, theirs)
 }
 
+// turnedAway starts a node of one cluster that is to join another, which refuses it. The node
+// asks once, for some seconds: a host that is too busy to answer by then it goes on without,
+// and is asked at the next start.
+func turnedAway(t *testing.T, n *lab.Node) {
+	t.Helper()
+	for ctx := deadline(t, patience); ; must(t, n.Stop()) {
+		from, ignored := len(n.Log()), false
+		must(t, n.Launch())
+		must(t, lab.Await(ctx, n.Name+" to be turned away", func(context.Context) (bool, error) {
+			ignored = strings.Contains(n.Log()[from:], "going on without")
+			return ctx.Err() == nil && (ignored || !n.Running()), nil
+		}))
+		if !ignored {
+			break
+		}
+	}
+	wantExit(t, n, 78, "another cluster")
+}
+
 // othersDirectory restarts a node with its data directory, told to join another
 // cluster, with that one's token.
 func othersDirectory(t *testing.T, ours, theirs *lab.Lab) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
 	n.Args = []string{"--join", ours.Nodes[0].Cluster(), "--token-file", ours.Nodes[0].JoinToken()}
-	must(t, n.Launch())
-	wantExit(t, n, 78, "another cluster")
+	turnedAway(t, n)
 	n.Args = nil
 	must(t, n.Start(deadline(t, patience)))
 	unharmed(t, ours)
@@ -97,8 +115,7 @@ func twoClusters(t *testing.T, ours, theirs *lab.Lab) {
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
-		must(t, n.Launch())
-		wantExit(t, n, 78, "another cluster")
+		turnedAway(t, n)
 		n.Args = nil
 		must(t, n.Start(deadline(t, patience)))
 	}
@@ -131,7 +148,7 @@ func TestAddressesChange(t *testing.T) {
 	t.Run("of a node", func(t *testing.T) {
 		n := follower(t, l)
 		must(t, n.Stop())
-		must(t, n.Move("127.0.0.42"))
+		must(t, n.Move(lab.Loopback()))
 		must(t, n.Start(deadline(t, patience)))
 		wantMoved(t, l, n)
 	})
@@ -139,8 +156,8 @@ func TestAddressesChange(t *testing.T) {
 		for _, n := range l.Nodes {
 			must(t, n.Stop())
 		}
-		for i, n := range l.Nodes {
-			must(t, n.Move(fmt.Sprintf("127.0.0.%d", 51+i)))
+		for _, n := range l.Nodes {
+			must(t, n.Move(lab.Loopback()))
 		}
 		for _, n := range l.Nodes {
 			must(t, n.Launch())

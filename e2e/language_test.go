@@ -29,6 +29,7 @@ func TestLanguage(t *testing.T) {
 		"changed paths":          changedPaths,
 		"retry":                  retries,
 		"timeouts":               stepTimeout,
+		"resources.disk":         diskLimit,
 		"allow_failure":          allowFailure,
 		"manual":                 manual,
 		"concurrency":            concurrency,
@@ -123,11 +124,11 @@ services:
     image: `+busyboxImage+`
     env: {WORD: served}
     command: [sh, -c, 'mkdir /www; echo "$WORD" > /www/index.html; sleep 1; exec httpd -f -p 8080 -h /www']
-    ready: {port: 8080, timeout: 60s}
+    ready: {port: 8080, timeout: 5m}
   - name: side
     image: `+busyboxImage+`
     command: 'sleep 1; touch /tmp/up; exec sleep 600'
-    ready: {command: [test, -e, /tmp/up], timeout: 60s}
+    ready: {command: [test, -e, /tmp/up], timeout: 5m}
 steps:
   - command: |
       ip=$(nslookup web 127.0.0.11 | awk '/^Address/ {a=$NF} END {print a}')
@@ -139,7 +140,7 @@ steps:
 	if left := e.containers(t, j.ID); len(left) != 0 {
 		t.Errorf("%d containers are left", len(left))
 	}
-	bad := build(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 30s}}]\nsteps: [{command: echo never}]\n")
+	bad := build(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 5m}}]\nsteps: [{command: echo never}]\n")
 	if j := job(t, bad, "build"); bad.Status == fsm.Passed || !strings.Contains(j.Reason, "web") {
 		t.Errorf("a service that ends: %s", outline(bad))
 	}
@@ -277,6 +278,19 @@ steps:
 		t.Errorf("want timeout: %s", outline(b))
 	}
 	says(t, c, j.ID, "told")
+}
+
+func diskLimit(t *testing.T, l *lab.Lab, _ engine) {
+	b := build(t, anyNode(t, l), inBusybox+`
+jobs:
+  fill:
+    resources: {cpu: 100m, memory: 64Mi, disk: 16Mi}
+    steps: [{command: head -c 20000000 /dev/urandom > large; exec sleep 600}]
+`)
+	wantStatus(t, b, fsm.Failed)
+	if j := job(t, b, "fill"); len(j.Attempts) != 1 || !strings.Contains(j.Reason, "disk limit of 16 MiB") {
+		t.Errorf("want one attempt, stopped at its limit: %s", outline(b))
+	}
 }
 
 func allowFailure(t *testing.T, l *lab.Lab, _ engine) {

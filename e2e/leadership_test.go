@@ -16,8 +16,7 @@ import (
 // TestLeadershipMoves takes leadership from a node that lives on.
 func TestLeadershipMoves(t *testing.T) {
 	t.Parallel()
-	// Elections that a busy machine causes would look like those that a death does.
-	l := cluster(t, lab.Options{Args: slices.Concat(quick, []string{"--heartbeat", patientHeartbeat.String()})})
+	l := cluster(t, lab.Options{Args: []string{"--suspect-after", "2s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
 	t.Run("SIGTERM", func(t *testing.T) { handsOver(t, l) })
 	t.Run("SIGSTOP", func(t *testing.T) { deposed(t, l) })
 	t.Run("SIGKILL", func(t *testing.T) { succeeded(t, l) })
@@ -28,15 +27,15 @@ func TestLeadershipMoves(t *testing.T) {
 func handsOver(t *testing.T, l *lab.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := hold(t, l, other)
-	asked := time.Now()
+	before, asked := stood(l), time.Now()
 	must(t, old.Stop())
 	over := time.Now()
 	if err := old.Exit(); err != nil {
 		t.Errorf("the leader's process ended with %v", err)
 	}
 	next := leader(t, l)
-	// An election would take its timeout, 500 ms at the least, from then on.
-	if at := leads(t, next, asked); at.After(over.Add(250 * time.Millisecond)) {
+	// An election would take its timeout from then on, unless somebody sees that the leader is gone.
+	if at := leads(t, next, asked); at.After(over.Add(patientHeartbeat/2)) || stood(l) > before {
 		t.Errorf("%s leads %s after the end of %s: it was elected, not handed over", next.Name, at.Sub(over), old.Name)
 	}
 	h.release(t)
@@ -54,18 +53,10 @@ func handsOver(t *testing.T, l *lab.Lab) {
 func succeeded(t *testing.T, l *lab.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := hold(t, l, other)
-	const stands = "the leader's process is gone, standing for election"
-	before := 0
-	for _, n := range l.Nodes {
-		before += strings.Count(n.Log(), stands)
-	}
+	before := stood(l)
 	must(t, old.Kill())
 	next := leader(t, l)
-	after := 0
-	for _, n := range l.Nodes {
-		after += strings.Count(n.Log(), stands)
-	}
-	if after == before { // the second in line stands too where the first is slow
+	if stood(l) == before { // the second in line stands too where the first is slow
 		t.Errorf("nobody saw it, and %s leads: %s", next.Name, next.Log())
 	}
 	h.release(t)
@@ -76,6 +67,14 @@ func succeeded(t *testing.T, l *lab.Lab) {
 	}
 	must(t, old.Start(deadline(t, patience)))
 	settle(t, l)
+}
+
+// stood counts how often a node has stood for election since it saw that the leader is gone.
+func stood(l *lab.Lab) (times int) {
+	for _, n := range l.Nodes {
+		times += strings.Count(n.Log(), "the leader's process is gone, standing for election")
+	}
+	return times
 }
 
 // leads is when a node began to lead after a moment, by its log.

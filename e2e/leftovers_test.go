@@ -24,7 +24,7 @@ import (
 )
 
 // within is how long after a crash nothing may be left whose attempt does not live.
-const within = 60 * time.Second
+const within = time.Minute
 
 // TestNoLeftovers kills narwhal while jobs with services run, and the container of
 // one of them. When narwhal is back nothing is left of the dead attempts in the
@@ -35,7 +35,7 @@ func TestNoLeftovers(t *testing.T) {
 	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
 	n, c, r := l.Nodes[0], anyNode(t, l), repository(t)
 	const file = `
-services: [{name: web, image: ` + busyboxImage + `, command: [httpd, -f, -p, "8080"], ready: {port: 8080, timeout: 60s}}]
+services: [{name: web, image: ` + busyboxImage + `, command: [httpd, -f, -p, "8080"], ready: {port: 8080, timeout: 5m}}]
 steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 `
 	dying := trigger(t, c, r, commit(t, r, inBusybox+file))
@@ -92,10 +92,12 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	wantStatus(t, ended(t, c, living.ID), fsm.Passed)
 	ended(t, c, dying.ID)
 	// It may have been canceled while its services were made: that goes as well.
+	limit = deadline(t, within)
 	gone("a second attempt to go", func(ctx context.Context) error {
 		return e.holds(ctx, fsm.AttemptRef{Job: dies.ID, N: 2})
 	})
 	// The workspace goes once the result is on its way.
+	limit = deadline(t, within)
 	gone("what the one that lived has left to go", func(ctx context.Context) error {
 		return e.attemptLeft(ctx, n, fsm.AttemptRef{Job: lives.ID, N: 1})
 	})

@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,16 +97,19 @@ jobs:
 		{"size", "1000 CPU", fsm.ReasonCPU},
 	} {
 		for _, n := range l.Nodes {
-			x, err := nodeClient(t, n).Why(deadline(t, patience), job(t, b, tt.job).ID)
-			must(t, err)
-			if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
-				t.Fatalf("%s, at %s: want a reason a node and that no node ever can: %+v", tt.job, n.Name, x)
-			}
-			for _, reason := range x.Reasons[:len(l.Nodes)] {
-				if reason.Code != tt.code || !reason.Never || !strings.Contains(reason.Message, tt.message) {
-					t.Errorf("%s, at %s: %+v", tt.job, n.Name, reason)
+			await(t, fmt.Sprintf("%s to say why job %s waits", n.Name, tt.job), func(ctx context.Context) (bool, error) {
+				x, err := nodeClient(t, n).Why(ctx, job(t, b, tt.job).ID)
+				if err != nil {
+					return false, err
 				}
-			}
+				said := fmt.Errorf("want a reason a node and that no node ever can: %+v", x)
+				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
+					return false, said
+				}
+				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool { // a node that was not heard for a while has another
+					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
+				}), said
+			})
 		}
 	}
 	x, err := c.Why(deadline(t, patience), job(t, b, "needs").ID)

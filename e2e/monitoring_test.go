@@ -2,13 +2,15 @@ package e2e
 
 import (
 	"compress/gzip"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -34,26 +36,33 @@ var sooner = map[string][2]string{
 	"NarwhalEventsWait":         {"> 1000", "> 0"},
 }
 
+// TestAlertsInTheirOwnTime holds the rules as they are, whose times no test could wait for, to
+// made-up series.
+func TestAlertsInTheirOwnTime(t *testing.T) {
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 // TestMonitoring has a real Prometheus watch a cluster by the alert rules and the
 // dashboard of the docs. Each alert is made to fire.
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	alerts, rules := quickRules(t)
-	dark, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, dark.Close()) // where the broker should be, nobody answers
+	dark := lab.Loopback() + ":5672" // where the broker should be, nobody answers
 	spans := newSpans(t)
 	l := cluster(t, lab.Options{Args: []string{
-		"--suspect-after", "2s", "--lost-after", "4s", "--amqp", "amqp://u:p@" + dark.Addr().String() + "/", "--otlp", spans.url,
+		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + dark + "/", "--otlp", spans.url,
 	}})
 	full, err := l.Add(deadline(t, patience), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
 	must(t, err)
 	settle(t, l)
 	p := watch(t, l, rules)
 	var fired []string
-	fires := func(alert string) sample {
+	fires := func(alert string, about ...*lab.Node) {
+		t.Helper()
 		fired = append(fired, alert)
-		return p.fires(t, alert)
+		p.fires(t, alert, about...)
 	}
 
 	c, r := anyNode(t, l), repository(t)
@@ -68,17 +77,13 @@ func TestMonitoring(t *testing.T) {
 	trigger(t, c, r, commit(t, r, "labels: {zone: nowhere}\nsteps: [{command: 'true'}]\n"))
 	fires("NarwhalQueueStuck")
 	fires("NarwhalEventsWait")
-	if about := fires("NarwhalDiskFull").Metric["instance"]; "http://"+about != full.API {
-		t.Errorf("the node with a full disk is %s, the alert names %s", full.API, about)
-	}
+	fires("NarwhalDiskFull", full)
 	t.Run("dashboard", func(t *testing.T) { dashboard(t, p) })
 
 	long := trigger(t, c, r, commit(t, r, "steps: [{command: sleep 600}]\n"))
 	victim := nodeOf(t, l, running(t, c, long.ID, "build").Node)
 	must(t, victim.Crash())
-	if about := fires("NarwhalNodeDown").Metric["instance"]; "http://"+about != victim.API {
-		t.Errorf("the node that is down is %s, the alert names %s", victim.API, about)
-	}
+	fires("NarwhalNodeDown", victim)
 	fires("NarwhalVoterMissing")
 	fires("NarwhalJobsLostTheirNodes")
 	if victim == leader(t, l) {
@@ -156,35 +161,32 @@ func dashboard(t *testing.T, p prometheus) {
 			if strings.Contains(target.Expr, "docker") { // the cluster runs plain processes
 				continue
 			}
-			got, err := p.ask(t.Context(), filled.Replace(target.Expr))
-			if err != nil || len(got) == 0 {
-				t.Errorf("%s: %s gives %d series, error %v", panel.Title, target.Expr, len(got), err)
-			}
+			await(t, "something to draw for "+panel.Title, func(ctx context.Context) (bool, error) {
+				got, err := p.ask(ctx, filled.Replace(target.Expr))
+				return len(got) > 0, errors.Join(fmt.Errorf("%s gives nothing", target.Expr), err)
+			})
 		}
 	}
 }
 
-// loops asks the leader what its loops do.
+// loops asks the leader what its loops do, until the dispatcher is seen at its work: it may be
+// in what it calls.
 func loops(t *testing.T, n *lab.Node) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, n.API+"/debug/status", nil)
-	must(t, err)
-	req.Header.Set("Authorization", "Bearer "+n.Token)
-	resp, err := http.DefaultClient.Do(req)
-	must(t, err)
-	defer func() { _ = resp.Body.Close() }()
-	var status struct {
-		Loops []struct {
-			Stage, Loop string
-			At          []struct{ In string }
+	await(t, "the leader's dispatcher to be among its loops", func(context.Context) (bool, error) {
+		var status struct {
+			Loops []struct {
+				Stage, Loop string
+				At          []struct{ In string }
+			}
 		}
-	}
-	must(t, json.NewDecoder(resp.Body).Decode(&status))
-	for _, l := range status.Loops {
-		if l.Stage == "leader" && l.Loop == "dispatcher" && strings.HasPrefix(l.At[0].In, "sched.") {
-			return
+		must(t, json.Unmarshal([]byte(fetch(t, n.API+"/debug/status", n.Token)), &status))
+		for _, l := range status.Loops {
+			if l.Stage == "leader" && l.Loop == "dispatcher" && len(l.At) > 0 && strings.HasPrefix(l.At[0].In, "sched.") {
+				return true, nil
+			}
 		}
-	}
-	t.Errorf("the leader's dispatcher is not among its loops: %+v", status.Loops)
+		return false, fmt.Errorf("they are %+v", status.Loops)
+	})
 }
 
 // spans is a collector that remembers the spans that it is sent: their names, and their

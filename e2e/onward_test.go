@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestPageOutlivesItsNode kills the node that serves a page while it is watched: a log goes
-// on with no line missing and none twice, and the page of builds goes on too.
+// on with no line missing and none twice. The page of builds goes on from one that is frozen.
 func TestPageOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, lab.Options{})
@@ -53,7 +54,7 @@ steps:
 	b.until("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
 	ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: echo again}]\n")).ID)
 	b.until("the page to know other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
-	must(t, serves.Kill())
+	must(t, serves.Signal(syscall.SIGSTOP)) // it closes nothing, as one without power
 	next := trigger(t, c, r, commit(t, r, small+"steps: [{command: sleep 600}]\n"))
 	b.until("a build that is new", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
 	if eval[int](b, `[...document.querySelectorAll("form[method=post]")].filter((f) => f.checkVisibility()).length`) != 0 {
@@ -62,6 +63,7 @@ steps:
 	_, err = c.CancelBuild(deadline(t, patience), next.ID)
 	must(t, err)
 	b.until("its end", `document.querySelector("ol.builds li:first-child .canceled") !== null`)
+	must(t, serves.Signal(syscall.SIGCONT))
 	b.wantNoProblems()
 }
 

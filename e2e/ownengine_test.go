@@ -104,7 +104,7 @@ func TestFrozenJobs(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, lab.Options{Nodes: 1})
 	c, r := anyNode(t, l), repository(t)
-	const hangs = "{timeout: 5s, steps: [{command: 'echo up; sleep 600'}]}\n"
+	const hangs = "{timeout: 30s, steps: [{command: 'echo up; sleep 600'}]}\n"
 	made := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))
 	for name, freeze := range map[string]func(id string, pid int) error{
 		"paused":  func(id string, _ int) error { return e.api.ContainerPause(deadline(t, patience), id) },

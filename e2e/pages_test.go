@@ -2,13 +2,16 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
@@ -31,6 +34,7 @@ func TestPages(t *testing.T) {
 
 	b.do(chromedp.Navigate(at + "/nodes"))
 	b.until("how busy each machine is", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
+	t.Run("cluster", b.with(func(t *testing.T) { clusterWithoutNode(t, b, n) }))
 	b.do(chromedp.Navigate(at + "/"))
 	t.Run("builds", b.with(func(t *testing.T) { liveBuilds(t, l, b, at) }))
 	t.Run("log", b.with(func(t *testing.T) { liveLog(t, l, b, r, at) }))
@@ -39,6 +43,15 @@ func TestPages(t *testing.T) {
 	b.click(".top form button")
 	b.do(chromedp.WaitVisible("#token"))
 	b.wantNoProblems()
+}
+
+// clusterWithoutNode kills the node that serves the page of the cluster: the page says that
+// it is old, until the node is back.
+func clusterWithoutNode(t *testing.T, b *tab, n *lab.Node) {
+	must(t, n.Kill())
+	b.until("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
+	must(t, n.Start(deadline(t, patience)))
+	b.until("the page to be as things stand", `document.querySelector("#stale") === null`)
 }
 
 // liveBuilds has builds come about under the page of builds, goes to one by keys, and
@@ -174,41 +187,116 @@ steps:
 	}
 }
 
-// longLog has all of 100,000 lines on a page, and finds one of them.
+// longLog looks at 100,000 lines of which the page has some: others come when they are
+// scrolled to, linked to and found.
 func longLog(t *testing.T, l *lab.Lab, b *tab, at string) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, small+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}]\n"))
+	made := trigger(t, c, r, commit(t, r, small+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
 	b1 := ended(t, c, made.ID)
-	wantStatus(t, b1, fsm.Passed)
+	wantStatus(t, b1, fsm.Failed)
 	id := job(t, b1, "build").ID
-	b.do(chromedp.Navigate(at+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
-	want := strings.Count(logText(t, c, id), "\n")
-	if got := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); got != want || want < 99_900 {
-		t.Errorf("the page has %d lines, the log %d", got, want)
+	all := strings.Split(logText(t, c, id), "\n")
+	path := at + "/jobs/" + id.String() + "/log"
+	b.do(chromedp.Navigate(path), chromedp.WaitVisible("#lines"))
+	const size = `performance.getEntriesByType("navigation")[0].transferSize`
+	if got := eval[int](b, size); got == 0 || got > 100_000 {
+		t.Errorf("the page has %d bytes", got)
 	}
-	b.do(chromedp.SendKeys("#find", "number 98765 of\r"))
-	b.until("the line", `document.querySelector(".hit.now")?.textContent.endsWith("this is line number 98765 of the log")`)
-	b.until("it to be in view", `(() => { const r = document.querySelector(".hit.now").getBoundingClientRect(); return r.top >= 0 && r.bottom <= innerHeight })()`)
-	t.Log("load (ms): " + eval[string](b, `(() => { const n = performance.getEntriesByType("navigation")[0]; return ["responseStart", "responseEnd", "domInteractive", "loadEventEnd"].map((k) => k + "=" + Math.round(n[k])).join(" ") + " kb=" + Math.round(n.transferSize / 1024) })()`))
+	if got := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); got > 5000 {
+		t.Errorf("the page has %d lines at once", got)
+	}
+	// inView is the first line that a reader sees whole, below what sticks to the top.
+	const inView = `(() => { for (const p of document.querySelectorAll(".chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
+	settled := func(what string) {
+		t.Helper()
+		b.until(what, `(() => {
+  const close = [...document.querySelectorAll(".later")].some((d) => { const r = d.getBoundingClientRect(); return r.height > 0 && r.bottom > -1000 && r.top < innerHeight + 1000 });
+  return !close && `+inView+` !== null;
+})()`)
+	}
+
+	// The step that passed is folded. Its middle is scrolled to.
+	b.click("#step-0 summary")
+	settled("the top of a step that is opened")
+	for _, share := range []string{"0.5", "0.2", "0.9"} {
+		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+share+`) })()`, nil))
+		b.until("lines where one has scrolled to", inView+` !== null`)
+		before := eval[[]any](b, inView)
+		n := int(before[0].(float64))
+		if before[2] != all[n-1] {
+			t.Errorf("line %d is %q, in the log %q", n, before[2], all[n-1])
+		}
+		settled("the lines around them")
+		if now := eval[float64](b, fmt.Sprintf(`Math.round(document.getElementById("L%d").getBoundingClientRect().top)`, n)); now != before[1] {
+			t.Errorf("line %d was at %v, and has moved to %v as others came", n, before[1], now)
+		}
+	}
+
+	const seen = `(p) => { const r = p.getBoundingClientRect(); return r.top >= 0 && r.bottom <= innerHeight }`
+	b.do(chromedp.SendKeys("#find", "NUMBER 54321 of\r"))
+	b.until("the line that was looked for", `[...document.querySelectorAll(".hit.now")].some((p) => p.textContent.endsWith("this is line number 54321 of the log") && (`+seen+`)(p))`)
+	b.do(chromedp.SendKeys("#find", kb.Escape), chromedp.SendKeys("#find", "number 7777"))
+	b.until("how often there is one", `document.querySelector("#found").textContent === "11 lines"`)
+	b.do(chromedp.SendKeys("#find", "\r"))
+	b.until("the first", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
+	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(input.ModifierShift)))
+	b.until("the last, which is before it", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
+	if got := b.text(".now"); len(got) != 1 {
+		t.Errorf("one stands at %q", got)
+	}
+
+	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + seen + `)(p) })()`
+	b.click("#failure")
+	b.until("the first failure", target+` && document.querySelector("p:target").textContent.includes("the end")`)
+	b.do(chromedp.Evaluate(`location.hash = "#L33333"`, nil))
+	b.until("a line that is linked to", target)
+	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path+"#L66666"))
+	b.until("a line that a link from elsewhere leads to", target)
+	settled("the lines around it")
+	b.until("it to have stayed", target)
+
+	b.scripts(false)
+	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path))
+	b.awaitText("the end")
+	b.do(chromedp.Evaluate(`document.querySelector("#step-0").open = true`, nil))
+	b.awaitText("are left out here: the whole log is there as text")
+	b.scripts(true)
 }
 
-// endlessLog watches a job print more than a page holds: its end is there, and what was left
-// out for it is told.
+// endlessLog watches a job print more than a page holds: its end is there, and what made room
+// for it comes again.
 func endlessLog(t *testing.T, l *lab.Lab, b *tab, at string) {
 	c, r, sign := anyNode(t, l), repository(t), filepath.Join(t.TempDir(), "sign")
 	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+sign+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
 	id := running(t, c, made.ID, "build").ID
 	await(t, "the first lines", func(context.Context) (bool, error) { return strings.Contains(logText(t, c, id), "early 100700\n"), nil })
-	b.do(chromedp.Navigate(at+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#cut"))
+	b.do(chromedp.Navigate(at+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
 	b.until("a live connection", `document.querySelector("#link").textContent === "live"`)
+	b.do(chromedp.SendKeys("#find", " 77777"))
+	b.until("the line that is there", `document.querySelector("#found").textContent === "1 lines"`)
 	must(t, os.WriteFile(sign, nil, 0o600))
 	b.until("the end", `document.querySelector("#lines").dataset.ended !== undefined`)
-	shown := eval[[]int](b, `(() => {
-  const lines = [...document.querySelectorAll("#lines .chunk p")];
-  return [lines.length, Number(document.getElementById("left-out").textContent), Number(lines[0].id.slice(1)), Number(lines.at(-1).id.slice(1))];
+	b.until("the line that has come", `document.querySelector("#found").textContent === "2 lines"`)
+	all := strings.Split(strings.TrimSuffix(logText(t, c, id), "\n"), "\n")
+	b.until("the last line in view", fmt.Sprintf(`document.querySelector("#L%d")?.getBoundingClientRect().bottom <= innerHeight`, len(all)))
+	if n := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); n > 25_000 {
+		t.Errorf("the page holds %d lines", n)
+	}
+	missing := eval[int](b, `(() => {
+  let next = 1;
+  for (const c of document.querySelectorAll("#lines .chunk")) {
+    const [from, to] = c.dataset.from && c.classList.contains("later") ? [c.dataset.from, c.dataset.to] : [c.firstElementChild.id.slice(1), c.lastElementChild.id.slice(1)];
+    if (Number(from) !== next) return next;
+    next = Number(to) + 1;
+  }
+  return next;
 })()`)
-	all := strings.Count(logText(t, c, id), "\n")
-	if n, out := shown[0], shown[1]; n+out != all || n > 200_500 || out == 0 || shown[2] != out+1 || shown[3] != all {
-		t.Errorf("of %d lines the page has %d, from %d to %d, and says that %d are left out", all, n, shown[2], shown[3], out)
+	if missing != len(all)+1 {
+		t.Errorf("the page has neither line %d of %d nor room for it", missing, len(all))
+	}
+	b.do(chromedp.Evaluate(`location.hash = "#L150000"`, nil))
+	b.until("a line that had made room", `document.querySelector("p:target")?.id === "L150000"`)
+	if got := eval[string](b, `document.querySelector("p:target").lastChild.textContent`); got != all[149_999] {
+		t.Errorf("it is %q, in the log %q", got, all[149_999])
 	}
 }

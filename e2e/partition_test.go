@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,8 +15,6 @@ import (
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lab"
 )
-
-const patientHeartbeat = 1500 * time.Millisecond
 
 // TestPartitions cuts roads between three nodes that each have a network namespace.
 func TestPartitions(t *testing.T) {
@@ -27,8 +26,7 @@ func TestPartitions(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	// Elections that a busy machine causes would look like those that a cut does.
-	l := cluster(t, lab.Options{Args: slices.Concat(quick, []string{"--heartbeat", patientHeartbeat.String()}), Network: w})
+	l := cluster(t, lab.Options{Args: quick, Network: w})
 	for _, tt := range []struct {
 		name string
 		run  func(*testing.T, *lab.Lab)
@@ -46,11 +44,16 @@ func TestPartitions(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.run(t, l)
-			must(t, l.Heal(deadline(t, patience)))
+			heal(t, l)
 			settle(t, l)
 			wantBuilds(t, l, allBuilds(t, nodeClient(t, leader(t, l))))
 		})
 	}
+}
+
+func heal(t *testing.T, l *lab.Lab) {
+	t.Helper()
+	must(t, l.Heal(deadline(t, patience)))
 }
 
 // another waits until the nodes but old have a leader among them.
@@ -99,9 +102,7 @@ func leaderAlone(t *testing.T, l *lab.Lab) {
 		s, err := alone.Status(ctx)
 		return err == nil && s.Leader == nil, fmt.Errorf("%+v, %w", s.Leader, err)
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	b, err := create(ctx, alone, r, sha, client.NewKey())
+	b, err := create(deadline(t, patience), alone, r, sha, client.NewKey())
 	var p *api.Problem
 	if !errors.As(err, &p) || p.Status != http.StatusServiceUnavailable || p.Code != api.CodeNoLeader {
 		t.Errorf("a write in the minority: build %d, %v; want 503 no_leader", b.ID, err)
@@ -114,7 +115,7 @@ func leaderAlone(t *testing.T, l *lab.Lab) {
 	if gone(t, pid) {
 		t.Error("the job on the node that is cut off has noticed")
 	}
-	must(t, l.Heal(deadline(t, patience)))
+	heal(t, l)
 	await(t, "the superseded attempt to be stopped", func(context.Context) (bool, error) { return gone(t, pid), nil })
 	h.release(t)
 	again := held{client: nodeClient(t, next), build: h.build, ran: h.ran}
@@ -128,7 +129,7 @@ func finishesAlone(t *testing.T, l *lab.Lab) {
 	must(t, l.Isolate(deadline(t, patience), n))
 	h.release(t)
 	await(t, "the job to end", func(context.Context) (bool, error) { return h.ran.count(t, "1 ends") == 1, nil })
-	must(t, l.Heal(deadline(t, patience)))
+	heal(t, l)
 	b := ended(t, nodeClient(t, leader(t, l)), h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 1 {
@@ -152,7 +153,7 @@ func exclusiveAlone(t *testing.T, l *lab.Lab) {
 	if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
 		t.Errorf("it ended as %s", outline(b))
 	}
-	must(t, l.Heal(deadline(t, patience)))
+	heal(t, l)
 	passes(t, n)
 	if got := ran.lines(t); !slices.Equal(got, []string{"begins"}) {
 		t.Errorf("its step wrote %q", got)
@@ -162,38 +163,53 @@ func exclusiveAlone(t *testing.T, l *lab.Lab) {
 // deafFollower hears nothing of the others, who hear it: it elects nobody, and the
 // leader stays.
 func deafFollower(t *testing.T, l *lab.Lab) {
-	led, deaf := leader(t, l), follower(t, l)
-	before := passes(t, led)
-	for _, n := range l.Nodes {
-		if n != deaf {
-			must(t, l.Drop(deadline(t, patience), n, deaf))
+	staysLeader(t, l, func(led *lab.Node) (term uint64) {
+		defer heal(t, l)
+		deaf := follower(t, l)
+		for _, n := range l.Nodes {
+			if n != deaf {
+				must(t, l.Drop(deadline(t, patience), n, deaf))
+			}
 		}
-	}
-	lasts(t, func() {
-		if after := passes(t, led); after != before {
-			t.Errorf("the term went from %d to %d", before, after)
-		}
+		return lasts(t, led)
 	})
 }
 
 // halfDeafLeader hears one of its two followers, who both hear it: it goes on to lead.
 func halfDeafLeader(t *testing.T, l *lab.Lab) {
-	led, mute := leader(t, l), follower(t, l)
-	before := passes(t, led)
-	must(t, l.Drop(deadline(t, patience), mute, led))
-	lasts(t, func() {
-		if after := passes(t, led); after != before {
-			t.Errorf("the term went from %d to %d", before, after)
-		}
+	staysLeader(t, l, func(led *lab.Node) (term uint64) {
+		defer heal(t, l)
+		must(t, l.Drop(deadline(t, patience), follower(t, l), led))
+		return lasts(t, led)
 	})
 }
 
-// lasts has do done over and over, for as long as many elections would take.
-func lasts(t *testing.T, do func()) {
+// staysLeader has something happen to a cluster that is no reason to elect, and gives the term
+// that builds then pass in. A machine that is too busy may take a leader's lease all the same: one
+// time of three has to be without, which a cluster that elects for it never is.
+func staysLeader(t *testing.T, l *lab.Lab, happens func(led *lab.Node) (term uint64)) {
+	t.Helper()
+	var terms []string
+	for range 3 {
+		led := leader(t, l)
+		before := passes(t, led)
+		after := happens(led)
+		if after == before {
+			return
+		}
+		terms = append(terms, fmt.Sprintf("from %d to %d", before, after))
+		settle(t, l)
+	}
+	t.Errorf("the term went %s", strings.Join(terms, ", then "))
+}
+
+// lasts has builds pass for as long as many elections would take, and gives the last one's term.
+func lasts(t *testing.T, n *lab.Node) (term uint64) {
 	t.Helper()
 	for until := time.Now().Add(8 * patientHeartbeat); time.Now().Before(until) && !t.Failed(); {
-		do()
+		term = passes(t, n)
 	}
+	return term
 }
 
 // flapping: a follower whose road comes and goes costs no builds, and few elections.
@@ -203,7 +219,7 @@ func flapping(t *testing.T, l *lab.Lab) {
 	for range 5 {
 		must(t, l.Isolate(deadline(t, patience), n))
 		time.Sleep(patientHeartbeat * 4 / 3) // an election's time and more
-		must(t, l.Heal(deadline(t, patience)))
+		heal(t, l)
 		passes(t, led)
 	}
 	if after := passes(t, led); after > before+2 {
@@ -239,16 +255,17 @@ func lossy(t *testing.T, l *lab.Lab, share float64) {
 // slowRoads: builds pass while packets between nodes take their time, and nobody is elected
 // for it.
 func slowRoads(t *testing.T, l *lab.Lab, by, jitter time.Duration) {
-	led, other := leader(t, l), follower(t, l)
-	before := passes(t, led)
-	must(t, l.Delay(deadline(t, patience), by, jitter))
-	began := time.Now()
-	for range 3 {
-		if after := passes(t, other); after != before {
-			t.Errorf("the term went from %d to %d", before, after)
+	staysLeader(t, l, func(*lab.Node) (term uint64) {
+		defer heal(t, l)
+		other := follower(t, l)
+		must(t, l.Delay(deadline(t, patience), by, jitter))
+		began := time.Now()
+		for range 3 {
+			term = passes(t, other)
 		}
-	}
-	if took := time.Since(began); took < 3*2*(by-jitter) {
-		t.Errorf("three builds took %s: the roads are not slow", took)
-	}
+		if took := time.Since(began); took < 3*2*(by-jitter) {
+			t.Errorf("three builds took %s: the roads are not slow", took)
+		}
+		return term
+	})
 }

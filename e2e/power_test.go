@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lab"
@@ -110,7 +111,9 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("there still is %v", left))
 	})
-	must(t, os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log"))) // it goes a minute later
+	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // it goes a minute later
+		must(t, err)
+	}
 	if after := first(); !strings.HasPrefix(after, before) {
 		t.Errorf("with its node back the log is\n%sand was\n%s", after, before)
 	}
@@ -120,24 +123,67 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 // fsync: builds take longer, and that is all.
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: slices.Concat(quick, []string{"--heartbeat", patientHeartbeat.String()}), Disks: true})
+	l := cluster(t, lab.Options{Args: quick, Disks: true})
 	for _, tt := range []struct {
 		name string
 		node func(*testing.T, *lab.Lab) *lab.Node
 	}{{"the leader's", leader}, {"a follower's", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
-			n, led := tt.node(t, l), leader(t, l)
-			before := passes(t, led)
-			n.Disk.Slow(400 * time.Millisecond)
-			for range 3 {
-				passes(t, led)
-			}
-			n.Disk.Slow(0)
-			if after := passes(t, led); after != before {
-				t.Errorf("the term went from %d to %d", before, after)
-			}
+			staysLeader(t, l, func(led *lab.Node) (term uint64) {
+				n := tt.node(t, l)
+				n.Disk.Slow(400 * time.Millisecond)
+				for range 3 {
+					passes(t, led)
+				}
+				n.Disk.Slow(0)
+				return passes(t, led)
+			})
 			settle(t, l)
 			wantAgreement(t, l)
 		})
 	}
+}
+
+// TestHangingDisk has the leader's disk answer nothing, as one that is dying does: the leader
+// can't know of its own that it is none, and another leads all the same. Nor can it tell how its
+// job has ended, or begin what it is given: others run that.
+func TestHangingDisk(t *testing.T) {
+	t.Parallel()
+	l := cluster(t, lab.Options{Args: quick, Disks: true})
+	old := leader(t, l)
+	before := passes(t, old)
+	c, r := nodeClient(t, anotherThan(l, old)), repository(t)
+	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
+	h := hold(t, l, old)
+	answer := old.Disk.Hang()
+	defer answer()
+	h.release(t)
+	var made api.Build
+	key := client.NewKey()
+	await(t, "a build to be taken", func(ctx context.Context) (bool, error) { // the old leader keeps who asks it waiting
+		b, err := create(ctx, c, r, sha, key)
+		made = b
+		return err == nil, err
+	})
+	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
+	b := ended(t, c, h.build)
+	wantStatus(t, b, fsm.Passed)
+	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[1].Node == old.ID {
+		t.Errorf("want an attempt that is lost with the disk, and one on another node: %s", outline(b))
+	}
+	await(t, "the others to know why", func(ctx context.Context) (bool, error) {
+		s, err := c.Status(ctx)
+		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
+	})
+	answer()
+	await(t, "the old leader to be back", func(context.Context) (bool, error) {
+		return strings.Contains(old.Log(), "the disk answers again"), nil
+	})
+	settle(t, l)
+	only(t, l, old, func() {
+		if after := passes(t, old); after == before {
+			t.Errorf("nobody was elected: the term is %d", after)
+		}
+	})
+	wantAgreement(t, l)
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -49,10 +48,7 @@ func watch(t *testing.T, l *lab.Lab, rules string) prometheus {
 	})
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600))
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	addr := free.Addr().String()
-	must(t, free.Close())
+	addr := lab.Loopback() + ":9090"
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", addr, "--log.level", "warn")
 	log := &strings.Builder{}
@@ -67,7 +63,7 @@ func watch(t *testing.T, l *lab.Lab, rules string) prometheus {
 	})
 	p := prometheus{"http://" + addr}
 	await(t, "Prometheus to see every node", func(ctx context.Context) (bool, error) {
-		got, err := p.ask(ctx, "narwhal_state_index")
+		got, err := p.ask(ctx, "up == 1")
 		return len(got) == len(l.Nodes), err
 	})
 	return p
@@ -97,14 +93,15 @@ func (p prometheus) ask(ctx context.Context, expr string) ([]sample, error) {
 	return answer.Data.Result, nil
 }
 
-// fires waits until an alert does, and gives what it is about.
-func (p prometheus) fires(t *testing.T, alert string) sample {
+// fires waits until an alert does, of a node where one is given.
+func (p prometheus) fires(t *testing.T, alert string, about ...*lab.Node) {
 	t.Helper()
-	var got []sample
+	expr := fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q", alert, "firing")
+	for _, n := range about {
+		expr += fmt.Sprintf(",instance=%q", strings.TrimPrefix(n.API, "http://"))
+	}
 	await(t, alert+" to fire", func(ctx context.Context) (bool, error) {
-		var err error
-		got, err = p.ask(ctx, fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q}", alert, "firing"))
-		return len(got) > 0, err
+		got, err := p.ask(ctx, expr+"}")
+		return len(got) > 0, errors.Join(fmt.Errorf("%s} gives nothing", expr), err)
 	})
-	return got[0]
 }

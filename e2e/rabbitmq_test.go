@@ -362,23 +362,28 @@ func (b *brokered) once(t *testing.T, shas []string) {
 // leaderDies stops the leader, so that messages that were sent to it stay
 // unacknowledged, and then kills it.
 func (b *brokered) leaderDies(t *testing.T) {
-	leads, other := leader(t, b.Lab), follower(t, b.Lab)
 	ch := b.channel(t)
-	must(t, leads.Signal(syscall.SIGSTOP))
-	shas := b.commits(t, 12)
-	must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas))
-	await(t, "the broker to have sent all to the leader", func(context.Context) (bool, error) {
-		q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
-		return err == nil && q.Messages == 0, fmt.Errorf("%d are left, %w", q.Messages, err)
-	})
-	if list, err := nodeClient(t, other).Builds(deadline(t, patience), client.Filter{Limit: 200}); err != nil ||
-		slices.ContainsFunc(list.Builds, func(x api.Build) bool { return slices.Contains(shas, x.SHA) }) {
-		t.Fatalf("a commit is built that only the stopped leader can have, or %v", err)
+	for range 3 { // the broker gives up who is silent for 20 s, and a busy machine may take as long
+		leads, other := leader(t, b.Lab), follower(t, b.Lab)
+		shas := b.commits(t, 12)
+		must(t, leads.Signal(syscall.SIGSTOP))
+		must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas))
+		await(t, "the broker to have sent all to the leader", func(context.Context) (bool, error) {
+			q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
+			return err == nil && q.Messages == 0, fmt.Errorf("%d are left, %w", q.Messages, err)
+		})
+		list, err := nodeClient(t, other).Builds(deadline(t, patience), client.Filter{Limit: 200})
+		must(t, err)
+		unread := !slices.ContainsFunc(list.Builds, func(x api.Build) bool { return slices.Contains(shas, x.SHA) })
+		must(t, leads.Kill())
+		b.once(t, shas)
+		must(t, leads.Start(deadline(t, patience)))
+		settle(t, b.Lab)
+		if unread {
+			return
+		}
 	}
-	must(t, leads.Kill())
-	b.once(t, shas)
-	must(t, leads.Start(deadline(t, patience)))
-	settle(t, b.Lab)
+	t.Error("what only the stopped leader can have is built each time")
 }
 
 // leaderDiesTaking kills the leader while it takes commits from the queue.

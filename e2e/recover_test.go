@@ -80,9 +80,7 @@ func TestMajorityIsLost(t *testing.T) {
 	b, err := c.Build(deadline(t, patience), before.ID)
 	must(t, err)
 	wantStatus(t, b, fsm.Passed)
-	if ran := nodesOf(t, c, 9); !slices.Contains(ran, follower.ID) {
-		t.Errorf("jobs ran on %v, and not on %s, which followed", ran, follower.ID)
-	}
+	only(t, l, follower, func() { nodesOf(t, c, 1) })
 	must(t, lost.Launch())
 	wantExit(t, lost, 78, "recovered without this node")
 }
@@ -111,9 +109,7 @@ func TestVoterIsReplaced(t *testing.T) {
 	awaitRole(t, l, next, "voter")
 	must(t, dead.Start(deadline(t, patience)))
 	settle(t, l)
-	if ran := nodesOf(t, anyNode(t, l), 12); !slices.Contains(ran, dead.ID) {
-		t.Errorf("jobs ran on %v, and not on %s, which came back", ran, dead.ID)
-	}
+	only(t, l, dead, func() { nodesOf(t, anyNode(t, l), 1) })
 	must(t, leader(t, l).Kill()) // without the new voter there would be no majority now
 	nodesOf(t, anyNode(t, l), 1)
 }

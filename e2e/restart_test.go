@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,27 +45,35 @@ func TestProcessIsNotTheJob(t *testing.T) {
 	}
 }
 
-// TestOneOfThreeRestarts is the same with one of three nodes. When it is back before it
-// counts as lost, nothing has happened. Later than that its jobs have run elsewhere, and
-// what it still runs of them goes.
+// TestOneOfThreeRestarts is the same with one of three nodes, whose machine is there all the
+// time. When narwhal is back within --restart-within, nothing has happened. Later than that its
+// jobs have run elsewhere, and what it still runs of them goes.
 func TestOneOfThreeRestarts(t *testing.T) {
 	t.Parallel()
-	for lost, aways := range map[string][]time.Duration{"1m": {5 * time.Second}, "15s": {30 * time.Second}} {
-		t.Run("lost after "+lost, func(t *testing.T) {
-			l, e := dockerCluster(t, lab.Options{Args: []string{"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", lost}}) // two nodes take the jobs, the third could
-			for _, away := range aways {
-				t.Run("away for "+away.String(), func(t *testing.T) { oneOfThree(t, l, e, away, lost == "15s") })
-			}
+	for when, within := range map[string]string{"in time": "10m", "too late": "0s"} {
+		t.Run(when, func(t *testing.T) {
+			l, e := dockerCluster(t, lab.Options{Args: []string{ // two nodes take the jobs, the third could
+				"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", "30s", "--restart-within", within,
+			}})
+			oneOfThree(t, l, e, when == "too late")
 		})
 	}
 }
 
-func oneOfThree(t *testing.T, l *lab.Lab, e engine, away time.Duration, late bool) {
+func oneOfThree(t *testing.T, l *lab.Lab, e engine, late bool) {
 	made := twenty(t, l)
 	n := busyFollower(t, l, made)
 	must(t, n.Kill())
 	letGo(t, l, made)
-	pass(t, away)
+	if late {
+		until(t, anyNode(t, l), made.ID, "its jobs on the dead node are lost", func(b api.Build) bool {
+			return !slices.ContainsFunc(b.Jobs, func(j api.Job) bool {
+				return j.Kind == fsm.KindRun && j.Attempts[0].Node == n.ID && j.Attempts[0].Cause != fsm.CauseNodeLost
+			})
+		})
+	} else {
+		pass(t, 40*time.Second)
+	}
 	must(t, n.Start(deadline(t, patience)))
 	settle(t, l)
 	c := anyNode(t, l)

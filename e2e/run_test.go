@@ -155,6 +155,27 @@ func TestRunInterrupted(t *testing.T) {
 func TestRunKilled(t *testing.T) {
 	t.Parallel()
 	h := checkoutHere(t, untilStopped)
+	h.killAndGoOn(t)
+}
+
+// TestSecondRunKilled is of one beside another, which has the checkout's folder.
+func TestSecondRunKilled(t *testing.T) {
+	t.Parallel()
+	h := checkoutHere(t, untilStopped)
+	first := h.run(t)
+	first.until(t, "| begun")
+	had := len(h.left(t))
+	h.killAndGoOn(t)
+	if left := h.left(t); len(left) != had {
+		t.Errorf("left are %q, and the first run had %d", left, had)
+	}
+	must(t, first.cmd.Process.Signal(os.Interrupt))
+	_, _ = first.end(t)
+}
+
+// killAndGoOn kills a run, and has another one in its place.
+func (h here) killAndGoOn(t *testing.T) {
+	t.Helper()
 	r := h.run(t)
 	r.until(t, "| begun")
 	must(t, r.cmd.Process.Kill())

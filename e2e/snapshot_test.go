@@ -25,13 +25,7 @@ func TestSnapshotBringsTheClusterBack(t *testing.T) {
 	before := ended(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, before, fsm.Passed)
 
-	dir := t.TempDir()
-	saved, phrase := filepath.Join(dir, "narwhal.snapshot"), filepath.Join(dir, "phrase")
-	must(t, os.WriteFile(phrase, []byte("correct horse battery\n"), 0o600))
-	talk := []string{"--addr", n.API, "--data-dir", n.Dir}
-	if _, stderr, code := cli(t, nil, append([]string{"snapshot", "save", saved, "--passphrase-file", phrase}, talk...)...); code != 0 {
-		t.Fatalf("save: exit status %d, %s", code, stderr)
-	}
+	saved, phrase := savedCluster(t, n)
 	if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file: %v, %v", info, err)
 	}
@@ -76,6 +70,42 @@ func TestSnapshotBringsTheClusterBack(t *testing.T) {
 	must(t, old.Launch())
 	wantExit(t, old, 78, "recovered without this node")
 	damagedSnapshots(t, home)
+}
+
+// savedCluster saves the cluster of a node that runs.
+func savedCluster(t *testing.T, n *lab.Node) (file, phrase string) {
+	t.Helper()
+	dir := t.TempDir()
+	file, phrase = filepath.Join(dir, "narwhal.snapshot"), filepath.Join(dir, "phrase")
+	must(t, os.WriteFile(phrase, []byte("correct horse battery\n"), 0o600))
+	_, stderr, code := cli(t, nil, "snapshot", "save", file, "--passphrase-file", phrase, "--addr", n.API, "--data-dir", n.Dir)
+	if code != 0 {
+		t.Fatalf("save: exit status %d, %s", code, stderr)
+	}
+	return file, phrase
+}
+
+// TestRestoredNodeMixesNoLogs restores a node where it is: what it has forgotten ran under the
+// numbers of what comes next, and its log still lies there.
+func TestRestoredNodeMixesNoLogs(t *testing.T) {
+	t.Parallel()
+	l := cluster(t, lab.Options{Nodes: 1, Args: quick})
+	n, r := l.Nodes[0], repository(t)
+	saved, phrase := savedCluster(t, n)
+	forgotten := trigger(t, nodeClient(t, n), r, commit(t, r, small+"steps: [{command: sleep 60}]\n"))
+	running(t, nodeClient(t, n), forgotten.ID, "build")
+	must(t, n.Kill())
+	if _, stderr, code := cli(t, nil, "snapshot", "restore", saved, "--passphrase-file", phrase, "--data-dir", n.Dir, "--yes"); code != 0 {
+		t.Fatalf("restore: exit status %d, %s", code, stderr)
+	}
+	must(t, n.Start(deadline(t, patience)))
+	c := nodeClient(t, n)
+	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: echo two}]\n")).ID)
+	wantStatus(t, b, fsm.Passed)
+	id := b.Jobs[len(b.Jobs)-1].ID
+	if text := logText(t, c, id); b.ID != forgotten.ID || strings.Count(text, "checked out") != 1 || !strings.Contains(text, "two") {
+		t.Errorf("build %d, after %d was forgotten, says:\n%s", b.ID, forgotten.ID, text)
+	}
 }
 
 // damagedSnapshots damages the snapshot that a node's log begins from: it is refused, and

@@ -23,7 +23,7 @@ import (
 // there is a build at every stage of its life. All end as if nothing had been, once.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--suspect-after", "5s", "--lost-after", "8s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
+	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", "30s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
 	for whom, role := range []string{"the leader", "a follower", "the runner"} {
 		t.Run(role+" is killed", func(t *testing.T) { strike(t, l, syscall.SIGKILL, whom) })
 		t.Run(role+" is stopped", func(t *testing.T) { strike(t, l, syscall.SIGSTOP, whom) })

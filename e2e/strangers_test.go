@@ -25,7 +25,8 @@ func TestStrangers(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
-	l := cluster(t, lab.Options{Args: []string{"--webhook-secret-file", file}})
+	// Where other sites are too: a browser sends them the same cookies then.
+	l := cluster(t, lab.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
 	n := follower(t, l)
 	b := newTab(t)
 	t.Run("sign-in code", b.with(func(t *testing.T) { codeIsSpent(t, b, n) }))

@@ -10,11 +10,12 @@ import (
 )
 
 // TestLeaderDiesAfterANode kills a node that runs a job and, while its lease runs out, the
-// leader that counts: the next one goes on counting, and the job runs elsewhere within the
-// 20 s of the promise, which a lease that began anew would go beyond.
+// leader that counts: the next one goes on counting, and the job runs elsewhere once
+// that is over, which would take half as long again with a lease that began anew.
 func TestLeaderDiesAfterANode(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 4}) // three of them vote; with the leases that nodes have by default
+	const lease = 45 * time.Second
+	l := cluster(t, lab.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them vote
 	nodes, err := anyNode(t, l).Nodes(deadline(t, patience))
 	must(t, err)
 	at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool {
@@ -28,7 +29,7 @@ func TestLeaderDiesAfterANode(t *testing.T) {
 
 	must(t, victim.Crash())
 	died := time.Now()
-	time.Sleep(8 * time.Second) // about half of the lease
+	time.Sleep(lease / 2)
 	must(t, led.Crash())
 	leaderless := time.Now()
 	next := leader(t, l)
@@ -52,7 +53,7 @@ func TestLeaderDiesAfterANode(t *testing.T) {
 	}
 	// An election takes a second; what this machine took beyond it is not the lease's.
 	slow := max(0, leads(t, next, died).Sub(leaderless)-time.Second)
-	if took := again.At.Sub(died); took > 20*time.Second+slow {
+	if took := again.At.Sub(died); took > lease*5/4+slow {
 		t.Errorf("it was placed again %s after the death of its node (%s), %s of them for a slow election", took, lost.Reason, slow)
 	}
 }

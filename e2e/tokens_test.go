@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -48,13 +49,15 @@ func TestTokens(t *testing.T) {
 	ctx := deadline(t, patience)
 
 	ci, watcher := mint("ci", "--role", "developer", "--repo", r.Name), mint("watcher")
+	_, err = create(ctx, as(l.Nodes[1], ci), r, sha, client.NewKey())
+	refused(err, "clone_url") // nobody who may build all has said that this is where it is
+	ended(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
 	b := trigger(t, as(l.Nodes[1], ci), r, sha)
 	wantStatus(t, ended(t, as(bare, watcher), b.ID), fsm.Passed)
-	line, err := as(l.Nodes[2], watcher).Timeline(ctx, b.ID)
-	must(t, err)
-	if line.Moments[0].By != "ci" {
-		t.Errorf("the timeline says that %q started the build", line.Moments[0].By)
-	}
+	await(t, "a node that may be behind to tell who started the build", func(ctx context.Context) (bool, error) {
+		line, err := as(l.Nodes[2], watcher).Timeline(ctx, b.ID)
+		return err == nil && line.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
+	})
 	_, err = as(bare, watcher).CancelBuild(ctx, b.ID)
 	refused(err, "role developer")
 	_, err = as(l.Nodes[1], ci).CreateBuild(ctx, api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
@@ -64,11 +67,27 @@ func TestTokens(t *testing.T) {
 
 	session := signIn(t, l.Nodes[1], watcher)
 	for _, n := range l.Nodes {
-		if status := look(t, n, session); status != http.StatusOK {
-			t.Errorf("the session is not good at %s: %d", n.Name, status)
-		}
+		await(t, "the session to be good at "+n.Name, func(context.Context) (bool, error) {
+			status := look(t, n, session)
+			return status == http.StatusOK, fmt.Errorf("it is answered %d", status)
+		})
+	}
+	var streams []io.ReadCloser
+	for _, n := range l.Nodes {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/builds/events", nil)
+		must(t, err)
+		req.Header.Set("Authorization", "Bearer "+watcher)
+		resp, err := http.DefaultClient.Do(req)
+		must(t, err)
+		defer resp.Body.Close()
+		streams = append(streams, resp.Body)
 	}
 	must(t, as(l.Nodes[2], l.Nodes[2].Token).RevokeToken(ctx, "watcher"))
+	for i, s := range streams {
+		if _, err := io.Copy(io.Discard, s); err != nil {
+			t.Errorf("%s lets a token that was revoked follow builds: %v", l.Nodes[i].Name, err)
+		}
+	}
 	for _, n := range l.Nodes {
 		await(t, "the session to end at "+n.Name, func(context.Context) (bool, error) { return look(t, n, session) == http.StatusUnauthorized, nil })
 	}

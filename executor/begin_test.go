@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
@@ -55,7 +54,7 @@ func waits(t *testing.T, c *client.Client, task executor.Task, id string) (socke
 		t.Fatal(err)
 	}
 	socket = filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := supervise.Waiting(ctx, socket); err != nil {
 		t.Fatal(err)
@@ -221,6 +220,6 @@ func TestSecretsWithServicesAndSatellites(t *testing.T) {
 		t.Errorf("printed %q", got)
 	}
 	task = withSecrets(t, k)
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "exit 3", &pipeline.Ready{Port: 9, Timeout: 20 * time.Second})}
+	task.Work.Spec.Services = []pipeline.Service{shell("db", "exit 3", &pipeline.Ready{Port: 9, Timeout: patience})}
 	expect(t, k.run(t, task), fsm.Errored, fsm.CauseFailure, "service db ended with exit code 3")
 }

@@ -129,7 +129,7 @@ func timeoutEndsIt(t *testing.T, k *kit) {
 
 func stop(t *testing.T, run executor.Run, grace time.Duration) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := run.Stop(ctx, grace); err != nil {
 		t.Error(err)
@@ -137,10 +137,10 @@ func stop(t *testing.T, run executor.Run, grace time.Duration) {
 }
 
 func cancelTidies(t *testing.T, k *kit) {
-	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sleep 600 & echo up; wait", "echo later")
+	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait", "echo later")
 	run := k.start(t, task)
 	until(t, task, "up")
-	stop(t, run, 10*time.Second)
+	stop(t, run, time.Minute)
 	o := wait(t, run)
 	expect(t, o, fsm.Canceled, fsm.CauseCanceled, "canceled")
 	if got := printed(t, task); got != "up\ntidied\n" || o.ExitCode != 5 {
@@ -162,7 +162,7 @@ func aSecondStopIsShorter(t *testing.T, k *kit) {
 	run := k.start(t, task)
 	until(t, task, "up")
 	first := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	go func() { first <- run.Stop(ctx, time.Hour) }()
 	stop(t, run, 100*time.Millisecond)
@@ -201,7 +201,7 @@ func nothingIsLeftBehind(t *testing.T, k *kit) {
 	}
 	task := k.task(t, "sleep 98765 & setsid sleep 98765 & sleep 98765 >/dev/null 2>&1 & echo started")
 	expect(t, k.run(t, task), fsm.Passed, "", "")
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		left, err := supervise.Processes()
 		if err != nil {
 			t.Fatal(err)

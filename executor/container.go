@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
@@ -54,9 +56,7 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	config.Image = p.image
 	var name string
 	name, config.Labels = d.identity(s.t, p)
-	if config.Healthcheck == nil {
-		config.Healthcheck = &container.HealthConfig{Test: []string{"NONE"}}
-	}
+	config.Healthcheck = s.engine.probing(config.Healthcheck)
 	host := d.hostConfig(s)
 	host.Mounts = p.mounts
 	if p.joins != "" {
@@ -72,7 +72,17 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	if len(p.aliases) > 0 {
 		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: p.aliases}}}
 	}
-	made, err := d.api.ContainerCreate(ctx, &config, host, nets, nil, name)
+	// An engine goes on with what it was asked for, though nobody wants it any more: it would
+	// be there after it was looked for.
+	made, err := d.api.ContainerCreate(d.afterwards(ctx), &config, host, nets, nil, name)
+	waiting, cancel := context.WithTimeout(ctx, nameTimeout)
+	defer cancel()
+	for errdefs.IsConflict(err) && d.freeName(waiting, name) {
+		made, err = d.api.ContainerCreate(d.afterwards(ctx), &config, host, nets, nil, name)
+	}
+	if err == nil {
+		err = ctx.Err()
+	}
 	if err != nil {
 		return "", fmt.Errorf("create container: %w", err)
 	}
@@ -80,6 +90,28 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 		d.log.Debug("engine warns", "attempt", s.t.Ref.String(), "warning", warning)
 	}
 	return made.ID, nil
+}
+
+// nameTimeout is how long a name may be taken by a container that never ran.
+const nameTimeout = time.Minute
+
+// freeName reports whether a container's name can be asked for again: an engine may have gone on
+// making one for a narwhal that was killed, or not be done with removing it. One that runs or
+// has run keeps its name.
+func (d *Docker) freeName(ctx context.Context, name string) bool {
+	found, err := d.api.ContainerInspect(ctx, name)
+	switch {
+	case errdefs.IsNotFound(err): // it is on its way, or has just gone
+		sleep(ctx, firstRetry)
+		return ctx.Err() == nil
+	case err != nil:
+		return false
+	}
+	switch found.State.Status {
+	case container.StateCreated, container.StateRemoving, container.StateDead:
+		return d.removeWholly(ctx, name) == nil
+	}
+	return false
 }
 
 // identity is the name and the labels of one of the attempt's containers, or of one
@@ -133,7 +165,6 @@ func (d *Docker) hostConfig(s *setting) *container.HostConfig {
 		SecurityOpt: []string{"no-new-privileges"},
 		OomScoreAdj: 300,
 		Resources: container.Resources{
-			NanoCPUs: cpu * 1e6,
 			// A quarter of the usual weight: narwhal goes before its builds.
 			CPUShares:    min(max(cpu/4, 2), 262144),
 			Memory:       memory,
@@ -141,6 +172,9 @@ func (d *Docker) hostConfig(s *setting) *container.HostConfig {
 			PidsLimit:    &d.cfg.Pids,
 			CgroupParent: s.group,
 		},
+	}
+	if s.engine.CPULimit {
+		host.NanoCPUs = cpu * 1e6
 	}
 	if want.Disk > 0 && s.engine.DiskLimit {
 		host.StorageOpt = map[string]string{"size": fmt.Sprint(want.Disk)}

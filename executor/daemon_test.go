@@ -71,7 +71,7 @@ func TestEngineIsKilled(t *testing.T) {
 					if !c.ends(o) {
 						t.Errorf("got %+v", o)
 					}
-				case <-time.After(2 * time.Minute):
+				case <-time.After(patience):
 					t.Fatal("a job did not end")
 				}
 			}

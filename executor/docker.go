@@ -86,6 +86,9 @@ type Docker struct {
 	cgroups cgroups
 	warm    *warmPool
 	lease   *supervise.Lease // nil where there is no folder for it
+
+	leave sync.Once
+	left  chan struct{} // closed when the time is over that Leave has given
 }
 
 var _ Executor = (*Docker)(nil)
@@ -135,7 +138,7 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Docker{cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(), warm: newWarmPool(cfg)}
+	d := &Docker{cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(), warm: newWarmPool(cfg), left: make(chan struct{})}
 	if cfg.Dir != "" {
 		if d.lease, err = supervise.OpenLease(d.leaseFile()); err != nil {
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
@@ -286,7 +289,7 @@ func (e *startError) Unwrap() error { return e.error }
 // notStarted removes what there is, and tells a container that can't be started
 // from an engine that can't be asked.
 func (d *Docker) notStarted(ctx context.Context, t Task, err error) (Run, error) {
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	cleanup, cancel := context.WithTimeout(d.afterwards(ctx), time.Minute)
 	defer cancel()
 	if removed := d.discard(cleanup, t); removed != nil || client.IsErrConnectionFailed(err) || ctx.Err() != nil {
 		return nil, errors.Join(err, removed)
@@ -296,5 +299,9 @@ func (d *Docker) notStarted(ctx context.Context, t Task, err error) (Run, error)
 	if !job && !beside {
 		return nil, err
 	}
-	return ended{fsm.Outcome{Status: fsm.Errored, Message: "the container could not be started: " + err.Error()}}, nil
+	cause := fsm.CauseNodeLost // another engine may do it
+	if errdefs.IsInvalidArgument(err) {
+		cause = fsm.CauseConfig // a program that the image doesn't have, and the like
+	}
+	return ended{fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: "the container could not be started: " + err.Error()}}, nil
 }

@@ -56,6 +56,12 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 		t.endLog(d.cfg.LogLimit, d.log)
 		return nil, ErrGone
 	}
+	if d.neverRan(t, found[0], records) {
+		if err := d.discard(ctx, t); err != nil {
+			return nil, err
+		}
+		return nil, ErrGone
+	}
 	id := found[0].ID
 	unbegun, waits, err := d.unbegun(ctx, found[0], records)
 	if err != nil {
@@ -70,6 +76,18 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	return d.begin(ctx, &setting{t: t}, id) // narwhal ended between creating and starting it
 }
 
+// neverRan reports whether the job's container was made in vain: it is being removed, or what
+// it waited for, its services, may have ended since with the engine or the machine.
+func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.Record) bool {
+	switch found.State {
+	case container.StateCreated:
+		return t.Work.Spec != nil && len(t.Work.Spec.Services) > 0
+	case container.StateRemoving, container.StateDead:
+		return len(records) == 0
+	}
+	return false
+}
+
 // Sweep removes this cluster's and node's containers, networks and volumes that
 // keep doesn't name, and what is left of their secrets and limits.
 func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
@@ -80,6 +98,10 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.ours()})
 	if err != nil {
 		return fmt.Errorf("sweep containers: %w", err)
+	}
+	var errBridges error
+	if d.nets.ofNode() != "" { // or it is open which one will be in use
+		errBridges = d.sweepNodeNetworks(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {
 		if c.Labels[labelRole] == roleWarm {
@@ -93,6 +115,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 	_, err = d.Networks(ctx) // other narwhals' come and go
 	return errors.Join(
 		err,
+		errBridges,
 		d.removeAll(ctx, found),
 		d.sweepNetworks(ctx, d.ours(), kept),
 		d.sweepVolumes(ctx, kept),
@@ -149,4 +172,19 @@ func (d *Docker) remove(ctx context.Context, id string) error {
 		return nil // a conflict says that it is being removed already
 	}
 	return fmt.Errorf("remove container %.12s: %w", id, err)
+}
+
+// removeWholly returns when the container is gone: until then it has its name, and an attempt's
+// folder.
+func (d *Docker) removeWholly(ctx context.Context, name string) error {
+	for {
+		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
+		switch {
+		case err == nil || errdefs.IsNotFound(err):
+			return nil
+		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict says that it is being removed already
+			return fmt.Errorf("remove container %.12s: %w", name, err)
+		}
+		sleep(ctx, firstRetry)
+	}
 }

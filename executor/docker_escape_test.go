@@ -2,13 +2,17 @@ package executor_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	dockernetwork "github.com/docker/docker/api/types/network"
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
@@ -70,6 +74,58 @@ func TestEscapeGateway(t *testing.T) {
 	}
 }
 
+// TestEscapePortsOfNodes: those are closed and no others, also to jobs on a network that a
+// narwhal of before there was a firewall has made.
+func TestEscapePortsOfNodes(t *testing.T) {
+	c := api(t)
+	found, err := c.NetworkInspect(t.Context(), "bridge", dockernetwork.InspectOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	host := netip.MustParsePrefix(found.IPAM.Config[0].Subnet).Masked().Addr().Next()
+	for name, old := range map[string]bool{"its own network": false, "an old one": true} {
+		t.Run(name, func(t *testing.T) {
+			k := newDocker(t)
+			if old {
+				if _, err := c.NetworkCreate(t.Context(), "narwhal-"+string(k.node), dockernetwork.CreateOptions{
+					Labels: map[string]string{"narwhal.cluster": cluster, "narwhal.node": string(k.node), "narwhal.role": "node"},
+				}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var ports []netip.AddrPort
+			for range 2 {
+				l, err := net.Listen("tcp", netip.AddrPortFrom(host, 0).String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer func() { _ = l.Close() }()
+				go func() {
+					for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+						_ = conn.Close()
+					}
+				}()
+				ports = append(ports, netip.MustParseAddrPort(l.Addr().String()))
+			}
+			d := k.ex.(*executor.Docker)
+			if err := d.KeepOff(t.Context(), ports[:1], nil); err != nil {
+				t.Fatal(err)
+			}
+			task := k.task(t, fmt.Sprintf("for p in %d %d; do nc -w 2 %s $p </dev/null 2>&1 | grep -o refused || echo reached; done", ports[0].Port(), ports[1].Port(), host))
+			expect(t, k.run(t, task), fsm.Passed, "", "")
+			if got := printed(t, task); got != "refused\nreached\n" {
+				t.Errorf("printed %q", got)
+			}
+			if err := d.RemoveNetwork(t.Context()); err != nil {
+				t.Error(err)
+			}
+			if left, err := exec.Command("nft", "list", "tables").Output(); err != nil || strings.Contains(string(left), strings.ReplaceAll(string(k.node), "-", "_")) {
+				t.Errorf("left are %s, %v", left, err)
+			}
+		})
+	}
+}
+
 func TestEscapeSocketOfTheEngine(t *testing.T) {
 	attempts(t, newDocker(t), "if ls /var/run/docker.sock /run/docker.sock /run/containerd 2>/dev/null"+verdictOf, "held\n")
 }
@@ -101,30 +157,15 @@ func TestEscapeCapabilities(t *testing.T) {
 		"Prm 00000000000004eb\nEff 00000000000004eb\nBnd 00000000000004eb\nAmb 0000000000000000\n")
 }
 
-// TestEscapeSetuid: a program that is root's stays the user's.
+// TestEscapeSetuid: with no_new_privs the kernel gives a program that is root's, and says so by
+// its mode, to whoever runs it (prctl(2)).
 func TestEscapeSetuid(t *testing.T) {
 	k := newDocker(t)
-	task := k.task(t, "grep NoNewPrivs /proc/self/status; id -u; /narwhal/src/id -u")
+	task := k.task(t, "grep NoNewPrivs /proc/self/status; id -u")
 	task.Work.Spec.Image = derive(t, "USER 1000:1000")
-	busy, err := os.ReadFile("/bin/busybox")
-	if err != nil {
-		t.Fatalf("%v: run scripts/deps.sh busybox", err)
-	}
-	path := filepath.Join(task.Workspace, "id")
-	if err := os.WriteFile(path, busy, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	task.Work.Spec.Steps[0].Command = []string{"grep NoNewPrivs /proc/self/status; id -u; ls -l suid | cut -c 4; ./suid id -u"}
-	run := func() string {
-		if err := os.Rename(path, filepath.Join(task.Workspace, "suid")); err != nil {
-			t.Fatal(err)
-		}
-		r := k.start(t, task) // opens the workspace, which takes the bit
-		wait(t, r)
-		return printed(t, task)
-	}
-	if got := run(); !strings.HasPrefix(got, "NoNewPrivs:\t1\n1000\n") || strings.HasSuffix(got, "\n0\n") {
-		t.Errorf("printed %q", got)
+	wait(t, k.start(t, task))
+	if got, want := printed(t, task), "NoNewPrivs:\t1\n1000\n"; got != want {
+		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 

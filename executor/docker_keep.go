@@ -31,6 +31,9 @@ func (r *dockerRun) leave(ctx context.Context) error {
 	return err
 }
 
+// reviveTime is more than an engine takes to start a container.
+const reviveTime = 10 * time.Minute
+
 // Revive starts the container of a job that has failed once more, for Enter: nothing runs
 // in it but a supervisor that waits for until, or for Sweep to remove it.
 func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,7 +19,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
-	dockernetwork "github.com/docker/docker/api/types/network"
 	"github.com/docker/docker/api/types/volume"
 	"github.com/docker/docker/client"
 
@@ -198,7 +198,8 @@ func TestImageWithAUserOfItsOwn(t *testing.T) {
 
 func TestOrphansAreReaped(t *testing.T) {
 	k := newDocker(t)
-	task := k.task(t, "for i in 1 2 3 4 5 6 7 8; do (true &) ; done; sleep 0.3; ps -o stat= | grep -c Z || true")
+	task := k.task(t, `for i in 1 2 3 4 5 6 7 8; do (true &) ; done; i=0
+		while ps -o stat= | grep -q Z && [ $i -lt 600 ]; do sleep 0.1; i=$((i+1)); done; ps -o stat= | grep -c Z || true`)
 	expect(t, k.run(t, task), fsm.Passed, "", "")
 	if got := printed(t, task); got != "0\n" {
 		t.Errorf("zombies: %q", got)
@@ -274,15 +275,15 @@ func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
 
 func TestNetworkGoesWithTheLastContainer(t *testing.T) {
 	k, c := newDocker(t), api(t)
-	d, network := k.ex.(*executor.Docker), "narwhal-"+string(k.node)
+	d := k.ex.(*executor.Docker)
 	task := k.task(t, "echo up; sleep 600")
 	r := k.start(t, task)
 	until(t, task, "up")
 	if err := d.RemoveNetwork(t.Context()); err != nil {
 		t.Errorf("while a container runs: %v", err)
 	}
-	if _, err := c.NetworkInspect(t.Context(), network, dockernetwork.InspectOptions{}); err != nil {
-		t.Errorf("what the container is on: %v", err)
+	if there := things(t, c, k.node); len(there) != 2 {
+		t.Errorf("there is %q, want a container and what it is on", there)
 	}
 	if err := r.Stop(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
@@ -291,8 +292,8 @@ func TestNetworkGoesWithTheLastContainer(t *testing.T) {
 	if err := d.RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.NetworkInspect(t.Context(), network, dockernetwork.InspectOptions{}); !errdefs.IsNotFound(err) {
-		t.Errorf("without a container: %v", err)
+	if left := things(t, c, k.node); len(left) > 0 {
+		t.Errorf("without a container there is %q", left)
 	}
 	expect(t, k.run(t, k.task(t, "echo again")), fsm.Passed, "", "")
 }
@@ -343,14 +344,14 @@ func TestSweepTouchesOnlyItsOwn(t *testing.T) {
 
 func TestStoppedFromOutside(t *testing.T) {
 	k, c := newDocker(t), api(t)
-	grace := 10
+	grace := 60
 	for what, end := range map[string]func(id string) error{
 		"stopped": func(id string) error {
 			return c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace})
 		},
 		"killed": func(id string) error { return c.ContainerKill(t.Context(), id, "SIGKILL") },
 	} {
-		task := k.task(t, "trap 'echo tidied; exit 1' TERM; echo up; sleep 600 & wait")
+		task := k.task(t, "trap 'echo tidied; exit 1' TERM; sh -c 'echo up; exec sleep 600' & wait")
 		run := k.start(t, task)
 		until(t, task, "up")
 		if err := end(name(k, task)); err != nil {
@@ -370,7 +371,7 @@ func TestStepsContainerStoppedFromOutside(t *testing.T) {
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
 	run := k.start(t, task)
 	until(t, task, "up")
-	grace := 10
+	grace := 60
 	if err := c.ContainerStop(t.Context(), name(k, task)+"-satellite-s1", container.StopOptions{Timeout: &grace}); err != nil {
 		t.Fatal(err)
 	}
@@ -463,7 +464,7 @@ func TestEngineGoesAway(t *testing.T) {
 	select {
 	case o := <-ended:
 		expect(t, o, fsm.Passed, "", "")
-	case <-time.After(time.Minute):
+	case <-time.After(patience):
 		t.Fatal("it did not come back")
 	}
 }
@@ -474,7 +475,7 @@ func TestEngineHangs(t *testing.T) {
 	gate := openGate(t)
 	gate.hang()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Host, c.Answer = "unix://"+gate.path, 100*time.Millisecond })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if _, err := k.ex.Start(ctx, k.task(t, "true")); err == nil || ctx.Err() != nil {
 		t.Errorf("the start ended with %v, %v", err, ctx.Err())
@@ -617,4 +618,99 @@ func TestJobFillsItsJournal(t *testing.T) {
 
 	task = k.task(t, `yes 'no record' | head -c 8000000 > junk; setsid sh -c 'while :; do cat junk >> /narwhal/job/journal; done' > /dev/null 2>&1 & sleep 0.3`)
 	expect(t, k.run(t, task), fsm.Passed, "", "")
+}
+
+// TestContainerThatCameLate: an engine goes on making a container for a narwhal that was killed. It
+// never runs, and keeps the attempt from nothing.
+func TestContainerThatCameLate(t *testing.T) {
+	k, c := newDocker(t), api(t)
+	task := k.task(t, "echo here")
+	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, name(k, task)); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, k.run(t, task), fsm.Passed, "", "")
+
+	// One that waited for services is made anew, with them: an engine that was restarted has
+	// started neither.
+	task = k.task(t, "echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", &pipeline.Ready{Command: []string{"true"}, Timeout: patience})}
+	k.startElsewhere(t, task)
+	found, err := c.ContainerInspect(t.Context(), name(k, task))
+	if err != nil {
+		t.Fatal(err)
+	}
+	removeContainer(t, name(k, task))
+	removeContainer(t, name(k, task)+"-service-db")
+	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, name(k, task)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := k.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+		t.Errorf("adopted without its service: %v", err)
+	}
+	if left := things(t, c, k.node); len(left) != 1 {
+		t.Errorf("the engine has %q, want the node's network alone", left)
+	}
+}
+
+// TestNetworkThatCameLate: an engine goes on making a network for a narwhal that was killed,
+// while the next one makes its own. It has to find the one that is its jobs'.
+func TestNetworkThatCameLate(t *testing.T) {
+	k, c := newDocker(t), api(t)
+	dial := c.Dialer()
+	engine := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}}
+	late := func() { // by hand: the client asks for names that nobody has
+		t.Helper()
+		ask := fmt.Sprintf(`{"Name": "narwhal-%s", "Labels": {"narwhal.cluster": %q, "narwhal.node": %q, "narwhal.role": "node"}}`, k.node, cluster, k.node)
+		answer, err := engine.Post("http://docker/v1.41/networks/create", "application/json", strings.NewReader(ask))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer answer.Body.Close()
+		if s := answer.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // which newer engines say
+			t.Fatalf("make a network: %s", answer.Status)
+		}
+	}
+	late()
+	task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done")
+	k.startElsewhere(t, task) // is on that one
+	late()
+	expect(t, k.run(t, k.task(t, "echo two")), fsm.Passed, "", "")
+	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+		t.Error(err)
+	}
+	run, err := k.ex.Adopt(t.Context(), task)
+	if err != nil {
+		t.Fatal(err)
+	}
+	touch(t, filepath.Join(task.Workspace, "go"))
+	expect(t, wait(t, run), fsm.Passed, "", "")
+	if err := k.ex.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
+		t.Error(err)
+	}
+	if left := things(t, c, k.node); len(left) != 1 {
+		t.Errorf("the engine has %q, want the node's network alone", left)
+	}
+}
+
+// TestNetworksOfASweepThatWasBrokenOff: a process that ends leaves the engine no job's network
+// whose containers it had begun to remove.
+func TestNetworksOfASweepThatWasBrokenOff(t *testing.T) {
+	k, c := newDocker(t), api(t)
+	task := k.task(t, "echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shell("idle", "sleep 600", nil)}
+	k.startElsewhere(t, task)
+	for _, name := range things(t, c, k.node) {
+		if !strings.HasPrefix(name, "/") { // a network
+			continue
+		}
+		if err := c.ContainerRemove(t.Context(), name, container.RemoveOptions{Force: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := k.ex.(*executor.Docker).RemoveNetwork(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if left := things(t, c, k.node); len(left) > 0 {
+		t.Errorf("the engine still has %q", left)
+	}
 }

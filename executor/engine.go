@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/api/types/versions"
 	"github.com/docker/docker/client"
 	"go.opentelemetry.io/otel/trace"
 )
@@ -27,7 +29,10 @@ type Engine struct {
 	// either it is, short of what capabilities and seccomp take from it.
 	Rootless, UserNS bool
 	Seccomp          bool // the default filter of system calls is on
-	// DiskLimit says that a container's own files can be limited; a workspace can't.
+	// CPULimit says that a container's share of the processors can be limited: a rootless engine
+	// has the controller for it only where systemd leaves it to users.
+	CPULimit bool
+	// DiskLimit says that a container's own files can be limited; a workspace is left to the supervisor.
 	DiskLimit    bool
 	CgroupDriver string // "cgroupfs" or "systemd"
 	LiveRestore  bool   // containers go on while the engine is restarted
@@ -83,7 +88,7 @@ func ask(ctx context.Context, api *client.Client) (Engine, error) {
 	e := Engine{
 		Version: info.ServerVersion, API: api.ClientVersion(), OS: info.OSType, Arch: info.Architecture,
 		CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal,
-		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, DiskLimit: limitsDisk(info),
+		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
 	}
 	for _, option := range info.SecurityOptions {
 		e.Rootless = e.Rootless || option == "name=rootless"
@@ -91,6 +96,20 @@ func ask(ctx context.Context, api *client.Client) (Engine, error) {
 		e.Seccomp = e.Seccomp || strings.HasPrefix(option, "name=seccomp") && !strings.Contains(option, "unconfined")
 	}
 	return e, nil
+}
+
+// probing is how the engine is told to look whether a service is ready; without a probe it is
+// told to leave out the image's. From API 1.44 on it waits 5 s before each look while a
+// container starts, unless it is told otherwise, which those before refuse.
+func (e *Engine) probing(probe *container.HealthConfig) *container.HealthConfig {
+	if probe == nil {
+		return &container.HealthConfig{Test: []string{"NONE"}}
+	}
+	next := *probe
+	if versions.GreaterThanOrEqualTo(e.API, "1.44") {
+		next.StartInterval = next.Interval
+	}
+	return &next
 }
 
 // limitsDisk reports whether the storage driver takes a size. overlay2 does on XFS

@@ -64,11 +64,15 @@ func task(t Task, dir string, below []string, grace time.Duration, logLimit int6
 		CacheLimit: t.CacheLimit, ArtifactsLimit: t.ArtifactsLimit,
 		Job: t.Ref.Job.String(),
 	}
+	if disk := spec.Resources.Disk; disk > 0 {
+		s.DiskLimit, s.DiskBytes = bytesText(disk), disk
+	}
 	for _, key := range identity {
 		env[key] = own[key]
 		s.Marks = append(s.Marks, key+"="+own[key])
 	}
 	s.Env = append(slices.Clone(below), entries(env)...)
+	maps.Copy(own, t.Env) // a step's env has no say on those either
 	named := satellites(t)
 	for _, step := range spec.Steps {
 		s.Steps = append(s.Steps, aStep(step, spec, own, named[step.Image]))

@@ -123,6 +123,10 @@ var numbers atomic.Uint64
 
 const cluster = "cluster-of-tests"
 
+// patience is how long a test waits for anything: far above what it takes, since an engine
+// that others use too takes its time.
+const patience = 5 * time.Minute
+
 func logger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
@@ -192,7 +196,7 @@ func (k *kit) task(t *testing.T, commands ...string) executor.Task {
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: fsm.BuildID(n), Seq: 1}, N: 1, Token: fsm.Token{Epoch: 1, Index: n}}
 	dir := filepath.Join(k.attempts, fmt.Sprintf("%s-%d", ref.Job, ref.N))
 	spec := &pipeline.Job{
-		Name: "test", Image: busybox, Timeout: time.Minute,
+		Name: "test", Image: busybox, Timeout: patience,
 		Resources: pipeline.Resources{CPU: 1000, Memory: 256 << 20},
 	}
 	for i, c := range commands {
@@ -227,7 +231,7 @@ func (k *kit) start(t *testing.T, task executor.Task) executor.Run {
 
 func wait(t *testing.T, run executor.Run) fsm.Outcome {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	o, err := run.Wait(ctx)
 	if err != nil {
@@ -267,7 +271,7 @@ func printed(t *testing.T, task executor.Task) string {
 // until follows the log to a line that a step prints.
 func until(t *testing.T, task executor.Task, text string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for line, err := range joblog.Follow(ctx, filepath.Join(task.Dir, supervise.LogFile), 0, nil) {
 		if err != nil {
@@ -323,7 +327,7 @@ func touch(t *testing.T, path string) {
 func untilOwn(t *testing.T, task executor.Task, text string) {
 	t.Helper()
 	path := filepath.Join(task.Dir, supervise.LogFile)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		if data, err := os.ReadFile(path); err == nil && strings.Contains(string(data), text) {
 			return
 		}
@@ -336,7 +340,7 @@ func untilOwn(t *testing.T, task executor.Task, text string) {
 // untilThere waits for a file.
 func untilThere(t *testing.T, path string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		if _, err := os.Stat(path); err == nil {
 			return
 		}

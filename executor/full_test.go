@@ -45,7 +45,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 		}
 		return info.Size()%int64(os.Getpagesize()) == 0
 	}
-	for deadline := time.Now().Add(time.Minute); !filled() || !journalFilled(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); !filled() || !journalFilled(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the disk does not fill up")
 		}

@@ -68,7 +68,7 @@ func TestGuardEndsProcesses(t *testing.T) {
 // gone returns when no process of the attempt is left.
 func gone(t *testing.T, task executor.Task) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		procs, err := supervise.Processes()
 		if err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -26,18 +27,18 @@ type networks struct {
 
 	mu    sync.Mutex
 	known map[string]netip.Prefix // of all of narwhal's in the engine, by name
-}
+	node  string                  // the name of the one for all jobs; empty as long as none was needed
 
-// nodeNetwork is the name of the node's bridge.
-func (d *Docker) nodeNetwork() string { return "narwhal-" + string(d.cfg.Node) }
+	walled atomic.Pointer[[]string] // the bridges that KeepOff keeps off; nil where it does not
+	wall   sync.Mutex               // who writes or removes the table
+}
 
 // network makes sure of the network that the attempt's containers are to be on,
 // and gives its name.
 func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	if len(t.Work.Spec.Services) == 0 {
-		return d.nodeNetwork(), d.ensureNetwork(ctx)
+		return d.nodeNetwork(ctx)
 	}
-	name := d.containerName(t)
 	bits := jobBits
 	// Two addresses name the network itself, one is the machine's.
 	for want := len(t.Work.Spec.Services) + 1; 1<<(32-bits)-3 < want; {
@@ -45,60 +46,89 @@ func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	}
 	d.nets.making.Lock()
 	defer d.nets.making.Unlock()
-	return name, d.makeNetwork(ctx, name, bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
+	return d.makeNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
 }
 
-func (d *Docker) ensureNetwork(ctx context.Context) error {
+// nodeNetwork gives the name of the bridge that jobs without services are on, and makes one
+// where there is none.
+func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	d.nets.making.Lock()
 	defer d.nets.making.Unlock()
-	found, err := d.api.NetworkInspect(ctx, d.nodeNetwork(), network.InspectOptions{})
-	if err == nil {
-		d.nets.learn(found.Name, subnets(found.IPAM))
-		return nil
+	found, err := d.nodeNetworks(ctx)
+	if err != nil {
+		return "", err
 	}
-	if !errdefs.IsNotFound(err) {
-		return fmt.Errorf("look for network: %w", err)
+	names := make(map[string]int)
+	for _, n := range found {
+		names[n.Name]++
 	}
-	return d.makeNetwork(ctx, d.nodeNetwork(), nodeBits, network.CreateOptions{
-		Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
-		Labels:  map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleNode},
-	})
+	// What an earlier narwhal has made twice can't be used.
+	found = slices.DeleteFunc(found, func(n network.Summary) bool { return names[n.Name] > 1 })
+	name := d.nets.ofNode()
+	switch {
+	case names[name] == 1:
+	case len(found) > 0:
+		name = found[0].Name
+		d.nets.learn(name, subnets(found[0].IPAM))
+	default:
+		name, err = d.makeNetwork(ctx, "narwhal-"+string(d.cfg.Node), nodeBits, network.CreateOptions{
+			Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
+			Labels:  map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleNode},
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	d.nets.choose(name)
+	return name, nil
+}
+
+// nodeNetworks are the node's own bridges. One is in use, but an engine may still make what a
+// process that was killed had asked it for.
+func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
+	args := d.ours()
+	args.Add("label", labelRole+"="+roleNode)
+	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
+	if err != nil {
+		return nil, fmt.Errorf("look for the node's network: %w", err)
+	}
+	return found, nil
 }
 
 // makeNetwork makes a bridge on a subnet that nobody has. Others take theirs from
-// the same engine meanwhile, so what it refuses is not asked for again.
-func (d *Docker) makeNetwork(ctx context.Context, name string, bits int, options network.CreateOptions) error {
+// the same engine meanwhile, so what it refuses is not asked for again. The name that it gives
+// begins with name and is nobody else's: an engine takes one twice, and then finds neither.
+func (d *Docker) makeNetwork(ctx context.Context, name string, bits int, options network.CreateOptions) (string, error) {
 	all, err := d.api.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
-		return fmt.Errorf("list networks: %w", err)
+		return "", fmt.Errorf("list networks: %w", err)
 	}
 	used := machineNets()
 	for _, n := range all {
 		used = append(used, subnets(n.IPAM)...)
 	}
 	options.Driver = "bridge"
+	if options.Options == nil {
+		options.Options = make(map[string]string)
+	}
+	bridge := d.newBridge()
+	options.Options[bridgeOption] = bridge
+	name += "-" + bridge
 	for {
 		subnet, err := d.nets.pool.take(bits, used)
 		if err != nil {
-			return fmt.Errorf("create network: %w", err)
+			return "", fmt.Errorf("create network: %w", err)
 		}
 		options.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}}
-		_, err = d.api.NetworkCreate(ctx, name, options)
+		_, err = d.api.NetworkCreate(d.afterwards(ctx), name, options) // see create
 		switch {
 		case err == nil:
 			d.nets.learn(name, []netip.Prefix{subnet})
-			return nil
+			return name, ctx.Err()
 		case strings.Contains(err.Error(), "overlap"):
 			used = append(used, subnet)
-		case errdefs.IsConflict(err): // it is there already
-			found, err := d.api.NetworkInspect(ctx, name, network.InspectOptions{})
-			if err != nil {
-				return fmt.Errorf("look for network: %w", err)
-			}
-			d.nets.learn(name, subnets(found.IPAM))
-			return nil
 		default:
-			return fmt.Errorf("create network: %w", err)
+			return "", fmt.Errorf("create network: %w", err)
 		}
 	}
 }
@@ -111,6 +141,18 @@ func subnets(ipam network.IPAM) []netip.Prefix {
 		}
 	}
 	return list
+}
+
+func (n *networks) ofNode() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.node
+}
+
+func (n *networks) choose(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.node = name
 }
 
 func (n *networks) learn(name string, subnets []netip.Prefix) {
@@ -164,29 +206,57 @@ func (d *Docker) Local(addr netip.Addr) bool {
 	return false
 }
 
-// RemoveNetwork removes what was made ahead, the node's network, and the empty folders of its secrets
-// and groups, where no container of the node's is left, also none that an adopting
-// process would start. It is for a process that ends: nobody else would ever do it,
-// and the next Start makes them again.
+// RemoveNetwork removes what was made ahead and, where no container of the node's is left, also
+// none that an adopting process would start, all that there is of the node in the engine: its
+// network with what KeepOff did, and what a Sweep that was broken off has left of jobs. It is
+// for a process that ends: nobody else would ever do it, and the next Start makes what it
+// needs again. It goes on where ctx has ended, for as long as Leave has given.
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	d.warm.end()
+	ctx = d.afterwards(ctx)
 	left, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.ours()})
 	if err != nil {
 		return fmt.Errorf("remove network: %w", err)
 	}
 	if len(left) > 0 {
+		d.log.Info("leave this node's network to the next start", "containers", len(left))
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }
-	return errors.Join(d.dropNetwork(ctx, d.nodeNetwork()), d.secrets.sweep(none), d.cgroups.sweep(d.groups(), none))
+	if err = d.KeepOffNothing(ctx); d.nets.walled.Load() == nil {
+		err = nil // there may be an earlier process's table, or no nftables at all
+	}
+	d.nets.choose("")
+	return errors.Join(err, d.sweepNodeNetworks(ctx, nil), d.Sweep(ctx, none))
 }
 
-func (d *Docker) dropNetwork(ctx context.Context, name string) error {
-	err := d.api.NetworkRemove(ctx, name)
+// sweepNodeNetworks removes the node's own bridges but the one that is in use and those that a
+// container was made for.
+func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.Summary) error {
+	d.nets.making.Lock()
+	defer d.nets.making.Unlock()
+	found, err := d.nodeNetworks(ctx)
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, n := range found {
+		isFor := func(c container.Summary) bool {
+			return c.HostConfig.NetworkMode == n.Name || c.HostConfig.NetworkMode == n.ID
+		}
+		if n.Name != d.nets.ofNode() && !slices.ContainsFunc(containers, isFor) {
+			errs = append(errs, d.dropNetwork(ctx, n))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
+	err := d.api.NetworkRemove(ctx, n.ID)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)
 	}
-	d.nets.forget(name)
+	d.nets.forget(n.Name)
 	return nil
 }
 
@@ -199,7 +269,7 @@ func (d *Docker) sweepNetworks(ctx context.Context, args filters.Args, keep func
 	var errs []error
 	for _, n := range found {
 		if n.Labels[labelRole] != roleNode && !keep(n.Labels) {
-			errs = append(errs, d.dropNetwork(ctx, n.Name))
+			errs = append(errs, d.dropNetwork(ctx, n))
 		}
 	}
 	return errors.Join(errs...)

@@ -50,10 +50,11 @@ type Process struct {
 	cgroups cgroups
 	lease   func() (*supervise.Lease, error) // nil where there is no file for it
 
-	jobs sync.WaitGroup
-	mu   sync.Mutex
-	runs map[fsm.AttemptRef]*processRun
-	shut bool
+	jobs     sync.WaitGroup
+	sweeping sync.Mutex // held while it is looked for what was left, and while an attempt begins
+	mu       sync.Mutex
+	runs     map[fsm.AttemptRef]*processRun
+	shut     bool
 }
 
 var _ Executor = (*Process)(nil)
@@ -106,6 +107,8 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 		}
 	}
 	life, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	p.sweeping.Lock() // it would take this attempt's group for one that was left
+	defer p.sweeping.Unlock()
 	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), desk: supervise.NewDesk()}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,6 +16,8 @@ import (
 // Sweep kills what earlier processes of this node left running. What this one
 // runs is kept, and nothing else can be: keep has no say.
 func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error {
+	p.sweeping.Lock()
+	defer p.sweeping.Unlock()
 	recorded, err := p.recorded(ctx)
 	if err != nil {
 		return err
@@ -53,8 +55,8 @@ func (p *Process) has(ref fsm.AttemptRef) bool {
 func (p *Process) running(dir string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for ref := range p.runs {
-		if dir == fmt.Sprintf("%s-%d", ref.Job, ref.N) {
+	for _, run := range p.runs {
+		if dir == filepath.Base(run.t.Dir) {
 			return true
 		}
 	}

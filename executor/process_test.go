@@ -43,7 +43,7 @@ func leavesBehind(t *testing.T, k *kit) (task executor.Task, alive func() int) {
 
 func awaitNone(t *testing.T, alive func() int) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); alive() > 0; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); alive() > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d leftovers are there still", alive())
 		}

@@ -93,7 +93,7 @@ func TestAllHearOfAPull(t *testing.T) {
 	leave()
 	before := own(t, first)
 	told := strings.Count(own(t, second), "pulling: ")
-	for deadline := time.Now().Add(time.Minute); strings.Count(own(t, second), "pulling: ") < told+2; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); strings.Count(own(t, second), "pulling: ") < told+2; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the other hears no more of it")
 		}
@@ -209,7 +209,7 @@ func pulling(t *testing.T, r *registry.Server, k *kit, name, user, password stri
 
 func awaitLayer(t *testing.T, r *registry.Server) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); r.Layers() == 0; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); r.Layers() == 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("nobody asks for the layer")
 		}

@@ -66,11 +66,11 @@ func TestSatelliteKilledFromOutside(t *testing.T) {
 
 func TestSatelliteStops(t *testing.T) {
 	k := newDocker(t)
-	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sleep 600 & echo up; wait")
+	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait")
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
 	run := k.start(t, task)
 	until(t, task, "up")
-	stop(t, run, 10*time.Second)
+	stop(t, run, time.Minute)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 	if got := printed(t, task); got != "up\ntidied\n" {
 		t.Errorf("printed %q", got)

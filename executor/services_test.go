@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	dockernetwork "github.com/docker/docker/api/types/network"
@@ -79,7 +78,7 @@ func things(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 func TestServices(t *testing.T) {
 	k, c := newDocker(t), api(t)
 	task := k.task(t, ask("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
-	db := shell("db", "sleep 0.3; echo starting; touch /tmp/ready; "+hello, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: time.Minute})
+	db := shell("db", "sleep 0.3; echo starting; touch /tmp/ready; "+hello, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: patience})
 	db.Env = map[string]string{"GREETING": "hello from db"}
 	task.Work.Spec.Services = []pipeline.Service{db, shell("idle", "sleep 600", nil)}
 	run := k.start(t, task)
@@ -112,11 +111,11 @@ func TestServiceThatIsNotReady(t *testing.T) {
 		message string
 		word    string
 	}{
-		"it dies":      {shell("db", "echo no such table; exit 3", probe(time.Minute)), "service db ended with exit code 3 before it was ready", "no such table"},
-		"it dies late": {shell("db", "sleep 1.5; echo no disk; exit 4", probe(time.Minute)), "service db ended with exit code 4 before it was ready", "no disk"},
+		"it dies":      {shell("db", "echo no such table; exit 3", probe(patience)), "service db ended with exit code 3 before it was ready", "no such table"},
+		"it dies late": {shell("db", "sleep 1.5; echo no disk; exit 4", probe(patience)), "service db ended with exit code 4 before it was ready", "no disk"},
 		"it takes too long": {shell("db", "echo replaying; sleep 600", probe(4*time.Second)),
 			"service db was not ready within 4s: its ready command", "replaying"},
-		"it dies before its port is open": {shell("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: time.Minute}),
+		"it dies before its port is open": {shell("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: patience}),
 			"service db ended with exit code 5 before it was ready", "no port"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +132,7 @@ func TestServiceThatIsNotReady(t *testing.T) {
 	}
 	task := k.task(t, "echo not reached")
 	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox, Command: []string{"no-such-program"}}}
-	expect(t, k.run(t, task), fsm.Errored, "", "service db of image "+busybox)
+	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "service db of image "+busybox)
 	if left := things(t, c, k.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
@@ -142,7 +141,7 @@ func TestServiceThatIsNotReady(t *testing.T) {
 func TestServiceOpensItsPort(t *testing.T) {
 	k := newDocker(t)
 	task := k.task(t, ask("db"))
-	db := shell("db", "sleep 1; "+hello, &pipeline.Ready{Port: 9000, Timeout: time.Minute})
+	db := shell("db", "sleep 1; "+hello, &pipeline.Ready{Port: 9000, Timeout: patience})
 	db.Env = map[string]string{"GREETING": "open"}
 	task.Work.Spec.Services = []pipeline.Service{db}
 	expect(t, k.run(t, task), fsm.Passed, "", "")
@@ -167,7 +166,7 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 	task = k.task(t, hog+" > /dev/null")
 	task.Work.Spec.Resources.Memory = 150 << 20
 	task.Work.Spec.Services = []pipeline.Service{shell("db", hog+" | { read -n 1 x; touch /tmp/full; sleep 600; }",
-		&pipeline.Ready{Command: []string{"test", "-e", "/tmp/full"}, Timeout: time.Minute})}
+		&pipeline.Ready{Command: []string{"test", "-e", "/tmp/full"}, Timeout: patience})}
 	if o := k.run(t, task); (o.Status == fsm.Passed) != (e.CgroupDriver != "cgroupfs") {
 		t.Errorf("with the driver %s, job and service together: %+v", e.CgroupDriver, o)
 	}
@@ -186,7 +185,7 @@ func TestManyNetworks(t *testing.T) {
 	for i := range count {
 		tasks[i] = k.task(t, "echo up; while [ ! -e go ]; do sleep 0.5; done")
 		tasks[i].Work.Spec.Resources.Memory = 40 << 20
-		tasks[i].Work.Spec.Timeout = 10 * time.Minute
+		tasks[i].Work.Spec.Timeout = time.Hour
 		tasks[i].Work.Spec.Services = []pipeline.Service{shell("db", "sleep 6000", nil)}
 		wg.Go(func() {
 			slots <- struct{}{}
@@ -209,7 +208,7 @@ func TestManyNetworks(t *testing.T) {
 	}
 	for i := range count {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 			defer cancel()
 			o, err := runs[i].Wait(ctx)
 			if err != nil || o.Status != fsm.Passed {
@@ -294,8 +293,8 @@ func TestLocal(t *testing.T) {
 	if err := fresh.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.NetworkInspect(t.Context(), "narwhal-"+string(k.node), dockernetwork.InspectOptions{}); !errdefs.IsNotFound(err) {
-		t.Errorf("a job with services has no use for the node's network: %v", err)
+	if left := things(t, c, k.node); len(left) > 0 {
+		t.Errorf("a job with services has no use for the node's network: there is %q", left)
 	}
 }
 
@@ -303,7 +302,7 @@ func TestLocal(t *testing.T) {
 // it would not know why.
 func TestServiceThatEndsBeforeTheJob(t *testing.T) {
 	k := newDocker(t)
-	const untilGone = "while nc -w 1 db 9000 < /dev/null 2>/dev/null; do sleep 0.1; done; sleep 1; exit 4"
+	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // its name goes with it
 	task := k.task(t, untilGone)
 	task.Work.Spec.Services = []pipeline.Service{shell("db", "echo no disk >&2; exit 7", nil), shell("other", "echo no such table; sleep 600", nil)}
 	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "step s0: exit code 4; service db ended with exit code 7 while the job ran")
@@ -329,7 +328,7 @@ func TestSecretsThatServicesPrint(t *testing.T) {
 		task.Work.Spec.Secrets = []string{"PASSWORD", "KEY"}
 		task.Secrets = map[string]string{"PASSWORD": "s3cr3t-t0k3n", "KEY": "first line\nab\nlast line"}
 		task.Work.Spec.Services = []pipeline.Service{shell("db", `echo "ALTER USER app PASSWORD 's3cr3t-t0k3n'"; printf 'first line\nab\nlast line\n'; touch /tmp/said; sleep 600`,
-			&pipeline.Ready{Command: []string{"test", "-e", "/tmp/said"}, Timeout: time.Minute})}
+			&pipeline.Ready{Command: []string{"test", "-e", "/tmp/said"}, Timeout: patience})}
 		return task
 	}
 	task := failing()

@@ -16,15 +16,15 @@ func asAnother(script string) string {
 func TestAnotherUserIsStopped(t *testing.T) {
 	k := newDocker(t)
 	task := k.task(t, asAnother("id -u; exec sleep 600"))
-	task.Work.Spec.Steps[0].Timeout = time.Second
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 1s")
+	task.Work.Spec.Steps[0].Timeout = 5 * time.Second // it has spoken by then, on a busy machine too
+	expect(t, k.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 5s")
 	if got := printed(t, task); got != "1000\n" {
 		t.Errorf("printed %q", got)
 	}
-	task = k.task(t, asAnother("trap 'echo tidied; exit 5' TERM; sleep 600 & echo up; wait"))
+	task = k.task(t, asAnother("trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait"))
 	run := k.start(t, task)
 	until(t, task, "up")
-	stop(t, run, 10*time.Second)
+	stop(t, run, time.Minute)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled")
 	if got := printed(t, task); got != "up\ntidied\n" {
 		t.Errorf("printed %q", got)

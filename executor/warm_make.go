@@ -10,9 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/link"
@@ -47,20 +47,25 @@ func (d *Docker) used(ctx context.Context, t Task, images map[string]picture) {
 	w.nudge()
 }
 
-// end has nothing made any more, and what nobody has claimed removed.
-func (w *warmPool) end() {
+// close has nothing made any more, and what nobody has claimed removed.
+func (w *warmPool) close() {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.shut = true
 	if w.stop != nil {
 		w.stop()
 	}
-	w.mu.Unlock()
+}
+
+// end closes the pool, and waits until it has done so.
+func (w *warmPool) end() {
+	w.close()
 	w.loop.Wait()
 }
 
 // tend makes and removes, one after the other.
 func (d *Docker) tend(ctx context.Context) {
-	defer d.dropAll(context.WithoutCancel(ctx))
+	defer d.dropAll(d.afterwards(ctx))
 	for ctx.Err() == nil {
 		drop, add, use, again := d.warm.next(time.Now())
 		switch {
@@ -120,17 +125,13 @@ func (d *Docker) makeSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	if err := d.ensureNetwork(ctx); err != nil {
+	bridge, err := d.nodeNetwork(ctx)
+	if err != nil {
 		return err
 	}
-	set := &setting{t: t, engine: engine, images: map[string]picture{s.key.image: found}, network: d.nodeNetwork()}
+	set := &setting{t: t, engine: engine, images: map[string]picture{s.key.image: found}, network: bridge}
 	s.shape, s.limits = d.shape(set), d.hostConfig(set).Resources
-	// An engine goes on with what it was asked for and is not to do any more: then it is
-	// made after it was looked for.
-	patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), makeTimeout)
-	s.container, err = d.create(patient, set, d.warmPart(t, s.id))
-	cancel()
-	if err := errors.Join(err, ctx.Err()); err != nil {
+	if s.container, err = d.create(ctx, set, d.warmPart(t, s.id)); err != nil {
 		return err
 	}
 	data, err := json.Marshal(slotRecord{Slot: s.id, Container: s.container})
@@ -226,7 +227,7 @@ func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	if name == "" {
 		name = d.warmName(s.id)
 	}
-	if err := d.removeWarm(ctx, name); err != nil {
+	if err := d.removeWholly(ctx, name); err != nil {
 		return err
 	}
 	if s.dir == filepath.Join(d.warm.dir, s.id) {
@@ -238,20 +239,6 @@ func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	}
 	d.warm.forget(s.id)
 	return nil
-}
-
-// removeWarm returns when the container is gone: it still has an attempt's folder.
-func (d *Docker) removeWarm(ctx context.Context, name string) error {
-	for {
-		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
-		switch {
-		case err == nil || errdefs.IsNotFound(err):
-			return nil
-		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict says that it is being removed already
-			return fmt.Errorf("remove container %.12s: %w", name, err)
-		}
-		sleep(ctx, firstRetry)
-	}
 }
 
 // leaveSlot makes a folder an attempt's alone. One that never was a slot is left as it
@@ -283,10 +270,14 @@ func (d *Docker) dropAll(ctx context.Context) {
 		}
 	}
 	w.mu.Unlock()
+	var drops sync.WaitGroup // beside each other: an engine that is busy takes seconds for each
 	for _, s := range list {
-		if err := d.dropSlot(ctx, s); err != nil {
-			d.log.Warn("leave a container that was made ahead", "slot", s.id, "error", err)
-		}
+		drops.Go(func() {
+			if err := d.dropSlot(ctx, s); err != nil {
+				d.log.Warn("leave a container that was made ahead to the next start", "slot", s.id, "error", err)
+			}
+		})
 	}
+	drops.Wait()
 	_ = os.Remove(w.dir) // it stays while there is something in it
 }

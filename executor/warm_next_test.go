@@ -1,6 +1,9 @@
 package executor
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -105,5 +108,18 @@ func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
 	d.Stock(true)
 	if drop, add, _, _ := w.next(now); drop != nil || add == nil {
 		t.Fatalf("with room again: drop %+v, add %+v", drop, add)
+	}
+}
+
+// TestSweepLeavesARevival: a sweep may come while the engine starts a container once more, by a
+// link that stands for its slot's folder.
+func TestSweepLeavesARevival(t *testing.T) {
+	d := &Docker{warm: &warmPool{dir: t.TempDir()}}
+	link := filepath.Join(d.warm.dir, "abc")
+	if err := errors.Join(os.Symlink(t.TempDir(), link), os.Mkdir(filepath.Join(d.warm.dir, "deserted"), 0o700), d.sweepSlots()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(d.warm.dir); err != nil || len(left) != 1 || left[0].Name() != "abc" {
+		t.Errorf("a sweep leaves %v, %v", left, err)
 	}
 }

@@ -30,7 +30,7 @@ func (d *Docker) takeOver(ctx context.Context, s *setting) (Run, error) {
 		return &dockerRun{d: d, t: s.t, id: slot.container}, nil
 	}
 	d.log.Info("a container made ahead can't be used", "attempt", s.t.Ref.String(), "error", err)
-	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	cleanup, cancel := context.WithTimeout(d.afterwards(ctx), time.Minute)
 	defer cancel()
 	if err := d.dropSlot(cleanup, slot); err != nil {
 		d.warm.doom(slot)
@@ -49,7 +49,7 @@ func (d *Docker) takeOver(ctx context.Context, s *setting) (Run, error) {
 
 // handOver makes the container the attempt's and has it begin. The spec is written.
 func (d *Docker) handOver(ctx context.Context, s *setting, w *slot) error {
-	s.network = d.nodeNetwork()
+	s.network = d.nets.ofNode()
 	if hasBeside(s.t) || d.shape(s) != w.shape {
 		return errors.New("it is not as this job's would be")
 	}
@@ -96,7 +96,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	if supervise.Has(records, supervise.RecordBegun) || named && !c.State.Running {
 		return &dockerRun{d: d, t: t, id: c.ID}, nil
 	}
-	if err := d.removeWarm(ctx, c.ID); err != nil {
+	if err := d.removeWholly(ctx, c.ID); err != nil {
 		return nil, err
 	}
 	if err := leaveSlot(t.Dir); err != nil {
@@ -182,6 +182,9 @@ func (d *Docker) sweepSlots() error {
 	}
 	var errs []error
 	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.Mode()&fs.ModeSymlink != 0 && time.Since(info.ModTime()) < reviveTime {
+			continue // Revive needs it, and removes it
+		}
 		if !d.warm.knows(e.Name(), func(fsm.AttemptRef) bool { return true }) {
 			errs = append(errs, os.RemoveAll(filepath.Join(d.warm.dir, e.Name())))
 		}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -67,7 +68,7 @@ func (k *kit) again(t *testing.T) *executor.Docker {
 // prepare returns when the task has claimed a container.
 func (k *kit) prepare(t *testing.T, task executor.Task) (release func()) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		release := k.engine().Prepare(task)
 		if claimed(t, task) {
 			return release
@@ -120,7 +121,7 @@ func idle(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
 func untilIdle(t *testing.T, c *client.Client, node fsm.NodeID) {
 	t.Helper()
 	running := func(f container.Summary) bool { return f.State == "running" }
-	for deadline := time.Now().Add(time.Minute); !slices.ContainsFunc(idle(t, c, node), running); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); !slices.ContainsFunc(idle(t, c, node), running); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("no container is made ahead")
 		}
@@ -474,7 +475,7 @@ func TestNothingWarmIsLeft(t *testing.T) {
 	release := k.prepare(t, task)
 	id := slotContainer(t, task)
 	release()
-	for deadline := time.Now().Add(time.Minute); claimed(t, task); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); claimed(t, task); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("it is not let go")
 		}
@@ -502,7 +503,7 @@ func TestFullNodeMakesNothingAhead(t *testing.T) {
 	first.Work.Spec.Resources.CPU = 2000
 	run := k.start(t, first)
 	until(t, first, "up")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if got := idle(t, c, k.node); len(got) > 0 {
 		t.Errorf("made ahead on a full node: %v", got)
@@ -522,9 +523,21 @@ func TestDeafWarmContainer(t *testing.T) {
 	if err := c.ContainerPause(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := k.ex.Start(ctx, task); !errors.Is(err, context.DeadlineExceeded) {
+	var taken sync.WaitGroup
+	taken.Go(func() { // it is told to begin once it has the attempt's name
+		defer cancel()
+		for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+			if _, err := c.ContainerInspect(t.Context(), name(k, task)); err == nil {
+				return
+			}
+		}
+		t.Error("the container is not taken")
+	})
+	_, err := k.ex.Start(ctx, task)
+	taken.Wait()
+	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
@@ -540,7 +553,7 @@ func TestNoRoomForWarmContainers(t *testing.T) {
 	k, c := coolWarm(t, nil), api(t)
 	untilIdle(t, c, k.node)
 	k.engine().Stock(false)
-	for deadline := time.Now().Add(time.Minute); len(idle(t, c, k.node)) > 0; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); len(idle(t, c, k.node)) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("what is made ahead stays where there is no room for it")
 		}

@@ -23,12 +23,31 @@ func (tx *txn) rehomeBlob(c *RehomeBlob) error {
 			next.Commit.Holders = slices.Clone(c.Holders)
 			tx.putBuild(&next)
 		}
+		if tx.version >= 5 { // a node of before would not
+			tx.rehomeSchedules(c)
+		}
 	case BlobLog, BlobArchive:
 		tx.rehomeAttempt(c)
 	default:
 		return fmt.Errorf("%w: there is no blob of kind %q", ErrInvalid, c.Ref.Kind)
 	}
 	return nil
+}
+
+// rehomeSchedules has the builds that the clock will start know where their bundle is.
+func (tx *txn) rehomeSchedules(c *RehomeBlob) {
+	var found []*Schedule
+	it := tx.schedules.Root().Iterator()
+	for _, s, ok := it.Next(); ok; _, s, ok = it.Next() {
+		if s.Commit.Bundle == c.Digest {
+			found = append(found, s)
+		}
+	}
+	for _, old := range found {
+		next := *old
+		next.Commit.Holders = slices.Clone(c.Holders)
+		tx.schedules.Insert(scheduleKey(next.Repo, next.Branch, &next.Spec), &next)
+	}
 }
 
 func (tx *txn) rehomeAttempt(c *RehomeBlob) {

@@ -92,10 +92,18 @@ func (tx *txn) join(b *Build, j *Job) {
 // that it has open.
 func (tx *txn) enterGroups(id BuildID) {
 	b, _ := tx.builds.Get(id.key())
+	done := false // for the whole build
 	for seq := range b.Jobs {
-		if j, ok := tx.jobs.Get(JobID{Build: id, Seq: seq}.key()); ok {
-			tx.contend(tx.buildOf(j), j)
+		j, ok := tx.jobs.Get(JobID{Build: id, Seq: seq}.key())
+		if !ok {
+			continue
 		}
+		c, grouped := j.Group()
+		if !grouped || c.PerBuild && done {
+			continue
+		}
+		done = done || c.PerBuild && contends(j, tx.version)
+		tx.contend(tx.buildOf(j), j)
 	}
 }
 

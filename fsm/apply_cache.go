@@ -11,6 +11,9 @@ import (
 const (
 	maxCaches     = 10_000
 	maxRepoCaches = 1_000
+	// maxGuestCaches are those of one pull request, or of what was pushed as bundles to one
+	// branch: the repository's own are not to go for them.
+	maxGuestCaches = 100
 )
 
 func (tx *txn) saveCache(c *SaveCache) error {
@@ -24,6 +27,9 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	}
 	e.SavedAt, e.UsedAt = tx.now, tx.now
 	tx.putCache(&e)
+	if guest := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); guest && tx.version >= 5 { // a node of before would not
+		tx.evict(nameKey(e.Repo, e.Scope, ""), maxGuestCaches, key)
+	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)
 	if tx.cached > maxCaches {
 		tx.evict(nil, maxCaches, key)

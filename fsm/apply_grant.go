@@ -35,11 +35,15 @@ func (tx *txn) addGrant(c *AddGrant) Result {
 // dropExpired makes room: what is good for nothing is kept for people to see, until the
 // next grant comes.
 func (tx *txn) dropExpired() {
+	var expired [][]byte // an iterator does not outlive a change
 	it := tx.grants.Root().Iterator()
 	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
 		if g.Expired(tx.now) {
-			tx.grants.Delete(digest)
+			expired = append(expired, digest)
 		}
+	}
+	for _, digest := range expired {
+		tx.grants.Delete(digest)
 	}
 }
 

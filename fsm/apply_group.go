@@ -5,37 +5,44 @@ import (
 	"slices"
 )
 
-// contend settles who goes for whom when a job has come to its concurrency group,
-// or was approved: with cancel_in_progress only the newest build's jobs stay,
-// whichever plan came first.
+// contend settles who goes for whom when a job has come to its concurrency group, or may
+// run now: with cancel_in_progress only the newest build's jobs stay, whichever plan came
+// first.
 func (tx *txn) contend(b *Build, j *Job) {
 	c, ok := j.Group()
-	if !ok || j.Status.Terminal() {
+	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // a node of before would have what ends end others
 		return
 	}
 	for _, other := range slices.Collect(inGroup(tx.groups.Root(), c.Group)) {
 		o := tx.buildOf(other)
 		switch oc, _ := other.Group(); {
 		case other.ID.Build == b.ID:
-		case other.ID.Build < b.ID && c.CancelInProgress && contends(j) && mayReplace(b, o):
+		case other.ID.Build < b.ID && c.CancelInProgress && contends(j, tx.version) && mayReplace(b, o, tx.version):
 			tx.replace(other.ID, b.ID)
-		case other.ID.Build > b.ID && oc.CancelInProgress && contends(other) && mayReplace(o, b):
+		case other.ID.Build > b.ID && oc.CancelInProgress && contends(other, tx.version) && mayReplace(o, b, tx.version):
 			tx.replace(j.ID, o.ID)
 			return
 		}
 	}
 }
 
-// contends reports whether a job asks for its group's place: one that a person
-// must approve does so only then.
-func contends(j *Job) bool {
-	return !j.Status.Terminal() && (!j.Spec.When.Manual || j.ApprovedBy != "")
+// contends reports whether a job asks for its group's place: one that a person must approve does
+// so only then, and one with a group of its own not before all that it needs has ended. It may
+// never run, and what it would end does.
+func contends(j *Job, version uint) bool {
+	if j.Status.Terminal() || j.Spec.When.Manual && j.ApprovedBy == "" {
+		return false
+	}
+	c, _ := j.Group()
+	return j.Status != Blocked || c.PerBuild || version < 5 // a node of before would
 }
 
-// mayReplace says whose work a commit may end: what its own repository does, and
-// a fork only what forks do. Group names are free text, and anybody's.
-func mayReplace(newer, older *Build) bool {
-	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork)
+// mayReplace says whose work a commit may end: what its own repository does, and a fork only what
+// forks do. Group names are free text, and anybody's. A push is not ended by what has less to do:
+// what the clock starts, somebody tries out, or tries again.
+func mayReplace(newer, older *Build, version uint) bool {
+	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork) &&
+		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // a node of before would
 }
 
 // replace ends a job for a newer build that has taken its place, and all of its

@@ -23,7 +23,9 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if n.Incarnation != c.Incarnation || n.Drained {
 		return ErrNodeChanged
 	}
-	if !n.Fits(j.Request()) {
+	// A plan takes no room: it begins also where others have more than there is, which may be
+	// less than it was. A node of before refuses it.
+	if !n.Fits(j.Request()) && (j.Kind != KindPlan || tx.version < 5) {
 		return ErrNoRoom
 	}
 	if c, ok := j.Group(); ok {

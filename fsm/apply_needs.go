@@ -40,6 +40,9 @@ func (tx *txn) wakeDependents(b *Build, ended *Job) {
 		}
 		next := *j
 		tx.settle(&next)
+		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= 5 { // a node of before would not
+			tx.contend(tx.buildOf(&next), &next)
+		}
 	}
 }
 

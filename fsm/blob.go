@@ -67,8 +67,30 @@ type BlobRef struct {
 	Key   string   `json:"key,omitempty"`   // caches
 }
 
+// Needed are the digests of what builds still take that have not ended, or that the clock will
+// start: their bundles, and what their jobs have left for others.
+func (s *State) Needed() map[string]bool {
+	needed := make(map[string]bool)
+	for sch := range s.Schedules() {
+		needed[sch.Commit.Bundle] = true
+	}
+	it := s.live.Root().Iterator()
+	for key, _, ok := it.Next(); ok; key, _, ok = it.Next() {
+		b, _ := s.builds.Get(key)
+		needed[b.Commit.Bundle] = true
+		for j := range s.Jobs(b.ID) {
+			for _, a := range j.Attempts {
+				if a.Artifacts != nil {
+					needed[a.Artifacts.Archive.Digest] = true
+				}
+			}
+		}
+	}
+	return needed
+}
+
 // Blobs yields every blob that the state names, the newest builds' first, then the
-// caches. One that is named twice comes twice.
+// caches, then what schedules build. One that is named twice comes twice.
 func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 	return func(yield func(BlobRef, Blob) bool) {
 		for b := range s.Builds(0) {
@@ -89,6 +111,11 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 		}
 		for e := range values(s.caches) {
 			if !yield(BlobRef{Kind: BlobCache, Repo: e.Repo, Scope: e.Scope, Key: e.Key}, e.Blob) {
+				return
+			}
+		}
+		for sch := range s.Schedules() { // they outlive the build that brought them
+			if c := sch.Commit; c.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: sch.Build}}, Blob{Digest: c.Bundle, Holders: c.Holders}) {
 				return
 			}
 		}

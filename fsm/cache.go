@@ -34,15 +34,24 @@ func (s *State) CacheScopes(c Commit) []string {
 	case c.Bundle != "":
 		scopes = []string{"bundle/" + c.Ref, c.Ref}
 	}
-	if !slices.Contains(scopes, scopeMain) {
-		scopes = append(scopes, scopeMain)
+	if trunk := s.trunk(c.Repo); !slices.Contains(scopes, trunk) {
+		scopes = append(scopes, trunk)
 	}
 	return scopes
 }
 
-// scopeMain is the main branch's. What a repository's default branch is called is not
-// known; a schedule counts on the same name.
-const scopeMain = "refs/heads/main"
+// trunk is a repository's main branch: master where that is known and main is not. Which one
+// the forge takes for the default nobody tells.
+func (s *State) trunk(repo string) string {
+	const main, master = "refs/heads/main", "refs/heads/master"
+	if _, ok := s.heads.Get(nameKey(repo, main)); ok {
+		return main
+	}
+	if _, ok := s.heads.Get(nameKey(repo, master)); ok {
+		return master
+	}
+	return main
+}
 
 // sharedScopes have all but pull requests share one.
 func sharedScopes(c Commit) []string {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -30,6 +31,31 @@ func TestCacheScopes(t *testing.T) {
 		older.version = 3
 		if got := older.CacheScopes(tt.commit); !slices.Equal(got, tt.before) {
 			t.Errorf("%s, before: %q, want %q", tt.name, got, tt.before)
+		}
+	}
+}
+
+// TestCachesOfMaster goes through what is known of a repository's branches.
+func TestCachesOfMaster(t *testing.T) {
+	const main, master, dev = "refs/heads/main", "refs/heads/master", "refs/heads/dev"
+	for _, tt := range []struct {
+		name  string
+		heads []string
+		want  string
+	}{
+		{"nothing is known", nil, main},
+		{"main", []string{dev, main}, main},
+		{"master", []string{dev, master}, master},
+		{"both", []string{main, master}, main},
+	} {
+		s := newest()
+		for i, ref := range tt.heads {
+			s, _ = Apply(s, uint64(i+1), 1, []Command{{AddBuild: &AddBuild{Key: ref, Commit: Commit{
+				Repo: "acme/api", CloneURL: "https://git.example.com/acme/api.git", SHA: strings.Repeat("a", 40), Ref: ref, Event: EventPush,
+			}}}})
+		}
+		if got := s.CacheScopes(Commit{Repo: "acme/api", Ref: dev, Event: EventPush}); !slices.Equal(got, []string{dev, tt.want}) {
+			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}
 }

@@ -58,6 +58,7 @@ func (s *State) Slots(group string) Slots {
 // the first placement of one of them until none is open, or it rests.
 func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, bool)) Slots {
 	var s Slots
+	var outside BuildID // the last one that was seen to hold none: its jobs follow each other
 	for j := range inGroup(groups, group) {
 		c, _ := j.Group()
 		switch {
@@ -65,10 +66,12 @@ func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, 
 			if j.Status.Placed() {
 				s.Holders = append(s.Holders, j.ID)
 			}
-		case slices.Contains(s.builds, j.ID.Build):
+		case j.ID.Build == outside, slices.Contains(s.builds, j.ID.Build):
 		default:
 			if b, ok := build(j.ID.Build.key()); ok && slices.Contains(b.Entered, group) {
 				s.Holders, s.builds = append(s.Holders, j.ID), append(s.builds, j.ID.Build)
+			} else {
+				outside = j.ID.Build
 			}
 		}
 	}

@@ -275,8 +275,11 @@ func (w *world) command(f []string) Command {
 	}
 	opt := options(f)
 	switch f[0] {
-	case "push": // push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [input=K:V] [retry=BUILD] [failed=N] [hand=WHO]
+	case "push": // push REPO SHA [branch=B] [tag=T] [event=E] [url=U] [fork=1] [by=AUTHOR] [missed=1] [bundle=DIGEST] [input=K:V] [retry=BUILD] [failed=N] [hand=WHO]
 		c := Commit{Repo: arg(1), Author: opt["by"], CloneURL: opt.get("url", "git://"+arg(1)), SHA: arg(2), Ref: "refs/heads/" + opt.get("branch", "main"), Event: Event(opt.get("event", "push")), Fork: opt["fork"] != ""}
+		if digest, ok := opt["bundle"]; ok {
+			c.Bundle, c.Holders, c.CloneURL = digest, []NodeID{"n1", "n2"}, ""
+		}
 		if tag, ok := opt["tag"]; ok {
 			c.Ref, c.Event = "refs/tags/"+tag, EventTag
 		}

@@ -102,6 +102,21 @@ func TestNewerSnapshotIsRefused(t *testing.T) {
 	}
 }
 
+// One pull request doesn't have the repository's own caches go.
+func TestCachesOfAPullRequestAreBounded(t *testing.T) {
+	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: StateVersion}}})
+	save := func(scope string, n int) {
+		s, _ = Apply(s, s.Index()+1, 1, []Command{{At: s.Now().Add(1), SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: key(n), Blob: Blob{Digest: "d"}}}}})
+	}
+	save("refs/heads/main", 0)
+	for i := range maxRepoCaches + 1 {
+		save("pull/refs/pull/7/head", i)
+	}
+	if _, ok := s.Cache("r", []string{"refs/heads/main"}, key(0), nil); !ok || s.caches.Len() != 1+maxGuestCaches {
+		t.Errorf("of %d caches the main branch has its own: %v", s.caches.Len(), ok)
+	}
+}
+
 // Caches are bounded, by repository and in all; the least recently used go.
 func TestCachesAreBounded(t *testing.T) {
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -39,17 +39,20 @@ func (s *State) verifyGroups() error {
 
 // verifyReplaced finds what should have given way to a newer build.
 func (s *State) verifyReplaced() error {
-	newest := make(map[string]*Job) // that cancels what is in progress, by group and repository
+	newest := make(map[string]*Job) // that cancels what is in progress, by group, repository and event
 	it := s.groups.Root().ReverseIterator()
 	for _, j, ok := it.Previous(); ok; _, j, ok = it.Previous() {
 		c, _ := j.Group()
 		b, _ := s.Build(j.ID.Build)
 		key := c.Group + "\x00" + j.Repo
+		if s.version >= 5 {
+			key += "\x00" + string(b.Commit.Event)
+		}
 		by := newest[key]
 		if by != nil && by.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, by.ID)
 		}
-		if by == nil && c.CancelInProgress && contends(j) && j.CanceledBy == "" && !b.Commit.Fork {
+		if by == nil && c.CancelInProgress && contends(j, s.version) && j.CanceledBy == "" && mayReplace(b, b, s.version) && !b.Commit.Fork {
 			newest[key] = j
 		}
 	}

@@ -37,7 +37,8 @@ type Config struct {
 	Propose func(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 	// Check says what is wrong with a commit from outside.
 	Check func(fsm.Commit) error
-	// Back holds a token when a node is back that was away. Optional.
+	// Back holds a token when somebody is back who is told of pushes: a node, or the broker.
+	// Optional.
 	Back <-chan struct{}
 	// Age is how long ago the newest push that was told of may be: a repository whose
 	// webhook is gone is to be left alone. Default 30 days.
@@ -87,6 +88,10 @@ func New(cfg Config) *Watcher {
 func (w *Watcher) Run(ctx context.Context) error {
 	if !sleep(ctx, w.cfg.Pause) {
 		return nil
+	}
+	select {
+	case <-w.cfg.Back: // who was back by now is covered by this look
+	default:
 	}
 	asked := w.miss()
 	for {

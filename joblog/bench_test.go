@@ -41,3 +41,21 @@ func BenchmarkWrite(b *testing.B) {
 		}
 	})
 }
+
+// TestOutputIsNotCopied: what a write allocates does not grow with what is printed. A copy of it
+// doubles the time that a job takes to print.
+func TestOutputIsNotCopied(t *testing.T) {
+	w, err := joblog.Create(filepath.Join(t.TempDir(), "log"), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = w.Close() }()
+	out := w.Stream(0)
+	allocations := func(lines int) float64 {
+		piece := bytes.Repeat([]byte("a line as builds print them\n"), lines)
+		return testing.AllocsPerRun(5, func() { out.Write(piece) })
+	}
+	if few, many := allocations(1), allocations(100_000); many > few+5 {
+		t.Errorf("%.0f allocations for a line, %.0f for 100,000", few, many)
+	}
+}

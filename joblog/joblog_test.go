@@ -272,7 +272,7 @@ func TestReaderGoesOnAfterTornRecord(t *testing.T) {
 func TestFollowAnotherProcess(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	child := exec.CommandContext(ctx, os.Args[0])
 	child.Env = append(os.Environ(), writerEnv+"="+path)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 	"unicode/utf8"
 
@@ -30,7 +31,10 @@ type Writer struct {
 	out   []byte    // records that are not written yet; empty between calls
 	mask  *mask.Set // nil masks nothing
 	clear []byte    // of a stream, after masking; empty between calls
-	err   error     // the first failure; the log is drained from then on
+	err   error     // the first failure but for a full disk; the log is drained from then on
+
+	missing int64 // bytes that a full disk had no room for, of which the log does not tell yet
+	cut     bool  // the last record in the file has no end
 }
 
 // Create opens the log at path to append to it, and makes it where there is
@@ -86,6 +90,11 @@ func (w *Writer) Size() int64 {
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.missing > 0 && w.err == nil {
+		if w.put(); w.missing > 0 {
+			w.err = fmt.Errorf("write log: %w", syscall.ENOSPC)
+		}
+	}
 	if err := w.file.Sync(); err != nil && w.err == nil && !errors.Is(err, os.ErrClosed) {
 		w.err = fmt.Errorf("sync log: %w", err)
 	}
@@ -100,8 +109,21 @@ func (w *Writer) Close() error {
 
 func (w *Writer) full() bool { return w.err != nil || w.size >= w.limit }
 
-func (w *Writer) prefix(step int) []byte {
-	b := time.Now().UTC().AppendFormat(make([]byte, 0, 40), timeLayout)
+// After is a record of narwhal's own words, one line, to be put behind what there is of a log:
+// it has the time of the last record there.
+func After(log []byte, text string) []byte {
+	last := bytes.TrimSuffix(log, []byte{'\n'})
+	at := parse(last[bytes.LastIndexByte(last, '\n')+1:]).Time
+	if at.IsZero() {
+		at = time.Now()
+	}
+	return append(append(prefix(at, Narwhal), text...), '\n')
+}
+
+func (w *Writer) prefix(step int) []byte { return prefix(time.Now(), step) }
+
+func prefix(at time.Time, step int) []byte {
+	b := at.UTC().AppendFormat(make([]byte, 0, 40), timeLayout)
 	b = append(b, '\t')
 	b = strconv.AppendInt(b, int64(step), 10)
 	return append(b, '\t')
@@ -144,11 +166,42 @@ func (w *Writer) add(prefix, line []byte) {
 
 func (w *Writer) send() {
 	if len(w.out) > 0 && w.err == nil {
-		if _, err := w.file.Write(w.out); err != nil {
-			w.err = fmt.Errorf("write log: %w", err)
-		}
+		w.put()
 	}
 	w.out = w.out[:0]
+}
+
+// put writes out. What a full disk does not take is lost, and the log says so once there is room
+// again: the job goes on meanwhile, and may do so for hours.
+func (w *Writer) put() {
+	var note []byte
+	if w.cut {
+		note = append(note, '\n')
+	}
+	if w.missing > 0 {
+		note = fmt.Appendf(append(note, w.prefix(Narwhal)...), "%d bytes are missing here: the disk was full\n", w.missing)
+	}
+	records := w.out // as they are, as a rule: a copy costs as much as the write
+	if len(note) > 0 {
+		records = append(note, w.out...)
+	}
+	n, err := w.file.Write(records)
+	w.size += int64(n - len(w.out))
+	switch {
+	case err == nil:
+		w.missing, w.cut = 0, false
+	case errors.Is(err, syscall.ENOSPC):
+		if n > 0 {
+			w.cut = records[n-1] != '\n'
+		}
+		if n < len(note) {
+			w.missing += int64(len(w.out))
+		} else {
+			w.missing = int64(len(records) - n)
+		}
+	default:
+		w.err = fmt.Errorf("write log: %w", err)
+	}
 }
 
 // runeStart is the largest cut at or before n that doesn't part a rune.

@@ -74,7 +74,7 @@ func TestFollowsTheLeader(t *testing.T) {
 			if got != leader {
 				t.Errorf("%s was greeted, %s leads", got, leader)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("no hello to %s", leader)
 		}
 	}

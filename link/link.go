@@ -93,6 +93,7 @@ type Ack struct {
 // Wanted is the full set of attempts that the node should be running, as of the
 // state's Index. What runs and is not in it has been superseded.
 type Wanted struct {
+	Epoch    uint64       `json:"epoch,omitempty"` // 0 of a leader that doesn't tell it
 	Index    uint64       `json:"index"`
 	Attempts []Assignment `json:"attempts"`
 }

@@ -67,25 +67,54 @@ const atATime = 4
 
 // Run mends until ctx, which is the leadership's, ends.
 func (m *Mender) Run(ctx context.Context) error {
-	for {
-		alive, left, changed := m.cfg.Members.Watch()
+	for ctx.Err() == nil {
+		who := m.who()
 		s := m.cfg.State()
-		m.note(absent(s, alive), left, time.Now())
-		see := Sight{Alive: alive, Away: m.since, Lacking: m.gone, Full: m.cfg.Members.Full(), Failed: m.failed}
-		if m.cfg.Bucket != nil {
-			see.Bucket, see.Uploaders = m.cfg.Bucket()
-		}
-		if lacking := len(m.gone); m.round(ctx, s, see) && len(m.gone) > lacking && ctx.Err() == nil {
+		m.note(absent(s, who.Alive), who.left, time.Now())
+		see := who.Sight
+		see.Away, see.Lacking, see.Failed = m.since, m.gone, m.failed
+		tasks := Plan(s, see, m.cfg.Patience, time.Now())
+		if lacking := len(m.gone); m.round(ctx, tasks) && len(m.gone) > lacking {
 			continue // another holder may have it
 		}
-		timer := time.NewTimer(m.next(time.Now()))
+		m.wait(ctx, who, len(tasks) == 0)
+	}
+	return nil
+}
+
+// company is what gossip says, as far as it bears on copies.
+type company struct {
+	Sight
+	left    []fsm.NodeID
+	changed <-chan struct{}
+}
+
+func (m *Mender) who() (c company) {
+	c.Alive, c.left, c.changed = m.cfg.Members.Watch()
+	c.Full = m.cfg.Members.Full()
+	if m.cfg.Bucket != nil {
+		c.Bucket, c.Uploaders = m.cfg.Bucket()
+	}
+	return c
+}
+
+func (c company) same(o company) bool {
+	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) && slices.Equal(c.Uploaders, o.Uploaders)
+}
+
+// wait returns when another look is due. A look goes through all builds, and most of what gossip
+// tells is of load: where nothing was missing, that is no reason for one.
+func (m *Mender) wait(ctx context.Context, was company, whole bool) {
+	ctx, cancel := context.WithTimeout(ctx, m.next(time.Now()))
+	defer cancel()
+	for now := was; now.same(was); now = m.who() {
 		select {
-		case <-timer.C:
-		case <-changed:
 		case <-ctx.Done():
+			return
+		case <-now.changed:
 		}
-		if timer.Stop(); ctx.Err() != nil {
-			return nil
+		if !whole {
+			return
 		}
 	}
 }
@@ -119,8 +148,7 @@ func (m *Mender) note(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Ti
 
 // round makes the copies that are missing, and enters each lot of them together; false
 // where they could not be entered.
-func (m *Mender) round(ctx context.Context, s *fsm.State, see Sight) bool {
-	tasks := Plan(s, see, m.cfg.Patience, time.Now())
+func (m *Mender) round(ctx context.Context, tasks []Task) bool {
 	for len(tasks) > 0 && ctx.Err() == nil {
 		lot := tasks[:min(len(tasks), 64)]
 		tasks = tasks[len(lot):]

@@ -110,6 +110,7 @@ type world struct {
 	alive, left []fsm.NodeID
 	full        []fsm.NodeID
 	changed     chan struct{}
+	looks       int // at the state
 	asked       []string
 	fail        error
 	refuses     fsm.NodeID // it takes no copies
@@ -160,6 +161,7 @@ func (w *world) propose(_ context.Context, commands []fsm.Command) error {
 func (w *world) look() *fsm.State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.looks++
 	return w.state
 }
 
@@ -314,4 +316,22 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLoadIsNoNews: gossip tells of each change of a node's load, and a look goes through
+// all builds that are kept.
+func TestLoadIsNoNews(t *testing.T) {
+	both := []fsm.NodeID{"n1", "n2"}
+	w := &world{state: keep(t, "k n1 n2"), alive: both}
+	onWorld(t, w, func() {
+		for range 10 {
+			w.members(both, nil)
+			pass(time.Second)
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.looks != 1 {
+			t.Errorf("the state was looked through %d times, want once", w.looks)
+		}
+	})
 }

@@ -27,7 +27,7 @@ func newDay(t *testing.T) *day {
 	d.meter = New(Config{
 		State: func() *fsm.State { return d.state },
 		Standing: func() Standing {
-			return Standing{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11, Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1}
+			return Standing{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11, Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
 		},
 		Stores: func() []Store { return []Store{{Name: "logs", Bytes: 5, Budget: 9}} },
 		Disk:   func() (float64, bool) { return .5, true },
@@ -95,6 +95,7 @@ func TestMetrics(t *testing.T) {
 		"narwhal_is_leader": "1", "narwhal_raft_term": "7", "narwhal_raft_applied_index": "10", "narwhal_raft_leader_last_contact_seconds": "0.25",
 		`narwhal_raft_voters{alive="false"}`: "1", `narwhal_raft_voters{alive="true"}`: "2", `narwhal_gossip_members{alive="false"}`: "1",
 		`narwhal_store_bytes{store="logs"}`: "5", "narwhal_disk_used_ratio": "0.5", "narwhal_disk_full": "1",
+		"narwhal_machine_busy_cpu_cores": "1.5", "narwhal_machine_used_memory_bytes": "1024",
 		`narwhal_builds_accepted_total{event="push"}`: "2", "narwhal_job_queue_seconds_sum": "2", "narwhal_job_start_seconds_sum": "0.02",
 		`narwhal_build_duration_seconds_sum{status="errored"}`: "5.02", `narwhal_build_duration_seconds_count{status="errored"}`: "1",
 		`narwhal_attempts_ended_total{cause="config",status="errored"}`: "1", "narwhal_log_commit_seconds_count": "1",
@@ -105,6 +106,15 @@ func TestMetrics(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(w.Body.String())
+	}
+}
+
+// A node that was taken out of the log keeps a state in which a job waits for ever.
+func TestNoStateWithoutTheLog(t *testing.T) {
+	d := live(t)
+	c := &state{Config{State: func() *fsm.State { return d.state }, Standing: func() Standing { return Standing{} }, Now: func() time.Time { return d.at }}}
+	if n := testutil.CollectAndCount(c); n != 0 {
+		t.Errorf("%d metrics of a state that stands still", n)
 	}
 }
 

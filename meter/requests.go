@@ -25,22 +25,22 @@ func newRequests() *Requests {
 	}
 }
 
-// Wrap measures what a mux answers. The route is the mux's pattern, so that there are
-// as many as the API has, whatever is asked for.
-func (q *Requests) Wrap(mux *http.ServeMux) http.Handler {
+// Wrap measures what a handler answers. The route is the pattern that a mux has set in the
+// request, so that there are as many as the API has, whatever is asked for.
+func (q *Requests) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		begin := time.Now()
 		q.open.Inc()
 		seen := &status{ResponseWriter: w, code: http.StatusOK}
 		defer func() {
 			q.open.Dec()
-			route := r.Pattern // the mux has set it by now
+			route := r.Pattern // it is set by now
 			if _, path, ok := strings.Cut(route, " "); ok {
 				route = path
 			}
 			q.took.WithLabelValues(route, method(r.Method), strconv.Itoa(seen.code)).Observe(time.Since(begin).Seconds())
 		}()
-		mux.ServeHTTP(seen, r)
+		next.ServeHTTP(seen, r)
 	})
 }
 

@@ -14,6 +14,8 @@ type Standing struct {
 	LastContact                time.Duration // with the leader; below 0 for never
 	Voters, AliveVoters        int           // in the log's configuration; 0 where this node has no log
 	Alive, Silent              int           // members, by gossip
+	BusyCPU                    int64         // milli-CPUs of this node's machine, whoever uses them
+	UsedMemory                 int64         // bytes of it
 }
 
 // standing makes metrics of it when they are asked for.
@@ -29,11 +31,13 @@ var (
 	raftContact  = desc("raft_leader_last_contact_seconds", "How long ago this node heard of the leader; 0 on the leader.")
 	raftVoters   = desc("raft_voters", "Voters of the log, by whether gossip says that they are alive.", "alive")
 	gossipMember = desc("gossip_members", "Members that this node knows, by whether they are alive.", "alive")
+	machineCPU   = desc("machine_busy_cpu_cores", "CPUs of this node's machine that are busy, with jobs or with anything else.")
+	machineMem   = desc("machine_used_memory_bytes", "Memory of this node's machine that is in use, by jobs or by anything else.")
 )
 
 // Describe implements prometheus.Collector.
 func (c *standing) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{isLeader, hasLeader, raftTerm, raftLast, raftCommit, raftApplied, raftContact, raftVoters, gossipMember} {
+	for _, d := range []*prometheus.Desc{isLeader, hasLeader, raftTerm, raftLast, raftCommit, raftApplied, raftContact, raftVoters, gossipMember, machineCPU, machineMem} {
 		ch <- d
 	}
 }
@@ -45,6 +49,8 @@ func (c *standing) Collect(ch chan<- prometheus.Metric) {
 	gauge(ch, hasLeader, truth(s.HasLeader))
 	gauge(ch, gossipMember, float64(s.Alive), "true")
 	gauge(ch, gossipMember, float64(s.Silent), "false")
+	gauge(ch, machineCPU, float64(s.BusyCPU)/1000)
+	gauge(ch, machineMem, float64(s.UsedMemory))
 	if !s.HasLog {
 		return
 	}

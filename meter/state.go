@@ -52,8 +52,12 @@ func (c *state) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector.
+// Collect implements prometheus.Collector. A node that does not follow the log has none of
+// its metrics: its state stands still, and what waits in it would wait for ever.
 func (c *state) Collect(ch chan<- prometheus.Metric) {
+	if !c.Standing().HasLog {
+		return
+	}
 	s := c.State()
 	builds, jobs := countByStatus(s)
 	for _, status := range []fsm.Status{fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled} {

@@ -67,7 +67,7 @@ func (w *world) must(c fsm.Command) fsm.Result {
 // poster is one of a leader: sealed is what is kept, with its name before it.
 func (w *world) poster() *Poster {
 	return New(Config{
-		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Log: slog.New(slog.DiscardHandler),
+		Watch: w.Watch, Propose: w.Propose, URL: "http://narwhal.example.com", Cluster: "c1", Series: "c1-2", Log: slog.New(slog.DiscardHandler),
 		Open: func(name string, sealed []byte) (string, error) {
 			secret, ok := strings.CutPrefix(string(sealed), name+"=")
 			if !ok {

@@ -22,6 +22,8 @@ type Config struct {
 	URL string
 	// Cluster is its ID.
 	Cluster string
+	// Series is what the numbers of messages count in: see cluster.Identity.
+	Series string
 	// Posted hears of each post, when it began and ended, and what was answered. It must
 	// not block; nil where nobody wants to hear.
 	Posted func(l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer)

@@ -54,10 +54,10 @@ const (
 
 func (p *Poster) webhookRequest(ctx context.Context, l *fsm.Listener, n *fsm.Notice, key string) (*http.Request, error) {
 	m := Message{Version: 1, Type: "test", Cluster: p.cfg.Cluster, At: n.At}
-	id := p.cfg.Cluster + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
+	id := p.cfg.Series + "-test-" + strconv.FormatInt(n.At.UnixNano(), 10)
 	if b := n.Build; b != nil {
 		c := &b.Commit
-		m.Type, id = "build", p.cfg.Cluster+"-"+strconv.FormatUint(n.Seq, 10)
+		m.Type, id = "build", p.cfg.Series+"-"+strconv.FormatUint(n.Seq, 10)
 		m.Build = &Build{
 			ID: b.ID, URL: fmt.Sprintf("%s/builds/%d", p.cfg.URL, b.ID), Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: c.Event,
 			PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, Status: b.Status, Cause: b.Cause, Reason: b.Message,

@@ -79,7 +79,7 @@ func TestWebhook(t *testing.T) {
 	if want := []fsm.Status{fsm.Queued, fsm.Running, fsm.Errored}; !slices.Equal(statuses, want) {
 		t.Errorf("heard of %s, want %s", statuses, want)
 	}
-	if !slices.Equal(e.ids, []string{"c1-1", "c1-2", "c1-3"}) {
+	if !slices.Equal(e.ids, []string{"c1-2-1", "c1-2-2", "c1-2-3"}) {
 		t.Errorf("the messages are %s", e.ids)
 	}
 	a := w.poster().Test(t.Context(), listenerOf(w.State()))

@@ -12,7 +12,6 @@ package replica
 import (
 	"context"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
 
@@ -78,25 +77,6 @@ func (r *Replica) Apply(index, term uint64, entry []byte) (any, error) {
 	}
 	r.publish(next)
 	return results, nil
-}
-
-// Snapshot takes the state as it is now; the function it returns writes it.
-func (r *Replica) Snapshot() func(io.Writer) error {
-	s := r.State()
-	return func(w io.Writer) error {
-		_, err := s.WriteTo(w)
-		return err
-	}
-}
-
-// Restore replaces the state by a snapshot's.
-func (r *Replica) Restore(from io.Reader) error {
-	s, err := fsm.Restore(from)
-	if err != nil {
-		return err
-	}
-	r.publish(s)
-	return nil
 }
 
 func (r *Replica) publish(s *fsm.State) {

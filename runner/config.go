@@ -75,6 +75,12 @@ type Config struct {
 	// answer to a beat; nil tells nobody.
 	Silent func(map[fsm.NodeID]time.Duration)
 
+	// Others reports whether there are nodes that could run this one's jobs; nil is never. Without
+	// them a disk that hangs is waited for.
+	Others func() bool
+	// Hangs is told when the disk has begun to, and when it answers again; nil tells nobody.
+	Hangs func(bool)
+
 	Full      func(bool)    // told whether a disk is full after each look; nil tells nobody
 	Marks     Marks         // of the disks that the data directory and images are on
 	Shelves   []Shelf       // what may go from the data directory, besides logs and images
@@ -116,6 +122,12 @@ func (c *Config) setDefaults() {
 	if c.Silent == nil {
 		c.Silent = func(map[fsm.NodeID]time.Duration) {}
 	}
+	if c.Others == nil {
+		c.Others = func() bool { return false }
+	}
+	if c.Hangs == nil {
+		c.Hangs = func(bool) {}
+	}
 	if c.Load == nil {
 		c.Load = func() link.Load { return link.Load{} }
 	}
@@ -140,5 +152,6 @@ func (c *Config) Validate() error {
 // noCopies leaves logs where they are.
 type noCopies struct{}
 
+func (noCopies) Torn(string)                  {}
 func (noCopies) Watch(fsm.AttemptRef, string) {}
 func (noCopies) Over(fsm.AttemptRef, string)  {}

@@ -58,6 +58,9 @@ type Leader interface {
 
 // Copies has the logs that are written here copied and sealed: copies.Copier.
 type Copies interface {
+	// Torn says that the machine went down while a log was written. It comes before Watch and
+	// Over, at any start of the node since. It is noted beside the log, as its path with a suffix.
+	Torn(path string)
 	// Watch begins with an attempt's log, at its path.
 	Watch(ref fsm.AttemptRef, path string)
 	// Over says that nothing more is written to it. It may come without a Watch.

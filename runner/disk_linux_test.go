@@ -43,7 +43,7 @@ func fill(t *testing.T, path string, bytes int) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
-	deadline := time.Now().Add(15 * time.Second)
+	deadline := time.Now().Add(patience)
 	chunk := make([]byte, 256<<10)
 	for at := 0; at < bytes; at += len(chunk) {
 		for {

@@ -132,6 +132,9 @@ func (d *diskWatch) round(ctx context.Context, shelves []Shelf, free int64) (fre
 		}
 	}
 	for i, bytes := range share(lists, free) {
+		if ctx.Err() != nil { // whoever ends has no time for all of them
+			return freed, nil
+		}
 		if bytes == 0 {
 			if len(lists[i]) > 0 { // its turn may come
 				rest = append(rest, shelves[i])

@@ -43,10 +43,13 @@ func (b *board) look(fn func()) {
 	fn()
 }
 
+// patience is far above what anything takes.
+const patience = 2 * time.Minute
+
 // await waits until ok, which is called under the board's lock.
 func (b *board) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	limit := time.After(15 * time.Second)
+	limit := time.After(patience)
 	for {
 		b.mu.Lock()
 		if ok() {

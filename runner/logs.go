@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -27,7 +28,17 @@ func (r *Runner) Logs() Logs { return Logs{r} }
 
 // Path is the log's file, ErrNoLog where this node has none.
 func (l Logs) Path(job fsm.JobID, n int) (string, error) {
-	path := filepath.Join(l.r.dir(fsm.AttemptRef{Job: job, N: n}), logFile)
+	ref := fsm.AttemptRef{Job: job, N: n}
+	later, err := filepath.Glob(l.r.dir(ref) + ".*")
+	if err != nil {
+		return "", err
+	}
+	for _, dir := range later {
+		if epoch, err := strconv.ParseUint(dir[strings.LastIndexByte(dir, '.')+1:], 10, 64); err == nil {
+			ref.Token.Epoch = max(ref.Token.Epoch, epoch)
+		}
+	}
+	path := filepath.Join(l.r.dir(ref), logFile)
 	if _, err := os.Stat(path); err != nil {
 		return "", fmt.Errorf("log of %s, attempt %d: %w", job, n, ErrNoLog)
 	}
@@ -57,10 +68,14 @@ func (l Logs) Follow(ctx context.Context, job fsm.JobID, n int, offset int64) (i
 func (l Logs) Done(job fsm.JobID, n int) <-chan struct{} {
 	l.r.mu.Lock()
 	defer l.r.mu.Unlock()
+	var newest *attempt
 	for ref, a := range l.r.attempts {
-		if ref.Job == job && ref.N == n {
-			return a.done
+		if ref.Job == job && ref.N == n && (newest == nil || ref.Token.Epoch > newest.ref.Token.Epoch) {
+			newest = a
 		}
+	}
+	if newest != nil {
+		return newest.done
 	}
 	over := make(chan struct{})
 	close(over)

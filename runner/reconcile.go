@@ -64,16 +64,18 @@ type action struct {
 //     the older is gone, and never an older one than this node has seen.
 //   - No attempt is started twice, since what is closed stays known.
 //   - A wish older than an attempt's assignment doesn't supersede it: a leader
-//     that has been deposed may not know yet.
+//     that has been deposed may not know yet. One of before the cluster was restored
+//     it does: that assignment is forgotten, whatever its index.
 func reconcile(have map[fsm.AttemptRef]state, want link.Wanted) []action {
 	var actions []action
+	known := func(t fsm.Token) bool { return t.Index <= want.Index || t.Epoch < want.Epoch }
 	wanted := make(map[fsm.AttemptRef]bool, len(want.Attempts))
 	for _, a := range want.Attempts {
 		wanted[a.Ref] = true
 	}
 	for _, ref := range sorted(have) {
 		s := have[ref]
-		if !wanted[ref] && s.alive() && s != aborting && ref.Token.Index <= want.Index {
+		if !wanted[ref] && s.alive() && s != aborting && known(ref.Token) {
 			actions = append(actions, action{abort, ref})
 		}
 	}

@@ -67,7 +67,11 @@ func runScript(t *testing.T, script string) string {
 			continue
 		case fields[0] == "want":
 			inWant = true
-			scan(t, fields[1], "%d", &want.Index)
+			if strings.Contains(fields[1], "/") {
+				scan(t, fields[1], "%d/%d", &want.Epoch, &want.Index)
+			} else {
+				scan(t, fields[1], "%d", &want.Index)
+			}
 		case strings.HasPrefix(text, "#") || fields[0] == "have":
 		case inWant:
 			a := link.Assignment{Ref: parseRef(t, fields[0])}

@@ -40,6 +40,7 @@ type Runner struct {
 	plans  chan struct{} // a token for each plan at work
 	keep   *keeper
 	disk   *diskWatch
+	hang   *hangWatch
 	images *imagesHere
 	kept   *keptJobs
 
@@ -112,22 +113,44 @@ func New(cfg Config) (*Runner, error) {
 		marks: cfg.Marks, places: r.places, measure: measure, running: r.Running, log: cfg.Log,
 		rest: map[string]time.Time{}, scant: map[string]bool{}, full: map[string]bool{},
 	}
+	r.hang = &hangWatch{
+		after: cfg.Lost, log: cfg.Log, tell: cfg.Hangs,
+		matters: func() bool { return r.Running() > 0 && cfg.Others() },
+		probe:   func() error { return probeDisk(filepath.Join(cfg.Dir, "probe")) },
+	}
 	if s, ok := cfg.Executor.(stocker); ok {
 		r.disk.stock = s.Stock
 	}
-	for _, c := range l.book.closed {
+	if err := r.takeOver(l.book); err != nil {
+		return nil, errors.Join(err, l.close())
+	}
+	return r, nil
+}
+
+// takeOver has the attempts that earlier starts of this node have written down.
+func (r *Runner) takeOver(b *book) error {
+	for _, c := range b.closed {
 		s := closed
 		if c.Dropped {
 			s = dropped
 		}
 		r.bury(c.Ref, s)
+		if err := r.rename(c.Ref); err != nil {
+			return err
+		}
 	}
-	for _, e := range l.book.entries() {
+	for _, e := range b.entries() {
+		if err := r.rename(e.Ref); err != nil {
+			return err
+		}
 		a := newAttempt(e.Ref, e.Work)
 		// What the machine had not written when it went down is not known: of a job that it
 		// took before, nobody can say that it never began.
-		a.begun = e.Started || e.Boot != "" && e.Boot != cfg.Boot
+		a.begun = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot
 		r.attempts[e.Ref] = a
+		if e.Outcome == nil && (e.Boot == "" || e.Boot != r.cfg.Boot) {
+			r.cfg.Copies.Torn(filepath.Join(r.dir(e.Ref), logFile))
+		}
 		if e.Outcome != nil {
 			a.state = ended
 			close(a.done)
@@ -135,7 +158,7 @@ func New(cfg Config) (*Runner, error) {
 			r.out.put(link.Report{Ref: e.Ref, Outcome: &o})
 		}
 	}
-	return r, nil
+	return nil
 }
 
 // Run runs what the leader wants until ctx ends, or the disk fails. Then it
@@ -163,6 +186,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	g.Go(func() error { return r.tidy(gctx) })
 	g.Go(func() error { return r.watchKept(gctx) })
 	g.Go(func() error { return r.diskLoop(gctx) })
+	g.Go(func() error { return r.hang.run(gctx) })
 	g.Go(func() error {
 		select {
 		case <-gctx.Done():

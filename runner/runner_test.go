@@ -350,6 +350,7 @@ func TestRestartOfTheMachine(t *testing.T) {
 
 func TestShutdownTellsTheLeader(t *testing.T) {
 	n := newNode(t)
+	n.adjust = func(c *Config) { c.Farewell = patience } // it ends once the leader knows
 	n.start()
 	a := ref(1, 1, 7)
 	n.leader.want(job(a))
@@ -549,7 +550,7 @@ func TestNothingStartsUnlessItIsOnTheDisk(t *testing.T) {
 	n.leader.want(job(a))
 	select {
 	case <-n.over:
-	case <-time.After(15 * time.Second):
+	case <-time.After(patience):
 		t.Fatal("the runner goes on without a disk")
 	}
 	if err := n.stop(); err == nil || !strings.Contains(err.Error(), "write ledger") {

@@ -25,6 +25,9 @@ const silence = 3
 
 // session is this node's side of one stream.
 func (r *Runner) session(ctx context.Context, s link.NodeStream) error {
+	if err := r.hang.await(ctx); err != nil { // a hello renews the lease, too
+		return err
+	}
 	hello := r.hello()
 	r.lease.forget()
 	g, ctx := errgroup.WithContext(ctx)
@@ -93,6 +96,9 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		case <-r.resync:
 			return errResync
 		case <-beats.C:
+			if r.hang.hanging() != nil {
+				return errHangs
+			}
 			if r.lease.waiting(time.Now()) >= silence*r.cfg.Beat {
 				return errSilent
 			}

@@ -2,10 +2,10 @@ package runner
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/executor"
@@ -20,10 +20,6 @@ func (r *Runner) place(w link.Work) string {
 		return "as processes of the machine, without an image"
 	}
 	return "image " + w.Spec.Image
-}
-
-func (r *Runner) dir(ref fsm.AttemptRef) string {
-	return filepath.Join(r.cfg.Dir, "attempts", fmt.Sprintf("%s-%d", ref.Job, ref.N))
 }
 
 // trash is where what is being removed lies for a moment.
@@ -69,13 +65,11 @@ func (r *Runner) clearFolder(dir string) {
 		r.log.Warn("look for leftovers", "path", dir, "error", err)
 	}
 	for _, e := range entries {
-		switch e.Name() {
-		case logFile, journalFile: // people read the one, and a sweep the other
+		switch name := e.Name(); {
+		case strings.HasPrefix(name, logFile), name == journalFile: // people read the log, which may have a mark beside it, and a sweep the journal
 			continue
-		case workspaceDir:
-			if r.cfg.KeepWorkspace {
-				continue
-			}
+		case name == workspaceDir && r.cfg.KeepWorkspace:
+			continue
 		}
 		r.remove(filepath.Join(dir, e.Name()))
 	}

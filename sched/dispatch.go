@@ -40,6 +40,11 @@ type Config struct {
 	Log        *slog.Logger
 	Suspect    time.Duration // without a beat, no new jobs; 0 is link.DefaultSuspect
 	Lost       time.Duration // without a beat, its attempts run elsewhere; 0 is link.DefaultLost
+	// Restart is how long attempts are left on a node without a beat that run on there, since
+	// its narwhal has ended and its machine has not. Knock says whether a machine answers, and
+	// whether it refuses connections; nil never does.
+	Restart time.Duration
+	Knock   func(ctx context.Context, id fsm.NodeID) (answers, refuses bool)
 }
 
 // Dispatcher is the leader's side of every node's stream and the loop that
@@ -69,11 +74,15 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	s, _ := d.cfg.States.Watch()
 	now := d.cfg.Now()
 	leases := NewLeases(s, d.cfg.Suspect, d.cfg.Lost, now)
+	leases.Wait(d.cfg.Restart)
 	d.mu.Lock()
 	leases.Recall(d.told, now)
 	d.mu.Unlock()
 	t := newTerm(leases, now)
 	t.streams.Go(func() { t.feel(d.cfg.Now) })
+	if d.cfg.Knock != nil {
+		t.streams.Go(func() { d.askMachines(ctx, t) })
+	}
 	d.open(t)
 	err := d.loop(ctx, t)
 	d.open(nil)
@@ -99,10 +108,18 @@ func (d *Dispatcher) open(t *term) {
 // somebody sets that.
 const nap = time.Minute
 
+// Now and then something comes in between, such as a cancel, and a round is refused. What is
+// refused again and again would fill the log, as fast as the disk takes it: the loop rests.
+const (
+	stubborn = 3
+	relent   = time.Second
+)
+
 // loop is woken by a new state, by a change of who is there, and by time.
 func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	refused := 0 // rounds in a row of which nothing was taken
 	for ctx.Err() == nil {
 		state, newer := d.cfg.States.Watch()
 		departed, moved := d.cfg.Membership.Departed()
@@ -110,8 +127,19 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 		now := d.cfg.Now()
 		commands, due := t.decide(state, departed, now)
 		if len(commands) > 0 {
-			if err := d.propose(ctx, commands); err != nil {
+			taken, err := d.propose(ctx, commands)
+			if err != nil {
 				return err
+			}
+			if refused++; taken {
+				refused = 0
+			}
+			if refused >= stubborn {
+				timer.Reset(relent)
+				select {
+				case <-timer.C:
+				case <-ctx.Done():
+				}
 			}
 			continue
 		}
@@ -131,22 +159,24 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	return nil
 }
 
-// propose carries one round's decisions to the log, as one entry where they fit.
-func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) error {
+// propose carries one round's decisions to the log, as one entry where they fit, and reports
+// whether any was taken.
+func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (taken bool, err error) {
 	results, err := d.cfg.Proposer.ProposeAll(ctx, commands)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil
+			return false, nil
 		}
-		return fmt.Errorf("dispatch: %w", err)
+		return false, fmt.Errorf("dispatch: %w", err)
 	}
 	for i, r := range results {
+		taken = taken || r.Err == nil
 		if r.Err != nil {
 			// Something came in between, such as a cancel; the next round sees it.
 			d.cfg.Log.Debug("placement refused", "command", commands[i], "reason", r.Err)
 		}
 	}
-	return nil
+	return taken, nil
 }
 
 func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (commands []fsm.Command, due time.Time) {

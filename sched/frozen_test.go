@@ -143,7 +143,7 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the leadership did not end")
 	}
 }

@@ -13,9 +13,9 @@ import (
 type queues map[string]*fsm.Slots
 
 // admit reports whether it is a job's turn in its group. It is asked about the
-// oldest job first: one that has no room yet keeps its turn, so that a younger
-// commit is not deployed before an older one. Only a job that no node can ever
-// take holds nobody up.
+// oldest job first: one that has no room yet keeps its turn. Only a job that no node can
+// ever take holds nobody up, and one that is not queued yet, or waits to be tried again: so
+// an older commit whose tests took longer comes after a younger one.
 func (q queues) admit(s *fsm.State, j *fsm.Job) bool {
 	c, ok := j.Group()
 	if !ok {

@@ -19,6 +19,7 @@ import (
 // It is pure: the time is an argument. It is not for concurrent use.
 type Leases struct {
 	suspect, lost time.Duration
+	restart       time.Duration
 	nodes         map[fsm.NodeID]*lease
 }
 
@@ -26,7 +27,11 @@ type lease struct {
 	heard time.Time // when its last hello or beat came, as far as this leader knows
 	// answered is when a leader last may have renewed the node's own lease, on which
 	// jobs with on_node_loss: fail run there. Another leader may have, until this one began.
-	answered    time.Time
+	answered time.Time
+	// there is when its machine said last that it is there, since it has said that nothing listens:
+	// narwhal had ended, and the machine had not. A port that takes connections after that is
+	// narwhal's next start.
+	there       time.Time
 	incarnation uint64
 	connected   bool
 	have        map[string]bool
@@ -42,6 +47,34 @@ func NewLeases(s *fsm.State, suspect, lost time.Duration, now time.Time) *Leases
 		l.nodes[n.ID] = &lease{heard: now, answered: now, incarnation: n.Incarnation}
 	}
 	return l
+}
+
+// Wait has Lost give jobs that go on without their node's narwhal this long for its restart,
+// counted like the lease. Others are not waited for.
+func (l *Leases) Wait(restart time.Duration) { l.restart = restart }
+
+// Answered notes that a node's machine is there, and whether it refuses connections since
+// narwhal is not.
+func (l *Leases) Answered(id fsm.NodeID, refuses bool, now time.Time) {
+	if n, ok := l.nodes[id]; ok && (refuses || n.there.After(n.heard)) {
+		n.there = now
+	}
+}
+
+// thereUntil is when a machine that says nothing any more counts as gone: it has been asked
+// several times by then.
+func (l *Leases) thereUntil(n *lease) time.Time { return n.there.Add(l.lost / 2) }
+
+// Absent lists the nodes that are silent without being lost for good: whether their machines
+// are there is worth a question.
+func (l *Leases) Absent(now time.Time) (out []fsm.NodeID) {
+	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
+		n := l.nodes[id]
+		if silent := now.Sub(n.heard); !n.connected && silent > l.lost/2 && silent < l.restart {
+			out = append(out, id)
+		}
+	}
+	return out
 }
 
 // Recall has a new leader go on counting from what the one before told: a node that was
@@ -107,7 +140,7 @@ func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 		if !n.connected {
 			usual = l.suspect / 6 // a node that lives dials again at once
 		}
-		if silent < usual || silent > 2*l.lost {
+		if silent < usual || silent > max(2*l.lost, l.restart) {
 			continue
 		}
 		if out == nil {
@@ -128,17 +161,25 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 		if silent < l.lost {
 			continue
 		}
+		there := silent < l.restart && n.there.After(n.heard) && now.Before(l.thereUntil(n))
 		for j := range s.Placed(id) {
-			if exclusive(j) && unanswered < l.lost {
+			a, _ := j.Current()
+			if exclusive(j) && unanswered < l.lost || !exclusive(j) && there && outlives(s, j, a) {
 				continue
 			}
-			a, _ := j.Current()
 			out = append(out, fsm.LoseAttempt{
 				Ref: j.Ref(a), Message: "no heartbeat from its node for " + silent.Round(time.Second).String(),
 			})
 		}
 	}
 	return out
+}
+
+// outlives reports whether an attempt goes on while narwhal's process on its node is away, and
+// is to.
+func outlives(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
+	n, ok := s.Node(a.Node)
+	return ok && n.Executor == "docker" && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && j.CanceledBy == "" && a.Moved == ""
 }
 
 // exclusive reports whether the job must never run twice at a time.
@@ -151,7 +192,7 @@ func exclusive(j *fsm.Job) bool {
 func (l *Leases) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, n := range l.nodes {
-		for _, at := range []time.Time{n.heard.Add(l.suspect), n.heard.Add(l.lost), n.answered.Add(l.lost)} {
+		for _, at := range []time.Time{n.heard.Add(l.suspect), n.heard.Add(l.lost), n.answered.Add(l.lost), n.heard.Add(l.restart), l.thereUntil(n)} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at
 			}

@@ -43,23 +43,53 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 	if s.QueuedCount() == 0 {
 		return nil, time.Time{}
 	}
-	hosts := hosts(s, fleet)
 	jobs, due := turns(s, now)
+	fill(hosts(s, fleet), jobs, now, func(j *fsm.Job, on *host) {
+		place = append(place, fsm.AssignJob{
+			Job: j.ID, N: len(j.Attempts) + 1, Node: on.node.ID, Incarnation: on.node.Incarnation,
+		})
+	})
+	return place, due
+}
+
+// fill gives the hosts' room to jobs in the order of their turns. The one that has waited longest
+// has its node kept free before: while its repository runs something, others' have their turns first,
+// and there may always be some.
+func fill(hosts []*host, jobs []*fsm.Job, now time.Time, placed func(j *fsm.Job, on *host)) {
+	if len(hosts) == 0 {
+		return
+	}
+	if j := longest(hosts, jobs); j != nil && choose(hosts, j) == nil {
+		keepRoom(hosts, j, now)
+	}
 	for _, j := range jobs {
-		if len(hosts) == 0 {
-			break
-		}
 		best := choose(hosts, j)
 		if best == nil {
 			keepRoom(hosts, j, now)
 			continue
 		}
 		best.take(j)
-		place = append(place, fsm.AssignJob{
-			Job: j.ID, N: len(j.Attempts) + 1, Node: best.node.ID, Incarnation: best.node.Incarnation,
-		})
+		placed(j, best)
 	}
-	return place, due
+}
+
+// longest is, of the jobs of the highest priority that some host could take when empty, the one
+// that has waited longest.
+func longest(hosts []*host, jobs []*fsm.Job) (first *fsm.Job) {
+	for _, j := range jobs {
+		switch {
+		case j.Kind == fsm.KindPlan:
+			continue
+		case first != nil && j.Priority < first.Priority:
+			return first
+		case first != nil && !waitingSince(j).Before(waitingSince(first)):
+			continue
+		}
+		if slices.ContainsFunc(hosts, func(h *host) bool { return h.could(j) }) {
+			first = j
+		}
+	}
+	return first
 }
 
 // host is a node that may get jobs in this round, with what is left of it.
@@ -78,7 +108,11 @@ func hosts(s *fsm.State, fleet Fleet) []*host {
 		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full {
 			continue
 		}
-		out = append(out, &host{node: n, p: p, free: n.Free(), plans: plansOn(s, n.ID)})
+		h := &host{node: n, p: p, free: n.Free(), plans: plansOn(s, n.ID)}
+		if s.Version() < 5 && !within(pipeline.Resources{}, h.free) {
+			h.plans = plansPerNode // what takes nothing is refused, too
+		}
+		out = append(out, h)
 	}
 	return out
 }
@@ -224,7 +258,10 @@ func keepRoom(hosts []*host, j *fsm.Job, now time.Time) {
 	var best *host
 	var bestLack float64
 	for _, h := range hosts {
-		if h.kept != nil || !h.node.Matches(j.Spec.Labels) || !within(j.Request(), h.node.Capacity) {
+		if h.kept != nil && h.kept.ID == j.ID {
+			return
+		}
+		if h.kept != nil || !h.could(j) {
 			continue
 		}
 		if lack := h.lack(j.Request()); best == nil || lack < bestLack {
@@ -234,6 +271,11 @@ func keepRoom(hosts []*host, j *fsm.Job, now time.Time) {
 	if best != nil {
 		best.kept = j
 	}
+}
+
+// could reports whether the host could take a job when empty.
+func (h *host) could(j *fsm.Job) bool {
+	return h.node.Matches(j.Spec.Labels) && within(j.Request(), h.node.Capacity)
 }
 
 // lack is how much of the node would have to become free, as the largest share.

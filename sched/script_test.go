@@ -101,8 +101,8 @@ func (y *yard) line(f []string) string {
 		}
 	}
 	switch f[0] {
-	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1]: it says hello
-		n := fsm.Node{ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Labels: labels(opt["labels"]), Capacity: resources(opt)}
+	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1] [executor=docker]: it says hello
+		n := fsm.Node{ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"], Labels: labels(opt["labels"]), Capacity: resources(opt)}
 		y.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
 		y.leases.Hello(&link.Hello{Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","), DiskFull: opt["full"] != ""}, y.now)
 	case "beat", "gone": // beat ID [images=I,…] [full=1]
@@ -115,6 +115,12 @@ func (y *yard) line(f []string) string {
 		} else {
 			y.leases.Gone(fsm.NodeID(f[1]))
 		}
+	case "refuses", "takes": // refuses ID: its machine says that no narwhal is there; takes ID: or that one is again
+		y.leases.Answered(fsm.NodeID(f[1]), f[0] == "refuses", y.now)
+	case "restart": // restart D: how long a narwhal may take to come back
+		d, err := time.ParseDuration(f[1])
+		y.check(err)
+		y.leases.Wait(d)
 	case "drain": // drain NODE [for=D]
 		y.drain(fsm.NodeID(f[1]), opt["for"])
 	case "push": // push REPO [event=E]: a commit that waits to be planned

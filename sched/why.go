@@ -149,13 +149,7 @@ func impossible(nodes []fsm.Reason) []fsm.Reason {
 func kept(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
 	hs := hosts(s, fleet)
 	jobs, _ := turns(s, now)
-	for _, j := range jobs {
-		if best := choose(hs, j); best != nil {
-			best.take(j)
-			continue
-		}
-		keepRoom(hs, j, now)
-	}
+	fill(hs, jobs, now, func(*fsm.Job, *host) {})
 	out := make(map[fsm.NodeID]*fsm.Job)
 	for _, h := range hs {
 		if h.kept != nil {

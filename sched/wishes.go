@@ -12,16 +12,15 @@ import (
 // is not for concurrent use.
 type Wishes struct {
 	hello  *link.Hello
-	knows  map[fsm.AttemptRef]bool // what the node said that it runs
+	runs   map[fsm.AttemptRef]bool // what the node said that it runs; it never needs the Work of these
 	begun  bool
 	sent   []link.Assignment       // the set that the node was sent last
-	worked map[fsm.AttemptRef]bool // attempts whose Work it has
+	worked map[fsm.AttemptRef]bool // attempts of that set: it has their Work
 }
 
 // NewWishes are those for a node that said hello, and has been told nothing yet.
 func NewWishes(hello *link.Hello) *Wishes {
-	knows := refs(hello)
-	return &Wishes{hello: hello, knows: knows, worked: knows}
+	return &Wishes{hello: hello, runs: refs(hello)}
 }
 
 // News is the set where it is another than the node was sent last, and nil where it is not; the
@@ -32,13 +31,13 @@ func (w *Wishes) News(s *fsm.State) (news *link.Wanted, more bool) {
 	if w.begun && slices.EqualFunc(set, w.sent, sameWish) {
 		return nil, false
 	}
-	set, more = describe(s, set, w.worked)
+	set, more = w.describe(s, set)
 	w.begun, w.sent, w.worked = true, slices.Clone(set), make(map[fsm.AttemptRef]bool, len(set))
 	for i := range w.sent {
 		w.sent[i].Work = nil // it may be large
 		w.worked[w.sent[i].Ref] = true
 	}
-	return &link.Wanted{Index: s.Index(), Attempts: set}, more
+	return &link.Wanted{Epoch: s.Epoch(), Index: s.Index(), Attempts: set}, more
 }
 
 // wanted is the full set of attempts that the node should be running: those that
@@ -48,7 +47,7 @@ func (w *Wishes) wanted(s *fsm.State) []link.Assignment {
 	for j := range s.Placed(w.hello.Node.ID) {
 		a, _ := j.Current()
 		ref := j.Ref(a)
-		if a.Incarnation != w.hello.Node.Incarnation && !w.knows[ref] {
+		if a.Incarnation != w.hello.Node.Incarnation && !w.runs[ref] {
 			continue
 		}
 		out = append(out, link.Assignment{Ref: ref, Cancel: j.CanceledBy != "" || a.Moved != "", Decisions: a.Decisions})
@@ -61,11 +60,12 @@ func (w *Wishes) wanted(s *fsm.State) []link.Assignment {
 const worksAtATime = 3
 
 // describe says what each attempt of a set is that the node does not know yet, a few at a time.
-// Of those that are left out the node has begun nothing; more says that they are to follow.
-func describe(s *fsm.State, set []link.Assignment, known map[fsm.AttemptRef]bool) (few []link.Assignment, more bool) {
+// Of those that are left out the node has begun nothing, or it would end them; more says that
+// they are to follow.
+func (w *Wishes) describe(s *fsm.State, set []link.Assignment) (few []link.Assignment, more bool) {
 	works := 0
 	for _, a := range set {
-		if !known[a.Ref] {
+		if !w.runs[a.Ref] && !w.worked[a.Ref] {
 			if works == worksAtATime {
 				more = true
 				continue

@@ -7,7 +7,7 @@
 #
 #   git          git and the CA certificates that https remotes need
 #   cc           gcc, libc6-dev and make: go test -race links with C
-#   docker       an engine that answers; one that already does, wherever DOCKER_HOST points, is left alone
+#   docker       nftables, and an engine that answers; one that already does, wherever DOCKER_HOST points, is left alone
 #   busybox      the static busybox that the test images are made of
 #   rabbitmq     the broker's program only: the service that the package brings stays off
 #   prometheus   for the tests of the alert rules; its service stays off
@@ -66,8 +66,8 @@ engine_answers() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1
 
 docker_deps() {
   # The tests of an engine that dies, and those of nodes that don't reach each other, give theirs network
-  # namespaces of their own, and cut the roads between them.
-  if ! have ip || ! have iptables; then install docker iproute2 iptables; fi
+  # namespaces of their own, and cut the roads between them. Nodes keep their jobs off narwhal's ports by nft.
+  if ! have ip || ! have iptables || ! have nft; then install docker iproute2 iptables nftables; fi
   if have docker && engine_answers; then return; fi
   [ -z "${DOCKER_HOST:-}" ] || die "DOCKER_HOST is $DOCKER_HOST and no engine answers there; start it or unset DOCKER_HOST"
   if ! have docker || ! have dockerd; then install docker docker.io; fi

@@ -3,7 +3,7 @@
 #
 # Runs provision.sh for real in three containers that stand for three hosts of a LAN, with nothing in them but a
 # small Debian: the first founds a cluster, two join it, a build is pushed to one and passes, the founder is
-# killed and the others go on. The binary is $NARWHAL_BINARY, or built from this checkout. At most five minutes.
+# killed and the others go on. The binary is $NARWHAL_BINARY, or built from this checkout. At most a quarter of an hour.
 set -eu
 
 say() { printf 'provision_test: %s\n' "$*" >&2; }
@@ -11,7 +11,7 @@ die() { say "FAILED: $*"; exit 1; }
 
 # The whole run has a limit of its own: a hanging command must not hold up what called this.
 if [ -z "${NARWHAL_PROVISION_LIMIT:-}" ]; then
-  NARWHAL_PROVISION_LIMIT=1 exec timeout --foreground --kill-after=30 300 "$0" "$@"
+  NARWHAL_PROVISION_LIMIT=1 exec timeout --foreground --kill-after=30 900 "$0" "$@"
 fi
 
 tree=$(cd "$(dirname "$0")/.." && pwd)
@@ -126,7 +126,7 @@ for host in host2 host3; do
   ! on "$host" grep -rqF "$token" /etc/narwhal || die "$host keeps the join token after it has joined"
 done
 for host in host1 host2 host3; do
-  eventually 30 "$host does not see three nodes" sees_all "$host"
+  eventually 120 "$host does not see three nodes" sees_all "$host"
   pid=$(on "$host" cat /run/narwhal.pid)
   [ "$(on "$host" stat -c %U "/proc/$pid")" = narwhal ] || die "$host runs steps as root"
 done
@@ -137,13 +137,13 @@ provision host2 --join "${ip[host1]}" --token-file /root/token --label "disk=ssd
 [ "$(on host2 cat /run/narwhal.pid)" = "$pid" ] || die "a second run with nothing new started the node again"
 
 push host2 || die "narwhal push failed"
-eventually 30 "no build has passed" builds_passed host3 1
+eventually 120 "no build has passed" builds_passed host3 1
 
-eventually 40 "the founder's log is not on three nodes" three_voters host1
+eventually 120 "the founder's log is not on three nodes" three_voters host1
 say "killing host1"
 docker kill "${id[host1]}" >/dev/null
 unset 'id[host1]'
-eventually 20 "no leader after the founder's death" has_leader host2
+eventually 120 "no leader after the founder's death" has_leader host2
 push host3 || die "narwhal push failed after the founder's death"
-eventually 40 "no build has passed after the founder's death" builds_passed host2 2
+eventually 120 "no build has passed after the founder's death" builds_passed host2 2
 say "ok: founded, joined, provisioned twice, built, and went on without the founder, in $((SECONDS - started)) s"

@@ -109,11 +109,11 @@ start() {
 
 # end NAME SIGNAL ends the process of DIR/NAME.pid and waits until it has ended.
 end() {
-  local deadline=$((SECONDS + 30))
+  local deadline=$((SECONDS + 120))
   if alive "$1"; then
     kill "-$2" "$(cat "$dir/$1.pid")" 2>/dev/null || true
     while alive "$1"; do
-      [ "$SECONDS" -lt "$deadline" ] || die "$1 (pid $(cat "$dir/$1.pid")) has not ended 30 s after SIG$2"
+      [ "$SECONDS" -lt "$deadline" ] || die "$1 (pid $(cat "$dir/$1.pid")) has not ended 120 s after SIG$2"
       sleep 0.05
     done
   fi
@@ -123,9 +123,9 @@ end() {
 # closed waits until nothing listens on the broker's port: the threads of a process that was killed end one after the
 # other, and the last of them closes it.
 closed() {
-  local deadline=$((SECONDS + 30))
+  local deadline=$((SECONDS + 120))
   while listens "$port"; do
-    [ "$SECONDS" -lt "$deadline" ] || die "something listens on 127.0.0.1:$port 30 s after the broker has ended"
+    [ "$SECONDS" -lt "$deadline" ] || die "something listens on 127.0.0.1:$port 120 s after the broker has ended"
     sleep 0.05
   done
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/archive"
@@ -64,7 +65,11 @@ func (r *run) places() archive.Places {
 
 // save packs what the job leaves, and says how the job ends then.
 func (r *run) save(ctx context.Context, end ending) ending {
-	if ctx.Err() != nil || end.status == fsm.Canceled || end.status == fsm.Errored {
+	began := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
+	switch {
+	case ctx.Err() != nil && passed(end) && r.owes():
+		return stopped(ctx) // who needs them would find nothing
+	case ctx.Err() != nil || end.status == fsm.Canceled || !began:
 		return end // whoever canceled doesn't wait, and what didn't run left nothing
 	}
 	saving, cancel := context.WithTimeout(ctx, saveFor)
@@ -90,6 +95,12 @@ func (r *run) save(ctx context.Context, end ending) ending {
 	}
 	r.log.Printf("%v", err)
 	return end
+}
+
+// owes reports whether others may count on what the job leaves when it passes.
+func (r *run) owes() bool {
+	a := r.task.Artifacts
+	return a != nil && len(a.Paths) > 0 && wanted(a.When, false)
 }
 
 func (r *run) saveArtifacts(ctx context.Context, success bool) error {
@@ -146,6 +157,9 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 		}
 	}()
 	sum, err = archive.Pack(ctx, &capped{w: out, left: limit, limit: limit}, opts)
+	if err == nil && sum.Files > 0 {
+		err = out.Sync() // the machine may go down before another node has it, and after the job has passed
+	}
 	if err = errors.Join(err, out.Close()); err != nil || sum.Files == 0 {
 		return sum, err
 	}

@@ -1,6 +1,7 @@
 package supervise_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -67,6 +68,7 @@ func TestArchives(t *testing.T) {
 		when pipeline.RunOn
 		out  []string
 	}{
+		"errored, too long":  {strings.Repeat(" ", pipeline.MaxScript+1), pipeline.Always, []string{"artifacts", "junit"}},
 		"passed":             {"true", "", []string{"artifacts", "cache-0", "junit"}},
 		"failed":             {"exit 1", "", []string{"junit"}},
 		"failed, always":     {"exit 1", pipeline.Always, []string{"artifacts", "junit"}},
@@ -136,7 +138,7 @@ func TestCacheThereAndBack(t *testing.T) {
 
 func TestArchivesOfAJobThatIsEnded(t *testing.T) {
 	j, _ := withFolders(t, "echo a > a; sleep 600")
-	j.task.Timeout = 2 * time.Second
+	j.task.Timeout = 5 * time.Second // the file has to be there by then, on a busy machine too
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"a"}, When: pipeline.Always, File: "artifacts"}
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"a"}, File: "cache-0"}}
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer")
@@ -174,5 +176,24 @@ func TestArchivesThatAreTooLarge(t *testing.T) {
 		if got := j.out(); len(got) != 0 {
 			t.Errorf("out holds %q", got)
 		}
+	}
+}
+
+// TestStoppedBeforeItsArtifactsAreKept: a job whose steps have passed has not done what it was for
+// until its artifacts are there.
+func TestStoppedBeforeItsArtifactsAreKept(t *testing.T) {
+	j, _ := withFolders(t, "echo app > app; sleep 600 &") // whose end is waited for before they are packed
+	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"app"}, File: "artifacts"}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan fsm.Outcome, 1)
+	go func() { done <- j.run(ctx) }()
+	for ended := false; !ended; time.Sleep(time.Millisecond) {
+		records, _ := supervise.ReadJournal(j.journal()) // it may not be there yet
+		ended = slices.ContainsFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordStep })
+	}
+	cancel()
+	if o, kept := <-done, j.out(); o.Status == fsm.Passed && len(kept) == 0 {
+		t.Errorf("it has passed, and left nothing: %+v", o)
 	}
 }

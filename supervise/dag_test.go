@@ -2,10 +2,12 @@ package supervise_test
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -115,7 +117,7 @@ func TestAllowedFailures(t *testing.T) {
 	}
 	// The job's own time is nothing that a step may use up.
 	j = newJob(t, "sleep 600")
-	j.task.Steps[0].AllowFailure, j.task.Timeout = true, time.Second
+	j.task.Steps[0].AllowFailure, j.task.Timeout = true, 3*time.Second // the step has to run by then
 	o = j.run(t.Context())
 	if expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "the job took longer"); statuses(o) != "failed" {
 		t.Errorf("steps %s", statuses(o))
@@ -169,7 +171,7 @@ func TestTheJobsEndEndsAll(t *testing.T) {
 }
 
 func awaitFiles(t *testing.T, paths ...string) {
-	for deadline := time.Now().Add(30 * time.Second); ; {
+	for deadline := time.Now().Add(2 * time.Minute); ; {
 		there := 0
 		for _, path := range paths {
 			if _, err := os.Stat(path); err == nil {
@@ -191,7 +193,7 @@ func TestRetry(t *testing.T) {
 	j := newJob(t, "echo try; echo x >> tries; [ $(wc -l < tries) -ge 3 ]", "[ -e once ] || { touch once; sleep 600; }", "exit 9")
 	j.task.Steps[0].Retry = &pipeline.Retry{Max: 5, Backoff: time.Millisecond}
 	j.task.Steps[1].Retry = &pipeline.Retry{Max: 1, When: []pipeline.Class{pipeline.ClassTimeout}}
-	j.task.Steps[1].Timeout = 3 * time.Second // a busy machine takes long to start a shell
+	j.task.Steps[1].Timeout = 5 * time.Second // a busy machine takes long to start a shell
 	j.task.Steps[2].Retry = &pipeline.Retry{Max: 1, ExitCodes: []int{8}}
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 9, "step s2: exit code 9")
@@ -229,7 +231,11 @@ func TestShells(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
-	burn := "i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null"
+	var own syscall.Rusage // a step's peak is told only where it is above this process's, whatever tests ran before
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
+		t.Fatal(err)
+	}
+	burn := fmt.Sprintf("i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=%dK count=1 2>/dev/null", own.Maxrss+200<<10)
 	j := newJob(t, "sh -c '"+burn+"'", "true")
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")

@@ -55,6 +55,9 @@ func stopped(ctx context.Context) ending {
 	if errors.Is(cause, errJobTimeout) || errors.Is(cause, errStepTimeout) {
 		return ending{status: fsm.Failed, cause: fsm.CauseTimeout, message: cause.Error()}
 	}
+	if errors.Is(cause, errDiskLimit) {
+		return ending{status: fsm.Failed, cause: fsm.CauseFailure, message: cause.Error()}
+	}
 	if stop, ok := errors.AsType[*Stop](cause); ok && stop.Fenced {
 		return ending{status: fsm.Errored, cause: fsm.CauseNodeLost, message: fenced}
 	}

@@ -124,7 +124,7 @@ func TestAgain(t *testing.T) {
 	for _, tries := range []int{1, 2, 3, 100, 100_000} {
 		pauses = append(pauses, backoff(r, tries).String())
 	}
-	if got := fmt.Sprint(pauses); got != "[3s 6s 12s 1h0m0s 1h0m0s]" {
+	if got := fmt.Sprint(pauses); got != "[3s 6s 12s 24h0m0s 24h0m0s]" {
 		t.Errorf("pauses %s", got)
 	}
 }

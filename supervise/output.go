@@ -16,6 +16,9 @@ const (
 	pipeSize = 256 << 10
 	// flushAfter is how long half a line waits for its other half.
 	flushAfter = 100 * time.Millisecond
+	// lastWords is how long what the steps have left running may hold the output once the job is
+	// over, such as the tee of `exec > >(tee log)`, for which no shell waits.
+	lastWords = 200 * time.Millisecond
 	// drainFor is how long what has been killed is given to let go of the output.
 	drainFor = 300 * time.Millisecond
 )

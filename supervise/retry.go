@@ -29,8 +29,8 @@ func again(r *pipeline.Retry, end ending, tries int) bool {
 	}
 }
 
-// maxBackoff is where a pause stops to double.
-const maxBackoff = time.Hour
+// maxBackoff is where a pause stops to double: a file can't ask for more.
+const maxBackoff = 24 * time.Hour
 
 // backoff is the pause after so many tries, from 1.
 func backoff(r *pipeline.Retry, tries int) time.Duration {
@@ -38,10 +38,7 @@ func backoff(r *pipeline.Retry, tries int) time.Duration {
 	for n := 1; n < tries && pause < maxBackoff; n++ {
 		pause *= 2
 	}
-	if pause > maxBackoff {
-		return max(maxBackoff, r.Backoff)
-	}
-	return pause
+	return min(pause, maxBackoff)
 }
 
 // sleep reports whether ctx has not ended meanwhile.

@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -134,7 +135,7 @@ func (r *run) whole(ctx context.Context) ending {
 	}
 	defer closing()
 	end := r.bounded(ctx)
-	r.clean()
+	r.clean(ctx)
 	return r.save(ctx, end)
 }
 
@@ -153,7 +154,7 @@ func (r *run) bounded(ctx context.Context) ending {
 			return broken("%v", err)
 		}
 	}
-	return r.steps(ctx)
+	return r.withinDisk(ctx, r.steps)
 }
 
 // steps runs the steps. The job ends as the first one did that failed and may not.
@@ -208,17 +209,20 @@ func (r *run) linger(o *output) {
 	r.lingering.Go(func() { o.copy(r.over) })
 }
 
-// clean kills what the steps left behind. A step may leave a server running for
-// the next one, so this comes when the job has ended.
-func (r *run) clean() {
-	r.site.killSessions()
+// clean kills what the steps left behind, once it has had its last words. A step may leave a
+// server running for the next one, so this comes when the job has ended.
+func (r *run) clean(ctx context.Context) {
 	r.satellites.hangUp()
 	close(r.over)
 	for _, o := range r.left {
 		o.interrupt()
 	}
 	r.lingering.Wait()
-	free := r.drain()
+	if ctx.Err() == nil {
+		r.drain(cmp.Or(r.task.LastWords, lastWords))
+	}
+	r.site.killSessions()
+	free := r.drain(drainFor)
 	if len(r.task.Marks) > 0 && !r.site.contained() {
 		// Also those that hold no output: nothing else tells of them.
 		n, err := KillAll(Marked(r.task.Marks))
@@ -227,7 +231,7 @@ func (r *run) clean() {
 		}
 	}
 	if !free {
-		r.drain()
+		r.drain(drainFor)
 	}
 	for _, o := range r.left {
 		o.close()
@@ -236,8 +240,8 @@ func (r *run) clean() {
 }
 
 // drain reports whether nobody holds a step's output any more.
-func (r *run) drain() bool {
-	until, free := time.Now().Add(drainFor), true
+func (r *run) drain(within time.Duration) bool {
+	until, free := time.Now().Add(within), true
 	for _, o := range r.left {
 		free = o.drain(until) && free
 	}

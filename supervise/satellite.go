@@ -155,6 +155,9 @@ func (o *outpost) serve(ctx context.Context, conn net.Conn) {
 	case <-v.over:
 	case <-ctx.Done():
 	}
+	if !free && ctx.Err() == nil {
+		out.drain(time.Now().Add(lastWords))
+	}
 	for _, s := range sites {
 		s.killSessions()
 	}

@@ -54,7 +54,7 @@ func ends(t *testing.T, child *exec.Cmd) {
 func TestSatellite(t *testing.T) {
 	j := newJob(t,
 		"echo $BELOW $OVER $MORE $PPID",
-		"echo $BELOW $OVER $MORE $PPID; echo $TOKEN; pwd; printf half; sleep 0.2; echo ' more'; echo err >&2; sh -c 'i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null'",
+		"echo $BELOW $OVER $MORE $PPID; echo $TOKEN; pwd; printf half; while ! grep -q half log; do sleep 0.01; done; echo ' more'; echo err >&2; sh -c 'i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null'",
 		"echo here",
 		"echo x >> tries; [ $(wc -l < tries) -ge 2 ]; exit 6")
 	child := j.withSatellite()
@@ -102,9 +102,9 @@ func TestSatelliteStops(t *testing.T) {
 			now := make(chan struct{})
 			switch name {
 			case "step":
-				j.task.Steps[0].Timeout = time.Second
+				j.task.Steps[0].Timeout = 5 * time.Second // it has to run by then, on a busy machine too
 			case "job":
-				j.task.Timeout = time.Second
+				j.task.Timeout = 5 * time.Second
 			default:
 				stopping = make(chan struct{})
 				go func() {

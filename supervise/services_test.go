@@ -10,26 +10,29 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
+// ours is an address at which nobody else listens: a port that was closed there stays free.
+const ours = "127.31.41.59"
+
 func TestServices(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", ours+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	port := l.Addr().(*net.TCPAddr).Port
 	j := newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: "127.0.0.1", Port: port}}
+	j.task.Services = []supervise.Service{{Name: ours, Port: port}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if !strings.Contains(j.said(), "service 127.0.0.1 takes connections") {
+	if !strings.Contains(j.said(), "service "+ours+" takes connections") {
 		t.Errorf("narwhal said %q", j.said())
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	j = newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: "127.0.0.1", Port: port, Timeout: time.Second}}
+	j.task.Services = []supervise.Service{{Name: ours, Port: port, Timeout: time.Second}}
 	o := j.run(t.Context())
-	expect(t, o, fsm.Errored, "", 0, "service 127.0.0.1 did not take connections on port")
+	expect(t, o, fsm.Errored, "", 0, "service "+ours+" did not take connections on port")
 	if !strings.Contains(o.Message, "within 1s") || !strings.Contains(o.Message, "refused") || j.printed() != "" || statuses(o) != "skipped" {
 		t.Errorf("%+v, printed %q", o, j.printed())
 	}
@@ -39,7 +42,7 @@ func TestServices(t *testing.T) {
 
 // TestServiceThatComesLate takes connections only after it was dialled in vain.
 func TestServiceThatComesLate(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", ours+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +52,7 @@ func TestServiceThatComesLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: "127.0.0.1", Port: port}}
+	j.task.Services = []supervise.Service{{Name: ours, Port: port}}
 	late := make(chan net.Listener)
 	go func() {
 		time.Sleep(150 * time.Millisecond)

@@ -85,7 +85,7 @@ type job struct {
 func newJob(t *testing.T, commands ...string) *job {
 	t.Helper()
 	j := &job{t: t, dir: t.TempDir()}
-	j.task = supervise.Task{Dir: j.dir, Env: []string{"PATH=/usr/bin:/bin"}, Grace: 5 * time.Second}
+	j.task = supervise.Task{Dir: j.dir, Env: []string{"PATH=/usr/bin:/bin"}, Grace: time.Minute}
 	for i, c := range commands {
 		j.task.Steps = append(j.task.Steps, supervise.Step{Name: fmt.Sprintf("s%d", i), Command: []string{c}})
 	}
@@ -207,13 +207,15 @@ func TestTimeouts(t *testing.T) {
 	j.task.Steps[1].Timeout = 50 * time.Millisecond
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "step s1: it took longer than its timeout of 50ms")
 	j = newJob(t, "trap 'exit 0' TERM; sleep 600 & wait")
-	j.task.Steps[0].Timeout = 2 * time.Second // the trap has to be set by then, on a busy machine too
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "step s0: it took longer than its timeout of 2s")
+	j.task.Steps[0].Timeout = 5 * time.Second // the trap has to be set by then, on a busy machine too
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "step s0: it took longer than its timeout of 5s")
 	j = newJob(t, "sleep 600", "echo two")
-	j.task.Timeout = time.Second
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer than its timeout of 1s")
+	j.task.Timeout = 3 * time.Second // the step has to run by then
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer than its timeout of 3s")
 }
 
+// Who says in these commands that they are up is a child that a signal ends: one that its shell has
+// just forked may lose it.
 func TestCancel(t *testing.T) {
 	for name, c := range map[string]struct {
 		command string
@@ -221,9 +223,9 @@ func TestCancel(t *testing.T) {
 		printed string
 	}{
 		"by itself": {"echo up; sleep 600", 143, "0 up\n"},
-		"obedient":  {"trap 'echo tidy; exit 0' TERM; sleep 600 & echo up; wait", 0, "0 up\n0 tidy\n"},
-		"handler":   {"trap 'echo tidy; exit 3' TERM; sleep 600 & echo up; wait", 3, "0 up\n0 tidy\n"},
-		"child's":   {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; echo up; sleep 600 & wait' & wait", 143, "0 up\n0 tidy\n"},
+		"obedient":  {"trap 'echo tidy; exit 0' TERM; sh -c 'echo up; exec sleep 600' & wait", 0, "0 up\n0 tidy\n"},
+		"handler":   {"trap 'echo tidy; exit 3' TERM; sh -c 'echo up; exec sleep 600' & wait", 3, "0 up\n0 tidy\n"},
+		"child's":   {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; sh -c \"echo up; exec sleep 600\" & wait' & wait", 143, "0 up\n0 tidy\n"},
 		"ignored":   {"trap '' TERM; echo up; sleep 600; sleep 600", 137, "0 up\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -309,6 +311,16 @@ func TestWhatIsLeftBehindIsKilled(t *testing.T) {
 	}
 }
 
+// TestLastWords is of what prints on when its step has ended, as the tee of `exec > >(tee log)`.
+func TestLastWords(t *testing.T) {
+	j := newJob(t, "(sleep 0.02; echo last) & echo first")
+	j.task.LastWords = time.Minute // however busy the machine is
+	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
+	if got := j.printed(); got != "0 first\n0 last\n" {
+		t.Errorf("printed %q", got)
+	}
+}
+
 func TestBackgroundServesTheNextStep(t *testing.T) {
 	j := newJob(t, "(while [ ! -e ask ]; do :; done; echo answer) & true", "touch ask; wait; while ! grep -q answer log; do :; done")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
@@ -320,7 +332,7 @@ func TestBackgroundServesTheNextStep(t *testing.T) {
 // waitGone waits until no process, or a zombie, has the number.
 func waitGone(t *testing.T, pid int) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); ; {
+	for deadline := time.Now().Add(2 * time.Minute); ; {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil || strings.Contains(string(data), ") Z ") {
 			return
@@ -418,7 +430,7 @@ func TestDependencies(t *testing.T) {
 }
 
 func TestMainRunsTheSpec(t *testing.T) {
-	j := newJob(t, "echo $BELOW $OVER", "trap 'exit 9' TERM; echo up; sleep 600 & wait")
+	j := newJob(t, "echo $BELOW $OVER", "trap 'exit 9' TERM; sh -c 'echo up; exec sleep 600' & wait")
 	j.task.Env = []string{"OVER=task"}
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		t.Fatal(err)

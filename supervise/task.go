@@ -35,6 +35,9 @@ type Task struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 	// Grace is what a step gets between TERM and KILL; DefaultGrace where it is 0.
 	Grace time.Duration `json:"grace,omitempty"`
+	// LastWords is how long what the steps have left running may hold the output once the job is
+	// over; 200 ms where it is 0.
+	LastWords time.Duration `json:"-"`
 	// Shell is looked up in the PATH of Env; "sh" where it is empty. It is of steps
 	// that name none of their own.
 	Shell string `json:"shell,omitempty"`
@@ -55,6 +58,9 @@ type Task struct {
 	// Memory tells what is said of the container's own group where the job has
 	// another: its peak in bytes, and how many processes were killed. It may be nil.
 	Memory func() (peak int64, kills int) `json:"-"`
+	// DiskLimit is in words, too: how much of the disk Dir may take before the job is stopped.
+	DiskLimit string `json:"disk_limit,omitempty"`
+	DiskBytes int64  `json:"disk_bytes,omitempty"` // the same as a number; 0 is any
 	// Open has the folders in Dir be anybody's at the end: who removes them is neither root
 	// nor, as a rule, the user of the container who made them.
 	Open bool `json:"open,omitempty"`

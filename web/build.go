@@ -32,6 +32,10 @@ type buildPage struct {
 	Story *api.Timeline
 	// Inputs are those that it was started with, a line each.
 	Inputs string
+	// Takes are those that its file declares; empty where that can't be had.
+	Takes []taken
+	// Lacks says that it was not planned for want of one.
+	Lacks bool
 }
 
 // jobCard is a job on its build's page.
@@ -68,6 +72,8 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	}
 	estimates := p.api.Estimates(r.Context(), b)
 	v.Inputs = inputLines(b.Inputs)
+	v.Takes = p.takes(r, b)
+	v.Lacks = b.Status == fsm.Errored && slices.ContainsFunc(v.Takes, func(in taken) bool { return in.Required && in.Value == "" })
 	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: fmt.Sprintf("%s/builds/%d/timeline", prefix, b.ID)}, &v.Story); err != nil {
 		p.log.Debug("read timeline", "build", b.ID, "err", err) // the page is there without it
 	}

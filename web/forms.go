@@ -34,6 +34,8 @@ func (p *Pages) forms() {
 		switch {
 		case r.PostForm.Has("failed"):
 			return build(r, api.Retry{Failed: true})
+		case r.PostForm.Has("fields"):
+			return build(r, api.Retry{Inputs: fieldInputs(r.PostForm)})
 		case !r.PostForm.Has("inputs"):
 			return build(r, nil)
 		}

@@ -2,22 +2,15 @@ package web
 
 import (
 	"fmt"
-	"html/template"
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
-	"github.com/codepr/narwhal/joblog/ansi"
-)
-
-const (
-	maxPageLines = 100_000 // that a page shows of a log, the newest; the rest is at the API
-	chunkLines   = 500     // which a browser lays out only when they come into view
+	"github.com/codepr/narwhal/joblog/book"
 )
 
 // logView is a job's log as a page, of one attempt.
@@ -33,12 +26,13 @@ type logView struct {
 	Groups  []*logGroup
 	Steps   []logStep
 	Lines   int
-	LeftOut int    // of them, the oldest
 	Failure int    // the last line of the first step that failed; 0 where none did
 	Why     string // the log, or a part of it, can't be had
 	Raw     string
 	Stream  string
 	Heads   string // where the page's words on the attempt and its steps are had anew
+	More    string // where lines are had that are left out here
+	Find    string // where they are searched
 }
 
 // logStep is how a step of the attempt stands.
@@ -57,16 +51,10 @@ type logStep struct {
 // logGroup is what a step has printed in one go.
 type logGroup struct {
 	logStep
-	First  bool // it is the step's first group: its ID is the step's
-	Open   bool
-	Chunks []logChunk
-	last   int // the number of the last line that the step itself has printed; 0 where it has none
-}
-
-// logChunk is what a browser lays out at a time.
-type logChunk struct {
-	HTML  template.HTML
-	lines int
+	First bool // it is the step's first group: its ID is the step's
+	Open  bool
+	Parts []logPart
+	lines book.Group
 }
 
 // attemptOf begins the view: all that can be said without the log.
@@ -77,10 +65,11 @@ func attemptOf(s *fsm.State, j *fsm.Job, a fsm.Attempt, seen int) *logView {
 	}
 	base := "/jobs/" + j.ID.String()
 	v.Raw = fmt.Sprintf("%s%s/logs?attempt=%d", prefix, base, max(a.N, 1))
-	v.Heads = fmt.Sprintf("%s/log/heads", base)
-	if a.N > 0 {
+	v.Heads, v.More, v.Find = base+"/log/heads", base+"/log/lines", prefix+base+"/logs/search"
+	if a.N > 0 { // without it they go by the current one, which the page may yet come to show
 		v.Attempt, v.Status, v.Live = v.Job.Attempts[a.N-1], a.Status, !a.Status.Terminal()
-		v.Heads += fmt.Sprintf("?attempt=%d", a.N)
+		of := fmt.Sprintf("?attempt=%d", a.N)
+		v.Heads, v.More, v.Find = v.Heads+of, v.More+of, v.Find+of
 		if a.N < len(j.Attempts) {
 			v.Newer = a.N + 1
 		}
@@ -117,70 +106,9 @@ func (s logStep) bad() bool {
 	return (s.Status == fsm.Failed || s.Status == fsm.Errored) && !s.Allowed
 }
 
-// logLines puts lines into groups, and makes them HTML. It keeps the newest.
-type logLines struct {
-	groups []*logGroup
-	chunk  strings.Builder
-	colour ansi.Colours
-	n      int
-	in     int // how many of them are in the chunk
-	kept   int // in chunks before it
-	seen   int // the highest step
-}
-
-func (l *logLines) add(line joblog.Line) {
-	if len(l.groups) == 0 || line.Step != joblog.Narwhal && line.Step != l.group().N {
-		l.endChunk()
-		l.groups = append(l.groups, &logGroup{logStep: logStep{N: line.Step}})
-	}
-	l.seen = max(l.seen, line.Step)
-	l.n++
-	n := strconv.Itoa(l.n)
-	l.chunk.WriteString(`<p id="L` + n + `"`)
-	if line.Step == joblog.Narwhal {
-		l.chunk.WriteString(` class="own"`)
-	}
-	l.chunk.WriteString(`><a href="#L` + n + `">` + n + `</a>` + l.colour.Line(line.Text) + "</p>\n")
-	if line.Step != joblog.Narwhal {
-		l.group().last = l.n
-	}
-	if l.in++; l.in == chunkLines {
-		l.endChunk()
-	}
-}
-
-func (l *logLines) group() *logGroup { return l.groups[len(l.groups)-1] }
-
-func (l *logLines) endChunk() {
-	if l.in > 0 {
-		g := l.group()
-		g.Chunks = append(g.Chunks, logChunk{template.HTML(l.chunk.String()), l.in}) //nolint:gosec // numbers of ours, and what colours made of the text
-		l.kept += l.in
-		l.forget()
-	}
-	l.chunk.Reset()
-	l.in = 0
-}
-
-// forget drops the oldest chunks that a page has no room for.
-func (l *logLines) forget() {
-	for {
-		g := l.groups[0]
-		if l.kept-g.Chunks[0].lines < maxPageLines {
-			return
-		}
-		l.kept -= g.Chunks[0].lines
-		g.Chunks[0] = logChunk{} // what is behind the slice would keep it
-		if g.Chunks = g.Chunks[1:]; len(g.Chunks) == 0 {
-			l.groups = l.groups[1:]
-		}
-	}
-}
-
-// arrange gives the groups their steps, and those that printed nothing a place.
-func (v *logView) arrange(l *logLines) {
-	l.endChunk()
-	v.Lines, v.LeftOut = l.n, l.n-l.kept
+// arrange gives a log's groups their steps, and those that printed nothing a place.
+func (v *logView) arrange(log *book.Book) {
+	v.Lines = log.Lines()
 	next := 0
 	empty := func(upTo int) {
 		for ; next < upTo; next++ {
@@ -189,10 +117,13 @@ func (v *logView) arrange(l *logLines) {
 			}
 		}
 	}
-	for _, g := range l.groups {
+	for _, lines := range log.Groups() {
+		g := &logGroup{logStep: logStep{N: lines.Step}, lines: lines}
 		switch {
 		case g.N == joblog.Narwhal:
 			g.Name = "Preparing"
+		case g.N == book.Mixed:
+			g.Name = "Steps side by side"
 		case g.N >= len(v.Steps):
 			g.Name = fmt.Sprintf("Step %d", g.N+1) // a job may write to its own log
 		default:
@@ -205,13 +136,26 @@ func (v *logView) arrange(l *logLines) {
 		v.Groups = append(v.Groups, g)
 	}
 	empty(len(v.Steps))
+	v.Failure = failureIn(log, v.Steps)
 	failed := slices.ContainsFunc(v.Groups, func(g *logGroup) bool { return g.bad() })
 	for _, g := range v.Groups {
-		g.Open = !failed || g.bad()
-		if g.bad() && v.Failure == 0 && g.last > v.LeftOut {
-			v.Failure = g.last
+		g.Open = !failed || g.bad() || g.N == book.Mixed
+	}
+}
+
+// failureIn is the last line of the first step that failed, of what that printed in one go.
+func failureIn(log *book.Book, steps []logStep) int {
+	for _, g := range log.Groups() {
+		if g.Step >= 0 && g.Step < len(steps) && steps[g.Step].bad() && g.Last > 0 {
+			return g.Last
 		}
 	}
+	for _, s := range steps { // it has printed among others alone
+		if s.bad() && log.Last(s.N) > 0 {
+			return log.Last(s.N)
+		}
+	}
+	return 0
 }
 
 // askedLog finds the job and the attempt that a page is asked for: the current one where
@@ -243,27 +187,22 @@ func (p *Pages) jobLog(w http.ResponseWriter, r *http.Request) {
 		p.Problem(w, r, bad)
 		return
 	}
-	lines := &logLines{seen: joblog.Narwhal}
-	offset, why := int64(0), ""
+	log, why := &book.Book{}, error(nil)
 	if a.N > 0 {
-		for line, err := range p.api.Lines(r.Context(), j.ID, a) {
-			if err != nil {
-				why = err.Error()
-				break
-			}
-			offset = line.Offset
-			lines.add(line)
-		}
+		log, why = p.api.Book(r.Context(), j.ID, a, 0)
 	}
-	v := attemptOf(api.StateOf(r.Context()), j, a, lines.seen)
-	v.Why = why
-	v.arrange(lines)
-	v.Stream = fmt.Sprintf("%s/jobs/%s/logs/stream?format=html&offset=%d", prefix, j.ID, offset)
+	v := attemptOf(api.StateOf(r.Context()), j, a, log.Seen())
+	if why != nil {
+		v.Why = why.Error()
+	}
+	v.arrange(log)
+	v.fill(log)
+	v.Stream = fmt.Sprintf("%s/jobs/%s/logs/stream?format=html&offset=%d", prefix, j.ID, log.Offset())
 	switch {
 	case r.URL.Query().Get("attempt") != "":
 		v.Stream += fmt.Sprintf("&attempt=%d", a.N)
 	case a.N > 0: // who watches the job goes on to its next attempt
-		v.Stream += fmt.Sprintf("&last=%d/%d", a.N, offset)
+		v.Stream += fmt.Sprintf("&last=%d/%d", a.N, log.Offset())
 		v.Live = !j.Status.Terminal()
 	}
 	p.page(w, r, "log", fmt.Sprintf("%s · build %d", j.Name, j.ID.Build), v)
@@ -280,5 +219,10 @@ func (p *Pages) logHeads(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		seen = joblog.Narwhal
 	}
-	p.showPart(w, "log", "heads", attemptOf(api.StateOf(r.Context()), j, a, seen))
+	v := attemptOf(api.StateOf(r.Context()), j, a, seen)
+	if slices.ContainsFunc(v.Steps, logStep.bad) {
+		log, _ := p.api.Book(r.Context(), j.ID, a, 0) // without it there is nothing to jump to
+		v.Failure = failureIn(log, v.Steps)
+	}
+	p.showPart(w, "log", "heads", v)
 }

@@ -135,6 +135,20 @@ func TestLogPageBeforeItBegins(t *testing.T) {
 	if !strings.Contains(page.Body, "narwhal why 1.1") || !strings.Contains(page.Body, `data-stream="/api/v1/jobs/1.1/logs/stream?format=html&amp;offset=0"`) {
 		t.Errorf("the page is %s", page.Body)
 	}
+	asks := regexp.MustCompile(`data-more="([^"]+)" data-find="([^"]+)"`).FindStringSubmatch(page.Body)
+	if asks == nil {
+		t.Fatalf("the page has no addresses of its lines: %s", page.Body)
+	}
+	w.Assign(job(1, 1), "a")
+	w.Start(job(1, 1))
+	w.Nodes["a"].Logs.Write(t, job(1, 1), 1, "hello")
+	for i, add := range []struct{ query, want string }{{"from=1&to=1", "hello"}, {"q=hello", `"total":1`}} {
+		path, query, _ := strings.Cut(asks[i+1], "?")
+		a := w.Nodes["a"].Call("GET", path+"?"+add.query+"&"+query, "").Want(200)
+		if !strings.Contains(a.Body, add.want) {
+			t.Errorf("once it has begun, %s answers %s", path, a.Body)
+		}
+	}
 }
 
 // TestFollowLogAsHTML breaks the stream off in the middle and goes on where it was.
@@ -173,27 +187,88 @@ func TestFollowLogAsHTML(t *testing.T) {
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs/stream?format=ndjson", "").Want(422)
 }
 
-// TestLongLogPage shows the end of a log, and goes on with it.
+// TestLongLogPage has some lines of a log, and room for the others.
 func TestLongLogPage(t *testing.T) {
-	w := newWorld(t, nil, "a")
-	id := job(w.Build("test"), 1)
-	w.Assign(id, "a")
-	w.Start(id)
+	w := newWorld(t, nil, "a", "b")
 	var lines []string
-	for i := range 100_501 {
-		lines = append(lines, fmt.Sprint("line ", i, "."))
-	}
-	w.Nodes["a"].Logs.Write(t, id, 1, lines...)
-	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
-	for word, want := range map[string]bool{
-		"line 499.": false, `<p id="L501"><a href="#L501">501</a>line 500.</p>`: true, "line 100500.": true,
-		`The first <span id="left-out">500</span> lines are left out`: true, `id="cut" hidden`: false, `data-stream="`: true,
-	} {
-		if strings.Contains(body, word) != want {
-			t.Errorf("of 100,501 lines the page has %q: %v, want %v", word, !want, want)
+	for i := range 100_000 {
+		text := fmt.Sprint("line ", i+1, ".")
+		if i == 59_999 {
+			text = "\x1b[31mred from here"
 		}
+		lines = append(lines, []string{"0 ", "1 ", "0 "}[i/40_000]+text)
 	}
-	if got := strings.Count(body, `<div class="chunk">`); got != 201 {
-		t.Errorf("it has %d chunks, want 200 of 500 lines, and one more", got)
+	id := steps(w, []string{"build", "test"}, lines...)
+	body := w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
+	wantWords(t, "the page while it runs", body, []string{
+		`<p id="L1"><a href="#L1">1</a>line 1.</p>`, `<p id="L99501"><a href="#L99501">99501</a><span class="term-fg31">line 99501.</span></p>`, ">line 100000.<",
+		`<p class="gap" data-from="2001" data-to="40000">Lines 2001 to 40000 are left out here: <a href="/api/v1/jobs/1.1/logs?attempt=1">`,
+		`data-from="40001" data-to="80000"`, `data-from="80001" data-to="99500"`, `data-stream="`,
+	}, []string{">line 2001.<", ">line 99500.<"})
+	if len(body) > 400_000 {
+		t.Errorf("the page has %d bytes", len(body))
 	}
+	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "build", Status: fsm.Passed}, {Name: "test", Status: fsm.Failed, ExitCode: 1}}})
+	body = w.Nodes["b"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
+	wantWords(t, "the page of what failed", body, []string{`href="#L80000">First failure`, `>80000</a><span class="term-fg31">line 80000.</span>`, `>40001</a>`, `>100000</a>`, `data-from="1" data-to="40000"`}, []string{`id="L1"`})
+	wantWords(t, "its heads", w.Nodes["b"].Call("GET", "/jobs/1.1/log/heads", "").Want(200).Body, []string{`data-failure="80000"`}, nil)
+
+	more := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=59999&to=60001", "").Want(200).Body
+	want := `<p id="L59999"><a href="#L59999">59999</a>line 59999.</p>
+<p id="L60000"><a href="#L60000">60000</a><span class="term-fg31">red from here</span></p>
+<p id="L60001"><a href="#L60001">60001</a><span class="term-fg31">line 60001.</span></p>
+`
+	if more != want {
+		t.Errorf("more lines are\n%s\nwant\n%s", more, want)
+	}
+	if got := w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=100001&to=100500", "").Want(200).Body; got != "" {
+		t.Errorf("behind the end there is %q", got)
+	}
+	for _, q := range []string{"from=0&to=1", "from=5&to=4", "from=1", "to=1"} {
+		w.Nodes["b"].Call("GET", "/jobs/1.1/log/lines?attempt=1&"+q, "").Want(422)
+	}
+	var found api.FoundLines
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=LINE+777.", "").Want(200).Into(&found)
+	if !slices.Equal(found.Lines, []int{777}) || found.Total != 1 || found.Searched != 100_000 {
+		t.Errorf("found %+v", found)
+	}
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.1/logs/search?q=line", "").Want(200).Into(&found)
+	if len(found.Lines) != 10_000 || found.Total != 99_999 {
+		t.Errorf("found %d lines of %d", len(found.Lines), found.Total)
+	}
+}
+
+// TestLogPageOfWideLines has as many of them as there is room for.
+func TestLogPageOfWideLines(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	var lines []string
+	for i := range 1200 {
+		lines = append(lines, fmt.Sprintf("0 %d%s", i+1, strings.Repeat("&", 4000)))
+	}
+	steps(w, []string{"build"}, lines...)
+	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
+	wantWords(t, "the page", body, []string{`id="L1200"`, `class="gap" data-from="2" data-to="11`}, nil)
+	if len(body) > 250_000 {
+		t.Errorf("the page has %d bytes", len(body))
+	}
+	more := w.Nodes["a"].Call("GET", "/jobs/1.1/log/lines?attempt=1&from=1&to=500", "").Want(200).Body
+	if n := strings.Count(more, "<p "); n < 2 || n > 20 || !strings.HasPrefix(more, `<p id="L1">`) {
+		t.Errorf("%d lines came at once", n)
+	}
+}
+
+// TestLogPageOfStepsSideBySide has steps take turns at each line.
+func TestLogPageOfStepsSideBySide(t *testing.T) {
+	w := newWorld(t, nil, "a")
+	var lines []string
+	for i := range 1000 {
+		lines = append(lines, fmt.Sprintf("%d line %d.", i%2, i+1))
+	}
+	id := steps(w, []string{"unit", "lint"}, lines...)
+	w.Finish(id, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, LogBytes: 99, Steps: []fsm.StepResult{{Name: "unit", Status: fsm.Passed}, {Name: "lint", Status: fsm.Passed}}})
+	body := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200).Body
+	if n := strings.Count(body, "<details"); n != 201 {
+		t.Errorf("the page has %d groups, want 200 and one for the rest", n)
+	}
+	wantWords(t, "the page", body, []string{"Steps side by side", `id="L1000"`, `id="L500"`}, []string{`class="gap"`})
 }

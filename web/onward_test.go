@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
 )
 
 var onward = regexp.MustCompile(`<meta name="narwhal-nodes" content="([^"]+)">\s*<meta name="narwhal-ticket" content="([^"]+)">\s*<meta name="narwhal-pass" content="([^"]+)">`)
@@ -49,5 +52,48 @@ func TestOnward(t *testing.T) {
 	b.Bare("POST", "/ticket", form(found[2]), append(kind, a.Public.URL)...).Want(401)
 	if page := a.Call("GET", "/builds/1", "").Want(200).Body; strings.Contains(page, "narwhal-ticket") {
 		t.Error("who shows a token gets a ticket too")
+	}
+}
+
+// TestOnwardWithoutTheLog: a node that doesn't follow the log has the leader make its pages. They
+// are its own all the same: at its address, and with the leader to go on from.
+func TestOnwardWithoutTheLog(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	w.Build("test")
+	a, b := w.Nodes["a"], w.Nodes["b"]
+	b.Unfollow()
+	page := b.Bare("GET", "/builds/1", "", "Cookie", b.Browser()).Want(200)
+	found := onward.FindStringSubmatch(page.Body)
+	if found == nil || found[1] != a.Public.URL {
+		t.Fatalf("the page knows %q, want %s", found, a.Public.URL)
+	}
+	there := a.Bare("GET", "/builds/1?"+url.Values{"ticket": {found[2]}}.Encode(), "", "Origin", b.Public.URL).Want(200)
+	if got := there.Header.Get("Access-Control-Allow-Origin"); got != b.Public.URL {
+		t.Errorf("the browser keeps the answer from %s: it is for %q", b.Public.URL, got)
+	}
+}
+
+// TestOnwardTellsTheTruth: what a page asks the API for is not refused when the page is read
+// on at another node, be it the leader or not.
+func TestOnwardTellsTheTruth(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	a, b := w.Nodes["a"], w.Nodes["b"]
+	id := w.Build()
+	w.Assign(job(id, 0), "a")
+	w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{
+		Jobs:      []pipeline.Job{{Name: "test", Image: "alpine", Steps: []pipeline.Step{{Name: "step"}}}},
+		Schedules: []pipeline.Schedule{{Cron: "30 3 * * *", Timezone: "UTC", Branch: "main"}},
+	}})
+	page := a.Bare("GET", "/builds/1", "", "Cookie", a.Browser()).Want(200)
+	ticket := "?" + url.Values{"ticket": {onward.FindStringSubmatch(page.Body)[2]}}.Encode()
+	for _, leader := range []fsm.NodeID{"a", "b"} {
+		w.Elect(leader)
+		build := b.Bare("GET", "/builds/1"+ticket, "", "Origin", a.Public.URL).Want(200).Body
+		wantWords(t, "a build's page elsewhere, led by "+string(leader), build, []string{"Waits, because"}, []string{"be said now", "API token"})
+		repo := b.Bare("GET", "/repos/acme/api"+ticket, "", "Origin", a.Public.URL).Want(200).Body
+		wantWords(t, "a repository's page elsewhere", repo, []string{"30 3 * * *"}, []string{"The clock starts nothing"})
+	}
+	for _, path := range []string{"/api/v1/schedules", "/api/v1/hooks"} {
+		b.Bare("GET", path+ticket, "", "Origin", a.Public.URL).Want(401)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/codepr/narwhal/api"
 )
@@ -18,14 +17,18 @@ type repoRow struct {
 
 // reposPage is the list of repositories as a page, and how a new one comes to it.
 type reposPage struct {
-	Repos []repoRow
-	Hooks []hookAddress
+	Repos      []repoRow
+	Hooks      []api.ForgeHook
+	Deliveries *api.DeliveryList // for who adds one; nil for others, and who may not see them
 }
 
 func (p *Pages) repos(w http.ResponseWriter, r *http.Request) {
-	v := reposPage{Hooks: hooksAt(p.api.Address(r))}
+	v := reposPage{Hooks: api.HooksAt(p.api.Address(r))}
 	for _, repo := range api.ReposOf(r.Context()) {
 		v.Repos = append(v.Repos, repoRow{repo, drawStrip(repo.Trend)})
+	}
+	if len(v.Repos) == 0 || r.URL.Query().Has("new") {
+		v.Deliveries = p.deliveries(r, url.Values{"limit": {"5"}})
 	}
 	p.page(w, r, "repos", "Repositories", v)
 }
@@ -36,18 +39,15 @@ type repoPage struct {
 	api.Repo
 	Chart      *trend
 	Secrets    []secretRow
+	Timed      bool // the schedules could be read
 	Schedules  []api.Schedule
 	Deliveries *api.DeliveryList
-	Hooks      []hookAddress
+	Hooks      []api.ForgeHook
 	Node       api.JobSettings
-	Badge      string // its address
 	Markdown   string // the badge, as a README has it
 }
 
 type secretRow struct{ Name, For string }
-
-// hookAddress is where a forge is to send webhooks.
-type hookAddress struct{ Forge, URL string }
 
 func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("repo")
@@ -59,21 +59,9 @@ func (p *Pages) repo(w http.ResponseWriter, r *http.Request) {
 	v := repoPage{Repo: repo, Chart: drawTrend(repo.Trend), Node: p.api.JobSettings()}
 	p.settings(r, &v)
 	base := p.api.Address(r)
-	v.Hooks = hooksAt(base)
-	badge := (&url.URL{Path: "/badges/" + name + ".svg"}).String()
-	page := (&url.URL{Path: "/repos/" + name}).String()
-	v.Badge, v.Markdown = badge, "[![builds]("+base+badge+")]("+base+page+")"
+	v.Hooks = api.HooksAt(base)
+	v.Markdown = "[![builds](" + api.BadgeAt(base, name) + ")](" + base + repoURL(name) + ")"
 	p.page(w, r, "repo", name, v)
-}
-
-// forges are those whose webhooks are taken.
-var forges = []string{"GitHub", "GitLab", "Gitea"}
-
-func hooksAt(base string) (list []hookAddress) {
-	for _, forge := range forges {
-		list = append(list, hookAddress{forge, base + "/hooks/" + strings.ToLower(forge)})
-	}
-	return list
 }
 
 // settings asks the API for what belongs to the repository beside its builds. What the
@@ -89,10 +77,17 @@ func (p *Pages) settings(r *http.Request, v *repoPage) {
 		v.Secrets = append(v.Secrets, row)
 	}
 	slices.SortFunc(v.Secrets, func(a, b secretRow) int { return cmp.Compare(a.Name, b.Name) })
-	v.Schedules, _ = every[api.Schedule](p, r, "schedules", of)
+	schedules, err := every[api.Schedule](p, r, "schedules", of)
+	v.Timed, v.Schedules = err == nil, schedules
 	of.Set("limit", "20")
+	v.Deliveries = p.deliveries(r, of)
+}
+
+// deliveries are webhooks that came in; nil where the reader may not see them.
+func (p *Pages) deliveries(r *http.Request, of url.Values) *api.DeliveryList {
 	var list api.DeliveryList
-	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/hooks?" + of.Encode()}, &list); err == nil {
-		v.Deliveries = &list
+	if _, err := p.api.Do(r, api.Call{Method: http.MethodGet, Path: prefix + "/hooks?" + of.Encode()}, &list); err != nil {
+		return nil
 	}
+	return &list
 }

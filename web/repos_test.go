@@ -69,14 +69,43 @@ func TestNewRepository(t *testing.T) {
 	const hook = `value="https://ci.example.com/hooks/gitlab"`
 	page := n.Call("GET", "/repos", "").Want(200)
 	wantPolicy(t, "/repos", page)
-	wantWords(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`}, nil)
+	wantWords(t, "no repositories", page.Body, []string{hook, `href="#new"`, `href="/api"`, "No webhook has come in yet"}, nil)
+	d := inbox.Delivery{Path: "/hooks/gitlab", Event: "push", Outcome: inbox.Outcome{Status: inbox.Refused, Reason: "it has no signature"}}
+	if err := n.Inbox.Keep(&d, nil); err != nil {
+		t.Fatal(err)
+	}
+	wantWords(t, "a webhook of nobody knows which", n.Call("GET", "/repos", "").Want(200).Body, []string{"it has no signature"}, nil)
 	w.Build("test")
-	wantWords(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api"}, nil)
+	wantWords(t, "a repository", n.Call("GET", "/repos", "").Want(200).Body, []string{hook, "acme/api", `href="/repos?new#new"`}, []string{"no signature"})
+	wantWords(t, "another to come", n.Call("GET", "/repos?new", "").Want(200).Body, []string{"acme/api", "it has no signature"}, nil)
 	wantWords(t, "its page", n.Call("GET", "/repos/acme/api", "").Want(200).Body, []string{
 		hook, "(https://ci.example.com/badges/acme/api.svg)", "run in <code>ubuntu</code>", "--default-image", "forks are not built", "--build-forks",
 	}, nil)
-	found := newWorld(t, func(c *api.Config) { c.Found = true }, "a").Nodes["a"]
-	wantWords(t, "no --url", found.Call("GET", "/repos", "").Want(200).Body, []string{`value="` + found.Public.URL + `/hooks/github"`}, nil)
+}
+
+// TestAddressesForOthers: where nobody has said --url, a forge is told the address by which one
+// has come, but never one that leads to the forge's own machine.
+func TestAddressesForOthers(t *testing.T) {
+	w := newWorld(t, func(c *api.Config) { c.URL, c.Found = "http://10.0.0.7:9797", true }, "a", "b")
+	n, follower := w.Nodes["a"], w.Nodes["b"]
+	follower.Unfollow() // has the leader answer
+	w.Build("test")
+	for host, want := range map[string]string{
+		"ci.lan:9797": "http://ci.lan:9797", "127.0.0.1:9797": "http://10.0.0.7:9797", "localhost:1": "http://10.0.0.7:9797", "[::1]:9797": "http://10.0.0.7:9797", "[fd00::1]": "http://[fd00::1]",
+	} {
+		for _, at := range []*apitest.Node{n, follower} {
+			wantWords(t, host, at.Call("GET", "/repos", "", "Host", host).Want(200).Body, []string{`value="` + want + `/hooks/github"`}, nil)
+			secure := at.Call("GET", "/repos", "", "Host", host, "X-Forwarded-Proto", "https").Want(200).Body
+			if strings.HasPrefix(want, "http://"+host) {
+				wantWords(t, host+" behind a proxy with TLS", secure, []string{`value="https://` + host + `/hooks/github"`}, nil)
+			}
+		}
+		var repo api.Repo
+		n.Call("GET", "/api/v1/repos/acme/api", "", "Host", host).Want(200).Into(&repo)
+		if repo.Badge != want+"/badges/acme/api.svg" || len(repo.Webhooks) != 3 || repo.Webhooks[1] != (api.ForgeHook{Forge: "GitLab", URL: want + "/hooks/gitlab"}) {
+			t.Errorf("at %s the API tells of %+v and %s", host, repo.Webhooks, repo.Badge)
+		}
+	}
 }
 
 // TestEstimates has history say when jobs begin and end.

@@ -43,6 +43,7 @@ func New(server *api.Server, log *slog.Logger) error {
 	server.Page("GET /builds/{id}", squeezed(p.build))
 	server.Page("GET /jobs/{id}/log", squeezed(p.jobLog))
 	server.Page("GET /jobs/{id}/log/heads", squeezed(p.logHeads))
+	server.Page("GET /jobs/{id}/log/lines", squeezed(p.moreLines))
 	server.Page("GET /jobs/{id}/artifacts", squeezed(p.artifacts))
 	server.Page("GET /repos", squeezed(p.repos))
 	server.Page("GET /repos/{repo...}", squeezed(p.repo))

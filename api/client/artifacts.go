@@ -23,14 +23,20 @@ func (c *Client) Artifacts(ctx context.Context, job fsm.JobID, attempt int) (api
 	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", ofAttempt(attempt))
 }
 
+// Download is bytes that come. One that ends early is an error, since its length is known.
+type Download struct {
+	io.ReadCloser
+	Size int64 // in all; 0 where the node has not said
+}
+
 // Archive opens all that a job left, as tar under zstd. The caller closes it.
-func (c *Client) Archive(ctx context.Context, job fsm.JobID, attempt int) (io.ReadCloser, error) {
+func (c *Client) Archive(ctx context.Context, job fsm.JobID, attempt int) (Download, error) {
 	return c.open(ctx, "/jobs/"+job.String()+"/artifacts/archive", ofAttempt(attempt))
 }
 
 // Artifact opens one file that a job left, by its path in the list. The caller
 // closes it.
-func (c *Client) Artifact(ctx context.Context, job fsm.JobID, attempt int, path string) (io.ReadCloser, error) {
+func (c *Client) Artifact(ctx context.Context, job fsm.JobID, attempt int, path string) (Download, error) {
 	q := ofAttempt(attempt)
 	q.Set("path", path)
 	return c.open(ctx, "/jobs/"+job.String()+"/artifacts/file", q)
@@ -44,12 +50,11 @@ func ofAttempt(n int) url.Values {
 	return q
 }
 
-// open sends a request whose answer is bytes. One that ends early is an error, since
-// its length is known.
-func (c *Client) open(ctx context.Context, path string, query url.Values) (io.ReadCloser, error) {
-	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0)
+// open sends a request whose answer is bytes.
+func (c *Client) open(ctx context.Context, path string, query url.Values) (Download, error) {
+	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0) //nolint:bodyclose // Download has it
 	if err != nil {
-		return nil, fmt.Errorf("download: %w", err)
+		return Download{}, fmt.Errorf("download: %w", err)
 	}
-	return resp.Body, nil
+	return Download{resp.Body, max(0, resp.ContentLength)}, nil
 }

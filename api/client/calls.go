@@ -88,6 +88,11 @@ func (c *Client) Builds(ctx context.Context, f Filter) (BuildList, error) {
 	return get[BuildList](ctx, c, "/builds", f.query())
 }
 
+// Inputs are those that the file of a build declares.
+func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
+	return get[api.DeclaredInputs](ctx, c, fmt.Sprintf("/builds/%d/inputs", id), nil)
+}
+
 // Build shows a build with its jobs.
 func (c *Client) Build(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return get[api.Build](ctx, c, "/builds/"+number(id), nil)

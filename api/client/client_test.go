@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -306,15 +307,13 @@ func alone(next http.HandlerFunc) http.HandlerFunc { return among(next) }
 // among is a node that knows of others, by their addresses.
 func among(next http.HandlerFunc, others ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/api/v1/nodes" {
+		if r.URL.Path != "/api/v1/leader" {
 			next(w, r)
 			return
 		}
-		var nodes []string
-		for _, addr := range others {
-			nodes = append(nodes, fmt.Sprintf(`{"id":"x","alive":true,"api_addr":%q}`, addr))
+		if err := json.NewEncoder(w).Encode(api.LeaderView{ID: "x", Others: others}); err != nil {
+			panic(err) // the client has gone
 		}
-		fmt.Fprintf(w, `{"nodes":[%s]}`, strings.Join(nodes, ","))
 	}
 }
 
@@ -349,6 +348,49 @@ func TestFollowGoesOnElsewhere(t *testing.T) {
 	}
 }
 
+// TestFollowLeavesSilentNode has a node freeze in the middle of a stream: its connection
+// stays open, and brings not even signs of life.
+func TestFollowLeavesSilentNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var node sync.WaitGroup
+		defer node.Wait()
+		freezes := func(r *http.Request) *http.Response {
+			body, w := io.Pipe()
+			node.Go(func() {
+				fmt.Fprint(w, "id: 1/1\nevent: line\ndata: {\"text\":\"one\"}\n\n")
+				for range 4 {
+					time.Sleep(15 * time.Second)
+					fmt.Fprint(w, ": still here\n\n")
+				}
+			})
+			return &http.Response{StatusCode: http.StatusOK, Body: body, Request: r}
+		}
+		goesOn := alone(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintf(w, "event: line\ndata: {\"text\":\"after %s\"}\n\nevent: end\ndata: {}\n\n", r.Header.Get("Last-Event-ID"))
+		})
+		c, err := client.New(client.Config{Addrs: []string{"a", "b"}, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+			if r.URL.Host == "a" && strings.HasSuffix(r.URL.Path, "/stream") {
+				return freezes(r), nil
+			}
+			return recorded(r, goesOn), nil
+		})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var lines []string
+		start := time.Now()
+		err = c.FollowLog(t.Context(), fsm.JobID{Build: 1, Seq: 1}, 0, func(e client.LogEvent) error {
+			if e.Line != nil {
+				lines = append(lines, e.Line.Text)
+			}
+			return nil
+		})
+		if took := time.Since(start); err != nil || !slices.Equal(lines, []string{"one", "after 1/1"}) || took != 105500*time.Millisecond {
+			t.Errorf("lines %q after %s: %v", lines, took, err)
+		}
+	})
+}
+
 func TestFollowEnds(t *testing.T) {
 	asked := 0
 	node := fake(t, alone(func(w http.ResponseWriter, _ *http.Request) {
@@ -380,5 +422,33 @@ func TestReadLogCut(t *testing.T) {
 	var out bytes.Buffer
 	if err := newClient(t, node).ReadLog(t.Context(), fsm.JobID{Build: 1, Seq: 1}, 0, &out); err == nil {
 		t.Errorf("%q passes for the whole log", out.String())
+	}
+}
+
+// TestDownload tells how much will come, where the node has said so, and that some is missing.
+func TestDownload(t *testing.T) {
+	c := newClient(t, fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/archive") {
+			w.Header().Set("Content-Length", "9")
+		}
+		_, _ = io.WriteString(w, "six by")
+		_ = http.NewResponseController(w).Flush() // the length is not known by itself then
+	}))
+	job := fsm.JobID{Build: 1, Seq: 1}
+	all, err := c.Archive(t.Context(), job, 0)
+	if err != nil || all.Size != 9 {
+		t.Fatalf("%d bytes are to come, %v", all.Size, err)
+	}
+	defer func() { _ = all.Close() }()
+	if _, err := io.ReadAll(all); err == nil {
+		t.Error("what ends early passes for whole")
+	}
+	one, err := c.Artifact(t.Context(), job, 0, "x")
+	if err != nil || one.Size != 0 {
+		t.Fatalf("%d bytes are to come, %v", one.Size, err)
+	}
+	defer func() { _ = one.Close() }()
+	if text, err := io.ReadAll(one); err != nil || string(text) != "six by" {
+		t.Errorf("%q came, %v", text, err)
 	}
 }

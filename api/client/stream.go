@@ -77,17 +77,17 @@ func (c *Client) learn(ctx context.Context) {
 	if c.addrs[0].Scheme != "http" || c.addrs[0].Path != "" || c.others.Load() != nil {
 		return
 	}
-	nodes, err := c.Nodes(ctx)
+	leader, err := c.Leader(ctx)
 	if err != nil {
 		return // the stream says what is wrong
 	}
 	var others []*url.URL
-	for _, n := range nodes {
-		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == n.APIAddr })
-		host, _, err := net.SplitHostPort(n.APIAddr)
+	for _, addr := range leader.Others {
+		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == addr })
+		host, _, err := net.SplitHostPort(addr)
 		elsewhere := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // it is this host's own loopback here
-		if n.Alive && err == nil && !known && !elsewhere {
-			others = append(others, &url.URL{Scheme: "http", Host: n.APIAddr})
+		if err == nil && !known && !elsewhere {
+			others = append(others, &url.URL{Scheme: "http", Host: addr})
 		}
 	}
 	c.others.Store(&others)
@@ -96,9 +96,30 @@ func (c *Client) learn(ctx context.Context) {
 // stopped is the consumer's own error: it is no reason to connect again.
 type stopped struct{ error }
 
+// silentFor is how long a stream may bring nothing before it is taken for dead: a node that
+// is frozen or has lost its power closes no connection. Nodes send a sign of life every 15
+// seconds, so three of them are missing by then.
+const silentFor = 45 * time.Second
+
+// errSilent is why such a stream was given up.
+var errSilent = fmt.Errorf("no sign of life within %s", silentFor)
+
+// awaited is a stream's body, which is closed when a read has waited for silentFor. What its
+// reader does in between may take longer.
+type awaited struct{ io.ReadCloser }
+
+func (a awaited) Read(p []byte) (int, error) {
+	alarm := time.AfterFunc(silentFor, func() { _ = a.Close() })
+	n, err := a.ReadCloser.Read(p)
+	if !alarm.Stop() && err != nil {
+		err = errSilent
+	}
+	return n, err
+}
+
 func readEvents(resp *http.Response, take func(event) error) error {
 	defer func() { _ = resp.Body.Close() }()
-	scan := bufio.NewScanner(resp.Body)
+	scan := bufio.NewScanner(awaited{resp.Body})
 	scan.Buffer(nil, maxEvent)
 	var e event
 	for scan.Scan() {

@@ -216,7 +216,7 @@ func (v view) Members() []api.Member {
 		}
 		out = append(out, api.Member{
 			ID: fsm.NodeID(m.ID), Name: m.Offer.Name, Addr: m.Addr, APIAddr: m.Offer.APIAddr, Role: role,
-			Leader: snap.HasLeader && snap.Leader.ID == m.ID, Alive: m.State == cluster.Alive, Version: m.Offer.Version, Full: m.Load.Full,
+			Leader: snap.HasLeader && snap.Leader.ID == m.ID, Alive: m.State == cluster.Alive, Version: m.Offer.Version, Full: m.Load.Full, Hangs: m.Load.Hangs, Open: m.Load.Open,
 			Used: useOf(m.Load), Bucket: bucketOf(m.Load), Protocol: m.Offer.Protocol, StateVersion: max(1, m.Offer.State),
 		})
 	}
@@ -249,6 +249,7 @@ type nodes struct {
 	transport *http.Transport
 	patient   *http.Transport // for what takes long to be answered
 	lines     *lines
+	stalls    time.Duration // how long a transfer may stand still
 }
 
 func newNodes(c *cluster.Cluster) nodes {
@@ -269,7 +270,7 @@ func newNodes(c *cluster.Cluster) nodes {
 	}
 	patient := t.Clone()
 	patient.ResponseHeaderTimeout = 0
-	return nodes{t, patient, lines}
+	return nodes{t, patient, lines, stallsAfter}
 }
 
 func (n nodes) Node(fsm.NodeID) http.RoundTripper { return n.transport }
@@ -283,23 +284,28 @@ func (n nodes) fetchBundle(ctx context.Context, node fsm.NodeID, digest string) 
 var errNotThere = errors.New("it is not there")
 
 func (n nodes) read(ctx context.Context, node fsm.NodeID, path, what string) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(node)+path, nil)
+	s := newStall(ctx, n.stalls)
+	s.timer.Stop() // the answer has its own time
+	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+string(node)+path, nil)
 	if err != nil {
+		s.end()
 		return nil, err
 	}
 	resp, err := n.transport.RoundTrip(req)
 	if err != nil {
+		s.end()
 		return nil, fmt.Errorf("fetch %s from node %s: %w", what, node, err)
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return resp.Body, nil
+		return received{resp.Body, s}, nil
 	case http.StatusNotFound:
 		err = errNotThere
 	default:
 		err = fmt.Errorf("it answered %s", resp.Status)
 	}
 	_ = resp.Body.Close()
+	s.end()
 	return nil, fmt.Errorf("fetch %s from node %s: %w", what, node, err)
 }
 

@@ -112,14 +112,16 @@ func (b blobs) give(ctx context.Context, id fsm.NodeID, have fsm.Blob) error {
 }
 
 func (b blobs) send(ctx context.Context, id fsm.NodeID, digest string, from io.Reader, size int64) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+string(id)+b.at(digest), from)
+	s := newStall(ctx, b.nodes.stalls)
+	defer s.end()
+	req, err := http.NewRequestWithContext(s.ctx, http.MethodPut, "http://"+string(id)+b.at(digest), sent{from, s})
 	if err != nil {
 		return err
 	}
 	req.ContentLength = size
 	resp, err := b.nodes.transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("copy blob to node %s: %w", id, err)
+		return fmt.Errorf("copy blob to node %s: %w", id, s.explain(err))
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusNoContent {
@@ -128,12 +130,12 @@ func (b blobs) send(ctx context.Context, id fsm.NodeID, digest string, from io.R
 	return nil
 }
 
-// others lists the other live nodes.
+// others lists the other live nodes, but for those whose disks would keep who asks them waiting.
 func others(c *cluster.Cluster) []fsm.NodeID {
 	snap, _ := c.Watch()
 	var out []fsm.NodeID
 	for _, m := range snap.Members {
-		if m.State == cluster.Alive && m.ID != c.Identity().NodeID {
+		if m.State == cluster.Alive && !m.Load.Hangs && m.ID != c.Identity().NodeID {
 			out = append(out, fsm.NodeID(m.ID))
 		}
 	}

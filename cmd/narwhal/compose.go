@@ -45,7 +45,7 @@ func runNode(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	raisePriority(log)
-	if err := stayDown(ctx, cfg.dataDir, log); err != nil || ctx.Err() != nil {
+	if err := stayDown(ctx, cfg, log); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if err := lightenBallast(cfg.dataDir, log); err != nil {
@@ -64,7 +64,7 @@ func runNode(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
 	if err := n.join(ctx); err != nil {
 		return err
 	}
-	if err := n.assemble(leave); err != nil {
+	if err := n.assemble(ctx, leave); err != nil {
 		return err
 	}
 
@@ -98,6 +98,7 @@ func runNode(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
 		work.start("traces", n.traces.Run)
 	}
 	if n.runner != nil {
+		work.start("firewall", n.keepJobsOff)
 		work.start("runner", n.runner.Run)
 	}
 
@@ -216,7 +217,7 @@ func (n *node) join(ctx context.Context) error {
 }
 
 // assemble makes the parts. It starts nothing.
-func (n *node) assemble(leave context.CancelFunc) error {
+func (n *node) assemble(ctx context.Context, leave context.CancelFunc) error {
 	if err := n.openTraces(); err != nil {
 		return err
 	}
@@ -225,6 +226,9 @@ func (n *node) assemble(leave context.CancelFunc) error {
 	n.dispatcher = sched.NewDispatcher(sched.Config{
 		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
 		Log: n.log.With("part", "sched"), Suspect: n.cfg.suspect, Lost: n.cfg.lost,
+		Restart: n.cfg.restart, Knock: func(ctx context.Context, id fsm.NodeID) (answers, refuses bool) {
+			return n.cluster.Knock(ctx, string(id))
+		},
 	})
 	n.nodes = newNodes(n.cluster)
 	n.load = &load{tell: n.cluster.UpdateLoad}
@@ -232,7 +236,7 @@ func (n *node) assemble(leave context.CancelFunc) error {
 	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
 		return err
 	}
-	if n.bundles, err = bundle.Open(bundle.Config{Dir: filepath.Join(n.cfg.dataDir, "bundles"), Fetch: n.nodes.fetchBundle}, n.log); err != nil {
+	if n.bundles, err = bundle.Open(bundle.Config{Dir: filepath.Join(n.cfg.dataDir, "bundles"), Needed: n.needed, Fetch: n.nodes.fetchBundle}, n.log); err != nil {
 		return err
 	}
 	n.suspects = make(suspects, 64)
@@ -247,7 +251,7 @@ func (n *node) assemble(leave context.CancelFunc) error {
 	}
 	n.notices = n.poster()
 	if !n.cfg.voterOnly {
-		if err = n.openWorkshop(id); err != nil {
+		if err = n.openWorkshop(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -264,17 +268,20 @@ func (n *node) assemble(leave context.CancelFunc) error {
 func (n *node) openBlobs() (blobs, error) {
 	store, err := blob.Open(blob.Config{
 		Near: nearest(n.cluster),
-		Dir:  filepath.Join(n.cfg.dataDir, "blobs"), Budget: n.cfg.blobBytes, Limit: maxBlob,
+		Dir:  filepath.Join(n.cfg.dataDir, "blobs"), Budget: n.cfg.blobBytes, Needed: n.needed, Limit: maxBlob,
 		Fetch: n.nodes.fetchBlob(api.BlobPath, fsm.BlobArchive, n.bucket),
 	}, n.log)
 	return blobs{Store: store, self: fsm.NodeID(n.cluster.Identity().NodeID), kind: fsm.BlobArchive, bucket: n.bucket, peers: ranked(n.cluster), at: api.BlobPath, nodes: n.nodes, suspects: n.suspects}, err
 }
 
+// needed is what builds that go on still read. A node without the log can't tell.
+func (n *node) needed() map[string]bool { return n.replica.State().Needed() }
+
 // maxBlob is the most bytes of one archive.
 const maxBlob = 4 << 30
 
 // openWorkshop makes what runs jobs.
-func (n *node) openWorkshop(id cluster.Identity) error {
+func (n *node) openWorkshop(ctx context.Context, id cluster.Identity) error {
 	log := n.log.With("part", "runner")
 	stream, err := link.NewClient(link.ClientConfig{
 		Leaders: leaders{n.cluster}, Log: log,
@@ -287,9 +294,12 @@ func (n *node) openWorkshop(id cluster.Identity) error {
 	}
 	if n.runner, err = newWorkshop(n.cfg, id, surroundings{
 		calls: n.meter.Calls.Tracer(), parent: n.traceParent(),
-		leader: stream, bundles: n.bundles, secrets: n.secrets, blobs: n.blobs, copies: n.copier, sealed: n.sealed, caches: cacheIndex{leaderDesk{leaders{n.cluster}, n.nodes}},
+		clearUp: nodeClearUp,
+		leader:  stream, bundles: n.bundles, secrets: n.secrets, blobs: n.blobs, copies: n.copier, sealed: n.sealed, caches: cacheIndex{leaderDesk{leaders{n.cluster}, n.nodes}},
 		silent: n.dispatcher.Told,
 		full:   func(full bool) { n.load.change(func(l *cluster.Load) { l.Full = full }) },
+		hangs:  func(hangs bool) { n.load.change(func(l *cluster.Load) { l.Hangs = hangs }) },
+		others: func() bool { return len(others(n.cluster)) > 0 },
 		use:    n.load.use,
 	}, log); err != nil {
 		return err
@@ -298,7 +308,7 @@ func (n *node) openWorkshop(id cluster.Identity) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), enginePatience)
+	ctx, cancel := context.WithTimeout(ctx, enginePatience)
 	defer cancel()
 	if _, err := docker.Networks(ctx); err != nil {
 		return fmt.Errorf("find the networks of jobs, which are kept off narwhal's ports: %w", err)
@@ -326,7 +336,7 @@ func (n *node) buildAPI(leave context.CancelFunc) error {
 	}, api.Deps{
 		State: n.replica, Proposer: n.proposer, Cluster: v, Transport: n.nodes, Logs: n.logs(),
 		Explainer: explainer{n.dispatcher}, Bundles: bundles{n.bundles}, Blobs: n.blobs, Sealed: n.sealed, Giver: newGiver(n.stores(), n.cfg.repairBytes), Rooms: n.rooms(), Copies: n.copier, Sealer: n.secrets, Auth: n.auth,
-		TestWebhook: n.notices.Test, Hooks: n.hooks, Deliveries: deliveries{n.inbox, n.hooks}, Commits: n.desk(), Heads: n.remoteHeads(),
+		TestWebhook: n.notices.Test, Hooks: n.hooks, Deliveries: deliveries{n.inbox, n.hooks}, Commits: n.desk(), Heads: n.remoteHeads(), Inputs: n.declaredInputs(),
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(), Crash: crash,
 	}, n.log.With("part", "api"))
 	if err != nil {

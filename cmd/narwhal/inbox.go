@@ -1,14 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/inbox"
 )
 
@@ -35,7 +39,7 @@ func (n *node) openHooks() (err error) {
 // desk takes what nodes hand to this one while it leads.
 func (n *node) desk() *agent.Desk {
 	return &agent.Desk{
-		Proposer: n.arrivals(), Overtaken: n.overtaken, Log: n.log.With("part", "agent"),
+		Proposer: arrivals{n.proposer, n.replica.State, n.look}, Overtaken: n.overtaken, Log: n.log.With("part", "agent"),
 		Made: func(key string) (fsm.BuildID, bool) {
 			if b, ok := n.replica.State().BuildByKey(key); ok {
 				return b.ID, true
@@ -50,17 +54,56 @@ func (n *node) desk() *agent.Desk {
 type arrivals struct {
 	agent.Proposer
 	state func() *fsm.State
+	// look asks a remote; nil where what comes is in order, and nothing late: from RabbitMQ's queue.
+	look func(ctx context.Context, cloneURL string) ([]heads.Head, error)
 }
 
-func (n *node) arrivals() arrivals { return arrivals{n.proposer, n.replica.State} }
+// lateAfter is how long a webhook was on its way that had to wait at its node, for a leader
+// or for the node's own return.
+const lateAfter = 10 * time.Second
+
+// lookWithin leaves most of the time that a hand-in has to the proposal.
+const lookWithin = 2 * time.Second
+
+// late reports whether the remote, and the state with it, have moved on from a push since its
+// webhook came. In doubt it is built.
+func (a arrivals) late(ctx context.Context, add *fsm.AddBuild) bool {
+	c := &add.Commit
+	if a.look == nil || c.ReceivedAt.IsZero() || time.Since(c.ReceivedAt) < lateAfter {
+		return false
+	}
+	s := a.state()
+	if _, built := s.BuildByKey(add.Key); built {
+		return false
+	}
+	known := ""
+	for h := range s.Heads(c.Repo) {
+		if h.Ref == c.Ref {
+			known = h.SHA
+		}
+	}
+	if known == "" || known == c.SHA || known == c.Before {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	found, err := a.look(ctx, c.CloneURL)
+	return err == nil && slices.Contains(found, heads.Head{Ref: c.Ref, SHA: known})
+}
 
 // Propose implements agent.Proposer.
 func (a arrivals) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if c.AddBuild != nil && a.state().Version() < 4 {
-		add := *c.AddBuild
-		add.Commit.ReceivedAt = time.Time{}
-		c.AddBuild = &add
+	if c.AddBuild != nil && a.late(ctx, c.AddBuild) {
+		return fsm.Result{Err: agent.ErrLate}, nil
 	}
+	result, err := a.Proposer.Propose(ctx, c)
+	if c.AddBuild == nil || c.AddBuild.Commit.ReceivedAt.IsZero() || !errors.Is(cmp.Or(err, result.Err), fsm.ErrHeldBack) {
+		return result, err
+	}
+	// A node of before is there, which does not know when a webhook came: the build is worth more.
+	add := *c.AddBuild
+	add.Commit.ReceivedAt = time.Time{}
+	c.AddBuild = &add
 	return a.Proposer.Propose(ctx, c)
 }
 

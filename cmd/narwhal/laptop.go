@@ -96,34 +96,49 @@ func randomKey() []byte {
 	return key
 }
 
-// takeDir takes the checkout's folder for this process, or, where another run has
-// it, one of its own.
+// takeDir takes the checkout's folder for this process, or, where other runs have it, the
+// first one beside it that is free. What is left in the engine of a run that was killed goes by
+// its folder's name: the next run there removes it.
 func (l *laptop) takeDir() error {
 	path, err := filepath.Abs(l.o.dir)
 	if err != nil {
 		return err
 	}
-	if l.dir, err = cacheDir(path); err != nil {
+	first, err := cacheDir(path)
+	if err != nil {
 		return err
 	}
+	l.dir = first
+	for n := 2; ; n++ {
+		err := l.lockDir()
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			return err
+		}
+		l.dir = fmt.Sprintf("%s.%d", first, n)
+	}
+}
+
+// lockDir takes the folder; the error is EWOULDBLOCK where another run has it.
+func (l *laptop) lockDir() error {
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return err
 	}
-	if l.lock, err = os.OpenFile(filepath.Join(l.dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+	lock, err := os.OpenFile(filepath.Join(l.dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
 		return err
 	}
-	if err := syscall.Flock(int(l.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
-		// An earlier run's, whose numbers this one gives out again.
-		attempts := filepath.Join(l.dir, "attempts")
-		if err := os.RemoveAll(attempts); errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("remove what an earlier run has left: %w: a container that was killed made it, as root; remove it with sudo rm -rf %s", err, attempts)
-		} else if err != nil {
-			return err
-		}
-		return os.RemoveAll(filepath.Join(l.dir, "ledger"))
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return errors.Join(fmt.Errorf("lock %s: %w", l.dir, err), lock.Close())
 	}
-	l.dir = filepath.Join(l.scratch, "data")
-	return os.MkdirAll(l.dir, 0o700)
+	l.lock = lock
+	// An earlier run's, whose numbers this one gives out again.
+	attempts := filepath.Join(l.dir, "attempts")
+	if err := os.RemoveAll(attempts); errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("remove what an earlier run has left: %w: a container that was killed made it, as root; remove it with sudo rm -rf %s", err, attempts)
+	} else if err != nil {
+		return err
+	}
+	return os.RemoveAll(filepath.Join(l.dir, "ledger"))
 }
 
 // assemble makes the parts as a node does, but for the cluster.
@@ -142,7 +157,7 @@ func (l *laptop) assemble() error {
 		blobs: l.blobs, caches: localCaches{l.solo},
 		leader: l.leader(fsm.NodeID(id.NodeID)), bundles: oneBundle(l.made.Path), home: l.made.Root, secrets: l.box,
 		secretHelp: func(name, _ string) string { return "give it as " + name + "=… in a --secret-file" },
-		adjust:     l.adjust(),
+		adjust:     l.adjust(), clearUp: enginePatience,
 	}, l.log)
 	return err
 }

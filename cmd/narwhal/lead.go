@@ -32,8 +32,8 @@ func (n *node) lead(ctx context.Context) error {
 		tenure.start("sinks", n.setSinks)
 		tenure.start("notices", n.notices.Run)
 		tenure.start("state version", n.raiseVersion)
+		back := make(chan struct{}, 1)
 		if n.cfg.catchUp {
-			back := make(chan struct{}, 1)
 			tenure.start("returning nodes", func(ctx context.Context) error { return n.watchReturns(ctx, back) })
 			tenure.start("heads", n.headsWatcher(back).Run)
 		}
@@ -41,12 +41,14 @@ func (n *node) lead(ctx context.Context) error {
 			tenure.start("bucket's sweeper", n.sweeper().Run)
 		}
 		if n.publisher != nil {
-			consumer, err := agent.NewConsumer(n.broker, n.arrivals(), n.overtaken, n.log.With("part", "agent"))
+			consumer, err := agent.NewConsumer(n.broker, arrivals{n.proposer, n.replica.State, nil}, n.overtaken, n.log.With("part", "agent"))
 			if err != nil {
 				return err
 			}
+			consumer.Back = back
+			id := n.cluster.Identity()
 			events := &agent.Events{
-				Cluster: n.cluster.Identity().ClusterID, Publisher: n.publisher, Outbox: replica.Outbox{Replica: n.replica},
+				Cluster: id.ClusterID, Series: id.Series(), Publisher: n.publisher, Outbox: replica.Outbox{Replica: n.replica},
 				Proposer: n.proposer, Tests: n.tests, Metrics: n.metrics, Log: n.log.With("part", "agent"),
 			}
 			tenure.start("consumer", consumer.Run)

@@ -95,7 +95,7 @@ func (m menderMembers) Watch() (alive, left []fsm.NodeID, changed <-chan struct{
 func (m menderMembers) Full() (full []fsm.NodeID) {
 	snap, _ := m.Cluster.Watch()
 	for _, n := range snap.Members {
-		if n.Load.Full {
+		if n.Load.Full || n.Load.Hangs {
 			full = append(full, fsm.NodeID(n.ID))
 		}
 	}

@@ -29,6 +29,9 @@ func (n *node) standing() meter.Standing {
 			}
 		}
 	}
+	n.load.mu.Lock()
+	out.BusyCPU, out.UsedMemory = n.load.now.CPU, n.load.now.Memory
+	n.load.mu.Unlock()
 	snap, _ := n.cluster.Watch()
 	out.HasLeader = snap.HasLeader
 	for _, m := range snap.Members {

@@ -44,6 +44,8 @@ type nodeConfig struct {
 	signIn       string // no flag: the command that gives a registry's credentials
 	jobNetworks  string
 	jobProcesses int64
+	jobFirewall  bool
+	mustFirewall bool // the operator has said so: the node doesn't run without
 	voterOnly    bool
 	noVoter      bool
 
@@ -58,22 +60,22 @@ type nodeConfig struct {
 	access     accessConfig
 	otlp       string // where traces go; empty for nowhere
 
-	heartbeat, suspect, lost time.Duration
-	grace, keepFailed        time.Duration
-	snapshotEntries          uint64
-	snapshotInterval         time.Duration
-	logLimit, keepLogs       string
-	keepLogsFor              time.Duration
-	copyLogs                 bool
-	catchUp                  bool
-	repairAfter, scrubEvery  time.Duration
-	repairRate               string
-	keepFiles                string
-	bucket                   string // its URL; empty for none
-	sweepEvery               time.Duration
-	bucketCaches             string
-	diskHigh, diskLow        string
-	log                      flags.Log
+	heartbeat, suspect, lost, restart time.Duration
+	grace, keepFailed                 time.Duration
+	snapshotEntries                   uint64
+	snapshotInterval                  time.Duration
+	logLimit, keepLogs                string
+	keepLogsFor                       time.Duration
+	copyLogs                          bool
+	catchUp                           bool
+	repairAfter, scrubEvery           time.Duration
+	repairRate                        string
+	keepFiles                         string
+	bucket                            string // its URL; empty for none
+	sweepEvery                        time.Duration
+	bucketCaches                      string
+	diskHigh, diskLow                 string
+	log                               flags.Log
 
 	offered             pipeline.Resources // of cpu, memory and disk; 0 where not given
 	logBytes, keepBytes int64              // of logLimit and keepLogs
@@ -98,10 +100,16 @@ func nodeCommand() *cobra.Command {
 			if err := flags.FromEnvironment(cmd); err != nil {
 				return err
 			}
+			cfg.mustFirewall = cfg.jobFirewall && cmd.Flags().Changed("job-firewall")
 			if err := cfg.complete(); err != nil {
 				return exit.Misuse("%w", err)
 			}
-			err := runNode(cmd.Context(), cfg, cfg.log.New(os.Stderr))
+			log := cfg.log.New(os.Stderr)
+			err := runNode(cmd.Context(), cfg, log)
+			for errors.Is(err, cluster.ErrMoved) {
+				log.Warn("starting anew", "reason", err)
+				err = runNode(cmd.Context(), cfg, log)
+			}
 			for _, settled := range []error{cluster.ErrForeign, cluster.ErrLeft, cluster.ErrSuperseded, cluster.ErrDamaged, cluster.ErrTwin, cluster.ErrProtocol, cluster.ErrMachine} {
 				if errors.Is(err, settled) {
 					return exit.Error{Code: exit.Foreign, Err: err}
@@ -136,6 +144,7 @@ func (c *nodeConfig) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.pull, "pull", string(executor.PullIfNotPresent), "when an image is asked for at its registry: `if-not-present`, always or never")
 	f.StringVar(&c.jobNetworks, "job-networks", executor.DefaultPool.String(), "the `prefix` of IPv4 addresses that the networks of jobs have theirs from, from /8 to /21")
 	f.Int64Var(&c.jobProcesses, "job-processes", executor.DefaultPids, "how many processes and threads a job's container has at most")
+	f.BoolVar(&c.jobFirewall, "job-firewall", true, "keep jobs off the ports of all nodes, by nftables; a node that can't goes on, unless this is given")
 	f.BoolVar(&c.voterOnly, "voter-only", false, "a witness: votes, but runs no jobs")
 	f.BoolVar(&c.noVoter, "no-voter", false, "runs jobs, but never votes")
 	c.webhooks.flags(f)
@@ -152,6 +161,7 @@ func (c *nodeConfig) flags(f *pflag.FlagSet) {
 	f.DurationVar(&c.snapshotInterval, "snapshot-interval", 30*time.Second, "how often a voter looks whether a snapshot is due")
 	f.DurationVar(&c.suspect, "suspect-after", link.DefaultSuspect, "how long a node may be silent until it gets no new jobs")
 	f.DurationVar(&c.lost, "lost-after", link.DefaultLost, "how long a node may be silent until its jobs run elsewhere")
+	f.DurationVar(&c.restart, "restart-within", time.Minute, "how long jobs in containers are left on a machine that is there while narwhal is not")
 	f.DurationVar(&c.grace, "stop-grace", 10*time.Second, "how long a step has after TERM until KILL")
 	f.DurationVar(&c.keepFailed, "keep-failed", 0, "how long the container of a job that has failed stays for narwhal shell, 1h at most (default: it goes at once)")
 	f.StringVar(&c.logLimit, "log-limit", "64Mi", "the `size` at which a job's log is cut")

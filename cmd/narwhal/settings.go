@@ -33,6 +33,9 @@ func (c *nodeConfig) complete() error {
 	return err
 }
 
+// mostGrace leaves a node time to tell how a job has ended before the leader says it itself.
+const mostGrace = 45 * time.Second
+
 // times checks how long is waited for what, and how often something is done.
 func (c *nodeConfig) times() error {
 	switch {
@@ -46,8 +49,8 @@ func (c *nodeConfig) times() error {
 		return fmt.Errorf("--snapshot-interval %s: want 1s or more", c.snapshotInterval)
 	case c.sweepEvery <= 0:
 		return fmt.Errorf("--sweep-every %s: want more than 0", c.sweepEvery)
-	case c.grace <= 0:
-		return fmt.Errorf("--stop-grace %s: want more than 0", c.grace)
+	case c.grace <= 0 || c.grace > mostGrace:
+		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.grace, mostGrace)
 	}
 	return nil
 }
@@ -141,6 +144,9 @@ func (c *nodeConfig) containers() error {
 	}
 	if c.keepFailed > 0 && c.executor != "docker" {
 		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.keepFailed, c.executor)
+	}
+	if c.mustFirewall && c.executor != "docker" {
+		return fmt.Errorf("--job-firewall: --executor %s has no containers to tell jobs by", c.executor)
 	}
 	if c.jobProcesses < minProcesses {
 		return fmt.Errorf("--job-processes %d: want %d or more: narwhal's own supervisor has some threads", c.jobProcesses, minProcesses)

@@ -30,6 +30,7 @@ type workshop struct {
 	*runner.Runner
 	mirrors  *checkout.Mirrors
 	executor io.Closer
+	clearUp  time.Duration // surroundings'
 	log      *slog.Logger
 }
 
@@ -50,10 +51,16 @@ type surroundings struct {
 	caches     runner.Caches
 	// full is told whether this node's disk is; nil tells nobody.
 	full func(full bool)
+	// hangs and others are runner.Config's.
+	hangs  func(hangs bool)
+	others func() bool
 	// use is told how busy the machine is; nil tells nobody.
 	use func(link.Load)
 	// silent is told which nodes the leader does not hear; nil tells nobody.
 	silent func(map[fsm.NodeID]time.Duration)
+	// clearUp is how long the Docker engine is waited for at the end: what it has not removed
+	// by then is left to the next start.
+	clearUp time.Duration
 	// adjust changes what a plan brought; nil leaves it.
 	adjust func(context.Context, *pipeline.Pipeline) error
 }
@@ -67,7 +74,7 @@ func newWorkshop(cfg nodeConfig, id cluster.Identity, around surroundings, log *
 	if err != nil {
 		return nil, err
 	}
-	w := &workshop{log: log}
+	w := &workshop{log: log, clearUp: around.clearUp}
 	mirrors := checkout.Config{
 		Dir: filepath.Join(cfg.dataDir, "mirrors"), Protocols: cfg.protocols, Bundles: around.bundles, Home: around.home, Env: gitEnvironment(),
 	}
@@ -99,7 +106,7 @@ func newWorkshop(cfg nodeConfig, id cluster.Identity, around surroundings, log *
 		Boot: supervise.Boot(), LeaveRunning: exec.Name() == "docker",
 		Beat: min(link.DefaultBeat, cfg.suspect/3), Lease: lease, FenceGrace: cfg.lost / 10, Lost: cfg.lost, Grace: cfg.grace, KeepFailed: cfg.keepFailed,
 		LogBytes: cfg.keepBytes, Unseal: around.secrets.Open, SecretHelp: around.secretHelp, Blobs: around.blobs, Copies: around.copies, LogAge: cfg.keepLogsFor, Caches: around.caches, Adjust: around.adjust,
-		Marks: cfg.marks, Full: around.full, Silent: around.silent, Shelves: w.shelves(around),
+		Marks: cfg.marks, Full: around.full, Hangs: around.hangs, Others: around.others, Silent: around.silent, Shelves: w.shelves(around),
 	})
 	if err != nil {
 		w.Close()
@@ -128,8 +135,15 @@ func haveTools(ctx context.Context, cfg nodeConfig) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	if _, err := executor.Detect(ctx, cfg.dockerHost()); err != nil {
+	engine, err := executor.Detect(ctx, cfg.dockerHost())
+	if err != nil {
 		return fmt.Errorf("%w; start Docker, or give --executor process to run steps without isolation", err)
+	}
+	if !cfg.mustFirewall {
+		return nil
+	}
+	if err := executor.CanKeepOff(ctx, engine); err != nil {
+		return fmt.Errorf("--job-firewall: %w; it takes root and the program nft; without the flag the node starts, and its jobs reach other nodes' ports", err)
 	}
 	return nil
 }
@@ -162,20 +176,33 @@ func newExecutor(cfg nodeConfig, id cluster.Identity, capacity pipeline.Resource
 	}, log)
 }
 
-// enginePatience is how long the engine is waited for at the beginning and at the end:
-// one that is busy takes its time, and what it was not told is left until the next start.
-const enginePatience = 20 * time.Second
+const (
+	// enginePatience is how long the engine is waited for where nothing else waits: one that
+	// is busy takes its time.
+	enginePatience = 20 * time.Second
 
-// Close lets go of the mirrors and the executor, after Run. Jobs that are left to
-// be adopted keep what they run in.
-func (w *workshop) Close() {
-	if docker, ok := w.executor.(*executor.Docker); ok {
-		ctx, cancel := context.WithTimeout(context.Background(), enginePatience)
-		defer cancel()
-		if err := docker.RemoveNetwork(ctx); err != nil {
-			w.log.Warn("leave this node's network in the engine", "error", err)
-		}
+	// nodeClearUp is short: jobs that live on count as lost when the next narwhal comes late.
+	nodeClearUp = 5 * time.Second
+)
+
+// Run runs jobs until ctx ends, and clears up. Jobs that are left to be adopted keep what
+// they run in.
+func (w *workshop) Run(ctx context.Context) error {
+	docker, ok := w.executor.(*executor.Docker)
+	if !ok {
+		return w.Runner.Run(ctx)
 	}
+	defer context.AfterFunc(ctx, func() { docker.Leave(w.clearUp) })()
+	err := w.Runner.Run(ctx)
+	docker.Leave(w.clearUp)
+	if err := docker.RemoveNetwork(ctx); err != nil {
+		w.log.Warn("leave this node's network in the engine to the next start", "error", err)
+	}
+	return err
+}
+
+// Close lets go of the mirrors and the executor, after Run.
+func (w *workshop) Close() {
 	if w.executor != nil {
 		if err := w.executor.Close(); err != nil {
 			w.log.Warn("close executor", "error", err)

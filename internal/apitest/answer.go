@@ -32,6 +32,7 @@ func (n *Node) Bare(method, path, body string, headers ...string) *Answer {
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
+	req.Host = req.Header.Get("Host") // empty: the node's
 	resp, err := Client.Do(req)
 	if err != nil {
 		n.World.T.Fatal(err)

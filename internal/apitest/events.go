@@ -51,7 +51,7 @@ func (n *Node) Stream(path string, headers ...string) *Events {
 	return &Events{t: n.World.T, scan: bufio.NewScanner(resp.Body), resp: resp, stop: cancel}
 }
 
-// Next waits for an event; its name is empty where the stream has ended.
+// Next waits for an event, but for signs of life; its name is empty where the stream has ended.
 func (s *Events) Next() (e Event) {
 	s.t.Helper()
 	for s.scan.Scan() {
@@ -64,7 +64,11 @@ func (s *Events) Next() (e Event) {
 		case "data":
 			e.Data = value
 		}
-		if s.scan.Text() == "" && e.Name != "" {
+		switch {
+		case s.scan.Text() != "" || e.Name == "":
+		case e.Name == "ping":
+			e = Event{}
+		default:
 			return e
 		}
 	}
@@ -74,16 +78,15 @@ func (s *Events) Next() (e Event) {
 	return Event{}
 }
 
-// Comment waits for what is no event, such as a sign of life.
-func (s *Events) Comment() string {
+// Ping waits for a sign of life.
+func (s *Events) Ping() {
 	s.t.Helper()
 	for s.scan.Scan() {
-		if text, ok := strings.CutPrefix(s.scan.Text(), ": "); ok {
-			return text
+		if s.scan.Text() == "event: ping" {
+			return
 		}
 	}
-	s.t.Fatalf("wait for a comment: %v", s.scan.Err())
-	return ""
+	s.t.Fatalf("wait for a sign of life: %v", s.scan.Err())
 }
 
 // Tale is a stream's events in short.

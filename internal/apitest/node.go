@@ -3,6 +3,7 @@ package apitest
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/web"
 )
@@ -43,12 +45,13 @@ type Node struct {
 	Full     bool         // its disk, as gossip says
 	Used     *api.NodeUse // as gossip tells; nil: not yet
 	Left     bool
-	Crashed  []time.Duration // for how long, each time that a drill asked for it
-	Verify   error           // what VerifyLeader answers
-	Verified int             // how often it was asked
-	Believes fsm.NodeID      // who leads, whatever is true
-	Asked    chan struct{}   // told when Leader is asked, where it is set
-	Waits    chan struct{}   // told when Wait is, where it is set
+	Crashed  []time.Duration  // for how long, each time that a drill asked for it
+	Verify   error            // what VerifyLeader answers
+	Verified int              // how often it was asked
+	Declares []pipeline.Input // what the files of the commits here do
+	Believes fsm.NodeID       // who leads, whatever is true
+	Asked    chan struct{}    // told when Leader is asked, where it is set
+	Waits    chan struct{}    // told when Wait is, where it is set
 }
 
 func (w *World) add(name string, change func(*api.Config)) {
@@ -84,7 +87,11 @@ func (w *World) add(name string, change func(*api.Config)) {
 		w.T.Fatal(err)
 	}
 	n.Public = httptest.NewServer(n.Server.Handler())
-	n.Private = httptest.NewServer(n.unlessCut(n.Server.NodeHandler()))
+	private := n.Server.NodeHandler()
+	n.Private = httptest.NewServer(n.unlessCut(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.TLS = &tls.ConnectionState{} // nodes talk over TLS, whatever browsers do
+		private.ServeHTTP(w, r)
+	})))
 	w.T.Cleanup(n.Public.Close)
 	w.T.Cleanup(n.Private.Close)
 	w.Nodes[n.ID] = n
@@ -98,6 +105,7 @@ func (n *Node) Deps() api.Deps {
 		Blobs: blobs{n}, Sealed: sealed{blobs{n}}, Giver: giver{n}, Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.hook), Metrics: http.HandlerFunc(n.hook), Debug: http.HandlerFunc(n.hook), Crash: n.crasher(),
+		Inputs: func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
 	}
 }
 
@@ -170,7 +178,18 @@ func (n *Node) Members() []api.Member {
 	return out
 }
 
-func (n *Node) HasLog() bool { return n.Follows }
+func (n *Node) HasLog() bool {
+	n.World.mu.Lock()
+	defer n.World.mu.Unlock()
+	return n.Follows
+}
+
+// Unfollow takes the node out of the log, also while it answers.
+func (n *Node) Unfollow() {
+	n.World.mu.Lock()
+	defer n.World.mu.Unlock()
+	n.Follows = false
+}
 
 func (n *Node) VerifyLeader(context.Context) error {
 	n.Verified++

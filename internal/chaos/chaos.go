@@ -38,7 +38,7 @@ type Config struct {
 // leftover how long until nothing is left of them.
 const (
 	calm     = 10 * time.Minute
-	leftover = time.Minute
+	leftover = 3 * time.Minute
 )
 
 // Report is what came of it. All but the first four are to be 0.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/codepr/narwhal/api"
@@ -19,6 +20,8 @@ type judge struct {
 	report *Report
 	client *client.Client
 	ran    map[string]int // how often each attempt of a job has run its step
+	// readLog is the client's: it writes an attempt's log to w.
+	readLog func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
 }
 
 func newJudge(config Config, load *load, report *Report) *judge {
@@ -29,6 +32,7 @@ func (j *judge) all(ctx context.Context) (err error) {
 	if j.client, err = j.config.Lab.Client(); err != nil {
 		return err
 	}
+	j.readLog = j.client.ReadLog
 	if j.ran, err = j.config.readLedger(); err != nil {
 		return err
 	}
@@ -75,7 +79,7 @@ func (j *judge) build(ctx context.Context, o *order, b api.Build) error {
 	case b.Status == fsm.Errored && givenUp(b):
 		r.GivenUp++
 	default:
-		r.finding(&r.Lost, "build %d %s (%s): %s", b.ID, b.Status, b.Cause, b.Reason)
+		r.finding(&r.Lost, "build %d %s (%s): %s%s", b.ID, b.Status, b.Cause, b.Reason, j.whatItSaid(ctx, b))
 	}
 	for _, work := range b.Jobs {
 		if work.Kind != fsm.KindRun {
@@ -86,6 +90,20 @@ func (j *judge) build(ctx context.Context, o *order, b api.Build) error {
 		}
 	}
 	return nil
+}
+
+// whatItSaid is the log of each job that should not have ended as it did.
+func (j *judge) whatItSaid(ctx context.Context, b api.Build) string {
+	var text strings.Builder
+	for _, work := range b.Jobs {
+		if work.Kind == fsm.KindRun && work.Status != fsm.Passed && len(work.Attempts) > 0 {
+			fmt.Fprintf(&text, "\njob %s on %s:\n", work.ID, work.Attempts[len(work.Attempts)-1].Node)
+			if err := j.readLog(ctx, work.ID, work.Attempts[len(work.Attempts)-1].N, &text); err != nil {
+				fmt.Fprintf(&text, "its log can't be had: %v\n", err)
+			}
+		}
+	}
+	return text.String()
 }
 
 // givenUp reports whether a build ended for the loss of nodes, as it has to.
@@ -106,6 +124,11 @@ func (j *judge) job(ctx context.Context, o *order, work api.Job) error {
 		began += min(ran, 1)
 		if ran > 1 {
 			r.finding(&r.Doubled, "attempt %d of job %s ran its step %d times", a.N, work.ID, ran)
+		}
+		if a.Cause == fsm.CauseNodeLost && ran > 0 {
+			if err := j.tornLog(ctx, work.ID, a.N); err != nil {
+				return err
+			}
 		}
 		if a.Status != fsm.Passed {
 			continue
@@ -146,12 +169,33 @@ func exclusive(o *order) bool { return strings.HasPrefix(kinds[o.kind], "on_node
 // log holds the log of an attempt that passed to what its step has printed.
 func (j *judge) log(ctx context.Context, job fsm.JobID, attempt int) error {
 	var got bytes.Buffer
-	if err := j.client.ReadLog(ctx, job, attempt, &got); err != nil {
+	if err := j.readLog(ctx, job, attempt, &got); err != nil {
 		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s: %s", attempt, job, err)
 		return ctx.Err()
 	}
 	if !strings.Contains(got.String(), printed()) || strings.Count(got.String(), "line ") != lines {
 		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s is %q", attempt, job, got.String())
+	}
+	return nil
+}
+
+// tornLog holds the log of an attempt whose node was lost to what is left to promise then: it may
+// lack lines, and has no other ones, nor any twice or out of order.
+func (j *judge) tornLog(ctx context.Context, job fsm.JobID, attempt int) error {
+	var got bytes.Buffer
+	if err := j.readLog(ctx, job, attempt, &got); err != nil {
+		return ctx.Err() // it went with its machine
+	}
+	next, ordered := 0, true
+	for line := range strings.Lines(got.String()) {
+		var n int
+		if _, err := fmt.Sscanf(line, "line %d\n", &n); err == nil {
+			ordered = ordered && n >= next
+			next = n + 1
+		}
+	}
+	if !ordered || strings.ContainsRune(got.String(), 0) {
+		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s, whose node was lost, is %q", attempt, job, got.String())
 	}
 	return nil
 }

@@ -1,14 +1,15 @@
 package chaos
 
 import (
+	"context"
+	"io"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestJudge gives the judge builds that broke a promise. None has passed, so that no log is
-// looked for.
+// TestJudge gives the judge builds that broke a promise.
 func TestJudge(t *testing.T) {
 	id := fsm.JobID{Build: 5, Seq: 1}
 	lostNode := api.Attempt{N: 1, Status: fsm.Errored, Cause: fsm.CauseNodeLost}
@@ -27,10 +28,14 @@ func TestJudge(t *testing.T) {
 		order order
 		build api.Build
 		ran   map[string]int
+		log   string // of each attempt
 
-		lost, doubled, canceled, givenUp int
+		lost, doubled, canceled, givenUp, broken int
 	}{
 		{name: "quarantined", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, givenUp: 1},
+		{name: "whose log lacks lines", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, log: "line 0\nline 3\nli", givenUp: 1},
+		{name: "whose log has one twice", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1}, log: "line 0\nline 1\nline 1\n", givenUp: 1, broken: 1},
+		{name: "whose log has a hole", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1}, log: "line 0\n\x00\x00", givenUp: 1, broken: 1},
 		{name: "given up too soon", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
 		{name: "one that may not run twice", order: order{kind: alone}, build: build(fsm.Errored, lostNode), ran: map[string]int{"5.1 1": 1}, givenUp: 1},
 		{name: "which did", order: order{kind: alone}, build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, givenUp: 1, doubled: 1},
@@ -43,11 +48,14 @@ func TestJudge(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
-			j := &judge{report: r, ran: tt.ran}
+			j := &judge{report: r, ran: tt.ran, readLog: func(_ context.Context, _ fsm.JobID, _ int, w io.Writer) error {
+				_, err := io.WriteString(w, tt.log)
+				return err
+			}}
 			if err := j.build(t.Context(), &tt.order, tt.build); err != nil {
 				t.Fatal(err)
 			}
-			if r.Lost != tt.lost || r.Doubled != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp {
+			if r.Lost != tt.lost || r.Doubled != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.Broken != tt.broken {
 				t.Errorf("%+v", r)
 			}
 		})

@@ -136,14 +136,26 @@ func (d *drill) round(ctx context.Context, happen func(context.Context, *crew, [
 	if err != nil {
 		return Round{}, err
 	}
-	builds, err := d.load.start(ctx, d.Running+d.Queued)
+	last := min(d.Queued, 1)
+	builds, err := d.load.start(ctx, d.Running+d.Queued-last)
 	if err != nil {
 		return Round{}, err
 	}
 	if err := d.load.full(ctx, d.Running); err != nil {
 		return Round{}, err
 	}
-	return happen(ctx, w, builds)
+	// The load may have cost an election. The last build is accepted by who leads now: it tells
+	// the term.
+	more, err := d.load.start(ctx, last)
+	if err != nil {
+		return Round{}, err
+	}
+	leader, err := d.Client.Leader(ctx)
+	if err != nil {
+		return Round{}, err
+	}
+	w.leader = leader.ID
+	return happen(ctx, w, append(builds, more...))
 }
 
 // finish holds the cluster as a whole to its promises, once nothing runs.

@@ -26,6 +26,8 @@ type Disk struct {
 	dir     string // holds all that is the disk's
 	backing string // where its files are in truth: in memory
 
+	hanging sync.RWMutex // is locked while no fsync is answered
+
 	mu    sync.Mutex
 	slow  time.Duration // what an fsync takes, beyond the disk's own time
 	files map[uint64]*unsynced
@@ -109,6 +111,13 @@ func (d *Disk) Slow(by time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.slow = by
+}
+
+// Hang has no fsync answered until answer is called, which it must be, once or more often,
+// before whoever waits for one can be killed.
+func (d *Disk) Hang() (answer func()) {
+	d.hanging.Lock()
+	return sync.OnceFunc(d.hanging.Unlock)
 }
 
 // Fill takes all the room that is left, as somebody else's files would.
@@ -281,6 +290,8 @@ func (d *Disk) synced(path string) error {
 	delete(d.files, stat.Ino)
 	d.mu.Unlock()
 	time.Sleep(slow)
+	d.hanging.RLock()
+	defer d.hanging.RUnlock()
 	if u == nil {
 		return nil
 	}

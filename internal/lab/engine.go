@@ -156,7 +156,7 @@ func (e *Engine) Close() error {
 	if out, err := exec.Command("ip", "netns", "delete", e.Space()).CombinedOutput(); err != nil {
 		errs = append(errs, fmt.Errorf("remove network namespace: %w: %s", err, out))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	return errors.Join(append(errs, Await(ctx, "its mounts to go with the processes that hold them", func(context.Context) (bool, error) {
 		e.unmount()

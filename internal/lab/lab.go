@@ -1,5 +1,5 @@
 // Package lab runs clusters of real narwhal processes, each node with its own data
-// directory and ports that the kernel picks, on loopback or in a Network whose roads
+// directory, its own address of loopback and ports that the kernel picks, or in a Network whose roads
 // can be cut: for the end-to-end tests, the demo and the benchmarks. It knows the binary from outside only: its
 // flags, the files that it leaves for the command line, and its API.
 //
@@ -10,6 +10,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type Options struct {
 	Keep     bool     // Close leaves the directory and the processes alone
 	Protocol string   // extra protocols to allow; "file" where empty
 	Network  *Network // where the nodes are; on loopback where nil
+	Host     string   // the address of all nodes; where empty each has its own of Loopback
 
 	// Clocks say how far the nodes' clocks are ahead of the true time at first, for a
 	// Binary of BuildClocked.
@@ -90,7 +92,7 @@ func Start(ctx context.Context, opts Options) (*Lab, error) {
 }
 
 func (l *Lab) node(name string) *Node {
-	n := &Node{lab: l, Name: name, Dir: filepath.Join(l.opts.Dir, name), Host: "127.0.0.1"}
+	n := &Node{lab: l, Name: name, Dir: filepath.Join(l.opts.Dir, name), Host: cmp.Or(l.opts.Host, Loopback())}
 	if w := l.opts.Network; w != nil {
 		n.space = w.spaces[len(l.Nodes)]
 		n.Host = n.space.addr

@@ -122,7 +122,7 @@ func (n *Node) Launch() error {
 	if n.ID == "" {
 		_ = os.Remove(filepath.Join(n.Dir, "node.json")) // another's, so that it is not taken for ours
 	}
-	if err := cmd.Start(); err != nil {
+	if err := begin(cmd, n.lab.opts.Keep); err != nil {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	exited := make(chan struct{})
@@ -213,7 +213,7 @@ func (n *Node) Exit() error {
 }
 
 // Kill ends the process as a crash would, and waits until it is gone.
-func (n *Node) Kill() error { return n.end(syscall.SIGKILL, 10*time.Second) }
+func (n *Node) Kill() error { return n.end(syscall.SIGKILL, time.Minute) }
 
 // Crash ends the process and its steps, as the machine's end would: the steps of a
 // process alone live on until it is started again.
@@ -233,10 +233,10 @@ func (n *Node) owns(p supervise.Proc) bool {
 }
 
 // Stop ends the process as an operator would.
-func (n *Node) Stop() error { return n.end(syscall.SIGTERM, 30*time.Second) }
+func (n *Node) Stop() error { return n.end(syscall.SIGTERM, time.Minute) }
 
 // Abort ends a process that hangs, and has it write what each of its goroutines does.
-func (n *Node) Abort() error { return n.end(syscall.SIGQUIT, 10*time.Second) }
+func (n *Node) Abort() error { return n.end(syscall.SIGQUIT, time.Minute) }
 
 // Signal sends a signal, such as SIGSTOP.
 func (n *Node) Signal(s syscall.Signal) error {

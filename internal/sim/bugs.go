@@ -14,6 +14,7 @@ import (
 type Bugs struct {
 	// Of the road to the log.
 	AckBuildEarly     bool // a delivery is answered when it is submitted, not when it is committed
+	AckToBrokerEarly  bool // a commit is acknowledged when it is taken from the broker, not when it is committed
 	NewKeyOnRetry     bool // a client that asks again does so with a new identity
 	NoDedupe          bool // a known key makes another build
 	NoBarrier         bool // a new leader begins before it has applied what came before
@@ -46,6 +47,7 @@ type Bugs struct {
 	LostAsNeverStarted  bool // an attempt of a lost node is queued as if it had not begun
 	NothingForgotten    bool // what a restarted node has not kept is not queued again
 	KeptAttemptsUnknown bool // what a node kept of an earlier start is not wanted any more
+	FullNodesChosen     bool // nodes get jobs though they say that their disk is full
 	AssignWithoutHello  bool // nodes get jobs before they have said hello
 	AckReportEarly      bool // reports are acknowledged before they are committed
 	WantedOnlyOnce      bool // the set is sent with the stream's start, and not when it changes

@@ -30,6 +30,7 @@ type check struct {
 	notices   map[fsm.NodeID]notice
 	expired   map[fsm.AttemptRef]bool
 	fired     map[firing]fsm.BuildID
+	skipped   map[string]time.Time // by repository: of the runs before it only the newest was to start
 	clocked   map[string]int       // builds that the clock has started, by repository
 	since     map[string]time.Time // that a repository has a schedule, by the clock that it goes by
 	inside    map[fsm.BuildID]bool // builds that have a place in the group of a whole file
@@ -47,7 +48,7 @@ func newCheck(w *world) check {
 		begun: make(map[fsm.AttemptRef]fsm.NodeID), truth: make(map[fsm.AttemptRef]fsm.Outcome), told: make(map[fsm.AttemptRef]fsm.Outcome),
 		given: make(map[fsm.AttemptRef]*term), refused: make(map[fsm.AttemptRef]bool), fenced: make(map[fsm.AttemptRef]bool), loose: make(map[*container]time.Duration),
 		approved: make(map[fsm.JobID]bool), startedAt: make(map[fsm.AttemptRef]time.Duration), expired: make(map[fsm.AttemptRef]bool),
-		fired: make(map[firing]fsm.BuildID), since: make(map[string]time.Time), clocked: make(map[string]int),
+		fired: make(map[firing]fsm.BuildID), skipped: make(map[string]time.Time), since: make(map[string]time.Time), clocked: make(map[string]int),
 		inside: make(map[fsm.BuildID]bool), heads: make(map[string]string),
 	}
 }
@@ -78,7 +79,7 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 			c.drains(before, &commands[i])
 		}
 		if f := commands[i].FireSchedule; f != nil {
-			c.fires(index, f, results[i])
+			c.fires(index, commands[i].At, f, results[i])
 		}
 	}
 	c.groups(index, next)
@@ -244,6 +245,9 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	for _, cmd := range commands {
 		if a := cmd.AssignJob; a != nil && m.raftLeader() {
 			c.assigned(a)
+			if m.lead.full[a.Node] {
+				c.w.fail("job %s is placed on %s, whose disk is full", a.Job, a.Node)
+			}
 		}
 	}
 	trial := slices.Clone(commands)
@@ -261,7 +265,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 // assigned is told of every placement that a leader proposes.
 func (c *check) assigned(a *fsm.AssignJob) {
 	for _, m := range c.w.members {
-		if m.id == a.Node && !m.up && c.w.now-m.downSince > suspect+100*time.Millisecond {
+		if m.id == a.Node && !m.up && c.w.now-m.downSince > suspect+underWay {
 			c.w.fail("job %s is placed on %s, which has been silent for %s", a.Job, m.id, c.w.now-m.downSince)
 		}
 	}

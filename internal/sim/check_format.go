@@ -16,6 +16,7 @@ const (
 	headsSince     = 2 // where pushes have brought their refs is kept
 	schedulesSince = 3 // a schedule counts from the leader's clock, not from the state's
 	restsSince     = 4 // a build that only waits for people has no place in a group
+	replacesSince  = 5 // a build ends only what has no more to do, and a job only once it may run
 )
 
 // groups counts who is in the concurrency groups.
@@ -40,7 +41,7 @@ func (c *check) groups(index uint64, s *fsm.State) {
 			} else if j.Status.Placed() {
 				holders[group] = append(holders[group], j.ID.String())
 			}
-			c.gaveWay(index, j, newest, group)
+			c.gaveWay(index, s.Version(), b, j, newest)
 		}
 		if c.inside[b.ID] = c.inside[b.ID] && goesOn; c.inside[b.ID] {
 			holders[groupTop] = append(holders[groupTop], fmt.Sprintf("build %d", b.ID))
@@ -54,17 +55,22 @@ func (c *check) groups(index uint64, s *fsm.State) {
 }
 
 // gaveWay is told of jobs from the newest build to the oldest.
-func (c *check) gaveWay(index uint64, j *fsm.Job, newest map[string]fsm.JobID, group string) {
+func (c *check) gaveWay(index uint64, version uint, b *fsm.Build, j *fsm.Job, newest map[string]fsm.JobID) {
 	if j.Status.Terminal() || j.CanceledBy != "" {
 		return
 	}
-	key := group + " of " + j.Repo
+	spec := c.planned(j.ID)
+	key := spec.Concurrency.Group + " of " + j.Repo
+	mayRun, mayReplace := true, true
+	if version >= replacesSince {
+		key += " by " + string(b.Commit.Event)
+		mayRun, mayReplace = spec.Concurrency.PerBuild || j.Status != fsm.Blocked, b.RetryOf == 0
+	}
 	by, ok := newest[key]
 	if ok && by.Build > j.ID.Build {
 		c.w.fail("index %d: job %s goes on beside %s, which is newer in group %s", index, j.ID, by, key)
 	}
-	spec := c.planned(j.ID)
-	if !ok && spec.Concurrency.CancelInProgress && (!spec.When.Manual || j.ApprovedBy != "") {
+	if !ok && mayRun && mayReplace && spec.Concurrency.CancelInProgress && (!spec.When.Manual || j.ApprovedBy != "") {
 		newest[key] = j.ID
 	}
 }
@@ -112,8 +118,8 @@ func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
 	}
 }
 
-// fires is told of every FireSchedule, and whether it has made a build.
-func (c *check) fires(index uint64, f *fsm.FireSchedule, r fsm.Result) {
+// fires is told of every FireSchedule, by the clock at, and whether it has made a build.
+func (c *check) fires(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Result) {
 	if r.Err != nil || r.Build == 0 || r.Known {
 		return
 	}
@@ -126,6 +132,9 @@ func (c *check) fires(index uint64, f *fsm.FireSchedule, r fsm.Result) {
 		c.w.fail("index %d: the schedule of %s at %s has started builds %d and %d", index, f.Repo, due, was, r.Build)
 	}
 	c.fired[run] = r.Build
+	if f.Due.Before(at.Add(-time.Hour)) && due.After(c.skipped[f.Repo]) { // a clock was far ahead: see sched.Calendar
+		c.skipped[f.Repo] = due
+	}
 	c.w.result.Fired++
 }
 
@@ -190,7 +199,7 @@ func (c *check) unfired() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dues() {
 			_, ok := c.fired[firing{sc.Repo, due}]
-			if since := c.since[sc.Repo]; !ok && due.After(since) && !due.After(c.newest.Now()) {
+			if since := c.since[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) && !due.After(c.newest.Now()) {
 				return fmt.Sprintf("the schedule of %s at %s has started no build", sc.Repo, due)
 			}
 		}

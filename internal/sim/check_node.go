@@ -120,8 +120,13 @@ func (c *check) placed(ref fsm.AttemptRef) bool {
 // notice is a drain with a deadline.
 type notice struct {
 	term  uint64        // of the leader that took it
+	told  time.Duration // when
 	until time.Duration // when the node is to be empty, by what that leader's clock said then
 }
+
+// proposed is the most that a command takes to the log: a move may be on its way there when a
+// drain is renewed.
+const proposed = 4 * time.Second
 
 // drains is told of every command that was taken: under one leader a node has the time that
 // it was given, whatever becomes of the clocks.
@@ -132,13 +137,13 @@ func (c *check) drains(before *fsm.State, cmd *fsm.Command) {
 		d := cmd.DrainNode
 		delete(c.notices, d.Node)
 		if l != nil && !d.Until.IsZero() {
-			c.notices[d.Node] = notice{c.w.raft.term, c.w.now + d.Until.Sub(l.wall())}
+			c.notices[d.Node] = notice{c.w.raft.term, c.w.now, c.w.now + d.Until.Sub(l.wall())}
 		}
 	case cmd.MoveAttempt != nil:
 		j, _ := before.Job(cmd.MoveAttempt.Ref.Job)
 		a, _ := j.Current()
 		n, ok := c.notices[a.Node]
-		if early := n.until - c.w.now; ok && n.term == c.w.raft.term && early > moveAfter/100 {
+		if early := n.until - c.w.now; ok && n.term == c.w.raft.term && c.w.now-n.told > proposed && early > moveAfter/100 {
 			c.w.fail("%s moves from %s, which had %s left", cmd.MoveAttempt.Ref, a.Node, early)
 		}
 	}

@@ -28,6 +28,8 @@ type delivery struct {
 	retryOf  fsm.BuildID
 	tries    int
 	accepted fsm.BuildID // 0 until it was answered
+
+	confirmed bool // the broker has it
 }
 
 func (c *clients) begin(w *world) {
@@ -53,6 +55,10 @@ func (c *clients) push() {
 		CloneURL: "https://git.example/acme",
 	}}
 	d.key = d.commit.Key()
+	if !c.w.opt.Calm && c.w.chance(0.3) {
+		c.w.broker.publish(d)
+		return
+	}
 	c.deliver(d)
 }
 

@@ -4,11 +4,13 @@
 //
 // It owns a model of what is around the pure parts: raft as one committed log
 // with followers that lag and leaders that have not noticed that they are none,
-// streams that delay, stall and break, a runner with a durable ledger and
-// containers that outlive its process. The parts under test are the real ones:
-// fsm (Apply, the codec, snapshots), sched (Decide, Leases, Pulse, Announce, Forgotten,
-// Wishes) and runner (Reconcile, Settle). Elections, gossip and a node that is
-// shut down in order are not modelled.
+// RabbitMQ as a queue that gives again what was not acknowledged, streams that
+// delay, stall and break, a runner with a durable ledger and containers that
+// outlive its process. The parts under test are the real ones: fsm (Apply, the
+// codec, snapshots), sched (Decide, Leases, Pulse, Announce, Forgotten, Wishes)
+// and runner (Reconcile, Settle). Elections, gossip and a node that is shut down
+// in order are not modelled; the copies of logs have a simulation of their own,
+// since all of their code can run in virtual time: copies.TestSeeds.
 //
 // Invariant: a Run is a function of its Options alone. No map is ranged over
 // where order matters, and nothing reads a clock.

@@ -12,7 +12,7 @@ import (
 // atRest reports whether nothing is left to do: after the last fault every run
 // must come to this.
 func (w *world) atRest() bool {
-	if w.clients.open > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
+	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
 		return false
 	}
 	for _, m := range w.members {
@@ -29,7 +29,7 @@ func (w *world) atRest() bool {
 // end says what is wrong with the world at rest, or why it never came to rest.
 func (c *check) end() {
 	for _, d := range c.w.clients.deliveries {
-		if b := c.buildOf(d); d.accepted != 0 && (b == nil || !b.Status.Terminal()) {
+		if b := c.buildOf(d); (d.accepted != 0 || d.confirmed) && (b == nil || !b.Status.Terminal()) {
 			c.w.fail("commit %s was accepted, and %s", d.commit.SHA, c.story(b))
 			return
 		}

@@ -23,6 +23,7 @@ var acts = map[string]func(*world, *member, time.Duration){
 	"isolate":   (*world).isolate,
 	"lag":       (*world).lag,
 	"slow-disk": (*world).slowDisk,
+	"fill-disk": (*world).fillDisk,
 }
 
 // ParseEvent reads a line of a script:

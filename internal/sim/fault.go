@@ -29,7 +29,7 @@ func (w *world) chooseFaults() {
 	all := []func(*member){
 		w.killed, w.poweredOff, w.isolated, w.oneWay, w.deposed, w.shaken, w.streamBroken,
 		w.slowed, w.clockStepped, w.drained, w.aimed, w.destroyed, w.cutFromLeader, w.choked, w.leaves,
-		w.frozen, w.blackout, w.diskSlowed,
+		w.frozen, w.blackout, w.diskSlowed, w.diskFilled, w.loses,
 	}
 	if w.chance(0.3) { // few faults and long jobs: leases run out, and nodes come back
 		all = []func(*member){w.killed, w.isolated, w.cutFromLeader, w.cutFromLeader, w.choked, w.choked, w.clockStepped, w.streamBroken, w.frozen}
@@ -234,6 +234,21 @@ func (w *world) slowDisk(m *member, d time.Duration) {
 	w.after(d, func() { m.disk.lag = 0 })
 }
 
+func (w *world) diskFilled(m *member) { w.fillDisk(m, w.pause()) }
+
+func (w *world) fillDisk(m *member, d time.Duration) {
+	w.logf("the disk of %s is full for %s", m.id, d)
+	m.full = true
+	w.after(d, func() { m.full = false })
+}
+
+// loses has a machine lose some of its packets.
+func (w *world) loses(m *member) {
+	m.lossy = 0.1 + 0.2*w.rng.Float64()
+	w.logf("%s loses %.0f %% of its packets", m.id, 100*m.lossy)
+	w.after(w.pause(), func() { m.lossy = 0 })
+}
+
 func (w *world) clockStepped(m *member) {
 	step := time.Hour
 	if w.chance(0.5) {
@@ -259,6 +274,9 @@ func (w *world) stepClock(m *member, step, d time.Duration) {
 func (w *world) drained(m *member) {
 	w.clients.drain(m.id, true)
 	w.after(w.pause(), func() { w.clients.drain(m.id, false) })
+	if l := w.raft.leader; l != nil && w.chance(0.4) { // a deadline that went by the wall clock would come early
+		w.after(w.between(time.Second, moveAfter/2), func() { w.stepClock(l, time.Hour, w.pause()) })
+	}
 }
 
 // points are the places at which a member is killed on purpose; member.point
@@ -274,6 +292,7 @@ var points = []string{
 	"a round is submitted",
 	"a node is announced, before what it forgot",
 	"reports are applied, before the acknowledgement",
+	"a commit is applied, before the broker hears of it",
 }
 
 func (w *world) aimed(m *member) { m.armed = points[w.rng.IntN(len(points))] }

@@ -18,8 +18,9 @@ type term struct {
 	calendar  *sched.Calendar
 	stopwatch *sched.Stopwatch
 	evictions *sched.Evictions
-	sessions  []*session // that have arrived, the newest of each node
-	all       []*session // that have begun
+	full      map[fsm.NodeID]bool // who said last that its disk is full
+	sessions  []*session          // that have arrived, the newest of each node
+	all       []*session          // that have begun
 	closed    bool
 
 	deciding bool // a round is planned
@@ -35,14 +36,35 @@ func (m *member) openTerm() {
 	if m.w.opt.Bugs.LeasesNotRearmed {
 		known = fsm.New()
 	}
-	t := &term{m: m, began: m.leaseClock(), pulse: sched.NewPulse(m.mono()), calendar: sched.NewCalendar(), stopwatch: sched.NewStopwatch(), evictions: sched.NewEvictions()}
+	t := &term{m: m, began: m.leaseClock(), pulse: sched.NewPulse(m.mono()), calendar: sched.NewCalendar(), stopwatch: sched.NewStopwatch(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
 	t.leases = sched.NewLeases(known, suspect, lost, t.began)
+	t.leases.Wait(restart)
 	t.leases.Recall(m.told, t.began)
 	m.lead = t
 	m.w.logf("%s dispatches from index %d", m.id, m.voter.state.Index())
 	t.raiseVersion()
 	t.feel()
+	t.askMachines()
 	t.wake()
+}
+
+// askMachines is Dispatcher.askMachines: a machine that is there says that narwhal is not.
+func (t *term) askMachines() {
+	if t.closed {
+		return
+	}
+	for _, id := range t.leases.Absent(t.m.leaseClock()) {
+		for _, o := range t.m.w.members {
+			if o.id != id || o.dark || !t.m.w.connected(t.m, o) {
+				continue
+			}
+			t.leases.Answered(id, !o.up, t.m.leaseClock())
+			if !o.up {
+				t.m.w.result.Awaited++
+			}
+		}
+	}
+	t.m.after(lost/8, t.askMachines)
 }
 
 // feel keeps the leader's pulse.
@@ -149,6 +171,12 @@ func (t *term) fleet(state *fsm.State) sched.Fleet {
 			f[n.ID] = sched.Presence{Incarnation: n.Incarnation, Connected: true}
 		}
 	}
+	if t.m.w.opt.Bugs.FullNodesChosen {
+		for id, p := range f {
+			p.Full = false
+			f[id] = p
+		}
+	}
 	return f
 }
 
@@ -192,6 +220,7 @@ func (t *term) arrive(s *session) {
 	}
 	t.sessions = append(t.sessions, s)
 	t.leases.Hello(s.hello, t.m.leaseClock())
+	t.full[s.id] = s.hello.DiskFull
 	t.wake()
 }
 

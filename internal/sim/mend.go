@@ -8,7 +8,7 @@ func (w *world) mend() {
 	w.mended = true
 	w.cut = make(cuts)
 	for _, m := range w.members {
-		m.armed, m.wallOff, m.disk.lag = "", 0, 0
+		m.armed, m.wallOff, m.disk.lag, m.lossy, m.full = "", 0, 0, 0, false
 		m.thaw()
 		if m.voter != nil {
 			m.voter.slow = 0

@@ -69,9 +69,15 @@ func (s *stream) push(p *pipe, m any, from, to *member, got func(any)) {
 	}
 }
 
+// underWay is the most that a message takes between nodes that reach each other.
+const underWay = 1700 * time.Millisecond
+
 func (s *stream) delay() time.Duration {
 	if s.node == s.leader {
 		return 10 * time.Microsecond
+	}
+	if lossy := max(s.node.lossy, s.leader.lossy); lossy > 0 && s.w.chance(lossy) { // sent again, once or more
+		return s.w.between(200*time.Millisecond, 1600*time.Millisecond)
 	}
 	if s.w.chance(0.02) {
 		return s.w.between(0, 300*time.Millisecond)

@@ -25,8 +25,8 @@ func (r *nodeRunner) dial() {
 	w.streams = append(w.openStreams(), s)
 	r.stream, r.wanted, r.works = s, nil, make(map[fsm.AttemptRef]*link.Work)
 	clear(r.sent)
-	hello := &link.Hello{Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
-		Capacity: m.room, Executor: "process", Version: "sim"}}
+	hello := &link.Hello{DiskFull: m.full, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
+		Capacity: m.room, Executor: "docker", Version: "sim"}}
 	for _, a := range r.attempts {
 		hello.Runs = append(hello.Runs, a.ref)
 	}
@@ -82,7 +82,7 @@ func (w *world) tellNodes(l *member) {
 func (r *nodeRunner) beat() *link.Beat {
 	r.seq++
 	r.sent[r.seq], r.beatAt = sentBeat{r.clock(), r.m.w.now}, r.m.w.now
-	return &link.Beat{Seq: r.seq}
+	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.full}}
 }
 
 // keepBeating beats on a stream, and gives it up when nobody answers.

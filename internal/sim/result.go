@@ -11,6 +11,7 @@ type Result struct {
 	Terms       uint64
 	Losses      int // attempts whose node was declared lost
 	Sooner      int // of them, those that were lost by what the leader before had told
+	Awaited     int // how often a machine said that only narwhal is away
 	Requeued    int // attempts that never began
 	Stale       int // reports that were refused
 	Expired     int // attempts that a node ended itself since its lease ran out
@@ -34,6 +35,7 @@ func (r *Result) add(o Result) {
 	r.Terms += o.Terms
 	r.Losses += o.Losses
 	r.Sooner += o.Sooner
+	r.Awaited += o.Awaited
 	r.Requeued += o.Requeued
 	r.Stale += o.Stale
 	r.Expired += o.Expired

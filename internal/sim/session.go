@@ -100,6 +100,7 @@ func (s *session) take(up *link.Up) {
 	m := s.t.m
 	if up.Beat != nil {
 		s.t.leases.Beat(s.id, up.Beat, m.leaseClock())
+		s.t.full[s.id] = up.Beat.Load.DiskFull
 		s.t.wake()
 		if s.t.pulse.Feel(m.mono()) || m.w.opt.Bugs.FrozenLeaderAnswers {
 			s.queue(&link.Down{Beat: up.Beat.Seq, Silent: s.t.leases.Silent(m.leaseClock())})

@@ -38,7 +38,7 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for what, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.Sooner, "requeued": sum.Requeued,
+	for what, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.Sooner, "awaited": sum.Awaited, "requeued": sum.Requeued,
 		"stale": sum.Stale, "expired": sum.Expired, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
 		"sets in parts": sum.Parted, "at rest": sum.Rested} {

@@ -44,6 +44,7 @@ const (
 	beatEvery = link.DefaultBeat
 	suspect   = link.DefaultSuspect
 	lost      = link.DefaultLost
+	restart   = 20 * time.Second // that a narwhal is waited for whose machine is there
 	// lease is how long a node runs on what must not run twice without a leader's
 	// word; grace and fenceGrace are from TERM to KILL; staleMax is how long a
 	// deposed leader may not know it. lease and fenceGrace, with clocks of
@@ -68,6 +69,7 @@ type world struct {
 	streams  []*stream
 	raft     raft
 	clients  clients
+	broker   broker
 	check    check
 	result   Result
 	failure  *Failure
@@ -87,11 +89,14 @@ type member struct {
 	gen       int  // counts its starts; it is the incarnation too
 	downSince time.Duration
 	dead      bool // it never comes back
+	dark      bool // the machine has no power
 	frozen    bool
 	late      []func() // what happens when it is frozen no more
 	rate      float64
 	wallOff   time.Duration
-	armed     string // the point at which it is killed next
+	armed     string  // the point at which it is killed next
+	lossy     float64 // the share of packets that get lost on its way to others
+	full      bool    // its disk takes no jobs
 	room      pipeline.Resources
 
 	voter  *voter // nil where it does not vote
@@ -110,7 +115,7 @@ func Run(opt Options) (Result, error) {
 		opt.Faults = DefaultFaults
 	}
 	w := &world{opt: opt, cut: make(cuts), rng: rand.New(rand.NewPCG(opt.Seed, 0x6e617277))}
-	w.check = newCheck(w)
+	w.check, w.broker = newCheck(w), broker{w: w}
 	w.chooseFaults()
 	w.chooseVersion()
 	w.found()
@@ -193,7 +198,7 @@ func (m *member) start() {
 	if m.up || m.dead {
 		return
 	}
-	m.up = true
+	m.up, m.dark = true, false
 	m.gen++
 	m.w.logf("%s starts, incarnation %d", m.id, m.gen)
 	if m.voter != nil {
@@ -224,6 +229,7 @@ func (m *member) kill(why string) {
 func (m *member) crash() {
 	m.w.logf("%s loses power", m.id)
 	m.thaw()
+	m.dark = true
 	m.disk.powerOff(m.w.opt.Bugs.RecordBelieved)
 	if m.up {
 		m.up, m.armed, m.downSince = false, "", m.w.now

@@ -3,6 +3,7 @@ package ansi
 
 import (
 	"html"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -26,7 +27,7 @@ const maxStyle = 256
 
 // Line is a line as HTML: text, and spans with the classes of terminal-to-html.
 func (c *Colours) Line(text string) string {
-	plain := !strings.ContainsFunc(text, func(r rune) bool { return r != '\t' && (r < ' ' || r >= 0x7f && r < 0xa0) })
+	plain := !strings.ContainsFunc(text, control)
 	if plain && c.open == "" {
 		return html.EscapeString(text)
 	}
@@ -43,6 +44,34 @@ func (c *Colours) Line(text string) string {
 	}
 	return out
 }
+
+// Skip takes a line whose HTML nobody wants: the lines after it have its colour.
+func (c *Colours) Skip(text string) {
+	if strings.IndexByte(text, 0x1b) >= 0 {
+		c.keep(text)
+	}
+}
+
+// Text is what there is to read in a line: Line's without markup.
+func Text(text string) string {
+	if !strings.ContainsFunc(text, control) {
+		return text
+	}
+	var c Colours
+	out := strings.TrimRight(c.keep(text), "\r")
+	if over.MatchString(out) {
+		return html.UnescapeString(tags.ReplaceAllString(new(Colours).Line(text), ""))
+	}
+	return colours.ReplaceAllString(out, "")
+}
+
+var (
+	tags    = regexp.MustCompile(`<[^>]*>`)
+	colours = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	over    = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // some of it is written over or erased
+)
+
+func control(r rune) bool { return r != '\t' && (r < ' ' || r >= 0x7f && r < 0xa0) }
 
 // keep leaves the escapes out that are not followed, and remembers the style.
 func (c *Colours) keep(text string) string {

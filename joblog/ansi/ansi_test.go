@@ -1,6 +1,7 @@
 package ansi
 
 import (
+	"html"
 	"regexp"
 	"strings"
 	"testing"
@@ -40,6 +41,9 @@ func TestColours(t *testing.T) {
 			if got := new(Colours).Line(tt.in); got != tt.want {
 				t.Errorf("%q is %q, want %q", tt.in, got, tt.want)
 			}
+			if got, want := Text(tt.in), html.UnescapeString(regexp.MustCompile(`</?span[^>]*>`).ReplaceAllString(tt.want, "")); got != want {
+				t.Errorf("%q reads %q, want %q", tt.in, got, want)
+			}
 		})
 	}
 }
@@ -56,6 +60,10 @@ func TestColoursGoOn(t *testing.T) {
 		if got := c.Line(tt.in); got != tt.want {
 			t.Errorf("line %d is %q, want %q", i, got, tt.want)
 		}
+	}
+	c.Skip("\x1b[32mnobody looks\x1b]0;title\x07")
+	if got, want := c.Line("green"), `<span class="term-fg32">green</span>`; got != want {
+		t.Errorf("after a line that was skipped: %q, want %q", got, want)
 	}
 	for range 1000 {
 		c.Line("\x1b[31m")

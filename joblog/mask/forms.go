@@ -90,6 +90,28 @@ func lowerHex(v string) string {
 // wraps are the lengths at which programs wrap base64.
 var wraps = []int{76, 64}
 
+// Of a value within a larger text nobody knows where its base64 is wrapped. So each piece of
+// it counts that is long enough to be no accident; a form's worth of them costs memory, and
+// that of long values less where they lie side by side.
+const (
+	piece  = 12 // characters, of 9 bytes
+	nearer = 4
+	long   = 8 << 10
+)
+
+// pieces are those of the base64 of a value. They overlap: of a line no more than what is
+// nearer than the next one is left at its ends.
+func pieces(text string) (list []string) {
+	step := nearer
+	if len(text) > long {
+		step = piece
+	}
+	for from := 0; from+piece <= len(text); from += step {
+		list = append(list, text[from:from+piece])
+	}
+	return list
+}
+
 // encoded are the base64 of the value, alone and within a larger text.
 func encoded(v string) []string {
 	var list []string
@@ -112,6 +134,7 @@ func encoded(v string) []string {
 			first := (8*before + 5) / 6
 			last := 8 * (before + len(v)) / 6
 			list = append(list, text[first:last])
+			list = append(list, pieces(text[first:last])...)
 		}
 	}
 	return list

@@ -26,6 +26,16 @@ type Set struct {
 	// pairs has a bit for each two bytes that a form begins with: a look at it
 	// passes over nearly all of a log.
 	pairs [1 << 16 / 64]uint64
+	// fours has one for each hash of the four bytes that a form begins with, all of the shortest.
+	// It spares the automaton most of what pairs lets through.
+	fours [1 << hashBits / 64]uint64
+}
+
+const hashBits = 18
+
+// hash is Knuth's multiplicative one (The Art of Computer Programming, 6.4).
+func hash(a, b, c, d byte) uint32 {
+	return (uint32(a) | uint32(b)<<8 | uint32(c)<<16 | uint32(d)<<24) * 2654435761 >> (32 - hashBits)
 }
 
 // node is a prefix of a form. Its children are a list, since nearly all have one.
@@ -55,6 +65,8 @@ func New(values []string) *Set {
 func (s *Set) add(form string) {
 	pair := uint(form[0])<<8 | uint(form[1])
 	s.pairs[pair/64] |= 1 << (pair % 64)
+	four := hash(form[0], form[1], form[2], form[3])
+	s.fours[four/64] |= 1 << (four % 64)
 	at := int32(0)
 	for i := range len(form) {
 		to := s.child(at, form[i])
@@ -178,9 +190,15 @@ func (t *Stream) Close(out []byte) []byte {
 func (s *Set) plain(piece []byte) int {
 	for i := 1; i < len(piece); i++ {
 		pair := uint(piece[i-1])<<8 | uint(piece[i])
-		if s.pairs[pair/64]&(1<<(pair%64)) != 0 {
-			return i - 1
+		if s.pairs[pair/64]&(1<<(pair%64)) == 0 {
+			continue
 		}
+		if i+2 < len(piece) {
+			if four := hash(piece[i-1], piece[i], piece[i+1], piece[i+2]); s.fours[four/64]&(1<<(four%64)) == 0 {
+				continue
+			}
+		}
+		return i - 1
 	}
 	if s.roots[piece[len(piece)-1]] != 0 {
 		return len(piece) - 1

@@ -179,6 +179,36 @@ func TestLines(t *testing.T) {
 	}
 }
 
+// TestWrappedWithinText has base64 of more than the secret be wrapped anywhere in it.
+func TestWrappedWithinText(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for _, size := range []int{24, 64, 400, 9000} {
+		secret := make([]byte, size)
+		for i := range secret {
+			secret[i] = byte('!' + r.IntN(90))
+		}
+		set := New([]string{string(secret)})
+		for before := range 9 {
+			text := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("u", before) + string(secret) + ":x"))
+			for _, width := range []int{76, 64} {
+				var left int
+				for from := 0; from < len(text); from += width {
+					line := set.String(text[from:min(from+width, len(text))])
+					rest := strings.ReplaceAll(line, Stars, "")
+					left = max(left, len(rest))
+				}
+				most := 12 + 2 + 2*nearer // what is beside the secret, and the ends of a line
+				if size > long*3/4 {
+					most += 2 * (piece - nearer)
+				}
+				if left > most {
+					t.Errorf("%d bytes after %d others, wrapped at %d: %d characters of a line are left", size, before, width, left)
+				}
+			}
+		}
+	}
+}
+
 func TestWhatIsNoSecret(t *testing.T) {
 	if New(nil) != nil || New([]string{"", "abc", "      ", "\n\n\n\n\n"}) != nil {
 		t.Error("there is nothing to mask")

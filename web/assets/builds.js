@@ -1,7 +1,15 @@
 // The pages of builds and of repositories: new ones as they come, and keys.
-import { follow } from "./live.js";
+import { follow, look } from "./live.js";
 
 follow(document.querySelector("[data-events]").dataset.events);
+if (document.getElementById("deliveries")) { // somebody waits for the first of a forge
+  if (!location.search) history.replaceState(null, "", "?new" + location.hash); // or its build would take them away
+  look(3000);
+}
+
+// There is nothing to filter before the first build.
+const filter = document.querySelector("form.filter[hidden]");
+if (filter) document.addEventListener("narwhal:fresh", () => { filter.hidden = !document.querySelector("ol.builds"); });
 
 function move(step) {
   const links = [...document.querySelectorAll("main a.to")];

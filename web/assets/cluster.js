@@ -1,5 +1,6 @@
-// The page of the cluster: nodes come and go without an event in the log, so it looks.
-import { refresh } from "./live.js";
+// The pages of the cluster and of its events: nodes come and go without an event in the log,
+// so they look.
+import { look, refresh } from "./live.js";
 
-setInterval(() => { if (!document.hidden) refresh(); }, 2000);
+look(2000);
 document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });

@@ -1,7 +1,7 @@
 // Keeps a page as the server has it now. On a sign the page is loaded again, and what is
 // marked data-live takes the place of what was there: all words and shapes are the server's.
 
-import { address, open, renew } from "./nodes.js";
+import { address, alone, answerWithin, open, renew } from "./nodes.js";
 
 let asking = false;
 let again = false;
@@ -15,14 +15,33 @@ export async function refresh() {
   do {
     again = false;
     try {
-      const response = await fetch(address(location.pathname + location.search));
-      if (response.ok) replace(new DOMParser().parseFromString(await response.text(), "text/html"));
+      const response = await fetch(address(location.pathname + location.search), { signal: AbortSignal.timeout(answerWithin) });
+      if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
+        location.assign(location.pathname + location.search); // to sign in
+        return;
+      }
+      if (!response.ok) throw new Error(response.statusText);
+      replace(new DOMParser().parseFromString(await response.text(), "text/html"));
     } catch {
-      // No answer: when the stream is open again, it asks again.
+      missed(); // when the stream is open again, it asks again
     }
     if (again) await new Promise((done) => setTimeout(done, 100)); // many signs make few pages
   } while (again);
   asking = false;
+}
+
+// A page that doesn't go on from another node says when its own is away.
+let follows = false;
+let misses = 0;
+function missed() {
+  misses++;
+  if ((follows && !alone()) || misses < 2 || document.getElementById("stale")) return;
+  const note = document.createElement("p");
+  note.id = "stale";
+  note.className = "note wait";
+  note.setAttribute("role", "status");
+  note.textContent = "This node does not answer; this is how it stood.";
+  document.getElementById("main").prepend(note);
 }
 
 // path names an element within a part, so that the focus stays where it was.
@@ -34,6 +53,8 @@ function path(part, el) {
 
 function replace(fresh) {
   renew(fresh);
+  misses = 0;
+  document.getElementById("stale")?.remove();
   for (const part of document.querySelectorAll("[data-live][id]")) {
     const next = fresh.getElementById(part.id);
     if (!next || next.innerHTML === part.innerHTML) continue;
@@ -53,17 +74,27 @@ function replace(fresh) {
   document.dispatchEvent(new Event("narwhal:fresh"));
 }
 
+// look refreshes now and then, while the page is seen: estimates, why a job waits, and webhooks
+// that build nothing change without an event. It gives what stops it.
+export function look(every) {
+  const timer = setInterval(() => { if (!document.hidden) refresh(); }, every); // ms
+  return () => clearInterval(timer);
+}
+
 // follow refreshes with each of a stream's events that is about something wanted, until the
 // event "end".
-export function follow(url, wanted = () => true) {
+export function follow(url, { wanted = () => true, ended = () => {} } = {}) {
+  follows = true;
   const stream = open(() => url, {
     opened: refresh,
+    lost: missed,
     events: {
       build(event) {
         if (wanted(JSON.parse(event.data))) refresh();
       },
       end() {
         stream.close();
+        ended();
         refresh();
       },
     },

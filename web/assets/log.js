@@ -1,28 +1,29 @@
 // The page of a job's log: lines as they come, search, and the end in view.
 
-import { address, open, reload } from "./nodes.js";
+import { added, tell } from "./find.js";
+import { lines, newChunk, room } from "./lines.js";
+import { address, answerWithin, open, reload } from "./nodes.js";
 
-const lines = document.getElementById("lines");
-const find = document.getElementById("find");
-const found = document.getElementById("found");
 const follow = document.getElementById("follow");
 const link = document.getElementById("link");
 const names = lines.dataset.steps.split("\n");
-const chunkLines = 500; // as in log.go
-const maxLines = 200_000; // that a page holds: the oldest make room
+const maxGroups = 200; // as in package book
+const mixed = -2;
 
 let count = Number(lines.dataset.lines);
-let leftOut = Number(document.getElementById("left-out").textContent);
 let attempt = Number(lines.dataset.attempt);
-let group = lines.querySelector(":scope > details:last-of-type");
-while (group && !group.querySelector("p")) group = group.previousElementSibling; // steps that are still to come
+const printed = [...lines.querySelectorAll("details")].filter((d) => d.querySelector(".chunk")); // other steps are still to come
+let groups = printed.length;
+let group = printed.at(-1);
 let chunk = group?.querySelector(":scope > .chunk:last-of-type") ?? null;
-let room = chunk ? chunkLines - chunk.childElementCount : 0;
-let seen = Math.max(-1, ...[...lines.querySelectorAll("details")].filter((d) => d.querySelector("p")).map((d) => Number(d.dataset.step)));
+if (lines.dataset.stream) chunk?.classList.add("last"); // lines are added to it: it is not to make room
+let seen = Math.max(-1, ...printed.map((d) => Number(d.dataset.step)));
 
 function newGroup(step) {
+  if (groups === maxGroups) step = mixed;
+  groups++;
   const existing = document.getElementById(`step-${step}`);
-  if (existing && !existing.querySelector("p")) {
+  if (existing && !existing.querySelector(".chunk")) {
     group = existing;
     group.open = true;
   } else {
@@ -31,7 +32,7 @@ function newGroup(step) {
     group.dataset.step = step;
     const summary = document.createElement("summary");
     const name = document.createElement("b");
-    name.textContent = step < 0 ? "Preparing" : (names[step] ?? `Step ${step + 1}`);
+    name.textContent = step === mixed ? "Steps side by side" : step < 0 ? "Preparing" : (names[step] ?? `Step ${step + 1}`);
     const sum = document.createElement("span");
     sum.className = "sum";
     if (step >= 0 && !existing) {
@@ -42,26 +43,17 @@ function newGroup(step) {
     group.append(summary);
     lines.append(group);
   }
-  chunk?.classList.remove("last");
-  chunk = null;
-  room = 0;
-  if (step > seen) {
-    seen = step;
-    refresh();
-  }
+  chunk = newChunk(group, chunk);
 }
 
 function add(line) {
-  if (!group || (line.step >= 0 && line.step !== Number(group.dataset.step))) newGroup(line.step);
-  if (room === 0) {
-    chunk?.classList.remove("last");
-    chunk = document.createElement("div");
-    chunk.className = "chunk last";
-    group.append(chunk);
-    room = chunkLines;
-    if (count - leftOut > maxLines) dropOldest();
+  const of = Number(group?.dataset.step);
+  if (!group || (line.step >= 0 && line.step !== of && of !== mixed)) newGroup(line.step);
+  else if (room(chunk) <= 0) chunk = newChunk(group, chunk);
+  if (line.step > seen) {
+    seen = line.step;
+    refresh();
   }
-  room--;
   count++;
   const p = document.createElement("p");
   p.id = `L${count}`;
@@ -69,15 +61,7 @@ function add(line) {
   // The server made this HTML of the line: text, and spans with classes.
   p.innerHTML = `<a href="#L${count}">${count}</a>${line.html ?? ""}`;
   chunk.append(p);
-  if (find.value) mark(p, find.value.toLowerCase());
-}
-
-function dropOldest() {
-  const oldest = lines.querySelector(".chunk");
-  leftOut += oldest.childElementCount;
-  oldest.remove();
-  document.getElementById("left-out").textContent = leftOut;
-  document.getElementById("cut").hidden = false;
+  added(p);
 }
 
 // What comes in quick succession is laid out together.
@@ -88,7 +72,7 @@ function flush() {
   const batch = waiting;
   waiting = [];
   for (const line of batch) add(line);
-  if (find.value) tell();
+  tell();
   if (follow.checked) toEnd();
 }
 function later() {
@@ -121,7 +105,7 @@ async function refresh() {
     try {
       const url = address(lines.dataset.heads);
       url.searchParams.set("seen", seen);
-      const response = await fetch(url);
+      const response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
       if (response.ok) show(await response.text());
     } catch {
       // No answer: the stream tells when the node is back, and asks again.
@@ -138,13 +122,10 @@ function show(html) {
     if (from) sum.innerHTML = from.innerHTML;
   }
   const jump = document.getElementById("failure");
-  for (const g of lines.querySelectorAll("details[id]")) {
-    const last = [...g.querySelectorAll(":scope > .chunk > p:not(.own)")].at(-1);
-    if (last && g.querySelector(".sum .failed, .sum .errored") && !g.querySelector(".sum .allowed")) {
-      jump.href = `#${last.id}`;
-      jump.hidden = false;
-      break;
-    }
+  const failure = document.getElementById("state").dataset.failure;
+  if (failure) {
+    jump.href = `#L${failure}`;
+    jump.hidden = false;
   }
 }
 
@@ -210,61 +191,6 @@ function connect() {
     },
   });
 }
-
-// Search. Lines that match are marked, and Enter goes from one to the next.
-let now = null;
-function mark(p, text) {
-  const hit = text !== "" && p.textContent.toLowerCase().includes(text, p.firstChild.textContent.length);
-  if (hit !== p.classList.contains("hit")) p.classList.toggle("hit", hit);
-}
-function tell() {
-  const hits = lines.getElementsByClassName("hit");
-  if (!find.value) found.textContent = "";
-  else if (!now) found.textContent = `${hits.length} lines`;
-  else found.textContent = `${[...hits].indexOf(now) + 1} of ${hits.length}`;
-}
-function search() {
-  const text = find.value.toLowerCase();
-  now?.classList.remove("now");
-  now = null;
-  for (const p of lines.getElementsByTagName("p")) if (p.id) mark(p, text);
-  tell();
-}
-function go(step) {
-  const hits = [...lines.getElementsByClassName("hit")];
-  if (hits.length === 0) return;
-  const at = now ? hits.indexOf(now) : step > 0 ? -1 : 0;
-  now?.classList.remove("now");
-  now = hits[(at + step + hits.length) % hits.length];
-  now.classList.add("now");
-  follow.checked = false;
-  now.closest("details").open = true;
-  now.scrollIntoView({ block: "center" });
-  tell();
-}
-let typed = 0;
-find.addEventListener("input", () => {
-  clearTimeout(typed);
-  typed = setTimeout(search, 120);
-});
-find.addEventListener("keydown", (event) => {
-  if (event.key === "Enter") {
-    event.preventDefault();
-    clearTimeout(typed);
-    if (!now) search();
-    go(event.shiftKey ? -1 : 1);
-  } else if (event.key === "Escape") {
-    find.value = "";
-    search();
-    find.blur();
-  }
-});
-document.addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, select, textarea")) return;
-  event.preventDefault();
-  find.focus();
-});
-find.hidden = false;
 
 // Who goes up wants to read, and not to be taken to the end with each line.
 addEventListener("wheel", (event) => { if (event.deltaY < 0) follow.checked = false; }, { passive: true });

@@ -22,6 +22,9 @@ export function renew(page) {
 }
 renew(document);
 
+// alone reports whether the page knows no other node.
+export const alone = () => nodes.length < 2;
+
 // A ticket is good for 15 minutes, and a page is watched for longer.
 const renewEvery = 5 * 60_000; // ms
 async function renewTicket() {
@@ -41,6 +44,17 @@ export function address(path) {
   const url = new URL(path, nodes[at]);
   url.searchParams.set("ticket", ticket);
   return url;
+}
+
+// A stream does not tell why there is none: whoever was signed out is asked to sign in.
+async function mayBeSignedOut() {
+  const page = address(location.pathname + location.search);
+  try {
+    const response = await fetch(page, { signal: AbortSignal.timeout(answerWithin) });
+    if (response.status === 401) location.assign(new URL(location.pathname + location.search, page));
+  } catch {
+    // The node is away.
+  }
 }
 
 function next() {
@@ -77,7 +91,25 @@ export function reload() {
   else location.assign(new URL(location.pathname + location.search, nodes[at]));
 }
 
+export const answerWithin = 15_000; // ms: a long log is read whole before its first lines come
+
+// read fetches what url() says, from another node where the one that is asked does not answer. It is
+// null where none does.
+export async function read(url, stop = new AbortController().signal) {
+  for (let tries = 0; tries < Math.max(nodes.length, 2); tries++) {
+    const asked = at;
+    try {
+      return await fetch(url(), { signal: AbortSignal.any([stop, AbortSignal.timeout(answerWithin)]) });
+    } catch {
+      if (stop.aborted) return null;
+      if (at === asked && nodes.length > 1) next();
+    }
+  }
+  return null;
+}
+
 const patience = 4000; // ms that a node has to answer: one whose machine is off says nothing
+const silentFor = 45_000; // ms without a word, of three signs of life: a machine without power closes nothing
 const hiddenFor = 20_000; // ms: a browser has few connections to a node, and many tabs share them
 
 // open keeps a stream of events open while the page is seen. Where its node fails twice, it
@@ -85,32 +117,50 @@ const hiddenFor = 20_000; // ms: a browser has few connections to a node, and ma
 export function open(path, { opened, lost, events }) {
   let source = null;
   let timer = 0;
+  let quiet = 0; // the timer of a stream that is open
   let misses = 0;
   let over = false;
+  let asked = 0;
 
-  function connect() {
+  function drop() {
     clearTimeout(timer);
+    clearTimeout(quiet);
     source?.close();
     source = null;
+  }
+  function heard() {
+    clearTimeout(quiet);
+    quiet = setTimeout(miss, silentFor);
+  }
+  function connect() {
+    drop();
     if (document.hidden) return; // seen() connects
+    asked = at;
     source = new EventSource(address(path()));
     timer = setTimeout(miss, patience);
     source.onopen = () => {
       clearTimeout(timer);
       misses = 0;
+      heard();
       opened?.();
     };
     source.onerror = miss;
-    for (const [name, handle] of Object.entries(events)) source.addEventListener(name, handle);
+    for (const [name, handle] of Object.entries({ ping() {}, ...events })) {
+      source.addEventListener(name, (event) => {
+        heard();
+        handle(event);
+      });
+    }
   }
   function miss() {
-    clearTimeout(timer);
-    source?.close();
-    source = null;
+    drop();
     if (over) return;
     lost?.();
     misses++;
-    if (misses > 1) next();
+    if (misses > 1 && at === asked) {
+      mayBeSignedOut();
+      next();
+    }
     timer = setTimeout(connect, Math.min(150 * misses, 3000));
   }
   function seen() {
@@ -119,10 +169,7 @@ export function open(path, { opened, lost, events }) {
     if (!document.hidden) {
       if (source?.readyState !== EventSource.OPEN) connect();
     } else {
-      timer = setTimeout(() => {
-        source?.close();
-        source = null;
-      }, hiddenFor);
+      timer = setTimeout(drop, hiddenFor);
     }
   }
   document.addEventListener("visibilitychange", seen);
@@ -130,8 +177,7 @@ export function open(path, { opened, lost, events }) {
   return {
     close() {
       over = true;
-      clearTimeout(timer);
-      source?.close();
+      drop();
       document.removeEventListener("visibilitychange", seen);
     },
   };

@@ -78,11 +78,11 @@ func artifactsGet() *cobra.Command {
 }
 
 func (r *remote) getAll(ctx context.Context, id fsm.JobID, attempt int, dir string) (err error) {
-	body, err := r.client.Archive(ctx, id, attempt)
+	all, err := r.client.Archive(ctx, id, attempt)
 	if err != nil {
 		return err
 	}
-	body = &passing{ReadCloser: body, live: r.live, what: "received"}
+	body := &passing{ReadCloser: all, live: r.live, what: "received", size: all.Size}
 	defer func() { err = errors.Join(err, body.Close()) }()
 	switch dir {
 	case "-":
@@ -124,7 +124,7 @@ func (r *remote) getFile(ctx context.Context, id fsm.JobID, attempt int, name, o
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	_, err = io.Copy(f, &passing{ReadCloser: body, live: r.live, what: "received"})
+	_, err = io.Copy(f, &passing{ReadCloser: body, live: r.live, what: "received", size: body.Size})
 	if err := errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", out, err)
 	}

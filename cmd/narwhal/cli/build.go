@@ -43,7 +43,12 @@ func buildCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := r.print(b, func(w io.Writer) { showBuild(w, b) }); err != nil {
+		if err := r.print(b, func(w io.Writer) {
+			showBuild(w, b)
+			if takes, err := r.client.Inputs(ctx, id); err == nil { // else it isn't planned, or that node is away
+				showInputs(w, takes)
+			}
+		}); err != nil {
 			return err
 		}
 		if wait {
@@ -102,6 +107,25 @@ func showBuild(w io.Writer, b api.Build) {
 		for _, line := range asks(&j) {
 			terminal.Row(w, "decide", line)
 		}
+	}
+}
+
+// showInputs says what the build can be started with.
+func showInputs(w io.Writer, takes api.DeclaredInputs) {
+	if len(takes.Inputs) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	terminal.Row(w, "INPUT", "TYPE", "DEFAULT", "DESCRIPTION")
+	for _, in := range takes.Inputs {
+		what, usual := in.Type, in.Default
+		if len(in.Options) > 0 {
+			what = strings.Join(in.Options, "|")
+		}
+		if in.Required {
+			usual = "required"
+		}
+		terminal.Row(w, in.Name, what, usual, in.Description)
 	}
 }
 

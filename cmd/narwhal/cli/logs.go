@@ -142,8 +142,9 @@ func (l *lines) Write(p []byte) (int, error) {
 	}
 }
 
-// followJob prints a job's log as it comes, each line behind tag.
-func (r *remote) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string) error {
+// followJob prints a job's log as it comes, each line behind tag, and then what it came to where
+// that is asked for.
+func (r *remote) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, outcome bool) error {
 	return r.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
 		switch {
 		case e.Line != nil && r.data():
@@ -155,7 +156,7 @@ func (r *remote) followJob(ctx context.Context, id fsm.JobID, attempt int, tag s
 			r.say("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
 			r.say("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
-		case e.End != nil && tag == "":
+		case e.End != nil && outcome:
 			r.say("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
 		}
 		return nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -94,9 +93,6 @@ func (r *remote) push(ctx context.Context, p pushed) (err error) {
 			return err
 		}
 	}
-	r.say("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
-	if b.Reason != "" { // it may have several lines, such as all that is wrong with a file
-		r.say("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
-	}
+	r.sayEnd(b)
 	return verdict(b)
 }

@@ -34,8 +34,8 @@ func reposCommand() *cobra.Command {
 func repoCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "repo REPO", Short: "Show how a repository's builds went, with its slowest and flaky tests", Args: cobra.ExactArgs(1),
-		Long:    "Show how a repository's newest builds went: how long each took, and how many of the ten up to it have\npassed; then its slowest tests, and those that failed and passed at the same commit.",
+		Use: "repo REPO", Short: "Show how a repository's builds went, its slowest and flaky tests, and the addresses of its webhook and badge", Args: cobra.ExactArgs(1),
+		Long:    "Show how a repository's newest builds went: how long each took, and how many of the ten up to it have\npassed; then its slowest tests, and those that failed and passed at the same commit; and the\naddresses that its forge's webhook and a README want.",
 		Example: "  narwhal repo acme/api",
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
@@ -48,6 +48,7 @@ func repoCommand() *cobra.Command {
 			showTrend(w, repo.Trend)
 			showStanding(w, "SLOWEST", repo.Slow)
 			showStanding(w, "FLAKY", repo.Flaky)
+			showAddresses(w, repo)
 		})
 	}))
 }
@@ -79,6 +80,18 @@ func showStanding(w io.Writer, which string, tests []api.RepoTest) {
 	for _, t := range tests {
 		terminal.Row(w, testName(t.Suite, t.Name), length(t.Time), t.Times, t.Build)
 	}
+}
+
+// showAddresses has what a forge and a README are told, whole, to be copied.
+func showAddresses(w io.Writer, r api.Repo) {
+	if r.Badge == "" {
+		return // the node is of an older version
+	}
+	fmt.Fprintln(w)
+	for _, h := range r.Webhooks {
+		terminal.Row(w, "webhook at "+h.Forge, h.URL)
+	}
+	terminal.Row(w, "badge", r.Badge)
 }
 
 // passed is empty where no build has ended.

@@ -94,7 +94,7 @@ func save(ctx context.Context, r *remote, header snapshot.Header, phrase, path s
 	if err != nil {
 		return header, 0, fmt.Errorf("save snapshot: %w", err)
 	}
-	err = snapshot.Write(f, phrase, header, state)
+	err = snapshot.Write(f, phrase, header, &passing{ReadCloser: state, live: r.live, what: "received"})
 	if err == nil {
 		size, err = f.Seek(0, io.SeekCurrent)
 	}

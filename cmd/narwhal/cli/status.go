@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,9 +23,16 @@ func statusCommand() *cobra.Command {
 		}
 		return r.print(s, func(w io.Writer) {
 			alive := 0
+			var open, hanging []string
 			for _, m := range s.Members {
 				if m.Alive {
 					alive++
+				}
+				if m.Alive && m.Hangs {
+					hanging = append(hanging, m.Name)
+				}
+				if m.Alive && m.Open {
+					open = append(open, m.Name)
 				}
 			}
 			terminal.Row(w, "cluster", s.ClusterID)
@@ -41,6 +49,12 @@ func statusCommand() *cobra.Command {
 			}
 			if s.Bucket != nil {
 				terminal.Row(w, "bucket", bucketLine(s))
+			}
+			if len(open) > 0 {
+				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs there reach the ports of other nodes", strings.Join(open, ", ")))
+			}
+			if len(hanging) > 0 {
+				terminal.Row(w, "disk hangs", fmt.Sprintf("on %s: no job runs there until it answers", strings.Join(hanging, ", ")))
 			}
 			if s.Disagreement != "" {
 				terminal.Row(w, "WARNING", s.Disagreement)

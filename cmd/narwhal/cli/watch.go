@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"io"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -42,28 +44,49 @@ func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return last, err
 }
 
-// follow prints the logs of what is asked for until all of it has ended.
+// follow prints the logs of what is asked for until all of it has ended, and says what
+// whole builds came to.
 func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error {
 	if len(asked) == 1 && asked[0].job != (fsm.JobID{}) {
-		return r.followJob(ctx, asked[0].job, attempt, "")
+		return r.followJob(ctx, asked[0].job, attempt, "", true)
 	}
 	w, ctx := r.watcher(ctx)
 	for _, l := range asked {
 		w.whose = w.whose || l.build != asked[0].build
 	}
-	for _, l := range asked {
+	ended := make([]api.Build, len(asked)) // of a job alone it stays empty
+	for i, l := range asked {
 		w.group.Go(func() error {
 			if l.job == (fsm.JobID{}) {
-				return w.build(ctx, l.build, new(api.Build))
+				return w.build(ctx, l.build, &ended[i])
 			}
 			j, err := r.client.Job(ctx, l.job)
+			if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeNotFound {
+				err = nil // its build may not be planned yet: whoever follows it is told
+			}
 			if err == nil {
-				w.job(ctx, j.ID, j.Name)
+				w.job(ctx, l.job, j.Name, true)
 			}
 			return err
 		})
 	}
-	return w.group.Wait()
+	if err := w.group.Wait(); err != nil {
+		return err
+	}
+	for _, b := range ended {
+		if b.ID != 0 {
+			r.sayEnd(b)
+		}
+	}
+	return nil
+}
+
+// sayEnd tells what a build came to, and why.
+func (r *remote) sayEnd(b api.Build) {
+	r.say("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
+	if b.Reason != "" { // it may have several lines, such as all that is wrong with a file
+		r.say("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
+	}
 }
 
 // build follows each job of a build from when it begins.
@@ -76,7 +99,7 @@ func (w *watcher) build(ctx context.Context, id fsm.BuildID, last *api.Build) er
 		*last = b
 		people.tell(b)
 		for _, j := range b.Jobs {
-			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.job(ctx, j.ID, j.Name) {
+			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.job(ctx, j.ID, j.Name, false) {
 				w.say("job %s, %s, on %s", j.ID, j.Name, nodeOf(j))
 			}
 		}
@@ -84,19 +107,20 @@ func (w *watcher) build(ctx context.Context, id fsm.BuildID, last *api.Build) er
 	})
 }
 
-// job follows a job, unless that is done already.
-func (w *watcher) job(ctx context.Context, id fsm.JobID, name string) (begun bool) {
+// job follows a job, unless that is done already. What one came to that was asked for by itself
+// is said.
+func (w *watcher) job(ctx context.Context, id fsm.JobID, name string, asked bool) (begun bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.followed[id] {
 		return false
 	}
-	if w.whose {
-		name = id.String() + " " + name
+	if w.whose || name == "" {
+		name = strings.TrimSpace(id.String() + " " + name)
 	}
 	tag := w.out.Tag(len(w.followed), name)
 	w.followed[id] = true
-	w.group.Go(func() error { return w.followJob(ctx, id, 0, tag) })
+	w.group.Go(func() error { return w.followJob(ctx, id, 0, tag, asked) })
 	return true
 }
 

@@ -11,8 +11,10 @@ type Live struct {
 	out Stream
 
 	mu    sync.Mutex
+	text  string // as it was set last
 	shown bool
-	last  time.Time
+	last  time.Time   // when it was drawn
+	due   *time.Timer // draws what came too soon after that
 }
 
 // NewLive makes one, with nothing in it.
@@ -20,15 +22,33 @@ func NewLive(out Stream) *Live { return &Live{out: out} }
 
 const redraw = 100 * time.Millisecond
 
-// Set shows a text in the line. What comes too soon after another is left out.
+// Set shows a text in the line, soon.
 func (l *Live) Set(format string, args ...any) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.out.Width == 0 || time.Since(l.last) < redraw {
+	if l.out.Width == 0 {
 		return
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text = fmt.Sprintf(format, args...)
+	switch wait := redraw - time.Since(l.last); {
+	case l.due != nil:
+	case wait <= 0:
+		l.draw()
+	default:
+		l.due = time.AfterFunc(wait, func() {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if l.due != nil { // else it was cleared
+				l.due = nil
+				l.draw()
+			}
+		})
+	}
+}
+
+func (l *Live) draw() {
 	l.shown, l.last = true, time.Now()
-	fmt.Fprintf(l.out, "\r\x1b[K%s", shorten(Plain(fmt.Sprintf(format, args...)), max(l.out.Width-1, narrowest)))
+	fmt.Fprintf(l.out, "\r\x1b[K%s", shorten(Plain(l.text), max(l.out.Width-1, narrowest)))
 }
 
 // Clear takes the line away, for what is printed next.
@@ -38,6 +58,10 @@ func (l *Live) Clear() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.due != nil {
+		l.due.Stop()
+		l.due = nil
+	}
 	if l.shown {
 		fmt.Fprint(l.out, "\r\x1b[K")
 		l.shown, l.last = false, time.Time{}

@@ -17,7 +17,8 @@ func history(builds int) (*fsm.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &past{state: fsm.NewKeeping(builds), at: time.Now().Add(-time.Duration(builds) * time.Minute).UTC(), plan: plan}
+	h := &past{state: fsm.NewKeeping(builds), at: time.Now().Add(-time.Duration(builds) * (time.Minute + 2*time.Second)).UTC(), plan: plan}
+	h.do(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 2 {
 		h.do(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
 			ID: nodeOf(i), Name: fmt.Sprintf("past%d", i+1), Capacity: pipeline.Resources{CPU: 8000, Memory: 16 << 30, Disk: 100 << 30}, Executor: "docker",

@@ -56,7 +56,7 @@ type page struct {
 
 // look measures every kind of page, at a node that does not lead: the leader is asked for
 // a part of them.
-func (b *bench) look(ctx context.Context) error {
+func (b *bench) look(ctx context.Context) (err error) {
 	all, err := b.everyPage(ctx)
 	if err != nil {
 		return err
@@ -69,7 +69,16 @@ func (b *bench) look(ctx context.Context) error {
 	if err := serve(ctx, node, all); err != nil {
 		return err
 	}
-	if err := paint(ctx, node, all); err != nil {
+	tab, closing, err := browser(ctx, node)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, closing()) }()
+	if err := paint(tab, node, all); err != nil {
+		return err
+	}
+	late, err := b.watch(tab, node)
+	if err != nil {
 		return err
 	}
 	for _, p := range all {
@@ -84,20 +93,26 @@ func (b *bench) look(ctx context.Context) error {
 	worst("server_p95_ms", func(p *page) float64 { return percentile(p.served, 95) })
 	worst("wire_kb", func(p *page) float64 { return percentile(p.wireKB, 50) })
 	worst("first_paint_ms", func(p *page) float64 { return percentile(p.painted, 50) })
+	print("live_p50_ms", percentile(late, 50))
+	print("live_p95_ms", percentile(late, 95))
 	return nil
 }
 
-// printed1000 is a build of ten jobs; the first has printed a thousand lines, each another.
-const printed1000 = `name: pages
+// printed is a build of eleven jobs; one has printed a thousand lines, each another, and one
+// a hundred thousand.
+const printed = `name: pages
 resources: {cpu: 50m, memory: 16Mi}
+env:
+  PRINT: 'BEGIN { for (i = 0; i < n; i++) printf "src/part%d.c:%d: warning: variable v%d is set and not used\n", i % 37, i * 7919 % 1000, i * 104729 % 65521 }'
 jobs:
-  long: {steps: [{name: print, command: 'i=0; while [ $i -lt 1000 ]; do echo "src/part$((i % 37)).c:$((i * 7919 % 1000)): warning: variable v$((i * 104729 % 65521)) is set and not used"; i=$((i+1)); done'}]}
+  long: {steps: [{name: print, command: 'awk -v n=1000 "$PRINT"'}]}
+  longest: {steps: [{name: print, command: 'awk -v n=100000 "$PRINT"'}]}
   after: {needs: [long], matrix: {part: [1, 2, 3, 4, 5, 6, 7, 8, 9]}, steps: [{name: step, command: "true"}]}
 `
 
 // everyPage names one of each kind, and those that have to look through all builds.
 func (b *bench) everyPage(ctx context.Context) ([]*page, error) {
-	sha, err := b.repo.Commit("pages", map[string]string{"narwhal.yml": printed1000})
+	sha, err := b.repo.Commit("pages", map[string]string{"narwhal.yml": printed})
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +133,7 @@ func (b *bench) everyPage(ctx context.Context) ([]*page, error) {
 		{what: "build", path: fmt.Sprintf("/builds/%d", made.ID)},
 		{what: "old build", path: fmt.Sprintf("/builds/%d", made.ID/2)},
 		{what: "log", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: made.ID, Seq: 1})},
+		{what: "log of 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: made.ID, Seq: 2})},
 		{what: "repositories", path: "/repos"},
 		{what: "repository", path: "/repos/acme/service-7"},
 		{what: "cluster", path: "/nodes"},

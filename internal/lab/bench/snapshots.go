@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -69,6 +71,10 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 	if err != nil {
 		return err
 	}
+	held, err := replicaOf(state)
+	if err != nil {
+		return err
+	}
 	var save, restore []float64
 	var size int64
 	for range number("ROUNDS", 5) {
@@ -80,7 +86,7 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 		if err != nil {
 			return err
 		}
-		if size, err = state.WriteTo(sink); err != nil {
+		if err := held.Snapshot()(sink); err != nil {
 			return errors.Join(err, sink.Cancel())
 		}
 		if err := sink.Close(); err != nil {
@@ -89,16 +95,17 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 		save = append(save, time.Since(began).Seconds())
 
 		began = time.Now()
-		_, from, err := store.Open(sink.ID())
+		meta, from, err := store.Open(sink.ID())
 		if err != nil {
 			return err
 		}
-		got, err := fsm.Restore(from)
-		if err = errors.Join(err, from.Close()); err != nil {
+		again := replica.New()
+		if err = errors.Join(again.Restore(from), from.Close()); err != nil {
 			return err
 		}
 		restore = append(restore, time.Since(began).Seconds())
-		if got.BuildCount() != state.BuildCount() || got.Index() != state.Index() {
+		size = meta.Size
+		if got := again.State(); got.BuildCount() != state.BuildCount() || got.Index() != state.Index() {
 			return fmt.Errorf("restored are %d builds at index %d, of %d at %d", got.BuildCount(), got.Index(), state.BuildCount(), state.Index())
 		}
 		say("saved in %.2f s, restored in %.2f s", save[len(save)-1], restore[len(restore)-1])
@@ -107,6 +114,16 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 	print("save_s", percentile(save, 50))
 	print("restore_s", percentile(restore, 50))
 	return nil
+}
+
+// replicaOf is a node's copy of a state.
+func replicaOf(state *fsm.State) (*replica.Replica, error) {
+	var plain bytes.Buffer
+	if _, err := state.WriteTo(&plain); err != nil {
+		return nil, err
+	}
+	r := replica.New()
+	return r, r.Restore(&plain)
 }
 
 // savedCluster writes the state as the snapshot of a cluster, whose keys are those of

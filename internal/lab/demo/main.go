@@ -182,11 +182,12 @@ func (d *show) pushSmall(ctx context.Context) error {
 	return nil
 }
 
-// running waits until several jobs run.
+// running waits until several jobs are on their nodes. An engine that is slow may never run
+// as many at a time.
 func (d *show) running(ctx context.Context) error {
 	return lab.Await(ctx, "jobs to run", func(ctx context.Context) (bool, error) {
-		page, err := d.client.Jobs(ctx, client.Filter{Status: fsm.Running, Limit: 200})
-		return len(page.Jobs) >= 3, err
+		s, err := d.client.Status(ctx)
+		return s.Jobs.Placed >= 3, err
 	})
 }
 

@@ -1,0 +1,72 @@
+package api
+
+import (
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+)
+
+// Origin is the address that a browser has sent a request to.
+func Origin(r *http.Request) string {
+	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+// Address is where forges and readers of a README are to find the cluster.
+func (s *Server) Address(r *http.Request) string { return s.addressFor(Origin(r)) }
+
+// addressFor is what the operator has said, else the address that a request came to: who asks
+// at this machine's own, which nobody else can reach, gets the one that the node has told others.
+func (s *Server) addressFor(origin string) string {
+	if s.config.Found && !ofThisMachine(origin) {
+		return origin
+	}
+	return strings.TrimRight(s.config.URL, "/")
+}
+
+func ofThisMachine(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil {
+		return false
+	}
+	ip := net.ParseIP(u.Hostname())
+	return ip.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost")
+}
+
+// AskedAt has an operation know the address that it was asked at.
+type AskedAt struct{ origin string }
+
+// Resolve implements huma.Resolver.
+func (a *AskedAt) Resolve(ctx huma.Context) []error {
+	r, _ := humago.Unwrap(ctx)
+	a.origin = Origin(r)
+	return nil
+}
+
+// ForgeHook is where a forge is to send its webhooks.
+type ForgeHook struct {
+	Forge string `json:"forge" example:"GitHub"`
+	URL   string `json:"url"`
+}
+
+// forges are those whose webhooks are taken.
+var forges = []string{"GitHub", "GitLab", "Gitea"}
+
+// HooksAt are the addresses for webhooks at a cluster's address.
+func HooksAt(base string) (list []ForgeHook) {
+	for _, forge := range forges {
+		list = append(list, ForgeHook{forge, base + "/hooks/" + strings.ToLower(forge)})
+	}
+	return list
+}
+
+// BadgeAt is the address of a repository's badge.
+func BadgeAt(base, repo string) string {
+	return base + (&url.URL{Path: "/badges/" + repo + ".svg"}).String()
+}

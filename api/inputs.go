@@ -1,0 +1,145 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// DeclaredInputs are what a build's file asks for when a build is started by hand.
+type DeclaredInputs struct {
+	Inputs []pipeline.Input `json:"inputs" doc:"In the order of the file"`
+}
+
+const (
+	declaredPath   = nodePrefix + "/inputs"
+	declaredWithin = 10 * time.Second
+	declaredAgain  = time.Minute // until it is tried again to read a file that could not be read
+	maxDeclared    = 1000        // files of which this is remembered
+)
+
+// declared remembers what files declare: that of a commit never changes.
+type declared struct {
+	mu    sync.Mutex
+	known map[fsm.BuildID]declaration
+}
+
+type declaration struct {
+	inputs []pipeline.Input
+	err    error
+	until  time.Time // zero for ever
+}
+
+func (s *Server) inputRoutes(api huma.API) {
+	huma.Register(api, huma.Operation{
+		OperationID: "build-inputs", Method: http.MethodGet, Path: prefix + "/builds/{id}/inputs", Tags: []string{"builds"},
+		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: s.placed(withState),
+	}, func(ctx context.Context, in *buildInput) (*struct{ Body DeclaredInputs }, error) {
+		b, ok := stateOf(ctx).Build(in.ID)
+		if !ok {
+			return nil, noBuild(in.ID)
+		}
+		inputs, err := s.Inputs(ctx, b)
+		if err != nil {
+			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "which inputs build %d takes can't be said now: %s", b.ID, err)
+		}
+		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
+	})
+	s.nodes.HandleFunc("POST "+declaredPath, func(w http.ResponseWriter, r *http.Request) {
+		var c fsm.Commit // one that runs jobs need not follow the log, and know the build
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
+			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
+			return
+		}
+		inputs, err := s.readInputs(r.Context(), c)
+		if err != nil {
+			problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(DeclaredInputs{inputs}) // the node has gone: it asks again
+	})
+}
+
+// Inputs are those that a build's file declares. The node that has planned the build is asked,
+// since it has the commit.
+func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
+	plan, ok := s.deps.State.State().Job(fsm.JobID{Build: b.ID})
+	if !ok || !plan.Status.Terminal() || len(plan.Attempts) == 0 {
+		return nil, fmt.Errorf("build %d is not planned yet", b.ID)
+	}
+	now := s.config.Now()
+	s.declared.mu.Lock()
+	d, ok := s.declared.known[b.ID]
+	s.declared.mu.Unlock()
+	if ok && (d.until.IsZero() || now.Before(d.until)) {
+		return d.inputs, d.err
+	}
+	ctx, cancel := context.WithTimeout(ctx, declaredWithin)
+	defer cancel()
+	_, a := written(s.deps.State.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
+	if slices.ContainsFunc(s.deps.Cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
+		return nil, fmt.Errorf("node %s, which has planned the build, is away", s.nodeName(a.Node))
+	}
+	if a.Node == s.deps.Cluster.Self() {
+		d.inputs, d.err = s.readInputs(ctx, b.Commit)
+	} else {
+		d.inputs, d.err = s.askInputs(ctx, a.Node, b.Commit)
+	}
+	if d.until = (time.Time{}); d.err != nil {
+		d.until = now.Add(declaredAgain)
+	}
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // by who asked; another may have longer
+	}
+	s.declared.mu.Lock()
+	defer s.declared.mu.Unlock()
+	if s.declared.known == nil || len(s.declared.known) >= maxDeclared {
+		s.declared.known = make(map[fsm.BuildID]declaration)
+	}
+	s.declared.known[b.ID] = d
+	return d.inputs, d.err
+}
+
+func (s *Server) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
+	if s.deps.Inputs == nil {
+		return nil, fmt.Errorf("node %s runs no jobs, and so has no git", s.nodeName(s.deps.Cluster.Self()))
+	}
+	return s.deps.Inputs(ctx, c)
+}
+
+func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) ([]pipeline.Input, error) {
+	body, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+declaredPath, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	resp, err := s.deps.Transport.Node(node).RoundTrip(req)
+	if err != nil {
+		return nil, fmt.Errorf("node %s, which has planned the build, does not answer", s.nodeName(node))
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		var p Problem
+		if json.NewDecoder(resp.Body).Decode(&p) != nil || p.Detail == "" {
+			p.Detail = resp.Status
+		}
+		return nil, fmt.Errorf("node %s, which has planned the build: %s", s.nodeName(node), p.Detail)
+	}
+	var out DeclaredInputs
+	err = json.NewDecoder(resp.Body).Decode(&out)
+	return out.Inputs, err
+}

@@ -1,0 +1,39 @@
+package flags
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// TestLogAsJSON: what machines read has a value a line, with what was said as fields.
+func TestLogAsJSON(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = file.Close() }()
+	log := (&Log{Level: "warn", Format: "json"}).New(file)
+	log.Info("not this")
+	log.Warn("a disk is full", "node", "n1")
+	data, err := os.ReadFile(file.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var line struct{ Level, Msg, Node string }
+	if err := json.Unmarshal(data, &line); err != nil || line.Level != "WARN" || line.Msg != "a disk is full" || line.Node != "n1" {
+		t.Errorf("%v: %s", err, data)
+	}
+}
+
+func TestLogFlags(t *testing.T) {
+	for _, wrong := range []Log{{Level: "loud", Format: "text"}, {Level: "info", Format: "xml"}} {
+		if wrong.Complete() == nil {
+			t.Errorf("%+v is taken", wrong)
+		}
+	}
+	if err := (&Log{Level: "debug", Format: "json"}).Complete(); err != nil {
+		t.Error(err)
+	}
+}

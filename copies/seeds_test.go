@@ -1,0 +1,236 @@
+package copies
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+var (
+	seeds = flag.Int("seeds", 50, "how many seeds TestSeeds runs")
+	seed  = flag.Uint64("seed", 0, "run only this seed")
+)
+
+// TestSeeds has nodes write logs while others, and they themselves, are killed, lose their
+// power, fall silent or slow, and while nobody leads. A failure names its seed.
+func TestSeeds(t *testing.T) {
+	first, last := uint64(1), uint64(*seeds)
+	if *seed != 0 {
+		first, last = *seed, *seed
+	}
+	for s := first; s <= last && !t.Failed(); s++ {
+		onLab(t, func(l *lab) {
+			w := &writers{lab: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
+			w.run()
+			if t.Failed() {
+				t.Logf("again: go test ./copies -run TestSeeds -seed %d", s)
+			}
+		})
+	}
+}
+
+// writers are the logs of a run, and what goes wrong with their nodes.
+type writers struct {
+	*lab
+	rng     *rand.Rand
+	ids     []fsm.NodeID
+	logs    []*numbered
+	trouble time.Time // until when copies may have had nowhere to go
+}
+
+// numbered is a log of numbered lines.
+type numbered struct {
+	*attempt
+	node *labNode
+	over bool // its job has ended
+	at   []time.Time
+	safe int // a power cut may have taken lines from here on, of those before the last one
+	cut  int // how many there were by the last one
+}
+
+func (w *writers) run() {
+	for i := range 3 + w.rng.IntN(5) {
+		id := fsm.NodeID(fmt.Sprintf("n%d", i+1))
+		w.ids = append(w.ids, id)
+		w.add(id)
+	}
+	pass(knownAfter)
+	for i := range 6 {
+		n := w.any()
+		w.logs = append(w.logs, &numbered{attempt: n.begin(fsm.BuildID(i + 1)), node: n})
+	}
+	for range 120 {
+		w.write()
+		if w.rng.IntN(8) == 0 {
+			w.fault()
+		}
+		pass(time.Duration(w.rng.IntN(1000)) * time.Millisecond)
+	}
+	w.mend()
+	for _, a := range w.logs {
+		w.finish(a)
+	}
+	pass(5 * time.Minute)
+	for _, a := range w.logs {
+		w.judge(a)
+	}
+}
+
+func (w *writers) any() *labNode { return w.nodes[w.ids[w.rng.IntN(len(w.ids))]] }
+
+// write has jobs print, also while their node's narwhal is away: they don't notice.
+func (w *writers) write() {
+	for _, a := range w.logs {
+		if !a.over && w.rng.IntN(2) == 0 {
+			a.w.Printf("line %04d.", len(a.at))
+			a.at = append(a.at, time.Now())
+		}
+	}
+}
+
+func (w *writers) fault() {
+	n, calm := w.any(), time.Now().After(w.trouble)
+	away := time.Duration(w.rng.IntN(90_000)) * time.Millisecond
+	w.trouble = time.Now().Add(away + 15*time.Second)
+	for _, a := range w.logs {
+		if _, sealed := w.entered(a.ref); !sealed && a.cut > 0 { // two machines fail at a time
+			a.safe = 0
+		}
+	}
+	switch w.rng.IntN(5) {
+	case 0:
+		w.killed(n)
+	case 1:
+		w.powerOff(n, calm)
+	case 2:
+		n.answers(false)
+		time.AfterFunc(away, func() { n.answers(true) })
+	case 3:
+		w.leaderless(true)
+		time.AfterFunc(away, func() { w.leaderless(false) })
+	case 4:
+		if !n.down {
+			return
+		}
+		w.back(n)
+	}
+}
+
+func (w *writers) leaderless(is bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.away = is
+}
+
+func (w *writers) killed(n *labNode) {
+	if !n.down {
+		n.die()
+	}
+}
+
+// powerOff ends the node's jobs, and takes from its logs what was not synced, which may be
+// anything: the end, or some of it. In calm times another node has all but the last second.
+func (w *writers) powerOff(n *labNode, calm bool) {
+	if n.down {
+		return
+	}
+	n.die()
+	for _, a := range w.logs {
+		if a.node != n || a.over {
+			continue
+		}
+		data := []byte(read(w.t, a.path))
+		from := w.rng.IntN(len(data) + 1)
+		if w.rng.IntN(2) == 0 {
+			data = data[:from]
+		} else {
+			clear(data[from : from+w.rng.IntN(len(data)-from+1)])
+		}
+		if err := errors.Join(a.w.Close(), os.WriteFile(a.path, data, 0o600)); err != nil {
+			w.t.Fatal(err)
+		}
+		a.over, a.cut = true, len(a.at)
+		if !calm || len(n.Alive()) == 0 {
+			continue
+		}
+		for a.safe = a.cut; a.safe > 0 && time.Since(a.at[a.safe-1]) < 2*time.Second; a.safe-- {
+		}
+	}
+}
+
+// back starts a node: its runner tells its copier what runs and what has ended.
+func (w *writers) back(n *labNode) {
+	n.start()
+	for _, a := range w.logs {
+		switch {
+		case a.node != n:
+		case !a.over:
+			n.copier.Watch(a.ref, a.path)
+		default:
+			if _, err := os.Stat(a.path); err == nil { // it takes a moment to see that the job is there no more
+				copier := n.copier
+				if a.cut > 0 {
+					copier.Torn(a.path)
+				}
+				copier.Watch(a.ref, a.path)
+				time.AfterFunc(time.Duration(w.rng.IntN(5000))*time.Millisecond, func() { copier.Over(a.ref, a.path) })
+			}
+		}
+	}
+}
+
+func (w *writers) mend() {
+	w.leaderless(false)
+	for _, id := range w.ids {
+		n := w.nodes[id]
+		n.answers(true)
+		if n.down {
+			w.back(n)
+		}
+	}
+}
+
+func (w *writers) finish(a *numbered) {
+	w.end(a.ref)
+	if !a.over {
+		a.over = true
+		a.node.over(a.attempt)
+	}
+}
+
+// judge holds a sealed log against what its job has printed.
+func (w *writers) judge(a *numbered) {
+	s, ok := w.entered(a.ref)
+	if !ok { // one holder is enough here: package mend sees to the second
+		w.t.Errorf("the log of %s on %s is not sealed", a.ref, a.node.id)
+		return
+	}
+	for _, id := range s.Log.Holders {
+		var numbers []int
+		for _, line := range w.sealed(id, s.Log) {
+			var n int
+			if _, err := fmt.Sscanf(line, "line %04d.", &n); err == nil && len(line) == len("line 0000.") {
+				numbers = append(numbers, n)
+			} else if a.cut == 0 || strings.ContainsRune(line, 0) { // a power cut leaves parts of lines
+				w.t.Errorf("the log of %s at %s has the line %q", a.ref, id, line)
+			}
+		}
+		for n := range a.at {
+			may := a.cut > 0 && n >= a.safe && n < a.cut
+			if !may && !slices.Contains(numbers, n) {
+				w.t.Errorf("the log of %s at %s has not line %d of %d; a power cut at %d may have taken those from %d on", a.ref, id, n, len(a.at), a.cut, a.safe)
+			}
+		}
+		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {
+			w.t.Errorf("the log of %s at %s has its lines out of order, or twice: %v", a.ref, id, numbers)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package drill
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestTable is what people read after a drill: every figure, and what was not kept.
+func TestTable(t *testing.T) {
+	r := Report{Diverged: 1}
+	r.add(Round{Kind: "leader", Node: "n1", Detected: 400 * time.Millisecond, Dispatch: 500 * time.Millisecond, Builds: 5})
+	r.add(Round{Kind: "leader", Node: "n2", Detected: 600 * time.Millisecond, Dispatch: 700 * time.Millisecond, Builds: 5, Lost: 1})
+	r.add(Round{Kind: "runner", Node: "n3", Detected: 15 * time.Second, Reruns: []time.Duration{16 * time.Second}, Builds: 5})
+	var got strings.Builder
+	if err := r.Write(&got); err != nil {
+		t.Fatal(err)
+	}
+	const want = `WHAT                              TIMES  P50     P95     MAX
+leader killed: another leads      2      0.40s   0.60s   0.60s
+  jobs are placed again           2      0.50s   0.70s   0.70s
+runner killed: it counts as lost  1      15.00s  15.00s  15.00s
+  its jobs run elsewhere          1      16.00s  16.00s  16.00s
+builds 15, lost 1, doubled 0, disturbed 0, diverged voters 1
+`
+	if got.String() != want {
+		t.Errorf("the table is\n%swant\n%s", got.String(), want)
+	}
+	if r.Kept() {
+		t.Error("every promise is said to be kept")
+	}
+}

@@ -1,0 +1,219 @@
+// Package book holds a log so that any of its lines can be had by their number, and words
+// be found in it, without reading all that comes before. It doesn't own where a log
+// comes from, nor how many books a node keeps.
+//
+// Invariant: lines are only ever added, and have the numbers that they came in, from 1. A
+// Book that Now has given never changes, so it needs no lock.
+//
+// Start reading at Add.
+package book
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/joblog/ansi"
+)
+
+const (
+	leafLines = 500
+	leafBytes = 256 << 10
+	// maxGroups bounds how often a page says which step prints: steps that run side by side
+	// may take turns at each line.
+	maxGroups = 200
+	maxSteps  = 1000 // of which the last line is known: a job may write any number into its log
+)
+
+// Mixed is the step of a group that has lines of several.
+const Mixed = -2
+
+// Group is what a step has printed in one go.
+type Group struct {
+	Step     int // joblog.Narwhal for what is before the first step
+	From, To int // the numbers of its lines
+	Last     int // that the step itself has printed; 0 where it has none
+}
+
+// Book is a log, or its beginning.
+type Book struct {
+	leaves []leaf
+	open   leaf // the one that lines are added to, not packed yet
+	groups []Group
+	last   []int // by step, the last line that it has printed
+	lines  int
+	offset int64 // in the log, behind the last line
+	packed int
+	colour ansi.Colours
+}
+
+// leaf is some lines: for each its step and its text, with its length.
+type leaf struct {
+	first  int // its first line's number
+	data   []byte
+	colour ansi.Colours // as it is before the first line
+}
+
+// Line is one as people see it.
+type Line struct {
+	N, Step int
+	HTML    string // text, and spans with the classes of terminal-to-html
+}
+
+// Add adds the line that comes next.
+func (b *Book) Add(l joblog.Line) {
+	if b.lines-b.open.first+1 >= leafLines || len(b.open.data) >= leafBytes || b.lines == 0 {
+		b.turn()
+	}
+	b.lines++
+	b.offset = l.Offset
+	b.group(l.Step)
+	if l.Step >= 0 && l.Step < maxSteps {
+		b.last = append(b.last, make([]int, max(0, l.Step+1-len(b.last)))...)
+		b.last[l.Step] = b.lines
+	}
+	b.open.data = binary.AppendVarint(b.open.data, int64(l.Step))
+	b.open.data = binary.AppendUvarint(b.open.data, uint64(len(l.Text)))
+	b.open.data = append(b.open.data, l.Text...)
+	b.colour.Skip(l.Text)
+}
+
+// turn packs the leaf that is full, and begins another.
+func (b *Book) turn() {
+	if b.lines > 0 {
+		b.open.data = bytes.Clone(s2.Encode(nil, b.open.data)) // Encode makes room for what does not pack
+		b.packed += len(b.open.data)
+		b.leaves = append(b.leaves, b.open)
+	}
+	b.open = leaf{first: b.lines + 1, colour: b.colour}
+}
+
+func (b *Book) group(step int) {
+	n := len(b.groups)
+	if n == 0 || step != joblog.Narwhal && step != b.groups[n-1].Step && b.groups[n-1].Step != Mixed {
+		if n == maxGroups {
+			step = Mixed
+		}
+		b.groups = append(b.groups, Group{Step: step, From: b.lines})
+		n++
+	}
+	b.groups[n-1].To = b.lines
+	if step != joblog.Narwhal {
+		b.groups[n-1].Last = b.lines
+	}
+}
+
+// Now is the book as it is, to read in while more is added.
+func (b *Book) Now() *Book {
+	now := *b
+	now.groups, now.last = slices.Clone(b.groups), slices.Clone(b.last) // these change in place
+	return &now
+}
+
+// Lines is how many there are.
+func (b *Book) Lines() int { return b.lines }
+
+// Offset is where in the log the next line begins.
+func (b *Book) Offset() int64 { return b.offset }
+
+// Size is how many bytes the book takes, about.
+func (b *Book) Size() int { return b.packed + cap(b.open.data) }
+
+// Groups are who has printed what, in order.
+func (b *Book) Groups() []Group { return b.groups }
+
+// Last is the number of the last line that a step has printed; 0 where it has none.
+func (b *Book) Last(step int) int {
+	if step < 0 || step >= len(b.last) {
+		return 0
+	}
+	return b.last[step]
+}
+
+// Seen is the highest step that has printed; joblog.Narwhal where none has.
+func (b *Book) Seen() int { return len(b.last) - 1 }
+
+// Read yields the lines from one number to another, both included.
+func (b *Book) Read(from, to int) iter.Seq[Line] {
+	return func(yield func(Line) bool) {
+		i, _ := slices.BinarySearchFunc(b.leaves, from+1, func(l leaf, n int) int { return l.first - n })
+		if i--; b.open.first <= from {
+			i = len(b.leaves)
+		}
+		for i = max(i, 0); i <= len(b.leaves); i++ {
+			l := b.leaf(i)
+			for n, record := range l.all() {
+				switch {
+				case n > to:
+					return
+				case n < from:
+					l.colour.Skip(record.text)
+				case !yield(Line{n, record.step, l.colour.Line(record.text)}):
+					return
+				}
+			}
+		}
+	}
+}
+
+// Find gives the numbers of the lines in which people read a text, in whatever case: the
+// first of them, and how many there are. The error is ctx's.
+func (b *Book) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
+	text = strings.ToLower(text)
+	for i := range len(b.leaves) + 1 {
+		if ctx.Err() != nil {
+			return nil, 0, ctx.Err()
+		}
+		for n, record := range b.leaf(i).all() {
+			if !strings.Contains(strings.ToLower(ansi.Text(record.text)), text) {
+				continue
+			}
+			if total++; total <= limit {
+				numbers = append(numbers, n)
+			}
+		}
+	}
+	return numbers, total, nil
+}
+
+// leaf gives the one of that index, unpacked; the last one is still open.
+func (b *Book) leaf(i int) leaf {
+	if i == len(b.leaves) {
+		return b.open
+	}
+	l := b.leaves[i]
+	data, err := s2.Decode(nil, l.data)
+	if err != nil {
+		panic(err) // turn has packed it, in this process
+	}
+	l.data = data
+	return l
+}
+
+type record struct {
+	step int
+	text string
+}
+
+// all yields a leaf's lines by their numbers.
+func (l leaf) all() iter.Seq2[int, record] {
+	return func(yield func(int, record) bool) {
+		data := string(l.data) // once for all lines
+		for n, at := l.first, 0; at < len(data); n++ {
+			step, size := binary.Varint(l.data[at:])
+			at += size
+			length, size := binary.Uvarint(l.data[at:])
+			at += size
+			if !yield(n, record{int(step), data[at : at+int(length)]}) {
+				return
+			}
+			at += int(length)
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// slowWriter takes a millisecond for each write.
+type slowWriter struct{}
+
+func (slowWriter) Write(b []byte) (int, error) {
+	time.Sleep(time.Millisecond)
+	return len(b), nil
+}
+
+// TestPace writes for a second of virtual time, while entries are applied beside the first writes.
+func TestPace(t *testing.T) {
+	for entries, want := range map[int]time.Duration{0: time.Second, 1: time.Second + busyFor/2, 1000: 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			state, began := fsm.New(), time.Now()
+			w := pace(slowWriter{}, func() *fsm.State { return state })
+			for i := range 1000 {
+				if i < entries {
+					state = fsm.New()
+				}
+				if _, err := w.Write([]byte("item")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if took := time.Since(began); (took - want).Abs() > stint {
+				t.Errorf("beside %d entries it took %s, want %s", entries, took, want)
+			}
+		})
+	}
+}

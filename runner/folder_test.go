@@ -1,0 +1,39 @@
+package runner
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// TestFoldersOfBefore has a node of a restored cluster be upgraded: its attempts' folders had
+// no epoch in their names.
+func TestFoldersOfBefore(t *testing.T) {
+	r := &Runner{cfg: Config{Dir: t.TempDir()}}
+	root := filepath.Join(r.cfg.Dir, "attempts")
+	for _, name := range []string{"1.1-1", "2.1-1", "3.1-1", "3.1-1.2"} {
+		if err := os.MkdirAll(filepath.Join(root, name, "of "+name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, tt := range []struct {
+		build fsm.BuildID
+		epoch uint64
+		want  string // what lies in its folder
+	}{
+		{1, 2, "of 1.1-1"},   // it was named as before
+		{2, 1, "of 2.1-1"},   // it has no other name
+		{3, 2, "of 3.1-1.2"}, // the other is of what was forgotten
+		{4, 2, ""},           // it has none
+	} {
+		ref := fsm.AttemptRef{Job: fsm.JobID{Build: tt.build, Seq: 1}, N: 1, Token: fsm.Token{Epoch: tt.epoch, Index: 7}}
+		if err := r.rename(ref); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(r.dir(ref), tt.want)); (err != nil) != (tt.want == "") {
+			t.Errorf("%s of epoch %d: want %q in %s: %v", ref, tt.epoch, tt.want, r.dir(ref), err)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package supervise_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func TestDiskLimit(t *testing.T) {
+	const half = "head -c 600000 /dev/urandom" // and a little more; no file system packs it
+	for name, c := range map[string]struct {
+		command string
+		want    fsm.Status
+	}{
+		"below it":           {half + " > a", fsm.Passed},
+		"above it, and ends": {"mkdir d; " + half + " | tee a > d/b", fsm.Failed},
+		"above it, goes on":  {half + " | tee a > b; exec sleep 6000", fsm.Failed},
+		"one file, twice":    {half + " > a; ln a b", fsm.Passed},
+		"a hole":             {"truncate -s 1G a", fsm.Passed},
+		"a link that leaves": {"ln -s /usr a", fsm.Passed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			j := newJob(t, c.command)
+			j.task.DiskLimit, j.task.DiskBytes = "1 MiB", 1<<20
+			j.task.Steps[0].AllowFailure = c.want == fsm.Failed // the limit is the job's
+			o := j.run(t.Context())
+			told := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB: raise resources.disk")
+			if o.Status != c.want || told != (c.want == fsm.Failed) {
+				t.Errorf("it is %s (%s): %s; want %s", o.Status, o.Cause, o.Message, c.want)
+			}
+		})
+	}
+}
+
+func TestWorkspaceThatIsTooLargeBeginsNoStep(t *testing.T) {
+	j := newJob(t, "true")
+	j.task.DiskLimit, j.task.DiskBytes = "1 byte", 1
+	if err := os.WriteFile(filepath.Join(j.dir, "checkout"), []byte(strings.Repeat("text", 10_000)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if o := j.run(t.Context()); o.Status != fsm.Failed || o.Steps[0].Status != fsm.Skipped {
+		t.Errorf("it is %s, its step %s: %s", o.Status, o.Steps[0].Status, o.Message)
+	}
+}

@@ -1,0 +1,52 @@
+package web_test
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// TestDeclaredInputs has a form with a field for each input that a build's file declares, also
+// where the plan has failed for want of one. The node that planned it knows them.
+func TestDeclaredInputs(t *testing.T) {
+	w := newWorld(t, nil, "a", "b", "c")
+	w.Nodes["c"].Declares = []pipeline.Input{
+		{Name: "level", Type: "choice", Options: []string{"info", "debug"}, Default: "info", HasDefault: true, Description: "how <loud>"},
+		{Name: "place", Type: "string", Required: true}, {Name: "times", Type: "number"}, {Name: "dry", Type: "boolean", Default: "false"},
+	}
+	w.Nodes["c"].Follows = false
+	n := w.Nodes["b"]
+	for range 2 {
+		id := w.Build()
+		w.Assign(job(id, 0), "c")
+		w.Finish(job(id, 0), fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "place has to be given"})
+	}
+	hurried, cancel := context.WithCancel(t.Context())
+	cancel()
+	b, _ := n.State().Build(1)
+	if _, err := n.Server.Inputs(hurried, b); err == nil {
+		t.Error("who has no time is told")
+	}
+	page := n.Call("GET", "/builds/1", "").Want(200) // and others are, all the same
+	wantPolicy(t, "a build that takes inputs", page)
+	wantWords(t, "its page", page.Body, []string{
+		`<details class="menu" open>`, `name="fields"`, `<option selected>info</option><option>debug</option>`, `how &lt;loud&gt;`, `name="input.place"`, `>place (required)`,
+		`inputmode="decimal"`, `<option>true</option><option selected>false</option>`, `<code>level</code> (one of info, debug; default info), <code>place</code> (string; required)`,
+	}, []string{`name="inputs"`})
+
+	again := url.Values{"key": {"k"}, "fields": {"yes"}, "input.level": {"debug"}, "input.place": {"here\r\nand there"}, "input.times": {""}, "input.dry": {"false"}}
+	n.Post(n.Browser(), "/builds/1/retry", again, "Sec-Fetch-Site", "same-origin").Want(303)
+	want := map[string]string{"level": "debug", "place": "here\nand there", "dry": "false"}
+	if b, ok := n.State().Build(3); !ok || !maps.Equal(b.Inputs, want) {
+		t.Errorf("it was run again with %q, want %q", b.Inputs, want)
+	}
+
+	w.Nodes["c"].Down = true
+	wantWords(t, "the page of what was read before", n.Call("GET", "/builds/1", "").Want(200).Body, []string{`name="input.place"`}, nil)
+	wantWords(t, "the page while that node is away", n.Call("GET", "/builds/2", "").Want(200).Body, []string{`name="inputs"`}, []string{`name="input.place"`, `class="menu" open`})
+	n.Call("GET", "/api/v1/builds/2/inputs", "").Want(503)
+}

@@ -84,15 +84,21 @@ func fromPerson(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// knows reports whether the copy here has come to the build that the path names. What
-// follows the log is a moment behind: a build that is newer than all that it knows is
-// looked for at the leader, before anybody hears that there is none.
+// knows reports whether the copy here has come to the build or job that the path names. What
+// follows the log is a moment behind: a build that is newer than all that it knows, and a job
+// that a plan is still to bring, are looked for at the leader before anybody hears that there is none.
 func (s *Server) knows(r *http.Request) bool {
 	id, ok := buildInPath(r)
 	if !ok || r.Header.Get(headerPassed) != "" {
 		return true
 	}
-	for newest := range s.deps.State.State().Builds(0) {
+	state := s.deps.State.State()
+	if job, err := fsm.ParseJobID(r.PathValue("id")); err == nil && job.Seq > 0 {
+		if plan, ok := state.Job(fsm.JobID{Build: id}); ok {
+			return plan.Status.Terminal()
+		}
+	}
+	for newest := range state.Builds(0) {
 		return id <= newest.ID
 	}
 	return false

@@ -291,3 +291,18 @@ func TestFollowerThatIsBehind(t *testing.T) {
 	b.Call("GET", fmt.Sprintf("/api/v1/builds/%d?index=1", second), "").Want(200)
 	b.Call("GET", fmt.Sprintf("/api/v1/builds/%d", second+1), "").WantProblem(404, api.CodeNotFound)
 }
+
+// TestFollowerBeforeThePlan asks a node for a job of which it has only the build yet.
+func TestFollowerBeforeThePlan(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	b := w.Nodes["b"]
+	planned, id := w.Build("test"), w.Build()
+	b.Follows = false // it misses what follows
+	w.Plan(id, "test")
+	b.Follows = true
+	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1", id), "").Want(200)
+	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.2", id), "").WantProblem(404, api.CodeNotFound)
+	w.Elect("") // for the rest it needs nobody
+	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.0", id), "").Want(200)
+	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.2", planned), "").WantProblem(404, api.CodeNotFound)
+}

@@ -21,6 +21,9 @@ const (
 	// standAfter is the head start of each voter before the next: two that stood at once
 	// would split the votes.
 	standAfter = 150 * time.Millisecond
+	// noticeWithin is for the other voters to see the hang-up, too. A request for their votes makes
+	// them forget who led: they would not stand, should the first lack the newest entries.
+	noticeWithin = 10 * time.Millisecond
 )
 
 // incoming is a connection of the log that another node has opened.
@@ -93,7 +96,7 @@ func (c *Cluster) standFor(ctx context.Context, leader raft.ServerID) error {
 	if _, now := r.LeaderWithID(); turn < 0 || now != leader || !c.processGone(ctx, leader) {
 		return nil
 	}
-	if !wait(ctx, time.Duration(turn)*standAfter) {
+	if !wait(ctx, noticeWithin+time.Duration(turn)*standAfter) {
 		return nil
 	}
 	if _, now := r.LeaderWithID(); now != leader && !wait(ctx, standAfter) { // another has stood, and Raft may still be storing this node's vote

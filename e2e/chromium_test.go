@@ -46,6 +46,7 @@ func newTab(t *testing.T) *tab {
 		chromedp.CombinedOutput(said), chromedp.Flag("disable-gpu-process-crash-limit", true), // else it gives up on a busy machine
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
+		chromedp.Flag("allow-pre-commit-input", true), // else keys and clicks are dropped until a page's first frame
 		chromedp.WSURLReadTimeout(patience),
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
@@ -173,15 +174,17 @@ func (b *tab) click(selector string) {
 		switch {
 		case err == nil:
 			return
-		case ctx.Err() != nil || !errors.As(err, &gone):
+		case ctx.Err() != nil || !errors.As(err, &gone) && !errors.Is(err, chromedp.ErrInvalidDimensions):
 			b.t.Fatalf("click on %s: %v", selector, err)
 		}
 	}
 }
 
-// until waits for a JavaScript expression to be true, on whatever page the tab goes to.
+// until waits for a JavaScript expression to be true, on whatever page the tab goes to, once that
+// is loaded.
 func (b *tab) until(what, expression string) {
 	b.t.Helper()
+	expression = `document.readyState === "complete" && (` + expression + `)`
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
 	for {

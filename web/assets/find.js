@@ -11,6 +11,7 @@ let text = ""; // that was looked for
 let hits = []; // numbers of lines
 let marked = new Set(); // the same
 let unnamed = 0; // how many more there are than a node names
+let searched = 0; // lines: the node may have had more than the page
 let now = -1; // which of them one stands at
 let asked = 0;
 let stop = new AbortController(); // of the search that goes on
@@ -31,7 +32,12 @@ function markAll() {
 
 // added looks at a line that is new.
 export function added(p) {
-  if (!text || !matches(p)) return;
+  if (!text) return;
+  if (numberOf(p) <= searched) {
+    mark(p);
+    return;
+  }
+  if (!matches(p)) return;
   if (unnamed > 0) {
     unnamed++;
     return;
@@ -69,12 +75,13 @@ async function search() {
   }
   text = wanted;
   now = -1;
+  searched = answer.searched;
   hits = answer.lines;
   marked = new Set(hits);
   unnamed = answer.total - hits.length;
   part = answer.missing ? ` in a part of the log: ${answer.missing}` : "";
   for (const p of [...lines.querySelectorAll(".chunk > p")].reverse()) { // what came while the node looked
-    if (numberOf(p) <= answer.searched) break;
+    if (numberOf(p) <= searched) break;
     added(p);
   }
   hits.sort((a, b) => a - b);

@@ -1,13 +1,12 @@
 // The lines of a log's page. A long log comes in parts: what is left out keeps its room, and
 // comes when that is looked at, linked to or found.
 
-import { address, read } from "./nodes.js";
+import { address, askAgainAfter, read } from "./nodes.js";
 
 export const lines = document.getElementById("lines");
 const chunkLines = 500; // as in lines.go
 const maxLines = 20_000; // that a page holds: what is far from view makes room, and comes again
 const atATime = 2;
-const again = 1000; // ms, until what could not be had is asked for again
 const height = parseFloat(getComputedStyle(lines).lineHeight);
 
 const held = new Map(); // chunks that have their lines, the oldest first, and how many
@@ -40,7 +39,7 @@ function pump() {
     busy++;
     bring(el).then((came) => {
       busy--;
-      if (!came) setTimeout(() => { if (near.has(el)) { wanted.add(el); pump(); } }, again);
+      if (!came) setTimeout(() => { if (near.has(el)) { wanted.add(el); pump(); } }, askAgainAfter);
       pump();
     });
   }

@@ -1,10 +1,11 @@
 // Keeps a page as the server has it now. On a sign the page is loaded again, and what is
 // marked data-live takes the place of what was there: all words and shapes are the server's.
 
-import { address, alone, answerWithin, open, renew } from "./nodes.js";
+import { address, alone, answerWithin, askAgainAfter, open, renew } from "./nodes.js";
 
 let asking = false;
 let again = false;
+let retry = 0;
 
 export async function refresh() {
   if (asking) {
@@ -14,6 +15,7 @@ export async function refresh() {
   asking = true;
   do {
     again = false;
+    clearTimeout(retry);
     try {
       const response = await fetch(address(location.pathname + location.search), { signal: AbortSignal.timeout(answerWithin) });
       if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
@@ -21,9 +23,12 @@ export async function refresh() {
         return;
       }
       if (!response.ok) throw new Error(response.statusText);
-      replace(new DOMParser().parseFromString(await response.text(), "text/html"));
+      const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
+      await released;
+      replace(fresh);
     } catch {
-      missed(); // when the stream is open again, it asks again
+      missed();
+      if (follows) retry = setTimeout(refresh, askAgainAfter); // the sign may have been the last
     }
     if (again) await new Promise((done) => setTimeout(done, 100)); // many signs make few pages
   } while (again);
@@ -51,13 +56,31 @@ function path(part, el) {
   return way;
 }
 
+// A click is lost where its button is replaced between press and release.
+let released = null;
+document.addEventListener("pointerdown", (event) => {
+  if (event.button !== 0 || !event.target.closest("a, button, summary")) return;
+  const over = new AbortController();
+  released = new Promise((done) => {
+    for (const name of ["pointerup", "pointercancel", "contextmenu"]) {
+      addEventListener(name, () => { over.abort(); setTimeout(done); }, { signal: over.signal }); // after the click
+    }
+  });
+});
+
+// A part stays, with what was typed into it, while the server says the same of it. The keys that
+// make a form count once are new each time.
+const gist = (part) => part.innerHTML.replaceAll(/<input type="hidden" name="key"[^>]*>/g, "");
+const served = new Map([...document.querySelectorAll("[data-live][id]")].map((part) => [part.id, gist(part)]));
+
 function replace(fresh) {
   renew(fresh);
   misses = 0;
   document.getElementById("stale")?.remove();
   for (const part of document.querySelectorAll("[data-live][id]")) {
     const next = fresh.getElementById(part.id);
-    if (!next || next.innerHTML === part.innerHTML) continue;
+    if (!next || gist(next) === served.get(part.id)) continue;
+    served.set(part.id, gist(next));
     const focus = part.contains(document.activeElement) ? document.activeElement : null;
     const href = focus?.getAttribute("href");
     const way = focus ? path(part, focus) : [];

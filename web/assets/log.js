@@ -2,7 +2,7 @@
 
 import { added, tell } from "./find.js";
 import { lines, newChunk, room } from "./lines.js";
-import { address, answerWithin, open, reload } from "./nodes.js";
+import { address, answerWithin, askAgainAfter, open, reload } from "./nodes.js";
 
 const follow = document.getElementById("follow");
 const link = document.getElementById("link");
@@ -94,6 +94,7 @@ function toEnd() {
 // The words on the attempt and its steps are the server's, and so are their shapes.
 let asking = false;
 let again = false;
+let retry = 0;
 async function refresh() {
   if (asking) {
     again = true;
@@ -102,13 +103,15 @@ async function refresh() {
   asking = true;
   do {
     again = false;
+    clearTimeout(retry);
     try {
       const url = address(lines.dataset.heads);
       url.searchParams.set("seen", seen);
       const response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
+      if (response.status >= 500) throw new Error(response.statusText);
       if (response.ok) show(await response.text());
     } catch {
-      // No answer: the stream tells when the node is back, and asks again.
+      retry = setTimeout(refresh, askAgainAfter); // the stream may have ended
     }
   } while (again);
   asking = false;

@@ -5,18 +5,20 @@ let nodes = []; // the first, "", is the page's own
 let ticket = "";
 let pass = "";
 let at = 0;
+let allowed = null; // the nodes that the page was served with: its policy lets it reach no others
 
 // renew takes the nodes that are there now, and a ticket that is good for longer.
 export function renew(page) {
   if (at !== 0) return; // another node's page has neither
   const meta = (name) => page.querySelector(`meta[name="${name}"]`)?.content ?? "";
   const others = meta("narwhal-nodes").split(" ").filter(Boolean);
-  if (nodes.length === 1 && others.length > 0) {
-    // Its node knew of no other when it served this page, whose policy lets it reach none.
+  allowed ??= others;
+  const reachable = others.filter((node) => allowed.includes(node));
+  if (reachable.length === 0 && others.length > 0) {
     location.reload();
     return;
   }
-  nodes = ["", ...others];
+  nodes = ["", ...reachable];
   ticket = meta("narwhal-ticket");
   pass = meta("narwhal-pass");
 }
@@ -92,6 +94,7 @@ export function reload() {
 }
 
 export const answerWithin = 15_000; // ms: a long log is read whole before its first lines come
+export const askAgainAfter = 1000; // ms, for what could not be had
 
 // read fetches what url() says, from another node where the one that is asked does not answer. It is
 // null where none does.

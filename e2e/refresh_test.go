@@ -1,0 +1,140 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/chromedp/cdproto/input"
+	"github.com/chromedp/chromedp"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// TestRefresh has what a page fetches come at the worst moment, or by half.
+func TestRefresh(t *testing.T) {
+	t.Parallel()
+	n := cluster(t, lab.Options{Nodes: 1}).Nodes[0]
+	c, b := nodeClient(t, n), newTab(t)
+	b.signIn(n.API, n)
+	t.Run("while one types", b.with(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
+	t.Run("while one clicks", b.with(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
+	t.Run("the last is cut off", b.with(func(t *testing.T) { lastRefreshIsCut(t, b, c, n.API) }))
+	t.Run("lines are cut off", b.with(func(t *testing.T) { linesAreCut(t, b, c, n.API) }))
+	t.Run("search is ahead", b.with(func(t *testing.T) { searchIsAhead(t, b, c, n.API) }))
+	b.wantNoProblems()
+}
+
+// refreshNow has a build's page load itself again, and sets window.refreshed then.
+const refreshNow = `void import(new URL("live.js", document.querySelector("script[src*='build.js']").src))
+  .then((live) => live.refresh()).then(() => { window.refreshed = true; })`
+
+// cutAnswers breaks off the body of all that a page fetches while window.cutting, and counts
+// that in window.cut. Streams of events are left alone.
+const cutAnswers = `{
+  const whole = fetch;
+  Object.assign(window, { cutting: true, cut: 0 });
+  window.fetch = async (...args) => {
+    if (!window.cutting) return whole(...args);
+    window.cut++;
+    return new Response(new ReadableStream({ start: (body) => body.error(new TypeError("cut off")) }));
+  };
+}`
+
+// oneStep starts a build of one command.
+func oneStep(t *testing.T, c *client.Client, command string) api.Build {
+	t.Helper()
+	r := repository(t)
+	return trigger(t, c, r, commit(t, r, fmt.Sprintf("%ssteps: [{command: %q}]\n", small, command)))
+}
+
+// watchToItsEnd has a build end under its page.
+func watchToItsEnd(t *testing.T, b *tab, c *client.Client, at string) api.Build {
+	t.Helper()
+	made := oneStep(t, c, "sleep 600")
+	running(t, c, made.ID, "build")
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", at, made.ID)))
+	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	must(t, err)
+	b.until("the buttons to run it again", `document.querySelector("#actions summary") !== null`)
+	return made
+}
+
+func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, at string) {
+	watchToItsEnd(t, b, c, at)
+	b.click("#actions summary")
+	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
+	b.until("the refresh", `window.refreshed`)
+	if got := eval[string](b, `document.querySelector("#actions textarea").value`); got != "target=staging" {
+		t.Errorf("of what was typed the field has %q", got)
+	}
+}
+
+func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, at string) {
+	made := watchToItsEnd(t, b, c, at)
+	xy := eval[[2]float64](b, `{ const r = document.querySelector("#actions button").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
+	mouse := func(does input.MouseType) chromedp.Action {
+		return input.DispatchMouseEvent(does, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)
+	}
+	const otherButton = `{
+  const text = Response.prototype.text;
+  Response.prototype.text = async function () { return (window.came = (await text.call(this)).replace("Retry all", "Retry them all")); };
+}`
+	b.do(mouse(input.MousePressed), chromedp.Evaluate(otherButton, nil), chromedp.Evaluate(refreshNow, nil))
+	b.until("a page with another button", `window.came?.includes("Retry them all")`)
+	b.do(mouse(input.MouseReleased))
+	b.until("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, made.ID+1))
+}
+
+// lastRefreshIsCut: after the end no event has a page ask again.
+func lastRefreshIsCut(t *testing.T, b *tab, c *client.Client, at string) {
+	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
+		made := oneStep(t, c, "sleep 600")
+		running(t, c, made.ID, "build")
+		b.do(chromedp.Navigate(at+fmt.Sprintf(page, made.ID)), chromedp.Evaluate(cutAnswers, nil))
+		_, err := c.CancelBuild(deadline(t, patience), made.ID)
+		must(t, err)
+		ended(t, c, made.ID)
+		b.until("it to ask more often than the end has events", `window.cut > 5`)
+		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
+		b.until("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+	}
+}
+
+func linesAreCut(t *testing.T, b *tab, c *client.Client, at string) {
+	made := ended(t, c, oneStep(t, c, "seq 9000").ID)
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", at, made.ID)), chromedp.Evaluate(cutAnswers, nil))
+	b.do(chromedp.SendKeys("#find", "7"))
+	b.until("the search to say so", `document.querySelector("#found").textContent === "no answer: try again"`)
+	b.do(chromedp.Evaluate(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`, nil))
+	b.until("lines to be asked for", `window.cut > 0`)
+	b.do(chromedp.Evaluate(`window.cutting = false`, nil))
+	b.until("them to come", `room.firstElementChild?.id === "L" + room.dataset.from`)
+}
+
+// searchIsAhead has a node find a line that the page has not drawn yet: it counts once.
+func searchIsAhead(t *testing.T, b *tab, c *client.Client, at string) {
+	dir := t.TempDir()
+	made := oneStep(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")
+	id := running(t, c, made.ID, "build").ID
+	b.do(chromedp.Navigate(at + "/jobs/" + id.String() + "/log"))
+	b.do(chromedp.Evaluate(`{
+  const frame = requestAnimationFrame, parse = JSON.parse;
+  window.requestAnimationFrame = (f) => (f.name === "flush" ? (window.draw = f) : frame(f));
+  JSON.parse = (text) => { window.came ||= text.includes("needle"); return parse(text); };
+  frame(() => { window.drawn = true; });
+}`, nil))
+	b.until("the frame that was asked for before", `window.drawn`)
+	must(t, os.WriteFile(filepath.Join(dir, "line"), []byte("needle\n"), 0o600))
+	b.until("the line to wait for a frame", `window.came && window.draw !== undefined`)
+	b.do(chromedp.Focus("#find"), input.InsertText("needle"))
+	b.until("the search", `document.querySelector("#found").textContent === "1 lines"`)
+	if got := eval[string](b, `draw(); document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
+		t.Errorf("found are %s", got)
+	}
+	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	must(t, err)
+}

@@ -24,6 +24,7 @@ func TestPages(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, lab.Options{})
 	n := follower(t, l)
+	c := nodeClient(t, n) // what another node says has happened, this one may not know yet
 	r, at := newRoad(t, n)
 	b := newTab(t)
 
@@ -36,10 +37,10 @@ func TestPages(t *testing.T) {
 	b.until("how busy each machine is", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
 	t.Run("cluster", b.with(func(t *testing.T) { clusterWithoutNode(t, b, n) }))
 	b.do(chromedp.Navigate(at + "/"))
-	t.Run("builds", b.with(func(t *testing.T) { liveBuilds(t, l, b, at) }))
-	t.Run("log", b.with(func(t *testing.T) { liveLog(t, l, b, r, at) }))
-	t.Run("long log", b.with(func(t *testing.T) { longLog(t, l, b, at) }))
-	t.Run("endless log", b.with(func(t *testing.T) { endlessLog(t, l, b, at) }))
+	t.Run("builds", b.with(func(t *testing.T) { liveBuilds(t, c, b, at) }))
+	t.Run("log", b.with(func(t *testing.T) { liveLog(t, c, b, r, at) }))
+	t.Run("long log", b.with(func(t *testing.T) { longLog(t, c, b, at) }))
+	t.Run("endless log", b.with(func(t *testing.T) { endlessLog(t, c, b, at) }))
 	b.click(".top form button")
 	b.do(chromedp.WaitVisible("#token"))
 	b.wantNoProblems()
@@ -56,8 +57,8 @@ func clusterWithoutNode(t *testing.T, b *tab, n *lab.Node) {
 
 // liveBuilds has builds come about under the page of builds, goes to one by keys, and
 // presses its buttons.
-func liveBuilds(t *testing.T, l *lab.Lab, b *tab, at string) {
-	c, r := anyNode(t, l), repository(t)
+func liveBuilds(t *testing.T, c *client.Client, b *tab, at string) {
+	r := repository(t)
 	const loaded = `window.loaded`
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	sha := commit(t, r, small+`
@@ -89,8 +90,7 @@ jobs:
 		t.Errorf("the message is %q", got)
 	}
 	b.click(".job .bar button.main")
-	b.do(chromedp.WaitVisible("#jobs"))
-	b.until("the approval", `document.querySelector("#jobs").textContent.includes("approved by admin")`)
+	b.until("the approval", `!`+loaded+` && document.querySelector("#jobs").textContent.includes("approved by admin")`)
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	_, err = c.CancelBuild(deadline(t, patience), made.ID)
 	must(t, err)
@@ -113,8 +113,8 @@ jobs:
 }
 
 // liveLog watches a job print, while the connection is cut under the page again and again.
-func liveLog(t *testing.T, l *lab.Lab, b *tab, road *road, at string) {
-	c, r := anyNode(t, l), repository(t)
+func liveLog(t *testing.T, c *client.Client, b *tab, road *road, at string) {
+	r := repository(t)
 	dir := t.TempDir()
 	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
 steps:
@@ -189,8 +189,8 @@ steps:
 
 // longLog looks at 100,000 lines of which the page has some: others come when they are
 // scrolled to, linked to and found.
-func longLog(t *testing.T, l *lab.Lab, b *tab, at string) {
-	c, r := anyNode(t, l), repository(t)
+func longLog(t *testing.T, c *client.Client, b *tab, at string) {
+	r := repository(t)
 	made := trigger(t, c, r, commit(t, r, small+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
 	b1 := ended(t, c, made.ID)
 	wantStatus(t, b1, fsm.Failed)
@@ -205,8 +205,8 @@ func longLog(t *testing.T, l *lab.Lab, b *tab, at string) {
 	if got := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); got > 5000 {
 		t.Errorf("the page has %d lines at once", got)
 	}
-	// inView is the first line that a reader sees whole, below what sticks to the top.
-	const inView = `(() => { for (const p of document.querySelectorAll(".chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
+	// inView is the long step's first line that a reader sees whole, below what sticks to the top.
+	const inView = `(() => { for (const p of document.querySelectorAll("#step-0[open] .chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
 	settled := func(what string) {
 		t.Helper()
 		b.until(what, `(() => {
@@ -265,8 +265,8 @@ func longLog(t *testing.T, l *lab.Lab, b *tab, at string) {
 
 // endlessLog watches a job print more than a page holds: its end is there, and what made room
 // for it comes again.
-func endlessLog(t *testing.T, l *lab.Lab, b *tab, at string) {
-	c, r, sign := anyNode(t, l), repository(t), filepath.Join(t.TempDir(), "sign")
+func endlessLog(t *testing.T, c *client.Client, b *tab, at string) {
+	r, sign := repository(t), filepath.Join(t.TempDir(), "sign")
 	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+sign+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
 	id := running(t, c, made.ID, "build").ID
 	await(t, "the first lines", func(context.Context) (bool, error) { return strings.Contains(logText(t, c, id), "early 100700\n"), nil })

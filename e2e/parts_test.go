@@ -109,9 +109,7 @@ func capacityBars(t *testing.T, l *lab.Lab, b *tab, at string) {
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, on.ID)
 	const width = `.querySelector("dd:not(.busy) .part").getAttribute("width")`
 	b.until("a node of which nothing is reserved", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
-	if used := eval[string](b, memory+`.querySelector(".busy").textContent`); !strings.Contains(used, "GiB used") {
-		t.Errorf("of what the machine uses it says %q", used)
-	}
+	b.until("what gossip says the machine uses", memory+`.querySelector(".busy")?.textContent.includes("GiB used")`)
 	made := trigger(t, c, r, commit(t, r, "resources: {cpu: 100m, memory: 1Gi}\nlabels: {node: "+on.Name+"}\nsteps: [{command: sleep 600}]\n"))
 	running(t, c, made.ID, "build")
 	b.until("what the job has reserved", memory+`?.textContent.includes("1.0 of ") && Number(`+memory+width+`) > 0`)

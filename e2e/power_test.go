@@ -175,6 +175,9 @@ func TestHangingDisk(t *testing.T) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
+	if out, err := narwhal(t, anotherThan(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no job runs there until it answers") {
+		t.Errorf("narwhal status: %v\n%s", err, out)
+	}
 	answer()
 	await(t, "the old leader to be back", func(context.Context) (bool, error) {
 		return strings.Contains(old.Log(), "the disk answers again"), nil

@@ -30,7 +30,7 @@ func TestStrangers(t *testing.T) {
 	n := follower(t, l)
 	b := newTab(t)
 	t.Run("sign-in code", b.with(func(t *testing.T) { codeIsSpent(t, b, n) }))
-	w := paint(t, l, n)
+	w := paint(t, n)
 	t.Run("markup", b.with(func(t *testing.T) { markup(t, b, n, w) }))
 	t.Run("without JavaScript", b.with(func(t *testing.T) { withoutScripts(t, b, n, w) }))
 	b.wantNoProblems()
@@ -54,9 +54,9 @@ func daub(where string) string { return `"'><img src=x onerror=pwned=1 alt=` + w
 const daubedBranch = `"'><svg/id="branch"/onload=pwned=1>`
 
 // paint builds commits that have markup wherever their authors may write.
-func paint(t *testing.T, l *lab.Lab, n *lab.Node) wall {
+func paint(t *testing.T, n *lab.Node) wall {
 	t.Helper()
-	w := wall{c: anyNode(t, l), repo: "walls/painted", sign: filepath.Join(t.TempDir(), "sign")}
+	w := wall{c: nodeClient(t, n), repo: "walls/painted", sign: filepath.Join(t.TempDir(), "sign")}
 	r, err := lab.NewRepository(filepath.Join(t.TempDir(), "repository"), w.repo)
 	must(t, err)
 	build := func(files map[string]string) fsm.BuildID {

@@ -23,6 +23,7 @@ func TestRefresh(t *testing.T) {
 	t.Run("while one types", b.with(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
 	t.Run("while one clicks", b.with(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
 	t.Run("the last is cut off", b.with(func(t *testing.T) { lastRefreshIsCut(t, b, c, n.API) }))
+	t.Run("the node is behind", b.with(func(t *testing.T) { nodeIsBehind(t, b, c, n.API) }))
 	t.Run("lines are cut off", b.with(func(t *testing.T) { linesAreCut(t, b, c, n.API) }))
 	t.Run("search is ahead", b.with(func(t *testing.T) { searchIsAhead(t, b, c, n.API) }))
 	b.wantNoProblems()
@@ -100,6 +101,27 @@ func lastRefreshIsCut(t *testing.T, b *tab, c *client.Client, at string) {
 		ended(t, c, made.ID)
 		b.until("it to ask more often than the end has events", `window.cut > 5`)
 		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
+		b.until("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+	}
+}
+
+// nodeIsBehind has a stream tell of an end that the page's node has not heard of: it answers as
+// before for some more times than there are events, unless it is told what to wait for.
+func nodeIsBehind(t *testing.T, b *tab, c *client.Client, at string) {
+	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
+		made := oneStep(t, c, "sleep 600")
+		running(t, c, made.ID, "build")
+		b.do(chromedp.Navigate(at+fmt.Sprintf(page, made.ID)), chromedp.Evaluate(`{
+  const now = fetch;
+  let asked = 0;
+  void now(document.querySelector("#lines")?.dataset.heads ?? location.href).then((answer) => answer.text()).then((before) => {
+    window.fetch = async (url, how) => (url.searchParams.has("index") || ++asked > 5 ? now(url, how) : new Response(before));
+    window.behind = true;
+  });
+}`, nil))
+		b.until("the node to fall behind", `window.behind`)
+		_, err := c.CancelBuild(deadline(t, patience), made.ID)
+		must(t, err)
 		b.until("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
 	}
 }

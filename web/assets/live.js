@@ -6,6 +6,7 @@ import { address, alone, answerWithin, askAgainAfter, open, renew } from "./node
 let asking = false;
 let again = false;
 let retry = 0;
+let index = ""; // of the last event: a stream that was passed on to the leader is ahead of its node
 
 export async function refresh() {
   if (asking) {
@@ -17,7 +18,9 @@ export async function refresh() {
     again = false;
     clearTimeout(retry);
     try {
-      const response = await fetch(address(location.pathname + location.search), { signal: AbortSignal.timeout(answerWithin) });
+      const url = address(location.pathname + location.search);
+      if (index) url.searchParams.set("index", index);
+      const response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
       if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
         location.assign(location.pathname + location.search); // to sign in
         return;
@@ -109,13 +112,18 @@ export function look(every) {
 export function follow(url, { wanted = () => true, ended = () => {} } = {}) {
   follows = true;
   const stream = open(() => url, {
-    opened: refresh,
+    opened() {
+      index = ""; // a cluster that was restored counts anew
+      refresh();
+    },
     lost: missed,
     events: {
       build(event) {
+        index = event.lastEventId;
         if (wanted(JSON.parse(event.data))) refresh();
       },
-      end() {
+      end(event) {
+        index = event.lastEventId;
         stream.close();
         ended();
         refresh();

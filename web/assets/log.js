@@ -124,6 +124,8 @@ function show(html) {
     const from = document.getElementById(sum.dataset.of);
     if (from) sum.innerHTML = from.innerHTML;
   }
+  const behind = "ended" in lines.dataset && !("ended" in document.getElementById("state").dataset);
+  if (behind) retry = setTimeout(refresh, askAgainAfter); // the stream was the leader's
   const jump = document.getElementById("failure");
   const failure = document.getElementById("state").dataset.failure;
   if (failure) {

@@ -111,7 +111,7 @@ func dockerCluster(t *testing.T, opts lab.Options) (*lab.Lab, engine) {
 				t.Errorf("%s has left its nftables table", n.Name)
 			}
 		}
-		if err = errors.Join(err, e.empty(ctx)); err != nil {
+		if err = errors.Join(err, e.empty(ctx, l)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -171,7 +171,7 @@ func each(nodes []*lab.Node, do func(*lab.Node) error) error {
 
 // empty tells what the cluster has left, and removes it: it is not to make other
 // tests fail too.
-func (e engine) empty(ctx context.Context) error {
+func (e engine) empty(ctx context.Context, l *lab.Lab) error {
 	var errs []error
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelled()})
 	errs = append(errs, err)
@@ -182,7 +182,13 @@ func (e engine) empty(ctx context.Context) error {
 	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelled()})
 	errs = append(errs, err)
 	for _, n := range networks {
-		errs = append(errs, fmt.Errorf("network %s is left", n.Name), e.api.NetworkRemove(ctx, n.ID))
+		err := e.api.NetworkRemove(ctx, n.ID)
+		if err != nil && slices.ContainsFunc(l.Nodes, func(node *lab.Node) bool {
+			return strings.Contains(node.Log(), n.ID+" has active endpoints, but no container is on it")
+		}) {
+			continue // its node has tried, and nobody can: moby/moby#42119
+		}
+		errs = append(errs, fmt.Errorf("network %s is left", n.Name), err)
 	}
 	return errors.Join(errs...)
 }

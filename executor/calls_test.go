@@ -111,6 +111,30 @@ func TestCanceledWhileItIsMade(t *testing.T) {
 	}
 }
 
+// TestEngineMiscounts has it refuse to remove a network on which there is nobody: the error
+// has the way out, and jobs run on.
+func TestEngineMiscounts(t *testing.T) {
+	var restarted atomic.Bool
+	defer restarted.Store(true)
+	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+		if !restarted.Load() && r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/networks/") {
+			http.Error(w, "network has active endpoints", http.StatusForbidden)
+			return
+		}
+		engine.ServeHTTP(w, r)
+	})
+	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	d := k.ex.(*executor.Docker)
+	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "")
+	if err := d.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.RemoveNetwork(t.Context()); err == nil || !strings.Contains(err.Error(), "when it is restarted") {
+		t.Errorf("the error is %v", err)
+	}
+	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "")
+}
+
 // engineBehind is the engine behind a proxy, which has serve deal with each call.
 func engineBehind(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")

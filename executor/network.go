@@ -253,11 +253,24 @@ func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.S
 
 func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 	err := d.api.NetworkRemove(ctx, n.ID)
+	if err != nil && d.miscounted(ctx, n.ID, err) {
+		return fmt.Errorf("remove network: %w, but no container is on it: the engine has miscounted, and counts anew when it is restarted", err)
+	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)
 	}
 	d.nets.forget(n.Name)
 	return nil
+}
+
+// miscounted reports whether the engine keeps a network for containers that it has not
+// (moby/moby#42119). No call of its API mends that.
+func (d *Docker) miscounted(ctx context.Context, id string, refusal error) bool {
+	if !strings.Contains(refusal.Error(), "has active endpoints") {
+		return false
+	}
+	seen, err := d.api.NetworkInspect(ctx, id, network.InspectOptions{})
+	return err == nil && len(seen.Containers) == 0
 }
 
 // sweepNetworks removes the networks of attempts that keep doesn't name.

@@ -117,7 +117,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 	}
 	must(t, leader(t, l).Kill())
 	logged(t, l, remotesAsked, asked+1)
-	if builds := allBuilds(t, anyNode(t, l)); len(builds) != before+3 {
+	if builds := buildsNow(t, l); len(builds) != before+3 {
 		t.Errorf("the builds are %v", builds)
 	}
 	lines := ran.lines(t)
@@ -202,7 +202,7 @@ func TestWitnessLooks(t *testing.T) {
 	}
 	var b api.Build
 	await(t, "what was pushed to be built", func(ctx context.Context) (bool, error) {
-		ids := allBuilds(t, anyNode(t, l))
+		ids := buildsNow(t, l)
 		if len(ids) < 2 {
 			return false, fmt.Errorf("the builds are %v", ids)
 		}

@@ -141,6 +141,12 @@ func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 	return ids
 }
 
+// buildsNow is allBuilds at the leader: another node may not have heard of the last yet.
+func buildsNow(t *testing.T, l *lab.Lab) []fsm.BuildID {
+	t.Helper()
+	return allBuilds(t, nodeClient(t, leader(t, l)))
+}
+
 // checkAttempts holds a build that passed to: one result a job, nothing tried
 // again but what was on a node that died, and no step run twice on a node.
 func checkAttempts(t *testing.T, b api.Build, dead []*lab.Node, ran ledger) {

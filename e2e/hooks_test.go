@@ -181,7 +181,7 @@ func gitHub(t *testing.T, l *lab.Lab, f *forge) {
 			t.Errorf("a webhook with %s is answered %+v, %v; want %d", tt.name, a, err, tt.code)
 		}
 	}
-	if builds := allBuilds(t, anyNode(t, l)); len(builds) != 0 {
+	if builds := buildsNow(t, l); len(builds) != 0 {
 		t.Fatalf("forged webhooks made the builds %v", builds)
 	}
 
@@ -209,7 +209,7 @@ func gitHub(t *testing.T, l *lab.Lab, f *forge) {
 	}
 	late, err := send(ctx, n, "/hooks/github", body, delivery("d99", secret, body)) // redelivered after its end
 	must(t, err)
-	if builds := allBuilds(t, anyNode(t, l)); late.Build != first.Build || len(builds) != 1 {
+	if builds := buildsNow(t, l); late.Build != first.Build || len(builds) != 1 {
 		t.Errorf("a redelivery is answered %+v; the builds are %v", late, builds)
 	}
 	if got := ran.lines(t); len(got) != 1 || got[0] != "push main" {

@@ -119,7 +119,7 @@ func TestDeliveries(t *testing.T) {
 			t.Errorf("a forged one, replayed at %s: %+v, %v %s", n.Name, again, err, said)
 		}
 	}
-	if builds := allBuilds(t, anyNode(t, l)); len(builds) != 1 {
+	if builds := buildsNow(t, l); len(builds) != 1 {
 		t.Fatalf("replays made the builds %v", builds)
 	}
 	if said, err := hooks(t, other, &again, "replay", original, "--force"); err != nil || again.Build == first.Build || again.Status != inbox.Accepted {
@@ -190,7 +190,7 @@ func TestKilledBetweenKeepAndHandIn(t *testing.T) {
 	if b.SHA != sha || b.Author != "Otter" {
 		t.Errorf("built is %+v", b)
 	}
-	if n, builds := ran.count(t, sha), allBuilds(t, anyNode(t, l)); n != 1 || len(builds) != 1 {
+	if n, builds := ran.count(t, sha), buildsNow(t, l); n != 1 || len(builds) != 1 {
 		t.Errorf("the step has run %d times, the builds are %v", n, builds)
 	}
 }
@@ -243,7 +243,7 @@ func TestNoLeaderForAWhile(t *testing.T) {
 	goOn()
 	b := handedIn(t, l, n)
 	wantStatus(t, b, fsm.Passed)
-	if builds := allBuilds(t, anyNode(t, l)); b.SHA != sha || len(builds) != 1 {
+	if builds := buildsNow(t, l); b.SHA != sha || len(builds) != 1 {
 		t.Errorf("built is %s, the builds are %v", b.SHA, builds)
 	}
 	if a, err = send(deadline(t, patience), n, "/hooks/github", body, delivery("d1", secret, body)); err != nil || !a.Known || a.Build != b.ID {
@@ -306,7 +306,7 @@ func TestLateWebhook(t *testing.T) {
 	if waited.Status != inbox.Ignored || !strings.Contains(waited.Reason, "a later push to its branch has been built") {
 		t.Errorf("it is %+v", waited)
 	}
-	if builds := allBuilds(t, anyNode(t, l)); len(builds) != 2 {
+	if builds := buildsNow(t, l); len(builds) != 2 {
 		t.Errorf("the builds are %v", builds)
 	}
 }

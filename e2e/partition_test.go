@@ -46,7 +46,7 @@ func TestPartitions(t *testing.T) {
 			tt.run(t, l)
 			heal(t, l)
 			settle(t, l)
-			wantBuilds(t, l, allBuilds(t, nodeClient(t, leader(t, l))))
+			wantBuilds(t, l, buildsNow(t, l))
 		})
 	}
 }

@@ -69,7 +69,7 @@ func TestPrivateRepository(t *testing.T) {
 	before := strings.Count(n.Log(), remotesAsked)
 	must(t, n.Start(deadline(t, patience)))
 	logged(t, l, remotesAsked, before+1)
-	ids := allBuilds(t, anyNode(t, l))
+	ids := buildsNow(t, l)
 	last := ended(t, anyNode(t, l), ids[len(ids)-1])
 	wantStatus(t, last, fsm.Passed)
 	if last.SHA != missed || len(ids) != 4 {

@@ -41,7 +41,7 @@ func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
 	if struck == asked {
 		asked = led
 	}
-	before := allBuilds(t, anyNode(t, l))
+	before := buildsNow(t, l)
 	p := &parade{client: nodeClient(t, asked), repo: repository(t), ran: newLedger(t), signs: t.TempDir()}
 	p.arrange(t, runs, led, others[0])
 

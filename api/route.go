@@ -93,7 +93,8 @@ func (s *Server) knows(r *http.Request) bool {
 		return true
 	}
 	state := s.deps.State.State()
-	if job, err := fsm.ParseJobID(r.PathValue("id")); err == nil && job.Seq > 0 {
+	awaits := strings.HasSuffix(r.URL.Path, "/logs/stream") && !r.URL.Query().Has("attempt") // see awaitPlan
+	if job, err := fsm.ParseJobID(r.PathValue("id")); err == nil && job.Seq > 0 && !awaits {
 		if plan, ok := state.Job(fsm.JobID{Build: id}); ok {
 			return plan.Status.Terminal()
 		}

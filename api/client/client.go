@@ -157,7 +157,7 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 		addr := addrs[(try+i)%len(addrs)]
 		resp, err := c.sendTo(ctx, addr, r)
 		if err == nil {
-			c.note(resp)
+			c.note(resp.Header.Get(api.HeaderIndex))
 			return check(resp)
 		}
 		if ctx.Err() != nil {
@@ -234,9 +234,9 @@ func (c *Client) Settle(ctx context.Context) {
 // settleWithin is far above what a node is behind in a cluster that works.
 const settleWithin = 3 * time.Second
 
-// note remembers the index of an answer.
-func (c *Client) note(resp *http.Response) {
-	index, err := strconv.ParseUint(resp.Header.Get(api.HeaderIndex), 10, 64)
+// note remembers the index of an answer or an event, where it has one.
+func (c *Client) note(text string) {
+	index, err := strconv.ParseUint(text, 10, 64)
 	for err == nil {
 		seen := c.seen.Load()
 		if index <= seen || c.seen.CompareAndSwap(seen, index) {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -49,4 +51,31 @@ func TestSettle(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	c.Settle(ended)
+}
+
+// TestReadAfterAnEvent: what is read after a build's end is no older than that.
+func TestReadAfterAnEvent(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.HeaderIndex, "3")
+		if r.URL.Path == "/api/v1/builds/1/events" {
+			w.Header().Set("Content-Type", "text/event-stream")
+			_, _ = w.Write([]byte("id: 9\nevent: end\ndata: {}\n\n"))
+			return
+		}
+		if got := r.URL.Query().Get("index"); r.URL.Path == "/api/v1/builds/1" && got != "9" {
+			t.Errorf("the read waits for index %q, want 9", got)
+		}
+		_, _ = w.Write([]byte("{}"))
+	}))
+	defer node.Close()
+	c, err := client.New(client.Config{Addrs: []string{node.URL}, Token: "t"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.FollowBuild(t.Context(), 1, func(api.Build) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Build(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -80,15 +80,15 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 func reads(t *testing.T, n *lab.Node, id fsm.JobID) {
 	t.Helper()
 	c := nodeClient(t, n)
-	if text := logText(t, c, id); !strings.Contains(text, "spoken") {
-		t.Errorf("%s shows the log %q", n.Name, text)
-	}
 	var list api.ArtifactList
 	await(t, n.Name+" to know the job's end", func(ctx context.Context) (bool, error) { // it may be a moment behind
 		var err error
 		list, err = c.Artifacts(ctx, id, 0)
 		return err == nil, err
 	})
+	if text := logText(t, c, id); !strings.Contains(text, "spoken") {
+		t.Errorf("%s shows the log %q", n.Name, text)
+	}
 	if len(list.Files) != 1 || list.Files[0].Path != "left" {
 		t.Errorf("%s lists the artifacts %+v", n.Name, list.Files)
 	}

@@ -187,7 +187,7 @@ func twoDie(t *testing.T, l *lab.Lab) {
 	h := hold(t, l, follower(t, l))
 	for attempt := 1; attempt <= 2; attempt++ {
 		h.begun(t, attempt)
-		b, err := h.client.Build(deadline(t, patience), h.build)
+		b, err := h.client.BuildNow(deadline(t, patience), h.build)
 		must(t, err)
 		a := job(t, b, "build").Attempts
 		at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.ID == a[attempt-1].Node })

@@ -37,7 +37,7 @@ jobs:
 	says(t, c, job(t, b, "use").ID, "program", "deep")
 	test := job(t, b, "test").ID
 	for _, n := range l.Nodes {
-		at := nodeClient(t, n)
+		at := caughtUp(t, n, b.ID)
 		list, err := at.Artifacts(deadline(t, patience), test, 0)
 		must(t, err)
 		if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || len(list.Artifacts.Archive.Holders) != 2 || list.Artifacts.ExpireAt.IsZero() {

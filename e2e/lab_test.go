@@ -95,6 +95,15 @@ func nodeClient(t *testing.T, n *lab.Node) *client.Client {
 	return c
 }
 
+// caughtUp is a client of one node whose reads have all that has happened to a build so far.
+func caughtUp(t *testing.T, n *lab.Node, id fsm.BuildID) *client.Client {
+	t.Helper()
+	c := nodeClient(t, n)
+	_, err := c.BuildNow(deadline(t, patience), id) // the client remembers the leader's index
+	must(t, err)
+	return c
+}
+
 // leader waits for the cluster to have one that runs.
 func leader(t *testing.T, l *lab.Lab) *lab.Node {
 	t.Helper()

@@ -176,7 +176,7 @@ func TestWitness(t *testing.T) {
 		}
 	}
 	// It serves the API like any other node, the logs of the others included.
-	c := nodeClient(t, witness)
+	c := caughtUp(t, witness, 1)
 	page, err := c.Builds(deadline(t, patience), client.Filter{Limit: 1})
 	must(t, err)
 	if text := logText(t, c, fsm.JobID{Build: page.Builds[0].ID, Seq: 1}); !strings.Contains(text, "attempt") {

@@ -26,7 +26,7 @@ func TestPartsOfPages(t *testing.T) {
 	t.Run("first", b.with(func(t *testing.T) { firstOfAll(t, l, b, n) }))
 	t.Run("filtered", b.with(func(t *testing.T) { filteredList(t, l, b, n.API) }))
 	t.Run("bars", b.with(func(t *testing.T) { capacityBars(t, l, b, n.API) }))
-	t.Run("api", b.with(func(t *testing.T) { tryAPI(t, l, b, n.API) }))
+	t.Run("api", b.with(func(t *testing.T) { tryAPI(t, nodeClient(t, n), b, n.API) }))
 	t.Run("copy", b.with(func(t *testing.T) { copyButtons(t, b, n) }))
 	b.wantNoProblems()
 	t.Run("signed out", b.with(func(t *testing.T) { revokedWhileItLooks(t, b, n) })) // other nodes turn the page away, too
@@ -119,8 +119,8 @@ func capacityBars(t *testing.T, l *lab.Lab, b *tab, at string) {
 }
 
 // tryAPI reads and writes by the page of the API.
-func tryAPI(t *testing.T, l *lab.Lab, b *tab, at string) {
-	c, r := anyNode(t, l), repository(t)
+func tryAPI(t *testing.T, c *client.Client, b *tab, at string) {
+	r := repository(t)
 	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: sleep 600}]\n"))
 	running(t, c, made.ID, "build")
 	b.do(chromedp.Navigate(at+"/api"), chromedp.WaitVisible("#list-builds"))

@@ -30,8 +30,7 @@ func TestRefresh(t *testing.T) {
 }
 
 // refreshNow has a build's page load itself again, and sets window.refreshed then.
-const refreshNow = `void import(new URL("live.js", document.querySelector("script[src*='build.js']").src))
-  .then((live) => live.refresh()).then(() => { window.refreshed = true; })`
+const refreshNow = `void live.refresh().then(() => { window.refreshed = true; })`
 
 // cutAnswers breaks off the body of all that a page fetches while window.cutting, and counts
 // that in window.cut. Streams of events are left alone.
@@ -52,20 +51,19 @@ func oneStep(t *testing.T, c *client.Client, command string) api.Build {
 	return trigger(t, c, r, commit(t, r, fmt.Sprintf("%ssteps: [{command: %q}]\n", small, command)))
 }
 
-// watchToItsEnd has a build end under its page.
-func watchToItsEnd(t *testing.T, b *tab, c *client.Client, at string) api.Build {
+// openEnded opens the page of a build that has ended. It has no stream, so that refreshNow alone
+// refreshes it.
+func openEnded(t *testing.T, b *tab, c *client.Client, at string) api.Build {
 	t.Helper()
-	made := oneStep(t, c, "sleep 600")
-	running(t, c, made.ID, "build")
+	made := ended(t, c, oneStep(t, c, "true").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", at, made.ID)))
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
-	must(t, err)
-	b.until("the buttons to run it again", `document.querySelector("#actions summary") !== null`)
+	b.do(chromedp.Evaluate(`void import(new URL("live.js", document.querySelector("script[src]").src)).then((module) => { window.live = module; })`, nil))
+	b.until("the script", `window.live !== undefined`)
 	return made
 }
 
 func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, at string) {
-	watchToItsEnd(t, b, c, at)
+	openEnded(t, b, c, at)
 	b.click("#actions summary")
 	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
 	b.until("the refresh", `window.refreshed`)
@@ -75,7 +73,7 @@ func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, at string) {
 }
 
 func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, at string) {
-	made := watchToItsEnd(t, b, c, at)
+	made := openEnded(t, b, c, at)
 	xy := eval[[2]float64](b, `{ const r = document.querySelector("#actions button").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
 	mouse := func(does input.MouseType) chromedp.Action {
 		return input.DispatchMouseEvent(does, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)

@@ -62,7 +62,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 							return false, err
 						}
 					}
-					tt.read(t, nodeClient(t, reader)) // more than once: a log that has just ended is read from where it was written
+					tt.read(t, caughtUp(t, reader, made.ID)) // more than once: a log that has just ended is read from where it was written
 					now, err := os.ReadFile(path)
 					return string(now) == whole, fmt.Errorf("%s has %d bytes: %w", path, len(now), err)
 				})

@@ -17,10 +17,11 @@ export async function refresh() {
   do {
     again = false;
     clearTimeout(retry);
+    let response = null;
     try {
       const url = address(location.pathname + location.search);
       if (index) url.searchParams.set("index", index);
-      const response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
+      response = await fetch(url, { signal: AbortSignal.timeout(answerWithin) });
       if (response.status === 401 && response.url.startsWith(location.origin + "/")) {
         location.assign(location.pathname + location.search); // to sign in
         return;
@@ -31,7 +32,8 @@ export async function refresh() {
       replace(fresh);
     } catch {
       missed();
-      if (follows) retry = setTimeout(refresh, askAgainAfter); // the sign may have been the last
+      const gone = response?.status === 404;
+      if (follows && !gone) retry = setTimeout(refresh, askAgainAfter); // the sign may have been the last
     }
     if (again) await new Promise((done) => setTimeout(done, 100)); // many signs make few pages
   } while (again);

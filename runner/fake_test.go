@@ -376,6 +376,7 @@ type node struct {
 	m      *machine
 	files  *files
 	adjust func(*Config)
+	probe  func() error // in the place of the disk's, unless nil
 
 	r    *Runner
 	stop func() error
@@ -398,6 +399,9 @@ func (n *node) start() {
 	r, err := New(cfg)
 	if err != nil {
 		n.t.Fatal(err)
+	}
+	if n.probe != nil {
+		r.hang.probe = n.probe
 	}
 	n.r = r
 	ctx, cancel := context.WithCancel(context.Background())

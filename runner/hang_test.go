@@ -50,3 +50,38 @@ func TestHangWatch(t *testing.T) {
 		})
 	}
 }
+
+// TestHangingDiskSilences a node only where its job could run elsewhere: alone it would lose
+// the attempt, and gain nothing.
+func TestHangingDiskSilences(t *testing.T) {
+	for name, others := range map[string]bool{"among others": true, "alone": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk, answer := context.WithCancel(t.Context())
+				defer answer()
+				n := newNode(t)
+				n.adjust = func(c *Config) { c.Others = func() bool { return others } }
+				n.probe = func() error { <-disk.Done(); return nil }
+				n.start()
+				a := ref(1, 1, 7)
+				n.leader.want(job(a))
+				n.m.awaitRun(t, a)
+				heardWithin := func(d time.Duration) (heard bool) {
+					n.leader.update(func() { n.leader.beats, n.leader.hellos = 0, nil })
+					time.Sleep(d)
+					n.leader.look(func() { heard = n.leader.beats > 0 || len(n.leader.hellos) > 0 })
+					return heard
+				}
+				time.Sleep(30 * time.Second) // 20 s for it to be noticed
+				if heard := heardWithin(time.Minute); heard == others {
+					t.Errorf("the leader hears of the node: %v, want %v", heard, !others)
+				}
+				answer()
+				if !heardWithin(10 * time.Second) {
+					t.Error("the disk answers, and the node is silent")
+				}
+				n.end()
+			})
+		})
+	}
+}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/runner"
 )
@@ -128,24 +127,6 @@ func (b blobs) send(ctx context.Context, id fsm.NodeID, digest string, from io.R
 		return fmt.Errorf("copy blob to node %s: it answered %s", id, resp.Status)
 	}
 	return nil
-}
-
-// others lists the other live nodes, but for those whose disks would keep who asks them waiting.
-func others(c *cluster.Cluster) []fsm.NodeID {
-	snap, _ := c.Watch()
-	var out []fsm.NodeID
-	for _, m := range snap.Members {
-		if m.State == cluster.Alive && !m.Load.Hangs && m.ID != c.Identity().NodeID {
-			out = append(out, fsm.NodeID(m.ID))
-		}
-	}
-	return out
-}
-
-// ranked lists the other live nodes in an order of the digest's own, so that copies are
-// spread.
-func ranked(c *cluster.Cluster) func(digest string) []fsm.NodeID {
-	return func(digest string) []fsm.NodeID { return fsm.Rank(digest, others(c)) }
 }
 
 // fetchBlob reads a blob from a node that holds it, where at gives its path, or from the

@@ -299,7 +299,7 @@ func (n *node) openWorkshop(ctx context.Context, id cluster.Identity) error {
 		silent: n.dispatcher.Told,
 		full:   func(full bool) { n.load.change(func(l *cluster.Load) { l.Full = full }) },
 		hangs:  func(hangs bool) { n.load.change(func(l *cluster.Load) { l.Hangs = hangs }) },
-		others: func() bool { return len(others(n.cluster)) > 0 },
+		others: func() bool { return others(n.cluster).runJobs() },
 		use:    n.load.use,
 	}, log); err != nil {
 		return err

@@ -55,7 +55,7 @@ type copyPeers struct {
 	sealed  sealedLogs
 }
 
-func (p copyPeers) Alive() []fsm.NodeID { return others(p.cluster) }
+func (p copyPeers) Alive() []fsm.NodeID { return others(p.cluster).ids() }
 
 // tellWithin bounds how long a node may take for one message: a slow one is not to hold
 // up the copies for others.

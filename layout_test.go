@@ -131,6 +131,19 @@ func TestImports(t *testing.T) {
 	}
 }
 
+// TestTreeOfTheReadme has a line for each package at the top: a newcomer goes by it.
+func TestTreeOfTheReadme(t *testing.T) {
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dir := range mayImport {
+		if !strings.Contains(dir, "/") && !strings.Contains(string(readme), "\n"+dir+"/ ") {
+			t.Errorf("README.md: the tree has no line for %s/", dir)
+		}
+	}
+}
+
 func TestOnePackageComment(t *testing.T) {
 	comments := make(map[string][]string)
 	sources(t, func(dir, file string, f *ast.File, _ *token.FileSet) {

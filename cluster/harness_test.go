@@ -218,18 +218,24 @@ func (n *node) mustApply(text string) {
 // leaderOf waits until all nodes agree on a leader, and returns it.
 func leaderOf(t testing.TB, within time.Duration, nodes ...*node) *node {
 	t.Helper()
-	var id string
+	limit := time.After(within)
+	first, firstChanged := nodes[0].Watch()
 	for i := 0; i < len(nodes); {
-		nodes[i].until("a leader that all agree on", within, func(s Snapshot) bool { return s.HasLeader })
-		s, _ := nodes[i].Watch()
-		if i > 0 && s.Leader.ID != id {
-			id, i = "", 0
-			time.Sleep(time.Millisecond)
+		s, changed := nodes[i].Watch()
+		if first.HasLeader && s.HasLeader && s.Leader.ID == first.Leader.ID {
+			i++
 			continue
 		}
-		id = s.Leader.ID
-		i++
+		select {
+		case <-firstChanged:
+		case <-changed:
+		case <-limit:
+			t.Fatalf("no leader that all agree on within %v: one has %s, another %s", within, describe(first), describe(s))
+		}
+		first, firstChanged = nodes[0].Watch()
+		i = 0
 	}
+	id := first.Leader.ID
 	for _, n := range nodes {
 		if n.nodeID == id {
 			return n

@@ -217,7 +217,7 @@ func (w *world) deliver(t *rapid.T, want link.Wanted) {
 
 func (w *world) pick(t *rapid.T) fsm.AttemptRef {
 	if len(w.have) == 0 {
-		t.Skip("nothing here")
+		t.Skip("nothing here") // the action, not the test: rapid draws another
 	}
 	return rapid.SampledFrom(sorted(w.have)).Draw(t, "attempt")
 }

@@ -13,9 +13,6 @@ import (
 // TestEndlessOutput prints a gigabyte, in lines and without any, here and from a
 // satellite.
 func TestEndlessOutput(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes seconds")
-	}
 	j := newJob(t, "yes 0123456789012345678901234567890123456789 | head -c 1000000000", "head -c 1000000000 /dev/zero", "head -c 300000000 /dev/zero", "echo later")
 	child := j.withSatellite()
 	j.task.Steps[2].Satellite = "sat"

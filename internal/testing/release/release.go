@@ -1,0 +1,120 @@
+// Package release gives tests the source tree and the binary of an earlier commit of narwhal.
+//
+// Both are made once per machine from the checkout's git history and kept in $NARWHAL_CACHE.
+// A cached tree or binary is complete: it is renamed into place after it has been written.
+package release
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Commit is the full hash of a commit in narwhal's history.
+type Commit string
+
+const (
+	// First is the first release, with state version 5. Compatibility is checked against it
+	// for ever: add a constant for a later release, and never change this one.
+	First Commit = "9c40280164ec725b7fbee56b83d06cd0551ecce2"
+
+	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that
+	// a leader holds back commands which a node cannot apply.
+	BeforeStateVersion5 Commit = "a86691425cd220c031a4d8babdccfa8c59189e02"
+)
+
+// Version is the version that the commit's binary reports.
+func (c Commit) Version() string { return "commit-" + string(c[:7]) }
+
+// Tree returns the directory with the commit's files. The caller must not modify it.
+func (c Commit) Tree(ctx context.Context) (string, error) {
+	return c.cached("tree", func(tmp string) error {
+		root, err := run(ctx, "", "git", "rev-parse", "--show-toplevel")
+		if err != nil {
+			return err
+		}
+		archive := tmp + ".tar"
+		defer os.Remove(archive)
+		if _, err := run(ctx, root, "git", "archive", "-o", archive, string(c)); err != nil {
+			return fmt.Errorf(`%w; if this is a shallow clone, run "git fetch --unshallow"`, err)
+		}
+		if err := os.Mkdir(tmp, 0o755); err != nil {
+			return err
+		}
+		_, err = run(ctx, tmp, "tar", "-xf", archive)
+		return err
+	})
+}
+
+// Binary returns the path of the commit's statically linked narwhal.
+func (c Commit) Binary(ctx context.Context) (string, error) {
+	tree, err := c.Tree(ctx)
+	if err != nil {
+		return "", err
+	}
+	return c.cached("narwhal", func(tmp string) error {
+		_, err := run(ctx, tree, "go", "build", "-buildvcs=false", "-tags", "disable_grpc_modules",
+			"-ldflags", "-X main.version="+c.Version(), "-o", tmp, "./cmd/narwhal")
+		return err
+	})
+}
+
+// cached returns the path of a cache entry. If the entry is missing, create writes it to a
+// temporary path first. A file lock makes concurrent test processes wait for one another.
+func (c Commit) cached(name string, create func(tmp string) error) (string, error) {
+	dir, err := c.cacheDir()
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, name)
+	lock, err := os.Create(path + ".lock")
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	tmp := path + ".tmp"
+	if err := os.RemoveAll(tmp); err != nil {
+		return "", err
+	}
+	if err := create(tmp); err != nil {
+		return "", fmt.Errorf("create %s of %s: %w", name, c.Version(), err)
+	}
+	return path, os.Rename(tmp, path)
+}
+
+func (c Commit) cacheDir() (string, error) {
+	cache := os.Getenv("NARWHAL_CACHE")
+	if cache == "" {
+		user, err := os.UserCacheDir()
+		if err != nil {
+			return "", err
+		}
+		cache = filepath.Join(user, "narwhal")
+	}
+	dir := filepath.Join(cache, "commits", string(c))
+	return dir, os.MkdirAll(dir, 0o755)
+}
+
+// run runs a command in dir and returns its output.
+func run(ctx context.Context, dir, name string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(stderr.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}

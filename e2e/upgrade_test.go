@@ -8,9 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,53 +15,18 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/release"
 )
 
-var commitPattern = regexp.MustCompile(`(?m)^[0-9a-f]{40}$`)
-
-// previous is the binary of the commit in testdata/previous.txt, and its version. It is
-// built once a machine.
-func previous(t *testing.T) (path, version string) {
+// binaryOf returns the path of the binary of an earlier commit.
+func binaryOf(t *testing.T, c release.Commit) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("testdata", "previous.txt"))
+	path, err := c.Binary(deadline(t, 5*patience))
 	must(t, err)
-	sha := string(commitPattern.Find(text))
-	if sha == "" {
-		t.Fatal("testdata/previous.txt names no commit")
-	}
-	version = "previous-" + sha[:12]
-	cache, err := os.UserCacheDir()
-	must(t, err)
-	dir := filepath.Join(cache, "narwhal", "previous")
-	path = filepath.Join(dir, version)
-	if _, err := os.Stat(path); err == nil {
-		return path, version
-	}
-	must(t, os.MkdirAll(dir, 0o700))
-	tree := t.TempDir()
-	ctx := deadline(t, 5*patience)
-	sh := func(in io.Reader, name string, args ...string) {
-		t.Helper()
-		cmd := exec.CommandContext(ctx, name, args...)
-		cmd.Dir, cmd.Stdin, cmd.Env = tree, in, append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s %s: %v: %s", name, strings.Join(args, " "), err, out)
-		}
-	}
-	here, err := os.Getwd()
-	must(t, err)
-	archive := filepath.Join(tree, "tree.tar")
-	out, err := exec.CommandContext(ctx, "git", "-C", filepath.Dir(here), "archive", "-o", archive, sha).CombinedOutput()
-	if err != nil {
-		t.Fatalf("commit %s is wanted, from which this one is upgraded, and a clone that is not shallow has it: git archive: %v: %s", sha, err, out)
-	}
-	sh(nil, "tar", "-xf", archive)
-	built := filepath.Join(tree, "narwhal.built")
-	sh(nil, "go", "build", "-ldflags", "-X main.version="+version, "-o", built, "./cmd/narwhal")
-	copyFile(t, path, built) // whole or not at all: others may look for it too
-	return path, version
+	return path
 }
 
 // ticks is a file of one job on a node that prints a line again and again until it is
@@ -79,15 +41,15 @@ steps:
 
 var totalPattern = regexp.MustCompile(`(?m)^total (\d+)$`)
 
-// TestRollingUpgrade replaces the binary of the last release by this one, node by node,
-// while a job runs on each and others come: all end as they would have, at their first
-// attempt and with whole logs, and all nodes have the same state.
+// TestRollingUpgrade upgrades a cluster from the first release, node by node, while a job runs
+// on each node and new builds arrive. Every job passes at its first attempt with a complete
+// log, and all nodes end with the same state.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	old, version := previous(t)
+	old, version := binaryOf(t, release.First), release.First.Version()
 	l, e := dockerCluster(t, lab.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
 	c, r := anyNode(t, l), repository(t)
-	knows := stateVersion(t, l.Nodes[0]) // the most that the old nodes can apply, once all are in
+	knows := supportedStateVersion(t, l.Nodes[0])
 	quickly := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
 	var long []api.Build
 	for _, n := range l.Nodes {
@@ -129,10 +91,7 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		between = append(between, b)
 	}
-	await(t, "what is new to begin", func(context.Context) (bool, error) {
-		v := stateVersion(t, l.Nodes[0])
-		return v == fsm.StateVersion, fmt.Errorf("the state has version %d", v)
-	})
+	awaitStateVersion(t, l, fsm.StateVersion)
 	c = anyNode(t, l)
 	for _, b := range long {
 		j := running(t, c, b.ID, "build")
@@ -165,6 +124,111 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 	}
 	sameState(t, l)
+}
+
+// TestUpgradeHoldsBackNewCommands upgrades a cluster whose nodes have a lower state version. While
+// one old node holds the Raft log, running or not, the new leader must not propose RaiseVersion:
+// the old node would stop at that entry. The new rules take effect after the last upgrade.
+func TestUpgradeHoldsBackNewCommands(t *testing.T) {
+	t.Parallel()
+	l := cluster(t, lab.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
+	old := l.Nodes[2]
+	oldVersion := supportedStateVersion(t, old)
+	if oldVersion >= fsm.StateVersion {
+		t.Fatalf("the old binary has state version %d, want less than %d", oldVersion, fsm.StateVersion)
+	}
+	awaitStateVersion(t, l, oldVersion)
+	wantHeldBack := func(when string, reader *lab.Node) {
+		t.Helper()
+		led := leader(t, l)
+		if led == old {
+			t.Fatalf("%s: the old node is the leader", when)
+		}
+		passes(t, led) // a leader tries to raise the version as soon as it is elected
+		if v := stateVersion(t, led); v != oldVersion {
+			t.Fatalf("%s: the state has version %d, want %d", when, v, oldVersion)
+		}
+		if !retryReplacesPush(t, reader) {
+			t.Fatalf("%s: %s applies a rule of state version 5", when, reader.Name)
+		}
+	}
+
+	upgrade(t, l, l.Nodes[0])
+	upgrade(t, l, l.Nodes[1])
+	must(t, old.Stop())
+	wantHeldBack("with the old node stopped", another(t, l, old))
+	must(t, old.Start(deadline(t, patience)))
+	settle(t, l)
+	wantHeldBack("with the old node running", old)
+	if !old.Running() || len(old.Ends()) > 0 {
+		t.Fatalf("the old node has exited: %v", old.Ends())
+	}
+
+	upgrade(t, l, old)
+	awaitStateVersion(t, l, fsm.StateVersion)
+	if retryReplacesPush(t, old) {
+		t.Error("the rules of the old state version still apply after the last upgrade")
+	}
+	sameState(t, l)
+}
+
+// upgrade restarts a node with the binary under test.
+func upgrade(t *testing.T, l *lab.Lab, n *lab.Node) {
+	t.Helper()
+	must(t, n.Stop())
+	n.Binary = binary
+	must(t, n.Start(deadline(t, patience)))
+	settle(t, l)
+}
+
+// retryReplacesPush reports whether, in the state of node n, a retried build cancels a running
+// push in its concurrency group. It does below state version 5, and waits for the push since then.
+func retryReplacesPush(t *testing.T, n *lab.Node) bool {
+	t.Helper()
+	const head = small + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
+	c, r := nodeClient(t, n), repository(t)
+	first := trigger(t, c, r, commit(t, r, head+"steps: [{command: 'true'}]\n"))
+	wantStatus(t, ended(t, c, first.ID), fsm.Passed)
+	push := trigger(t, c, r, commit(t, r, head+"steps: [{command: sleep 600}]\n"))
+	running(t, c, push.ID, "build")
+	retry, err := c.RetryBuild(deadline(t, patience), first.ID, client.NewKey())
+	must(t, err)
+	until(t, c, retry.ID, "it is planned", func(b api.Build) bool {
+		_, planned := find(b, "build")
+		return planned
+	})
+	push, err = c.Build(deadline(t, patience), push.ID)
+	must(t, err)
+	replaced := job(t, push, "build").CanceledBy != ""
+	if !replaced {
+		_, err = c.CancelBuild(deadline(t, patience), push.ID)
+		must(t, err)
+	}
+	wantStatus(t, ended(t, c, retry.ID), fsm.Passed)
+	return replaced
+}
+
+// supportedStateVersion returns the highest state version that a running node says it can apply.
+func supportedStateVersion(t *testing.T, n *lab.Node) uint {
+	t.Helper()
+	nodes, err := nodeClient(t, n).Nodes(deadline(t, patience))
+	must(t, err)
+	at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
+	if at < 0 {
+		t.Fatalf("%s does not list itself: %+v", n.Name, nodes)
+	}
+	return uint(nodes[at].StateVersion)
+}
+
+// awaitStateVersion waits until the state of every node has the given version.
+func awaitStateVersion(t *testing.T, l *lab.Lab, want uint) {
+	t.Helper()
+	for _, n := range l.Nodes {
+		await(t, fmt.Sprintf("state version %d on %s", want, n.Name), func(context.Context) (bool, error) {
+			v := stateVersion(t, n)
+			return v == want, fmt.Errorf("the state has version %d", v)
+		})
+	}
 }
 
 // awaitVersions waits until that many nodes run the old version as `narwhal nodes` shows

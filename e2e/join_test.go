@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -76,20 +77,26 @@ func othersToken(t *testing.T, ours, theirs *lab.Lab) {
 	unharmed(t, theirs)
 }
 
-// turnedAway starts a node of one cluster that is to join another, which refuses it. The node
-// asks once, for some seconds: a host that is too busy to answer by then it goes on without,
-// and is asked at the next start.
-func turnedAway(t *testing.T, n *lab.Node) {
+// turnedAway starts a node that is told to join a host of another cluster, which rejects it. The
+// node ignores a host that does not complete the handshake in time. It is started again only if
+// the host was measured to be paused.
+func turnedAway(t *testing.T, n, host *lab.Node) {
 	t.Helper()
+	const hostsShare = time.Second // of the two seconds that both sides have for the handshake
 	for ctx := deadline(t, patience); ; must(t, n.Stop()) {
 		from, ignored := len(n.Log()), false
+		longestPause := measurePauses(t, host)
 		must(t, n.Launch())
 		must(t, lab.Await(ctx, n.Name+" to be turned away", func(context.Context) (bool, error) {
 			ignored = strings.Contains(n.Log()[from:], "going on without")
 			return ctx.Err() == nil && (ignored || !n.Running()), nil
 		}))
+		pause := longestPause()
 		if !ignored {
 			break
+		}
+		if pause <= hostsShare {
+			t.Fatalf("%s ignored its host, which was paused for at most %s", n.Name, pause)
 		}
 	}
 	wantExit(t, n, 78, "another cluster")
@@ -101,7 +108,7 @@ func othersDirectory(t *testing.T, ours, theirs *lab.Lab) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
 	n.Args = []string{"--join", ours.Nodes[0].Cluster(), "--token-file", ours.Nodes[0].JoinToken()}
-	turnedAway(t, n)
+	turnedAway(t, n, ours.Nodes[0])
 	n.Args = nil
 	must(t, n.Start(deadline(t, patience)))
 	unharmed(t, ours)
@@ -115,7 +122,7 @@ func twoClusters(t *testing.T, ours, theirs *lab.Lab) {
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
-		turnedAway(t, n)
+		turnedAway(t, n, pair[1-i])
 		n.Args = nil
 		must(t, n.Start(deadline(t, patience)))
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -184,23 +183,31 @@ func halfDeafLeader(t *testing.T, l *lab.Lab) {
 	})
 }
 
-// staysLeader has something happen to a cluster that is no reason to elect, and gives the term
-// that builds then pass in. A machine that is too busy may take a leader's lease all the same: one
-// time of three has to be without, which a cluster that elects for it never is.
-func staysLeader(t *testing.T, l *lab.Lab, happens func(led *lab.Node) (term uint64)) {
+// staysLeader checks that a fault causes no election. The fault returns the term of a build that
+// passed under it. An election proves nothing if a node was measured to be paused for long enough
+// to cost the leader its lease; only then is the fault repeated.
+func staysLeader(t *testing.T, l *lab.Lab, fault func(led *lab.Node) (term uint64)) {
 	t.Helper()
-	var terms []string
+	const (
+		lease = patientHeartbeat / 2 // counted from the last Raft heartbeat
+		beat  = patientHeartbeat / 5 // the longest interval between Raft heartbeats
+	)
 	for range 3 {
+		longestPause := measurePauses(t, l.Nodes...)
 		led := leader(t, l)
 		before := passes(t, led)
-		after := happens(led)
+		after := fault(led)
+		pause := longestPause()
 		if after == before {
 			return
 		}
-		terms = append(terms, fmt.Sprintf("from %d to %d", before, after))
+		if beat+pause <= lease {
+			t.Fatalf("the term went from %d to %d, and no node was paused for more than %s", before, after, pause)
+		}
+		t.Logf("the term went from %d to %d after a pause of %s", before, after, pause)
 		settle(t, l)
 	}
-	t.Errorf("the term went %s", strings.Join(terms, ", then "))
+	t.Error("each of three runs had an election and a pause longer than the leader's lease")
 }
 
 // lasts has builds pass for as long as many elections would take, and gives the last one's term.

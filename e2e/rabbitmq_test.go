@@ -21,6 +21,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"golang.org/x/sync/errgroup"
@@ -363,9 +364,13 @@ func (b *brokered) once(t *testing.T, shas []string) {
 // unacknowledged, and then kills it.
 func (b *brokered) leaderDies(t *testing.T) {
 	ch := b.channel(t)
-	for range 3 { // the broker gives up who is silent for 20 s, and a busy machine may take as long
+	// After its heartbeat timeout the broker drops the stopped leader and redelivers the messages.
+	// The test is repeated only if the leader was stopped for that long.
+	const brokerTimeout = 10 * time.Second
+	for range 3 {
 		leads, other := leader(t, b.Lab), follower(t, b.Lab)
 		shas := b.commits(t, 12)
+		stopped := time.Now()
 		must(t, leads.Signal(syscall.SIGSTOP))
 		must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas))
 		await(t, "the broker to have sent all to the leader", func(context.Context) (bool, error) {
@@ -375,12 +380,16 @@ func (b *brokered) leaderDies(t *testing.T) {
 		list, err := nodeClient(t, other).Builds(deadline(t, patience), client.Filter{Limit: 200})
 		must(t, err)
 		unread := !slices.ContainsFunc(list.Builds, func(x api.Build) bool { return slices.Contains(shas, x.SHA) })
+		pause := time.Since(stopped)
 		must(t, leads.Kill())
 		b.once(t, shas)
 		must(t, leads.Start(deadline(t, patience)))
 		settle(t, b.Lab)
 		if unread {
 			return
+		}
+		if pause <= brokerTimeout {
+			t.Fatalf("messages sent to the stopped leader were built although it was stopped for only %s", pause)
 		}
 	}
 	t.Error("what only the stopped leader can have is built each time")

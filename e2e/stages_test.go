@@ -12,18 +12,23 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/link"
 )
+
+// stagesLease is --lost-after in TestStages.
+const stagesLease = 30 * time.Second
 
 // TestStages kills and stops the leader, a follower and the node that runs jobs, each while
 // there is a build at every stage of its life. All end as if nothing had been, once.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", "30s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
+	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
 	for whom, role := range []string{"the leader", "a follower", "the runner"} {
 		t.Run(role+" is killed", func(t *testing.T) { strike(t, l, syscall.SIGKILL, whom) })
 		t.Run(role+" is stopped", func(t *testing.T) { strike(t, l, syscall.SIGSTOP, whom) })
@@ -43,6 +48,7 @@ func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
 	}
 	before := buildsNow(t, l)
 	p := &parade{client: nodeClient(t, asked), repo: repository(t), ran: newLedger(t), signs: t.TempDir()}
+	longestPause := measurePauses(t, runs)
 	p.arrange(t, runs, led, others[0])
 
 	if s == syscall.SIGKILL {
@@ -72,9 +78,15 @@ func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
 		must(t, struck.Signal(syscall.SIGCONT))
 	}
 	settle(t, l)
+	// arrange stops the runner for a moment. Its lease counts from the last heartbeat before that.
+	lost := []*lab.Node{struck}
+	if pause := longestPause(); struck != runs && link.DefaultBeat+pause > stagesLease {
+		t.Logf("%s was paused for %s, so its lease may have expired", runs.Name, pause)
+		lost = append(lost, runs)
+	}
 	for _, stage := range p.builds {
 		before = append(before, stage.build)
-		p.judge(t, stage, []*lab.Node{struck, runs}) // a busy machine may lose a node that has only rested
+		p.judge(t, stage, lost)
 	}
 	wantBuilds(t, l, before)
 }

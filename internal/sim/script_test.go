@@ -39,10 +39,16 @@ func TestScripts(t *testing.T) {
 // bug that it names, and find nothing without it.
 func TestScriptsOnOtherSeeds(t *testing.T) {
 	const others = 30
-	eachScript(t, func(t *testing.T, _, head, _ string) {
+	eachScript(t, func(t *testing.T, file, head, _ string) {
 		opt := parse(t, head)
+		opt.Script = filepath.Base(file)
 		if len(opt.Events) == 0 {
 			return // it is the story of its seed
+		}
+		if *seed != 0 {
+			opt.Bugs = Bugs{}
+			replay(t, opt)
+			return
 		}
 		planted, found := opt.Bugs, []uint64(nil)
 		for opt.Seed = *first; opt.Seed < *first+others; opt.Seed++ {

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // -seed has it again, told step by step.
 func TestSeeds(t *testing.T) {
 	if *seed != 0 {
-		replay(t)
+		replay(t, Options{})
 		return
 	}
 	sum := run(t)
@@ -78,8 +78,9 @@ func run(t *testing.T) (sum Result) {
 	return sum
 }
 
-func replay(t *testing.T) {
-	opt := Options{Seed: *seed, Trace: os.Stdout}
+// replay runs opt with the seed of the -seed flag, and prints the trace.
+func replay(t *testing.T, opt Options) {
+	opt.Seed, opt.Trace = *seed, os.Stdout
 	if *bug != "" {
 		plant(&opt.Bugs, *bug)
 	}
@@ -121,4 +122,29 @@ func TestFailureSaysHowToReplay(t *testing.T) {
 	if !errors.As(err, &again) || *again != *found {
 		t.Errorf("found %v\nand then %v", found, err)
 	}
+}
+
+// A script has its own faults, so TestSeeds does not repeat its failure.
+func TestScriptFailureNamesScript(t *testing.T) {
+	w := &world{opt: Options{Seed: 7, Script: "story.txt"}}
+	w.fail("an invariant does not hold")
+	const want = "\nreplay: go test ./internal/sim -run 'TestScriptsOnOtherSeeds/^story.txt$' -seed 7 -v"
+	if got := w.failure.Error(); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want the suffix %q", got, want)
+	}
+}
+
+type panickingWriter struct{}
+
+func (panickingWriter) Write([]byte) (int, error) { panic("planted panic") }
+
+func TestPanicSaysHowToReplay(t *testing.T) {
+	defer func() {
+		const want = "seed 7: planted panic\nreplay: go test ./internal/sim -run TestSeeds -seed 7 -v"
+		if got := recover(); got != want {
+			t.Errorf("got the panic %q, want %q", got, want)
+		}
+	}()
+	_, err := Run(Options{Seed: 7, Trace: panickingWriter{}})
+	t.Errorf("Run returned %v", err)
 }

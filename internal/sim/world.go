@@ -23,6 +23,7 @@ type Options struct {
 	Faults time.Duration
 	Calm   bool
 	Events []Event
+	Script string // the file in testdata that these options come from, if any
 }
 
 // DefaultFaults is how long things go wrong in a run, before all is mended.
@@ -33,11 +34,21 @@ type Failure struct {
 	Seed uint64
 	At   time.Duration // virtual
 	What string
+
+	Replay string // the command that repeats the run, without planted bugs
 }
 
-// Error says what to run to see it again.
+// Error returns the violation and, on a line of its own, the command that repeats the run.
 func (f *Failure) Error() string {
-	return fmt.Sprintf("seed %d, after %s: %s\nreplay: go test ./internal/sim -run TestSeeds -seed %d -v", f.Seed, f.At, f.What, f.Seed)
+	return fmt.Sprintf("seed %d, after %s: %s\nreplay: %s", f.Seed, f.At, f.What, f.Replay)
+}
+
+// replayCommand returns the command that repeats the run with a trace.
+func (o Options) replayCommand() string {
+	if o.Script != "" {
+		return fmt.Sprintf("go test ./internal/sim -run 'TestScriptsOnOtherSeeds/^%s$' -seed %d -v", o.Script, o.Seed)
+	}
+	return fmt.Sprintf("go test ./internal/sim -run TestSeeds -seed %d -v", o.Seed)
 }
 
 const (
@@ -109,8 +120,13 @@ type member struct {
 }
 
 // Run runs a cluster through its faults and back to rest. The error is a
-// *Failure.
+// *Failure. If the run panics, the seed and the command that repeats it are added to the panic.
 func Run(opt Options) (Result, error) {
+	defer func() {
+		if p := recover(); p != nil {
+			panic(fmt.Sprintf("seed %d: %v\nreplay: %s", opt.Seed, p, opt.replayCommand()))
+		}
+	}()
 	if opt.Faults == 0 {
 		opt.Faults = DefaultFaults
 	}
@@ -158,7 +174,7 @@ func (w *world) until(done func() bool) {
 // fail notes the first invariant that does not hold; the run ends with it.
 func (w *world) fail(format string, args ...any) {
 	if w.failure == nil {
-		w.failure = &Failure{Seed: w.opt.Seed, At: w.now, What: fmt.Sprintf(format, args...)}
+		w.failure = &Failure{Seed: w.opt.Seed, At: w.now, What: fmt.Sprintf(format, args...), Replay: w.opt.replayCommand()}
 		w.logf("FAIL %s", w.failure.What)
 	}
 }

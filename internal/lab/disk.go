@@ -177,20 +177,32 @@ func (d *Disk) Close() error {
 	return errors.Join(err, syscall.Unmount(d.dir, syscall.MNT_DETACH)) // the server may not have closed all of its files
 }
 
-// lose takes back all writes, and does some of them again.
-func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
+// undo reverts the unsynced writes, last first, and returns those that it reverted. It stops at a
+// truncation whose space has been reused: a file system reuses space only once that is durable.
+func (u *unsynced) undo() ([]write, error) {
 	for i := len(u.writes) - 1; i >= 0; i-- {
 		w := u.writes[i]
-		if len(w.before) > 0 {
-			if _, err := u.file.WriteAt(w.before, w.at); err != nil {
-				return lost, err
-			}
+		_, err := u.file.WriteAt(w.before, w.at)
+		if w.data == nil && errors.Is(err, syscall.ENOSPC) {
+			return u.writes[i+1:], u.file.Truncate(w.cut)
+		}
+		if err != nil {
+			return nil, err
 		}
 		if err := u.file.Truncate(w.length); err != nil {
-			return lost, err
+			return nil, err
 		}
 	}
-	for _, w := range u.writes {
+	return u.writes, nil
+}
+
+// lose reverts the unsynced writes and repeats some of them.
+func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
+	undone, err := u.undo()
+	if err != nil {
+		return 0, err
+	}
+	for _, w := range undone {
 		if random.IntN(2) == 0 {
 			lost++
 			continue
@@ -200,7 +212,9 @@ func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
 		} else {
 			_, err = u.file.WriteAt(w.data, w.at)
 		}
-		if err != nil {
+		if errors.Is(err, syscall.ENOSPC) { // its space was taken after the undo
+			lost++
+		} else if err != nil {
 			return lost, err
 		}
 	}

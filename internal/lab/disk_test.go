@@ -126,3 +126,25 @@ func TestDiskWithoutRoom(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A truncation whose space has been reused cannot be undone, so it survives a power loss.
+func TestPowerLossAfterTruncationOnFullDisk(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	d, err := NewDisk(t.TempDir())
+	must(err)
+	defer func() { must(d.Close()) }()
+	path := filepath.Join(d.Path, "file")
+	must(os.WriteFile(path, bytes.Repeat([]byte("x"), 1<<16), 0o600))
+	must(os.Truncate(path, 3))
+	must(d.Fill())
+	_, err = d.CutPower(rand.New(rand.NewPCG(1, 0)))
+	must(err)
+	if got, err := os.ReadFile(path); err != nil || string(got) != "xxx" {
+		t.Errorf("the file has %d bytes, want 3: %v", len(got), err)
+	}
+}

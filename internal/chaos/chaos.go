@@ -14,9 +14,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,6 +33,15 @@ type Config struct {
 	Say  func(format string, args ...any)
 }
 
+// Command returns the command that repeats the faults and the load of this configuration.
+func (c Config) Command() string {
+	command := fmt.Sprintf("make chaos SEED=%d MINUTES=%d", c.Seed, c.For/time.Minute)
+	if len(c.Only) > 0 {
+		command += fmt.Sprintf(" FAULTS=%q", strings.Join(c.Only, " "))
+	}
+	return command
+}
+
 // calm is how long the cluster may take to end all builds once the faults are over, and
 // leftover how long until nothing is left of them.
 const (
@@ -41,27 +49,32 @@ const (
 	leftover = 3 * time.Minute
 )
 
-// Report is what came of it. All but the first four are to be 0.
+// Report is the result of a run. The first group of fields describes the run; the counts in
+// the second group are violations and must be 0.
 type Report struct {
-	Builds   int            // that were accepted
-	Canceled int            // of them, on request
-	GivenUp  int            // ended for the loss of nodes: quarantined, or on_node_loss: fail
-	Faults   map[string]int // by kind
+	Builds       int            // accepted builds
+	Canceled     int            // builds canceled on request
+	GivenUp      int            // builds ended by node loss: quarantined, or on_node_loss: fail
+	GivenUpLimit int            // the highest GivenUp that the faults explain; more counts as Lost
+	LostAttempts int            // attempts lost with their node, whose logs were checked
+	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
+	Faults       map[string]int // by kind
 
-	Lost      int // builds that did not end, or not as they should
-	Doubled   int // builds nobody asked for, jobs with two results, attempts that ran twice
-	Broken    int // logs that are not whole and in order
-	Unlinear  int // builds of whom clients saw what no order of events explains
-	Diverged  int // voters whose state is another than the leader's
-	Leftovers int // processes and folders of attempts that are over
-	Crashed   int // narwhal processes that ended by themselves
+	Lost       int // builds that did not end, or not as they should
+	Doubled    int // builds nobody asked for, jobs with two results, attempts that ran twice
+	Broken     int // logs that are not whole and in order
+	Unreadable int // logs of lost attempts that could not be read
+	Unlinear   int // builds of whom clients saw what no order of events explains
+	Diverged   int // voters whose state is another than the leader's
+	Leftovers  int // processes and folders of attempts that are over
+	Crashed    int // narwhal processes that ended by themselves
 
 	Findings []string // each of them in words
 }
 
 // Kept reports whether every promise was kept.
 func (r *Report) Kept() bool {
-	return r.Lost+r.Doubled+r.Broken+r.Unlinear+r.Diverged+r.Leftovers+r.Crashed == 0
+	return r.Lost+r.Doubled+r.Broken+r.Unreadable+r.Unlinear+r.Diverged+r.Leftovers+r.Crashed == 0
 }
 
 // finding counts what went wrong, and says it.
@@ -76,7 +89,8 @@ func (r *Report) String() string {
 	for _, kind := range slices.Sorted(maps.Keys(r.Faults)) {
 		text += fmt.Sprintf(", %s %d", kind, r.Faults[kind])
 	}
-	return fmt.Sprintf("builds %d, canceled %d, given up with their nodes %d%s", r.Builds, r.Canceled, r.GivenUp, text)
+	return fmt.Sprintf("builds %d, canceled %d, given up %d (limit %d); lost attempts %d, incomplete logs %d, unreadable logs %d%s",
+		r.Builds, r.Canceled, r.GivenUp, r.GivenUpLimit, r.LostAttempts, r.Incomplete, r.Unreadable, text)
 }
 
 // Run lets the faults loose, waits until the cluster has come to rest, and judges. Its
@@ -107,8 +121,16 @@ func run(ctx context.Context, config Config, r *Report) error {
 	defer quit()
 	group.Go(func() error { return load.run(inner, sender) })
 	striker := newStriker(config)
-	group.Go(func() error { return striker.run(inner) })
-	err = group.Wait()
+	var faultErr error
+	group.Go(func() error {
+		if faultErr = striker.run(inner); faultErr != nil {
+			quit() // the fault was not undone, so the cluster may never respond
+		}
+		return faultErr
+	})
+	if err = group.Wait(); faultErr != nil {
+		return faultErr
+	}
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
@@ -124,16 +146,5 @@ func run(ctx context.Context, config Config, r *Report) error {
 		return err
 	}
 	config.Say("judging")
-	return newJudge(config, load, r).all(ctx) // thousands of logs take their time
-}
-
-// ledger is the file that steps write down in that they run.
-func (c Config) ledger() string { return filepath.Join(c.Dir, "ran") }
-
-func (c Config) readLedger() (map[string]int, error) {
-	data, err := os.ReadFile(c.ledger())
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, err
-	}
-	return countLines(data), nil
+	return newJudge(config, load, striker.timeline, r).all(ctx) // thousands of logs take their time
 }

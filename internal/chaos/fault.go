@@ -53,24 +53,25 @@ type fault struct {
 	whom   []role
 	lasts  time.Duration // at most
 	weight int
+	effect effect
 	strike strike
 }
 
 // faults are all there are.
 var faults = []fault{
-	{kind: "kill", whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 6, strike: kill((*lab.Node).Kill)},
-	{kind: "crash", whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 3, strike: crash},
-	{kind: "terminate", whom: []role{leader, voter, runner}, lasts: 3 * time.Second, weight: 2, strike: kill((*lab.Node).Stop)},
-	{kind: "blackout", whom: []role{everyone}, lasts: 2 * time.Second, weight: 1, strike: blackout},
-	{kind: "freeze", whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 4, strike: freeze},
-	{kind: "isolate", whom: []role{leader, voter, runner}, lasts: 12 * time.Second, of: roads, weight: 4, strike: isolate},
-	{kind: "deafen", whom: []role{leader, voter}, lasts: 10 * time.Second, of: roads, weight: 2, strike: deafen},
-	{kind: "lose_10", whom: []role{everyone}, lasts: 10 * time.Second, of: roads, weight: 1, strike: lose(0.1)},
-	{kind: "lose_30", whom: []role{everyone}, lasts: 10 * time.Second, of: roads, weight: 1, strike: lose(0.3)},
+	{kind: "kill", effect: exited, whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 6, strike: kill((*lab.Node).Kill)},
+	{kind: "crash", effect: powerLost, whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 3, strike: crash},
+	{kind: "terminate", effect: exited, whom: []role{leader, voter, runner}, lasts: 3 * time.Second, weight: 2, strike: kill((*lab.Node).Stop)},
+	{kind: "blackout", effect: powerLost, whom: []role{everyone}, lasts: 2 * time.Second, weight: 1, strike: blackout},
+	{kind: "freeze", effect: paused, whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 4, strike: freeze},
+	{kind: "isolate", effect: unreachable, whom: []role{leader, voter, runner}, lasts: 12 * time.Second, of: roads, weight: 4, strike: isolate},
+	{kind: "deafen", effect: unreachable, whom: []role{leader, voter}, lasts: 10 * time.Second, of: roads, weight: 2, strike: deafen},
+	{kind: "lose_10", effect: unreachable, whom: []role{everyone}, lasts: 10 * time.Second, of: roads, weight: 1, strike: lose(0.1)},
+	{kind: "lose_30", effect: unreachable, whom: []role{everyone}, lasts: 10 * time.Second, of: roads, weight: 1, strike: lose(0.3)},
 	{kind: "clock_ahead", of: machines, whom: []role{leader, voter, runner}, lasts: 20 * time.Second, weight: 2, strike: setClock(time.Hour)},
 	{kind: "clock_behind", of: machines, whom: []role{leader, voter, runner}, lasts: 20 * time.Second, weight: 2, strike: setClock(-time.Hour)},
 	{kind: "slow_disk", of: machines, whom: []role{leader, voter, runner}, lasts: 10 * time.Second, weight: 2, strike: slowDisk},
-	{kind: "full_disk", of: machines, whom: []role{leader, voter, runner}, lasts: 20 * time.Second, weight: 2, strike: fillDisk},
+	{kind: "full_disk", effect: diskFull, of: machines, whom: []role{leader, voter, runner}, lasts: 20 * time.Second, weight: 2, strike: fillDisk},
 }
 
 func kindsOfFaults() string {
@@ -167,9 +168,10 @@ func fillDisk(_ context.Context, v victim) (func(context.Context) error, error) 
 type striker struct {
 	config Config
 
-	mu     sync.Mutex
-	struck map[string]int
-	busy   map[claimed]bool // befallen now
+	mu       sync.Mutex
+	struck   map[string]int
+	timeline timeline
+	busy     map[claimed]bool // befallen now
 }
 
 // claimed is a node that a fault has, or the machine below it.
@@ -250,6 +252,7 @@ func (s *striker) happen(ctx context.Context, f fault, whom role, which int, las
 	}
 	s.config.Say("%s %s (%s) for %s", f.kind, whom, name, lasts.Round(100*time.Millisecond))
 	random := rand.New(rand.NewPCG(s.config.Seed, uint64(which))) //nolint:gosec // to be repeated
+	defer s.record(f, befallen, time.Now())
 	heal, err := f.strike(ctx, victim{s.config.Lab, befallen[0], random})
 	if ctx.Err() == nil && err != nil {
 		return err
@@ -259,6 +262,17 @@ func (s *striker) happen(ctx context.Context, f fault, whom role, which int, las
 	s.mu.Unlock()
 	sleep(ctx, lasts)
 	return heal(context.WithoutCancel(ctx))
+}
+
+// record adds a fault that has just been undone to the timeline.
+func (s *striker) record(f fault, nodes []*lab.Node, from time.Time) {
+	i := incident{span: span{from, time.Now()}, effect: f.effect}
+	for _, n := range nodes {
+		i.nodes = append(i.nodes, n.ID)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.timeline = append(s.timeline, i)
 }
 
 // claim takes the nodes that a role means now, and that no other fault has. Faults of the

@@ -19,13 +19,14 @@ type judge struct {
 	load   *load
 	report *Report
 	client *client.Client
-	ran    map[string]int // how often each attempt of a job has run its step
+	faults timeline
+	ran    ledger
 	// readLog is the client's: it writes an attempt's log to w.
 	readLog func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
 }
 
-func newJudge(config Config, load *load, report *Report) *judge {
-	return &judge{config: config, load: load, report: report}
+func newJudge(config Config, load *load, faults timeline, report *Report) *judge {
+	return &judge{config: config, load: load, faults: faults, report: report}
 }
 
 func (j *judge) all(ctx context.Context) (err error) {
@@ -33,6 +34,10 @@ func (j *judge) all(ctx context.Context) (err error) {
 		return err
 	}
 	j.readLog = j.client.ReadLog
+	// This comes first because it also waits until the logs damaged by a power loss are restored.
+	if err := j.leftovers(ctx); err != nil {
+		return err
+	}
 	if j.ran, err = j.config.readLedger(); err != nil {
 		return err
 	}
@@ -54,6 +59,7 @@ func (j *judge) all(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	j.checkGivenUpLimit()
 	if err := j.unasked(ctx, seen); err != nil {
 		return err
 	}
@@ -65,7 +71,7 @@ func (j *judge) all(ctx context.Context) (err error) {
 			r.finding(&r.Crashed, "%s", end)
 		}
 	}
-	return j.leftovers(ctx)
+	return nil
 }
 
 // build judges one.
@@ -82,6 +88,9 @@ func (j *judge) build(ctx context.Context, o *order, b api.Build) error {
 		r.finding(&r.Lost, "build %d %s (%s): %s%s", b.ID, b.Status, b.Cause, b.Reason, j.whatItSaid(ctx, b))
 	}
 	for _, work := range b.Jobs {
+		if work.Cause == fsm.CauseNodeLost {
+			j.checkLosses(o, work)
+		}
 		if work.Kind != fsm.KindRun {
 			continue
 		}
@@ -120,13 +129,13 @@ func (j *judge) job(ctx context.Context, o *order, work api.Job) error {
 	r := j.report
 	passed, began := 0, 0
 	for _, a := range work.Attempts {
-		ran := j.ran[fmt.Sprintf("%s %d", work.ID, a.N)]
+		ran := j.ran.of(work.ID, a.N).runs
 		began += min(ran, 1)
 		if ran > 1 {
 			r.finding(&r.Doubled, "attempt %d of job %s ran its step %d times", a.N, work.ID, ran)
 		}
-		if a.Cause == fsm.CauseNodeLost && ran > 0 {
-			if err := j.tornLog(ctx, work.ID, a.N); err != nil {
+		if a.Cause == fsm.CauseNodeLost {
+			if err := j.checkLostLog(ctx, o, work.ID, a); err != nil {
 				return err
 			}
 		}
@@ -175,27 +184,6 @@ func (j *judge) log(ctx context.Context, job fsm.JobID, attempt int) error {
 	}
 	if !strings.Contains(got.String(), printed()) || strings.Count(got.String(), "line ") != lines {
 		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s is %q", attempt, job, got.String())
-	}
-	return nil
-}
-
-// tornLog holds the log of an attempt whose node was lost to what is left to promise then: it may
-// lack lines, and has no other ones, nor any twice or out of order.
-func (j *judge) tornLog(ctx context.Context, job fsm.JobID, attempt int) error {
-	var got bytes.Buffer
-	if err := j.readLog(ctx, job, attempt, &got); err != nil {
-		return ctx.Err() // it went with its machine
-	}
-	next, ordered := 0, true
-	for line := range strings.Lines(got.String()) {
-		var n int
-		if _, err := fmt.Sscanf(line, "line %d\n", &n); err == nil {
-			ordered = ordered && n >= next
-			next = n + 1
-		}
-	}
-	if !ordered || strings.ContainsRune(got.String(), 0) {
-		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s, whose node was lost, is %q", attempt, job, got.String())
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package chaos
 
 import (
-	"context"
-	"io"
 	"testing"
 
 	"github.com/codepr/narwhal/api"
@@ -12,7 +10,7 @@ import (
 // TestJudge gives the judge builds that broke a promise.
 func TestJudge(t *testing.T) {
 	id := fsm.JobID{Build: 5, Seq: 1}
-	lostNode := api.Attempt{N: 1, Status: fsm.Errored, Cause: fsm.CauseNodeLost}
+	lostNode := api.Attempt{N: 1, Node: "a", Status: fsm.Errored, Cause: fsm.CauseNodeLost}
 	again := lostNode
 	again.N = 2
 	build := func(status fsm.Status, attempts ...api.Attempt) api.Build {
@@ -27,19 +25,15 @@ func TestJudge(t *testing.T) {
 		name  string
 		order order
 		build api.Build
-		ran   map[string]int
-		log   string // of each attempt
+		ran   ledger
 
-		lost, doubled, canceled, givenUp, broken int
+		lost, doubled, canceled, givenUp int
 	}{
-		{name: "quarantined", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, givenUp: 1},
-		{name: "whose log lacks lines", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, log: "line 0\nline 3\nli", givenUp: 1},
-		{name: "whose log has one twice", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1}, log: "line 0\nline 1\nline 1\n", givenUp: 1, broken: 1},
-		{name: "whose log has a hole", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1}, log: "line 0\n\x00\x00", givenUp: 1, broken: 1},
+		{name: "quarantined", build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up too soon", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "one that may not run twice", order: order{kind: alone}, build: build(fsm.Errored, lostNode), ran: map[string]int{"5.1 1": 1}, givenUp: 1},
-		{name: "which did", order: order{kind: alone}, build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 1, "5.1 2": 1}, givenUp: 1, doubled: 1},
-		{name: "an attempt that ran twice", build: build(fsm.Errored, lostNode, again), ran: map[string]int{"5.1 1": 2}, givenUp: 1, doubled: 1},
+		{name: "one that may not run twice", order: order{kind: alone}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+		{name: "which did", order: order{kind: alone}, build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
+		{name: "an attempt that ran twice", build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
 		{name: "failed, and no step fails", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
 		{name: "passed by nothing", build: build(fsm.Passed), lost: 1},
@@ -48,14 +42,12 @@ func TestJudge(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
-			j := &judge{report: r, ran: tt.ran, readLog: func(_ context.Context, _ fsm.JobID, _ int, w io.Writer) error {
-				_, err := io.WriteString(w, tt.log)
-				return err
-			}}
+			tt.order.life = between(100, 110)
+			j := &judge{report: r, ran: tt.ran, faults: timeline{injected(exited, 101, 102, "a")}, readLog: returning("", nil)}
 			if err := j.build(t.Context(), &tt.order, tt.build); err != nil {
 				t.Fatal(err)
 			}
-			if r.Lost != tt.lost || r.Doubled != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.Broken != tt.broken {
+			if r.Lost != tt.lost || r.Doubled != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.Broken != 0 {
 				t.Errorf("%+v", r)
 			}
 		})

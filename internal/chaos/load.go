@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -30,11 +29,13 @@ const (
 	answer    = 5 * time.Second
 )
 
-// step prints lines over a second, and writes down that it runs.
+// step prints lines for a second, and records in the ledger when it starts and when it has printed
+// them all. It calls date in an assignment, so that it records nothing if date is killed.
 const step = `
       - command: |
-          echo "$NARWHAL_JOB $NARWHAL_ATTEMPT" >> LEDGER
-          i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done`
+          now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT started $now" >> LEDGER
+          i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
+          now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT printed $now" >> LEDGER`
 
 // kinds are the files that builds are of: one job; one that needs another, and what it has
 // made, once there is room for that; one of a matrix; one that may not run twice.
@@ -67,7 +68,7 @@ type order struct {
 	kind     int
 	build    fsm.BuildID // 0 until it is accepted
 	canceled bool        // somebody asked for its end
-	ended    bool        // somebody has seen its end
+	life     span        // from the first request until a client saw it finished
 	listener *listener   // of its first job; nil where nobody follows that
 }
 
@@ -78,7 +79,7 @@ func newLoad(config Config) (*load, error) {
 		return nil, err
 	}
 	for i, kind := range kinds {
-		text := strings.NewReplacer("LEDGER", config.ledger(), "LINES", strconv.Itoa(lines)).Replace(kind)
+		text := strings.NewReplacer("LEDGER", config.ledgerPath(), "LINES", strconv.Itoa(lines)).Replace(kind)
 		sha, err := l.repo.Commit(fmt.Sprintf("kind %d", i), map[string]string{
 			"narwhal.yml": "name: chaos\nresources: {cpu: 100m, memory: 16Mi}\n" + text + "\n",
 		})
@@ -97,7 +98,7 @@ func (l *load) run(begin, send context.Context) error {
 	var clients errgroup.Group
 	clients.SetLimit(most)
 	for limit.Wait(begin) == nil {
-		o := &order{key: client.NewKey(), kind: l.random.IntN(len(kinds))}
+		o := &order{key: client.NewKey(), kind: l.random.IntN(len(kinds)), life: span{from: time.Now()}}
 		cancels, listens := l.random.IntN(20) == 0, l.random.IntN(5) == 0
 		l.mu.Lock()
 		o.n = len(l.orders)
@@ -217,7 +218,9 @@ func (l *load) saw(o *order, op operation, b api.Build) {
 	if o.build == 0 {
 		o.build = b.ID
 	}
-	o.ended = o.ended || b.Status.Terminal()
+	if o.life.to.IsZero() && b.Status.Terminal() {
+		o.life.to = time.Now()
+	}
 	l.history = append(l.history, op)
 }
 
@@ -259,13 +262,4 @@ func printed() string {
 		fmt.Fprintf(&text, "line %d\n", i)
 	}
 	return text.String()
-}
-
-// countLines says how often each line stands in a text.
-func countLines(text []byte) map[string]int {
-	found := make(map[string]int)
-	for line := range bytes.Lines(text) {
-		found[string(bytes.TrimSuffix(line, []byte("\n")))]++
-	}
-	return found
 }

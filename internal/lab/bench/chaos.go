@@ -23,6 +23,15 @@ func rage(ctx context.Context, b *bench) (err error) {
 			return fmt.Errorf("SEED: %w", err)
 		}
 	}
+	config := chaos.Config{
+		Dir: filepath.Join(b.dir, "chaos"), Seed: seed, For: time.Duration(number("MINUTES", 30)) * time.Minute, Say: say,
+		Only: strings.Fields(os.Getenv("FAULTS")),
+	}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%w\nchaos failed with seed %d; repeat it with: %s", err, seed, config.Command())
+		}
+	}()
 	say("building narwhal")
 	if err := lab.BuildClocked(ctx, ".", b.binary()); err != nil {
 		return err
@@ -41,29 +50,37 @@ func rage(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	report, err := chaos.Run(ctx, chaos.Config{
-		Lab: l, Dir: filepath.Join(b.dir, "chaos"), Seed: seed, For: time.Duration(number("MINUTES", 30)) * time.Minute, Say: say,
-		Only: strings.Fields(os.Getenv("FAULTS")),
-	})
-	if report == nil || !report.Kept() {
-		err = errors.Join(err, fmt.Errorf("a promise was not kept: SEED=%d brings the same faults", seed), leaveLogs(l))
+	config.Lab = l
+	report, err := chaos.Run(ctx, config)
+	if err != nil {
+		return errors.Join(err, leaveLogs(l))
 	}
-	if report == nil {
-		return err
+	printChaos(report)
+	if !report.Kept() {
+		return errors.Join(errors.New("a promise was not kept"), leaveLogs(l))
 	}
+	return nil
+}
+
+// printChaos prints the findings and the figures of a run.
+func printChaos(report *chaos.Report) {
 	for _, finding := range report.Findings {
 		say("%s", finding)
 	}
 	say("%s", report)
 	print("builds", float64(report.Builds))
+	print("given_up", float64(report.GivenUp))
+	print("given_up_limit", float64(report.GivenUpLimit))
+	print("lost_attempts", float64(report.LostAttempts))
+	print("incomplete_logs", float64(report.Incomplete))
 	print("lost", float64(report.Lost))
 	print("doubled", float64(report.Doubled))
 	print("broken_logs", float64(report.Broken))
+	print("unreadable_logs", float64(report.Unreadable))
 	print("unlinear", float64(report.Unlinear))
 	print("diverged", float64(report.Diverged))
 	print("leftovers", float64(report.Leftovers))
 	print("crashed", float64(report.Crashed))
-	return err
 }
 
 // leaveLogs keeps what the nodes logged.

@@ -1,0 +1,119 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// copyDelay is the promised age of output that survives the death of its node.
+const copyDelay = 2 * time.Second
+
+// gapNotice is part of the line that narwhal writes to a log that has lost bytes.
+const gapNotice = " bytes are missing here: "
+
+// checkLosses checks that a fault explains each loss of a job that was given up.
+func (j *judge) checkLosses(o *order, work api.Job) {
+	affected := j.faults.during(o.life).affected()
+	for _, a := range work.Attempts {
+		switch {
+		case a.Cause != fsm.CauseNodeLost:
+		case slices.Contains(affected, a.Node):
+		case exclusive(o) && len(affected) >= 2: // without a quorum, the node stops the job itself
+		case len(work.Needs) > 0 && len(affected) > 0: // the artifacts may have been unreachable
+		default:
+			j.report.finding(&j.report.Lost, "job %s was given up, and no fault explains the loss of attempt %d on %s: %s",
+				work.ID, a.N, a.Node, a.Reason)
+		}
+	}
+}
+
+// checkGivenUpLimit checks the number of builds that were given up, after all have been counted.
+func (j *judge) checkGivenUpLimit() {
+	r := j.report
+	r.GivenUpLimit = j.faults.givenUpLimit()
+	if r.GivenUp > r.GivenUpLimit {
+		r.finding(&r.Lost, "%d builds were given up; the faults explain at most %d", r.GivenUp, r.GivenUpLimit)
+	}
+}
+
+// checkLostLog checks the log of an attempt that was lost with its node.
+//
+// The log must be readable. The API returns an error only if the nodes that hold a log are away
+// or have lost their disks, and by now every node is back with its disk. The log must be a
+// prefix of the step's output, except for a gap that it reports and that a fault explains.
+// It must be complete if the step printed everything and no fault explains a missing end.
+func (j *judge) checkLostLog(ctx context.Context, o *order, job fsm.JobID, a api.Attempt) error {
+	r := j.report
+	r.LostAttempts++
+	var text strings.Builder
+	if err := j.readLog(ctx, job, a.N, &text); err != nil {
+		r.finding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
+		return ctx.Err()
+	}
+	log, ran := scanLog(text.String()), j.ran.of(job, a.N)
+	if ran.runs == 0 {
+		ran.started = o.life.from
+	}
+	// A log is synced when its attempt ends. A node that is cut off learns of that end only when
+	// it is back, which can be after the build has finished elsewhere.
+	unsynced := span{ran.started, o.life.to}.extended(2 * recovery)
+	writesLost := j.faults.hit(a.Node, unsynced, powerLost, diskFull)
+	short := !ran.printed.IsZero() && log.next < lines
+
+	var problem string
+	switch {
+	case log.corrupt:
+		problem = "has zero bytes, or lines that are repeated, reordered or unknown"
+	case log.gap && !log.notice:
+		problem = "has a gap that it does not report"
+	case (log.gap || log.notice) && !writesLost:
+		problem = "has a gap, but its node had neither a power loss nor a full disk"
+	case short && !writesLost && !j.exitedBeforeCopy(a.Node, ran):
+		problem = "lacks its end, and no fault explains that"
+	case short || log.gap || log.notice:
+		r.Incomplete++
+	}
+	if problem != "" {
+		r.finding(&r.Broken, "the log of lost attempt %d of job %s on %s %s: %q", a.N, job, a.Node, problem, text.String())
+	}
+	return nil
+}
+
+// exitedBeforeCopy reports whether narwhal exited on a node before a step's last line had to be safe.
+func (j *judge) exitedBeforeCopy(node fsm.NodeID, ran execution) bool {
+	atRisk := span{ran.started, ran.printed}.extended(copyDelay)
+	for _, i := range j.faults { // a paused node reads the output only when it resumes
+		if i.effect == paused && slices.Contains(i.nodes, node) && i.overlaps(atRisk) && i.to.Add(copyDelay).After(atRisk.to) {
+			atRisk.to = i.to.Add(copyDelay)
+		}
+	}
+	return j.faults.hit(node, atRisk, exited)
+}
+
+// scannedLog describes a log in terms of the numbered lines that a step prints.
+type scannedLog struct {
+	next    int  // the number after that of the last line
+	gap     bool // a line is missing before the last one
+	notice  bool // the log says that bytes are missing
+	corrupt bool
+}
+
+func scanLog(text string) scannedLog {
+	log := scannedLog{notice: strings.Contains(text, gapNotice), corrupt: strings.ContainsRune(text, 0)}
+	for line := range strings.Lines(text) {
+		var n int
+		if _, err := fmt.Sscanf(line, "line %d\n", &n); err != nil {
+			continue // a message of narwhal, or a line that was cut off
+		}
+		log.corrupt = log.corrupt || n < log.next || n >= lines
+		log.gap = log.gap || n > log.next
+		log.next = n + 1
+	}
+	return log
+}

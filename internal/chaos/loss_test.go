@@ -1,0 +1,183 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// between returns the span between two times, given in seconds.
+func between(from, to int64) span { return span{time.Unix(from, 0), time.Unix(to, 0)} }
+
+func injected(e effect, from, to int64, nodes ...fsm.NodeID) incident {
+	return incident{span: between(from, to), effect: e, nodes: nodes}
+}
+
+// returning is a readLog that returns the same log and error for every attempt.
+func returning(log string, failure error) func(context.Context, fsm.JobID, int, io.Writer) error {
+	return func(_ context.Context, _ fsm.JobID, _ int, w io.Writer) error {
+		_, err := io.WriteString(w, log)
+		return errors.Join(err, failure)
+	}
+}
+
+// lostJob returns a job whose attempts were lost on the given nodes.
+func lostJob(nodes ...fsm.NodeID) api.Job {
+	work := api.Job{ID: fsm.JobID{Build: 5, Seq: 1}, Kind: fsm.KindRun, Status: fsm.Errored, Cause: fsm.CauseNodeLost}
+	for i, node := range nodes {
+		work.Attempts = append(work.Attempts, api.Attempt{N: i + 1, Node: node, Status: fsm.Errored, Cause: fsm.CauseNodeLost})
+	}
+	return work
+}
+
+// exclusiveKind is the index in kinds of the file with on_node_loss: fail.
+const exclusiveKind = 3
+
+func TestLogOfLostAttempt(t *testing.T) {
+	const (
+		started  = "5.1 1 started 101000000000\n"
+		finished = started + "5.1 1 printed 102000000000\n"
+		prefix   = "node a, attempt 1\nline 0\nline 1\n"
+		gap      = prefix + "line 3\n"
+		notice   = "40 bytes are missing here: the disk was full\n"
+	)
+	type counts struct{ broken, unreadable, incomplete int }
+	var (
+		accepted   = counts{}
+		broken     = counts{broken: 1}
+		unreadable = counts{unreadable: 1}
+		incomplete = counts{incomplete: 1}
+
+		kill     = injected(exited, 103, 105, "a")
+		lateKill = injected(exited, 108, 109, "a")
+		crash    = injected(powerLost, 103, 105, "a")
+	)
+	for _, tt := range []struct {
+		name, ledger, log string
+		err               error
+		faults            timeline
+		want              counts
+	}{
+		{"complete", finished, printed(), nil, nil, accepted},
+		{"step never started", "", "", nil, nil, accepted},
+		{"prefix of an interrupted step", started, prefix + "li", nil, timeline{kill}, accepted},
+
+		{"not found", started, "", &api.Problem{Status: http.StatusNotFound, Code: api.CodeNotFound}, timeline{crash}, unreadable},
+		{"node unreachable", started, "", &api.Problem{Status: http.StatusServiceUnavailable, Code: api.CodeNodeUnreachable}, timeline{crash}, unreadable},
+		{"error after a prefix", started, prefix, io.ErrUnexpectedEOF, timeline{crash}, unreadable},
+		{"error before the step started", "", "", io.ErrUnexpectedEOF, timeline{crash}, unreadable},
+
+		{"repeated line", started, prefix + "line 1\n", nil, timeline{crash}, broken},
+		{"unknown line", started, printed() + "line 10\n", nil, timeline{crash}, broken},
+		{"zero bytes", started, prefix + "\x00\x00", nil, timeline{crash}, broken},
+		{"first line missing", started, "line 1\n", nil, timeline{crash}, broken},
+		{"unreported gap", started, gap, nil, timeline{crash}, broken},
+		{"reported gap after a power loss", started, gap + notice, nil, timeline{crash}, incomplete},
+		{"reported gap on a full disk", started, gap + notice, nil, timeline{injected(diskFull, 90, 102, "a")}, incomplete},
+		{"reported gap after a kill", started, gap + notice, nil, timeline{kill}, broken},
+		{"reported gap, power loss elsewhere", started, gap + notice, nil, timeline{injected(powerLost, 103, 105, "b")}, broken},
+		{"reported gap, earlier power loss", started, gap + notice, nil, timeline{injected(powerLost, 90, 100, "a")}, broken},
+		{"reported gap, much later power loss", started, gap + notice, nil, timeline{injected(powerLost, 200, 201, "a")}, broken},
+
+		{"end missing after a power loss", finished, "", nil, timeline{crash}, incomplete},
+		{"end missing after a prompt kill", finished, prefix, nil, timeline{kill}, incomplete},
+		{"end missing after a late kill", finished, prefix, nil, timeline{lateKill}, broken},
+		{"end missing after a pause and a kill", finished, prefix, nil, timeline{injected(paused, 101, 107, "a"), lateKill}, incomplete},
+		{"end missing after a partition", finished, prefix, nil, timeline{injected(unreachable, 101, 109, "a")}, broken},
+		{"empty without a fault", finished, "", nil, nil, broken},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			ran, err := parseLedger(tt.ledger)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := &Report{}
+			j := &judge{report: r, ran: ran, faults: tt.faults, readLog: returning(tt.log, tt.err)}
+			if err := j.job(t.Context(), &order{kind: exclusiveKind, life: between(100, 110)}, lostJob("a")); err != nil {
+				t.Fatal(err)
+			}
+			got := counts{r.Broken, r.Unreadable, r.Incomplete}
+			if kept := tt.want == accepted || tt.want == incomplete; got != tt.want || r.Kept() != kept || r.LostAttempts != 1 {
+				t.Errorf("got %+v, want %+v; kept %t; %s; %q", got, tt.want, r.Kept(), r, r.Findings)
+			}
+		})
+	}
+}
+
+func TestGivenUpBuildNeedsFault(t *testing.T) {
+	dependent := lostJob("a", "a")
+	dependent.Needs = []string{"one"}
+	plan := lostJob("a", "a")
+	plan.Kind = fsm.KindPlan
+	onA, onB, onC := injected(exited, 101, 102, "a"), injected(unreachable, 101, 109, "b"), injected(paused, 101, 109, "c")
+	for _, tt := range []struct {
+		name        string
+		kind        int
+		job         api.Job
+		faults      timeline
+		unexplained int
+	}{
+		{"fault on its node", exclusiveKind, lostJob("a"), timeline{onA}, 0},
+		{"no fault", exclusiveKind, lostJob("a"), nil, 1},
+		{"harmless fault", exclusiveKind, lostJob("a"), timeline{injected(harmless, 101, 109, "a")}, 1},
+		{"fault long before the build", exclusiveKind, lostJob("a"), timeline{injected(exited, 10, 20, "a")}, 1},
+		{"fault after the build", exclusiveKind, lostJob("a"), timeline{injected(exited, 111, 112, "a")}, 1},
+		{"faults on one other node", exclusiveKind, lostJob("a"), timeline{onB, onB}, 1},
+		{"no quorum", exclusiveKind, lostJob("a"), timeline{onB, onC}, 0},
+		{"quarantined by two faults", 0, lostJob("a", "b"), timeline{onA, onB}, 0},
+		{"quarantined with one loss unexplained", 0, lostJob("a", "b"), timeline{onB, onC}, 1},
+		{"artifacts unreachable", 1, dependent, timeline{onB}, 0},
+		{"artifacts lost without a fault", 1, dependent, nil, 2},
+		{"plan lost without a fault", 0, plan, nil, 2},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := &Report{}
+			j := &judge{report: r, faults: tt.faults, readLog: returning("", nil)}
+			b := api.Build{ID: 5, Status: fsm.Errored, Jobs: []api.Job{tt.job}}
+			if err := j.build(t.Context(), &order{kind: tt.kind, life: between(100, 110)}, b); err != nil {
+				t.Fatal(err)
+			}
+			if r.GivenUp != 1 || r.Lost != tt.unexplained {
+				t.Errorf("want %d unexplained losses; %s; %q", tt.unexplained, r, r.Findings)
+			}
+		})
+	}
+}
+
+func TestGivenUpLimit(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		faults timeline
+		limit  int
+	}{
+		{"no faults", nil, 0},
+		{"harmless faults", timeline{injected(harmless, 1, 2, "a")}, 0},
+		{"a kill and packet loss", timeline{injected(exited, 1, 2, "a"), injected(unreachable, 3, 4, "a", "b", "c")}, 2},
+		{"a blackout", timeline{injected(powerLost, 1, 2, "a", "b", "c")}, 3},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			for _, givenUp := range []int{tt.limit, tt.limit + 1} {
+				r := &Report{GivenUp: givenUp}
+				(&judge{report: r, faults: tt.faults}).checkGivenUpLimit()
+				if r.GivenUpLimit != tt.limit || r.Kept() != (givenUp == tt.limit) {
+					t.Errorf("want a limit of %d; kept %t; %s", tt.limit, r.Kept(), r)
+				}
+			}
+		})
+	}
+}
+
+func TestOnlyClocksAndSlowDisksAreHarmless(t *testing.T) {
+	for _, f := range faults {
+		if want := strings.HasPrefix(f.kind, "clock_") || f.kind == "slow_disk"; (f.effect == harmless) != want {
+			t.Errorf("fault %s has effect %d", f.kind, f.effect)
+		}
+	}
+}

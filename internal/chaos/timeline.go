@@ -1,0 +1,86 @@
+package chaos
+
+import (
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// effect is the harm that a kind of fault may do to the attempts on a node.
+type effect int
+
+const (
+	harmless    effect = iota // wrong clocks and slow disks must not affect an attempt
+	unreachable               // the node's lease may expire
+	paused                    // like unreachable, and the node does not read its steps' output
+	exited                    // narwhal exits, and the process executor's attempts end with it
+	powerLost                 // like exited, and unsynced writes are lost
+	diskFull                  // writes fail
+)
+
+// span is an interval on this machine's clock. The times in a build are no substitute: they come
+// from the leader's clock, which the faults change.
+type span struct{ from, to time.Time }
+
+func (s span) overlaps(other span) bool { return !s.from.After(other.to) && !other.from.After(s.to) }
+
+// extended returns s with d added to its end.
+func (s span) extended(d time.Duration) span { return span{s.from, s.to.Add(d)} }
+
+// incident is one fault as it was injected.
+type incident struct {
+	span
+	effect effect
+	nodes  []fsm.NodeID
+}
+
+// timeline lists the faults of a run. The checker accepts damage only if the timeline explains it.
+type timeline []incident
+
+// recovery is the time allowed for a node to restart or reconnect after a fault has been undone.
+// It includes TCP's retransmission backoff after the longest network fault.
+const recovery = 15 * time.Second
+
+// during returns the harmful faults from which the cluster may not have recovered during s.
+func (t timeline) during(s span) timeline {
+	return slices.DeleteFunc(slices.Clone(t), func(i incident) bool {
+		return i.effect == harmless || !i.extended(recovery).overlaps(s)
+	})
+}
+
+// hit reports whether a node had a fault with one of the effects during s.
+func (t timeline) hit(node fsm.NodeID, s span, effects ...effect) bool {
+	return slices.ContainsFunc(t, func(i incident) bool {
+		return slices.Contains(effects, i.effect) && slices.Contains(i.nodes, node) && i.overlaps(s)
+	})
+}
+
+// affected returns the nodes that had a fault.
+func (t timeline) affected() []fsm.NodeID {
+	var nodes []fsm.NodeID
+	for _, i := range t {
+		nodes = append(nodes, i.nodes...)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// givenUpLimit is the number of builds that may end because of node loss.
+//
+// The load keeps about four builds running, and one in four has on_node_loss: fail. So a fault
+// that hits every running job costs about one build, and most faults hit one node in five. The
+// limit is therefore one build for each harmful fault. A blackout counts once for each node:
+// it also ends the backlog of the previous fault, and can be a job's second loss.
+func (t timeline) givenUpLimit() (limit int) {
+	for _, i := range t {
+		switch i.effect {
+		case harmless:
+		case powerLost:
+			limit += len(i.nodes)
+		default:
+			limit++
+		}
+	}
+	return limit
+}

@@ -43,6 +43,18 @@ func lightenBallast(dir string, log *slog.Logger) error {
 	return nil
 }
 
+// writeUsingBallast writes a file that a starting node needs. If the disk has filled up since
+// the node began to start, it frees part of the ballast in dir and writes the file again.
+func writeUsingBallast(dir, path string, data []byte, log *slog.Logger) error {
+	if err := os.WriteFile(path, data, 0o600); !errors.Is(err, unix.ENOSPC) {
+		return err
+	}
+	if err := lightenBallast(dir, log); err != nil {
+		return err
+	}
+	return os.WriteFile(path, data, 0o600)
+}
+
 // keepBallast takes the room as soon as there is some.
 func (n *node) keepBallast(ctx context.Context) error {
 	for ctx.Err() == nil {

@@ -213,7 +213,7 @@ func (n *node) join(ctx context.Context) error {
 	return writeHandles(n.cfg.dataDir, handles{
 		ID: id.NodeID, Name: n.cfg.name, API: "http://" + n.apiAddr, Cluster: n.cluster.Addr().String(),
 		token: n.auth.Token(), join: n.cluster.Token(),
-	})
+	}, n.log)
 }
 
 // assemble makes the parts. It starts nothing.

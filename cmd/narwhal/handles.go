@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 )
@@ -24,14 +25,14 @@ const (
 	joinTokenFile = "join-token"
 )
 
-func writeHandles(dir string, h handles) error {
+func writeHandles(dir string, h handles, log *slog.Logger) error {
 	data, err := json.MarshalIndent(h, "", "  ")
 	if err != nil {
 		return fmt.Errorf("write %s: %w", handlesFile, err)
 	}
 	for name, text := range map[string]string{handlesFile: string(data) + "\n", apiTokenFile: h.token + "\n", joinTokenFile: h.join + "\n"} {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
+		if err := writeUsingBallast(dir, path+".new", []byte(text), log); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		if err := os.Rename(path+".new", path); err != nil {

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// The disk can fill up after a starting node has checked its free space.
+func TestWriteHandlesUsesBallast(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	disk, err := lab.NewDisk(t.TempDir())
+	check(err)
+	defer func() { check(disk.Close()) }()
+	check(takeBallast(disk.Path))
+	check(disk.Fill())
+
+	check(writeHandles(disk.Path, handles{ID: "n1", token: "secret"}, slog.New(slog.DiscardHandler)))
+	if got, err := os.ReadFile(filepath.Join(disk.Path, apiTokenFile)); err != nil || string(got) != "secret\n" {
+		t.Errorf("%s is %q, %v", apiTokenFile, got, err)
+	}
+}

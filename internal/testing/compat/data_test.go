@@ -1,0 +1,162 @@
+package compat
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// TestStoredData writes data with the release's binary and uses it with the current binary.
+func TestStoredData(t *testing.T) {
+	t.Parallel()
+	oldBinary, newBinary := get(t, released.binary), get(t, current.binary)
+	ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
+	defer cancel()
+	n, err := startNode(ctx, oldBinary)
+	must(t, err)
+	t.Cleanup(func() {
+		if t.Failed() {
+			n.cluster.Logs(t.Output())
+		}
+		must(t, n.cluster.Close())
+	})
+
+	// The node stores one project in a Raft snapshot, and the other in the Raft log after it.
+	projects := []*project{createProject(ctx, t, n, "compacted")}
+	compactRaftLog(ctx, t, n)
+	projects = append(projects, createProject(ctx, t, n, "logged"))
+	for _, p := range projects {
+		p.record(ctx, t, n)
+	}
+	file, passphrase := filepath.Join(t.TempDir(), "narwhal.snapshot"), filepath.Join(t.TempDir(), "passphrase")
+	must(t, os.WriteFile(passphrase, []byte("correct horse battery\n"), 0o600))
+	runCommand(ctx, t, oldBinary, "snapshot", "save", file,
+		"--passphrase-file", passphrase, "--addr", n.API, "--data-dir", n.Dir)
+	must(t, n.Stop())
+
+	t.Run("data directory", func(t *testing.T) {
+		n.Binary = newBinary
+		upgraded := startAgain(ctx, t, n.cluster, n.Node)
+		for _, p := range projects {
+			reportBreaks(t, describe(p, p.verify(ctx, t, upgraded)),
+				"Keep reading the old format, or migrate it when the node starts.")
+		}
+	})
+
+	// A snapshot file has the replicated state and the cluster's keys. By design it has no logs,
+	// artifacts or caches, so this also shows that verify detects their loss.
+	t.Run("snapshot file", func(t *testing.T) {
+		empty := n.cluster.Spare()
+		empty.Binary = newBinary
+		runCommand(ctx, t, newBinary, "snapshot", "restore", file,
+			"--passphrase-file", passphrase, "--data-dir", empty.Dir, "--yes")
+		restored := startAgain(ctx, t, n.cluster, empty)
+		if restored.Token != n.Token {
+			t.Error("the restored cluster has another API token; keep reading the keys in the snapshot's header")
+		}
+		for _, p := range projects {
+			lost := p.verify(ctx, t, restored)
+			for _, kind := range []string{"logs", "artifact", "cache"} {
+				if _, ok := lost[kind]; !ok {
+					t.Errorf("%s: %s reported as present, but a snapshot has none; fix verify", p.repo.Name, kind)
+				}
+				delete(lost, kind)
+			}
+			reportBreaks(t, describe(p, lost), "Keep reading the release's snapshot format: users restore old backups.")
+		}
+	})
+}
+
+// TestStoredDataDetectsBreaks verifies a project against a node that does not have it.
+func TestStoredDataDetectsBreaks(t *testing.T) {
+	t.Parallel()
+	binary := get(t, released.binary)
+	ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
+	defer cancel()
+	newNode := func() *node {
+		n, err := startNode(ctx, binary)
+		must(t, err)
+		t.Cleanup(func() { must(t, n.cluster.Close()) })
+		return n
+	}
+	n := newNode()
+	p := createProject(ctx, t, n, "lost")
+	p.record(ctx, t, n)
+	var kinds []string
+	for kind := range p.verify(ctx, t, newNode()) {
+		kinds = append(kinds, kind)
+	}
+	wantBreaks(t, kinds, "builds", "logs", "artifact", "cache", "secret", "token", "schedules")
+}
+
+// compactRaftLog makes the node write a Raft snapshot, then restarts it with the default settings.
+func compactRaftLog(ctx context.Context, t *testing.T, n *node) {
+	t.Helper()
+	must(t, n.Stop())
+	n.Args = []string{"--snapshot-entries", "1", "--snapshot-interval", "1s"}
+	must(t, start(ctx, n.Node))
+	must(t, lab.Await(ctx, "a Raft snapshot", func(context.Context) (bool, error) {
+		// The name of an unfinished snapshot ends in ".tmp".
+		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*[0-9]"))
+		return len(found) > 0, err
+	}))
+	must(t, n.Stop())
+	n.Args = nil
+	must(t, start(ctx, n.Node))
+}
+
+// start starts a node. Unlike Node.Start, it returns as soon as the process has exited.
+func start(ctx context.Context, n *lab.Node) error {
+	if err := n.Launch(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		_ = n.Await(ctx)
+		cancel()
+	})
+	err := n.Up(ctx)
+	cancel()
+	watcher.Wait()
+	return err
+}
+
+// startAgain starts a node on its existing data directory, and stops it when the test ends.
+func startAgain(ctx context.Context, t *testing.T, cluster *lab.Lab, n *lab.Node) *node {
+	t.Helper()
+	t.Cleanup(func() { must(t, n.Stop()) })
+	if err := start(ctx, n); err != nil {
+		t.Fatalf("the current binary does not start on the release's data; keep reading the old format: %v", err)
+	}
+	must(t, cluster.Settle(ctx))
+	// The cluster has a leader now. A 503 means that data is missing, so do not retry it for long.
+	c, err := client.New(client.Config{Addrs: []string{n.API}, Token: n.Token, Patience: 100 * time.Millisecond})
+	must(t, err)
+	return &node{Node: n, cluster: cluster, client: c}
+}
+
+func runCommand(ctx context.Context, t *testing.T, binary string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(ctx, binary, args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "NARWHAL_") })
+	_, err := output(cmd)
+	must(t, err)
+}
+
+func describe(p *project, lost map[string]string) (breaks []string) {
+	for kind, detail := range lost {
+		breaks = append(breaks, fmt.Sprintf("%s of %s: %s", kind, p.repo.Name, detail))
+	}
+	return breaks
+}

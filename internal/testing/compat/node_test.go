@@ -1,0 +1,131 @@
+package compat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// nodeTimeout bounds all the work with one node. It is reached only if the node hangs.
+const nodeTimeout = 3 * time.Minute
+
+// smallJobs lets a pipeline's jobs run on a small machine.
+const smallJobs = "resources: {cpu: 50m, memory: 16Mi}\n"
+
+// node is a one-node cluster with the process executor.
+type node struct {
+	*lab.Node
+	cluster *lab.Lab
+	client  *client.Client
+}
+
+// startNode starts a node on a new data directory. The caller closes its cluster.
+func startNode(ctx context.Context, binary string) (*node, error) {
+	dir, err := os.MkdirTemp(scratchDir, "cluster")
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := lab.Start(ctx, lab.Options{Binary: binary, Dir: dir, Nodes: 1})
+	if err != nil {
+		return nil, err
+	}
+	n := &node{Node: cluster.Nodes[0], cluster: cluster}
+	if n.client, err = n.Client(); err != nil {
+		return nil, errors.Join(err, cluster.Close())
+	}
+	return n, nil
+}
+
+// newRepository creates an empty git repository.
+func newRepository(name string) (*lab.Repository, error) {
+	dir, err := os.MkdirTemp(scratchDir, "repository")
+	if err != nil {
+		return nil, err
+	}
+	return lab.NewRepository(filepath.Join(dir, name), name)
+}
+
+// build commits a narwhal.yml, builds it and waits for the result.
+func (n *node) build(ctx context.Context, repo *lab.Repository, file string) (api.Build, error) {
+	sha, err := repo.Commit("Update the pipeline", map[string]string{"narwhal.yml": smallJobs + file})
+	if err != nil {
+		return api.Build{}, err
+	}
+	commit := api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}
+	build, err := n.client.CreateBuild(ctx, commit, client.NewKey())
+	if err != nil {
+		return build, err
+	}
+	err = n.client.FollowBuild(ctx, build.ID, func(b api.Build) error {
+		build = b
+		return nil
+	})
+	return build, err
+}
+
+// artifact returns a file from the artifacts of a job.
+func (n *node) artifact(ctx context.Context, job fsm.JobID, path string) ([]byte, error) {
+	file, err := n.client.Artifact(ctx, job, 0, path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(file)
+}
+
+// fetch returns the body of a successful GET request.
+func (n *node) fetch(ctx context.Context, path string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+n.Token)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("GET %s: %s", path, resp.Status)
+	}
+	return io.ReadAll(resp.Body)
+}
+
+// nodeSample is read from a new node after its first build.
+type nodeSample struct {
+	openAPI      []byte
+	metrics      metricSet
+	jobVariables map[string]string
+}
+
+func sampleNode(ctx context.Context, v *version) (s nodeSample, err error) {
+	binary, err := v.binary()
+	if err != nil {
+		return s, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	n, err := startNode(ctx, binary)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, n.cluster.Close()) }()
+	if s.jobVariables, err = readJobVariables(ctx, n); err != nil {
+		return s, err
+	}
+	if s.openAPI, err = n.fetch(ctx, "/api/v1/openapi.json"); err != nil {
+		return s, err
+	}
+	s.metrics, err = scrapeAfterBuild(ctx, n)
+	return s, err
+}

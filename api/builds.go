@@ -56,6 +56,7 @@ func (s *Server) buildRoutes(api huma.API) {
 type ReadInput struct {
 	Consistent bool   `query:"consistent" doc:"Ask the leader, which makes sure that it still is"`
 	Index      uint64 `query:"index" doc:"Wait until the answer holds this index, such as an earlier write's X-Narwhal-Index"`
+	Stale      bool   `query:"stale" doc:"Respond from the state of this node, without waiting for the index of the leader"`
 }
 
 type buildList struct {

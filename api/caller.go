@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -62,13 +63,19 @@ func outside(r *http.Request, state *fsm.State) *Problem {
 	return nil
 }
 
+// buildInPath returns the build that a path names, directly or by one of its jobs.
+func buildInPath(r *http.Request) (fsm.BuildID, bool) {
+	path := strings.TrimPrefix(r.URL.Path, prefix)
+	text, _, _ := strings.Cut(r.PathValue("id"), ".")
+	id, err := strconv.ParseUint(text, 10, 64)
+	return fsm.BuildID(id), err == nil && (strings.HasPrefix(path, "/builds/") || strings.HasPrefix(path, "/jobs/"))
+}
+
 // grantPath is where a node asks another one for a grant, on NodeHandler.
 func grantPath(digest string) string { return nodePrefix + "/grants/" + digest }
 
-// grantsFor finds the grants of a request's sender. It looks in the state here, and then
-// at the leader: a token that was made a moment ago may not have come here yet, and some
-// nodes have no state at all. How many that are not good an address may have looked for is
-// bounded.
+// grantsFor looks up the grant of a request's token. Lookups of unknown tokens are rate
+// limited by address, because each can cost a request to the leader.
 func (s *Server) grantsFor(r *http.Request) access.Grants {
 	from := s.sender(r)
 	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
@@ -80,39 +87,75 @@ func (s *Server) grantsFor(r *http.Request) access.Grants {
 	}
 }
 
+// findGrant reads a grant like any other state: behind the read barrier, or from another node.
+// It returns nil if there is none.
 func (s *Server) findGrant(ctx context.Context, digest []byte, mayAsk func() *Problem) (*fsm.Grant, error) {
-	hasLog := s.deps.Cluster.HasLog()
-	if g, ok := s.deps.State.State().Grant(digest); ok && hasLog {
-		return g, nil
+	g, known := s.deps.State.State().Grant(digest)
+	known = known && s.deps.Cluster.HasLog()
+	if known && sharedBarrier(ctx) == nil {
+		return g, nil // not a read: the leader authenticates a write again
 	}
-	leader, _ := s.deps.Cluster.Leader()
-	switch {
-	case leader.ID == s.deps.Cluster.Self():
-		return nil, nil
-	case leader.ID == "":
-		return nil, errors.New("the cluster has no leader now")
+	if leader, _ := s.deps.Cluster.Leader(); !known && leader.ID != s.deps.Cluster.Self() {
+		if p := mayAsk(); p != nil {
+			return nil, p
+		}
 	}
-	if p := mayAsk(); p != nil {
-		return nil, p
+	if s.deps.Cluster.HasLog() {
+		if fresh := s.barrier(ctx); fresh != lagging {
+			return s.localGrant(digest, fresh)
+		}
 	}
 	return s.asked.ask(hex.EncodeToString(digest), s.config.Now(), func(key string) (*fsm.Grant, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.config.AskWithin)
-		defer cancel()
-		g := &fsm.Grant{}
-		err := s.askPeer(ctx, leader.ID, http.MethodGet, grantPath(key), g)
-		var p *Problem
-		if errors.As(err, &p) && p.Status == http.StatusNotFound {
-			return nil, nil
-		}
-		return g, err
+		return s.remoteGrant(ctx, key)
 	})
 }
 
-// sendGrant gives another node a grant.
+// localGrant reads the local state. Only an up-to-date state proves that a grant does not exist.
+func (s *Server) localGrant(digest []byte, fresh freshness) (*fsm.Grant, error) {
+	if g, ok := s.deps.State.State().Grant(digest); ok {
+		return g, nil
+	}
+	if fresh != upToDate {
+		return nil, errors.New("no leader responds")
+	}
+	return nil, nil
+}
+
+// remoteGrant asks the leader for a grant, or a voter if no leader responds.
+func (s *Server) remoteGrant(ctx context.Context, key string) (*fsm.Grant, error) {
+	fresh := s.barrier(ctx)
+	leader, _ := s.deps.Cluster.Leader()
+	from := leader.ID
+	if fresh == unconfirmed {
+		from, _ = s.reachableVoter(ctx)
+	}
+	switch from {
+	case "":
+		return nil, errNoLeader
+	case s.deps.Cluster.Self():
+		return nil, errLeaderBacklog
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.config.AskWithin)
+	defer cancel()
+	g := &fsm.Grant{}
+	err := s.askPeer(ctx, from, http.MethodGet, grantPath(key), g)
+	var p *Problem
+	if errors.As(err, &p) && p.Status == http.StatusNotFound {
+		return nil, nil
+	}
+	return g, err
+}
+
+// sendGrant serves grantPath.
 func (s *Server) sendGrant(w http.ResponseWriter, r *http.Request) {
-	digest, err := hex.DecodeString(r.PathValue("digest"))
-	g, ok := s.deps.State.State().Grant(digest)
-	if err != nil || !ok {
+	var g *fsm.Grant
+	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
+		if g, err = s.localGrant(digest, s.barrier(r.Context())); err != nil {
+			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
+			return
+		}
+	}
+	if g == nil {
 		problem(http.StatusNotFound, CodeNotFound, "there is no such token").write(w)
 		return
 	}

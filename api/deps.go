@@ -54,7 +54,7 @@ type Cluster interface {
 	// is closed when that may have changed.
 	Leader() (Leader, <-chan struct{})
 	Members() []Member
-	// HasLog reports whether the replica here follows the log, and has caught up.
+	// HasLog reports whether the replica here follows the log.
 	HasLog() bool
 	// VerifyLeader asks a majority whether this node still leads, and returns once all
 	// that was committed before is applied here.
@@ -175,7 +175,7 @@ type Deliveries interface {
 }
 
 // Deps is what the API stands on. All are needed but Rooms, Hooks, Heads, Inputs, Metrics, Measure,
-// Debug and Crash.
+// Debug, Crash, BacklogApplied and Voters.
 type Deps struct {
 	State     State
 	Proposer  Proposer
@@ -217,6 +217,12 @@ type Deps struct {
 	// Crash ends the process, which stays away for down, at least. It returns only
 	// where that fails. nil: this node takes no part in drills.
 	Crash func(down time.Duration) error
+	// BacklogApplied reports whether this node, in its current term as leader, has applied
+	// all entries of earlier terms. If it is nil, a leader is assumed to have.
+	BacklogApplied func() bool
+	// Voters returns a new slice of the live nodes that hold the log. It must work without
+	// a leader. If it is nil, a node without the log forwards reads only to the leader.
+	Voters func() []fsm.NodeID
 }
 
 func (d Deps) validate() error {

@@ -10,5 +10,5 @@
 // What is not in that list (guard.go) is closed, also when it was added later.
 //
 // Start reading at Server.routes (server.go): it has every URL. Who answers is in
-// route.go, what others must bring in deps.go.
+// route.go, the rule for reads in barrier.go, the dependencies in deps.go.
 package api

@@ -16,10 +16,11 @@ import (
 type contextKey int
 
 const (
-	letIn     contextKey = iota // an access.Caller: who it is from
-	stateRead                   // a *fsm.State: what a read goes by
-	fromPage                    // a bool: a page makes the request, which can follow nobody elsewhere
-	fromNode                    // a bool: another node has passed it on
+	letIn       contextKey = iota // an access.Caller: who it is from
+	stateRead                     // a *fsm.State: what a read goes by
+	fromPage                      // a bool: a page makes the request, which can follow nobody elsewhere
+	fromNode                      // a bool: another node has passed it on
+	readBarrier                   // a func() freshness: the barrier of a read request
 )
 
 // guard stands before all routes, of both ports: it finds out who asks, and whether they
@@ -41,6 +42,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+		r = s.withBarrier(r)
 		caller, refused := s.admit(r, need)
 		r = r.WithContext(context.WithValue(r.Context(), letIn, caller))
 		if refused != nil {

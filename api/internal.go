@@ -30,10 +30,7 @@ func NodePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 const IndexPath = nodePrefix + "/index"
 
 func (s *Server) internalRoutes() {
-	s.nodes.HandleFunc("GET "+IndexPath, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set(HeaderIndex, strconv.FormatUint(s.deps.State.State().Index(), 10))
-		w.WriteHeader(http.StatusNoContent)
-	})
+	s.nodes.HandleFunc("GET "+IndexPath, s.sendIndex)
 	s.nodes.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", s.sendLog)
 	s.nodes.HandleFunc("GET "+nodePrefix+"/bundles/{digest}", s.sendBundle)
 	s.nodes.HandleFunc("PUT "+nodePrefix+"/bundles/{digest}", s.takeBundle)

@@ -27,7 +27,7 @@ type place int
 
 const (
 	here      place = iota // the node that was asked
-	withState              // any node that follows the log; others pass it on to the leader
+	withState              // a node with the log, after the read barrier; others forward it
 	atLeader               // the leader; others pass it on
 	redirect               // the leader; others answer 307, unless they forward or can't
 )
@@ -35,7 +35,7 @@ const (
 // route reports whether this node is to answer a request of the kind; the request
 // it returns carries the state to read. Otherwise it has answered.
 func (s *Server) route(where place, w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
-	consistent, index, err := readOptions(r)
+	opts, err := parseReadOptions(r)
 	if err != nil {
 		s.refuse(w, r, err)
 		return nil, false
@@ -43,9 +43,25 @@ func (s *Server) route(where place, w http.ResponseWriter, r *http.Request) (*ht
 	if where == here { // whatever is asked for, it is not the state
 		return s.withState(w, r, 0)
 	}
-	if where == withState && s.deps.Cluster.HasLog() && !consistent && (index > s.deps.State.State().Index() || s.knows(r)) {
-		return s.withState(w, r, index)
+	if where == withState && !opts.Consistent {
+		if opts.Stale && s.deps.Cluster.HasLog() {
+			return s.withState(w, r, opts.Index)
+		}
+		switch fresh, hasLog := s.barrier(r.Context()), s.deps.Cluster.HasLog(); {
+		case hasLog && fresh != lagging:
+			return s.withState(w, r, opts.Index)
+		case fresh == unconfirmed && r.Header.Get(headerPassed) == "":
+			if voter, ok := s.reachableVoter(r.Context()); ok {
+				s.proxy(w, r, voter, "a voter, ")
+				return nil, false
+			}
+		}
 	}
+	return s.routeToLeader(where, w, r, opts)
+}
+
+// routeToLeader is route for requests that only the leader can serve.
+func (s *Server) routeToLeader(where place, w http.ResponseWriter, r *http.Request, opts ReadInput) (*http.Request, bool) {
 	leader, ok := s.awaitLeader(r.Context())
 	switch {
 	case !ok:
@@ -53,14 +69,14 @@ func (s *Server) route(where place, w http.ResponseWriter, r *http.Request) (*ht
 			"the cluster has no leader now (%s): try again, or see `narwhal status` on a node", s.deps.Cluster.Health().Tolerance))
 		return nil, false
 	case leader.ID == s.deps.Cluster.Self():
-		// One that has only just come to lead may still be applying what was committed before.
-		if consistent || !s.deps.Cluster.HasLog() {
+		// VerifyLeader also waits for a new leader's backlog, however long that takes.
+		if opts.Consistent || !s.deps.Cluster.HasLog() || s.barrier(r.Context()) != upToDate {
 			if err := s.deps.Cluster.VerifyLeader(r.Context()); err != nil {
 				s.refuse(w, r, s.asProblem(ErrNotLeader))
 				return nil, false
 			}
 		}
-		return s.withState(w, r, index)
+		return s.withState(w, r, opts.Index)
 	case where == redirect && s.mayRedirect(r, leader):
 		s.sendToLeader(w, r, leader)
 	default:
@@ -84,61 +100,41 @@ func fromPerson(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// knows reports whether the copy here has come to the build or job that the path names. What
-// follows the log is a moment behind: a build that is newer than all that it knows, and a job
-// that a plan is still to bring, are looked for at the leader before anybody hears that there is none.
-func (s *Server) knows(r *http.Request) bool {
-	id, ok := buildInPath(r)
-	if !ok || r.Header.Get(headerPassed) != "" {
-		return true
-	}
-	state := s.deps.State.State()
-	awaits := strings.HasSuffix(r.URL.Path, "/logs/stream") && !r.URL.Query().Has("attempt") // see awaitPlan
-	if job, err := fsm.ParseJobID(r.PathValue("id")); err == nil && job.Seq > 0 && !awaits {
-		if plan, ok := state.Job(fsm.JobID{Build: id}); ok {
-			return plan.Status.Terminal()
-		}
-	}
-	for newest := range state.Builds(0) {
-		return id <= newest.ID
-	}
-	return false
-}
-
-// buildInPath is the build that a path is about, by its own number or by one of its jobs.
-func buildInPath(r *http.Request) (fsm.BuildID, bool) {
-	path := strings.TrimPrefix(r.URL.Path, prefix)
-	text, _, _ := strings.Cut(r.PathValue("id"), ".")
-	id, err := strconv.ParseUint(text, 10, 64)
-	return fsm.BuildID(id), err == nil && (strings.HasPrefix(path, "/builds/") || strings.HasPrefix(path, "/jobs/"))
-}
-
 // mayRedirect reports whether the client can be sent to the leader: a session's
 // cookie would stay behind, and one that another node asks for knows only that node.
 func (s *Server) mayRedirect(r *http.Request, leader Leader) bool {
 	return !s.config.Forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && r.Context().Value(fromPage) == nil && r.Header.Get(headerPassed) == ""
 }
 
-// readOptions are what any request may ask of the state that it is answered from.
-func readOptions(r *http.Request) (consistent bool, index uint64, err *Problem) {
+// parseReadOptions reads the query options that select the state for a request.
+func parseReadOptions(r *http.Request) (opts ReadInput, p *Problem) {
 	q := r.URL.Query()
-	if text := q.Get("consistent"); text == "" {
-		consistent = q.Has("consistent")
-	} else {
-		v, bad := strconv.ParseBool(text)
-		if bad != nil {
-			return false, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "consistent: want true or false")
-		}
-		consistent = v
+	if opts.Consistent, p = boolOption(q, "consistent"); p != nil {
+		return opts, p
+	}
+	if opts.Stale, p = boolOption(q, "stale"); p != nil {
+		return opts, p
 	}
 	if text := q.Get("index"); text != "" {
-		v, bad := strconv.ParseUint(text, 10, 64)
-		if bad != nil {
-			return false, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "index: want the number of an earlier answer's %s", HeaderIndex)
+		var err error
+		if opts.Index, err = strconv.ParseUint(text, 10, 64); err != nil {
+			return opts, problem(http.StatusUnprocessableEntity, CodeInvalid, "index: want the number of an earlier answer's %s", HeaderIndex)
 		}
-		index = v
 	}
-	return consistent, index, nil
+	return opts, nil
+}
+
+// boolOption reads a query option. One without a value is true.
+func boolOption(q url.Values, name string) (bool, *Problem) {
+	text := q.Get(name)
+	if text == "" {
+		return q.Has(name), nil
+	}
+	v, err := strconv.ParseBool(text)
+	if err != nil {
+		return false, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s: want true or false", name)
+	}
+	return v, nil
 }
 
 // withState waits until the state here holds index, and has the request carry it.
@@ -203,7 +199,7 @@ func (s *Server) sendToLeader(w http.ResponseWriter, r *http.Request, leader Lea
 func (s *Server) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, who string) {
 	if from := r.Header.Get(headerPassed); from != "" {
 		problem(http.StatusServiceUnavailable, CodeLoop,
-			"node %q passed the request on to here, but this node does not lead either: leadership is changing, try again", from).write(w)
+			"node %q forwarded the request, but this node cannot serve it either: leadership is changing, try again", from).write(w)
 		return
 	}
 	p := httputil.ReverseProxy{

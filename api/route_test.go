@@ -223,7 +223,7 @@ func TestNodeWithoutLog(t *testing.T) {
 	if body := n.Call("GET", "/builds/1", "").Want(200).Body; !strings.Contains(body, "acme/api") {
 		t.Errorf("page %s", body)
 	}
-	w.Nodes["a"].Down = true
+	w.Nodes["a"].Down = true // the only voter
 	n.Call("GET", "/api/v1/builds/1", "").WantProblem(503, api.CodeNodeUnreachable)
 }
 
@@ -265,44 +265,4 @@ func TestLeaderThatIsBehind(t *testing.T) {
 	if a.Verified != before+1 {
 		t.Errorf("it waited for the log %d times, want once", a.Verified-before)
 	}
-}
-
-// TestFollowerThatIsBehind asks a node whose copy has not come to a build yet.
-func TestFollowerThatIsBehind(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	b := w.Nodes["b"]
-	first := w.Build("test")
-	b.Follows = false // it misses what follows
-	second := w.Build("test")
-	b.Follows = true
-	if _, ok := b.State().Build(second); ok {
-		t.Fatal("it is not behind")
-	}
-	before := w.Requests.Load()
-	b.Call("GET", fmt.Sprintf("/api/v1/builds/%d", first), "").Want(200)
-	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1", first), "").Want(200)
-	if n := w.Requests.Load() - before; n != 0 {
-		t.Errorf("what it knows it asked the leader for, %d times", n)
-	}
-	for _, path := range []string{"/api/v1/builds/%d", "/api/v1/jobs/%d.1", "/api/v1/builds/%d/tests"} {
-		b.Call("GET", fmt.Sprintf(path, second), "").Want(200)
-	}
-	// A client that has heard of the build elsewhere knows an index of before.
-	b.Call("GET", fmt.Sprintf("/api/v1/builds/%d?index=1", second), "").Want(200)
-	b.Call("GET", fmt.Sprintf("/api/v1/builds/%d", second+1), "").WantProblem(404, api.CodeNotFound)
-}
-
-// TestFollowerBeforeThePlan asks a node for a job of which it has only the build yet.
-func TestFollowerBeforeThePlan(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	b := w.Nodes["b"]
-	planned, id := w.Build("test"), w.Build()
-	b.Follows = false // it misses what follows
-	w.Plan(id, "test")
-	b.Follows = true
-	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1", id), "").Want(200)
-	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.2", id), "").WantProblem(404, api.CodeNotFound)
-	w.Elect("") // for the rest it needs nobody
-	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.0", id), "").Want(200)
-	b.Call("GET", fmt.Sprintf("/api/v1/jobs/%d.2", planned), "").WantProblem(404, api.CodeNotFound)
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -44,6 +45,9 @@ type Server struct {
 	tails    tails
 	books    books
 	declared declared
+
+	prober      *prober
+	missedIndex atomic.Uint64 // the leader's index when catchUp last timed out
 }
 
 // What an address may be wrong about in a minute, until it is told to wait.
@@ -66,6 +70,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 		doubts: access.NewLimiter(doubtsAMinute, time.Minute, config.Now),
 		books:  books{searches: make(chan struct{}, searchesAtATime)},
 	}
+	s.prober = &prober{cluster: deps.Cluster, state: deps.State, config: config, ask: s.askLeaderIndex}
 	if err := s.routes(); err != nil {
 		return nil, err
 	}
@@ -208,6 +213,7 @@ func (s *Server) NodeHandler() http.Handler {
 // Run serves the public port and the nodes' until ctx ends, and returns when all
 // requests have: streams end at once, others have five seconds.
 func (s *Server) Run(ctx context.Context, public, nodes net.Listener) error {
+	defer s.prober.stop()
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return s.serve(ctx, public, s.Handler()) })
 	group.Go(func() error { return s.serve(ctx, nodes, s.NodeHandler()) })

@@ -202,7 +202,7 @@ func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWr
 // known now, they are not thrown out.
 func (s *Server) mayStay(r *http.Request) bool {
 	need := s.needOf(r.Pattern)
-	caller, refused := s.identify(r, need)
+	caller, refused := s.identify(withoutBarrier(r), need)
 	if refused != nil {
 		return refused.Status == http.StatusServiceUnavailable
 	}

@@ -82,6 +82,7 @@ func (s *Server) about(r *http.Request) question {
 	params := r.URL.Query()
 	params.Del("index") // these say how new the state has to be, and not what is asked
 	params.Del("consistent")
+	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
 	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), s.config.Version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
 	return question{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}

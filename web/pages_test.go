@@ -325,12 +325,13 @@ func TestFollowBuilds(t *testing.T) {
 	}
 }
 
-// TestNoLeaderIsAPage asks a node that needs the leader, while there is none.
+// TestNoLeaderIsAPage asks a node without the log while it can reach no leader and no voter.
 func TestNoLeaderIsAPage(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]
 	w.Build("test")
 	n.Follows = false
+	w.Nodes["a"].Down = true
 	w.Elect("")
 	token := []string{"Authorization", "Bearer " + n.Auth.Token(), "Accept"}
 	a := n.Bare("GET", "/builds/1", "", append(token, "text/html,*/*")...).Want(503)

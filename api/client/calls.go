@@ -260,6 +260,11 @@ func (c *Client) Status(ctx context.Context) (api.Status, error) {
 	return get[api.Status](ctx, c, "/status", nil)
 }
 
+// StaleStatus is like Status, but the node does not wait for the leader's index.
+func (c *Client) StaleStatus(ctx context.Context) (api.Status, error) {
+	return get[api.Status](ctx, c, "/status", url.Values{"stale": {"true"}})
+}
+
 // Left is the answer of a node that has left.
 type Left struct {
 	Node fsm.NodeID `json:"node"`

@@ -200,9 +200,8 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 	return nil, fmt.Errorf("%w: the nodes send from one to another", errLeaderAway)
 }
 
-// withIndex has a read wait until the node that is asked knows all that this client
-// has been told: a node that follows the log is a moment behind the leader, and
-// would not know the build that was just made there.
+// withIndex makes a read wait for the highest index that this client has seen. Unlike the
+// server's read barrier, this also works without a leader and on older nodes.
 func (c *Client) withIndex(r *request) url.Values {
 	seen := c.seen.Load()
 	if r.method != http.MethodGet || seen == 0 {
@@ -215,9 +214,9 @@ func (c *Client) withIndex(r *request) url.Values {
 	return q
 }
 
-// Settle waits until the node that this client asks first knows all that the client
-// has written: what another client reads there next has it. It is no error where that
-// node can't be asked.
+// Settle waits until the client's first node has applied the client's writes, so that
+// other clients can read them there. It ignores errors. Only nodes without a read barrier
+// (older versions) need it.
 func (c *Client) Settle(ctx context.Context) {
 	if !c.wrote.Load() {
 		return

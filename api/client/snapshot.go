@@ -22,7 +22,7 @@ type Copy struct {
 // Copy reads the state of the node that is asked, and gives its hash. A node that does
 // not follow the log answers with its leader's.
 func (c *Client) Copy(ctx context.Context) (Copy, error) {
-	index, state, err := c.snapshot(ctx, nil)
+	index, state, err := c.snapshot(ctx, url.Values{"stale": {"true"}})
 	if err != nil {
 		return Copy{}, err
 	}

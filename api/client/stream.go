@@ -202,7 +202,7 @@ func (c *Client) FollowBuild(ctx context.Context, id fsm.BuildID, take func(api.
 		if err := json.Unmarshal(e.data, &b); err != nil {
 			return fmt.Errorf("read event %s: %w", e.name, err)
 		}
-		c.note(e.id) // the stream may be the leader's, and ahead of the node that is asked next
+		c.note(e.id) // later reads must not be older than the event
 		return take(b)
 	})
 }

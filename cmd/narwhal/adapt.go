@@ -144,7 +144,6 @@ func (e explainer) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, er
 // view is the cluster as the API shows it.
 type view struct {
 	*cluster.Cluster
-	fresh  *freshness
 	drain  func(ctx context.Context, id fsm.NodeID) error // returns when nothing is placed on it
 	resume func(ctx context.Context, id fsm.NodeID) error
 	logs   func(ctx context.Context) error // returns when no log is on this node only
@@ -152,7 +151,16 @@ type view struct {
 	left   func()                          // ends the process
 }
 
-func (v view) HasLog() bool { return v.fresh.HasLog() }
+// voters returns the live nodes that hold the log. It uses gossip, so it needs no leader.
+func (v view) voters() []fsm.NodeID {
+	var out []fsm.NodeID
+	for _, m := range v.Cluster.Members() {
+		if m.InLog && m.State == cluster.Alive {
+			out = append(out, fsm.NodeID(m.ID))
+		}
+	}
+	return out
+}
 
 func (v view) Self() fsm.NodeID { return fsm.NodeID(v.Identity().NodeID) }
 

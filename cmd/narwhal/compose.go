@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/access"
@@ -76,7 +77,6 @@ func runNode(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
 	})
 
 	work := newStage(ctx, "work")
-	work.start("freshness", n.fresh.run)
 	work.start("dead nodes", func(ctx context.Context) error { return n.nodes.lines.watch(ctx, n.cluster) })
 	work.start("leader", n.lead)
 	work.start("copies", n.copier.Run)
@@ -157,8 +157,9 @@ type node struct {
 	hooks      *agent.Hooks
 	api        *api.Server
 	notices    *notice.Poster
-	fresh      *freshness
 	auth       *access.Auth
+
+	ledTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
 }
 
 // openNode opens the data directory and the cluster port. A founder's token can
@@ -325,8 +326,7 @@ func (n *node) buildAPI(leave context.CancelFunc) error {
 	if n.cfg.allowDrill {
 		crash = crasher{n.cfg.dataDir}.crash
 	}
-	n.fresh = &freshness{cluster: n.cluster, replica: n.replica, leader: n.nodes.index}
-	v := view{Cluster: n.cluster, fresh: n.fresh, drain: n.drain, resume: n.resume, logs: n.copier.Settled, left: leave, bucket: n.bucket}
+	v := view{Cluster: n.cluster, drain: n.drain, resume: n.resume, logs: n.copier.Settled, left: leave, bucket: n.bucket}
 	var err error
 	n.api, err = api.New(api.Config{
 		URL: n.cfg.url, Found: n.cfg.urlFound, Forward: n.cfg.forward, Version: version, LogsKept: n.cfg.logsKept(),
@@ -338,6 +338,7 @@ func (n *node) buildAPI(leave context.CancelFunc) error {
 		Explainer: explainer{n.dispatcher}, Bundles: bundles{n.bundles}, Blobs: n.blobs, Sealed: n.sealed, Giver: newGiver(n.stores(), n.cfg.repairBytes), Rooms: n.rooms(), Copies: n.copier, Sealer: n.secrets, Auth: n.auth,
 		TestWebhook: n.notices.Test, Hooks: n.hooks, Deliveries: deliveries{n.inbox, n.hooks}, Commits: n.desk(), Heads: n.remoteHeads(), Inputs: n.declaredInputs(),
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(), Crash: crash,
+		BacklogApplied: n.backlogApplied, Voters: v.voters,
 	}, n.log.With("part", "api"))
 	if err != nil {
 		return err

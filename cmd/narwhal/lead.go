@@ -21,7 +21,7 @@ func (n *node) lead(ctx context.Context) error {
 	}
 	return n.cluster.WhileLeader(ctx, func(ctx context.Context, term uint64) error {
 		n.log.Info("this node leads", "term", term)
-		n.fresh.lead()
+		n.ledTerm.Store(term)
 		n.turns.lead(term)
 		if err := n.raiseEpoch(ctx); err != nil {
 			return err
@@ -58,6 +58,13 @@ func (n *node) lead(ctx context.Context) error {
 		n.log.Info("this node leads no more", "term", term)
 		return err
 	})
+}
+
+// backlogApplied reports whether lead has started in the current term. It starts after a Raft
+// barrier, so all entries of earlier terms are applied by then.
+func (n *node) backlogApplied() bool {
+	_, term, ok := n.cluster.Leader()
+	return ok && term == n.ledTerm.Load()
 }
 
 // raiseEpoch makes fence tokens grow over a recovery, which may have lost log

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,6 +53,11 @@ type Node struct {
 	Believes fsm.NodeID       // who leads, whatever is true
 	Asked    chan struct{}    // told when Leader is asked, where it is set
 	Waits    chan struct{}    // told when Wait is, where it is set
+
+	Backlog atomic.Bool // as leader, it has not applied the entries of earlier terms
+
+	paused  bool
+	pending []entry // committed while paused
 }
 
 func (w *World) add(name string, change func(*api.Config)) {
@@ -105,7 +111,8 @@ func (n *Node) Deps() api.Deps {
 		Blobs: blobs{n}, Sealed: sealed{blobs{n}}, Giver: giver{n}, Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.hook), Metrics: http.HandlerFunc(n.hook), Debug: http.HandlerFunc(n.hook), Crash: n.crasher(),
-		Inputs: func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
+		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
+		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 	}
 }
 
@@ -189,6 +196,43 @@ func (n *Node) Unfollow() {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
 	n.Follows = false
+}
+
+func (n *Node) voters() []fsm.NodeID {
+	n.World.mu.Lock()
+	defer n.World.mu.Unlock()
+	var out []fsm.NodeID
+	for _, id := range n.World.Order {
+		if m := n.World.Nodes[id]; m.Follows && !m.Down {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// entry is a committed log entry.
+type entry struct {
+	index uint64
+	data  []byte
+}
+
+// Pause stops the node from applying entries until Resume.
+func (n *Node) Pause() {
+	n.World.mu.Lock()
+	defer n.World.mu.Unlock()
+	n.paused = true
+}
+
+// Resume applies the entries that were committed since Pause.
+func (n *Node) Resume() {
+	n.World.mu.Lock()
+	defer n.World.mu.Unlock()
+	for _, e := range n.pending {
+		if _, err := n.Apply(e.index, 1, e.data); err != nil {
+			n.World.T.Error(err)
+		}
+	}
+	n.paused, n.pending = false, nil
 }
 
 func (n *Node) VerifyLeader(context.Context) error {

@@ -84,7 +84,7 @@ func (w *World) Propose(c fsm.Command) fsm.Result {
 	if err != nil {
 		w.T.Error(err)
 	}
-	entry, err := fsm.JoinEntry([][]byte{data})
+	joined, err := fsm.JoinEntry([][]byte{data})
 	if err != nil {
 		w.T.Error(err)
 	}
@@ -93,7 +93,11 @@ func (w *World) Propose(c fsm.Command) fsm.Result {
 		if !n.Follows {
 			continue
 		}
-		out, err := n.Apply(w.Index, 1, entry)
+		if n.paused {
+			n.pending = append(n.pending, entry{w.Index, joined})
+			continue
+		}
+		out, err := n.Apply(w.Index, 1, joined)
 		if err != nil {
 			w.T.Error(err)
 		}

@@ -61,7 +61,7 @@ func (d *drill) muster(ctx context.Context, nodes []api.Node) (*crew, error) {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}
 		asked := time.Now()
-		s, err := h.client.Status(ctx)
+		s, err := h.client.StaleStatus(ctx) // a wait at the node would distort the clock offset
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}

@@ -6,7 +6,7 @@ import { address, alone, answerWithin, askAgainAfter, open, renew } from "./node
 let asking = false;
 let again = false;
 let retry = 0;
-let index = ""; // of the last event: a stream that was passed on to the leader is ahead of its node
+let index = ""; // of the last event: a refresh must not be older, even if there is no leader
 
 export async function refresh() {
   if (asking) {

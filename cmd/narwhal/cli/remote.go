@@ -57,10 +57,7 @@ func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args 
 			return err
 		}
 		defer r.live.Clear()
-		err := run(cmd.Context(), args)
-		// The next command may be a read, by another process.
-		r.client.Settle(context.WithoutCancel(cmd.Context()))
-		return r.explain(err)
+		return r.explain(run(cmd.Context(), args))
 	}
 	return cmd
 }

@@ -1,0 +1,220 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+const (
+	// probeTimeout is how long a probe waits for one leader to respond, or for an election.
+	probeTimeout = 2 * time.Second
+	// probeRetry is the pause after a failed request.
+	probeRetry = 25 * time.Millisecond
+	// probeLeaders is how many leaders a probe tries. A failover takes three: the old
+	// leader, none, and the new leader.
+	probeLeaders = 3
+	// outageMemory is how long reads do not wait for a leader that failed a probe.
+	outageMemory = 5 * time.Second
+)
+
+var (
+	// errNoLeader is returned if no leader was elected in time.
+	errNoLeader = errors.New("the cluster has no leader")
+	// errLeaderSilent is returned if the leader failed a recent probe.
+	errLeaderSilent = errors.New("the leader does not respond")
+	// errLeaderBacklog is returned if the leader has not applied the entries of earlier terms.
+	errLeaderBacklog = errors.New("the leader is still applying the log")
+	// errLeaderChanged is returned if the leader changed during a probe.
+	errLeaderChanged = errors.New("the leader has changed")
+)
+
+// prober gets the leader's index. At most one probe is in flight. Callers that arrive
+// during it share the next one, because the current one may have read its index before
+// their writes.
+type prober struct {
+	cluster Cluster
+	state   State
+	config  Config
+	ask     func(ctx context.Context, leader fsm.NodeID) (uint64, error)
+
+	loop sync.WaitGroup
+
+	mu        sync.Mutex
+	cancel    context.CancelFunc // ends run; nil if it is not running
+	stopped   bool
+	next      *probe  // not started yet; nil if no caller needs one
+	outage    *outage // nil unless the last probe failed
+	contacted bool    // a probe has succeeded since the node started
+}
+
+// probe is one result that several callers share. Its fields are set when done is closed.
+type probe struct {
+	done  chan struct{}
+	index uint64
+	err   error
+}
+
+// outage describes a failed probe.
+type outage struct {
+	leader fsm.NodeID // empty if there was none
+	index  uint64     // of the local state
+	at     time.Time
+}
+
+// leaderIndex returns an index that the leader had applied after the call began. During a
+// known outage it fails at once.
+func (p *prober) leaderIndex(ctx context.Context) (uint64, error) {
+	next, err := p.join(ctx)
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case <-next.done:
+		return next.index, next.err
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+// join returns the next probe, or an error if the caller should not wait for one.
+func (p *prober) join(ctx context.Context) (*probe, error) {
+	leader, _ := p.cluster.Leader()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := p.outage
+	switch {
+	case p.stopped:
+		return nil, context.Canceled
+	case o == nil || o.leader != leader.ID:
+	case leader.ID == "":
+		// If the state has advanced, there was a leader in between and this is a new election.
+		if o.index == p.state.State().Index() {
+			return nil, errNoLeader
+		}
+	case time.Since(o.at) < outageMemory:
+		p.schedule(ctx) // to notice when the leader responds again
+		return nil, errLeaderSilent
+	}
+	return p.schedule(ctx), nil
+}
+
+// schedule returns the next probe and makes sure that it runs. The caller holds mu.
+func (p *prober) schedule(ctx context.Context) *probe {
+	if p.next == nil {
+		p.next = &probe{done: make(chan struct{})}
+	}
+	if p.cancel == nil {
+		ctx, p.cancel = context.WithCancel(context.WithoutCancel(ctx)) // other callers share the probe
+		p.loop.Go(func() { p.run(ctx) })
+	}
+	return p.next
+}
+
+// stop cancels the probes and waits for them to end.
+func (p *prober) stop() {
+	p.mu.Lock()
+	p.stopped = true
+	if p.cancel != nil {
+		p.cancel()
+	}
+	p.mu.Unlock()
+	p.loop.Wait()
+}
+
+// take returns the scheduled probe and how long it may retry. If there is none, run must end.
+func (p *prober) take() (*probe, time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := p.next
+	if p.next = nil; next == nil {
+		p.cancel()
+		p.cancel = nil
+	}
+	if !p.contacted { // the state may lack everything since the last snapshot
+		return next, p.config.HoldWithoutLeader
+	}
+	return next, min(p.config.HoldWithoutLeader, probeTimeout)
+}
+
+// run sends probes until none is scheduled.
+func (p *prober) run(ctx context.Context) {
+	for current, patience := p.take(); current != nil; current, patience = p.take() {
+		var leader fsm.NodeID
+		for range probeLeaders {
+			if leader, current.index, current.err = p.try(ctx, patience); !errors.Is(current.err, errLeaderChanged) {
+				break
+			}
+		}
+		p.record(leader, current.err)
+		close(current.done)
+	}
+}
+
+// record notes a probe's outcome. A failure also releases the callers of the next probe,
+// so that no caller waits for two timeouts.
+func (p *prober) record(leader fsm.NodeID, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outage = nil
+	switch {
+	case err == nil:
+		p.contacted = true
+		return
+	case !errors.Is(err, errLeaderBacklog) && !errors.Is(err, errLeaderChanged):
+		p.outage = &outage{leader: leader, index: p.state.State().Index(), at: time.Now()}
+	}
+	if p.next != nil {
+		p.next.err = err
+		close(p.next.done)
+		p.next = nil
+	}
+}
+
+// try gets the current leader's index. It stops early if the leader changes.
+func (p *prober) try(ctx context.Context, patience time.Duration) (fsm.NodeID, uint64, error) {
+	leader, changed := p.cluster.Leader()
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	result := probe{done: make(chan struct{})}
+	asking.Go(func() {
+		defer close(result.done)
+		result.index, result.err = p.retry(ctx, leader.ID, patience)
+	})
+	for {
+		select {
+		case <-result.done:
+			return leader.ID, result.index, result.err
+		case <-changed:
+		}
+		var now Leader
+		if now, changed = p.cluster.Leader(); now.ID != leader.ID {
+			return leader.ID, 0, errLeaderChanged
+		}
+	}
+}
+
+// retry asks a leader until it returns its index or patience has passed. Without a leader
+// it only waits.
+func (p *prober) retry(ctx context.Context, leader fsm.NodeID, patience time.Duration) (uint64, error) {
+	deadline := time.Now().Add(patience)
+	for {
+		index, err := uint64(0), errNoLeader
+		if leader != "" {
+			index, err = p.ask(ctx, leader)
+		}
+		if err == nil || !time.Now().Before(deadline) {
+			return index, err
+		}
+		select {
+		case <-time.After(probeRetry):
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+}

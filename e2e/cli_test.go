@@ -34,10 +34,9 @@ import (
 //	await FILE TEXT         waits until a file, which may not be there yet, has the text
 //	held REPO JOB [STEP]    waits until a job of that name, or its step, waits for a person: $HELD is the job's ID,
 //	                        $HELDBUILD its build
-//	heard BUILD             waits until the node at $N2 knows all of the build that the leader does
 func TestCLI(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
 	n4, err := l.Add(deadline(t, patience))
 	must(t, err)
 	settle(t, l)
@@ -61,7 +60,7 @@ func TestCLI(t *testing.T) {
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "json": isJSON, "keep": keep, "fill": fill, "await": awaitFile,
-			"held": heldJob(nodeClient(t, l.Nodes[0])), "runs": runningJob(nodeClient(t, l.Nodes[0])), "heard": heardOf(nodeClient(t, l.Nodes[1])),
+			"held": heldJob(nodeClient(t, l.Nodes[0])), "runs": runningJob(nodeClient(t, l.Nodes[0])),
 		},
 		RequireExplicitExec: true,
 	})
@@ -175,22 +174,6 @@ func runningJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args
 			j, err := c.Job(ctx, id)
 			return j.Status == fsm.Running, err
 		}))
-	}
-}
-
-func heardOf(c *client.Client) func(ts *testscript.TestScript, neg bool, args []string) {
-	return func(ts *testscript.TestScript, neg bool, args []string) {
-		if neg || len(args) != 1 {
-			ts.Fatalf("usage: heard BUILD")
-		}
-		id, err := strconv.ParseUint(args[0], 10, 64)
-		ts.Check(err)
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		_, err = c.BuildNow(ctx, fsm.BuildID(id))
-		ts.Check(err)
-		_, err = c.Build(ctx, fsm.BuildID(id)) // waits for the index of that answer
-		ts.Check(err)
 	}
 }
 

@@ -230,7 +230,7 @@ func copyFile(t *testing.T, to, from string) {
 // cluster has long shown.
 func TestRestartedNodeIsNotBehind(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
 	r := repository(t)
 	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
 	n := follower(t, l)

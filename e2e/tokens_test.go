@@ -21,7 +21,7 @@ import (
 // node, also on one that has no copy of the state.
 func TestTokens(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
 	bare, err := l.Add(deadline(t, patience), "--no-voter")
 	must(t, err)
 	settle(t, l)

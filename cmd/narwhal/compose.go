@@ -184,6 +184,10 @@ func openNode(ctx context.Context, cfg nodeConfig, public net.Listener, log *slo
 	n.meter = n.newMeter()
 	n.turns.each = append(n.turns.each, n.meter.Turns.Count)
 	n.replica.Tell(n.turns.seen)
+	machine, err := withApplyDelay(n.replica, func() cluster.Stats { return n.cluster.Stats() })
+	if err != nil {
+		return nil, err
+	}
 	if n.bucket, err = openBucket(ctx, cfg, log.With("part", "bucket")); err != nil {
 		return nil, err
 	}
@@ -191,7 +195,7 @@ func openNode(ctx context.Context, cfg nodeConfig, public net.Listener, log *slo
 		DataDir: cfg.dataDir, Bind: cfg.clusterListen, Advertise: cfg.clusterAdvertise, Join: cfg.join, Token: cfg.token,
 		Role: cfg.role(), Offer: offer, HeartbeatTimeout: cfg.heartbeat, Guard: n.guard.listener,
 		SnapshotThreshold: cfg.snapshotEntries, SnapshotInterval: cfg.snapshotInterval,
-	}, n.replica, log.With("part", "cluster"))
+	}, machine, log.With("part", "cluster"))
 	if err != nil {
 		return nil, errors.Join(err, n.bucket.close())
 	}

@@ -38,6 +38,11 @@ type Options struct {
 	Network  *Network // where the nodes are; on loopback where nil
 	Host     string   // the address of all nodes; where empty each has its own of Loopback
 
+	// ApplyDelay makes followers apply each committed entry between one and two times this
+	// much later. Leaders are not delayed. If it is 0, Start reads it from the environment
+	// variable NARWHAL_TEST_APPLY_DELAY, such as "300ms".
+	ApplyDelay time.Duration
+
 	// Clocks say how far the nodes' clocks are ahead of the true time at first, for a
 	// Binary of BuildClocked.
 	Clocks []time.Duration
@@ -46,6 +51,9 @@ type Options struct {
 	// takes root.
 	Disks bool
 }
+
+// applyDelayVariable sets Options.ApplyDelay in a test process, and carries it to the nodes.
+const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
 
 // Lab is a cluster of processes.
 type Lab struct {
@@ -80,6 +88,12 @@ func Start(ctx context.Context, opts Options) (*Lab, error) {
 	}
 	if opts.Protocol == "" {
 		opts.Protocol = "file"
+	}
+	if text := os.Getenv(applyDelayVariable); text != "" && opts.ApplyDelay == 0 {
+		var err error
+		if opts.ApplyDelay, err = time.ParseDuration(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", applyDelayVariable, err)
+		}
 	}
 	l := &Lab{opts: opts}
 	for i := range opts.Nodes {

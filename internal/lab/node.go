@@ -119,6 +119,9 @@ func (n *Node) Launch() error {
 	// What the shell says of another node, such as NARWHAL_TOKEN, would be this one's flags.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NARWHAL_") })
 	cmd.Env = append(cmd.Env, n.lab.opts.Env...)
+	if delay := n.lab.opts.ApplyDelay; delay > 0 {
+		cmd.Env = append(cmd.Env, applyDelayVariable+"="+delay.String())
+	}
 	if n.ID == "" {
 		_ = os.Remove(filepath.Join(n.Dir, "node.json")) // another's, so that it is not taken for ours
 	}

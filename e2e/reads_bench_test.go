@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// BenchmarkReadBarrier compares reads at a follower with reads at the leader, which has no
+// barrier to pass. The two alternate, so that the machine's load affects both alike.
+func BenchmarkReadBarrier(b *testing.B) {
+	check := func(b *testing.B, err error) {
+		b.Helper()
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	l, err := lab.Start(b.Context(), lab.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: steady})
+	check(b, err)
+	b.Cleanup(func() { check(b, l.Close()) })
+	leads, err := l.Leader(b.Context())
+	check(b, err)
+	follows := l.Nodes[0]
+	if follows == leads {
+		follows = l.Nodes[1]
+	}
+	writer, err := leads.Client()
+	check(b, err)
+
+	compare := func(b *testing.B, before func()) {
+		var took [2]time.Duration
+		for b.Loop() {
+			before()
+			for i, n := range []*lab.Node{leads, follows} {
+				start := time.Now()
+				check(b, listSecrets(b, n))
+				took[i] += time.Since(start)
+			}
+		}
+		b.ReportMetric(0, "ns/op")
+		b.ReportMetric(took[0].Seconds()*1000/float64(b.N), "leader-ms")
+		b.ReportMetric(took[1].Seconds()*1000/float64(b.N), "follower-ms")
+		b.ReportMetric(float64(took[1])/float64(took[0]), "follower/leader")
+	}
+	b.Run("idle", func(b *testing.B) {
+		compare(b, func() { time.Sleep(time.Millisecond) }) // stays below the default rate limit
+	})
+	b.Run("after a write", func(b *testing.B) {
+		compare(b, func() { check(b, writer.SetSecret(b.Context(), "", "BENCH", "long enough")) })
+	})
+}
+
+func listSecrets(b *testing.B, n *lab.Node) error {
+	req, err := http.NewRequestWithContext(b.Context(), http.MethodGet, n.API+"/api/v1/secrets", nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+n.Token)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	if _, err = io.Copy(io.Discard, resp.Body); resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("list secrets at %s: %s", n.Name, resp.Status)
+	}
+	return errors.Join(err, resp.Body.Close())
+}

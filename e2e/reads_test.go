@@ -1,0 +1,266 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// lateFollowers is an ApplyDelay that is far longer than a request takes. Twice this plus
+// Raft's own lag is below the second after which a follower forwards its reads.
+const lateFollowers = 300 * time.Millisecond
+
+// TestReadAfterWrite checks the rule for reads on a cluster whose followers apply the log
+// late: a client sees its own writes, and a stream's reader never reads an older state
+// than the event. The readers send no index unless the subtest uses the Go client.
+func TestReadAfterWrite(t *testing.T) {
+	t.Parallel()
+	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
+	nonVoter, err := l.Add(deadline(t, patience), "--no-voter")
+	must(t, err)
+	settle(t, l)
+	c := &lateCluster{leader: leader(t, l), nonVoter: nonVoter, repo: repository(t)}
+	for _, n := range l.Nodes {
+		if n != c.leader && n != nonVoter {
+			c.followers = append(c.followers, n)
+		}
+	}
+	// The job matches no node, so that the build stays open and then changes no more.
+	c.sha = commit(t, c.repo, small+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
+
+	t.Run("followers are late", c.followersAreLate)
+	t.Run("builds over plain HTTP", c.builds)
+	t.Run("secrets and drain over plain HTTP", c.secretsAndDrain)
+	t.Run("tokens", c.tokens)
+	t.Run("after a stream event", c.afterEvents)
+	t.Run("Go client", c.goClient)
+	t.Run("CLI", c.commandLine)
+	t.Run("pages", c.pages)
+	t.Run("no leader", c.noLeader) // last: it kills nodes
+}
+
+type lateCluster struct {
+	leader    *lab.Node
+	followers []*lab.Node
+	nonVoter  *lab.Node
+	repo      *lab.Repository
+	sha       string
+}
+
+// open sends a request as curl would: with a token and no index, following redirects.
+func (c *lateCluster) open(t *testing.T, n *lab.Node, token, method, path, body string) *http.Response {
+	t.Helper()
+	req, err := http.NewRequestWithContext(deadline(t, patience), method, n.API+path, strings.NewReader(body))
+	must(t, err)
+	req.Header.Set("Authorization", "Bearer "+token)
+	req.Header.Set("Content-Type", "application/json")
+	trusting := http.Client{CheckRedirect: func(next *http.Request, _ []*http.Request) error {
+		next.Header.Set("Authorization", "Bearer "+token)
+		return nil
+	}}
+	resp, err := trusting.Do(req)
+	must(t, err)
+	return resp
+}
+
+// call returns the body of a response, which must have the status want.
+func (c *lateCluster) call(t *testing.T, n *lab.Node, token, method, path, body string, want int) string {
+	t.Helper()
+	resp := c.open(t, n, token, method, path, body)
+	text, err := io.ReadAll(resp.Body)
+	must(t, errors.Join(err, resp.Body.Close()))
+	if resp.StatusCode != want {
+		t.Fatalf("%s %s at %s: status %d, want %d: %s", method, path, n.Name, resp.StatusCode, want, text)
+	}
+	return string(text)
+}
+
+// write sends a write to the first follower, which redirects it to the leader.
+func (c *lateCluster) write(t *testing.T, method, path, body string, want int) string {
+	t.Helper()
+	return c.call(t, c.followers[0], c.leader.Token, method, "/api/v1"+path, body, want)
+}
+
+// readers are all nodes but the leader. A follower comes first: only the first read after
+// a write is sure to arrive before the follower has applied it.
+func (c *lateCluster) readers() []*lab.Node { return append(slices.Clone(c.followers), c.nonVoter) }
+
+// wantRead checks at each reader whether the response for path contains text.
+func (c *lateCluster) wantRead(t *testing.T, path, text string, want bool) {
+	t.Helper()
+	for _, n := range c.readers() {
+		if body := c.call(t, n, n.Token, http.MethodGet, path, "", http.StatusOK); strings.Contains(body, text) != want {
+			t.Errorf("GET %s at %s: contains %q = %t, want %t: %s", path, n.Name, text, !want, want, body)
+		}
+	}
+}
+
+func (c *lateCluster) newBuild(t *testing.T) fsm.BuildID {
+	t.Helper()
+	body := fmt.Sprintf(`{"repo": %q, "clone_url": %q, "sha": %q}`, c.repo.Name, c.repo.URL(), c.sha)
+	var b api.Build
+	must(t, json.Unmarshal([]byte(c.write(t, http.MethodPost, "/builds", body, http.StatusCreated)), &b))
+	return b.ID
+}
+
+func (c *lateCluster) cancel(t *testing.T, id fsm.BuildID) {
+	t.Helper()
+	c.write(t, http.MethodPost, fmt.Sprintf("/builds/%d/cancel", id), "", http.StatusOK)
+}
+
+// followersAreLate checks a lower bound, which a slow machine cannot break. Without the
+// delay, a follower applies an entry as soon as the next one is replicated.
+func (c *lateCluster) followersAreLate(t *testing.T) {
+	ctx := deadline(t, patience)
+	for _, n := range c.followers {
+		start := time.Now()
+		first := request(t, http.MethodPut, c.leader.API+"/api/v1/secrets/FIRST", `{"value": "long enough"}`,
+			"Authorization", "Bearer "+n.Token, "Content-Type", "application/json")
+		must(t, nodeClient(t, c.leader).RemoveSecret(ctx, "", "FIRST"))
+		c.call(t, n, n.Token, http.MethodGet, "/api/v1/secrets?stale&index="+first.Header.Get(api.HeaderIndex), "", http.StatusOK)
+		if took := time.Since(start); took < lateFollowers {
+			t.Errorf("%s applied a write after %s, want at least %s", n.Name, took, lateFollowers)
+		}
+	}
+}
+
+func (c *lateCluster) builds(t *testing.T) {
+	id := c.newBuild(t)
+	c.wantRead(t, fmt.Sprintf("/api/v1/builds/%d", id), c.sha, true)
+	id = c.newBuild(t)
+	c.wantRead(t, "/api/v1/builds?limit=1", fmt.Sprintf(`"id":%d,`, id), true)
+	c.cancel(t, id)
+	c.wantRead(t, fmt.Sprintf("/api/v1/builds/%d", id), `"canceled_by"`, true)
+}
+
+func (c *lateCluster) secretsAndDrain(t *testing.T) {
+	c.write(t, http.MethodPut, "/secrets/PLAIN", `{"value": "long enough"}`, http.StatusNoContent)
+	c.wantRead(t, "/api/v1/secrets", "PLAIN", true)
+	c.write(t, http.MethodDelete, "/secrets/PLAIN", "", http.StatusNoContent)
+	c.wantRead(t, "/api/v1/secrets", "PLAIN", false)
+	node := "/nodes/" + string(c.nonVoter.ID)
+	c.write(t, http.MethodPost, node+"/drain", "", http.StatusOK)
+	c.wantRead(t, "/api/v1"+node, `"drained":true`, true)
+	c.write(t, http.MethodPost, node+"/resume", "", http.StatusOK)
+	c.wantRead(t, "/api/v1/nodes", `"drained":true`, false)
+}
+
+func (c *lateCluster) newToken(t *testing.T, name string) string {
+	t.Helper()
+	var made api.MadeToken
+	body := c.write(t, http.MethodPost, "/tokens", fmt.Sprintf(`{"name": %q, "role": "reader"}`, name), http.StatusCreated)
+	must(t, json.Unmarshal([]byte(body), &made))
+	return made.Secret
+}
+
+func (c *lateCluster) tokens(t *testing.T) {
+	token := c.newToken(t, "brief")
+	for _, n := range c.readers() {
+		c.call(t, n, token, http.MethodGet, "/api/v1/builds", "", http.StatusOK)
+	}
+	c.wantRead(t, "/api/v1/tokens", "brief", true)
+	c.write(t, http.MethodDelete, "/tokens/brief", "", http.StatusNoContent)
+	for _, n := range c.readers() {
+		c.call(t, n, token, http.MethodGet, "/api/v1/builds", "", http.StatusUnauthorized)
+	}
+}
+
+// afterEvents follows builds at the non-voter, whose streams come from the leader and so
+// are ahead of the followers.
+func (c *lateCluster) afterEvents(t *testing.T) {
+	for _, path := range []string{"/api/v1/jobs/%d.1", "/api/v1/jobs?build=%d"} {
+		id := c.newBuild(t)
+		resp := c.open(t, c.nonVoter, c.leader.Token, http.MethodGet, fmt.Sprintf("/api/v1/builds/%d/events", id), "")
+		t.Cleanup(func() { _ = resp.Body.Close() })
+		events := bufio.NewScanner(resp.Body)
+		awaitLine := func(text string) {
+			for events.Scan() {
+				if strings.Contains(events.Text(), text) {
+					return
+				}
+			}
+			t.Fatalf("the stream ended before %q: %v", text, events.Err())
+		}
+		planned := fmt.Sprintf(`"id":"%d.1"`, id)
+		awaitLine(planned)
+		c.wantRead(t, fmt.Sprintf(path, id), planned, true)
+		c.cancel(t, id)
+		awaitLine("event: end")
+		c.wantRead(t, fmt.Sprintf(path, id), `"status":"canceled"`, true)
+	}
+}
+
+func (c *lateCluster) goClient(t *testing.T) {
+	ctx, writer := deadline(t, patience), nodeClient(t, c.followers[0])
+	for _, reader := range []*client.Client{writer, nodeClient(t, c.followers[1])} { // with and without the write's index
+		made := trigger(t, writer, c.repo, c.sha)
+		list, err := reader.Builds(ctx, client.Filter{Limit: 1})
+		must(t, err)
+		if len(list.Builds) != 1 || list.Builds[0].ID != made.ID {
+			t.Errorf("the newest builds are %+v, want build %d", list.Builds, made.ID)
+		}
+	}
+}
+
+// commandLine runs each command in its own process, so that no index carries over.
+func (c *lateCluster) commandLine(t *testing.T) {
+	run := func(n *lab.Node, args ...string) string {
+		stdout, stderr, code := cli(t, []string{"NARWHAL_ADDR=" + n.API, "NARWHAL_TOKEN=" + n.Token}, args...)
+		if code != 0 {
+			t.Fatalf("narwhal %q at %s: exit status %d: %s", args, n.Name, code, stderr)
+		}
+		return stdout
+	}
+	for i, writer := range []*lab.Node{c.followers[0], c.leader} {
+		name := fmt.Sprint("cli-", i)
+		run(writer, "token", "create", name)
+		if list := run(c.followers[0], "token", "list"); !strings.Contains(list, name) {
+			t.Errorf("token %s, created at %s, is not listed: %s", name, writer.Name, list)
+		}
+	}
+}
+
+func (c *lateCluster) pages(t *testing.T) {
+	id := c.newBuild(t)
+	c.wantRead(t, "/", fmt.Sprintf(`href="/builds/%d"`, id), true)
+	page := fmt.Sprintf("/builds/%d", id)
+	c.wantRead(t, page, page+"/cancel", true)
+	c.cancel(t, id)
+	c.wantRead(t, page, page+"/cancel", false)
+}
+
+// noLeader leaves one voter of three. The non-voter's reads go to it: first while the frozen
+// leader is still known as the leader, then without any.
+func (c *lateCluster) noLeader(t *testing.T) {
+	token, path := c.newToken(t, "outage"), fmt.Sprintf("/api/v1/builds/%d", c.newBuild(t))
+	c.wantRead(t, path, c.sha, true)
+	survivor := c.followers[0]
+	read := func() {
+		for _, n := range []*lab.Node{c.nonVoter, survivor} {
+			c.call(t, n, n.Token, http.MethodGet, path, "", http.StatusOK)
+			c.call(t, n, token, http.MethodGet, path, "", http.StatusOK)
+		}
+	}
+	must(t, c.followers[1].Kill())
+	must(t, c.leader.Signal(syscall.SIGSTOP))
+	read()
+	must(t, c.leader.Kill())
+	await(t, "the non-voter to know that there is no leader", func(context.Context) (bool, error) {
+		return request(t, http.MethodGet, c.nonVoter.API+"/readyz", "").StatusCode == http.StatusServiceUnavailable, nil
+	})
+	read()
+}

@@ -15,6 +15,7 @@ import (
 
 // TestAdoptWithServicesAndSatellites: a job of many containers goes on as one.
 func TestAdoptWithServicesAndSatellites(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo first", "echo up; while [ ! -e go ]; do sleep 0.05; done; "+ask("db"))
 	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
@@ -42,6 +43,7 @@ func TestAdoptWithServicesAndSatellites(t *testing.T) {
 // TestStepsShareTheNetwork: what a step has left running is at localhost for those after
 // it, whichever image they have.
 func TestStepsShareTheNetwork(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	serve := func(port, answer string) string {
 		return "echo " + answer + " > " + port + "; (while :; do nc -l -p " + port + " < " + port + "; done) > /dev/null 2>&1 &"
@@ -67,6 +69,7 @@ func TestStepsShareTheNetwork(t *testing.T) {
 // TestAdoptSatellitesBeforeTheyBegan: some of a job's containers may not have been made.
 // Nothing has run, so nothing is left, and the job can be started anew.
 func TestAdoptSatellitesBeforeTheyBegan(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task, id := unbegun(t, k, c, func(task *executor.Task, _ *container.Config, _ *container.HostConfig) {
 		task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
@@ -76,6 +79,7 @@ func TestAdoptSatellitesBeforeTheyBegan(t *testing.T) {
 
 // TestAdoptWithoutTheJobsContainer: narwhal ended while it made the others.
 func TestAdoptWithoutTheJobsContainer(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo up; sleep 600")
 	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", nil)}
@@ -95,6 +99,7 @@ func TestAdoptWithoutTheJobsContainer(t *testing.T) {
 // TestSweepTakesAllOfAnAttempt: containers, network and volumes, and nothing of an
 // attempt that lives or of another node.
 func TestSweepTakesAllOfAnAttempt(t *testing.T) {
+	t.Parallel()
 	k, other, c := newDocker(t), newDocker(t), api(t)
 	withVolume := derive(t, "VOLUME /data")
 	var runs []executor.Run

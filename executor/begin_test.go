@@ -65,6 +65,7 @@ func waits(t *testing.T, c *client.Client, task executor.Task, id string) (socke
 // TestAdoptBeforeItBegan: narwhal ended between making a job's container and handing it
 // the secrets. The next one does, whatever the first had come to, and once.
 func TestAdoptBeforeItBegan(t *testing.T) {
+	t.Parallel()
 	for at, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
 		"made":    func(*testing.T, *client.Client, executor.Task, string) {},
 		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) { waits(t, c, task, id) },
@@ -101,6 +102,7 @@ func TestAdoptBeforeItBegan(t *testing.T) {
 // TestAdoptWhatCannotBegin: of a job that waits for secrets that this narwhal hasn't,
 // or that has stopped waiting, nothing is left, and it can be started anew.
 func TestAdoptWhatCannotBegin(t *testing.T) {
+	t.Parallel()
 	for at, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
 		"without the secrets": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			waits(t, c, *task, id)
@@ -139,6 +141,7 @@ func nothingToAdopt(t *testing.T, k *kit, c *client.Client, task executor.Task, 
 
 // TestAdoptBeforeItBeganAndStopped: a job that somebody has stopped never begins.
 func TestAdoptBeforeItBeganAndStopped(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task, id := unbegun(t, k, c, nil)
 	waits(t, c, task, id)
@@ -158,6 +161,7 @@ func TestAdoptBeforeItBeganAndStopped(t *testing.T) {
 // TestAdoptFromAVersionWithSecretFiles: versions of narwhal before this one left the
 // secrets in a file in memory. What runs goes on; what was not started is started anew.
 func TestAdoptFromAVersionWithSecretFiles(t *testing.T) {
+	t.Parallel()
 	memory := t.TempDir()
 	k, c := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory }), api(t)
 	file := filepath.Join(memory, "narwhal-"+string(k.node))
@@ -196,6 +200,7 @@ func TestAdoptFromAVersionWithSecretFiles(t *testing.T) {
 
 // TestTooManySecrets: what can't be handed on is the job's error, before it begins.
 func TestTooManySecrets(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo never")
 	task.Secrets = make(map[string]string)
@@ -211,6 +216,7 @@ func TestTooManySecrets(t *testing.T) {
 // TestSecretsWithServicesAndSatellites: the container that is handed the secrets is the
 // last of several, and a service that never comes up is told of as ever.
 func TestSecretsWithServicesAndSatellites(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := withSecrets(t, k)
 	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")

@@ -30,6 +30,7 @@ import (
 // TestEngineIsNotCalledForSteps runs a job of one step and one of thirty: the engine is
 // called as often for both.
 func TestEngineIsNotCalledForSteps(t *testing.T) {
+	t.Parallel()
 	var calls atomic.Int64
 	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		calls.Add(1)
@@ -50,6 +51,7 @@ func TestEngineIsNotCalledForSteps(t *testing.T) {
 // TestCanceledWhileItIsMade cancels a job whose container, or network, the engine is about to
 // make: engines go on with what they were asked for, whoever has gone.
 func TestCanceledWhileItIsMade(t *testing.T) {
+	t.Parallel()
 	for _, what := range []string{"containers", "networks"} {
 		t.Run(what, func(t *testing.T) {
 			asked, gone, made := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -114,6 +116,7 @@ func TestCanceledWhileItIsMade(t *testing.T) {
 // TestEngineMiscounts has it refuse to remove a network on which there is nobody: the error
 // has the way out, and jobs run on.
 func TestEngineMiscounts(t *testing.T) {
+	t.Parallel()
 	var restarted atomic.Bool
 	defer restarted.Store(true)
 	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {

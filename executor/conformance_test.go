@@ -18,6 +18,7 @@ import (
 
 // TestConformance is what every executor does alike.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	kits := map[string]func(*testing.T) *kit{
 		"process": func(t *testing.T) *kit { return newProcess(t) },
 		"docker":  func(t *testing.T) *kit { return newDocker(t) },
@@ -46,6 +47,7 @@ func TestConformance(t *testing.T) {
 	}
 	for name, open := range kits {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			k := open(t)
 			if k.ex.Name() != name && !k.warm {
 				t.Errorf("it calls itself %q", k.ex.Name())
@@ -85,7 +87,6 @@ func aFailingStepEndsIt(t *testing.T, k *kit) {
 }
 
 func theEnvironment(t *testing.T, k *kit) {
-	t.Setenv("NODE_SECRET", "leaked")
 	task := k.task(t, "env", "env")
 	task.Env = map[string]string{"NARWHAL_URL": "http://n1:9797", "NARWHAL_JOB": "forged"}
 	spec := task.Work.Spec
@@ -105,7 +106,7 @@ func theEnvironment(t *testing.T, k *kit) {
 			t.Errorf("no line %q in the environment:\n%s", line, got)
 		}
 	}
-	for _, part := range []string{"leaked", "forged", "EXECUTOR_TEST"} {
+	for _, part := range []string{nodeSecret, "forged", "EXECUTOR_TEST"} {
 		if strings.Contains(got, part) {
 			t.Errorf("%q is in the environment:\n%s", part, got)
 		}

@@ -14,6 +14,7 @@ import (
 
 // TestEngineIsKilled has jobs run while their engine is killed and started again.
 func TestEngineIsKilled(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		options []string
 		ends    func(fsm.Outcome) bool

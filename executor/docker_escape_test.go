@@ -36,6 +36,7 @@ func attempts(t *testing.T, k *kit, script, want string) executor.Task {
 const verdictOf = "; then echo got out; else echo held; fi"
 
 func TestEscapeNodesLoopback(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +49,7 @@ func TestEscapeNodesLoopback(t *testing.T) {
 // TestEscapeGateway: the node's ports are reached through the bridge's gateway, so
 // that narwhal has to tell who knocks. Local does.
 func TestEscapeGateway(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp4", ":0")
 	if err != nil {
 		t.Fatal(err)
@@ -127,10 +129,12 @@ func TestEscapePortsOfNodes(t *testing.T) {
 }
 
 func TestEscapeSocketOfTheEngine(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "if ls /var/run/docker.sock /run/docker.sock /run/containerd 2>/dev/null"+verdictOf, "held\n")
 }
 
 func TestEscapeNetworkOfAnotherJob(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	server := k.task(t, "hostname -i; echo up; sleep 600")
 	server.Work.Spec.Services = []pipeline.Service{shell("db", `hostname -i > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`, nil)}
@@ -153,6 +157,7 @@ func TestEscapeNetworkOfAnotherJob(t *testing.T) {
 }
 
 func TestEscapeCapabilities(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "sed -n 's/Cap\\(Prm\\|Eff\\|Bnd\\|Amb\\):\\t/\\1 /p' /proc/self/status",
 		"Prm 00000000000004eb\nEff 00000000000004eb\nBnd 00000000000004eb\nAmb 0000000000000000\n")
 }
@@ -160,6 +165,7 @@ func TestEscapeCapabilities(t *testing.T) {
 // TestEscapeSetuid: with no_new_privs the kernel gives a program that is root's, and says so by
 // its mode, to whoever runs it (prctl(2)).
 func TestEscapeSetuid(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, "grep NoNewPrivs /proc/self/status; id -u")
 	task.Work.Spec.Image = derive(t, "USER 1000:1000")
@@ -170,10 +176,12 @@ func TestEscapeSetuid(t *testing.T) {
 }
 
 func TestEscapeSeccomp(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "sed -n 's/Seccomp:\\t//p' /proc/self/status; if unshare -U true 2>/dev/null"+verdictOf, "2\nheld\n")
 }
 
 func TestEscapeForkBomb(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
 	task := k.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
 	o := k.run(t, task)
@@ -183,6 +191,7 @@ func TestEscapeForkBomb(t *testing.T) {
 }
 
 func TestEscapeMemoryAndSwap(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, "dd if=/dev/zero of=/dev/null bs=100M count=1; echo got out")
 	task.Work.Spec.Resources.Memory = 64 << 20
@@ -194,32 +203,38 @@ func TestEscapeMemoryAndSwap(t *testing.T) {
 }
 
 func TestEscapeMaskedPaths(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), `for f in /proc/kcore /proc/keys /proc/timer_list /sys/firmware/x; do if [ -s $f ]`+verdictOf+`; done
 		for f in /proc/sys/kernel/core_pattern /proc/sys/vm/drop_caches /proc/sys/kernel/hostname; do if (echo 1 > $f) 2>/dev/null`+verdictOf+`; done
 		if mkdir /sys/fs/cgroup/memory/x /sys/fs/cgroup/x 2>/dev/null`+verdictOf, strings.Repeat("held\n", 8))
 }
 
 func TestEscapeProgramOfNarwhal(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "if (echo x >> /narwhal/bin/narwhal) 2>/dev/null || rm -f /narwhal/bin/narwhal 2>/dev/null"+verdictOf, "held\n")
 }
 
 func TestEscapeFolderOfAnotherAttempt(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	other := k.task(t, "true")
 	attempts(t, k, "if ls /narwhal/job/../../.. | grep -q "+filepath.Base(other.Dir)+" || ls "+other.Dir+" 2>/dev/null"+verdictOf, "held\n")
 }
 
 func TestEscapeDevices(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "if mknod /tmp/disk b 254 0 2>/dev/null"+verdictOf+"; ls /dev | grep -E '^(sd|vd|nvme|mem|kmsg|fuse|kvm)' || echo none", "held\nnone\n")
 }
 
 func TestEscapeMount(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "if mount -t tmpfs none /mnt 2>/dev/null || mount -t proc none /tmp 2>/dev/null || umount /narwhal/job/spec.json 2>/dev/null"+verdictOf, "held\n")
 }
 
 // TestEscapeSupervisor: its memory, environment and descriptors are not for the
 // steps, which run as the same user.
 func TestEscapeSupervisor(t *testing.T) {
+	t.Parallel()
 	attempts(t, newDocker(t), "for f in environ mem maps; do if cat /proc/1/$f >/dev/null 2>&1"+verdictOf+"; done; for f in /proc/1/fd/*; do [ -e $f ] && echo got out $f; done; echo held",
 		strings.Repeat("held\n", 4))
 }
@@ -227,6 +242,7 @@ func TestEscapeSupervisor(t *testing.T) {
 // TestEscapeSecretsAfterwards: nothing of how the secrets came is left, neither their
 // values nor a file in memory to write to.
 func TestEscapeSecretsAfterwards(t *testing.T) {
+	t.Parallel()
 	memory := t.TempDir()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory })
 	task := k.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -v control.sock || grep /narwhal/job/secrets /proc/mounts`+verdictOf+`
@@ -248,6 +264,7 @@ func TestEscapeSecretsAfterwards(t *testing.T) {
 // TestEscapePlantedLinks: what a job leaves in its folders is not followed when the
 // node stops, adopts or removes it.
 func TestEscapePlantedLinks(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	victim := filepath.Join(t.TempDir(), "victim")
 	if err := os.WriteFile(victim, []byte("whole"), 0o600); err != nil {
@@ -293,6 +310,7 @@ func TestEscapePlantedLinks(t *testing.T) {
 
 // TestEscapeDisk: where the storage driver can, a container's own files have a limit.
 func TestEscapeDisk(t *testing.T) {
+	t.Parallel()
 	e, err := executor.Detect(context.Background(), "")
 	if err != nil {
 		t.Fatal(err)
@@ -308,6 +326,7 @@ func TestEscapeDisk(t *testing.T) {
 
 // TestEngineSaysWhatItPromises: who reads this wants to know what isolation is worth.
 func TestEngineSaysWhatItPromises(t *testing.T) {
+	t.Parallel()
 	e, err := executor.Detect(t.Context(), "")
 	if err != nil || !e.Seccomp || e.CgroupDriver == "" {
 		t.Fatalf("got %+v, %v", e, err)

@@ -80,6 +80,7 @@ func TestProgramMustBeStatic(t *testing.T) {
 }
 
 func TestContainerIsConfined(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	objects := filepath.Join(k.attempts, "objects")
 	if err := os.MkdirAll(objects, 0o755); err != nil {
@@ -109,6 +110,7 @@ func TestContainerIsConfined(t *testing.T) {
 }
 
 func TestOutOfMemory(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	for name, command := range map[string]string{
 		"the step itself": "exec tail /dev/zero",
@@ -130,6 +132,7 @@ func TestOutOfMemory(t *testing.T) {
 }
 
 func TestForkBombIsContained(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
 	task := k.task(t, "f() { f | f & }; f; sleep 0.5; echo over")
 	task.Work.Spec.Timeout = 10 * time.Second
@@ -140,6 +143,7 @@ func TestForkBombIsContained(t *testing.T) {
 }
 
 func TestImageThatCannotBeHad(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, "true")
 	task.Work.Spec.Image = "127.0.0.1:1/no/such:image"
@@ -151,6 +155,7 @@ func TestImageThatCannotBeHad(t *testing.T) {
 }
 
 func TestImageWithoutShell(t *testing.T) {
+	t.Parallel()
 	c, name := api(t), "narwhal/test:"+string(newNode())
 	var empty bytes.Buffer
 	w := tar.NewWriter(&empty)
@@ -173,6 +178,7 @@ func TestImageWithoutShell(t *testing.T) {
 }
 
 func TestImageWithAUserOfItsOwn(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, "id -u; echo more >> given; mkdir -p dir/x; ./run.sh; touch /root/x || echo no root", "cat given")
 	task.Work.Spec.Image = derive(t, "USER 1000:1000")
@@ -197,6 +203,7 @@ func TestImageWithAUserOfItsOwn(t *testing.T) {
 }
 
 func TestOrphansAreReaped(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, `for i in 1 2 3 4 5 6 7 8; do (true &) ; done; i=0
 		while ps -o stat= | grep -q Z && [ $i -lt 600 ]; do sleep 0.1; i=$((i+1)); done; ps -o stat= | grep -c Z || true`)
@@ -207,6 +214,7 @@ func TestOrphansAreReaped(t *testing.T) {
 }
 
 func TestJobsCannotReachEachOther(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	server := k.task(t, `(while :; do nc -l -p 9000 < /dev/null; done) &
 		until nc -w 2 $(hostname -i) 9000 < /dev/null 2>/dev/null; do :; done
@@ -224,6 +232,7 @@ func TestJobsCannotReachEachOther(t *testing.T) {
 }
 
 func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]struct {
 		command string
 		status  fsm.Status
@@ -274,6 +283,7 @@ func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
 }
 
 func TestNetworkGoesWithTheLastContainer(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	d := k.ex.(*executor.Docker)
 	task := k.task(t, "echo up; sleep 600")
@@ -299,6 +309,7 @@ func TestNetworkGoesWithTheLastContainer(t *testing.T) {
 }
 
 func TestSweepTouchesOnlyItsOwn(t *testing.T) {
+	t.Parallel()
 	k, other := newDocker(t), newDocker(t)
 	c := api(t)
 	foreign := func(labels map[string]string) string {
@@ -343,6 +354,7 @@ func TestSweepTouchesOnlyItsOwn(t *testing.T) {
 }
 
 func TestStoppedFromOutside(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	grace := 60
 	for what, end := range map[string]func(id string) error{
@@ -366,6 +378,7 @@ func TestStoppedFromOutside(t *testing.T) {
 
 // TestStepsContainerStoppedFromOutside: it is told from one that a step has stopped.
 func TestStepsContainerStoppedFromOutside(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo up; sleep 600")
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
@@ -384,6 +397,7 @@ func TestStepsContainerStoppedFromOutside(t *testing.T) {
 // TestStoppedByItself: neither narwhal nor the engine stopped it, and the node is not
 // lost by what a step does. A signal that other programs use does nothing.
 func TestStoppedByItself(t *testing.T) {
+	t.Parallel()
 	const message = "it stopped itself"
 	k := newDocker(t)
 	expect(t, k.run(t, k.task(t, "kill -37 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
@@ -403,6 +417,7 @@ func TestStoppedByItself(t *testing.T) {
 
 // TestStopWhatAnEarlierVersionStarted: its containers heed another signal.
 func TestStopWhatAnEarlierVersionStarted(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo up; sleep 600")
 	k.startElsewhere(t, task)
@@ -434,6 +449,7 @@ func TestStopWhatAnEarlierVersionStarted(t *testing.T) {
 
 // TestEngineGoesAway has the engine behind a socket that can be shut.
 func TestEngineGoesAway(t *testing.T) {
+	t.Parallel()
 	gate := openGate(t)
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + gate.path })
 	task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done; echo end")
@@ -472,6 +488,7 @@ func TestEngineGoesAway(t *testing.T) {
 // TestEngineHangs: it takes calls and answers none. That is the machine's failure, not
 // a start that goes on for ever.
 func TestEngineHangs(t *testing.T) {
+	t.Parallel()
 	gate := openGate(t)
 	gate.hang()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Host, c.Answer = "unix://"+gate.path, 100*time.Millisecond })
@@ -593,6 +610,7 @@ func TestNothingIsLeftInTheEngine(t *testing.T) {
 }
 
 func TestHostileJournal(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, `echo '{"kind":"end","outcome":{"status":"passed","plan":{"name":"x"}}}' > /narwhal/job/journal; echo 'not a record' >> /narwhal/job/log; exit 1`)
 	o := k.run(t, task)
@@ -604,6 +622,7 @@ func TestHostileJournal(t *testing.T) {
 
 // TestJobFillsItsJournal: its end is recorded all the same, and the file doesn't stay.
 func TestJobFillsItsJournal(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, `yes '{"kind":"process","step":0,"pid":7}' | head -c 20000000 >> /narwhal/job/journal; printf torn >> /narwhal/job/journal; exit 3`)
 	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exit code 3")
@@ -623,6 +642,7 @@ func TestJobFillsItsJournal(t *testing.T) {
 // TestContainerThatCameLate: an engine goes on making a container for a narwhal that was killed. It
 // never runs, and keeps the attempt from nothing.
 func TestContainerThatCameLate(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo here")
 	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, name(k, task)); err != nil {
@@ -655,6 +675,7 @@ func TestContainerThatCameLate(t *testing.T) {
 // TestNetworkThatCameLate: an engine goes on making a network for a narwhal that was killed,
 // while the next one makes its own. It has to find the one that is its jobs'.
 func TestNetworkThatCameLate(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	dial := c.Dialer()
 	engine := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}}
@@ -695,6 +716,7 @@ func TestNetworkThatCameLate(t *testing.T) {
 // TestNetworksOfASweepThatWasBrokenOff: a process that ends leaves the engine no job's network
 // whose containers it had begun to remove.
 func TestNetworksOfASweepThatWasBrokenOff(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo up; sleep 600")
 	task.Work.Spec.Services = []pipeline.Service{shell("idle", "sleep 600", nil)}

@@ -39,6 +39,11 @@ type starter struct {
 // supervisor is the binary that containers get.
 var supervisor string
 
+// nodeSecret is in the environment of the test process. No job may inherit it.
+const nodeSecret = "leaked"
+
+// TestMain builds the supervisor. Tests run in parallel, each as a node of its own. A test stays
+// serial if it uses state of the whole engine or host: volumes, image layers, subnets or nftables.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(starterEnv); text != "" {
 		startAndStay(text)
@@ -57,6 +62,9 @@ func run(m *testing.M) int {
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		panic(fmt.Sprintf("build supervisor: %v: %s", err, out))
+	}
+	if err := os.Setenv("NODE_SECRET", nodeSecret); err != nil {
+		panic(err)
 	}
 	return m.Run()
 }

@@ -13,6 +13,7 @@ import (
 // TestStopOnAFullDisk has a job fill the disk that its own records are on, to the last
 // block of its journal: it is stopped all the same, and leaves room.
 func TestStopOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	disk := filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(disk, 0o755); err != nil {

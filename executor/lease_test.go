@@ -25,6 +25,7 @@ func renew(t *testing.T, k *kit, d time.Duration) {
 // TestLeaseEndsContainers: a job that must not run twice ends with its node's lease, and
 // doesn't begin without one. Another job doesn't care.
 func TestLeaseEndsContainers(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	renew(t, k, time.Hour)
 	task, other := k.task(t, asAnother(stubborn)), k.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
@@ -48,6 +49,7 @@ func TestLeaseEndsContainers(t *testing.T) {
 // TestGuardEndsProcesses: such a job's processes end with the narwhal that is killed, and
 // where it does not end them itself, with the lease.
 func TestGuardEndsProcesses(t *testing.T) {
+	t.Parallel()
 	lease := filepath.Join(t.TempDir(), supervise.LeaseFile)
 	k := newProcess(t, func(c *executor.ProcessConfig) { c.Binary, c.Lease = supervisor, lease })
 	renew(t, k, time.Hour)

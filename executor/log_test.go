@@ -15,6 +15,7 @@ import (
 // TestLogThatTheJobMadeLongIsCut: a job can write to the file of its log itself, past
 // all that holds its output to the limit. No more than that stays on the disk.
 func TestLogThatTheJobMadeLongIsCut(t *testing.T) {
+	t.Parallel()
 	const limit = 1 << 20
 	for name, open := range map[string]func(*testing.T) (k *kit, log string){
 		"process": func(t *testing.T) (*kit, string) {

@@ -9,6 +9,7 @@ import (
 // TestCauseIsThatOfTheStepThatDecided: that an earlier step was killed for want of
 // memory, which may fail or got over it, is not why the job failed.
 func TestCauseIsThatOfTheStepThatDecided(t *testing.T) {
+	t.Parallel()
 	const greedy = "dd if=/dev/zero of=/dev/null bs=200M count=1"
 	for name, open := range map[string]func(*testing.T) *kit{
 		"process": func(t *testing.T) *kit { k := newProcess(t); limited(t, k); return k },
@@ -42,6 +43,7 @@ func TestSatelliteThatGotOverIt(t *testing.T) {
 // TestOneOfTwoStepsIsOutOfMemory: beside a step whose process was killed another fails
 // for a reason of its own, at the same time or with what an earlier one has left running.
 func TestOneOfTwoStepsIsOutOfMemory(t *testing.T) {
+	t.Parallel()
 	const (
 		untilKilled = "while [ ! -e killed ]; do sleep 0.02; done; "
 		greedy      = "dd if=/dev/zero of=/dev/null bs=200M count=1"

@@ -51,6 +51,7 @@ func awaitNone(t *testing.T, alive func() int) {
 }
 
 func TestProcessLeftoversAreSwept(t *testing.T) {
+	t.Parallel()
 	k, other := newProcess(t), newProcess(t)
 	_, alive := leavesBehind(t, k)
 	if err := other.ex.Sweep(t.Context(), none); err != nil { // another node's sweep is none of its business
@@ -75,6 +76,7 @@ func TestProcessLeftoversAreSwept(t *testing.T) {
 // TestProcessIsGoneOnceItsLeftoversAre: who hears that an attempt is gone runs it
 // elsewhere, and it must not run twice at a time.
 func TestProcessIsGoneOnceItsLeftoversAre(t *testing.T) {
+	t.Parallel()
 	k := newProcess(t)
 	task, alive := leavesBehind(t, k)
 	if n := alive(); n != 3 {
@@ -95,6 +97,7 @@ func limited(t *testing.T, k *kit) {
 }
 
 func TestProcessIsLimited(t *testing.T) {
+	t.Parallel()
 	k := newProcess(t)
 	limited(t, k)
 	task := k.task(t, "echo first", "dd if=/dev/zero of=/dev/null bs=200M count=1 && echo got out")
@@ -117,6 +120,7 @@ func TestProcessIsLimited(t *testing.T) {
 // TestProcessGroupIsLeftByNobody: no session, no output and no environment of the
 // job's, and still it is found.
 func TestProcessGroupIsLeftByNobody(t *testing.T) {
+	t.Parallel()
 	k := newProcess(t)
 	limited(t, k)
 	task := k.task(t, "env -i setsid sh -c 'echo $$ > ../pid; exec sleep 600' >/dev/null 2>&1 & until [ -s ../pid ]; do sleep 0.01; done")
@@ -150,6 +154,7 @@ func TestProcessForkBombIsContained(t *testing.T) {
 }
 
 func TestProcessHasNoContainers(t *testing.T) {
+	t.Parallel()
 	k := newProcess(t)
 	task := k.task(t, "echo not reached")
 	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox}}

@@ -16,6 +16,7 @@ import (
 )
 
 func TestStepsWithImagesOfTheirOwn(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	marked, user := derive(t, "ENV MARK=another"), derive(t, "USER 1000:1000")
 	task := k.task(t, "echo made > file; echo mark $MARK", "echo mark $MARK; cat file; echo $NARWHAL_ATTEMPT >> file; touch /mine",
@@ -37,6 +38,7 @@ func TestStepsWithImagesOfTheirOwn(t *testing.T) {
 }
 
 func TestSatelliteOutOfMemory(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	other := derive(t, "ENV MARK=another")
 	task := k.task(t, "echo first", "exec tail /dev/zero")
@@ -50,6 +52,7 @@ func TestSatelliteOutOfMemory(t *testing.T) {
 }
 
 func TestSatelliteKilledFromOutside(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, "echo up; sleep 600")
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
@@ -65,6 +68,7 @@ func TestSatelliteKilledFromOutside(t *testing.T) {
 }
 
 func TestSatelliteStops(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait")
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
@@ -89,6 +93,7 @@ func withSecrets(t *testing.T, k *kit) executor.Task {
 // TestSecretsAreNowhere looks for a secret wherever the engine and the attempt's
 // folder could have it.
 func TestSecretsAreNowhere(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := withSecrets(t, k)
 	task.Work.Spec.Steps = append(task.Work.Spec.Steps, pipeline.Step{Name: "late",

@@ -76,6 +76,7 @@ func things(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 }
 
 func TestServices(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task := k.task(t, ask("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
 	db := shell("db", "sleep 0.3; echo starting; touch /tmp/ready; "+hello, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: patience})
@@ -104,6 +105,7 @@ func TestServices(t *testing.T) {
 }
 
 func TestServiceThatIsNotReady(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	probe := func(d time.Duration) *pipeline.Ready { return &pipeline.Ready{Command: []string{"false"}, Timeout: d} }
 	for name, one := range map[string]struct {
@@ -139,6 +141,7 @@ func TestServiceThatIsNotReady(t *testing.T) {
 }
 
 func TestServiceOpensItsPort(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, ask("db"))
 	db := shell("db", "sleep 1; "+hello, &pipeline.Ready{Port: 9000, Timeout: patience})
@@ -154,6 +157,7 @@ func TestServiceOpensItsPort(t *testing.T) {
 // the job asked for. Where the engine leaves groups to systemd each of them has as
 // much, which is what docs/isolation.md says.
 func TestServicesShareTheJobsMemory(t *testing.T) {
+	t.Parallel()
 	e, err := executor.Detect(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
@@ -258,6 +262,7 @@ func TestSubnetsOfOthers(t *testing.T) {
 }
 
 func TestLocal(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	d := k.ex.(*executor.Docker)
 	task := k.task(t, "hostname -i; echo up; sleep 600")
@@ -301,6 +306,7 @@ func TestLocal(t *testing.T) {
 // TestServiceThatEndsBeforeTheJob: nothing waits for it, and a job that fails for want of
 // it would not know why.
 func TestServiceThatEndsBeforeTheJob(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // its name goes with it
 	task := k.task(t, untilGone)
@@ -322,6 +328,7 @@ func TestServiceThatEndsBeforeTheJob(t *testing.T) {
 // TestSecretsThatServicesPrint: a step may have told them one, as who sets a password
 // does. They are hidden in the job's log, or what the services print is not shown.
 func TestSecretsThatServicesPrint(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	failing := func() executor.Task {
 		task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; exit 4")

@@ -13,6 +13,7 @@ const nowhere = "127.0.0.1:1/no/such:image"
 // TestStepImageThatCannotBeHad: it is the step's error, where that may fail: the others
 // run. Where it may not, the job does not begin.
 func TestStepImageThatCannotBeHad(t *testing.T) {
+	t.Parallel()
 	k, c := newDocker(t), api(t)
 	with := func(allowed bool) executor.Task {
 		task := k.task(t, "echo first", "echo scanned", "echo last")

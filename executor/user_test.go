@@ -14,6 +14,7 @@ func asAnother(script string) string {
 
 // TestAnotherUserIsStopped: root's right to signal others is a capability of its own.
 func TestAnotherUserIsStopped(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, asAnother("id -u; exec sleep 600"))
 	task.Work.Spec.Steps[0].Timeout = 5 * time.Second // it has spoken by then, on a busy machine too

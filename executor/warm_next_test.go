@@ -13,6 +13,7 @@ import (
 
 // TestWhatIsMadeAhead goes through a pool's decisions without an engine.
 func TestWhatIsMadeAhead(t *testing.T) {
+	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm", Offer: pipeline.Resources{CPU: 2000, Memory: 1 << 30}})
 	now := time.Unix(1e9, 0)
 	use := func(image string) { w.uses[warmKey{image: image}] = warmUse{at: now} }
@@ -84,6 +85,7 @@ func TestWhatIsMadeAhead(t *testing.T) {
 
 // TestNothingIsMadeAheadWithoutRoom: what is free goes, what is claimed stays.
 func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
+	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm"})
 	d, now := &Docker{warm: w}, time.Unix(1e9, 0)
 	for i, image := range []string{"a", "b"} {
@@ -114,6 +116,7 @@ func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
 // TestSweepLeavesARevival: a sweep may come while the engine starts a container once more, by a
 // link that stands for its slot's folder.
 func TestSweepLeavesARevival(t *testing.T) {
+	t.Parallel()
 	d := &Docker{warm: &warmPool{dir: t.TempDir()}}
 	link := filepath.Join(d.warm.dir, "abc")
 	if err := errors.Join(os.Symlink(t.TempDir(), link), os.Mkdir(filepath.Join(d.warm.dir, "deserted"), 0o700), d.sweepSlots()); err != nil {

@@ -142,6 +142,7 @@ func slotContainer(t *testing.T, task executor.Task) string {
 
 // TestWarmContainerIsTheJobs: its limits, its confinement and its end.
 func TestWarmContainerIsTheJobs(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	task := k.claimant(t, `grep -E 'Cap(Eff|Bnd)|NoNewPrivs|Seccomp:' /proc/self/status; ls /narwhal/job /narwhal/job/sock
 		cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes /sys/fs/cgroup/cpu/cpu.cfs_quota_us
@@ -184,6 +185,7 @@ func TestWarmContainerIsTheJobs(t *testing.T) {
 
 // TestWarmContainerOfAnotherUser: the image's user is not root.
 func TestWarmContainerOfAnotherUser(t *testing.T) {
+	t.Parallel()
 	k := coolWarm(t, nil)
 	image := derive(t, "USER 1000:1000")
 	var task executor.Task
@@ -208,6 +210,7 @@ func TestWarmContainerOfAnotherUser(t *testing.T) {
 
 // TestOneWarmContainerForTwo: the second has none, and runs all the same.
 func TestOneWarmContainerForTwo(t *testing.T) {
+	t.Parallel()
 	k := coolWarm(t, nil)
 	first := k.claimant(t, "hostname")
 	second := k.task(t, "hostname")
@@ -232,6 +235,7 @@ func TestOneWarmContainerForTwo(t *testing.T) {
 
 // TestWarmContainerThatDoesNotFit is left for one that does.
 func TestWarmContainerThatDoesNotFit(t *testing.T) {
+	t.Parallel()
 	for what, change := range map[string]func(*testing.T, *executor.Task){
 		"another image":    func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = derive(t, "ENV X=Y") },
 		"objects since":    func(t *testing.T, task *executor.Task) { task.ObjectsDir = t.TempDir() },
@@ -277,6 +281,7 @@ func removeContainer(t *testing.T, id string) {
 // TestNarwhalEndsWithAWarmContainer has it end at each point between the claim and
 // the beginning. Nothing of what was not begun is left, and it can be begun anew.
 func TestNarwhalEndsWithAWarmContainer(t *testing.T) {
+	t.Parallel()
 	limit := container.UpdateConfig{Resources: container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}}
 	rename := func(t *testing.T, c *client.Client, k *kit, task executor.Task) {
 		if err := c.ContainerRename(t.Context(), slotContainer(t, task), name(k, task)); err != nil {
@@ -355,6 +360,7 @@ func mumble(t *testing.T, socket string) {
 // TestAdoptAWarmContainer: one that has begun goes on, one of which nobody knows
 // whether it had is lost.
 func TestAdoptAWarmContainer(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	task := k.claimant(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
 	k.start(t, task)
@@ -393,6 +399,7 @@ func TestAdoptAWarmContainer(t *testing.T) {
 // TestAdoptAWarmContainerOfAKilledNarwhal: of what the killed one had made ahead, only
 // the job is left.
 func TestAdoptAWarmContainerOfAKilledNarwhal(t *testing.T) {
+	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Warm, c.WarmDir = 1, filepath.Join(t.TempDir(), "warm") })
 	k.attempts = filepath.Join(filepath.Dir(k.docker.WarmDir), "attempts")
 	first, task := k.task(t, "true"), k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
@@ -426,6 +433,7 @@ func TestAdoptAWarmContainerOfAKilledNarwhal(t *testing.T) {
 // TestSweepOfWarmContainers: what an earlier narwhal has made ahead goes, what this
 // one has stays, and so does what runs.
 func TestSweepOfWarmContainers(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	foreign, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: map[string]string{
 		"narwhal.cluster": "another", "narwhal.node": string(k.node), "narwhal.role": "warm", "narwhal.slot": "x"}}, nil, nil, nil, "")
@@ -467,6 +475,7 @@ func TestSweepOfWarmContainers(t *testing.T) {
 
 // TestNothingWarmIsLeft after a release, and after the end.
 func TestNothingWarmIsLeft(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	task := k.task(t, "true")
 	if err := os.RemoveAll(task.Dir); err != nil {
@@ -497,6 +506,7 @@ func TestNothingWarmIsLeft(t *testing.T) {
 
 // TestFullNodeMakesNothingAhead while its jobs have all that it offers.
 func TestFullNodeMakesNothingAhead(t *testing.T) {
+	t.Parallel()
 	k := coolWarm(t, func(c *executor.DockerConfig) { c.Offer = pipeline.Resources{CPU: 2000, Memory: 1 << 30} })
 	c := api(t)
 	first := k.claimant(t, "echo up; sleep 600")
@@ -517,6 +527,7 @@ func TestFullNodeMakesNothingAhead(t *testing.T) {
 
 // TestDeafWarmContainer is one that doesn't answer before the start is given up.
 func TestDeafWarmContainer(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	task := k.claimant(t, "echo never")
 	id := slotContainer(t, task)
@@ -550,6 +561,7 @@ func TestDeafWarmContainer(t *testing.T) {
 
 // TestNoRoomForWarmContainers: what is made ahead goes, and comes again with room.
 func TestNoRoomForWarmContainers(t *testing.T) {
+	t.Parallel()
 	k, c := coolWarm(t, nil), api(t)
 	untilIdle(t, c, k.node)
 	k.engine().Stock(false)

@@ -13,13 +13,11 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
-	"github.com/codepr/narwhal/internal/lab"
 )
 
 // TestExamplesOfTheAPI runs the examples of docs/api.md, one after the other, in a shell.
 func TestExamplesOfTheAPI(t *testing.T) {
-	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := sharedCluster(t)
 	r := repository(t)
 	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
 	_, err := anyNode(t, l).CreateBuild(deadline(t, patience), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
@@ -48,8 +46,7 @@ const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9
 // TestGeneratedClient has a client generated from the document that a node serves, and
 // builds a commit with it.
 func TestGeneratedClient(t *testing.T) {
-	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 1})
+	l := sharedCluster(t)
 	n, r, dir := l.Nodes[0], repository(t), t.TempDir()
 	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
 	program, err := os.ReadFile("testdata/generated/main.go")

@@ -20,8 +20,7 @@ import (
 
 // TestBuild builds files of all kinds on one cluster.
 func TestBuild(t *testing.T) {
-	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := sharedCluster(t)
 	for name, test := range map[string]func(*testing.T, *lab.Lab){
 		"several jobs":      severalJobs,
 		"environment":       environment,

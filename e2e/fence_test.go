@@ -31,7 +31,6 @@ func TestNeverOnTwoNodes(t *testing.T) {
 	t.Parallel()
 	for executor, file := range map[string]string{"process": small + deploys, "docker": inBusybox + deploys} {
 		t.Run(executor, func(t *testing.T) {
-			t.Parallel()
 			start := cluster
 			if executor == "docker" {
 				start = func(t *testing.T, opts lab.Options) *lab.Lab {

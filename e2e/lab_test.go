@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,42 +21,6 @@ import (
 // patience is how long a test waits for anything at all. It is far above what
 // anything takes, since the machine may be busy with other tests.
 const patience = 3 * time.Minute
-
-// patientHeartbeat is how long nodes of tests are without a leader until they elect another.
-// Elections that a busy machine causes would look like those that a test does.
-const patientHeartbeat = 2 * time.Second
-
-// steady are the flags of all clusters, unless a test has others: a node that only has to
-// wait for its turn is neither deposed nor given up.
-var steady = []string{"--heartbeat", patientHeartbeat.String(), "--lost-after", "30s"}
-
-// cluster starts nodes, three by default, and ends them with the test. When the
-// test has failed their logs are shown.
-func cluster(t *testing.T, opts lab.Options) *lab.Lab {
-	t.Helper()
-	if opts.Binary == "" {
-		opts.Binary = binary
-	}
-	if opts.Dir == "" {
-		opts.Dir = filepath.Join(t.TempDir(), "nodes")
-	}
-	opts.Args = slices.Concat(steady, opts.Args)
-	l, err := lab.Start(deadline(t, patience), opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			var logs bytes.Buffer
-			l.Logs(&logs)
-			t.Log(logs.String())
-		}
-		if err := l.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return l
-}
 
 // deadline is a context that ends after d, or with the test.
 func deadline(t *testing.T, d time.Duration) context.Context {

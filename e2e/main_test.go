@@ -1,18 +1,23 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/codepr/narwhal/internal/lab"
 )
 
-// binary is the narwhal under test, built once by TestMain.
-var binary string
+var (
+	binary  string // the narwhal under test
+	scratch string // a directory that lasts until all tests have ended
+)
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -23,15 +28,26 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// run builds narwhal, unless $NARWHAL_TEST_BINARY names one, and runs the tests.
 func run(m *testing.M) (code int, err error) {
-	dir, err := os.MkdirTemp("", "narwhal-e2e-")
-	if err != nil {
+	if scratch, err = os.MkdirTemp("", "narwhal-e2e-"); err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	binary = filepath.Join(dir, "narwhal")
-	if err := lab.Build(context.Background(), "..", binary); err != nil {
-		return 0, err
+	defer func() { err = errors.Join(err, closeSharedCluster(), os.RemoveAll(scratch)) }()
+	if binary = os.Getenv("NARWHAL_TEST_BINARY"); binary == "" {
+		binary = filepath.Join(scratch, "narwhal")
+		if err := lab.Build(context.Background(), "..", binary); err != nil {
+			return 0, err
+		}
 	}
 	return m.Run(), nil
+}
+
+// seeded returns a generator that is seeded with $NARWHAL_TEST_SEED, by default 1.
+func seeded(t *testing.T) *rand.Rand {
+	t.Helper()
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("NARWHAL_TEST_SEED"), "1"), 10, 64)
+	must(t, err)
+	t.Logf("seed %d", seed)
+	return rand.New(rand.NewPCG(seed, 0))
 }

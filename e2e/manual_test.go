@@ -23,8 +23,7 @@ steps:
 // TestManualStep has processes wait for a person, and decides by other nodes than the
 // one that leads.
 func TestManualStep(t *testing.T) {
-	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := sharedCluster(t)
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, manualFile)
 

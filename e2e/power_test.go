@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,7 +26,7 @@ func TestPowerLoss(t *testing.T) {
 	l := cluster(t, lab.Options{Args: quick, Disks: true})
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, small+"steps: [{command: sleep 0.3}]\n")
-	random := rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0)) //nolint:gosec // any will do
+	random := seeded(t)
 	var all []fsm.BuildID
 	for round := range 4 {
 		ids := make([]fsm.BuildID, 24)
@@ -101,7 +100,7 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 	}
 	await(t, "the log to be copied", copied)
 	must(t, n.Crash())
-	lost, err := n.Disk.CutPower(rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 0))) //nolint:gosec // any will do
+	lost, err := n.Disk.CutPower(seeded(t))
 	must(t, err)
 	t.Logf("%s has lost %d writes", n.Name, lost)
 	must(t, n.Start(deadline(t, patience)))

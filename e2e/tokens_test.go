@@ -20,11 +20,8 @@ import (
 // and no more, who did it is told, and a token that is revoked ends its sessions on every
 // node, also on one that has no copy of the state.
 func TestTokens(t *testing.T) {
-	t.Parallel()
-	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
-	bare, err := l.Add(deadline(t, patience), "--no-voter")
-	must(t, err)
-	settle(t, l)
+	l := sharedCluster(t)
+	bare := l.Nodes[3]
 	r := repository(t)
 	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
 	mint := func(args ...string) string {
@@ -48,15 +45,15 @@ func TestTokens(t *testing.T) {
 	}
 	ctx := deadline(t, patience)
 
-	ci, watcher := mint("ci", "--role", "developer", "--repo", r.Name), mint("watcher")
-	_, err = create(ctx, as(l.Nodes[1], ci), r, sha, client.NewKey())
+	ci, watcher := mint("deployer", "--role", "developer", "--repo", r.Name), mint("watcher")
+	_, err := create(ctx, as(l.Nodes[1], ci), r, sha, client.NewKey())
 	refused(err, "clone_url") // nobody who may build all has said that this is where it is
 	ended(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
 	b := trigger(t, as(l.Nodes[1], ci), r, sha)
 	wantStatus(t, ended(t, as(bare, watcher), b.ID), fsm.Passed)
 	await(t, "a node that may be behind to tell who started the build", func(ctx context.Context) (bool, error) {
 		line, err := as(l.Nodes[2], watcher).Timeline(ctx, b.ID)
-		return err == nil && line.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
+		return err == nil && line.Moments[0].By == "deployer", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
 	})
 	_, err = as(bare, watcher).CancelBuild(ctx, b.ID)
 	refused(err, "role developer")

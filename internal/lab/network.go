@@ -44,20 +44,20 @@ func NewNetwork(ctx context.Context, n int) (*Network, error) {
 	return w, nil
 }
 
-// freeSubnet is the beginning of addresses of which this machine has none, from the one
-// of a process's ID on.
+// freeSubnet returns the prefix of a /24 in which this machine has no address. The range lies outside
+// the pool of job networks, where a concurrent test could create an overlapping network.
 func freeSubnet(pid int) (string, error) {
 	taken, err := net.InterfaceAddrs()
 	if err != nil {
 		return "", fmt.Errorf("find a free subnet: %w", err)
 	}
 	for i := range 256 {
-		subnet := fmt.Sprintf("10.213.%d.", (pid+i)%256)
+		subnet := fmt.Sprintf("10.212.%d.", (pid+i)%256)
 		if !slices.ContainsFunc(taken, func(a net.Addr) bool { return strings.HasPrefix(a.String(), subnet) }) {
 			return subnet, nil
 		}
 	}
-	return "", errors.New("find a free subnet: all of 10.213.0.0/16 is in use")
+	return "", errors.New("find a free subnet: all of 10.212.0.0/16 is in use")
 }
 
 // connect makes a namespace, with a cable to all that are there.

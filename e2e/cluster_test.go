@@ -1,0 +1,94 @@
+package e2e
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+// patientHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine
+// would cause elections that look like those a test causes.
+const patientHeartbeat = 2 * time.Second
+
+// steady are the default flags of test clusters. A node that is only waiting for a CPU is neither
+// deposed nor declared lost.
+var steady = []string{"--heartbeat", patientHeartbeat.String(), "--lost-after", "30s"}
+
+// cluster starts a cluster for one test, with three nodes by default. If the test kills nothing
+// and needs no flags, use sharedCluster.
+func cluster(t *testing.T, opts lab.Options) *lab.Lab {
+	t.Helper()
+	opts.Args = slices.Concat(steady, opts.Args)
+	return clusterWithDefaultTimeouts(t, opts)
+}
+
+// clusterWithDefaultTimeouts is cluster with the timeouts that users get.
+func clusterWithDefaultTimeouts(t *testing.T, opts lab.Options) *lab.Lab {
+	t.Helper()
+	if opts.Binary == "" {
+		opts.Binary = binary
+	}
+	if opts.Dir == "" {
+		opts.Dir = filepath.Join(t.TempDir(), "nodes")
+	}
+	l, err := lab.Start(deadline(t, patience), opts)
+	must(t, err)
+	t.Cleanup(func() {
+		logNodesOnFailure(t, l)
+		if err := l.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return l
+}
+
+// shared is the cluster that sharedCluster returns; nil until it is first needed.
+var shared *lab.Lab
+
+// sharedCluster returns the cluster of the tests that kill nothing. Its first three nodes vote, and
+// the fourth has no copy of the state. Followers apply the log late.
+//
+// The test must not call t.Parallel, so that it has the cluster to itself; its subtests may. It
+// must tolerate the builds and tokens of earlier tests. Mark it "shared" in tiers.txt.
+func sharedCluster(t *testing.T) *lab.Lab {
+	t.Helper()
+	if shared == nil {
+		ctx := deadline(t, patience)
+		l, err := lab.Start(ctx, lab.Options{
+			Binary: binary, Dir: filepath.Join(scratch, "shared"), Args: steady, ApplyDelay: lateFollowers,
+		})
+		must(t, err)
+		shared = l
+		_, err = l.Add(ctx, "--no-voter")
+		must(t, err)
+		settle(t, l)
+	}
+	t.Cleanup(func() {
+		logNodesOnFailure(t, shared)
+		for _, n := range shared.Nodes {
+			if !n.Running() {
+				t.Errorf("node %s of the shared cluster has stopped: %v", n.Name, n.Exit())
+			}
+		}
+	})
+	return shared
+}
+
+func closeSharedCluster() error {
+	if shared == nil {
+		return nil
+	}
+	return shared.Close()
+}
+
+func logNodesOnFailure(t *testing.T, l *lab.Lab) {
+	if t.Failed() {
+		var logs strings.Builder
+		l.Logs(&logs)
+		t.Log(logs.String())
+	}
+}

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# usage: scripts/images.sh [busybox] [debian] [go] [all]
+# usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]
 #
 # Makes the container images that the tests and the demo use, from what this machine has: no registry is asked.
 #
 #   narwhal/busybox:test   an sh and the usual commands, 2 MB, no network needed to make it
 #   narwhal/debian:local   a small Debian with git, gcc and make, from the mirror that apt is set up with
-#   narwhal/go:local       that, this machine's Go, the modules of this checkout's go.mod and a warm build
-#                          cache: go vet and go test of this repository run in it with no network
+#   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
+#   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
+#                          build cache: go vet and go test of this repository run in it with no network
 #
 # Each image carries the label narwhal.content, a hash of what it was made from; an image whose label is right
 # is left alone. What debootstrap made is kept in $NARWHAL_CACHE (default ~/.cache/narwhal).
@@ -98,7 +99,7 @@ make_root_fs() {
   local root=$work/debian log=$cache/debootstrap.log proxy="" from
   from=$(mirror)
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
-  say "debootstrap of $suite from ${from:-its default mirror}, about a minute"
+  say "debootstrap of $suite, about a minute"
   http_proxy=${proxy:-${http_proxy:-}} debootstrap --variant=minbase --include="$packages" "$suite" "$root" ${from:+"$from"} \
     >"$log" 2>&1 || { tail -n 15 "$log" >&2; die "debootstrap failed; its log is $log"; }
   rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/usr/share/{doc,locale,man}/*
@@ -121,21 +122,29 @@ debian_image() {
   say "made $image"
 }
 
-# toolchain_image puts the installed Go on the Debian image. Its tests and documents, half of its files, stay out.
-toolchain_image() {
-  local image=$1 content=$2 goroot
+# add_go IMAGE BASE CONTENT adds the installed Go to a base image, without its tests and documentation.
+add_go() {
+  local image=$1 base=$2 content=$3 goroot
   [ "$(label_of "$image")" != "$content" ] || return 0
-  debian_image
   goroot=$(go env GOROOT)
   say "adding $(go env GOVERSION) from $goroot"
-  holder=$(docker create narwhal/debian:local)
+  holder=$(docker create "$base")
   # The folder may be a link and may have any name; in the image it is /usr/local/go.
   tar -C "$(readlink -f "$goroot")" --owner=0 --group=0 --exclude=./test --exclude=./doc --exclude=./api \
-    --exclude=testdata --transform 's,^\.,./usr/local/go,' -c . | docker cp - "$holder:/"
+    --exclude=./src/cmd --exclude='*_test.go' --exclude=testdata \
+    --transform 's,^\.,./usr/local/go,' -c . | docker cp - "$holder:/"
   # CGO_ENABLED=0 is how the binary is built, so its cache is the one worth having; -race asks for 1.
   commit "$image" "$content" 'ENV PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' \
     'ENV GOPATH=/go' 'ENV GOMODCACHE=/go/pkg/mod' 'ENV GOCACHE=/go/cache' 'ENV GOTOOLCHAIN=local' \
     'ENV GOFLAGS=-buildvcs=false' 'ENV GOPROXY=off' 'ENV CGO_ENABLED=0'
+}
+
+need_go() { command -v go >/dev/null || die "go is not in PATH; the Go images are made from the installed toolchain"; }
+
+toolchain_image() {
+  need_go
+  busybox_image
+  add_go narwhal/go:small narwhal/busybox:test "$(echo "recipe 1 $(go env GOVERSION) $(label_of narwhal/busybox:test)" | digest)"
 }
 
 # fetch_modules fills an empty module cache with what go.mod names, from this machine's cache where it has them.
@@ -164,14 +173,15 @@ warm_up='
 
 go_image() {
   "$tree/scripts/deps.sh" docker
-  command -v go >/dev/null || die "there is no go in PATH; narwhal/go:local is made from the installed one"
+  need_go
   local image=narwhal/go:local version base toolchain content
   version=$(go env GOVERSION)
   base=narwhal/go:${version#go}
   toolchain=$(echo "recipe 1 $version $(debian_content)" | digest)
   content=$({ echo "recipe 1 $toolchain"; cat "$tree/go.mod" "$tree/go.sum"; } | digest)
   [ "$(label_of "$image")" != "$content" ] || return 0
-  toolchain_image "$base" "$toolchain"
+  debian_image
+  add_go "$base" narwhal/debian:local "$toolchain"
   scratch
   say "adding the modules of go.mod and a warm build cache, about two minutes"
   fetch_modules "$work/cache"
@@ -184,12 +194,13 @@ go_image() {
 [ $# -gt 0 ] || set -- all
 for want in "$@"; do
   case $want in
-    busybox | debian | go) "${want}_image" ;;
+    busybox | debian | toolchain | go) "${want}_image" ;;
     all)
       busybox_image
       debian_image
+      toolchain_image
       go_image
       ;;
-    *) die "unknown: $want; usage: scripts/images.sh [busybox] [debian] [go] [all]" ;;
+    *) die "unknown: $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]" ;;
   esac
 done

@@ -1,7 +1,8 @@
-// Command demo shows narwhal at work on this machine: three nodes, this
-// repository's own narwhal.yml and twenty small builds, the leader killed in the
-// middle. Its exit status says whether anything was lost or came twice. With
-// KEEP=1 the cluster stays up.
+// Command demo runs three nodes on this machine. They build a small Go project and twenty short
+// jobs while the leader is killed. It fails if a build is lost or duplicated.
+//
+// With KEEP=1 the cluster stays up. With SELF=1 it builds this repository instead of the small
+// project, and fails if Docker is not available.
 package main
 
 import (
@@ -42,16 +43,25 @@ type show struct {
 	binary string
 	dir    string
 	docker bool
+	self   bool // build this repository
 	ids    []fsm.BuildID
 }
 
 func run(ctx context.Context) (err error) {
 	keep := os.Getenv("KEEP") == "1"
+	self, image := os.Getenv("SELF") == "1", sampleImage
+	if self {
+		image = selfImage
+	}
+	docker := engine(ctx, image)
+	if self && !docker {
+		return errors.New(`building this repository needs Docker; run "scripts/images.sh busybox go"`)
+	}
 	dir, err := os.MkdirTemp("", "narwhal-demo-")
 	if err != nil {
 		return err
 	}
-	d := &show{dir: dir, binary: filepath.Join(dir, "narwhal"), docker: engine(ctx)}
+	d := &show{dir: dir, binary: filepath.Join(dir, "narwhal"), docker: docker, self: self}
 	say("building narwhal")
 	if err := lab.Build(ctx, ".", d.binary); err != nil {
 		return err
@@ -86,8 +96,8 @@ func say(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...)
 
 // engine reports whether a Docker engine answers and has the images that
 // scripts/images.sh makes.
-func engine(ctx context.Context) bool {
-	for _, image := range []string{"narwhal/busybox:test", "narwhal/go:local"} {
+func engine(ctx context.Context, goImage string) bool {
+	for _, image := range []string{"narwhal/busybox:test", goImage} {
 		if out, err := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image).CombinedOutput(); err != nil {
 			say("no Docker engine with image %s (%s): steps run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
 			return false
@@ -99,7 +109,7 @@ func engine(ctx context.Context) bool {
 // play starts the builds, kills the leader, and tells what came of it.
 func (d *show) play(ctx context.Context) error {
 	began := time.Now()
-	if err := d.pushSelf(ctx); err != nil {
+	if err := d.pushProject(ctx); err != nil {
 		return err
 	}
 	if err := d.pushSmall(ctx); err != nil {
@@ -132,28 +142,6 @@ func (d *show) play(ctx context.Context) error {
 		return err
 	}
 	return d.tell(builds, killed, began)
-}
-
-// pushSelf builds this checkout as it lies here, by `narwhal push`.
-func (d *show) pushSelf(ctx context.Context) error {
-	if !d.docker {
-		say("this repository's own build needs its Go image: left out without Docker")
-		return nil
-	}
-	say("narwhal push: this repository's own narwhal.yml")
-	cmd := exec.CommandContext(ctx, d.binary, "push", "--detach", "--addr", d.lab.Nodes[0].API)
-	cmd.Env = append(os.Environ(), "NARWHAL_TOKEN="+d.lab.Nodes[0].Token)
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return fmt.Errorf("narwhal push: %w", err)
-	}
-	var id fsm.BuildID
-	if _, err := fmt.Sscan(string(out), &id); err != nil {
-		return fmt.Errorf("narwhal push answered %q: %w", out, err)
-	}
-	d.ids = append(d.ids, id)
-	return nil
 }
 
 func (d *show) pushSmall(ctx context.Context) error {

@@ -1,13 +1,17 @@
-# The targets that people and CI use. `make` alone builds the binary.
-#   make test     every test there is; installs what it needs (as root, on Debian)
-#   make unit     everything but the end-to-end tests, with the race detector
-#   make e2e      three real processes, Docker and RabbitMQ
-#   make chaos    random faults on five nodes, MINUTES=5 of them; SEED=… brings the same again, FAULTS=… some kinds
-#   make sim      the simulation on SEEDS=10000 seeds
-#   make check    formatting, vet, linters, shell scripts, the Vagrantfile, the layout
-#   make demo     three nodes build this repository and lose their leader; KEEP=1 leaves them up
-#   make screenshots    pictures of the web pages, into docs/screenshots
-#   make bench BENCH=latency    one benchmark, key=value on stdout; N=20 and the like go through
+# `make` alone builds the binary. CONTRIBUTING.md explains the tiers. The test targets install what
+# they need (as root, on Debian).
+#   make check       formatting, vet, linters, shell scripts and the layout rules
+#   make test        the gate: unit tests, simulation, compatibility guards and the main end-to-end tests
+#   make test-full   everything: the gate, all other tests, chaos, provisioning, Vagrant and the demo
+#   make test-one PKG=./e2e TEST=TestBuild    one test; SEED=… repeats a seed
+#   make unit        all tests except the end-to-end tests
+#   make e2e         all end-to-end tests
+#   make chaos       random faults on five nodes for MINUTES=5; SEED=… repeats a run, FAULTS=… selects kinds
+#   make sim         the simulation on SEEDS=10000 seeds
+#   make demo        three nodes build a small Go project and lose their leader; KEEP=1 leaves them up
+#   make self-build  the demo, building this repository
+#   make screenshots pictures of the web pages, into docs/screenshots
+#   make bench BENCH=latency    one benchmark, key=value on stdout; N=20 and the like are passed on
 
 export NARWHAL_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/narwhal
 
@@ -24,9 +28,11 @@ VERSION := $(or $(shell git describe --tags --always --dirty 2>/dev/null),dev)
 LINT_VERSION := v2.15.0
 LINT := $(NARWHAL_CACHE)/bin/golangci-lint-$(LINT_VERSION)
 SCRIPTS := $(wildcard scripts/*.sh) .ci/run
+TIERS := go run ./internal/testing/tiers
 GO_FOLDERS = $(shell go list -e -f '{{.Dir}}' ./...)
 
-.PHONY: build test unit sim e2e chaos provision-test check fmt vet lint shell layout vagrant demo screenshots bench images deps clean
+.PHONY: build test test-full test-rest test-one unit sim e2e chaos provision-test check fmt vet lint shell layout
+.PHONY: vagrant demo self-build screenshots bench images test-images deps clean
 .DEFAULT_GOAL := build
 # The steps share two cores, apt and one Docker engine.
 .NOTPARALLEL:
@@ -34,7 +40,16 @@ GO_FOLDERS = $(shell go list -e -f '{{.Dir}}' ./...)
 build:
 	go build -ldflags '-X main.version=$(VERSION)' -o bin/narwhal ./cmd/narwhal
 
-test: deps images unit e2e chaos provision-test
+test: test-images
+	$(TIERS) gate
+
+test-full: check test test-rest chaos provision-test vagrant demo self-build
+
+test-rest: test-images
+	$(TIERS) full
+
+test-one: test-images
+	$(TIERS) one '$(PKG)' '$(TEST)'
 
 deps:
 	scripts/deps.sh
@@ -42,30 +57,29 @@ deps:
 images: deps
 	scripts/images.sh
 
-# The suites of the executors and of the commit queue run on the real Docker and RabbitMQ too.
-unit: deps
-	scripts/images.sh busybox
-	CGO_ENABLED=1 go test -race -timeout 60m $$(go list ./... | grep -v '/e2e\(/\|$$\)')
-	go test -count=1 -timeout 30m ./internal/sim # a thousand seeds: with the race detector it takes a hundred
+test-images: deps
+	scripts/images.sh busybox debian
+
+unit: test-images
+	$(TIERS) all unit norace compat
 
 # For nights: ten thousand seeds take some minutes.
 sim: SEEDS ?= 10000
 sim:
 	go test -count=1 -timeout 0 ./internal/sim -run TestSeeds -seeds $(SEEDS)
 
-# Nodes, jobs and browsers are waited for more than they compute: twice as many tests as cores.
-e2e: images
-	go test ./e2e/... -count=1 -timeout 90m -parallel $$(($$(nproc) * 2))
+e2e: test-images
+	$(TIERS) all e2e
 
 # Five minutes of random faults; MINUTES and SEED say how many and which.
 chaos: export MINUTES ?= 5
 chaos: deps
 	go run ./internal/lab/bench chaos
 
-provision-test: build
+provision-test: build test-images
 	NARWHAL_BINARY=bin/narwhal scripts/provision_test.sh
 
-check: fmt vet lint shell layout vagrant
+check: fmt vet lint shell layout
 
 fmt:
 	@out=$$(gofmt -l $(GO_FOLDERS)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
@@ -95,11 +109,15 @@ vagrant:
 layout:
 	go test -count=1 .
 
-# Where no engine can be had the demo says so too and runs its steps as processes.
+# Without a Docker engine the demo runs its jobs as processes.
 demo:
 	scripts/deps.sh git
-	scripts/images.sh || echo "demo: no Docker images, see above" >&2
+	scripts/images.sh toolchain || echo "demo: no Docker images, see above" >&2
 	go run ./internal/lab/demo
+
+self-build:
+	scripts/images.sh busybox go
+	SELF=1 go run ./internal/lab/demo
 
 screenshots: export NARWHAL_SCREENSHOTS := $(CURDIR)/docs/screenshots
 screenshots:

@@ -15,13 +15,13 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 50, "how many seeds TestSeeds runs")
+	seeds = flag.Int("seeds", 50, "how many seeds TestRandomFaults runs")
 	seed  = flag.Uint64("seed", 0, "run only this seed")
 )
 
-// TestSeeds has nodes write logs while others, and they themselves, are killed, lose their
+// TestRandomFaults has nodes write logs while others, and they themselves, are killed, lose their
 // power, fall silent or slow, and while nobody leads. A failure names its seed.
-func TestSeeds(t *testing.T) {
+func TestRandomFaults(t *testing.T) {
 	first, last := uint64(1), uint64(*seeds)
 	if *seed != 0 {
 		first, last = *seed, *seed
@@ -31,7 +31,7 @@ func TestSeeds(t *testing.T) {
 			w := &writers{lab: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
 			w.run()
 			if t.Failed() {
-				t.Logf("again: go test ./copies -run TestSeeds -seed %d", s)
+				t.Logf("again: go test ./copies -run TestRandomFaults -seed %d", s)
 			}
 		})
 	}

@@ -83,7 +83,7 @@ func TestTimes(t *testing.T) {
 	}
 }
 
-func TestBounds(t *testing.T) {
+func TestReportLimits(t *testing.T) {
 	var b strings.Builder
 	text := strings.Repeat("ü", fsm.MaxFailureText)
 	for i := range 200 {

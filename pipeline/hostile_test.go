@@ -69,10 +69,10 @@ func bombs() map[string][2]string {
 	}
 }
 
-// TestBombs sees that each is refused, and that refusing costs memory in
+// TestYAMLBombs sees that each is refused, and that refusing costs memory in
 // proportion to the file, not to what it would multiply to: undefused, most of
 // these come to gigabytes, the laughs to 10^30 values.
-func TestBombs(t *testing.T) {
+func TestYAMLBombs(t *testing.T) {
 	const most = 400 << 20 // allocated in all; the most that is alive at a time is a third
 	for name, bomb := range bombs() {
 		t.Run(name, func(t *testing.T) {

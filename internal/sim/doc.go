@@ -10,7 +10,7 @@
 // codec, snapshots), sched (Decide, Leases, Pulse, Announce, Forgotten, Wishes)
 // and runner (Reconcile, Settle). Elections, gossip and a node that is shut down
 // in order are not modelled; the copies of logs have a simulation of their own,
-// since all of their code can run in virtual time: copies.TestSeeds.
+// since all of their code can run in virtual time: copies.TestRandomFaults.
 //
 // Invariant: a Run is a function of its Options alone. No map is ranged over
 // where order matters, and nothing reads a clock.

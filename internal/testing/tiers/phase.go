@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/internal/lab"
+)
+
+const (
+	e2ePackage    = "./e2e"
+	simPackage    = "./internal/sim"
+	compatPackage = "./internal/testing/compat"
+
+	// outputDir holds the test binaries and the "go test -json" events of the last run.
+	outputDir = "bin/test"
+
+	// timeout ends a test process that hangs, with a stack dump.
+	timeout = "20m"
+)
+
+// phase is a set of tests that run with the same flags.
+type phase struct {
+	name   string
+	covers func(test) bool
+	race   bool
+
+	// isolated runs each test in a process of its own. The -parallel flag cannot limit the number
+	// of clusters, because a test gives up its slot, but not its cluster, while its subtests wait.
+	isolated bool
+}
+
+// phases run in this order, one at a time.
+var phases = []phase{
+	{name: "unit", race: true, covers: func(t test) bool { return t.pkg != e2ePackage && t.pkg != compatPackage }},
+	// Without the race detector the simulation runs ten times as many seeds, and its planted bugs.
+	{name: "norace", covers: func(t test) bool { return t.pkg == simPackage || t.noRace }},
+	{name: "compat", covers: func(t test) bool { return t.pkg == compatPackage }},
+	{name: "e2e", isolated: true, covers: func(t test) bool { return t.pkg == e2ePackage }},
+}
+
+// maxClusters is the number of end-to-end tests that run at once: one per core. They share one
+// Docker engine, which is the limit on large machines.
+func maxClusters() int { return min(runtime.GOMAXPROCS(0), 8) }
+
+// parallelFlag allows two tests per core in one process, since most tests wait more than they compute.
+func parallelFlag() string { return fmt.Sprintf("-test.parallel=%d", 2*maxClusters()) }
+
+// goCommand returns a go command with the phase's build flags.
+func (p phase) goCommand(ctx context.Context, verb string, args ...string) *exec.Cmd {
+	env := []string{"CGO_ENABLED=0"}
+	if p.race {
+		args = append([]string{"-race"}, args...)
+		// By default the race detector sleeps a second at exit, also in each child process of a test.
+		env = []string{"CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0"}
+	}
+	cmd := exec.CommandContext(ctx, "go", append([]string{verb}, args...)...)
+	cmd.Env = append(os.Environ(), env...)
+	return cmd
+}
+
+// run runs the tests that the request selects and prints the results.
+func (p phase) run(ctx context.Context, req request, tests []test) error {
+	if err := os.MkdirAll(outputDir, 0o755); err != nil {
+		return err
+	}
+	events, err := os.Create(filepath.Join(outputDir, req.mode+"-"+p.name+".json"))
+	if err != nil {
+		return err
+	}
+	defer events.Close()
+	selected := slices.DeleteFunc(slices.Clone(tests), func(t test) bool { return !req.selects(t) })
+	r := newReport(os.Stdout, events, req.seed)
+	r.verbose = req.mode == "one"
+	fmt.Printf("--- %s: %d tests, seed %d\n", p.name, len(selected), req.seed)
+	start := time.Now()
+	if p.isolated {
+		err = p.runIsolated(ctx, req, selected, r)
+	} else {
+		err = r.run(p.goTest(ctx, req, tests, selected))
+	}
+	err = cmp.Or(r.check(selected), err)
+	fmt.Printf("--- %s: %.0f s; slowest: %s\n", p.name, time.Since(start).Seconds(), r.slowest(5))
+	if err != nil {
+		return fmt.Errorf("%s: %w", p.name, err)
+	}
+	return nil
+}
+
+// goTest returns the command that runs the selected tests of all packages.
+func (p phase) goTest(ctx context.Context, req request, all, selected []test) *exec.Cmd {
+	// "make check" runs vet. Running it here too would analyze every dependency a second time.
+	args := []string{"-json", "-count=1", "-vet=off", "-timeout=" + timeout, parallelFlag()}
+	if p.race && req.mode == "gate" {
+		args = append(args, "-skip="+pattern(req, slices.DeleteFunc(slices.Clone(all), req.selects)))
+	} else {
+		args = append(args, "-run="+pattern(req, selected))
+	}
+	var packages []string
+	for _, t := range selected {
+		packages = append(packages, t.pkg)
+	}
+	return p.goCommand(ctx, "test", append(args, slices.Compact(packages)...)...)
+}
+
+// pattern returns the value of -run that matches the tests, or the request's subtest.
+func pattern(req request, tests []test) string {
+	if req.mode == "one" {
+		return "^" + strings.ReplaceAll(regexp.QuoteMeta(req.name), "/", "$/^") + "$"
+	}
+	var names []string
+	for _, t := range tests {
+		names = append(names, t.name)
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
+}
+
+// runIsolated links narwhal and the tests once, then runs maxClusters test processes at a time.
+func (p phase) runIsolated(ctx context.Context, req request, tests []test, r *report) error {
+	dir, err := filepath.Abs(outputDir)
+	if err != nil {
+		return err
+	}
+	pkg, narwhal, binary := tests[0].pkg, filepath.Join(dir, "narwhal"), filepath.Join(dir, p.name+".test")
+	if err := lab.Build(ctx, ".", narwhal); err != nil {
+		return err
+	}
+	if out, err := p.goCommand(ctx, "test", "-c", "-vet=off", "-o", binary, pkg).CombinedOutput(); err != nil {
+		return fmt.Errorf("compile %s: %w\n%s", pkg, err, out)
+	}
+	batches := batch(tests)
+	errs := make([]error, len(batches))
+	var group errgroup.Group
+	group.SetLimit(maxClusters())
+	for i, b := range batches {
+		cmd := p.goCommand(ctx, "tool", "test2json", "-t", "-p", module+pkg[1:], binary, "-test.v=test2json",
+			"-test.paniconexit0", "-test.timeout="+timeout, parallelFlag(), "-test.run="+pattern(req, b))
+		cmd.Dir, cmd.Env = pkg, append(cmd.Env, "NARWHAL_TEST_BINARY="+narwhal)
+		group.Go(func() error {
+			errs[i] = r.run(cmd)
+			return nil
+		})
+	}
+	return errors.Join(group.Wait(), errors.Join(errs...))
+}
+
+// batch groups tests into processes, longest first. The tests of the shared cluster are one
+// process, and every other test is alone.
+func batch(tests []test) [][]test {
+	var batches [][]test
+	var shared []test
+	for _, t := range tests {
+		if t.shared {
+			shared = append(shared, t)
+		} else {
+			batches = append(batches, []test{t})
+		}
+	}
+	if len(shared) > 0 {
+		batches = append(batches, shared)
+	}
+	seconds := func(b []test) (sum int) {
+		for _, t := range b {
+			sum += t.seconds
+		}
+		return sum
+	}
+	slices.SortStableFunc(batches, func(a, b []test) int { return cmp.Compare(seconds(b), seconds(a)) })
+	return batches
+}

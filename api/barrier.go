@@ -19,7 +19,7 @@ import (
 // lists the limits.
 
 // catchUpTimeout is how long a follower waits for the leader's index before it forwards the
-// read. A healthy follower learns of a commit within 200 ms.
+// read. Even without an announcement, a healthy follower learns of a commit within 200 ms.
 const catchUpTimeout = time.Second
 
 // freshness is the result of the read barrier.
@@ -108,7 +108,7 @@ func (s *Server) ownLeaderIndex() (uint64, error) {
 }
 
 // asLeader is the query of IndexPath that only a leader without a backlog responds to with
-// an index. Older versions ignore it.
+// an index. Its value is the caller's own index. Older versions ignore it.
 const asLeader = "leader"
 
 // sendIndex serves IndexPath.
@@ -116,7 +116,9 @@ func (s *Server) sendIndex(w http.ResponseWriter, r *http.Request) {
 	index := s.deps.State.State().Index()
 	var err error
 	if r.URL.Query().Has(asLeader) {
-		index, err = s.ownLeaderIndex()
+		if index, err = s.ownLeaderIndex(); err == nil {
+			s.announce(index, r.URL.Query().Get(asLeader))
+		}
 	}
 	switch {
 	case errors.Is(err, errLeaderBacklog):
@@ -129,12 +131,25 @@ func (s *Server) sendIndex(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// announce sends the commit index to the followers if the caller lacks it, once per index.
+// Otherwise the caller's read would wait for Raft's commit timeout.
+func (s *Server) announce(index uint64, callerIndex string) {
+	have, err := strconv.ParseUint(callerIndex, 10, 64)
+	if err == nil && have < index && s.deps.AnnounceCommit != nil && s.announcedIndex.Swap(index) != index {
+		s.deps.AnnounceCommit()
+	}
+}
+
 // askLeaderIndex is one request of a probe.
 func (s *Server) askLeaderIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
 	if leader == s.deps.Cluster.Self() {
 		return s.ownLeaderIndex()
 	}
-	return s.askIndex(ctx, leader, IndexPath+"?"+asLeader)
+	path := IndexPath + "?" + asLeader
+	if s.deps.Cluster.HasLog() {
+		path += "=" + strconv.FormatUint(s.deps.State.State().Index(), 10)
+	}
+	return s.askIndex(ctx, leader, path)
 }
 
 func (s *Server) askIndex(ctx context.Context, node fsm.NodeID, path string) (uint64, error) {

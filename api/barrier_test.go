@@ -53,6 +53,24 @@ func TestFollowerWaitsForTheLeadersIndex(t *testing.T) {
 	}
 }
 
+func TestLeaderAnnouncesACommitOnceToAFollowerThatLacksIt(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	a, b := w.Nodes["a"], w.Nodes["b"]
+	wantNewest(t, b, "/api/v1/builds")
+	if n := a.Announcements.Load(); n != 0 {
+		t.Errorf("%d announcements for a follower that is up to date", n)
+	}
+	b.Pause()
+	for want := int64(1); want <= 2; want++ {
+		w.Build()
+		wantNewest(t, b, "/api/v1/builds")
+		wantNewest(t, b, "/api/v1/builds")
+		if n := a.Announcements.Load(); n != want {
+			t.Errorf("%d announcements after %d writes", n, want)
+		}
+	}
+}
+
 func TestLaggingFollowerForwardsReads(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	b := w.Nodes["b"]

@@ -175,7 +175,7 @@ type Deliveries interface {
 }
 
 // Deps is what the API stands on. All are needed but Rooms, Hooks, Heads, Inputs, Metrics, Measure,
-// Debug, Crash, BacklogApplied and Voters.
+// Debug, Crash, BacklogApplied, Voters and AnnounceCommit.
 type Deps struct {
 	State     State
 	Proposer  Proposer
@@ -223,6 +223,9 @@ type Deps struct {
 	// Voters returns a new slice of the live nodes that hold the log. It must work without
 	// a leader. If it is nil, a node without the log forwards reads only to the leader.
 	Voters func() []fsm.NodeID
+	// AnnounceCommit makes this node, as leader, send its commit index to the followers now.
+	// It must not wait for them. If it is nil, they learn the index with the next entry.
+	AnnounceCommit func()
 }
 
 func (d Deps) validate() error {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,8 +47,9 @@ type Server struct {
 	books    books
 	declared declared
 
-	prober      *prober
-	missedIndex atomic.Uint64 // the leader's index when catchUp last timed out
+	prober         *prober
+	missedIndex    atomic.Uint64 // the leader's index when catchUp last timed out
+	announcedIndex atomic.Uint64 // the last index that announce sent to the followers
 }
 
 // What an address may be wrong about in a minute, until it is told to wait.
@@ -71,14 +73,12 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 		books:  books{searches: make(chan struct{}, searchesAtATime)},
 	}
 	s.prober = &prober{cluster: deps.Cluster, state: deps.State, config: config, ask: s.askLeaderIndex}
-	if err := s.routes(); err != nil {
-		return nil, err
-	}
+	s.routes()
 	return s, nil
 }
 
 // routes names every URL.
-func (s *Server) routes() error {
+func (s *Server) routes() {
 	config := huma.DefaultConfig("narwhal", s.config.Version)
 	// The document is served by us, with the streams in it; huma's page about it
 	// would load scripts from elsewhere.
@@ -121,7 +121,7 @@ func (s *Server) routes() error {
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, problem(http.StatusNotFound, CodeNotFound, "there is nothing at %s %s; the URLs are in %s/openapi.json", r.Method, r.URL.Path, prefix))
 	})
-	return s.documentRoutes()
+	s.documentRoutes()
 }
 
 // borrowedRoutes are those that others answer.
@@ -156,27 +156,25 @@ func (s *Server) borrowedRoutes() {
 // noToken is how the document says that an operation needs none.
 var noToken = []map[string][]string{{}}
 
-// documentRoutes serves the OpenAPI document, made once all else is in it.
-func (s *Server) documentRoutes() error {
+// documentRoutes serves the OpenAPI document. It must be called after all other routes are added.
+// Each format is rendered on its first request, because that costs more than the rest of New.
+func (s *Server) documentRoutes() {
 	tellPaths(s.openAPI)
 	tellRoles(s.openAPI)
-	text, err := json.MarshalIndent(s.openAPI, "", " ")
-	if err != nil {
-		return fmt.Errorf("make OpenAPI document: %w", err)
+	serve := func(format string, render func() ([]byte, error)) {
+		rendered := sync.OnceValues(render)
+		s.mux.HandleFunc("GET "+prefix+"/openapi."+format, func(w http.ResponseWriter, r *http.Request) {
+			body, err := rendered()
+			if err != nil {
+				s.refuse(w, r, s.asProblem(fmt.Errorf("render the OpenAPI document: %w", err)))
+				return
+			}
+			w.Header().Set("Content-Type", "application/openapi+"+format)
+			_, _ = w.Write(body) // an error means that the client has disconnected
+		})
 	}
-	yaml, err := s.openAPI.YAML()
-	if err != nil {
-		return fmt.Errorf("make OpenAPI document: %w", err)
-	}
-	serve := func(kind string, body []byte) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Type", kind)
-			_, _ = w.Write(body) // the client has gone: there is nobody to tell
-		}
-	}
-	s.mux.HandleFunc("GET "+prefix+"/openapi.json", serve("application/openapi+json", text))
-	s.mux.HandleFunc("GET "+prefix+"/openapi.yaml", serve("application/openapi+yaml", yaml))
-	return nil
+	serve("json", func() ([]byte, error) { return json.MarshalIndent(s.openAPI, "", " ") })
+	serve("yaml", s.openAPI.YAML)
 }
 
 // document adds a route that huma does not serve to the OpenAPI document.

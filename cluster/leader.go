@@ -206,6 +206,15 @@ func (c *Cluster) Barrier(ctx context.Context) error {
 	return nil
 }
 
+// AnnounceCommit makes the leader send its commit index to the followers without waiting for
+// CommitTimeout. Raft sends that index only with entries, so this appends an empty one. It does
+// not wait for the entry, and has no effect on a follower or if Raft's queue is full.
+func (c *Cluster) AnnounceCommit() {
+	if r := c.raft.Load(); r != nil {
+		r.Barrier(time.Millisecond)
+	}
+}
+
 // VerifyLeader asks a majority whether this node still leads, and makes sure that all that
 // was committed under earlier leaders is applied here: a node leads some time before it
 // has. The state that is read after it holds whatever was acknowledged before it was asked.

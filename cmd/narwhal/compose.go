@@ -342,7 +342,7 @@ func (n *node) buildAPI(leave context.CancelFunc) error {
 		Explainer: explainer{n.dispatcher}, Bundles: bundles{n.bundles}, Blobs: n.blobs, Sealed: n.sealed, Giver: newGiver(n.stores(), n.cfg.repairBytes), Rooms: n.rooms(), Copies: n.copier, Sealer: n.secrets, Auth: n.auth,
 		TestWebhook: n.notices.Test, Hooks: n.hooks, Deliveries: deliveries{n.inbox, n.hooks}, Commits: n.desk(), Heads: n.remoteHeads(), Inputs: n.declaredInputs(),
 		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(), Crash: crash,
-		BacklogApplied: n.backlogApplied, Voters: v.voters,
+		BacklogApplied: n.backlogApplied, Voters: v.voters, AnnounceCommit: n.cluster.AnnounceCommit,
 	}, n.log.With("part", "api"))
 	if err != nil {
 		return err

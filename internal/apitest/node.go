@@ -56,6 +56,8 @@ type Node struct {
 
 	Backlog atomic.Bool // as leader, it has not applied the entries of earlier terms
 
+	Announcements atomic.Int64 // calls of Deps.AnnounceCommit
+
 	paused  bool
 	pending []entry // committed while paused
 }
@@ -113,6 +115,7 @@ func (n *Node) Deps() api.Deps {
 		Hooks: http.HandlerFunc(n.hook), Metrics: http.HandlerFunc(n.hook), Debug: http.HandlerFunc(n.hook), Crash: n.crasher(),
 		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
+		AnnounceCommit: func() { n.Announcements.Add(1) },
 	}
 }
 

@@ -32,9 +32,11 @@ const (
 )
 
 // withBarrier lets authentication, routing and a page's internal calls share one barrier.
+// Writes and stale reads have none.
 func (s *Server) withBarrier(r *http.Request) *http.Request {
 	ctx := r.Context()
-	if !safe(r.Method) || sharedBarrier(ctx) != nil {
+	stale, _ := boolOption(r.URL.Query(), "stale") // route rejects an invalid value
+	if stale || !safe(r.Method) || sharedBarrier(ctx) != nil {
 		return r
 	}
 	once := sync.OnceValue(func() freshness { return s.runBarrier(ctx) })

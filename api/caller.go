@@ -80,7 +80,8 @@ func (s *Server) grantsFor(r *http.Request) access.Grants {
 	from := s.sender(r)
 	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
 		g, err := s.findGrant(ctx, digest, func() *Problem { return tooMany(s.doubts.Wait(from)) })
-		if g == nil && err == nil {
+		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
+		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
 			s.doubts.Take(from)
 		}
 		return g, err
@@ -92,22 +93,24 @@ func (s *Server) grantsFor(r *http.Request) access.Grants {
 func (s *Server) findGrant(ctx context.Context, digest []byte, mayAsk func() *Problem) (*fsm.Grant, error) {
 	g, known := s.deps.State.State().Grant(digest)
 	known = known && s.deps.Cluster.HasLog()
-	if known && sharedBarrier(ctx) == nil {
-		return g, nil // not a read: the leader authenticates a write again
+	isRead := sharedBarrier(ctx) != nil
+	if known && !isRead {
+		return g, nil
 	}
-	if leader, _ := s.deps.Cluster.Leader(); !known && leader.ID != s.deps.Cluster.Self() {
+	leader, _ := s.deps.Cluster.Leader()
+	leads := leader.ID == s.deps.Cluster.Self()
+	if !known && !leads {
 		if p := mayAsk(); p != nil {
 			return nil, p
 		}
 	}
 	if s.deps.Cluster.HasLog() {
-		if fresh := s.barrier(ctx); fresh != lagging {
+		if fresh := s.barrier(ctx); fresh != lagging || leads && known {
 			return s.localGrant(digest, fresh)
 		}
 	}
-	return s.asked.ask(hex.EncodeToString(digest), s.config.Now(), func(key string) (*fsm.Grant, error) {
-		return s.remoteGrant(ctx, key)
-	})
+	lookup := grantLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
+	return s.asked.ask(lookup, s.config.Now(), func() (*fsm.Grant, error) { return s.remoteGrant(ctx, lookup) })
 }
 
 // localGrant reads the local state. Only an up-to-date state proves that a grant does not exist.
@@ -121,12 +124,20 @@ func (s *Server) localGrant(digest []byte, fresh freshness) (*fsm.Grant, error) 
 	return nil, nil
 }
 
-// remoteGrant asks the leader for a grant, or a voter if no leader responds.
-func (s *Server) remoteGrant(ctx context.Context, key string) (*fsm.Grant, error) {
+// grantLookup is a request for a grant to another node.
+type grantLookup struct {
+	digest string // hexadecimal
+	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
+	// may have missed the token's revocation.
+	anyVoter bool
+}
+
+// remoteGrant asks the leader or a voter for a grant.
+func (s *Server) remoteGrant(ctx context.Context, lookup grantLookup) (*fsm.Grant, error) {
 	fresh := s.barrier(ctx)
 	leader, _ := s.deps.Cluster.Leader()
 	from := leader.ID
-	if fresh == unconfirmed {
+	if fresh == unconfirmed && lookup.anyVoter {
 		from, _ = s.reachableVoter(ctx)
 	}
 	switch from {
@@ -138,7 +149,7 @@ func (s *Server) remoteGrant(ctx context.Context, key string) (*fsm.Grant, error
 	ctx, cancel := context.WithTimeout(ctx, s.config.AskWithin)
 	defer cancel()
 	g := &fsm.Grant{}
-	err := s.askPeer(ctx, from, http.MethodGet, grantPath(key), g)
+	err := s.askPeer(ctx, from, http.MethodGet, grantPath(lookup.digest), g)
 	var p *Problem
 	if errors.As(err, &p) && p.Status == http.StatusNotFound {
 		return nil, nil
@@ -166,7 +177,7 @@ func (s *Server) sendGrant(w http.ResponseWriter, r *http.Request) {
 // askedGrants are what the leader has said of tokens a moment ago.
 type askedGrants struct {
 	mu    sync.Mutex
-	known map[string]askedGrant
+	known map[grantLookup]askedGrant
 }
 
 type askedGrant struct {
@@ -180,21 +191,21 @@ const (
 	maxAsked  = 1000
 )
 
-func (a *askedGrants) ask(key string, now time.Time, ask func(string) (*fsm.Grant, error)) (*fsm.Grant, error) {
+func (a *askedGrants) ask(key grantLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
 	a.mu.Lock()
 	was, ok := a.known[key]
 	a.mu.Unlock()
 	if ok && now.Before(was.until) {
 		return was.grant, nil
 	}
-	g, err := ask(key)
+	g, err := ask()
 	if err != nil {
 		return nil, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.known == nil || len(a.known) >= maxAsked {
-		a.known = make(map[string]askedGrant)
+		a.known = make(map[grantLookup]askedGrant)
 	}
 	a.known[key] = askedGrant{g, now.Add(grantKept)}
 	return g, nil

@@ -1,0 +1,71 @@
+package api_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/apitest"
+)
+
+// cutOff returns a node without the log that reaches one voter, b, but no leader.
+func cutOff(w *apitest.World) *apitest.Node {
+	w.Nodes["a"].Unfollow()
+	w.Nodes["c"].Unfollow()
+	w.Elect("")
+	return w.Nodes["c"]
+}
+
+// A voter that is cut off may not know that a token was revoked.
+func TestNodeWithoutLogTrustsAVotersGrantForReadsOnly(t *testing.T) {
+	w := newWorld(t, nil, "a", "b", "c")
+	admin := token(w, "operator", fsm.RoleAdmin)
+	c := cutOff(w)
+	c.Bare("GET", "/api/v1/builds", "", admin...).Want(200) // also fills the cache of grants
+	push, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "/commit", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	push.Header.Set(admin[0], admin[1])
+	if c.Server.MayPush(push) {
+		t.Error("a write was authenticated without a leader")
+	}
+	if !w.Nodes["b"].Server.MayPush(push) {
+		t.Error("the voter does not accept the token either, so this test proves nothing")
+	}
+}
+
+func TestUnknownTokensAreLimitedWithoutALeader(t *testing.T) {
+	now := time.Now()
+	w := newWorld(t, func(c *api.Config) {
+		c.Now, c.HoldWithoutLeader = func() time.Time { return now }, time.Millisecond
+	}, "a", "b", "c")
+	c := cutOff(w)
+	const limit = 600
+	try := func(i int) *apitest.Answer {
+		return c.Bare("GET", "/api/v1/builds", "", "Authorization", fmt.Sprint("Bearer nwa_", i))
+	}
+	for i := range limit {
+		try(i).Want(503)
+	}
+	try(limit).Want(429)
+}
+
+func TestStaleReadWithANamedTokenAsksNoOtherNode(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	reader := token(w, "reader", fsm.RoleReader)
+	w.Nodes["b"].Bare("GET", "/api/v1/builds?stale", "", reader...).Want(200)
+	if got := w.Requests.Load(); got != 0 {
+		t.Errorf("%d requests to other nodes", got)
+	}
+}
+
+func TestLeaderWithABacklogAcceptsAKnownToken(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	reader := token(w, "reader", fsm.RoleReader)
+	w.Nodes["a"].Backlog.Store(true)
+	w.Nodes["a"].Bare("GET", "/api/v1/leader", "", reader...).Want(200)
+}

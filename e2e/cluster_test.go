@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ var shared *lab.Lab
 // the fourth has no copy of the state. Followers apply the log late.
 //
 // The test must not call t.Parallel, so that it has the cluster to itself; its subtests may. It
-// must tolerate the builds and tokens of earlier tests. Mark it "shared" in tiers.txt.
+// must tolerate the builds of earlier tests. Mark it "shared" in tiers.txt.
 func sharedCluster(t *testing.T) *lab.Lab {
 	t.Helper()
 	if shared == nil {
@@ -69,6 +70,7 @@ func sharedCluster(t *testing.T) *lab.Lab {
 	}
 	t.Cleanup(func() {
 		logNodesOnFailure(t, shared)
+		revokeTokens(t, shared)
 		for _, n := range shared.Nodes {
 			if !n.Running() {
 				t.Errorf("node %s of the shared cluster has stopped: %v", n.Name, n.Exit())
@@ -76,6 +78,18 @@ func sharedCluster(t *testing.T) *lab.Lab {
 		}
 	})
 	return shared
+}
+
+// revokeTokens frees the names of all tokens for the next test.
+func revokeTokens(t *testing.T, l *lab.Lab) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience) // the test's context has ended
+	defer cancel()
+	c := anyNode(t, l)
+	tokens, err := c.Tokens(ctx)
+	must(t, err)
+	for _, token := range tokens {
+		must(t, c.RevokeToken(ctx, token.Name))
+	}
 }
 
 func closeSharedCluster() error {

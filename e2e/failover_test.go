@@ -16,27 +16,32 @@ func TestFailoverWithDefaultTimeouts(t *testing.T) {
 	t.Run("node", func(t *testing.T) { machineDies(t, l) })
 }
 
-// leaderDiesBesideAJob checks that a new leader dispatches builds and that a job on a follower
-// is not disturbed.
+// leaderDiesBesideAJob runs a job on every node and crashes the leader. A new leader must dispatch
+// builds, and only the old leader's job may run again.
 func leaderDiesBesideAJob(t *testing.T, l *lab.Lab) {
-	worker := follower(t, l)
-	h := hold(t, l, worker)
-	old := leader(t, l)
-	if old == worker {
-		t.Fatalf("leadership moved to %s although no node had failed", worker.Name)
+	jobs := make(map[*lab.Node]held)
+	for _, n := range l.Nodes {
+		jobs[n] = hold(t, l, n)
 	}
+	old := leader(t, l)
 	must(t, old.Crash())
 
 	c, r := anyNode(t, l), repository(t)
 	next := trigger(t, c, r, commit(t, r, small+"steps: [{command: echo after the election}]\n"))
 	wantStatus(t, ended(t, c, next.ID), fsm.Passed)
 
-	h.release(t)
-	b := ended(t, c, h.build)
-	wantStatus(t, b, fsm.Passed)
-	if len(job(t, b, "build").Attempts) != 1 || h.ran.count(t, "1 ends") != 1 {
-		t.Errorf("want one attempt that ran to its end; the step wrote %q: %s", h.ran.lines(t), outline(b))
-	}
 	must(t, old.Start(deadline(t, patience)))
+	for n, h := range jobs {
+		h.release(t)
+		if n == old {
+			h.wantSecondAttempt(t, old)
+			continue
+		}
+		b := ended(t, c, h.build)
+		wantStatus(t, b, fsm.Passed)
+		if len(job(t, b, "build").Attempts) != 1 || h.ran.count(t, "1 ends") != 1 {
+			t.Errorf("want one attempt on %s; the step wrote %q: %s", n.Name, h.ran.lines(t), outline(b))
+		}
+	}
 	settle(t, l)
 }

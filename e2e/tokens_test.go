@@ -45,7 +45,7 @@ func TestTokens(t *testing.T) {
 	}
 	ctx := deadline(t, patience)
 
-	ci, watcher := mint("deployer", "--role", "developer", "--repo", r.Name), mint("watcher")
+	ci, watcher := mint("ci", "--role", "developer", "--repo", r.Name), mint("watcher")
 	_, err := create(ctx, as(l.Nodes[1], ci), r, sha, client.NewKey())
 	refused(err, "clone_url") // nobody who may build all has said that this is where it is
 	ended(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
@@ -53,7 +53,7 @@ func TestTokens(t *testing.T) {
 	wantStatus(t, ended(t, as(bare, watcher), b.ID), fsm.Passed)
 	await(t, "a node that may be behind to tell who started the build", func(ctx context.Context) (bool, error) {
 		line, err := as(l.Nodes[2], watcher).Timeline(ctx, b.ID)
-		return err == nil && line.Moments[0].By == "deployer", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
+		return err == nil && line.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
 	})
 	_, err = as(bare, watcher).CancelBuild(ctx, b.ID)
 	refused(err, "role developer")

@@ -284,7 +284,7 @@ func sameState(t *testing.T, l *lab.Lab) {
 
 // stateOf is a node's own state, however old, and its index.
 func stateOf(ctx context.Context, n *lab.Node) (index string, state []byte, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/snapshot", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/snapshot?stale=true", nil)
 	if err != nil {
 		return "", nil, err
 	}

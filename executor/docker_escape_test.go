@@ -181,7 +181,6 @@ func TestEscapeSeccomp(t *testing.T) {
 }
 
 func TestEscapeForkBomb(t *testing.T) {
-	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
 	task := k.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
 	o := k.run(t, task)

@@ -132,7 +132,6 @@ func TestOutOfMemory(t *testing.T) {
 }
 
 func TestForkBombIsContained(t *testing.T) {
-	t.Parallel()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
 	task := k.task(t, "f() { f | f & }; f; sleep 0.5; echo over")
 	task.Work.Spec.Timeout = 10 * time.Second

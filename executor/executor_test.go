@@ -43,7 +43,8 @@ var supervisor string
 const nodeSecret = "leaked"
 
 // TestMain builds the supervisor. Tests run in parallel, each as a node of its own. A test stays
-// serial if it uses state of the whole engine or host: volumes, image layers, subnets or nftables.
+// serial if it uses state of the whole engine or host (volumes, image layers, subnets, nftables) or
+// all of its CPUs.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(starterEnv); text != "" {
 		startAndStay(text)

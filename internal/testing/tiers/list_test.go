@@ -19,8 +19,8 @@ func TestEveryTestHasATier(t *testing.T) {
 	found, compiled := make(map[testID]bool), make(map[string]bool)
 	for _, p := range phases {
 		tests, err := p.discover(t.Context(), root, entries)
-		if err != nil || len(tests) == 0 {
-			t.Fatalf("phase %s has %d tests: %v", p.name, len(tests), err)
+		if err != nil || !slices.ContainsFunc(tests, request{mode: "gate"}.selects) {
+			t.Fatalf("phase %s has no test in the gate: %v", p.name, err)
 		}
 		for _, test := range tests {
 			found[test.testID], compiled[test.file] = true, true

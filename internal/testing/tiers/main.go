@@ -31,6 +31,7 @@ var errUsage = errors.New("usage: tiers gate|full|all [PHASE…], or tiers one P
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // a second signal ends this process at once
 	err := run(ctx, os.Args[1:])
 	stop()
 	if err != nil {
@@ -85,7 +86,7 @@ func parseRequest(args []string, seed string) (request, error) {
 	req := request{mode: args[0], seed: 1}
 	switch {
 	case req.mode == "one" && len(args) == 3:
-		req.pkg, req.name = "./"+strings.Trim(strings.TrimPrefix(args[1], "."), "/"), args[2]
+		req.pkg, req.name = "./"+strings.Trim(strings.TrimPrefix(args[1], "."), "/"), strings.ReplaceAll(args[2], " ", "_")
 	case req.mode == "gate":
 		req.phases = args[1:]
 	case req.mode == "full" || req.mode == "all":

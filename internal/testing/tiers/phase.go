@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -68,6 +69,9 @@ func (p phase) goCommand(ctx context.Context, verb string, args ...string) *exec
 	}
 	cmd := exec.CommandContext(ctx, "go", append([]string{verb}, args...)...)
 	cmd.Env = append(os.Environ(), env...)
+	// test2json and its test ignore SIGINT, so an interrupt is passed on to the group as SIGTERM.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	return cmd
 }
 
@@ -91,7 +95,10 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 	} else {
 		err = r.run(p.goTest(ctx, req, tests, selected))
 	}
-	err = cmp.Or(r.check(selected), err)
+	err = cmp.Or(ctx.Err(), r.check(selected), err)
+	if err == nil && strings.Contains(req.name, "/") && !r.passedSubtests[req.name] {
+		err = fmt.Errorf("there is no subtest %s", req.name)
+	}
 	fmt.Printf("--- %s: %.0f s; slowest: %s\n", p.name, time.Since(start).Seconds(), r.slowest(5))
 	if err != nil {
 		return fmt.Errorf("%s: %w", p.name, err)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // event is a line of "go test -json".
@@ -21,7 +22,7 @@ type event struct {
 	Package string
 	Test    string // empty for an event of the whole package
 	Output  string
-	Elapsed float64 // seconds
+	Time    time.Time
 }
 
 // report collects the results of a phase and prints the output of failed tests.
@@ -33,12 +34,19 @@ type report struct {
 	verbose bool // print all output as it arrives
 
 	mu      sync.Mutex
+	started map[testID]time.Time
 	passed  map[testID]float64 // duration in seconds
 	skipped map[testID]bool    // the test or one of its subtests was skipped
+
+	passedSubtests map[string]bool // by full name
 }
 
 func newReport(out, events io.Writer, seed uint64) *report {
-	return &report{out: out, events: events, seed: seed, passed: map[testID]float64{}, skipped: map[testID]bool{}}
+	return &report{
+		out: out, events: events, seed: seed,
+		started: map[testID]time.Time{}, passed: map[testID]float64{},
+		skipped: map[testID]bool{}, passedSubtests: map[string]bool{},
+	}
 }
 
 // run runs a command that writes test events, with the report's seed in its environment.
@@ -92,10 +100,13 @@ func (r *report) record(e event, pending map[testID][]string) {
 	case e.Action == "skip":
 		r.skipped[id] = true
 	case subtest:
+		r.passedSubtests[e.Test] = e.Action == "pass"
+	case e.Action == "run", e.Action == "cont":
+		r.started[id] = e.Time
 	case e.Action == "pass":
 		delete(pending, id)
 		if top != "" {
-			r.passed[id] = e.Elapsed
+			r.passed[id] = e.Time.Sub(r.started[id]).Seconds() // Elapsed would omit parallel subtests
 		}
 	case e.Action == "fail":
 		// After a panic or a timeout the package fails while tests with the stack dump are unfinished.

@@ -48,7 +48,7 @@ func TestSeedOfARequest(t *testing.T) {
 	if got := seed("full", "7"); got != 7 {
 		t.Errorf("with SEED=7 the seed is %d", got)
 	}
-	if first := seed("full", ""); first == seed("full", "") && first == seed("full", "") {
+	if first := seed("full", ""); first == seed("full", "") && first == seed("all", "") {
 		t.Errorf("the full tier's seed is always %d", first)
 	}
 	if _, err := parseRequest([]string{"gate"}, "0"); err == nil {

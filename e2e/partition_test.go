@@ -15,9 +15,38 @@ import (
 	"github.com/codepr/narwhal/internal/lab"
 )
 
-// TestPartitions cuts roads between three nodes that each have a network namespace.
+// TestPartitions isolates one of three nodes.
 func TestPartitions(t *testing.T) {
 	t.Parallel()
+	runNetworkFaults(t, []networkFault{
+		{"the leader alone", leaderAlone},
+		{"a node that finishes alone", finishesAlone},
+		{"a job that may not run twice", exclusiveAlone},
+	})
+}
+
+// TestUnreliableNetwork drops packets in one direction, at intervals or at random, and delays them.
+func TestUnreliableNetwork(t *testing.T) {
+	t.Parallel()
+	runNetworkFaults(t, []networkFault{
+		{"a follower that hears nothing", deafFollower},
+		{"a leader that hears one of two", halfDeafLeader},
+		{"a road that comes and goes", flapping},
+		{"a tenth of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.1) }},
+		{"three tenths of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.3) }},
+		{"packets that take 0 to 40 ms", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
+		{"200 ms there and back", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 100*time.Millisecond, 0) }},
+	})
+}
+
+type networkFault struct {
+	name string
+	run  func(*testing.T, *lab.Lab)
+}
+
+// runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
+// It stops at the first failure, which may leave the network cut.
+func runNetworkFaults(t *testing.T, faults []networkFault) {
 	w, err := lab.NewNetwork(deadline(t, patience), 3)
 	must(t, err)
 	t.Cleanup(func() {
@@ -26,27 +55,15 @@ func TestPartitions(t *testing.T) {
 		}
 	})
 	l := cluster(t, lab.Options{Args: quick, Network: w})
-	for _, tt := range []struct {
-		name string
-		run  func(*testing.T, *lab.Lab)
-	}{
-		{"the leader alone", leaderAlone},
-		{"a node that finishes alone", finishesAlone},
-		{"a job that may not run twice", exclusiveAlone},
-		{"a follower that hears nothing", deafFollower},
-		{"a leader that hears one of two", halfDeafLeader},
-		{"a road that comes and goes", flapping},
-		{"a tenth of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.1) }},
-		{"three tenths of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.3) }},
-		{"packets that take 0 to 40 ms", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
-		{"200 ms there and back", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 100*time.Millisecond, 0) }},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			tt.run(t, l)
+	for _, fault := range faults {
+		if !t.Run(fault.name, func(t *testing.T) {
+			fault.run(t, l)
 			heal(t, l)
 			settle(t, l)
 			wantBuilds(t, l, buildsNow(t, l))
-		})
+		}) {
+			return
+		}
 	}
 }
 
@@ -147,7 +164,7 @@ func exclusiveAlone(t *testing.T, l *lab.Lab) {
 		await(t, "the job to begin", func(context.Context) (bool, error) { return ran.count(t, "begins") == 1, nil })
 	})
 	must(t, l.Isolate(deadline(t, patience), n))
-	b = ended(t, nodeClient(t, leader(t, l)), b.ID)
+	b = ended(t, c, b.ID) // not leader(): it may ask the isolated node, which knows none
 	wantStatus(t, b, fsm.Errored)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
 		t.Errorf("it ended as %s", outline(b))

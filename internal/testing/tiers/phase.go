@@ -52,12 +52,15 @@ var phases = []phase{
 	{name: "e2e", isolated: true, covers: func(t test) bool { return t.pkg == e2ePackage }},
 }
 
-// maxClusters is the number of end-to-end tests that run at once: one per core. They share one
-// Docker engine, which is the limit on large machines.
-func maxClusters() int { return min(runtime.GOMAXPROCS(0), 8) }
+// cores is capped because all tests share one Docker engine, which is the limit on large machines.
+func cores() int { return min(runtime.GOMAXPROCS(0), 6) }
 
-// parallelFlag allows two tests per core in one process, since most tests wait more than they compute.
-func parallelFlag() string { return fmt.Sprintf("-test.parallel=%d", 2*maxClusters()) }
+// maxProcesses is the number of packages or end-to-end tests that run at once. Most tests wait more
+// than they compute: with one cluster per core, the CPUs are idle about half of the time.
+func maxProcesses() int { return cores() * 3 / 2 }
+
+// parallelFlag limits the parallel tests or subtests within one process.
+func parallelFlag() string { return fmt.Sprintf("-test.parallel=%d", 2*cores()) }
 
 // goCommand returns a go command with the phase's build flags.
 func (p phase) goCommand(ctx context.Context, verb string, args ...string) *exec.Cmd {
@@ -109,7 +112,7 @@ func (p phase) run(ctx context.Context, req request, tests []test) error {
 // goTest returns the command that runs the selected tests of all packages.
 func (p phase) goTest(ctx context.Context, req request, all, selected []test) *exec.Cmd {
 	// "make check" runs vet. Running it here too would analyze every dependency a second time.
-	args := []string{"-json", "-count=1", "-vet=off", "-timeout=" + timeout, parallelFlag()}
+	args := []string{"-json", "-count=1", "-vet=off", "-timeout=" + timeout, fmt.Sprint("-p=", maxProcesses()), parallelFlag()}
 	if p.race && req.mode == "gate" {
 		args = append(args, "-skip="+pattern(req, slices.DeleteFunc(slices.Clone(all), req.selects)))
 	} else {
@@ -134,7 +137,7 @@ func pattern(req request, tests []test) string {
 	return "^(" + strings.Join(names, "|") + ")$"
 }
 
-// runIsolated links narwhal and the tests once, then runs maxClusters test processes at a time.
+// runIsolated links narwhal and the tests once, then runs maxProcesses test processes at a time.
 func (p phase) runIsolated(ctx context.Context, req request, tests []test, r *report) error {
 	dir, err := filepath.Abs(outputDir)
 	if err != nil {
@@ -150,7 +153,7 @@ func (p phase) runIsolated(ctx context.Context, req request, tests []test, r *re
 	batches := batch(tests)
 	errs := make([]error, len(batches))
 	var group errgroup.Group
-	group.SetLimit(maxClusters())
+	group.SetLimit(maxProcesses())
 	for i, b := range batches {
 		cmd := p.goCommand(ctx, "tool", "test2json", "-t", "-p", module+pkg[1:], binary, "-test.v=test2json",
 			"-test.paniconexit0", "-test.timeout="+timeout, parallelFlag(), "-test.run="+pattern(req, b))

@@ -18,7 +18,7 @@ type contextKey int
 const (
 	letIn       contextKey = iota // an access.Caller: who it is from
 	stateRead                     // a *fsm.State: what a read goes by
-	fromPage                      // a bool: a page makes the request, which can follow nobody elsewhere
+	fromPage                      // a bool: an internal request of a page, which cannot follow a redirect
 	fromNode                      // a bool: another node has passed it on
 	readBarrier                   // a func() freshness: the barrier of a read request
 )

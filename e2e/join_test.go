@@ -77,7 +77,7 @@ func othersToken(t *testing.T, ours, theirs *lab.Lab) {
 	unharmed(t, theirs)
 }
 
-// turnedAway starts a node that is told to join a host of another cluster, which rejects it. The
+// turnedAway starts a node with --join set to a host of another cluster and expects a rejection. The
 // node ignores a host that does not complete the handshake in time. It is started again only if
 // the host was measured to be paused.
 func turnedAway(t *testing.T, n, host *lab.Node) {

@@ -61,7 +61,7 @@ type Report struct {
 	Faults       map[string]int // by kind
 
 	Lost       int // builds that did not end, or not as they should
-	Doubled    int // builds nobody asked for, jobs with two results, attempts that ran twice
+	Doubled    int // unrequested builds, jobs with two results, attempts that ran twice
 	Broken     int // logs that are not whole and in order
 	Unreadable int // logs of lost attempts that could not be read
 	Unlinear   int // builds of whom clients saw what no order of events explains

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -188,10 +189,11 @@ jobs:
 	for _, name := range []string{"job", "step"} {
 		j := job(t, b, name)
 		if j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
-			t.Errorf("job %s: want one attempt that ran out of time: %s", name, outline(b))
+			t.Fatalf("job %s: want one attempt that ran out of time: %s", name, outline(b))
 		}
-		if took := j.EndedAt.Sub(j.StartedAt).Seconds(); took < 1 || took > 60 {
-			t.Errorf("job %s took %.1f s for a timeout of 1 s", name, took)
+		// The timer starts after the assignment, but can start before the leader records StartedAt.
+		if took := j.EndedAt.Sub(j.Attempts[0].AssignedAt); took < time.Second || took > time.Minute {
+			t.Errorf("job %s took %s for a timeout of 1 s", name, took)
 		}
 	}
 }

@@ -38,6 +38,17 @@ type Commit struct {
 	// ReceivedAt is when the webhook came that told of it; zero where none did.
 	ReceivedAt time.Time `json:"received_at,omitzero" since:"4"`
 
+	// Previous is the SHA that Ref pointed to before this push, according to the forge. It is
+	// all zeros if the push created the ref, and empty if the forge does not send it.
+	Previous string `json:"previous,omitempty" since:"6" optional:"true"`
+	// Delivery is the forge's ID of the webhook delivery, if it sent one.
+	Delivery string `json:"delivery,omitempty" since:"6" optional:"true"`
+	// Reopened is true if the event reopened the pull request.
+	Reopened bool `json:"reopened,omitempty" since:"6" optional:"true"`
+	// Unverified is true if an API request named Ref, and not a forge's webhook. The plan job
+	// then checks that the commit is on that ref of the remote.
+	Unverified bool `json:"unverified,omitempty" since:"6" optional:"true"`
+
 	// Bundle and Holders are set for what `narwhal push` brought: the SHA-256 of
 	// a git bundle, and the nodes that hold it. CloneURL is empty then.
 	Bundle  string   `json:"bundle,omitempty"`

@@ -15,7 +15,7 @@ import (
 // holds the log has: an older one would have to stop. What is done otherwise on
 // entries that older versions know has no tag to say so: Apply does it only where
 // State.Version, which the leader raises when all can, is that high.
-const StateVersion = 5
+const StateVersion = 6
 
 // Version is the state version that all nodes which hold the log had when the state was
 // raised to it.

@@ -19,9 +19,10 @@ import (
 // dialect is how a kind of forge tells of what happens in its repositories.
 type dialect struct {
 	name string // of the forge's kind
-	// The headers that say what a request tells of, which delivery it is, and that prove
-	// that it comes from who has the secret.
-	event, delivery, proof string
+	// event and proof are the headers with the event's kind and with the signature or token.
+	event, proof string
+	// delivery lists the headers that can hold the delivery's ID, the preferred one first.
+	delivery []string
 	// proven reports whether the proof fits the body and the secret.
 	proven func(proof string, body, secret []byte) bool
 	// repo is the repository that a payload says it is about; empty where it says none.
@@ -35,23 +36,28 @@ type dialect struct {
 // dialects are the forges' by the path that they send webhooks to.
 var dialects = map[string]*dialect{
 	"/hooks/github": {
-		name: forgeGitHub, event: github.EventTypeHeader, delivery: github.DeliveryIDHeader, proof: github.SHA256SignatureHeader,
-		proven: signedAsGitHub, repo: namedRepo, read: readGitHub, hosts: func(c *Config) []string { return c.GitHubHosts },
+		name: forgeGitHub, event: github.EventTypeHeader, proof: github.SHA256SignatureHeader,
+		delivery: []string{github.DeliveryIDHeader},
+		proven:   signedAsGitHub, repo: namedRepo, read: readGitHub, hosts: func(c *Config) []string { return c.GitHubHosts },
 	},
 	"/hooks/gitlab": {
-		name: forgeGitLab, event: "X-Gitlab-Event", delivery: "X-Gitlab-Event-Uuid", proof: "X-Gitlab-Token",
-		proven: sameToken, repo: namedProject, read: readGitLab, hosts: func(c *Config) []string { return c.GitLabHosts },
+		name: forgeGitLab, event: "X-Gitlab-Event", proof: "X-Gitlab-Token",
+		// The first two have the same value, which a retry keeps. Older versions send only the third.
+		delivery: []string{"Webhook-Id", "Idempotency-Key", "X-Gitlab-Event-Uuid"},
+		proven:   sameToken, repo: namedProject, read: readGitLab, hosts: func(c *Config) []string { return c.GitLabHosts },
 	},
 	"/hooks/gitea": {
-		name: forgeGitea, event: "X-Gitea-Event", delivery: "X-Gitea-Delivery", proof: "X-Gitea-Signature",
-		proven: signedAsGitea, repo: namedRepo, read: readGitea, hosts: func(c *Config) []string { return c.GiteaHosts },
+		name: forgeGitea, event: "X-Gitea-Event", proof: "X-Gitea-Signature",
+		delivery: []string{"X-Gitea-Delivery"}, // Gitea never retries, and a manual redelivery gets a new ID
+		proven:   signedAsGitea, repo: namedRepo, read: readGitea, hosts: func(c *Config) []string { return c.GiteaHosts },
 	},
 }
 
 // ours is a commit in a form of ours, which scripts sign as GitHub does. It has no events,
 // and is read by readCommit.
 var ours = dialect{
-	event: github.EventTypeHeader, delivery: github.DeliveryIDHeader, proof: github.SHA256SignatureHeader, proven: signedAsGitHub,
+	event: github.EventTypeHeader, proof: github.SHA256SignatureHeader, proven: signedAsGitHub,
+	delivery: []string{github.DeliveryIDHeader},
 	repo: func(body []byte) string {
 		b, _ := decodeCommit(body) // what is wrong with it is told to who has signed it
 		return b.repo()
@@ -120,7 +126,7 @@ func (h *Hooks) readForge(from *dialect, d *inbox.Delivery, body []byte) (verdic
 	case v.deleted != nil: // nothing is fetched for it
 		return v, nil
 	}
-	v.commit.Forge = from.name
+	v.commit.Forge, v.commit.Delivery = from.name, d.ForgeID
 	return v, h.checkHost(from, v.commit)
 }
 

@@ -20,14 +20,14 @@ func forgeDelivery(kind, event, body, secret string) *http.Request {
 	r.Header.Set("Content-Type", "application/json")
 	if kind == "gitlab" {
 		r.Header.Set("X-Gitlab-Event", event)
-		r.Header.Set("X-Gitlab-Event-UUID", "13792a34-cac6-4fda-95a8-c58e00a3954e")
+		r.Header.Set("X-Gitlab-Event-UUID", gitlabDelivery)
 		r.Header.Set("X-Gitlab-Token", secret)
 		return r
 	}
 	signature := strings.TrimPrefix(sign(sha256.New, "sha256", secret, body), "sha256=")
 	for header, value := range map[string]string{ // Gitea speaks as GitHub and Gogs at the same time
-		"X-Gitea-Event": event, "X-Gitea-Delivery": "f6266f16-1bf3-46a5-9ea4-602e06ead473", "X-Gitea-Signature": signature,
-		"X-GitHub-Event": event, "X-GitHub-Delivery": "f6266f16-1bf3-46a5-9ea4-602e06ead473", "X-Hub-Signature-256": "sha256=" + signature,
+		"X-Gitea-Event": event, "X-Gitea-Delivery": giteaDelivery, "X-Gitea-Signature": signature,
+		"X-GitHub-Event": event, "X-GitHub-Delivery": giteaDelivery, "X-Hub-Signature-256": "sha256=" + signature,
 	} {
 		r.Header.Set(header, value)
 	}
@@ -41,14 +41,17 @@ func forgeEvents(kind, host string) map[string]struct {
 } {
 	pushed := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://" + host + "/acme/api.git", SHA: pushedSHA, Ref: "refs/heads/main", Event: fsm.EventPush,
-		Message: "cache: forget entries by age", Author: "Otter", Forge: kind, Before: beforeSHA,
+		Message: "cache: forget entries by age", Author: "Otter", Forge: kind, Before: beforeSHA, Previous: beforeSHA,
+		Delivery: map[string]string{"gitlab": gitlabDelivery, "gitea": giteaDelivery}[kind],
 	}
 	tagged := pushed
-	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, ""
+	tagged.Ref, tagged.Event, tagged.Before, tagged.Previous = "refs/tags/v1.2.0", fsm.EventTag, "", zeroSHA
 	asked := fsm.Commit{
 		Repo: "acme/api", CloneURL: pushed.CloneURL, SHA: headSHA, Ref: "refs/merge-requests/17/head", Event: fsm.EventPullRequest,
-		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main",
+		Message: "Make it quick", Author: "Heron", Forge: kind, PullRequest: 17, Base: "main", Delivery: pushed.Delivery,
 	}
+	updated := asked
+	updated.Previous = beforeSHA
 	type event = struct {
 		event string
 		want  fsm.Commit
@@ -56,7 +59,7 @@ func forgeEvents(kind, host string) map[string]struct {
 	if kind == "gitlab" {
 		return map[string]event{
 			"gitlab_push": {"Push Hook", pushed}, "gitlab_tag_annotated": {"Tag Push Hook", tagged},
-			"gitlab_merge_request_open": {"Merge Request Hook", asked}, "gitlab_merge_request_update": {"Merge Request Hook", asked},
+			"gitlab_merge_request_open": {"Merge Request Hook", asked}, "gitlab_merge_request_update": {"Merge Request Hook", updated},
 		}
 	}
 	pushed.Author, tagged.Author = "otter", "otter"

@@ -35,6 +35,11 @@ type giteaEvent struct {
 		Head  giteaBranch `json:"head"`
 		Base  giteaBranch `json:"base"`
 	} `json:"pull_request"`
+	Changes struct {
+		Base struct {
+			From string `json:"from"` // set only if the edit changed the base branch
+		} `json:"ref"`
+	} `json:"changes"`
 }
 
 type giteaRepo struct {
@@ -80,7 +85,7 @@ func readGitea(kind string, text []byte) (verdict, error) {
 	}
 	return pushed(fsm.Commit{
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: either(e.Head.ID, e.After), Ref: e.Ref, Before: known(e.Before),
-		Message: line(e.Head.Message, maxMessage), Author: e.Head.Author.shown(),
+		Message: line(e.Head.Message, maxMessage), Author: e.Head.Author.shown(), Previous: validSHA(e.Before),
 	}), nil
 }
 
@@ -88,6 +93,10 @@ func readGitea(kind string, text []byte) (verdict, error) {
 func (e *giteaEvent) pullRequest() verdict {
 	switch e.Action {
 	case "opened", "synchronized", "reopened":
+	case "edited":
+		if e.Changes.Base.From == "" {
+			return verdict{ignored: ignoredEdit}
+		}
 	default:
 		return verdict{ignored: "pull requests that are " + line(e.Action, 40) + " build nothing"}
 	}
@@ -96,6 +105,7 @@ func (e *giteaEvent) pullRequest() verdict {
 		Repo: e.Repo.Name, CloneURL: e.Repo.CloneURL, SHA: p.Head.SHA, Event: fsm.EventPullRequest,
 		Ref: "refs/pull/" + strconv.Itoa(e.Number) + "/head", PullRequest: e.Number, Base: p.Base.Ref, Before: known(p.Base.SHA),
 		Message: line(p.Title, maxMessage), Author: p.User.shown(),
+		Previous: validSHA(e.Before), Reopened: e.Action == "reopened",
 		// A head whose repository has been deleted was a fork's, too.
 		Fork: !strings.EqualFold(p.Head.Repo.Name, e.Repo.Name),
 	}}

@@ -66,8 +66,9 @@ func fromPush(e *github.PushEvent) verdict {
 	head := e.GetHeadCommit()
 	return pushed(fsm.Commit{
 		Repo: repo.GetFullName(), CloneURL: repo.GetCloneURL(), Ref: e.GetRef(), Before: known(e.GetBefore()),
-		SHA:     either(head.GetID(), sha), // after is the tag object where an annotated tag was pushed
-		Message: line(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
+		Previous: validSHA(e.GetBefore()),
+		SHA:      either(head.GetID(), sha), // after is the tag object where an annotated tag was pushed
+		Message:  line(head.GetMessage(), maxMessage), Author: author(head.GetAuthor().GetLogin(), head.GetAuthor().GetName()),
 	})
 }
 
@@ -99,12 +100,27 @@ func known(sha string) string {
 	return sha
 }
 
+// validSHA returns sha if it is a full SHA, including the SHA of all zeros, and "" otherwise.
+func validSHA(sha string) string {
+	if !shaPattern.MatchString(sha) {
+		return ""
+	}
+	return sha
+}
+
+// ignoredEdit is the reason for ignoring an edit of a pull request's title, description or labels.
+const ignoredEdit = "the edit changed neither the commits nor the base branch of the pull request"
+
 // fromPullRequest builds a pull request's head. It is fetched from the repository
 // that the pull request is for, which has it under refs/pull: nobody can point
 // narwhal at another host by opening one.
 func fromPullRequest(e *github.PullRequestEvent) verdict {
 	switch e.GetAction() {
 	case "opened", "synchronize", "reopened":
+	case "edited":
+		if e.GetChanges().GetBase() == nil {
+			return verdict{ignored: ignoredEdit}
+		}
 	default:
 		return verdict{ignored: "pull requests that are " + line(e.GetAction(), 40) + " build nothing"}
 	}
@@ -119,6 +135,7 @@ func fromPullRequest(e *github.PullRequestEvent) verdict {
 		SHA: pr.GetHead().GetSHA(), Ref: "refs/pull/" + strconv.Itoa(number) + "/head", Event: fsm.EventPullRequest,
 		Message: line(pr.GetTitle(), maxMessage), Author: author(pr.GetUser().GetLogin(), pr.GetUser().GetName()),
 		PullRequest: number, Base: pr.GetBase().GetRef(), Before: known(pr.GetBase().GetSHA()),
+		Previous: validSHA(e.GetBefore()), Reopened: e.GetAction() == "reopened",
 		// A head whose repository has been deleted was a fork's, too.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
 	}}

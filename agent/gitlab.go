@@ -38,6 +38,15 @@ type gitlabEvent struct {
 		Changed string       `json:"oldrev"` // the head before; only where it is another one now
 		Head    gitlabCommit `json:"last_commit"`
 	} `json:"object_attributes"`
+	Changes struct {
+		Target      gitlabChange `json:"target_branch"`
+		MergeStatus gitlabChange `json:"merge_status"`
+	} `json:"changes"`
+}
+
+// gitlabChange is an attribute that an update changed. It is zero if the attribute did not change.
+type gitlabChange struct {
+	Current string `json:"current"`
 }
 
 type gitlabCommit struct {
@@ -81,7 +90,10 @@ func (e *gitlabEvent) push() verdict {
 	if known(e.After) == "" {
 		return gone(e.Project.Path, e.Ref, e.Before)
 	}
-	c := fsm.Commit{Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: either(e.Checkout, e.After), Ref: e.Ref, Before: known(e.Before)}
+	c := fsm.Commit{
+		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: either(e.Checkout, e.After), Ref: e.Ref,
+		Before: known(e.Before), Previous: validSHA(e.Before),
+	}
 	for _, one := range e.Commits { // the newest 20
 		if one.ID == c.SHA {
 			c.Message, c.Author = line(one.Message, maxMessage), author(one.Author.Name, e.Username)
@@ -90,14 +102,21 @@ func (e *gitlabEvent) push() verdict {
 	return pushed(c)
 }
 
+// retargeted reports whether an update changed the merge request's target branch. GitLab resets
+// the merge status after such a change, and then lists only that reset under "changes".
+func (e *gitlabEvent) retargeted() bool {
+	status := e.Changes.MergeStatus.Current
+	return e.Changes.Target.Current != "" || status == "unchecked" || status == "cannot_be_merged_recheck"
+}
+
 // mergeRequest builds a merge request's head. It is fetched from the project that it is
 // for, which has it under refs/merge-requests: nobody can point narwhal at another one.
 func (e *gitlabEvent) mergeRequest() verdict {
 	m := &e.Merge
 	switch {
-	case m.Action == "open" || m.Action == "reopen" || m.Action == "update" && m.Changed != "":
+	case m.Action == "open" || m.Action == "reopen" || m.Action == "update" && (m.Changed != "" || e.retargeted()):
 	case m.Action == "update":
-		return verdict{ignored: "the merge request has the same commits as before"}
+		return verdict{ignored: ignoredEdit}
 	default:
 		return verdict{ignored: "merge requests that come to " + line(m.Action, 40) + " build nothing"}
 	}
@@ -105,6 +124,7 @@ func (e *gitlabEvent) mergeRequest() verdict {
 		Repo: e.Project.Path, CloneURL: e.Project.URL, SHA: m.Head.ID, Event: fsm.EventPullRequest,
 		Ref: "refs/merge-requests/" + strconv.Itoa(m.ID) + "/head", PullRequest: m.ID, Base: m.Target,
 		Message: line(m.Title, maxMessage), Author: author(m.Head.Author.Name, e.User.Username),
+		Previous: validSHA(m.Changed), Reopened: m.Action == "reopen",
 		// A project that has been deleted was a fork, too.
 		Fork: m.From != m.Into || m.Into == 0,
 	}}

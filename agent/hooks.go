@@ -98,7 +98,8 @@ func refuse(status int, format string, args ...any) error {
 func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 	from := dialectOf(r.URL.Path, r.Header)
 	d := inbox.Delivery{
-		At: time.Now().UTC(), Path: r.URL.Path, Event: line(r.Header.Get(from.event), 40), ForgeID: deliveryID(r.Header.Get(from.delivery)), Type: line(r.Header.Get("Content-Type"), 100),
+		At: time.Now().UTC(), Path: r.URL.Path, Event: line(r.Header.Get(from.event), 40),
+		ForgeID: from.deliveryID(r.Header), Type: line(r.Header.Get("Content-Type"), 100),
 	}
 	body, err := h.admit(w, r, from, &d)
 	if err != nil {

@@ -27,6 +27,11 @@ const (
 	otherSecret = "other's secret"
 	pushedSHA   = "5f0c1d2e3b4a59687786a5b4c3d2e1f001122334"
 	headSHA     = "aaaabbbbccccddddeeeeffff0000111122223333"
+	zeroSHA     = "0000000000000000000000000000000000000000"
+
+	githubDelivery = "3c2b1a00-1111-2222-3333-444455556666"
+	gitlabDelivery = "13792a34-cac6-4fda-95a8-c58e00a3954e"
+	giteaDelivery  = "f6266f16-1bf3-46a5-9ea4-602e06ead473"
 )
 
 func testConfig() Config {
@@ -79,7 +84,7 @@ func delivery(event, body, secret string) *http.Request {
 	r := httptest.NewRequest(http.MethodPost, "/hooks/github", strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-GitHub-Event", event)
-	r.Header.Set("X-GitHub-Delivery", "3c2b1a00-1111-2222-3333-444455556666")
+	r.Header.Set("X-GitHub-Delivery", githubDelivery)
 	r.Header.Set("X-Hub-Signature-256", sign(sha256.New, "sha256", secret, body))
 	return r
 }
@@ -110,17 +115,20 @@ func TestGitHubEvents(t *testing.T) {
 	pushed := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: pushedSHA, Ref: "refs/heads/main",
 		Event: fsm.EventPush, Message: "cache: forget entries by age", Author: "otter", Forge: "github",
-		Before: "0a1b2c3d4e5f60718293a4b5c6d7e8f900112233",
+		Before: beforeSHA, Previous: beforeSHA, Delivery: githubDelivery,
 	}
 	tagged := pushed
 	tagged.Ref, tagged.Event, tagged.Before = "refs/tags/v1.2.0", fsm.EventTag, "" // the tag was not there before
+	tagged.Previous = zeroSHA
 	asked := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Ref: "refs/pull/17/head",
 		Event: fsm.EventPullRequest, Message: "Make it quick", Author: "heron", Forge: "github", PullRequest: 17, Base: "main",
-		Before: "0a1b2c3d4e5f60718293a4b5c6d7e8f900112233", // the head of main
+		Delivery: githubDelivery, Before: beforeSHA, // the head of main
 	}
 	forked := asked
 	forked.Fork = true
+	reopened := forked
+	reopened.Reopened = true
 	tests := []struct {
 		file, event string
 		want        *fsm.Commit
@@ -131,7 +139,7 @@ func TestGitHubEvents(t *testing.T) {
 		{"push_notes", "push", nil, "neither a branch nor a tag"},
 		{"pull_request_opened", "pull_request", &asked, ""},
 		{"pull_request_fork_synchronize", "pull_request", &forked, ""},
-		{"pull_request_fork_deleted_reopened", "pull_request", &forked, ""},
+		{"pull_request_fork_deleted_reopened", "pull_request", &reopened, ""},
 		{"pull_request_closed", "pull_request", nil, "closed"},
 		{"create", "create", nil, "push event tells"},
 		{"ping", "ping", nil, "works"},

@@ -63,11 +63,15 @@ func payload(contentType string, body []byte) ([]byte, error) {
 	}
 }
 
-// deliveryID is the forge's identity of the request, or empty where it is none
-// that could be shown.
-func deliveryID(id string) string {
-	if checkText("delivery", id, 128) != nil {
-		return ""
+// maxDeliveryID is the maximum length of a forge's delivery ID, in bytes.
+const maxDeliveryID = 128
+
+// deliveryID returns the forge's ID of the request, or "" if no header holds a short, printable one.
+func (d *dialect) deliveryID(header http.Header) string {
+	for _, name := range d.delivery {
+		if id := header.Get(name); id != "" && checkText("delivery", id, maxDeliveryID) == nil {
+			return id
+		}
 	}
-	return id
+	return ""
 }

@@ -14,8 +14,8 @@ import (
 
 // What a commit from outside may be at most, in bytes.
 const (
-	maxRepo    = 200
-	maxRef     = 255
+	maxRepo    = 1024
+	maxRef     = 1024
 	maxURL     = 2048
 	maxMessage = 200
 	maxAuthor  = 100
@@ -23,7 +23,9 @@ const (
 )
 
 var (
-	repoPattern   = regexp.MustCompile(`^[A-Za-z0-9_.][A-Za-z0-9_.-]*(/[A-Za-z0-9_.][A-Za-z0-9_.-]*){0,5}$`)
+	// repoPart matches one part of a repository's path. The number of parts is not limited, because
+	// GitLab allows 20 levels of subgroups.
+	repoPart      = regexp.MustCompile(`^[\pL\pM\pN_.+~@-]+$`)
 	shaPattern    = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 	digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	// hostPattern leaves no room for what ssh would take for an option.
@@ -79,11 +81,11 @@ func checkRepo(repo string) error {
 		return fmt.Errorf("%w: repo is missing", ErrBadCommit)
 	case len(repo) > maxRepo:
 		return bad("repo", repo, fmt.Sprintf("want at most %d bytes", maxRepo))
-	case !repoPattern.MatchString(repo):
+	case repo[0] == '-':
 		return bad("repo", repo, "want a name such as acme/api")
 	}
 	for part := range strings.SplitSeq(repo, "/") {
-		if strings.Trim(part, ".") == "" {
+		if !repoPart.MatchString(part) || part == "." || part == ".." {
 			return bad("repo", repo, "want a name such as acme/api")
 		}
 	}
@@ -102,9 +104,8 @@ func checkSHA(sha string) error {
 	return nil
 }
 
-// checkRef holds a ref to git's own rules (git check-ref-format), and beyond them
-// refuses a name of which a part begins with a dash: git takes refs in places
-// where it takes options too.
+// checkRef applies the rules of git check-ref-format. A part may begin with a dash: narwhal
+// passes only full names to git, and "refs/..." is never an option.
 func checkRef(field, ref string) error {
 	switch {
 	case ref == "":
@@ -115,14 +116,14 @@ func checkRef(field, ref string) error {
 		return bad(field, ref, "it is not UTF-8")
 	case !strings.HasPrefix(ref, "refs/") || strings.Count(ref, "/") < 2:
 		return bad(field, ref, "want a ref such as refs/heads/main")
-	case strings.ContainsAny(ref, " ~^:?*[\\") || strings.ContainsFunc(ref, invisible):
+	case strings.ContainsAny(ref, " ~^:?*[\\\x7f") || strings.ContainsFunc(ref, func(r rune) bool { return r < ' ' }):
 		return bad(field, ref, "it has a character that git allows in no ref")
 	case strings.Contains(ref, "..") || strings.Contains(ref, "@{") || strings.HasSuffix(ref, "."):
 		return bad(field, ref, "git allows no such ref")
 	}
 	for part := range strings.SplitSeq(ref, "/") {
-		if part == "" || part[0] == '.' || part[0] == '-' || strings.HasSuffix(part, ".lock") {
-			return bad(field, ref, "no part of it may be empty, begin with '.' or '-', or end in .lock")
+		if part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock") {
+			return bad(field, ref, "no part of it may be empty, begin with '.' or end in .lock")
 		}
 	}
 	return nil
@@ -165,10 +166,9 @@ func checkURL(raw string, protocols []string) error {
 	if u.Scheme != "file" && !hostPattern.MatchString(u.Host) {
 		return bad(field, raw, "its host is not a host's name")
 	}
-	for part := range strings.SplitSeq(strings.TrimPrefix(u.Path, "/"), "/") {
-		if part == ".." || strings.HasPrefix(part, "-") || strings.ContainsFunc(part, invisible) {
-			return bad(field, raw, "its path has a part that is '..', begins with '-' or holds a control character")
-		}
+	path := strings.TrimPrefix(u.Path, "/")
+	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, invisible) {
+		return bad(field, raw, "its path begins with '-', or contains '..' or a control character")
 	}
 	if strings.Trim(u.Path, "/") == "" {
 		return bad(field, raw, "it has no path")

@@ -220,7 +220,7 @@ func TestDeskTrustsNoNode(t *testing.T) {
 	if _, err := q.Publish(t.Context(), c, ""); !errors.Is(err, ErrBadCommit) || log.builds() != 0 {
 		t.Errorf("%v, %d builds", err, log.builds())
 	}
-	if err := q.Forget(t.Context(), Deletion{Repo: "acme/api", Branch: "--all"}, ""); !errors.Is(err, ErrBadCommit) {
+	if err := q.Forget(t.Context(), Deletion{Repo: "acme/api", Branch: "a..b"}, ""); !errors.Is(err, ErrBadCommit) {
 		t.Error(err)
 	}
 }

@@ -68,7 +68,7 @@ func TestPushIsRefused(t *testing.T) {
 	}
 	for name, q := range map[string]url.Values{
 		"no repository": with("repo", ""), "a repository that climbs": with("repo", "../x"), "no SHA": with("sha", ""),
-		"a SHA that is an option": with("sha", "--help"), "a ref that is an option": with("ref", "refs/heads/-x"),
+		"a SHA that is an option": with("sha", "--help"), "a ref that is an option": with("ref", "--all"),
 		"a message of lines": with("message", "a\nb"),
 	} {
 		t.Run(name, func(t *testing.T) { push(n, q, bundle).WantProblem(422, api.CodeInvalid) })

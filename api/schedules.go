@@ -39,8 +39,8 @@ func (s *Server) scheduleRoutes(api huma.API) {
 }
 
 func (s *Server) removeSchedules(ctx context.Context, in *struct {
-	Repo   string `query:"repo" required:"true" minLength:"1" maxLength:"200"`
-	Branch string `query:"branch" required:"true" minLength:"1" maxLength:"255"`
+	Repo   string `query:"repo" required:"true" minLength:"1" maxLength:"1024"`
+	Branch string `query:"branch" required:"true" minLength:"1" maxLength:"1024"`
 },
 ) (*empty, error) {
 	if !callerOf(ctx).Sees(in.Repo) {

@@ -78,7 +78,7 @@ func (s *Server) listSecrets(ctx context.Context, in *struct {
 
 // OfRepo is what a secret is for.
 type OfRepo struct {
-	Repo string `query:"repo" maxLength:"200" doc:"The repository whose jobs may name it; empty: all repositories"`
+	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it; empty: all repositories"`
 }
 
 type empty struct {

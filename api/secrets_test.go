@@ -66,7 +66,7 @@ func TestSecretsThatAreRefused(t *testing.T) {
 		"/registries/-r.example.org":                      `{"username":"a","password":"b"}`,
 		"/registries/r.example.org%2Fpath":                `{"username":"a","password":"b"}`,
 		"/registries/r.example.org":                       `{"username":"a"}`,
-		"/secrets/TOKEN?repo=" + strings.Repeat("x", 201): `{"value":"x"}`,
+		"/secrets/TOKEN?repo=" + strings.Repeat("x", 1025): `{"value":"x"}`,
 	} {
 		if a := n.Call("PUT", "/api/v1"+path, body); a.Status/100 != 4 {
 			t.Errorf("%s %.40s: status %d", path, body, a.Status)

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,7 +49,8 @@ func readCommit(body []byte) (verdict, error) {
 	if err != nil {
 		return verdict{}, refuse(http.StatusBadRequest, "the body could not be read: %s", line(err.Error(), 200))
 	}
-	return verdict{commit: b.commit()}, nil
+	c, err := b.commit()
+	return verdict{commit: c}, err
 }
 
 func decodeCommit(body []byte) (commitBody, error) {
@@ -65,19 +68,20 @@ func decodeCommit(body []byte) (commitBody, error) {
 
 func (b commitBody) repo() string { return either(b.Repo, b.Repository.Name) }
 
-func (b commitBody) commit() fsm.Commit {
+// commit returns the commit that the body describes. Its ref is unverified.
+func (b commitBody) commit() (fsm.Commit, error) {
 	c := fsm.Commit{
 		Repo: b.repo(), CloneURL: b.CloneURL, SHA: strings.ToLower(either(b.Commit, either(b.SHA, b.ID))),
-		Ref: either(b.Ref, b.Repository.Branch), Event: b.Event,
+		Ref: either(b.Ref, b.Repository.Branch), Event: b.Event, Unverified: true,
 		Message: line(b.Message, maxMessage), Author: line(b.Author, maxAuthor),
 		PullRequest: b.PullRequest, Fork: b.Fork, Base: b.Base, Before: known(strings.ToLower(b.Before)),
 	}
 	service := strings.ToLower(b.Repository.HostingService)
 	if host, ok := hosts[service]; ok && c.CloneURL == "" {
 		c.CloneURL = "https://" + host + "/" + c.Repo + ".git"
-	}
-	if service == forgeGitHub {
-		c.Forge = forgeGitHub
+		if service == forgeGitHub {
+			c.Forge = forgeGitHub
+		}
 	}
 	if c.Ref == "" && c.PullRequest > 0 {
 		c.Ref = "refs/pull/" + strconv.Itoa(c.PullRequest) + "/head"
@@ -85,18 +89,45 @@ func (b commitBody) commit() fsm.Commit {
 	if c.Ref != "" && !strings.HasPrefix(c.Ref, "refs/") {
 		c.Ref = "refs/heads/" + c.Ref
 	}
-	if c.Event != "" {
-		return c
+	if err := matchEventToRef(&c); err != nil {
+		return c, err
+	}
+	if c.Event == fsm.EventPush || c.Event == fsm.EventTag { // for a pull request, before is the base's head
+		c.Previous = validSHA(strings.ToLower(b.Before))
+	}
+	return c, nil
+}
+
+// pullRef matches the refs under which forges store a pull request's commits.
+var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
+
+// matchEventToRef derives a missing event from the ref, and rejects an event or a pull request
+// number that contradicts the ref. A ref that is neither a branch nor a tag can hold anybody's
+// code: unless the request describes it as a pull request, it is built as one from a fork.
+func matchEventToRef(c *fsm.Commit) error {
+	described := c.Event == fsm.EventPullRequest || c.Event == "" && c.PullRequest > 0
+	if found := pullRef.FindStringSubmatch(c.Ref); found != nil {
+		number, _ := strconv.Atoi(found[1]) // at most nine digits
+		if c.PullRequest != 0 && c.PullRequest != number {
+			return bad("pull_request", c.PullRequest, "the ref is that of pull request "+found[1])
+		}
+		c.PullRequest = number
 	}
 	switch {
-	case c.PullRequest > 0:
+	case c.Event != "" && !slices.Contains(knownEvents, c.Event): // CheckCommit reports it
+	case c.Event == fsm.EventTag && c.Tag() == "":
+		return bad("event", c.Event, "want a ref such as refs/tags/v1 with this event")
+	case described:
 		c.Event = fsm.EventPullRequest
+	case c.Branch() == "" && c.Tag() == "":
+		c.Event, c.Fork = fsm.EventPullRequest, true
+	case c.Event == fsm.EventManual:
 	case c.Tag() != "":
 		c.Event = fsm.EventTag
 	default:
 		c.Event = fsm.EventPush
 	}
-	return c
+	return nil
 }
 
 func either(a, b string) string {

@@ -155,11 +155,11 @@ func (s *Server) createBuild(ctx context.Context, in *struct {
 // pullRef is where forges keep a pull request's commits.
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
-// byHand says what brought a commit that somebody has asked for. Whoever can push to the
-// repository has made its branches and tags. What else it has is from anybody, and so is
-// the file that says which secrets it wants.
+// byHand sets the event of a commit that a request names, and marks its ref as unverified.
+// A ref that is neither a branch nor a tag can hold anybody's code, so it is built as a
+// pull request from a fork.
 func byHand(c fsm.Commit) fsm.Commit {
-	c.Event = fsm.EventManual
+	c.Event, c.Unverified = fsm.EventManual, true
 	if c.Branch() == "" && c.Tag() == "" {
 		c.Event, c.Fork = fsm.EventPullRequest, true
 		if found := pullRef.FindStringSubmatch(c.Ref); found != nil {

@@ -57,15 +57,15 @@ func TestSecretsThatAreRefused(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	for path, body := range map[string]string{
-		"/secrets/1TOKEN":                                 `{"value":"x"}`,
-		"/secrets/A-B":                                    `{"value":"x"}`,
-		"/secrets/NARWHAL_TOKEN":                          `{"value":"x"}`,
-		"/secrets/registry%2Fdocker.io":                   `{"value":"x"}`,
-		"/secrets/TOKEN":                                  `{"value":""}`,
-		"/secrets/LONG":                                   `{"value":"` + strings.Repeat("x", secret.MaxValue+1) + `"}`,
-		"/registries/-r.example.org":                      `{"username":"a","password":"b"}`,
-		"/registries/r.example.org%2Fpath":                `{"username":"a","password":"b"}`,
-		"/registries/r.example.org":                       `{"username":"a"}`,
+		"/secrets/1TOKEN":                                  `{"value":"x"}`,
+		"/secrets/A-B":                                     `{"value":"x"}`,
+		"/secrets/NARWHAL_TOKEN":                           `{"value":"x"}`,
+		"/secrets/registry%2Fdocker.io":                    `{"value":"x"}`,
+		"/secrets/TOKEN":                                   `{"value":""}`,
+		"/secrets/LONG":                                    `{"value":"` + strings.Repeat("x", secret.MaxValue+1) + `"}`,
+		"/registries/-r.example.org":                       `{"username":"a","password":"b"}`,
+		"/registries/r.example.org%2Fpath":                 `{"username":"a","password":"b"}`,
+		"/registries/r.example.org":                        `{"username":"a"}`,
 		"/secrets/TOKEN?repo=" + strings.Repeat("x", 1025): `{"value":"x"}`,
 	} {
 		if a := n.Call("PUT", "/api/v1"+path, body); a.Status/100 != 4 {

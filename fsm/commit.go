@@ -36,7 +36,7 @@ type Commit struct {
 	Before      string `json:"before,omitempty"`       // the SHA that what changed is counted from; empty where it is not known
 
 	// ReceivedAt is when the webhook came that told of it; zero where none did.
-	ReceivedAt time.Time `json:"received_at,omitzero" since:"4"`
+	ReceivedAt time.Time `json:"received_at,omitzero" since:"4" optional:"true"`
 
 	// Previous is the SHA that Ref pointed to before this push, according to the forge. It is
 	// all zeros if the push created the ref, and empty if the forge does not send it.

@@ -78,7 +78,8 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 	results := make([]fsm.Result, len(commands))
 	waiting := make([]proposal, len(commands)) // without a command where the result is known
 	for i, c := range commands {
-		if err := p.held(c); err != nil {
+		c, err := p.compatible(c)
+		if err != nil {
 			results[i].Err = err
 			continue
 		}
@@ -118,16 +119,23 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 	return results, nil
 }
 
-// held is fsm.ErrHeldBack for a command that some node would have to stop at.
-func (p *Proposer) held(c fsm.Command) error {
+// compatible returns c in a form that every node can apply, without optional fields if necessary.
+// It returns fsm.ErrHeldBack if there is no such form.
+func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	needs := p.needs(c)
 	if needs <= 1 || p.limit == nil {
-		return nil
+		return c, nil
 	}
-	if version, who := p.limit(); version < needs {
-		return fmt.Errorf("%w: it takes a narwhal of state version %d, and %s has %d: upgrade that node", fsm.ErrHeldBack, needs, who, version)
+	version, who := p.limit()
+	if version >= needs {
+		return c, nil
 	}
-	return nil
+	c = fsm.Downgrade(c, version)
+	if needs = p.needs(c); version < needs {
+		return c, fmt.Errorf("%w: it takes a narwhal of state version %d, and %s has %d: upgrade that node",
+			fsm.ErrHeldBack, needs, who, version)
+	}
+	return c, nil
 }
 
 func (p *Proposer) await(ctx context.Context, w proposal) (fsm.Result, error) {

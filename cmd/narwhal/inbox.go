@@ -1,9 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -49,8 +47,7 @@ func (n *node) desk() *agent.Desk {
 	}
 }
 
-// arrivals proposes what webhooks bring. When they came is left out until all nodes can
-// read that.
+// arrivals proposes the commits of webhooks.
 type arrivals struct {
 	agent.Proposer
 	state func() *fsm.State
@@ -96,14 +93,6 @@ func (a arrivals) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error
 	if c.AddBuild != nil && a.late(ctx, c.AddBuild) {
 		return fsm.Result{Err: agent.ErrLate}, nil
 	}
-	result, err := a.Proposer.Propose(ctx, c)
-	if c.AddBuild == nil || c.AddBuild.Commit.ReceivedAt.IsZero() || !errors.Is(cmp.Or(err, result.Err), fsm.ErrHeldBack) {
-		return result, err
-	}
-	// A node of before is there, which does not know when a webhook came: the build is worth more.
-	add := *c.AddBuild
-	add.Commit.ReceivedAt = time.Time{}
-	c.AddBuild = &add
 	return a.Proposer.Propose(ctx, c)
 }
 

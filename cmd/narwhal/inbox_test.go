@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -16,39 +15,12 @@ import (
 // applied is a proposer whose log is applied at once.
 type applied struct {
 	state *fsm.State
-	limit uint // the newest state version that all nodes have; 0 is any
 }
 
 func (a *applied) Propose(_ context.Context, c fsm.Command) (fsm.Result, error) {
-	if a.limit > 0 && fsm.Needs(c) > a.limit {
-		return fsm.Result{}, fsm.ErrHeldBack
-	}
 	next, results := fsm.Apply(a.state, a.state.Index()+1, 1, []fsm.Command{c})
 	a.state = next
 	return results[0], results[0].Err
-}
-
-// TestArrivals: a cluster with a node that can't read when a webhook came takes its commit
-// all the same, also where such a one has come back after the others were upgraded.
-func TestArrivals(t *testing.T) {
-	log := &applied{state: fsm.New()}
-	hooks := arrivals{log, func() *fsm.State { return log.state }, nil}
-	if _, err := log.Propose(t.Context(), fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}}); err != nil {
-		t.Fatal(err)
-	}
-	for limit, told := range map[uint]bool{3: false, fsm.StateVersion: true} {
-		log.limit = limit
-		sha := fmt.Sprint(limit)
-		made, err := hooks.Propose(t.Context(), fsm.Command{AddBuild: &fsm.AddBuild{Key: sha, Commit: fsm.Commit{
-			Repo: "acme/api", SHA: sha, Event: fsm.EventPush, ReceivedAt: time.Unix(1, 0),
-		}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if b, _ := log.state.Build(made.Build); b.Commit.ReceivedAt.IsZero() == told {
-			t.Errorf("nodes of version %d are given %s", limit, b.Commit.ReceivedAt)
-		}
-	}
 }
 
 // TestLatePush: what was pushed while a webhook waited at its node is not undone by it.

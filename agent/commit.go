@@ -30,9 +30,9 @@ type commitBody struct {
 	Base        string    `json:"base"`
 	Before      string    `json:"before"` // the SHA that changed files are counted from
 
-	ID         string `json:"id"`
-	Timestamp  any    `json:"timestamp"` // taken, of no use here
-	Language   any    `json:"language"`  // likewise
+	ID         string          `json:"id"`
+	Timestamp  json.RawMessage `json:"timestamp"` // taken, of no use here
+	Language   json.RawMessage `json:"language"`  // likewise
 	Repository struct {
 		HostingService string `json:"hosting_service"` // "github", "gitlab" or "bitbucket"
 		Name           string `json:"name"`

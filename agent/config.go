@@ -3,14 +3,17 @@ package agent
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 const (
-	defaultMaxBody = 5 << 20
+	defaultMaxBody = 25 << 20 // GitHub and GitLab send at most 25 MB
 	minSecret      = 8
 )
 
@@ -19,8 +22,8 @@ type Config struct {
 	// Secret signs webhooks of the repositories that no pattern of Secrets names.
 	// Empty: those are refused.
 	Secret string
-	// Secrets has a secret by pattern of path.Match over the repository's name,
-	// such as "acme/*". The longest pattern that matches counts.
+	// Secrets maps patterns of fsm.MatchRepo, such as "acme/*" or "acme/**", to secrets.
+	// If several match, the repository's own name is used, or else the longest pattern.
 	Secrets map[string]string
 	// Authorize reports whether a request carries a token of the API; such a
 	// request to /commit needs no signature. Nil: there are no tokens.
@@ -36,7 +39,7 @@ type Config struct {
 	Forks bool
 	// Protocols are the schemes that a clone URL may have. Default: https, ssh.
 	Protocols []string
-	// MaxBody is the largest body taken, in bytes. Default: 5 MiB.
+	// MaxBody is the largest body taken, in bytes. Default: 25 MiB.
 	MaxBody int64
 }
 
@@ -84,17 +87,21 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// secretFor finds the secret that signs for repo; it is empty where there is
-// none. Forges don't tell upper from lower case in names, so neither does it.
+// secretFor returns the secret for repo, or "" if there is none. Like the forges, it ignores
+// the letter case of names.
 func (c Config) secretFor(repo string) string {
 	repo = strings.ToLower(repo)
-	best, secret := "", c.Secret
+	best, bestRank, secret := "", -1, c.Secret
 	for pattern, s := range c.Secrets {
-		if ok, err := path.Match(strings.ToLower(pattern), repo); err != nil || !ok {
+		if !fsm.MatchRepo(strings.ToLower(pattern), repo) {
 			continue
 		}
-		if len(pattern) > len(best) || len(pattern) == len(best) && pattern < best {
-			best, secret = pattern, s
+		rank := len(strings.ReplaceAll(pattern, "**", "")) // "acme/*" is more specific than "acme/**"
+		if strings.EqualFold(pattern, repo) {
+			rank = math.MaxInt
+		}
+		if rank > bestRank || rank == bestRank && pattern < best {
+			best, bestRank, secret = pattern, rank, s
 		}
 	}
 	return secret

@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
 // dialect is how a kind of forge tells of what happens in its repositories.
@@ -21,6 +22,8 @@ type dialect struct {
 	name string // of the forge's kind
 	// event and proof are the headers with the event's kind and with the signature or token.
 	event, proof string
+	// signingToken is true if the forge can send a Standard Webhooks signature instead of proof.
+	signingToken bool
 	// delivery lists the headers that can hold the delivery's ID, the preferred one first.
 	delivery []string
 	// proven reports whether the proof fits the body and the secret.
@@ -41,9 +44,9 @@ var dialects = map[string]*dialect{
 		proven:   signedAsGitHub, repo: namedRepo, read: readGitHub, hosts: func(c *Config) []string { return c.GitHubHosts },
 	},
 	"/hooks/gitlab": {
-		name: forgeGitLab, event: "X-Gitlab-Event", proof: "X-Gitlab-Token",
+		name: forgeGitLab, event: "X-Gitlab-Event", proof: "X-Gitlab-Token", signingToken: true,
 		// The first two have the same value, which a retry keeps. Older versions send only the third.
-		delivery: []string{"Webhook-Id", "Idempotency-Key", "X-Gitlab-Event-Uuid"},
+		delivery: []string{webhooksig.HeaderID, "Idempotency-Key", "X-Gitlab-Event-Uuid"},
 		proven:   sameToken, repo: namedProject, read: readGitLab, hosts: func(c *Config) []string { return c.GitLabHosts },
 	},
 	"/hooks/gitea": {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"encoding/json"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -15,7 +16,7 @@ const forgeGitHub = "github"
 // readGitHub reads a GitHub webhook.
 func readGitHub(kind string, text []byte) (verdict, error) {
 	switch kind {
-	case "push", "pull_request":
+	case "push", "pull_request", "merge_group":
 	case "ping":
 		return verdict{ignored: "ping: the webhook works"}, nil
 	case "create":
@@ -32,6 +33,8 @@ func readGitHub(kind string, text []byte) (verdict, error) {
 		return fromPush(e), nil
 	case *github.PullRequestEvent:
 		return fromPullRequest(e), nil
+	case *github.MergeGroupEvent:
+		return fromMergeGroup(e), nil
 	default: // of "null"
 		return verdict{}, nil
 	}
@@ -139,6 +142,30 @@ func fromPullRequest(e *github.PullRequestEvent) verdict {
 		// A head whose repository has been deleted was a fork's, too.
 		Fork: !strings.EqualFold(pr.GetHead().GetRepo().GetFullName(), repo),
 	}}
+}
+
+// queueBranch matches the end of a merge queue's branch, gh-readonly-queue/BASE/pr-NUMBER-SHA.
+var queueBranch = regexp.MustCompile(`/pr-([0-9]{1,9})-[0-9a-f]+$`)
+
+// fromMergeGroup builds a merge queue's commit as a pull request for the base branch. GitHub
+// requires the same checks of both, so the build needs a pull request's jobs and status name.
+// Before stays empty: base_sha is the previous entry of the queue, and a path filter that
+// started there would miss the changes of the other pull requests in the group.
+func fromMergeGroup(e *github.MergeGroupEvent) verdict {
+	if e.GetAction() != "checks_requested" {
+		return verdict{ignored: "merge groups that are " + line(e.GetAction(), 40) + " build nothing"}
+	}
+	group := e.GetMergeGroup()
+	c := fsm.Commit{
+		Repo: e.GetRepo().GetFullName(), CloneURL: e.GetRepo().GetCloneURL(), Event: fsm.EventPullRequest,
+		SHA: group.GetHeadSHA(), Ref: group.GetHeadRef(), Base: strings.TrimPrefix(group.GetBaseRef(), "refs/heads/"),
+		Message: line(group.GetHeadCommit().GetMessage(), maxMessage),
+		Author:  author(e.GetSender().GetLogin(), group.GetHeadCommit().GetAuthor().GetName()),
+	}
+	if found := queueBranch.FindStringSubmatch(c.Ref); found != nil {
+		c.PullRequest, _ = strconv.Atoi(found[1]) // at most nine digits
+	}
+	return verdict{commit: c}
 }
 
 func author(names ...string) string {

@@ -70,9 +70,31 @@ func namedProject(text []byte) string {
 	return e.Project.Path
 }
 
+// systemHookKind returns the kind of a system hook's event. These have one header for all kinds.
+func systemHookKind(text []byte) (string, error) {
+	var e struct {
+		Kind string `json:"object_kind"`
+		Name string `json:"event_name"`
+	}
+	err := json.Unmarshal(text, &e)
+	return either(e.Kind, e.Name), err
+}
+
 func readGitLab(kind string, text []byte) (verdict, error) {
+	if kind == "System Hook" {
+		var err error
+		if kind, err = systemHookKind(text); err != nil {
+			return verdict{}, err
+		}
+	}
+	var read func(*gitlabEvent) verdict
 	switch kind {
-	case "Push Hook", "Tag Push Hook", "Merge Request Hook":
+	case "Push Hook", "Tag Push Hook", "push", "tag_push":
+		read = (*gitlabEvent).push
+	case "Merge Request Hook", "merge_request":
+		read = (*gitlabEvent).mergeRequest
+	case "repository_update":
+		return verdict{ignored: "repository update events build nothing: enable the hook's push and tag push events"}, nil
 	default:
 		return verdict{ignored: "events of kind " + line(kind, 40) + " build nothing"}, nil
 	}
@@ -80,10 +102,7 @@ func readGitLab(kind string, text []byte) (verdict, error) {
 	if err := json.Unmarshal(text, &e); err != nil {
 		return verdict{}, err
 	}
-	if kind == "Merge Request Hook" {
-		return e.mergeRequest(), nil
-	}
-	return e.push(), nil
+	return read(&e), nil
 }
 
 func (e *gitlabEvent) push() verdict {

@@ -2,19 +2,18 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
 )
 
 const (
-	readTimeout = 15 * time.Second // for a whole body: slower senders are cut off
 	// handInWithin is how long a leader or the broker is waited for: GitHub gives up
 	// after ten seconds.
 	handInWithin = 8 * time.Second
@@ -30,6 +29,7 @@ type Hooks struct {
 	record Record
 	log    *slog.Logger
 	mux    *http.ServeMux
+	budget *semaphore.Weighted // bytes; see unverifiedBody
 }
 
 // Record is where deliveries are kept. The zero value keeps none.
@@ -46,6 +46,7 @@ func NewHooks(config Config, queue Queue, record Record, log *slog.Logger) (*Hoo
 		return nil, fmt.Errorf("configure webhooks: %w", err)
 	}
 	h := &Hooks{config: config.withDefaults(), queue: queue, record: record, log: log, mux: http.NewServeMux()}
+	h.budget = semaphore.NewWeighted(budgetBodies * h.config.MaxBody)
 	for path := range dialects {
 		h.mux.HandleFunc("POST "+path, h.serve)
 	}
@@ -121,19 +122,16 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 func (h *Hooks) admit(w http.ResponseWriter, r *http.Request, from *dialect, d *inbox.Delivery) ([]byte, error) {
 	// Told apart before the body is read: who has no credentials costs no memory.
 	trusted := h.authorized(r)
-	if r.Header.Get(from.proof) == "" && !trusted {
+	if r.Header.Get(from.proof) == "" && !from.hasSigningToken(r.Header) && !trusted {
 		return nil, refuse(http.StatusUnauthorized, "%s", unsigned(r, from))
 	}
-	// Writers without deadlines, such as a test's recorder, say so; that is fine.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readTimeout))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, h.config.MaxBody))
-	var tooLarge *http.MaxBytesError
-	if errors.As(err, &tooLarge) {
-		return nil, refuse(http.StatusRequestEntityTooLarge, "the body is larger than %d bytes", tooLarge.Limit)
-	}
+	received := unverifiedBody{budget: h.budget}
+	defer received.release()
+	err := received.read(w, r, h.config.MaxBody)
 	if err != nil {
-		return nil, refuse(http.StatusBadRequest, "the body could not be read: %v", err)
+		return nil, err
 	}
+	body := received.data
 	text := body
 	if from != &ours {
 		if text, err = payload(d.Type, body); err != nil {

@@ -5,8 +5,11 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/google/go-github/v74/github"
+
+	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
 const tokenPrefix = "sha256="
@@ -17,23 +20,34 @@ func (h *Hooks) authorized(r *http.Request) bool {
 	return r.URL.Path == "/commit" && h.config.Authorize != nil && h.config.Authorize(r)
 }
 
-// verify checks that a request comes from who has the secret for repo.
+// hasSigningToken reports whether a request carries a signature made with GitLab's signing token.
+func (d *dialect) hasSigningToken(header http.Header) bool {
+	return d.signingToken && header.Get(webhooksig.HeaderSignature) != ""
+}
+
+// verify checks that the sender of a request knows the secret for repo. If GitLab sends both a
+// secret token and a signature, either one is enough.
 func (h *Hooks) verify(r *http.Request, from *dialect, body []byte, repo string) error {
-	secret := h.config.secretFor(repo)
-	if secret == "" {
-		return refuse(http.StatusForbidden, "no webhook secret is configured for %q: give narwhal one (for all repositories or a pattern), and the forge the same", line(repo, maxRepo))
-	}
+	secret, shown := h.config.secretFor(repo), line(repo, maxRepo)
 	proof := r.Header.Get(from.proof)
-	if proof == "" {
+	switch {
+	case secret == "":
+		return refuse(http.StatusForbidden, "no webhook secret is configured for %q: "+
+			"give narwhal one (for all repositories or a pattern), and the forge the same", shown)
+	case proof != "" && from.proven(proof, body, []byte(secret)):
+		return nil
+	case from.hasSigningToken(r.Header):
+		if err := webhooksig.Verify(secret, r.Header, body, time.Now()); err != nil {
+			return refuse(http.StatusForbidden, "verify %s with the secret for %q: %v", webhooksig.HeaderSignature, shown, err)
+		}
+		return nil
+	case proof == "":
 		return refuse(http.StatusUnauthorized, "%s", unsigned(r, from))
-	}
-	if from.proof == github.SHA256SignatureHeader && !strings.HasPrefix(proof, tokenPrefix) {
+	case from.proof == github.SHA256SignatureHeader && !strings.HasPrefix(proof, tokenPrefix):
 		return refuse(http.StatusUnauthorized, "the signature in %s is not %s…", from.proof, tokenPrefix)
 	}
-	if !from.proven(proof, body, []byte(secret)) {
-		return refuse(http.StatusForbidden, "the signature, or token, in %s does not fit the body and the secret for %q", from.proof, line(repo, maxRepo))
-	}
-	return nil
+	return refuse(http.StatusForbidden, "the signature, or token, in %s does not fit the body and the secret for %q",
+		from.proof, shown)
 }
 
 func unsigned(r *http.Request, from *dialect) string {

@@ -18,8 +18,8 @@ import (
 // CommitsPath is where a node hands commits to the leader, on NodeHandler, by POST.
 const CommitsPath = nodePrefix + "/commits"
 
-// maxPeerAnswer bounds what another node answers with, in bytes.
-const maxPeerAnswer = 32 << 20
+// maxPeerAnswer limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
+const maxPeerAnswer = 40 << 20
 
 func hooksPath(f inbox.Filter) string {
 	q := url.Values{"repo": {f.Repo}, "outcome": {string(f.Status)}, "limit": {strconv.Itoa(f.Limit)}, "before": {f.Before}, "scope": f.Scope}

@@ -41,7 +41,7 @@ var (
 type Bounds struct {
 	Age   time.Duration // of any delivery; default 30 days
 	Count int           // of deliveries that were verified; default 5,000
-	Bytes int64         // of their bodies; default 64 MiB
+	Bytes int64         // of their bodies; default 256 MiB
 	// Strangers is how many of the others are kept; default 200. Of those that come
 	// faster than one a second, after the first 20, none is.
 	Strangers int
@@ -55,7 +55,7 @@ func (b Bounds) withDefaults() Bounds {
 		b.Count = 5000
 	}
 	if b.Bytes == 0 {
-		b.Bytes = 64 << 20
+		b.Bytes = 256 << 20
 	}
 	if b.Strangers == 0 {
 		b.Strangers = 200

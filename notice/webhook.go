@@ -3,17 +3,14 @@ package notice
 import (
 	"bytes"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/webhooksig"
 )
 
 // Message is the body of what a webhook is told.
@@ -45,11 +42,11 @@ type Build struct {
 	EndedAt     time.Time   `json:"ended_at,omitzero"`
 }
 
-// The headers that say what a message is, and prove whose, as Standard Webhooks has them.
+// The Standard Webhooks headers of a message.
 const (
-	HeaderID        = "Webhook-Id"
-	HeaderTimestamp = "Webhook-Timestamp"
-	HeaderSignature = "Webhook-Signature"
+	HeaderID        = webhooksig.HeaderID
+	HeaderTimestamp = webhooksig.HeaderTimestamp
+	HeaderSignature = webhooksig.HeaderSignature
 )
 
 func (p *Poster) webhookRequest(ctx context.Context, l *fsm.Listener, n *fsm.Notice, key string) (*http.Request, error) {
@@ -79,20 +76,7 @@ func (p *Poster) webhookRequest(ctx context.Context, l *fsm.Listener, n *fsm.Not
 	return req, nil
 }
 
-// keyPrefix begins a key that is written in base64.
-const keyPrefix = "whsec_"
-
-// Sign proves that a body comes from who has the key, and when it was sent: an HMAC with
-// SHA-256 over ID, time stamp and body, with dots between.
+// Sign returns the value of HeaderSignature for a message: an HMAC-SHA256 of "id.timestamp.body".
 func Sign(key, id, timestamp string, body []byte) string {
-	secret := []byte(key)
-	if text, ok := strings.CutPrefix(key, keyPrefix); ok {
-		if raw, err := base64.StdEncoding.DecodeString(text); err == nil {
-			secret = raw
-		}
-	}
-	mac := hmac.New(sha256.New, secret)
-	mac.Write([]byte(id + "." + timestamp + "."))
-	mac.Write(body)
-	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+	return webhooksig.Sign(key, id, timestamp, body)
 }

@@ -1,0 +1,78 @@
+package agent
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// paddedPush returns a push webhook's body of exactly size bytes.
+func paddedPush(t *testing.T, size int) string {
+	body := testdata(t, "push_branch")
+	return body + strings.Repeat(" ", size-len(body))
+}
+
+func TestLargestBodyIsStoredAndReplayed(t *testing.T) {
+	log := newFakeLog()
+	h, stored := keeping(t, log)
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, delivery("push", paddedPush(t, 25<<20), acmeSecret))
+	if w.Code != http.StatusAccepted {
+		t.Fatalf("response %d %s", w.Code, w.Body)
+	}
+	id := w.Header().Get(HeaderDelivery)
+	if d, err := h.Replay(t.Context(), id, "again"); err != nil || log.builds() != 2 {
+		t.Errorf("replay: %+v, %v; %d builds", d, err, log.builds())
+	}
+	if _, body, err := stored.Find(id); err != nil || len(body) != 25<<20 {
+		t.Errorf("stored %d bytes: %v", len(body), err)
+	}
+}
+
+func TestUnverifiedBodiesShareABudget(t *testing.T) {
+	const limit = 4 * freeBody
+	h, err := NewHooks(Config{Secret: acmeSecret, MaxBody: limit}, &recorder{}, Record{}, quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect := func(size, want int) {
+		t.Helper()
+		w, r := httptest.NewRecorder(), delivery("push", paddedPush(t, size), acmeSecret)
+		r.ContentLength = -1
+		h.ServeHTTP(w, r)
+		if w.Code != want {
+			t.Errorf("%d bytes: response %d %s, want %d", size, w.Code, w.Body, want)
+		}
+	}
+	expect(limit+1, http.StatusRequestEntityTooLarge)
+
+	var requests sync.WaitGroup
+	var stalled []*io.PipeWriter
+	for range budgetBodies * limit / (limit - freeBody) {
+		body, sender := io.Pipe()
+		r := delivery("push", "", otherSecret)
+		r.Body, r.ContentLength = body, -1
+		requests.Go(func() {
+			defer func() { _ = body.Close() }()
+			h.ServeHTTP(httptest.NewRecorder(), r)
+		})
+		if _, err := sender.Write(make([]byte, limit-1)); err != nil {
+			t.Errorf("a request within the budget was rejected: %v", err)
+		}
+		stalled = append(stalled, sender)
+	}
+	expect(limit, http.StatusServiceUnavailable)
+	expect(freeBody-1, http.StatusAccepted)
+
+	for _, sender := range stalled {
+		_ = sender.Close()
+	}
+	requests.Wait()
+	expect(limit, http.StatusAccepted)
+	if !h.budget.TryAcquire(budgetBodies * limit) {
+		t.Error("a finished request still holds a part of the budget")
+	}
+}

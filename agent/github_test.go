@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"net/http"
+	"reflect"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func TestMergeGroup(t *testing.T) {
+	got := queuedCommit(t, delivery("merge_group", testdata(t, "merge_group"), acmeSecret))
+	want := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://github.com/acme/api.git", SHA: headSHA, Event: fsm.EventPullRequest,
+		Ref: "refs/heads/gh-readonly-queue/main/pr-17-" + beforeSHA, PullRequest: 17, Base: "main",
+		Message: "Merge pull request #17 from acme/quick", Author: "heron", Forge: "github", Delivery: githubDelivery,
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("queued\n%+v, want\n%+v", got, want)
+	}
+	if written := fsm.New().CacheScopes(got)[0]; written != "pull/"+want.Ref {
+		t.Errorf("the build writes the caches of %s", written)
+	}
+
+	var q recorder
+	destroyed := editedPayload(t, "merge_group", "checks_requested", "destroyed")
+	status, body, _ := post(t, testConfig(), &q, delivery("merge_group", destroyed, acmeSecret))
+	if status != http.StatusOK || len(q.commits) > 0 {
+		t.Errorf("destroyed group: response %d %s, queued %v", status, body, q.commits)
+	}
+}

@@ -94,14 +94,14 @@ var knownForges = map[string]fsm.ListenerKind{"github.com": fsm.KindGitHub, "git
 var forgePaths = map[fsm.ListenerKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
 
 // forgeAddress is a host, and perhaps a part of the path of its repositories.
-var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*){0,8}$`)
+var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
 
 func (s *Server) setForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255" example:"git.example.com"`
 	Body    NewForge
 },
 ) (*empty, error) {
-	address := strings.ToLower(in.Address)
+	address := strings.TrimSuffix(strings.ToLower(in.Address), "/**") // an address includes its subgroups
 	if !forgeAddress.MatchString(address) || strings.Contains(address, "..") {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "address %.80q: want what a clone URL has behind its https://, such as git.example.com or git.example.com/acme", in.Address)
 	}
@@ -147,7 +147,8 @@ func (s *Server) removeForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255"`
 },
 ) (*empty, error) {
-	return s.unlisten(ctx, fsm.ForgeListener(in.Address), "there is no forge "+in.Address+": see `narwhal forge list`")
+	name := fsm.ForgeListener(strings.TrimSuffix(in.Address, "/**"))
+	return s.unlisten(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
 }
 
 func (s *Server) unlisten(ctx context.Context, name, missing string) (*empty, error) {

@@ -111,3 +111,17 @@ func TestReplayAtAnyNode(t *testing.T) {
 	b.Deaf = true
 	a.Call("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(503, api.CodeNodeUnreachable)
 }
+
+func TestLargestDeliveryReachesAnotherNode(t *testing.T) {
+	w := newWorld(t, nil, "a", "b")
+	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: "acme/api"}
+	// The body is not UTF-8, so the public response omits it and the test stays fast.
+	if err := w.Nodes["b"].Inbox.Keep(&d, []byte(strings.Repeat("\xff", 25<<20))); err != nil {
+		t.Fatal(err)
+	}
+	var got api.DeliveryBody
+	w.Nodes["a"].Call("GET", "/api/v1/hooks/"+d.ID, "").Want(200).Into(&got)
+	if got.Size != 25<<20 {
+		t.Errorf("size %d", got.Size)
+	}
+}

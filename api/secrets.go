@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,7 +63,8 @@ func (s *Server) listSecrets(ctx context.Context, in *struct {
 	caller := callerOf(ctx)
 	var all []Secret
 	for secret := range stateOf(ctx).Secrets() {
-		if secret.Repo != "" && !caller.Sees(secret.Repo) || in.Repo != "" && secret.Repo != "" && secret.Repo != in.Repo {
+		applies := in.Repo == "" || slices.Contains(fsm.SecretScopes(in.Repo), secret.Repo)
+		if !applies || secret.Repo != "" && !caller.Sees(secret.Repo) {
 			continue
 		}
 		v := Secret{Repo: secret.Repo, Name: secret.Name, By: secret.By, At: secret.At}
@@ -78,7 +80,7 @@ func (s *Server) listSecrets(ctx context.Context, in *struct {
 
 // OfRepo is what a secret is for.
 type OfRepo struct {
-	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it; empty: all repositories"`
+	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
 }
 
 type empty struct {
@@ -120,6 +122,9 @@ func checkSecretName(name string) error {
 func (s *Server) keepSecret(ctx context.Context, repo, name, value string) (*empty, error) {
 	if !callerOf(ctx).Sees(repo) {
 		return nil, notYours(ctx, repo)
+	}
+	if err := stateOf(ctx).CheckSecretScope(repo); err != nil {
+		return nil, s.asProblem(err)
 	}
 	sealed, err := s.deps.Sealer.Seal(repo, name, value)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 type Webhook struct {
 	Name  string       `json:"name"`
 	URL   string       `json:"url"`
-	Repos string       `json:"repos,omitempty" doc:"Only of repositories that match, such as acme/*"`
+	Repos string       `json:"repos,omitempty" doc:"Only of repositories that match, such as acme/*, or acme/** with subgroups"`
 	On    []fsm.Status `json:"on,omitempty" doc:"Only of builds that came to one of these; empty: of each step on their road"`
 	Told
 }

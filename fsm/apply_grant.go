@@ -3,12 +3,16 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 )
 
 func (tx *txn) addGrant(c *AddGrant) Result {
 	g := c.Grant
 	if wrong := g.wrong(); wrong != "" {
 		return Result{Err: fmt.Errorf("%w: %s", ErrInvalid, wrong)}
+	}
+	if tx.version < sinceSubgroups && slices.ContainsFunc(g.Repos, IsGroup) { // older nodes reject it
+		return Result{Err: fmt.Errorf("%w: write acme/* instead of acme/**", ErrHeldBack)}
 	}
 	if was, ok := tx.grants.Get(g.Digest); ok {
 		if was.Name != g.Name {

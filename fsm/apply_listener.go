@@ -83,9 +83,12 @@ func (tx *txn) forgeOf(address string) (*Listener, bool) {
 }
 
 // wants reports whether a webhook is to hear of a build.
-func (l *Listener) wants(b *Build) bool {
+func (l *Listener) wants(b *Build, version uint) bool {
 	if len(l.On) > 0 && !slices.Contains(l.On, b.Status) {
 		return false
+	}
+	if version >= sinceSubgroups {
+		return l.Repos == "" || MatchRepo(l.Repos, b.Commit.Repo)
 	}
 	matched, err := path.Match(l.Repos, b.Commit.Repo)
 	return l.Repos == "" || matched && err == nil

@@ -10,7 +10,7 @@ func (tx *txn) notify(b *Build) {
 	tx.notifyForge(b)
 	var to []*Listener
 	each(tx.listeners.Root(), []byte(WebhookListener("")), func(l *Listener) {
-		if l.wants(b) {
+		if l.wants(b, tx.version) {
 			to = append(to, l)
 		}
 	})
@@ -27,18 +27,28 @@ func (tx *txn) notifyForge(b *Build) {
 }
 
 func (tx *txn) tellListener(l *Listener, b *Build) {
-	tx.addNotice(l, &Notice{Seq: tx.nextNotice, To: l.Name, At: tx.now, Build: b})
+	n := &Notice{Seq: tx.nextNotice, To: l.Name, At: tx.now, Build: b}
+	if l.Kind == KindGitLab && tx.version >= sinceRefStatus {
+		tx.dropOutdated(n) // a notice from before the upgrade has no Ref
+		n.Ref = b.Commit.Ref
+	}
+	tx.addNotice(l, n)
 	tx.nextNotice++
+}
+
+// dropOutdated drops the pending notice for the same place as n, if there is one.
+func (tx *txn) dropOutdated(n *Notice) {
+	if seq, pending := tx.places.Get(n.placeKey()); pending {
+		if old, ok := tx.notices.Get(noticeKey(n.To, seq)); ok {
+			tx.dropNotice(old)
+		}
+	}
 }
 
 // addNotice takes the place of what a forge was to show there: only the newest counts.
 func (tx *txn) addNotice(l *Listener, n *Notice) {
 	if l.Kind != KindWebhook {
-		if seq, shown := tx.places.Get(n.placeKey()); shown {
-			if old, ok := tx.notices.Get(noticeKey(n.To, seq)); ok {
-				tx.dropNotice(old)
-			}
-		}
+		tx.dropOutdated(n)
 	}
 	tx.putNotice(n)
 	next, _ := tx.listeners.Get([]byte(n.To)) // without the one that was dropped

@@ -16,7 +16,8 @@ type Grant struct {
 	Name   string `json:"name"` // one grant a name: it is what timelines and the audit log tell
 	Role   Role   `json:"role"`
 	// Repos are the repositories that it is good for: names, or all of an owner's, as
-	// "acme/*". None is all, and what is of no repository.
+	// "acme/*" or "acme/**", which both include subgroups. If it is empty, the grant
+	// is for all repositories and for the cluster.
 	Repos   []string  `json:"repos,omitempty"`
 	By      string    `json:"by"`
 	At      time.Time `json:"at"`               // Apply's
@@ -74,8 +75,8 @@ func (g *Grant) Covers(repo string) bool { return Covers(g.Repos, repo) }
 // names none.
 func Covers(scope []string, repo string) bool {
 	return len(scope) == 0 || slices.ContainsFunc(scope, func(s string) bool {
-		owner, all := strings.CutSuffix(s, "*")
-		return s == repo || all && strings.HasPrefix(repo, owner)
+		owner := strings.TrimRight(s, "*")
+		return s == repo || owner != s && strings.HasPrefix(repo, owner)
 	})
 }
 
@@ -84,7 +85,7 @@ func (g *Grant) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now
 
 var (
 	grantName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
-	grantScope = regexp.MustCompile(`^[^\x00-\x20*]+(/\*)?$`)
+	grantScope = regexp.MustCompile(`^[^\x00-\x20*]+(/\*\*?)?$`)
 )
 
 // reserved are the names of those who do what no grant's holder did.

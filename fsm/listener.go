@@ -16,7 +16,7 @@ type Listener struct {
 	// Sealed is the forge's token, or the key that signs what a webhook is told. It opens
 	// as SealedFor says.
 	Sealed []byte `json:"sealed"`
-	// Repos has a webhook told only of repositories that it matches, as path.Match does.
+	// Repos has a webhook told only of repositories that it matches, as MatchRepo does.
 	Repos string `json:"repos,omitempty"`
 	// On has a webhook told only of builds that came to one of these.
 	On []Status  `json:"on,omitempty"`
@@ -90,13 +90,18 @@ type Notice struct {
 	Build   *Build    `json:"build"` // as it stood then
 	Tries   int       `json:"tries,omitempty"`
 	Refused bool      `json:"refused,omitempty"`
+	// Ref is the commit's ref if the forge keeps a separate status for each ref, as GitLab does.
+	Ref string `json:"ref,omitempty"`
 }
 
 // Place is where a forge shows the notice: it has room for one, the newest.
 func (n *Notice) Place() string {
 	c := &n.Build.Commit
-	return string(nameKey(c.Address(), c.SHA, string(c.Event)))
+	return string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
 }
+
+// sinceRefStatus is the state version from which notices to GitLab have a Ref.
+const sinceRefStatus = 6
 
 const (
 	maxListeners = 100

@@ -1,17 +1,31 @@
 package fsm
 
 import (
+	"fmt"
 	"path"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// GroupSuffix ends a pattern for all repositories of a group and its subgroups, as in "acme/**".
-const GroupSuffix = "/**"
+const groupSuffix = "/**"
 
 // sinceSubgroups is the state version from which "**" matches subgroups.
 const sinceSubgroups = 6
+
+// IsGroup reports whether a pattern stands for a group with its subgroups, as "acme/**" does.
+func IsGroup(pattern string) bool { return strings.HasSuffix(pattern, groupSuffix) }
+
+// CheckSecretScope returns an error if a secret with this Repo would never reach a job.
+func (s *State) CheckSecretScope(scope string) error {
+	switch {
+	case strings.ContainsAny(strings.TrimSuffix(scope, groupSuffix), "*?[") || scope == groupSuffix:
+		return fmt.Errorf("%w: repo %.80q: want a repository such as acme/api, or a group such as acme/**", ErrInvalid, scope)
+	case IsGroup(scope) && s.version < sinceSubgroups:
+		return fmt.Errorf("%w: upgrade all nodes before you set a secret for a group", ErrHeldBack)
+	}
+	return nil
+}
 
 // MatchRepo reports whether a repository's name matches a pattern. The syntax is that of
 // path.Match, where "*" does not match a slash. In addition, the path element "**" matches any
@@ -20,7 +34,7 @@ func MatchRepo(pattern, repo string) bool {
 	if ok, _ := path.Match(pattern, repo); ok || !strings.Contains(pattern, "**") {
 		return ok
 	}
-	if strings.HasSuffix(pattern, GroupSuffix) {
+	if IsGroup(pattern) {
 		pattern += "/*" // "acme/**" must not match "acme"
 	}
 	ok, _ := doublestar.Match(pattern, repo) // a malformed pattern matches nothing
@@ -32,7 +46,7 @@ func MatchRepo(pattern, repo string) bool {
 func SecretScopes(repo string) []string {
 	scopes := []string{repo}
 	for i := strings.LastIndexByte(repo, '/'); i > 0; i = strings.LastIndexByte(repo[:i], '/') {
-		scopes = append(scopes, repo[:i]+GroupSuffix)
+		scopes = append(scopes, repo[:i]+groupSuffix)
 	}
 	return append(scopes, "")
 }

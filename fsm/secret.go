@@ -8,7 +8,7 @@ import (
 // Secret is a value that jobs can name. It is sealed with the cluster's key: the
 // state never holds it in the clear.
 type Secret struct {
-	Repo   string    `json:"repo,omitempty"` // empty is for all repositories; the repository's own goes first
+	Repo   string    `json:"repo,omitempty"` // a repository, a group such as "acme/**", or empty for all
 	Name   string    `json:"name"`           // of an environment variable, or RegistrySecret of a host
 	Sealed []byte    `json:"sealed"`
 	By     string    `json:"by"`
@@ -18,13 +18,15 @@ type Secret struct {
 // RegistrySecret names the credentials of an image registry.
 func RegistrySecret(host string) string { return "registry/" + host }
 
-// Secret finds what a name means to a repository's jobs: its own, else the one
-// for all.
+// Secret returns the secret that a repository's jobs get for a name. It tries the repository's
+// SecretScopes in order.
 func (s *State) Secret(repo, name string) (*Secret, bool) {
-	if own, ok := s.secrets.Get(nameKey(repo, name)); ok {
-		return own, true
+	for _, scope := range SecretScopes(repo) {
+		if secret, ok := s.secrets.Get(nameKey(scope, name)); ok {
+			return secret, true
+		}
 	}
-	return s.secrets.Get(nameKey("", name))
+	return nil, false
 }
 
 // Secrets yields all secrets: those for all repositories, then the others by

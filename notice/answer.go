@@ -7,9 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/codepr/narwhal/fsm"
@@ -22,6 +20,9 @@ const (
 
 // unanswered is for a listener that could not be reached, or did not answer in time.
 func unanswered(err error) fsm.Answer {
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return fsm.Answer{Fate: fsm.FateRefused, Text: "the server does not use TLS: set a URL that begins with http://"}
+	}
 	var outer *url.Error
 	if errors.As(err, &outer) {
 		err = outer.Err // without the URL, in which people put what should be seen by nobody
@@ -43,38 +44,27 @@ func understand(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer 
 		a.Fate, a.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
 	case l.Kind == fsm.KindGitLab && strings.Contains(said, "Cannot transition status"):
 		a.Fate, a.Text = fsm.FateTaken, "" // it shows this status already: a leader died before it could write that down
-	case spare(resp) > 0 && resp.StatusCode != http.StatusUnauthorized:
-		a.Fate, a.Spare = fsm.FateFailed, spare(resp)
+	case rateLimited(resp, said):
+		a.Fate, a.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
 	case transient(l, resp.StatusCode):
-		a.Fate = fsm.FateFailed
+		a.Fate, a.Spare = fsm.FateFailed, requestedWait(resp.Header)
 	default:
 		a.Fate = fsm.FateRefused
 	}
 	return a
 }
 
-// transient tells whether it may help to try again. A webhook's host may be in the middle
-// of anything; only 410 is its last word.
+// transient reports whether a retry can succeed after an error status. For a webhook only 410 is
+// final, because a receiver that is being deployed can return anything.
 func transient(l *fsm.Listener, code int) bool {
-	if l.Kind == fsm.KindWebhook {
+	switch {
+	case l.Kind == fsm.KindWebhook:
 		return code != http.StatusGone
+	case code == http.StatusNotImplemented, code == http.StatusHTTPVersionNotSupported:
+		return false
 	}
-	return code >= 500 || code == http.StatusRequestTimeout || code == http.StatusTooManyRequests || code == http.StatusConflict
-}
-
-// spare is how long the listener asks to be left alone, as RFC 9110 or GitHub has it.
-func spare(resp *http.Response) time.Duration {
-	if after, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && after > 0 {
-		return time.Duration(min(after, int(fsm.MaxSpare/time.Second))) * time.Second
-	}
-	if resp.Header.Get("X-RateLimit-Remaining") != "0" {
-		return 0
-	}
-	reset, err := strconv.ParseInt(resp.Header.Get("X-RateLimit-Reset"), 10, 64)
-	if err != nil {
-		return 0
-	}
-	return min(max(time.Until(time.Unix(reset, 0)), time.Second), fsm.MaxSpare)
+	// GitLab returns 409 while another update of the commit's status is in progress.
+	return code >= 500 || code == http.StatusRequestTimeout || code == http.StatusConflict
 }
 
 // explanation is what forges say with an error, in a line.

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,6 +26,13 @@ func TestUnderstand(t *testing.T) {
 		{fsm.KindGitHub, 403, []string{"Retry-After", "60"}, fsm.FateFailed, true},
 		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.FateFailed, true},
 		{fsm.KindGitHub, 403, []string{"X-RateLimit-Remaining", "12", "X-RateLimit-Reset", soon}, fsm.FateRefused, false},
+		{fsm.KindGitHub, 429, nil, fsm.FateFailed, true},
+		{fsm.KindGitHub, 404, []string{"X-RateLimit-Remaining", "0", "X-RateLimit-Reset", soon}, fsm.FateRefused, false},
+		{fsm.KindGitLab, 429, []string{"RateLimit-Remaining", "0", "RateLimit-Reset", soon}, fsm.FateFailed, true},
+		{fsm.KindGitLab, 409, nil, fsm.FateFailed, false},
+		{fsm.KindGitea, 429, []string{"Retry-After", "Fri, 01 Jan 2100 00:00:00 GMT"}, fsm.FateFailed, true},
+		{fsm.KindGitea, 501, nil, fsm.FateRefused, false},
+		{fsm.KindWebhook, 410, []string{"Retry-After", "60"}, fsm.FateRefused, false},
 		{fsm.KindGitLab, 404, nil, fsm.FateRefused, false},
 		{fsm.KindGitLab, 429, nil, fsm.FateFailed, false},
 		{fsm.KindGitea, 422, nil, fsm.FateRefused, false},
@@ -41,6 +49,43 @@ func TestUnderstand(t *testing.T) {
 		if a.Fate != test.want || (a.Spare > 0) != test.spare || a.Spare > fsm.MaxSpare || a.Code != test.status {
 			t.Errorf("%s %d %v: %+v, want %s", test.kind, test.status, test.header, a, test.want)
 		}
+	}
+}
+
+func TestRateLimitWithoutHeaders(t *testing.T) {
+	const secondary = "You have exceeded a secondary rate limit."
+	for _, test := range []struct {
+		listener fsm.Listener
+		status   int
+		message  string
+		want     fsm.Fate
+		wait     time.Duration
+	}{
+		{fsm.Listener{Kind: fsm.KindGitHub}, 403, secondary, fsm.FateFailed, time.Minute},
+		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 2}, 403, secondary, fsm.FateFailed, 4 * time.Minute},
+		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 99}, 403, secondary, fsm.FateFailed, 8 * time.Minute},
+		{fsm.Listener{Kind: fsm.KindGitHub}, 422, "was submitted too quickly", fsm.FateFailed, time.Minute},
+		{fsm.Listener{Kind: fsm.KindGitHub}, 403, "Resource not accessible by this token", fsm.FateRefused, 0},
+		{fsm.Listener{Kind: fsm.KindGitea}, 403, "Rate limit exceeded", fsm.FateFailed, 0},
+	} {
+		w := httptest.NewRecorder()
+		failing(test.status, "X-RateLimit-Remaining", "4990")(w)
+		_, _ = w.WriteString(`{"message": "` + test.message + `"}`)
+		if a := understand(&test.listener, w.Result(), "secret"); a.Fate != test.want || a.Spare != test.wait {
+			t.Errorf("%+v: %+v", test, a)
+		}
+	}
+}
+
+func TestHTTPSToPlainServerIsNotRetried(t *testing.T) {
+	w := newWorld(t)
+	_, clone := w.serve("gitea", "right")
+	l := *listenerOf(w.State())
+	l.URL = strings.Replace(l.URL, "http:", "https:", 1)
+	w.listen(l, "right")
+	b := &fsm.Build{Status: fsm.Queued, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
+	if a := w.poster().post(t.Context(), listenerOf(w.State()), &fsm.Notice{Build: b}); a.Fate != fsm.FateRefused {
+		t.Errorf("result %+v", a)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -111,27 +113,38 @@ func projectOf(api *url.URL, c fsm.Commit) string {
 	return project
 }
 
-// describe is how a build stands, in a line.
+// describe returns the description of a build's status: one line that every forge accepts.
 func describe(b *fsm.Build) string {
 	if b.Verdict != "" {
-		left := "what is left waits for a person"
+		manual := "the remaining jobs need approval"
 		if b.Status.Terminal() {
-			left = "what waited for a person was not run"
+			manual = "jobs that needed approval did not run"
 		}
-		return fmt.Sprintf("build %d %s: %s", b.ID, b.Verdict, left)
+		return fmt.Sprintf("build %d %s: %s", b.ID, b.Verdict, manual)
 	}
 	switch b.Status {
 	case fsm.Queued:
-		return fmt.Sprintf("build %d waits for a node", b.ID)
+		return fmt.Sprintf("build %d is queued", b.ID)
 	case fsm.Running:
-		return fmt.Sprintf("build %d runs", b.ID)
+		return fmt.Sprintf("build %d is running", b.ID)
 	case fsm.Passed:
 		return fmt.Sprintf("build %d passed in %s", b.ID, b.EndedAt.Sub(b.CreatedAt).Round(time.Second))
 	}
-	if b.Message == "" {
-		return fmt.Sprintf("build %d: %s", b.ID, b.Status)
+	message := cut(strings.Map(acceptedRune, b.Message), maxDescription)
+	return cmp.Or(message, fmt.Sprintf("build %d: %s", b.ID, b.Status))
+}
+
+// acceptedRune is a strings.Map function for descriptions. It drops characters that take four bytes
+// in UTF-8, which GitHub rejects, as does a Gitea on MySQL's utf8. It also drops control characters
+// (PostgreSQL cannot store NUL), and the invisible ones that join emoji or reorder text.
+func acceptedRune(r rune) rune {
+	switch {
+	case unicode.IsSpace(r):
+		return ' '
+	case utf8.RuneLen(r) > 3, unicode.In(r, unicode.Cc, unicode.Cf, unicode.Variation_Selector):
+		return -1
 	}
-	return cut(b.Message, maxDescription)
+	return r
 }
 
 // cut makes a line of a text, of at most limit characters.

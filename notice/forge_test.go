@@ -64,7 +64,7 @@ func TestManualJobHoldsNoCommit(t *testing.T) {
 			w.must(fsm.Command{DecideJob: &fsm.DecideJob{Job: fsm.JobID{Build: b, Seq: 1}, By: "somebody"}})
 			w.told()
 			got := f.Taken(sha)
-			for i, want := range []string{"what is left waits for a person", "what waited for a person was not run"} {
+			for i, want := range []string{"the remaining jobs need approval", "jobs that needed approval did not run"} {
 				if at := len(got) - 2 + i; at < 0 || got[at].State != "success" || got[at].Description != "build 1 passed: "+want {
 					t.Errorf("the forge has %+v", got)
 				}

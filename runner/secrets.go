@@ -50,11 +50,13 @@ func (r *Runner) unseal(w link.Work) (map[string]string, error) {
 	return open, nil
 }
 
-// open tries the repository's own seal, then that of a secret for all.
-func (r *Runner) open(repo, name string, sealed []byte) (string, error) {
-	value, err := r.cfg.Unseal(repo, name, sealed)
-	if err != nil {
-		value, err = r.cfg.Unseal("", name, sealed)
+// open unseals a secret. The seal is bound to the secret's scope, which the leader does not send,
+// so open tries each scope that applies to the repository.
+func (r *Runner) open(repo, name string, sealed []byte) (value string, err error) {
+	for _, scope := range fsm.SecretScopes(repo) {
+		if value, err = r.cfg.Unseal(scope, name, sealed); err == nil {
+			break
+		}
 	}
 	return value, err
 }

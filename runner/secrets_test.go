@@ -32,7 +32,7 @@ func naming(j *pipeline.Job) {
 
 func TestSecrets(t *testing.T) {
 	sealed := map[string][]byte{
-		"ALL": []byte("|ALL|for everybody"), "OWN": []byte("acme/api|OWN|for one"), "STEP": []byte("acme/api|STEP|for a step"),
+		"ALL": []byte("|ALL|for everybody"), "OWN": []byte("acme/api|OWN|for one"), "STEP": []byte("acme/**|STEP|for a step"),
 		"OTHER": []byte("acme/api|OTHER|that nobody names"),
 	}
 	registries := map[string][]byte{"r.example.org": []byte(`acme/api|registry/r.example.org|{"username":"ci","password":"pass"}`)}

@@ -164,6 +164,10 @@ func (f *Forge) check(s *Status) (status int, why string) {
 		return http.StatusUnprocessableEntity, "state does not have a valid value"
 	case utf8.RuneCountInString(s.Description) > longest:
 		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", longest)
+	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
+		return http.StatusUnprocessableEntity, "description has a character of four bytes"
+	case strings.ContainsRune(s.Description, 0):
+		return http.StatusUnprocessableEntity, "description has a NUL"
 	}
 	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
 		for _, before := range slices.Backward(f.taken) {

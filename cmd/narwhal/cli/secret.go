@@ -28,7 +28,7 @@ func secretCommand() *cobra.Command {
 type valueFlags struct{ repo, file string }
 
 func (v *valueFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&v.repo, "repo", "", "for the jobs of this `repository` only (default: of all)")
+	cmd.Flags().StringVar(&v.repo, "repo", "", "for the jobs of this `repository` only, or of a group such as acme/** (default: of all)")
 	cmd.Flags().StringVar(&v.file, "file", "", "the `file` with the value (default: standard input)")
 }
 

@@ -36,7 +36,7 @@ func webhookSet() *cobra.Command {
 			"the secret is printed where one was made, this once.",
 		Example: "  narwhal webhook set chat https://chat.example.com/narwhal --repo 'acme/*' --on failed,errored",
 	}
-	cmd.Flags().StringVar(&h.Repos, "repo", "", "only of this `repository`, or of those that match, such as acme/*")
+	cmd.Flags().StringVar(&h.Repos, "repo", "", "only of this `repository`, or of those that match, such as acme/*, or acme/** with subgroups")
 	cmd.Flags().StringSliceVar(&on, "on", nil, "only of builds that are `queued`, running, passed, failed, errored or canceled by now (default: all)")
 	cmd.Flags().StringVar(&file, "secret-file", "", "a `file` with the secret that signs (default: the one that there is, or a new one)")
 	cmd.Flags().BoolVar(&h.Anew, "new-secret", false, "make a new secret in the place of the one that there is, and print it")

@@ -1,0 +1,48 @@
+package notice
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+func TestDescriptionIsAccepted(t *testing.T) {
+	for message, want := range map[string]string{
+		"👩\u200d🔬\ufe0f tests: \"make 测试\" exited with code 1": `tests: "make 测试" exited with code 1`,
+		"test: \"printf 'a\x00\x1b'\n\tfalse\u202e\" failed":   `test: "printf 'a' false" failed`,
+		"🧪":                       "build 1: errored",
+		strings.Repeat("🧪x", 200): strings.Repeat("x", maxDescription-1) + "…",
+	} {
+		for _, kind := range kinds {
+			w := newWorld(t)
+			f, clone := w.serve(kind, "right")
+			b := &fsm.Build{ID: 1, Status: fsm.Errored, Message: message, Commit: fsm.Commit{CloneURL: clone, SHA: sha}}
+			a := w.poster().post(t.Context(), listenerOf(w.State()), &fsm.Notice{Build: b})
+			if got := f.Taken(sha); len(got) != 1 || got[0].Description != want {
+				t.Errorf("%s, %q: result %+v, statuses %+v, want %q", kind, message, a, got, want)
+			}
+		}
+	}
+}
+
+// GitLab keeps a status for each ref. If one ref's notice replaced another's, that ref would
+// keep its old status forever.
+func TestGitLabGetsAStatusForEachRef(t *testing.T) {
+	w := newWorld(t)
+	f, clone := w.serve("gitlab", "right")
+	for _, branch := range []string{"main", "release"} {
+		c := fsm.Commit{Repo: "acme/api", CloneURL: clone, SHA: sha, Ref: "refs/heads/" + branch, Event: fsm.EventPush}
+		w.must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	}
+	w.lead()
+	w.told()
+	var refs []string
+	for _, s := range f.Taken(sha) {
+		refs = append(refs, s.Ref)
+	}
+	if slices.Sort(refs); !slices.Equal(refs, []string{"main", "release"}) {
+		t.Errorf("statuses for %q", refs)
+	}
+}

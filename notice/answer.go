@@ -44,7 +44,7 @@ func understand(l *fsm.Listener, resp *http.Response, secret string) fsm.Answer 
 		a.Fate, a.Text = fsm.FateRefused, "it redirects, and is not followed: set the URL that it redirects to"
 	case l.Kind == fsm.KindGitLab && strings.Contains(said, "Cannot transition status"):
 		a.Fate, a.Text = fsm.FateTaken, "" // it shows this status already: a leader died before it could write that down
-	case rateLimited(resp, said):
+	case rateLimited(resp, body):
 		a.Fate, a.Spare = fsm.FateFailed, rateLimitWait(l, resp.Header)
 	case transient(l, resp.StatusCode):
 		a.Fate, a.Spare = fsm.FateFailed, requestedWait(resp.Header)

@@ -53,24 +53,27 @@ func TestUnderstand(t *testing.T) {
 }
 
 func TestRateLimitWithoutHeaders(t *testing.T) {
-	const secondary = "You have exceeded a secondary rate limit."
+	const (
+		secondary = `{"message": "You have exceeded a secondary rate limit."}`
+		tooQuick  = `{"message": "Validation Failed", "errors": [{"message": "was submitted too quickly"}]}`
+	)
 	for _, test := range []struct {
 		listener fsm.Listener
 		status   int
-		message  string
+		body     string
 		want     fsm.Fate
 		wait     time.Duration
 	}{
 		{fsm.Listener{Kind: fsm.KindGitHub}, 403, secondary, fsm.FateFailed, time.Minute},
 		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 2}, 403, secondary, fsm.FateFailed, 4 * time.Minute},
 		{fsm.Listener{Kind: fsm.KindGitHub, Fails: 99}, 403, secondary, fsm.FateFailed, 8 * time.Minute},
-		{fsm.Listener{Kind: fsm.KindGitHub}, 422, "was submitted too quickly", fsm.FateFailed, time.Minute},
+		{fsm.Listener{Kind: fsm.KindGitHub}, 422, tooQuick, fsm.FateFailed, time.Minute},
 		{fsm.Listener{Kind: fsm.KindGitHub}, 403, "Resource not accessible by this token", fsm.FateRefused, 0},
 		{fsm.Listener{Kind: fsm.KindGitea}, 403, "Rate limit exceeded", fsm.FateFailed, 0},
 	} {
 		w := httptest.NewRecorder()
 		failing(test.status, "X-RateLimit-Remaining", "4990")(w)
-		_, _ = w.WriteString(`{"message": "` + test.message + `"}`)
+		_, _ = w.WriteString(test.body)
 		if a := understand(&test.listener, w.Result(), "secret"); a.Fate != test.want || a.Spare != test.wait {
 			t.Errorf("%+v: %+v", test, a)
 		}

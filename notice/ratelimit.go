@@ -14,15 +14,15 @@ import (
 // sends its secondary limits as 403, or as 422 if content was created too quickly.
 var rateLimitText = regexp.MustCompile(`(?i)rate.?limit|abuse detection|submitted too quickly`)
 
-// rateLimited reports whether an error response is a rate limit. message is the response's text.
-func rateLimited(resp *http.Response, message string) bool {
+// rateLimited reports whether an error response is a rate limit.
+func rateLimited(resp *http.Response, body []byte) bool {
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests:
 		return true
 	case http.StatusForbidden:
-		return requestedWait(resp.Header) > 0 || rateLimitText.MatchString(message)
+		return requestedWait(resp.Header) > 0 || rateLimitText.Match(body)
 	case http.StatusUnprocessableEntity:
-		return rateLimitText.MatchString(message)
+		return rateLimitText.Match(body)
 	}
 	return false
 }

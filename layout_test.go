@@ -22,7 +22,7 @@ const module = "github.com/codepr/narwhal/"
 // that it uses, and cmd passes it in.
 var mayImport = map[string][]string{
 	// What is true, and what a narwhal.yml means. Pure.
-	"pipeline": {},
+	"pipeline": {"internal/textfile"},
 	"fsm":      {"pipeline"},
 	"replica":  {"fsm"}, // this node's copy of the state, and the road to the log
 
@@ -42,21 +42,21 @@ var mayImport = map[string][]string{
 	"joblog":      {"joblog/mask"},                                         // the log of an attempt, as a file
 	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask"}, // a job's first process: its steps
 	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise"},
-	"checkout":    {"fsm", "pipeline", "bundle"},  // git, from a bare mirror
-	"bundle":      {"fsm", "blob"},                // what `narwhal push` brought
-	"blob":        {"fsm"},                        // a node's store of files, named by what is in them
-	"bucket":      {"fsm"},                        // blobs where no node's end touches them: S3 and the like
-	"copies":      {"fsm", "blob", "joblog"},      // second copies of logs, and their seals
-	"heads":       {"fsm"},                        // what was pushed while nobody was told
-	"notice":      {"fsm", "internal/webhooksig"}, // what forges and webhooks are told of builds
-	"mend":        {"fsm"},                        // copies that were lost, made again
-	"inbox":       {"fsm"},                        // the webhooks that came to a node
-	"junit":       {"fsm", "joblog/mask"},         // what JUnit XML reports say. Pure
-	"snapshot":    {},                             // the file that a cluster is saved in
-	"meter":       {"fsm"},                        // what a node measures, for Prometheus
-	"trace":       {"fsm"},                        // a build's trace, for OpenTelemetry
-	"secret":      {},                             // the cipher and the key of what jobs must keep to themselves
-	"archive":     {},                             // tar and zstd: what a cache or artifacts are packed in
+	"checkout":    {"fsm", "pipeline", "bundle"},               // git, from a bare mirror
+	"bundle":      {"fsm", "blob"},                             // what `narwhal push` brought
+	"blob":        {"fsm"},                                     // a node's store of files, named by what is in them
+	"bucket":      {"fsm"},                                     // blobs where no node's end touches them: S3 and the like
+	"copies":      {"fsm", "blob", "joblog"},                   // second copies of logs, and their seals
+	"heads":       {"fsm"},                                     // what was pushed while nobody was told
+	"notice":      {"fsm", "internal/webhooksig"},              // what forges and webhooks are told of builds
+	"mend":        {"fsm"},                                     // copies that were lost, made again
+	"inbox":       {"fsm"},                                     // the webhooks that came to a node
+	"junit":       {"fsm", "joblog/mask", "internal/textfile"}, // what JUnit XML reports say. Pure
+	"snapshot":    {},                                          // the file that a cluster is saved in
+	"meter":       {"fsm"},                                     // what a node measures, for Prometheus
+	"trace":       {"fsm"},                                     // a build's trace, for OpenTelemetry
+	"secret":      {},                                          // the cipher and the key of what jobs must keep to themselves
+	"archive":     {},                                          // tar and zstd: what a cache or artifacts are packed in
 
 	"pipeline/sketch": {}, // the first narwhal.yml of a repository
 

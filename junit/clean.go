@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // cleaned is a report as UTF-8 in which every character is one that XML allows:
@@ -33,8 +35,11 @@ func clean(r io.Reader) (*cleaned, error) {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		_, err = c.in.Discard(3)
 		return c, err
-	case bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) || bytes.HasPrefix(head, []byte("<\x00")) || bytes.HasPrefix(head, []byte("\x00<")):
-		return nil, errors.New("its encoding is UTF-16: UTF-8 and ISO-8859-1 can be read")
+	case textfile.IsUTF16(head): // the BOM wins over the declaration, which a PowerShell redirect leaves at UTF-8
+		c.in = bufio.NewReaderSize(textfile.NewUTF16Reader(c.in), c.in.Size())
+		return c, nil
+	case bytes.HasPrefix(head, []byte("<\x00")) || bytes.HasPrefix(head, []byte("\x00<")):
+		return nil, errors.New("it is UTF-16 without a byte order mark; write it as UTF-8")
 	}
 	declared := encodingPattern.FindSubmatch(head)
 	if declared == nil {

@@ -185,7 +185,7 @@ func TestHostileReports(t *testing.T) {
 		"empty":                  {strings.NewReader(""), "empty"},
 		"a page":                 {strings.NewReader("<!DOCTYPE html><html><testsuite/></html>"), "begins with <html>"},
 		"text":                   {strings.NewReader("ok  \tpkg\t0.1s"), "empty"},
-		"UTF-16":                 {strings.NewReader("\xff\xfe<\x00?\x00"), "UTF-16"},
+		"UTF-16":                 {strings.NewReader("<\x00?\x00"), "UTF-16"},
 		"an unknown encoding":    {strings.NewReader(`<?xml version="1.0" encoding="EBCDIC"?><testsuite/>`), `"EBCDIC"`},
 		"breaks off":             {strings.NewReader(`<testsuite><testcase name="a"/><testcase name="b">`), "unexpected EOF"},
 		"breaks off in a tag":    {strings.NewReader(`<testsuite><testcase name="a"/><testca`), "unexpected EOF"},

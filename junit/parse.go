@@ -188,7 +188,7 @@ func (p *parser) test(start xml.StartElement) error {
 	if c.Suite == "" {
 		c.Suite = p.suite()
 	}
-	if attr(start, "status") == "notrun" || attr(start, "result") == "skipped" { // as gtest has it
+	if notRun(attr(start, "status")) || notRun(attr(start, "result")) {
 		c.result = skipped
 	}
 	for {
@@ -222,7 +222,7 @@ func (p *parser) verdict(c *testCase, start xml.StartElement) error {
 			c.flaky, c.Text = true, text
 		}
 		return err
-	case "skipped":
+	case "skipped", "disabled", "ignored":
 		if c.result == passed {
 			c.result = skipped
 		}

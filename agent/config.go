@@ -25,6 +25,9 @@ type Config struct {
 	// Secrets maps patterns of fsm.MatchRepo, such as "acme/*" or "acme/**", to secrets.
 	// If several match, the repository's own name is used, or else the longest pattern.
 	Secrets map[string]string
+	// Verbatim maps a secret to the untrimmed text of its file. A webhook may be signed with either,
+	// because the forge's copy may include the file's byte order mark or spaces.
+	Verbatim map[string]string
 	// Authorize reports whether a request carries a token of the API; such a
 	// request to /commit needs no signature. Nil: there are no tokens.
 	Authorize func(*http.Request) bool

@@ -30,11 +30,12 @@ func (d *dialect) hasSigningToken(header http.Header) bool {
 func (h *Hooks) verify(r *http.Request, from *dialect, body []byte, repo string) error {
 	secret, shown := h.config.secretFor(repo), line(repo, maxRepo)
 	proof := r.Header.Get(from.proof)
+	proven := func(secret string) bool { return proof != "" && secret != "" && from.proven(proof, body, []byte(secret)) }
 	switch {
 	case secret == "":
 		return refuse(http.StatusForbidden, "no webhook secret is configured for %q: "+
 			"give narwhal one (for all repositories or a pattern), and the forge the same", shown)
-	case proof != "" && from.proven(proof, body, []byte(secret)):
+	case proven(secret), proven(h.config.Verbatim[secret]):
 		return nil
 	case from.hasSigningToken(r.Header):
 		if err := webhooksig.Verify(secret, r.Header, body, time.Now()); err != nil {

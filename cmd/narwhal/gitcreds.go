@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // gitCredentials is a file with what git servers want, a line for each, such as
@@ -54,7 +56,7 @@ func (c *gitCredentials) refresh() error {
 
 func parseGitCredentials(text string) (map[string]*url.Userinfo, error) {
 	known := make(map[string]*url.Userinfo)
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range textfile.Lines([]byte(text)) {
 		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/dotenv"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -124,9 +126,7 @@ func (o *runOptions) readInputs() (map[string]string, error) {
 	return inputs, nil
 }
 
-// readSecretFiles reads NAME=value lines; # begins a comment. A value that begins with a
-// quote goes on to the line that ends with it. Errors name the line and show nothing of
-// it.
+// readSecretFiles merges .env files; a later file overrides an earlier one. An empty value unsets the secret.
 func readSecretFiles(paths []string) (map[string]string, error) {
 	secrets := make(map[string]string)
 	for _, path := range paths {
@@ -134,41 +134,14 @@ func readSecretFiles(paths []string) (map[string]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--secret-file: %w", err)
 		}
-		lines := strings.Split(string(data), "\n")
-		for n := 0; n < len(lines); n++ {
-			line := strings.TrimRight(lines[n], "\r")
-			if text := strings.TrimSpace(line); text == "" || text[0] == '#' {
-				continue
-			}
-			name, value, ok := strings.Cut(strings.TrimPrefix(line, "export "), "=")
-			if name = strings.TrimSpace(name); !ok || name == "" || value == "" {
-				return nil, exit.Misuse("--secret-file %s:%d: want NAME=value", path, n+1)
-			}
-			first := n
-			for open(value) {
-				if n++; n == len(lines) {
-					return nil, exit.Misuse("--secret-file %s:%d: the quote is not closed", path, first+1)
-				}
-				value += "\n" + strings.TrimRight(lines[n], "\r")
-			}
-			secrets[name] = unquote(value)
+		values, err := dotenv.Parse(path, data)
+		if err != nil {
+			return nil, exit.Misuse("--secret-file %w", err)
 		}
+		maps.Copy(secrets, values)
 	}
+	maps.DeleteFunc(secrets, func(_, value string) bool { return value == "" })
 	return secrets, nil
-}
-
-// open reports whether a value begins with a quote and does not end with it.
-func open(value string) bool {
-	quoted := value[0] == '"' || value[0] == '\''
-	return quoted && (len(value) == 1 || value[len(value)-1] != value[0])
-}
-
-// unquote takes a pair of quotes off, as files for shells have them.
-func unquote(value string) string {
-	if n := len(value); n >= 2 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
-		return value[1 : n-1]
-	}
-	return value
 }
 
 // adjust fits a plan to this machine: of the jobs those that were asked for, with no

@@ -19,6 +19,7 @@ type webhookConfig struct {
 	gitea       []string
 	forks       bool
 	secrets     map[string]string
+	verbatim    map[string]string // see agent.Config.Verbatim
 }
 
 func (c *webhookConfig) flags(f *pflag.FlagSet) {
@@ -32,15 +33,18 @@ func (c *webhookConfig) flags(f *pflag.FlagSet) {
 
 // complete reads the secrets, and checks them and the protocols of what they let in.
 func (c *webhookConfig) complete(protocols []string) error {
-	c.secrets = make(map[string]string)
+	c.secrets, c.verbatim = make(map[string]string), make(map[string]string)
 	for _, word := range c.secretFiles {
 		pattern, file, ok := strings.Cut(word, "=")
 		if !ok {
 			pattern, file = "", word
 		}
-		secret, err := flags.ReadSecret(file)
+		secret, verbatim, err := flags.ReadSharedSecret(file)
 		if err != nil {
 			return fmt.Errorf("--webhook-secret-file %s: %w", word, err)
+		}
+		if verbatim != secret {
+			c.verbatim[secret] = verbatim
 		}
 		if pattern == "" {
 			c.secret = secret
@@ -58,5 +62,5 @@ func (c *webhookConfig) complete(protocols []string) error {
 }
 
 func (c *webhookConfig) agent(protocols []string) agent.Config {
-	return agent.Config{Secret: c.secret, Secrets: c.secrets, GitHubHosts: c.hosts, GitLabHosts: c.gitlab, GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols}
+	return agent.Config{Secret: c.secret, Secrets: c.secrets, Verbatim: c.verbatim, GitHubHosts: c.hosts, GitLabHosts: c.gitlab, GiteaHosts: c.gitea, Forks: c.forks, Protocols: protocols}
 }

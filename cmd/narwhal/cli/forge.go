@@ -38,7 +38,7 @@ func forgeSet() *cobra.Command {
 	cmd.Flags().StringVar(&f.URL, "url", "", "the `URL` of its API (default: where the kind has it on that host)")
 	cmd.Flags().StringVar(&file, "file", "", "the `file` with the token (default: standard input)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
-		token, err := (&valueFlags{file: file}).read(cmd)
+		token, err := (&valueFlags{file: file}).readToken(cmd)
 		if err != nil {
 			return err
 		}

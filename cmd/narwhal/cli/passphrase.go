@@ -2,8 +2,10 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -11,6 +13,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/internal/textfile"
+	"github.com/codepr/narwhal/snapshot"
 )
 
 // passphrase is where one comes from: a file, the terminal, which does not show it, or
@@ -21,55 +25,95 @@ func (p *passphrase) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&p.file, "passphrase-file", "", "the `file` with the passphrase (default: asked for on the terminal, else the first line of standard input)")
 }
 
-// choose reads a new one: who types it types it twice.
+// phrase is a passphrase in the two forms that a snapshot may be encrypted with.
+type phrase struct {
+	trimmed  string // without a byte order mark and surrounding whitespace
+	verbatim string // as typed, or as stored in the file
+}
+
+// choose reads a new passphrase. A typed one is asked for twice and used exactly as typed.
 func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
 	first, err := p.read(cmd, "new passphrase: ")
-	if err != nil || p.file != "" || keyboard(cmd) == nil {
-		return first, err
+	if err != nil {
+		return "", err
+	}
+	if p.file != "" || keyboard(cmd) == nil {
+		if len(first.trimmed) < snapshot.Shortest && !textfile.IsUTF16([]byte(first.verbatim)) {
+			return first.verbatim, nil // the whitespace may be what makes it long enough
+		}
+		return first.trimmed, nil
 	}
 	again, err := p.read(cmd, "once more: ")
 	if err == nil && again != first {
 		err = errors.New("the two passphrases differ")
 	}
-	return first, err
+	return first.verbatim, err
 }
 
-func (p *passphrase) read(cmd *cobra.Command, prompt string) (string, error) {
-	phrase, err := p.from(cmd, prompt)
-	switch {
-	case err != nil:
-		return "", err
-	case phrase == "":
-		return "", errors.New("the passphrase is empty: give --passphrase-file")
+// open decrypts a snapshot with either form of the passphrase.
+func (p phrase) open(f io.Reader) (snapshot.Header, io.ReadCloser, error) {
+	if p.trimmed == p.verbatim || p.trimmed == "" {
+		return snapshot.Open(f, p.verbatim)
 	}
-	return phrase, nil
+	head := &recorder{}
+	header, state, err := snapshot.Open(io.TeeReader(f, head), p.trimmed)
+	head.stopped = true
+	if !errors.Is(err, snapshot.ErrPassphrase) {
+		return header, state, err
+	}
+	return snapshot.Open(io.MultiReader(&head.data, f), p.verbatim)
 }
 
-func (p *passphrase) from(cmd *cobra.Command, prompt string) (string, error) {
+// recorder stores the start of a snapshot for a second attempt, because a pipe cannot be rewound.
+type recorder struct {
+	data    bytes.Buffer
+	stopped bool
+}
+
+func (r *recorder) Write(p []byte) (int, error) {
+	if r.stopped {
+		return len(p), nil
+	}
+	return r.data.Write(p)
+}
+
+func (p *passphrase) read(cmd *cobra.Command, prompt string) (phrase, error) {
+	got, err := p.from(cmd, prompt)
+	if err == nil && got.verbatim == "" {
+		err = errors.New("the passphrase is empty: give --passphrase-file")
+	}
+	return got, err
+}
+
+func (p *passphrase) from(cmd *cobra.Command, prompt string) (phrase, error) {
 	if p.file != "" {
-		phrase, err := flags.ReadSecret(p.file)
+		trimmed, verbatim, err := flags.ReadSharedSecret(p.file)
 		if err != nil {
-			return "", fmt.Errorf("--passphrase-file: %w", err)
+			return phrase{}, fmt.Errorf("--passphrase-file: %w", err)
 		}
-		return phrase, nil
+		return phrase{trimmed, verbatim}, nil
 	}
 	if f := keyboard(cmd); f != nil {
 		fmt.Fprint(cmd.ErrOrStderr(), prompt)
 		typed, err := term.ReadPassword(int(f.Fd()))
 		fmt.Fprintln(cmd.ErrOrStderr())
 		if err != nil {
-			return "", fmt.Errorf("read passphrase: %w", err)
+			return phrase{}, fmt.Errorf("read passphrase: %w", err)
 		}
-		return string(typed), nil
+		return phrase{textfile.Token(typed), string(typed)}, nil
 	}
-	const most = 4096 // bytes; longer ones are cut off by no intention of anybody's
+	const most = 4096 // bytes
 	in := bufio.NewScanner(cmd.InOrStdin())
 	in.Buffer(make([]byte, 0, most), most)
 	in.Scan()
 	if err := in.Err(); err != nil {
-		return "", fmt.Errorf("read passphrase from standard input: %w", err)
+		return phrase{}, fmt.Errorf("read passphrase from standard input: %w", err)
 	}
-	return strings.TrimRight(in.Text(), "\r"), nil
+	line := in.Bytes()
+	if textfile.IsUTF16(line) && len(line)%2 == 1 {
+		line = line[:len(line)-1] // the first byte of a big-endian line feed
+	}
+	return phrase{textfile.Token(line), strings.TrimRight(in.Text(), "\r")}, nil
 }
 
 // keyboard is standard input where that is one, else nil.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/textfile"
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
@@ -32,8 +33,27 @@ func (v *valueFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&v.file, "file", "", "the `file` with the value (default: standard input)")
 }
 
-// read gives the value without the line break at its end, which editors and echo add.
+// read returns a secret or a password without a byte order mark and the final line end. Other whitespace may be part
+// of the value, so it is kept; around a single line it is probably a mistake, and the user is warned.
 func (v *valueFlags) read(cmd *cobra.Command) (string, error) {
+	value, err := v.decode(cmd)
+	if err != nil {
+		return "", err
+	}
+	if trimmed := textfile.Token([]byte(value)); trimmed != value && !strings.Contains(trimmed, "\n") {
+		fmt.Fprintln(cmd.ErrOrStderr(), "narwhal: warning: the value starts or ends with whitespace, which is stored "+
+			"as part of it; if that is a mistake, remove it and set the value again")
+	}
+	return value, nil
+}
+
+// readToken returns a value of which whitespace is never a part.
+func (v *valueFlags) readToken(cmd *cobra.Command) (string, error) {
+	value, err := v.decode(cmd)
+	return textfile.Token([]byte(value)), err
+}
+
+func (v *valueFlags) decode(cmd *cobra.Command) (string, error) {
 	var in io.Reader = cmd.InOrStdin()
 	if v.file != "" {
 		f, err := os.Open(v.file)
@@ -52,7 +72,7 @@ func (v *valueFlags) read(cmd *cobra.Command) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read value: %w", err)
 	}
-	value := strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r")
+	value := strings.TrimSuffix(strings.TrimSuffix(string(textfile.Decode(data)), "\n"), "\r")
 	if value == "" {
 		return "", errors.New("the value is empty")
 	}

@@ -260,7 +260,7 @@ func openSnapshot(cmd *cobra.Command, p *passphrase, path string) (snapshot.Head
 	if err == nil {
 		var header snapshot.Header
 		var state io.ReadCloser
-		if header, state, err = snapshot.Open(f, phrase); err == nil {
+		if header, state, err = phrase.open(f); err == nil {
 			return header, closeBoth{state, f}, nil
 		}
 		err = fmt.Errorf("%s: %w", path, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
+	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // FromEnvironment sets every flag that was not given from its variable:
@@ -35,11 +36,19 @@ func Variable(flag string) string {
 	return "NARWHAL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// ReadSecret reads a secret from a file, without the newline at its end.
+// ReadSecret reads a file that holds one token, secret or URL. It ignores a byte order mark and surrounding
+// whitespace, and decodes UTF-16.
 func ReadSecret(path string) (string, error) {
+	secret, _, err := ReadSharedSecret(path)
+	return secret, err
+}
+
+// ReadSharedSecret is ReadSecret for a value of which another party has a copy. That copy may include the byte order
+// mark or the spaces, so it also returns the file's bytes with only the final line ends removed.
+func ReadSharedSecret(path string) (secret, verbatim string, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("read secret: %w", err)
+		return "", "", fmt.Errorf("read secret: %w", err)
 	}
-	return strings.TrimRight(string(data), "\r\n"), nil
+	return textfile.Token(data), strings.TrimRight(string(data), "\r\n"), nil
 }

@@ -97,8 +97,16 @@ func (r *reader) number(to *int, n *yaml.Node, what string, least, most int) boo
 	return true
 }
 
-// boolean takes no yes or on: what these are depends on whom one asks. A ${…}
-// that comes to nothing is false.
+// lowerBoolean returns "true" or "false" for YAML 1.2's spellings of them, and any other text unchanged.
+func lowerBoolean(s string) string {
+	switch s {
+	case "True", "TRUE", "False", "FALSE":
+		return strings.ToLower(s)
+	}
+	return s
+}
+
+// boolean reads a YAML 1.2 boolean; YAML 1.1's yes, no, on and off are errors. An empty ${…} is false.
 func (r *reader) boolean(to *bool, n *yaml.Node, what string) {
 	s, ok := r.scalar(n, what, "true or false")
 	if !ok {
@@ -107,7 +115,7 @@ func (r *reader) boolean(to *bool, n *yaml.Node, what string) {
 	if s == "" && hasRefs(n.Value) {
 		s = "false" // a value that only some combinations of a matrix have
 	}
-	if s != "true" && s != "false" {
+	if s = lowerBoolean(s); s != "true" && s != "false" {
 		r.errorf(n, "%s: expected true or false, found %s", what, quote(s))
 		return
 	}

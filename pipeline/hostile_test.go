@@ -141,7 +141,7 @@ func TestBytes(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"NUL", "name: \u00f6\x00", "narwhal.yml:1:8: the file has a NUL byte"},
 		{"not UTF-8", "a: b\nname: \u00f6\xff", "narwhal.yml:2:8: the file is not UTF-8"},
-		{"UTF-16", "\xff\xfes\x00t\x00", "narwhal.yml:1:1: the file is not UTF-8"},
+		{"truncated UTF-16", "\xff\xfes\x00t", "narwhal.yml:1:1: the file is not UTF-8"},
 		{"escape", "name: \x1b[31m", "narwhal.yml:1:7: control character U+001B"},
 		{"mark inside", "a: b\ufeff", "narwhal.yml:1:5: control character U+FEFF"},
 		{"mark first", "\ufeffsteps: [{command: a}]", ""},

@@ -84,6 +84,9 @@ func (r *reader) inputDefault(in *Input, n *yaml.Node, what string) {
 	if !ok {
 		return
 	}
+	if in.Type == "boolean" {
+		s = lowerBoolean(s)
+	}
 	if err := in.Check(s); err != nil {
 		r.errorf(n, "%s.default: %v", what, err)
 		return

@@ -30,13 +30,16 @@ func (r *reader) cache(n *yaml.Node) Cache {
 	for _, e := range all {
 		switch e.key {
 		case "key":
+			r.warnChecksums("cache.key", e.value)
 			r.in(withChecksums(r.scope), func() { c.Key, _ = r.line(e.value, "cache.key", maxCacheKey) })
 		case "restore_keys":
+			r.warnChecksums("cache.restore_keys", e.value)
 			r.in(withChecksums(r.scope), func() {
 				c.RestoreKeys = textsOf(r.some(e.value, "cache.restore_keys", maxCacheKey, maxPaths))
 			})
 		case "paths":
-			c.Paths = r.pathsAt("cache.paths", e.value, isCachePath, "a path in the workspace, or one that begins with / or ~/, without ..")
+			const expected = "a path in the workspace, or one that begins with / or ~/, without .."
+			c.Paths = textsOf(r.pathsAt("cache.paths", e.value, isCachePath, expected))
 		case "policy":
 			if s, ok := r.word(e.value, "cache.policy", []string{policyPullPush, string(CachePull), string(CachePush)}); ok && s != policyPullPush {
 				c.Policy = CachePolicy(s)
@@ -60,15 +63,16 @@ func isCachePath(path string) bool {
 }
 
 // pathsAt reads one path or several.
-func (r *reader) pathsAt(what string, n *yaml.Node, fits func(string) bool, expected string) []string {
-	var all []string
+func (r *reader) pathsAt(what string, n *yaml.Node, fits func(string) bool, expected string) []name {
+	var all []name
 	for _, p := range r.some(n, what, maxPathLen, maxPaths) {
 		if !fits(p.text) {
 			r.errorf(p.at, "%s: %s: expected %s", what, quote(p.text), expected)
 			continue
 		}
-		all = append(all, p.text)
+		all = append(all, p)
 	}
+	r.warnPaths(what, all, allKnown(n, all))
 	return all
 }
 
@@ -80,12 +84,15 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 	if ok && !has(all, "paths") && !has(all, "reports") {
 		r.errorf(n, `artifacts: "paths" are missing: which files are kept?`)
 	}
+	var paths, excludes []name
+	known := true
 	for _, e := range all {
 		switch e.key {
 		case "paths":
-			to.Paths = r.pathsAt("artifacts.paths", e.value, isInside, inside)
+			paths = r.pathsAt("artifacts.paths", e.value, isInside, inside)
+			known = allKnown(e.value, paths)
 		case "exclude":
-			to.Exclude = r.pathsAt("artifacts.exclude", e.value, isInside, inside)
+			excludes = r.pathsAt("artifacts.exclude", e.value, isInside, inside)
 		case "when":
 			if s, ok := r.word(e.value, "artifacts.when", []string{statusSuccess, string(OnFailure), string(Always)}); ok && s != statusSuccess {
 				to.When = RunOn(s)
@@ -95,10 +102,14 @@ func (r *reader) artifacts(n *yaml.Node) *Artifacts {
 		case "reports":
 			reports, _ := r.fields(e.value, "artifacts.reports", inReports)
 			for _, e := range reports {
-				to.JUnit = r.pathsAt("artifacts.reports.junit", e.value, isInside, inside)
+				to.JUnit = textsOf(r.pathsAt("artifacts.reports.junit", e.value, isInside, inside))
 			}
 		}
 	}
+	if known {
+		r.warnExcludes(excludes, paths)
+	}
+	to.Paths, to.Exclude = textsOf(paths), textsOf(excludes)
 	return to
 }
 

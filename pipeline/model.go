@@ -10,6 +10,8 @@ type Pipeline struct {
 	Jobs []Job  `json:"jobs,omitempty"`
 	// Schedules are those of the commit's branch.
 	Schedules []Schedule `json:"schedules,omitempty"`
+	// Warnings are the first 2 KiB of File.Warnings. Written and Pack omit them.
+	Warnings Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 }
 
 // Job is what is placed on one node. All defaults are filled in.

@@ -39,6 +39,9 @@ type reader struct {
 	deep    int        // variables that are being worked out, each for the one before
 	paths   bool       // some when asks for changed paths
 	loose   *yaml.Node // the job's when, where it names a branch and takes any event
+
+	restored map[*yaml.Node]bool // commands whose leading "!" was restored
+	compared int                 // work spent on comparing patterns with each other
 }
 
 // in reads in a scope.
@@ -122,7 +125,11 @@ func kind(n *yaml.Node) string {
 // usable refuses tags such as !!binary, which would change what a value means.
 func (r *reader) usable(n *yaml.Node, what string) bool {
 	if n.Style&yaml.TaggedStyle != 0 && !slices.Contains(plainTags[n.Kind], n.ShortTag()) {
-		r.errorf(n, "%s: tag %s is not read: remove it", what, quote(n.Tag))
+		fix := "remove it"
+		if !strings.HasPrefix(n.Tag, "!!") {
+			fix += `, or put the value in quotes if it starts with "!"`
+		}
+		r.errorf(n, "%s: tag %s is not read: %s", what, quote(n.Tag), fix)
 		return false
 	}
 	return true
@@ -265,6 +272,7 @@ func (r *reader) scalar(n *yaml.Node, what, expected string) (string, bool) {
 	if !ok {
 		return "", false
 	}
+	r.warnUnexpanded(r.scope, nil, resolve(n), what)
 	return r.expand(resolve(n), what, s)
 }
 

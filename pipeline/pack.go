@@ -20,8 +20,10 @@ const (
 // and names and inputs of real ones may be longer.
 func room(most int) int { return most - most/8 }
 
-// Written encodes a plan: equal ones have equal bytes.
+// Written encodes a plan deterministically. It omits Warnings: they must not count towards the size limits, and an
+// older node stops at a packed plan with an unknown field.
 func (p Pipeline) Written() ([]byte, error) {
+	p.Warnings = nil
 	mode, err := cbor.CoreDetEncOptions().EncMode()
 	if err != nil {
 		return nil, fmt.Errorf("set up cbor: %w", err)

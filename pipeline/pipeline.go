@@ -22,6 +22,8 @@
 // walked with, document.go is what guards all of it from hostile bytes.
 package pipeline
 
+import "github.com/codepr/narwhal/internal/textfile"
+
 // Options are the operator's, not the file's.
 type Options struct {
 	// DefaultImage is for files that name none; empty means ubuntu.
@@ -35,11 +37,15 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	if name == "" {
 		name = "narwhal.yml"
 	}
+	if len(data) <= MaxSize {
+		data = textfile.Decode(data)
+	}
 	root, anchors, errs := readDocument(name, data)
 	if len(errs) > 0 {
 		return nil, errs
 	}
 	r := reader{file: name, anchors: anchors, budget: maxExpanded}
+	bangs := markBangs(data, root)
 	f := r.outline(root, opts)
 	if !r.full() {
 		r.check(f)
@@ -50,6 +56,7 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	if errs := r.report(); len(errs) > 0 {
 		return nil, errs
 	}
+	r.warnBangs(bangs)
 	f.Warnings = sorted(r.warned)
 	return f, nil
 }

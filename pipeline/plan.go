@@ -63,6 +63,7 @@ func (f *File) Plan(facts Facts) (Pipeline, error) {
 	if r.measured(f, p, func(most int) int { return most }); len(r.found) > 0 {
 		return Pipeline{}, r.report()
 	}
+	p.Warnings = firstWarnings(f.Warnings)
 	return p, nil
 }
 
@@ -238,6 +239,7 @@ func (r *reader) resolveAll(sc *scope, env map[string]string) {
 // resolveLayer puts the values of one layer into env.
 func (r *reader) resolveLayer(sc *scope, l *layer, env map[string]string) {
 	for _, v := range l.order {
+		r.warnVariable(sc, l, v)
 		value, ok, err := r.resolve(sc, v, l, v.name)
 		if err != nil {
 			r.errorf(v.at, "env.%s: %v", v.name, err)

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	_ "time/tzdata" // a node without a zone database knows every zone too
@@ -56,20 +57,23 @@ func (r *reader) schedule(n *yaml.Node, inputs []Input) Schedule {
 				}
 			}
 		case "inputs":
-			s.Inputs = r.scheduleInputs(e.value)
+			s.Inputs = r.scheduleInputs(e.value, inputs)
 		}
 	}
 	given(inputs, s.Inputs, true, func(_ *Input, message string) { r.errorf(n, "schedule: %s", message) })
 	return s
 }
 
-func (r *reader) scheduleInputs(n *yaml.Node) map[string]string {
+func (r *reader) scheduleInputs(n *yaml.Node, inputs []Input) map[string]string {
 	all, _ := r.entries(n, "schedule.inputs")
 	var values map[string]string
 	for _, e := range all {
 		if s, ok := r.scalar(e.value, "schedule.inputs."+short(e.key), "a value"); ok {
 			if values == nil {
 				values = make(map[string]string)
+			}
+			if slices.ContainsFunc(inputs, func(in Input) bool { return in.Name == e.key && in.Type == "boolean" }) {
+				s = lowerBoolean(s)
 			}
 			values[e.key] = s
 		}
@@ -91,7 +95,7 @@ func ParseCron(text string) (cron.Schedule, error) {
 		}
 	}
 	parser := cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
-	s, err := parser.Parse(text)
+	s, err := parser.Parse(sundayAsZero(text))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errCron, err)
 	}

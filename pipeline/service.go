@@ -73,8 +73,16 @@ func (r *reader) arguments(s *Service, e entry, what string) []string {
 			r.errorf(e.value, "%s: is empty", what)
 		}
 		var all []string
+		script := hasScript(items)
 		for _, item := range items {
-			if arg, ok := r.scalar(item, what, "a string"); ok {
+			arg, ok := r.written(item, what, "a string")
+			if !ok {
+				continue
+			}
+			if !script {
+				r.warnUnexpanded(r.scope, nil, item, what)
+			}
+			if arg, ok := r.expand(item, what, arg); ok {
 				all = append(all, arg)
 			}
 		}

@@ -212,7 +212,8 @@ func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 	if wrong, right := expression(s); wrong != "" {
 		r.warnf(n, "%s: %s: there are no expressions, and no shell knows this: write %s", what, quote(wrong), right)
 	}
-	s, err := shellRefs(s, r.scope.checkOwn)
+	r.warnIgnoredNegation(n, what, s)
+	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkOwn)
 	if err != nil {
 		r.errorf(n, "%s: %v", what, err)
 		return "", false

@@ -173,7 +173,7 @@ func (r *reader) misses(c condition, f Facts) string {
 		return "there is no tag; it wants " + wants(c.tags)
 	case !globsFit(c.tags, f.Tag):
 		return fmt.Sprintf("tag is %s; it wants %s", plain(f.Tag), wants(c.tags))
-	case c.paths != nil && f.ChangedKnown && !r.touches(c.paths, f.Changed):
+	case c.paths != nil && f.ChangedKnown && !r.touches(pathGlobs(c.paths), f.Changed):
 		return "no changed path fits " + wants(c.paths)
 	}
 	for _, w := range c.env {
@@ -284,7 +284,7 @@ func (r *reader) events(n *yaml.Node) []string {
 
 // globs reads one glob or a list of them.
 func (r *reader) globs(n *yaml.Node, what string) []string {
-	var all []string
+	var all []name
 	for _, g := range r.some(n, what, maxPathLen, maxPaths) {
 		switch {
 		case strings.ContainsAny(g.text, "[]{}"):
@@ -294,10 +294,11 @@ func (r *reader) globs(n *yaml.Node, what string) []string {
 		case what == "when.path" && !isInside(strings.TrimPrefix(g.text, "!")):
 			r.errorf(g.at, "%s: %s: paths begin at the root of the repository, without / or ..", what, quote(g.text))
 		default:
-			all = append(all, g.text)
+			all = append(all, g)
 		}
 	}
-	return all
+	r.warnGlobs(what, all, allKnown(n, all))
+	return textsOf(all)
 }
 
 func (r *reader) status(c *condition, n *yaml.Node) {

@@ -1,0 +1,77 @@
+package pipeline
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+var (
+	// shellSyntax matches $NAME and $(command), unless a $ or a backslash escapes it.
+	shellSyntax = regexp.MustCompile(`(?:^|[^$\\])\$([A-Za-z_]\w*|\([a-z][^)]*\))`)
+	// upperName separates variable names from the text after a $ in a password or a hash.
+	upperName = regexp.MustCompile(`^[A-Z][A-Z0-9_]+$`)
+	// shellFlag matches the argument before a script, as in [sh, -c, script].
+	shellFlag = regexp.MustCompile(`^-[a-z]*c$`)
+)
+
+// warnUnexpanded reports shell syntax in a value that no shell reads. self is the variable that n defines, or nil.
+func (r *reader) warnUnexpanded(sc *scope, self *variable, n *yaml.Node, what string) {
+	if sc != nil && !sc.static || !strings.Contains(n.Value, "$") || strings.HasSuffix(what, ".description") {
+		return
+	}
+	const most = 10
+	for _, match := range shellSyntax.FindAllStringSubmatch(n.Value, most) {
+		if fix := unexpandedFix(sc, self, match[1], what); fix != "" {
+			r.warnf(n, "%s: $%s is not expanded here; %s", what, short(match[1]), fix)
+			return
+		}
+	}
+}
+
+// unexpandedFix says what to write instead of $name. It returns "" if the literal text is probably intended.
+func unexpandedFix(sc *scope, self *variable, name, what string) string {
+	switch {
+	case sc != nil && sc.defines(name, self):
+		return fmt.Sprintf("write ${%s}", short(name))
+	case what == "name", name == "ORIGIN": // the dynamic linker expands $ORIGIN
+		return ""
+	case name[0] != '(' && !upperName.MatchString(name):
+		return ""
+	case name == "HOME" && what == "cache.paths":
+		return "write ~/ for the home directory"
+	case self != nil:
+		return fmt.Sprintf(`set the variable in a command instead: export %s="…"`, short(self.name))
+	case strings.HasPrefix(what, "cache.paths"), strings.HasPrefix(what, "artifacts."):
+		return "write the path itself; a relative path starts in the workspace"
+	}
+	return "only commands are read by a shell, so write the value itself"
+}
+
+// defines reports whether ${name} is valid in the value of self.
+func (sc *scope) defines(name string, self *variable) bool {
+	_, builtIn := sc.facts[name]
+	v, _ := sc.env.find(name, self)
+	return builtIn || v != nil
+}
+
+// warnVariable reports shell syntax in the value of an environment variable of layer l.
+func (r *reader) warnVariable(sc *scope, l *layer, v *variable) {
+	if !sc.static {
+		return
+	}
+	own := *sc
+	own.env = l
+	r.warnUnexpanded(&own, v, v.at, "env."+v.name)
+	if strings.HasPrefix(v.text, "~/") {
+		r.warnf(v.at, `env.%s: ~ is not expanded here; write an absolute path, or export the variable in a command`, v.name)
+	}
+}
+
+// hasScript reports whether a list of arguments passes a script to a shell, which then expands the variables.
+func hasScript(args []*yaml.Node) bool {
+	return slices.ContainsFunc(args, func(arg *yaml.Node) bool { return shellFlag.MatchString(arg.Value) })
+}

@@ -176,6 +176,11 @@ func TestPatterns(t *testing.T) {
 		{paths: "{a,c}/*.go", want: "a/x.go c/y.go"},
 		{paths: "dist", exclude: "dist/*.map dist/tmp/", want: "dist dist/app.js"},
 		{paths: "dist", exclude: "**/*.map", want: "dist dist/app.js dist/tmp dist/tmp/x"},
+		{paths: "dist !dist/*.map !./dist/tmp/", want: "dist dist/app.js"},
+		{paths: "dist !dist/* dist/app.js", want: "dist dist/app.js"},
+		{paths: "!dist", want: ""},
+		{paths: "dist/**/x dist/*.js", exclude: "dist/tmp", want: "dist/app.js"},
+		{paths: "dist/tmp/x", exclude: "dist/tmp", want: "dist/tmp/x"},
 		{paths: "link out", want: "link out"},
 		{paths: "*/odd", want: "./~/odd"},
 		{paths: `\[x\]`, want: "[x]"},
@@ -347,4 +352,16 @@ func TestOpen(t *testing.T) {
 	r, _, err := archive.Open(context.Background(), bytes.NewReader(data), "a", archive.Limits{})
 	must(t, err)
 	must(t, r.Close()) // before it is read
+}
+
+func TestExclusionsOutsideTheWorkspace(t *testing.T) {
+	dir := tree(t, t.TempDir(), map[string]string{"m2/keep": "", "m2/own/x": ""})
+	for _, prefix := range []string{"~", dir} {
+		_, sum := pack(t, archive.PackOptions{
+			Places: archive.Places{Root: t.TempDir(), Home: dir}, Paths: []string{prefix + "/m2", "!" + prefix + "/m2/own"},
+		})
+		if got, want := paths(sum), []string{prefix + "/m2", prefix + "/m2/keep"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 }

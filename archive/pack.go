@@ -22,6 +22,7 @@ type PackOptions struct {
 	Places
 	// Paths are files and folders, or patterns (** for folders of any depth):
 	// relative to Root, absolute, or below ~. A folder brings all that is in it.
+	// An entry that starts with "!" excludes its matches from the entries before it.
 	Paths []string
 	// Exclude are patterns of what to leave out, by the names of the entries. A
 	// folder that is left out takes all that is in it along.

@@ -130,6 +130,9 @@ func (u *unpacker) anchor() error {
 		return nil
 	}
 	for _, name := range u.opts.Paths {
+		if isExclusion(name) {
+			continue
+		}
 		p, err := u.opts.locate(name)
 		if err != nil {
 			return err

@@ -26,13 +26,6 @@ type walker struct {
 // walk sends what the paths name to the readers and the writer.
 func (p *packer) walk(ctx context.Context) error {
 	w := &walker{packer: p, seen: make(map[string]bool), linked: make(map[fileID]string)}
-	for _, pattern := range p.opts.Exclude {
-		pattern = strings.TrimPrefix(strings.TrimSuffix(pattern, "/"), "./")
-		if !doublestar.ValidatePattern(pattern) {
-			return fmt.Errorf("exclude: %w: %q is no pattern: look at its brackets", ErrPath, pattern)
-		}
-		w.exclude = append(w.exclude, pattern)
-	}
 	w.emit = func(it *item) error {
 		if it.Mode.IsRegular() && it.Link == "" && it.Size <= small {
 			it.ready = make(chan struct{})
@@ -54,7 +47,14 @@ func (p *packer) walk(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	for _, name := range p.opts.Paths {
+	for i, name := range p.opts.Paths {
+		if isExclusion(name) {
+			continue
+		}
+		var err error
+		if w.exclude, err = p.opts.exclusions(i); err != nil {
+			return err
+		}
 		if err := w.path(name); err != nil {
 			return err
 		}
@@ -120,6 +120,9 @@ func byParts(a, b string) int {
 
 // match takes one match, from the folder that it lies in.
 func (w *walker) match(root *os.Root, rel string) error {
+	if w.inExcludedDir(rel) {
+		return nil
+	}
 	parent, err := root.OpenRoot(path.Dir(rel))
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.at.entryName(rel), err)

@@ -12,6 +12,8 @@ func Schema() []byte {
 	for _, p := range places {
 		defs[p.id] = p.schema()
 	}
+	// An editor resolves aliases before it validates, so it sees a list alias as a nested list.
+	defs["commands"] = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef()})
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
@@ -91,6 +93,8 @@ func (s *shape) schema() map[string]any {
 		to = s.mapSchema()
 	case isObject:
 		to = map[string]any{"$ref": "#/$defs/" + s.in.id}
+	case isCommands:
+		to = anyOf(text.schema(), map[string]any{"type": "array", "items": commandsRef(), "minItems": 1})
 	case isEither:
 		var all []map[string]any
 		for _, one := range s.any {
@@ -103,6 +107,8 @@ func (s *shape) schema() map[string]any {
 	}
 	return to
 }
+
+func commandsRef() map[string]any { return map[string]any{"$ref": "#/$defs/commands"} }
 
 func anyOf(all ...map[string]any) map[string]any { return map[string]any{"anyOf": all} }
 

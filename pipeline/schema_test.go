@@ -243,7 +243,11 @@ func mutations(root any, s *shape, try func(what string, must bool)) {
 				continue
 			}
 			was := m[key]
-			for _, wrong := range []any{[]any{[]any{1}}, map[string]any{"zzz": map[string]any{"zzz": map[string]any{}}}} {
+			nested := []any{[]any{1}}
+			if p == inStep && strings.HasPrefix(key, "command") { // the schema cannot tell a list alias from a list
+				nested = []any{[]any{map[string]any{}}}
+			}
+			for _, wrong := range []any{nested, map[string]any{"zzz": map[string]any{"zzz": map[string]any{}}}} {
 				m[key] = wrong
 				try(fmt.Sprintf("%s %s: %v", key, p.where, wrong), true)
 			}

@@ -25,6 +25,7 @@ const (
 	isMap
 	isObject
 	isEither
+	isCommands // a string, or a list of strings and of such lists
 )
 
 // The shapes of the table.

@@ -171,7 +171,7 @@ func (r *reader) command(n *yaml.Node, what string) []string {
 		if lines, ok = r.items(n, what); !ok {
 			return nil
 		}
-		if len(lines) == 0 {
+		if lines = r.flatten(lines, what); len(lines) == 0 {
 			r.errorf(n, "%s: is empty", what)
 		}
 	}

@@ -46,8 +46,8 @@ var (
 	}, settings)}
 	inStep = &place{id: "step", where: "in a step", one: [][]string{{"command", "commands"}}, fields: []field{
 		{"name", text, "What people see."},
-		{"command", command, "One or more pieces of shell."},
-		{"commands", command, "The same as command."},
+		{"command", &shape{kind: isCommands}, "One or more pieces of shell."},
+		{"commands", &shape{kind: isCommands}, "The same as command."},
 		{"dependencies", &shape{kind: isList, of: text, nothing: true}, "Packages to install before the step; not an order."},
 		{"needs", texts, "Steps above that must have passed before; the step then waits for no other."},
 		{"when", when, "Whether the step runs."},

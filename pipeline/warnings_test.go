@@ -198,3 +198,15 @@ func TestUTF16File(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestListAliasInCommands(t *testing.T) {
+	p := mustPlan(t, "x-a: &a [b, c]\nx-none: &none []\nsteps: [{commands: [a, *a, *none, &d [*a, d], *d]}]", onMain)
+	if got := strings.Join(p.Jobs[0].Steps[0].Command, ","); got != "a,b,c,b,c,d,b,c,d" {
+		t.Errorf("got %s", got)
+	}
+	for _, commands := range []string{"[a, [ -f x ]]", "[&none []]"} {
+		if _, err := Read("", []byte("steps: [{commands: "+commands+"}]"), Options{}); err == nil {
+			t.Errorf("%s is accepted", commands)
+		}
+	}
+}

@@ -84,7 +84,7 @@ func May(ctx context.Context, route string) bool {
 }
 
 // ViewBuild is a build as the API shows it in a list.
-func ViewBuild(b *fsm.Build) Build { return buildView(b) }
+func ViewBuild(b *fsm.Build) Build { return buildWithWarnings(b) }
 
 // ViewJob is a job as the API shows it.
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }

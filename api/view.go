@@ -31,7 +31,14 @@ type Build struct {
 	StartedAt   time.Time         `json:"started_at,omitzero"`
 	EndedAt     time.Time         `json:"ended_at,omitzero"`
 	Jobs        []Job             `json:"jobs,omitempty" doc:"With a single build only"`
+	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings of the pipeline file; with a single build only"`
 }
+
+// Warning is a place in a pipeline file that is valid but probably a mistake.
+type Warning pipeline.Error
+
+// String formats w as file:line:column: message.
+func (w Warning) String() string { return pipeline.Error(w).Error() }
 
 // Job is a job as the API shows it.
 type Job struct {
@@ -130,9 +137,17 @@ func buildView(b *fsm.Build) Build {
 	}
 }
 
+func buildWithWarnings(b *fsm.Build) Build {
+	v := buildView(b)
+	for _, w := range b.Warnings {
+		v.Warnings = append(v.Warnings, Warning(w))
+	}
+	return v
+}
+
 // buildWithJobs is what is shown of a single build.
 func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
-	v := buildView(b)
+	v := buildWithWarnings(b)
 	for j := range s.Jobs(b.ID) {
 		v.Jobs = append(v.Jobs, jobView(s, j))
 	}

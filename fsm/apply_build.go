@@ -57,6 +57,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	next := *b
 	next.Jobs += uint32(len(plan.Jobs))
 	next.Open += uint32(len(plan.Jobs))
+	next.Warnings = plan.Warnings
 	tx.putBuild(&next)
 	tx.markBuild(&next, TurnPlanned)
 	for i := range plan.Jobs {

@@ -33,6 +33,7 @@ func (tx *txn) takeOver(b, old *Build) bool {
 	}
 	next := *b
 	next.Jobs, next.Open = old.Jobs, uint32(len(open))
+	next.Warnings = old.Warnings
 	tx.putBuild(&next)
 	tx.markBuild(&next, TurnPlanned)
 	for _, was := range taken { // before those that may need them

@@ -114,6 +114,7 @@ func (o *Outcome) unpack() error {
 	case err != nil:
 		return nil
 	}
+	plan.Warnings, o.Warnings = o.Warnings, nil
 	o.Plan, o.Packed = plan, nil
 	return nil
 }

@@ -110,6 +110,8 @@ type Outcome struct {
 	// Packed is the same in the log where it is large, see pipeline.Pack. Who applies
 	// the entry finds it in Plan.
 	Packed []byte `json:"packed,omitempty"`
+	// Warnings are those of a packed plan. They travel beside it, so that the leader can drop them for older nodes.
+	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// Text is what the commit says of itself, with a plan, where who told of it did not.
 	Text *CommitText `json:"text,omitempty" since:"2"`
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/pipeline"
 )
 
 // Event names what brought a commit here.
@@ -116,6 +118,8 @@ type Build struct {
 	// Verdict is for the commit's status at a forge, where that is not Status: what came of
 	// all jobs but those that a person has not let run, or not yet.
 	Verdict Status `json:"verdict,omitempty"`
+	// Warnings are the lint warnings of its pipeline file.
+	Warnings pipeline.Errors `json:"warnings,omitempty"`
 
 	CreatedAt time.Time `json:"created_at"`
 	StartedAt time.Time `json:"started_at,omitzero"` // its plan was placed

@@ -89,7 +89,7 @@ func planned(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 		return fsm.Outcome{}, fmt.Errorf("%s: its jobs have %d bytes written out and %d packed: at most %d and %d are allowed",
 			name, len(written), len(packed), pipeline.MaxWritten, maxPlan)
 	}
-	return fsm.Outcome{Status: fsm.Passed, Packed: packed}, nil
+	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }
 
 // errChanged is returned when git can't say what a commit changes.

@@ -33,6 +33,7 @@ type runOptions struct {
 	artifacts   string // folder to unpack artifacts into; empty for none
 	color       string // auto, always or never
 	verbose     bool
+	warned      bool // the pipeline file's warnings have been printed
 }
 
 func runCommand() *cobra.Command {
@@ -149,6 +150,7 @@ func readSecretFiles(paths []string) (map[string]string, error) {
 func (l *laptop) adjust() func(context.Context, *pipeline.Pipeline) error {
 	o, machine := l.o, l.machine
 	return func(ctx context.Context, p *pipeline.Pipeline) error {
+		o.warn(l.printer, p.Warnings)
 		keep, err := wantedJobs(p.Jobs, o.job)
 		if err != nil {
 			l.unknown = err

@@ -36,12 +36,21 @@ func (o *runOptions) check(inputs map[string]string, p *printer) error {
 		if err != nil {
 			return err
 		}
-		for _, w := range file.Warnings {
-			p.say("%s:%d:%d: warning: %s", w.File, w.Line, w.Column, terminal.Plain(w.Message))
-		}
+		o.warn(p, file.Warnings)
 		return checkInputNames(file.Inputs, inputs)
 	}
 	return nil
+}
+
+// warn prints the pipeline file's warnings once: from check if it finds the file, otherwise from the plan.
+func (o *runOptions) warn(p *printer, warnings pipeline.Errors) {
+	if o.warned {
+		return
+	}
+	o.warned = true
+	for _, w := range warnings {
+		p.say("%s", terminal.Plain(w.Warning()))
+	}
 }
 
 func checkInputNames(asked []pipeline.Input, given map[string]string) error {

@@ -85,6 +85,9 @@ func showBuild(w io.Writer, b api.Build) {
 		terminal.Row(w, "retry of", b.RetryOf)
 	}
 	showReason(w, b.Reason)
+	for _, warning := range b.Warnings {
+		terminal.Row(w, terminal.Warning("warning"), warning.String())
+	}
 	fmt.Fprintln(w)
 	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "TOOK", "EXIT", "CPU", "MEMORY")
 	for _, j := range b.Jobs {

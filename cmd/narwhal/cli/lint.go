@@ -89,7 +89,7 @@ func lint(out io.Writer, name string, data []byte, asJSON bool) error {
 			fmt.Fprintln(out, e)
 		}
 		for _, e := range found.Warnings {
-			fmt.Fprintf(out, "%s:%d:%d: warning: %s\n", e.File, e.Line, e.Column, e.Message)
+			fmt.Fprintln(out, e.Warning())
 		}
 	}
 	if len(found.Errors) > 0 {

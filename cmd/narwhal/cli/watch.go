@@ -83,6 +83,9 @@ func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error 
 
 // sayEnd tells what a build came to, and why.
 func (r *remote) sayEnd(b api.Build) {
+	for _, w := range b.Warnings {
+		r.say("warning: %s", terminal.Plain(w.String()))
+	}
 	r.say("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
 	if b.Reason != "" { // it may have several lines, such as all that is wrong with a file
 		r.say("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))

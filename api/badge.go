@@ -45,15 +45,26 @@ type standing struct {
 	live  bool
 }
 
-// standings looks at the builds of repositories, from the newest on, each at the branch
-// that speaks for it. Pull requests speak for nobody, and what somebody has pushed from
-// their machine, which nobody else may ever see, only where there is nothing else.
+// countsForBadge reports whether a build says anything about the state of its branch.
+func countsForBadge(b *fsm.Build) bool {
+	switch b.RefState {
+	case fsm.RefOff, fsm.RefSuperseded:
+		return false
+	case fsm.RefUnchecked:
+		return !b.Status.Terminal() && b.Commit.Event != fsm.EventPullRequest
+	default:
+		return b.Commit.Event != fsm.EventPullRequest && b.Cause != fsm.CauseSkipped
+	}
+}
+
+// standings returns the state of the given branch, or the main branch, of each repository. Builds
+// from "narwhal push" and builds of older commits count only if there are no others.
 func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[string]standing {
 	type found struct{ at [2 * weights]standing } // by how much the branch speaks; what was pushed from a machine comes first
 	all := make(map[string]*found)
 	for b := range s.Builds(0) {
 		c := &b.Commit
-		if c.Event == fsm.EventPullRequest || !wanted(c.Repo) {
+		if !countsForBadge(b) || !wanted(c.Repo) {
 			continue
 		}
 		f, ok := all[c.Repo]
@@ -62,7 +73,7 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 			all[c.Repo] = f
 		}
 		for _, weight := range speaks(c.Branch(), branch) {
-			if c.Bundle == "" {
+			if c.Bundle == "" && b.RefState != fsm.RefBehind {
 				weight += weights
 			}
 			st := &f.at[weight]

@@ -108,3 +108,41 @@ func TestFeeds(t *testing.T) {
 		t.Errorf("a program is not asked for its password: %v", a.Header)
 	}
 }
+
+func TestBadgeShowsTheHeadOfTheBranch(t *testing.T) {
+	const head, other = "aaaa", "bbbb"
+	failed := func(check *fsm.RefCheck, marker string) fsm.Outcome {
+		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Ref: check, SkipMarker: marker}
+	}
+	for name, c := range map[string]struct {
+		commit fsm.Commit
+		plan   fsm.Outcome
+		want   string
+	}{
+		"next push":            {fsm.Commit{Previous: head}, failed(nil, ""), "errored"},
+		"skipped push":         {fsm.Commit{Previous: head}, failed(nil, "[skip ci]"), "passed"},
+		"late push":            {fsm.Commit{Previous: "cccc"}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
+		"request for the head": {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: other, Contains: true}, ""), "errored"},
+		"older commit":         {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head, Contains: true}, ""), "passed"},
+		"commit off the ref":   {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, nil, "a")
+			w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+			push := func(c fsm.Commit, sha string) fsm.BuildID {
+				c.Repo, c.CloneURL, c.Ref, c.Event, c.SHA = "r/a", "https://example.org/r/a", "refs/heads/main", fsm.EventPush, sha
+				return w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}).Build
+			}
+			first := push(fsm.Commit{}, head)
+			w.Plan(first, "test")
+			w.Assign(job(first, 1), "a")
+			w.Finish(job(first, 1), fsm.Outcome{Status: fsm.Passed})
+			second := push(c.commit, other)
+			w.Assign(job(second, 0), "a")
+			w.Finish(job(second, 0), c.plan)
+			if a := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(a.Body, ">narwhal: "+c.want+"<") {
+				t.Errorf("want %s, got %s", c.want, a.Body)
+			}
+		})
+	}
+}

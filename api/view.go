@@ -13,6 +13,7 @@ type Build struct {
 	Repo        string            `json:"repo"`
 	SHA         string            `json:"sha"`
 	Ref         string            `json:"ref"`
+	RefState    fsm.RefState      `json:"ref_state,omitempty" doc:"Absent if the commit was the head of ref; otherwise unchecked, behind, off_ref or superseded"`
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
 	PullRequest int               `json:"pull_request,omitempty" doc:"Its number"`
@@ -132,7 +133,7 @@ func buildView(b *fsm.Build) Build {
 	c := b.Commit
 	return Build{
 		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, PullRequest: c.PullRequest, Message: c.Message, Author: c.Author,
-		Status: b.Status, Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
+		RefState: b.RefState, Status: b.Status, Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
 		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt, EndedAt: b.EndedAt,
 	}
 }

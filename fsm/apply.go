@@ -54,6 +54,7 @@ type txn struct {
 	listeners *iradix.Txn[*Listener]
 	notices   *iradix.Txn[*Notice]
 	places    *iradix.Txn[uint64]
+	pushes    *iradix.Txn[BuildID]
 
 	at    time.Time // the proposer's clock, which may be behind the state's time
 	term  uint64
@@ -86,6 +87,7 @@ func begin(s *State, index uint64) *txn {
 		listeners: s.listeners.Txn(),
 		notices:   s.notices.Txn(),
 		places:    s.places.Txn(),
+		pushes:    s.pushes.Txn(),
 	}
 	tx.index = index
 	return tx
@@ -113,6 +115,7 @@ func (tx *txn) commit() *State {
 	s.listeners = tx.listeners.CommitOnly()
 	s.notices = tx.notices.CommitOnly()
 	s.places = tx.places.CommitOnly()
+	s.pushes = tx.pushes.CommitOnly()
 	s.turned = slices.Sorted(maps.Keys(tx.drawn))
 	return &s
 }

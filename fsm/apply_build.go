@@ -10,8 +10,8 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" {
 		return Result{Err: fmt.Errorf("%w: a build wants a key, a repository and a SHA", ErrInvalid)}
 	}
-	if id, ok := tx.keys.Get([]byte(c.Key)); ok {
-		return Result{Build: id, Known: true}
+	if b := tx.duplicateOf(c); b != nil {
+		return Result{Build: b.ID, Known: true}
 	}
 	var old *Build
 	if c.Failed {
@@ -20,22 +20,29 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 			return Result{Err: err}
 		}
 	}
-	b := &Build{
-		ID: tx.nextBuild, Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, Inputs: c.Inputs, By: c.By,
-		Status: Queued, Jobs: 1, Open: 1, CreatedAt: tx.now,
+	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, Inputs: c.Inputs, By: c.By}
+	tx.classify(b, c)
+	if b.RefState == RefCurrent {
+		tx.noteHead(b, c.Missed)
 	}
+	tx.insertBuild(b, old)
+	tx.expireHeld()
+	tx.prune()
+	return Result{Build: b.ID}
+}
+
+// insertBuild numbers a new build and queues its plan. If old is not nil, the build reuses the plan
+// and the passed jobs of old.
+func (tx *txn) insertBuild(b, old *Build) {
+	b.ID, b.Status, b.Jobs, b.Open, b.CreatedAt = tx.nextBuild, Queued, 1, 1, tx.now
 	tx.nextBuild++
 	tx.putBuild(b)
 	tx.indexBuild(b)
 	tx.tellBuild(b)
 	tx.markBuild(b, TurnAccepted)
-	tx.noteHead(c)
 	if old == nil || !tx.takeOver(b, old) {
-		tx.queue(&Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: c.Commit.Repo})
+		tx.queue(&Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo})
 	}
-	tx.expireHeld()
-	tx.prune()
-	return Result{Build: b.ID}
 }
 
 // takeText fills in what was not known of a build's commit.
@@ -140,6 +147,9 @@ func (tx *txn) closeBuild(b *Build) {
 		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
 		if !j.Counts() && severity(j.Status) > severity(next.Status) {
 			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
+			if j.Cause == CauseSkipped || b.RefState == RefSuperseded {
+				next.Message = j.Message // it is about the build, not about the plan job
+			}
 		}
 	}
 	if b.CanceledBy != "" && next.Status != Passed {
@@ -181,7 +191,12 @@ func (tx *txn) prune() {
 		for seq := range b.Jobs {
 			tx.jobs.Delete(JobID{Build: b.ID, Seq: seq}.key())
 		}
-		tx.keys.Delete([]byte(b.Key))
+		if id, _ := tx.keys.Get([]byte(b.Key)); id == b.ID {
+			tx.keys.Delete([]byte(b.Key))
+		}
+		if isPush(b.Key, &b.Commit) {
+			tx.pushes.Delete(pushKey(b))
+		}
 		tx.builds.Delete(b.ID.key())
 		tx.forgetTimeline(b.ID)
 		tx.ended--

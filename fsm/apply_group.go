@@ -41,6 +41,10 @@ func contends(j *Job, version uint) bool {
 // forks do. Group names are free text, and anybody's. A push is not ended by what has less to do:
 // what the clock starts, somebody tries out, or tries again.
 func mayReplace(newer, older *Build, version uint) bool {
+	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
+		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
+		return false // each forge needs its verdict, and so does the head of a ref
+	}
 	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork) &&
 		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // a node of before would
 }
@@ -91,7 +95,7 @@ func (tx *txn) stopJob(j *Job, by string, replaced BuildID) {
 		tx.putJob(&stop) // its node stops it and reports
 		return
 	}
-	tx.endJob(&stop, stopped(by, replaced))
+	tx.conclude(&stop, stopped(by, replaced))
 }
 
 // stopped is the outcome of what was not let end.

@@ -6,13 +6,14 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// noteHead keeps where a push, that was told of, has brought its ref.
-func (tx *txn) noteHead(c *AddBuild) {
-	p := &c.Commit
+// noteHead records the commit of a push as the head of its ref. missed is true if the push was found
+// on the remote and no webhook reported it.
+func (tx *txn) noteHead(b *Build, missed bool) {
+	p := &b.Commit
 	if tx.version < 2 { // a node of before would not
 		return
 	}
-	if p.Event != EventPush && p.Event != EventTag || p.Branch() == "" && p.Tag() == "" || c.RetryOf != 0 || p.Fork || p.CloneURL == "" {
+	if p.Event != EventPush && p.Event != EventTag || p.Branch() == "" && p.Tag() == "" || b.RetryOf != 0 || p.Fork || p.CloneURL == "" {
 		return
 	}
 	if strings.ContainsRune(p.Repo+p.Ref, 0) {
@@ -21,11 +22,11 @@ func (tx *txn) noteHead(c *AddBuild) {
 	next := Remote{Repo: p.Repo, CloneURL: p.CloneURL, Forge: p.Forge, PushedAt: tx.now}
 	was, ok := tx.remotes.Get(nameKey(p.Repo))
 	switch {
-	case ok && c.Missed:
+	case ok && missed:
 		next = *was
 	case ok:
 		next.Looked = was.Looked
-	case c.Missed:
+	case missed:
 		return // it was forgotten meanwhile
 	default:
 		tx.remoteCount++

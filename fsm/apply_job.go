@@ -227,15 +227,11 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
 		o.Message = fmt.Sprintf("quarantined: it has lost %d nodes (%s)", j.Losses(), o.Message)
 	}
-	if o.Plan == nil {
-		tx.endJob(j, o)
+	if j.Kind == KindPlan {
+		tx.concludePlan(j, o)
 		return
 	}
-	tx.takeText(tx.buildOf(j), o.Text)
-	tx.addJobs(tx.buildOf(j), o.Plan)
 	tx.endJob(j, o)
-	tx.enterGroups(j.ID.Build)
-	tx.takeSchedules(tx.buildOf(j), o.Plan)
 }
 
 // endJob brings a job to its terminal status and sets free, or ends, the jobs

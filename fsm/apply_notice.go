@@ -21,7 +21,7 @@ func (tx *txn) notify(b *Build) {
 
 // notifyForge has only the commit's forge told.
 func (tx *txn) notifyForge(b *Build) {
-	if forge, ok := tx.forgeOf(b.Commit.Address()); ok {
+	if forge, ok := tx.forgeOf(b.Commit.Address()); ok && !b.Unreported {
 		tx.tellListener(forge, b)
 	}
 }

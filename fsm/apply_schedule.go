@@ -50,7 +50,8 @@ func (tx *txn) takeSchedules(b *Build, plan *pipeline.Pipeline) {
 // since.
 func schedulesCount(b *Build) bool {
 	c := &b.Commit
-	return !c.Fork && c.Branch() != "" && b.RetryOf == 0 && (c.Event == EventPush || c.Event == EventManual)
+	return !c.Fork && c.Branch() != "" && b.RetryOf == 0 && (c.Event == EventPush || c.Event == EventManual) &&
+		(b.RefState == RefCurrent || b.RefState == RefUnchecked)
 }
 
 // pushed reports whether pushes tell of the branch: then a build that was started by
@@ -147,6 +148,7 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	tx.schedules.Insert(key, &next)
 	commit := old.Commit
 	commit.Event, commit.Before, commit.ReceivedAt = EventSchedule, "", time.Time{}
+	commit.Previous, commit.Delivery, commit.Unverified = "", "", false // the ref was verified for old.Build
 	made := tx.addBuild(&AddBuild{Key: c.Key(), Commit: commit, Inputs: c.Spec.Inputs})
 	tx.did(Deed{Did: DidFireSchedule, By: ByClock, On: c.Branch, Repo: c.Repo, Build: made.Build})
 	return made

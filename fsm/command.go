@@ -114,6 +114,13 @@ type Outcome struct {
 	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
 	// Text is what the commit says of itself, with a plan, where who told of it did not.
 	Text *CommitText `json:"text,omitempty" since:"2"`
+
+	// Ref is the remote's answer, if the plan job had to check the build's ref.
+	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
+	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
+	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`
+	// NoPipeline is true if a plan job failed because the commit has no pipeline file.
+	NoPipeline bool `json:"no_pipeline,omitempty" since:"6" optional:"true"`
 }
 
 // CommitText is what a commit says of itself.

@@ -76,8 +76,8 @@ func cutRef(ref, prefix string) string {
 	return ""
 }
 
-// Key is the commit's identity: a redelivery has the same one, so it is built
-// once.
+// Key identifies a commit on a ref. A redelivery has the same key, and so does a later push that
+// returns the ref to the same commit.
 func (c Commit) Key() string {
 	return digest(c.Repo, c.SHA, string(c.Event), c.Ref)
 }
@@ -94,7 +94,7 @@ func digest(parts ...string) string {
 // Build is a commit's run.
 type Build struct {
 	ID      BuildID `json:"id"`
-	Key     string  `json:"key"` // what made it; one build a key
+	Key     string  `json:"key"` // Commit.Key() for a push, otherwise unique
 	Commit  Commit  `json:"commit"`
 	Status  Status  `json:"status"`
 	Cause   Cause   `json:"cause,omitempty"`
@@ -120,6 +120,16 @@ type Build struct {
 	Verdict Status `json:"verdict,omitempty"`
 	// Warnings are the lint warnings of its pipeline file.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
+
+	// RefState says how Commit relates to its ref.
+	RefState RefState `json:"ref_state,omitempty"`
+	// OutOfOrder is true if the push did not continue the recorded chain of SHAs of its ref.
+	OutOfOrder bool `json:"out_of_order,omitempty"`
+	// Missed is true if the push was found on the remote and no webhook had reported it.
+	Missed bool `json:"missed,omitempty"`
+	// Unreported is true while the forge must not get a status. A webhook's build is unreported until
+	// it is planned, and remains so if it is skipped, is superseded or has no pipeline file.
+	Unreported bool `json:"unreported,omitempty"`
 
 	CreatedAt time.Time `json:"created_at"`
 	StartedAt time.Time `json:"started_at,omitzero"` // its plan was placed

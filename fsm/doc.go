@@ -45,8 +45,9 @@
 //
 // # Invariants
 //
-//   - A commit's key is built once: AddBuild with a key that is known is a no-op
-//     that answers with the build there is.
+//   - A request is built once: AddBuild with a known key returns the existing build. The
+//     exception is a push that returns a ref to an earlier commit (apply_order.go).
+//   - A push that arrives after a newer one runs no job, and the head of a ref gets a verdict.
 //   - Only the current attempt's token counts. A repeat changes nothing, all
 //     else is refused with ErrStale.
 //   - What is reserved on a node is the sum of the resources of the jobs placed

@@ -22,6 +22,8 @@ type Head struct {
 	Repo string `json:"repo"`
 	Ref  string `json:"ref"` // such as "refs/heads/main"
 	SHA  string `json:"sha"` // the commit's, also for an annotated tag
+	// Doubtful is true if the next push must be checked against the remote.
+	Doubtful bool `json:"doubtful,omitempty"`
 }
 
 // How many are kept. Beyond it the remotes that were not pushed to for longest go, with

@@ -56,7 +56,7 @@ func TestHeadsAreBounded(t *testing.T) {
 	tx := begin(s, s.Index()+1)
 	for i := range maxRemotes {
 		tx.advance(s.Now().Add(time.Duration(i+1) * time.Second))
-		tx.noteHead(&AddBuild{Commit: Commit{Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush}})
+		tx.noteHead(&Build{Commit: Commit{Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush}}, false)
 	}
 	s = tx.commit()
 	if err := s.Verify(); err != nil {

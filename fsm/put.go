@@ -45,9 +45,12 @@ func (tx *txn) putJob(j *Job) {
 
 func (tx *txn) putBuild(b *Build) { tx.builds.Insert(b.ID.key(), b) }
 
-// indexBuild makes a build known by its key, and as one that lives or has ended.
+// indexBuild adds a build to the indexes. If builds share a key, the newest one is added last.
 func (tx *txn) indexBuild(b *Build) {
 	tx.keys.Insert([]byte(b.Key), b.ID)
+	if isPush(b.Key, &b.Commit) {
+		tx.pushes.Insert(pushKey(b), b.ID)
+	}
 	if b.Status.Terminal() {
 		tx.ended++
 		return

@@ -29,8 +29,7 @@ func (s *State) ScheduleCount() int { return s.schedules.Len() }
 
 // Overtaken reports whether a branch was pushed again after the newest push of sha to
 // it: what is told of sha is old news then. Where no such push is known it is none.
-// That a branch was pushed back to a commit which it had before made no build, and is
-// not known: what is told of that commit counts as old.
+// Builds of late pushes and of commits that are not on the branch are ignored.
 func (s *State) Overtaken(repo, branch, sha string) bool {
 	again := false
 	for b := range s.Builds(0) {
@@ -40,7 +39,7 @@ func (s *State) Overtaken(repo, branch, sha string) bool {
 		if b.Commit.SHA == sha {
 			return again
 		}
-		again = true
+		again = again || b.RefState == RefCurrent || b.RefState == RefUnchecked
 	}
 	return false
 }

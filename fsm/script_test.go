@@ -192,7 +192,7 @@ func diff(a, b *State) string {
 }
 
 func buildLine(b *Build) string {
-	return strings.TrimSpace(fmt.Sprintf("build %d: %s %s %s", b.ID, b.Status, b.Cause, quoted(b.Message))) + verdict(b)
+	return strings.TrimSpace(fmt.Sprintf("build %d: %s %s %s", b.ID, b.Status, b.Cause, quoted(b.Message))) + verdict(b) + refState(b)
 }
 
 func jobLine(j *Job) string {
@@ -283,7 +283,8 @@ func (w *world) command(f []string) Command {
 		if tag, ok := opt["tag"]; ok {
 			c.Ref, c.Event = "refs/tags/"+tag, EventTag
 		}
-		return Command{AddBuild: &AddBuild{Key: c.Key() + opt["retry"] + opt["failed"], Commit: c, Inputs: inputs(opt["input"]), RetryOf: BuildID(opt.num(w, "retry", opt.num(w, "failed", 0))), Failed: opt["failed"] != "", Missed: opt["missed"] != "", By: opt["hand"]}}
+		arrival(&c, opt)
+		return Command{AddBuild: &AddBuild{Key: c.Key() + opt["retry"] + opt["failed"] + opt["key"], Commit: c, Inputs: inputs(opt["input"]), RetryOf: BuildID(opt.num(w, "retry", opt.num(w, "failed", 0))), Failed: opt["failed"] != "", Missed: opt["missed"] != "", By: opt["hand"]}}
 	case "node": // node ID [cpu=MILLI] [start=N]
 		return Command{UpsertNode: &UpsertNode{Node: Node{ID: NodeID(arg(1)), Incarnation: opt.num(w, "start", 1),
 			Capacity: pipeline.Resources{CPU: int64(opt.num(w, "cpu", 4000)), Memory: 8 << 30}}}}
@@ -309,6 +310,7 @@ func (w *world) command(f []string) Command {
 				o.Text = &CommitText{Message: message, Author: author}
 			}
 		}
+		planFindings(&o, opt)
 		return Command{FinishAttempt: &FinishAttempt{Ref: w.ref(arg(1), opt), Outcome: o}}
 	case "lose": // lose JOB [never=1] [n=N] [token=I]
 		return Command{LoseAttempt: &LoseAttempt{Ref: w.ref(arg(1), opt), Message: "silent", NeverStarted: opt["never"] != ""}}

@@ -15,8 +15,8 @@ import (
 // snapshotVersion is the first item of a snapshot. Older ones stay readable:
 // version 1 had no secrets, caches and schedules, version 2 no timelines and audit log,
 // version 3 no remotes and heads, version 4 no grants, listeners and notices, version 5 no
-// verdicts.
-const snapshotVersion = 6
+// verdicts, version 6 no push order.
+const snapshotVersion = 7
 
 // head is a snapshot's first item; the counts say how many items of each kind
 // follow, in the order of the fields.
@@ -63,6 +63,8 @@ func (s *State) written() (version, stateVersion uint) {
 		return 3, 0
 	case 2, 3:
 		return s.version + 2, s.version
+	case 4, 5:
+		return 6, s.version
 	}
 	return snapshotVersion, s.version
 }

@@ -58,6 +58,7 @@ type State struct {
 	placed *iradix.Tree[*Job]     // jobs that lie on a node, by node and JobID
 	groups *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
 	places *iradix.Tree[uint64]   // forges' notices, by listener and Place: their Seq
+	pushes *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
 
 // New is the state before the first entry.
@@ -95,6 +96,7 @@ func NewKeeping(builds int) *State {
 		listeners: iradix.New[*Listener](),
 		notices:   iradix.New[*Notice](),
 		places:    iradix.New[uint64](),
+		pushes:    iradix.New[BuildID](),
 	}
 }
 
@@ -110,7 +112,7 @@ func (s *State) Epoch() uint64 { return s.epoch }
 // Build finds a build.
 func (s *State) Build(id BuildID) (*Build, bool) { return s.builds.Get(id.key()) }
 
-// BuildByKey finds the build that a key made.
+// BuildByKey returns the newest build with the given key.
 func (s *State) BuildByKey(key string) (*Build, bool) {
 	id, ok := s.keys.Get([]byte(key))
 	if !ok {

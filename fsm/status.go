@@ -41,5 +41,6 @@ const (
 	CauseConfig    Cause = "config"     // narwhal.yml is missing or wrong
 	CauseNeeds     Cause = "needs"      // a job that it needs did not pass
 	CauseRejected  Cause = "rejected"   // a person did not approve it
-	CauseReplaced  Cause = "replaced"   // a newer build has taken its concurrency group
+	CauseReplaced  Cause = "replaced"   // a newer build has taken its concurrency group, or its ref
+	CauseSkipped   Cause = "skipped"    // the commit message has a marker such as [skip ci]
 )

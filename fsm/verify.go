@@ -14,7 +14,8 @@ func (s *State) Verify() error {
 }
 
 func (s *State) verifyBuilds() error {
-	live, ended := 0, 0
+	live, ended, pushes := 0, 0, 0
+	keys := make(map[string]bool)
 	for b := range s.Builds(0) {
 		open := uint32(0)
 		for j := range s.Jobs(b.ID) {
@@ -31,8 +32,15 @@ func (s *State) verifyBuilds() error {
 		if rests, soFar := standing(s.jobs.Get, b); s.version >= sinceRest && !b.Status.Terminal() && (soFar != b.Verdict || rests && len(b.Entered) > 0) {
 			return fmt.Errorf("build %d rests: %v, so far %s, and says %q and has places in %q", b.ID, rests, soFar, b.Verdict, b.Entered)
 		}
-		if got, ok := s.keys.Get([]byte(b.Key)); !ok || got != b.ID {
-			return fmt.Errorf("build %d is not found by its key", b.ID)
+		if got, ok := s.keys.Get([]byte(b.Key)); !ok || (got == b.ID) == keys[b.Key] {
+			return fmt.Errorf("the key of build %d does not lead to the newest build with that key", b.ID)
+		}
+		keys[b.Key] = true
+		if isPush(b.Key, &b.Commit) {
+			if _, ok := s.pushes.Get(pushKey(b)); !ok {
+				return fmt.Errorf("build %d is missing from the index of pushes", b.ID)
+			}
+			pushes++
 		}
 		if b.Status.Terminal() {
 			ended++
@@ -40,8 +48,11 @@ func (s *State) verifyBuilds() error {
 			live++
 		}
 	}
-	if live != s.live.Len() || ended != s.ended || live+ended != s.keys.Len() {
+	if live != s.live.Len() || ended != s.ended || len(keys) != s.keys.Len() {
 		return fmt.Errorf("%d live and %d ended builds, the indexes say %d, %d and %d keys", live, ended, s.live.Len(), s.ended, s.keys.Len())
+	}
+	if pushes != s.pushes.Len() {
+		return fmt.Errorf("%d builds of pushes, the index has %d", pushes, s.pushes.Len())
 	}
 	return nil
 }

@@ -48,6 +48,9 @@ func (s *State) verifyReplaced() error {
 		if s.version >= 5 {
 			key += "\x00" + string(b.Commit.Event)
 		}
+		if s.version >= sinceOrder {
+			key += "\x00" + b.Commit.host() + "\x00" + string(b.RefState)
+		}
 		by := newest[key]
 		if by != nil && by.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, by.ID)

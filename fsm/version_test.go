@@ -159,6 +159,8 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 3}})
 	restore(5)
 	do(Command{RaiseVersion: &RaiseVersion{Version: 4}})
+	restore(6)
+	do(Command{RaiseVersion: &RaiseVersion{Version: 6}})
 	restore(snapshotVersion)
 	data, err := EncodeCommand(Command{RaiseVersion: &RaiseVersion{Version: StateVersion + 1}})
 	if err != nil {

@@ -116,6 +116,8 @@ type Work struct {
 	Spec   *pipeline.Job `json:"spec,omitempty"` // nil for a plan
 
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's, for a plan
+	// CheckRef asks a plan for the head of Commit.Ref on the remote.
+	CheckRef bool `json:"check_ref,omitempty"`
 	// Secrets are those that Spec names, sealed with the cluster's key. One that is
 	// not in the store is not here.
 	Secrets map[string][]byte `json:"secrets,omitempty"`

@@ -13,9 +13,15 @@ const maxUntested = 100
 // countedFrom is the SHA that what a push has changed is counted from: the last one before
 // it whose build has had its say, or will have. What the builds in between were to test is
 // for this one to test.
-func countedFrom(s *fsm.State, c fsm.Commit) string {
+func countedFrom(s *fsm.State, build *fsm.Build) string {
+	c := build.Commit
 	if c.Event != fsm.EventPush {
 		return c.Before
+	}
+	if build.OutOfOrder && c.Before != "" { // the pushes in the gap were not built, and will not be
+		if previous, ok := s.PreviousPush(build); ok && previous.Commit.SHA != c.SHA {
+			c.Before = previous.Commit.SHA
+		}
 	}
 	for range maxUntested {
 		last := c

@@ -24,7 +24,9 @@ func (p *pushes) apply(c fsm.Command) uint64 {
 }
 
 func (p *pushes) push(before, sha string) fsm.BuildID {
-	c := fsm.Commit{Repo: "acme/api", SHA: sha, Before: before, Event: fsm.EventPush, Ref: "refs/heads/main"}
+	c := fsm.Commit{
+		Repo: "acme/api", CloneURL: "https://example.org/acme/api", SHA: sha, Before: before, Event: fsm.EventPush, Ref: "refs/heads/main",
+	}
 	p.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	b, _ := p.s.BuildByKey(c.Key())
 	return b.ID
@@ -90,5 +92,17 @@ func TestWhatAPushChanged(t *testing.T) {
 	last := p.push(before, "4")
 	if got := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: last}}).Commit.Before; got != "0" {
 		t.Errorf("after three builds that tested nothing changes are counted from %q", got)
+	}
+}
+
+// The pushes in a gap are never built, so the push after the gap covers their changes.
+func TestChangesAreCountedAcrossAGap(t *testing.T) {
+	p := &pushes{t, fsm.New()}
+	p.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	p.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
+	p.plan(p.push("a", "b"), pipeline.Job{Name: "web"})
+	w := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: p.push("c", "d")}})
+	if w.Commit.Before != "b" || !w.CheckRef {
+		t.Errorf("changes are counted from %q and CheckRef is %v, want b and true", w.Commit.Before, w.CheckRef)
 	}
 }

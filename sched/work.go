@@ -20,10 +20,11 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	b, _ := s.Build(ref.Job.Build)
 	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, Spec: j.Spec}
 	if j.Spec == nil {
-		w.Inputs, w.Commit.Before = b.Inputs, countedFrom(s, b.Commit)
+		w.Inputs, w.Commit.Before = b.Inputs, countedFrom(s, b)
+		w.CheckRef = b.RefState == fsm.RefUnchecked
 		return w
 	}
-	w.Scopes = s.CacheScopes(b.Commit)
+	w.Scopes = s.BuildCacheScopes(b)
 	w.Artifacts = artifacts(s, j)
 	if !b.Commit.Fork { // who wrote its file is anybody
 		w.Secrets, w.Registries = secrets(s, j), registries(s, j)

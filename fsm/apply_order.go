@@ -1,0 +1,145 @@
+package fsm
+
+// Push order. Build numbers give the order in which pushes arrived, which is not always the order in
+// which they happened. A push that continues the recorded chain of SHAs is the ref's new head. For any
+// other push, the plan job asks the remote, and the build runs only if its commit is the head there.
+// Among RefCurrent builds, a higher number therefore means a newer push.
+
+import "slices"
+
+func (tx *txn) pushesOf(c *Commit) pushHistory {
+	return pushesOf(tx.pushes.Root(), tx.builds.Get, c, tx.nextBuild)
+}
+
+// duplicateOf returns the existing build that makes c unnecessary, or nil.
+func (tx *txn) duplicateOf(c *AddBuild) *Build {
+	var sameKey *Build
+	if id, ok := tx.keys.Get([]byte(c.Key)); ok {
+		sameKey, _ = tx.builds.Get(id.key())
+	}
+	if sameKey == nil || tx.version < sinceOrder || !isPush(c.Key, &c.Commit) {
+		return sameKey
+	}
+	p := &c.Commit
+	history := tx.pushesOf(p)
+	if sameKey.Commit.host() == p.host() && !slices.Contains(history, sameKey) {
+		history = append(history, sameKey) // it is older than the recent ones
+	}
+	head := history.head()
+	history = slices.DeleteFunc(history, func(b *Build) bool {
+		// A request that only claimed the ref must not keep the real push from being built.
+		return !sameTarget(&b.Commit, p) || b.RefState == RefOff && !p.Unverified
+	})
+	for _, b := range history {
+		if p.Delivery != "" && b.Commit.Delivery == p.Delivery {
+			return b
+		}
+	}
+	for _, b := range history {
+		if repeats(c, b, head) {
+			tx.doubtHead(p)
+			return b
+		}
+	}
+	return nil
+}
+
+// repeats reports whether c is the push that created b. Both have the same target, and the delivery
+// IDs do not prove it. head is the build of the ref's head, or nil.
+func repeats(c *AddBuild, b, head *Build) bool {
+	p, old := &c.Commit, &b.Commit
+	newDelivery := p.Delivery != "" && old.Delivery != ""
+	switch {
+	case c.Missed: // the remote has just shown this commit as its head
+		return b == head || b.awaitsCheck()
+	case p.Reopened && p.Delivery != "":
+		return false
+	case b == head && b.Missed:
+		return true
+	case p.previous() == "" && p.Event == EventPullRequest && p.Delivery != "":
+		return b == head // the ref may have returned to this commit or base
+	case p.previous() == "" || b == head && old.previous() == "":
+		return true
+	case p.previous() != old.previous() && (!p.createsRef() || old.Previous != ""):
+		return false
+	case b == head && newDelivery:
+		// A ref that was deleted and pushed again is built. The check of an unchecked build may predate c.
+		return !p.createsRef() && b.RefState == RefCurrent
+	case b == head:
+		return true
+	}
+	return !newDelivery && (head == nil || head.Commit.SHA != p.previous())
+}
+
+// doubtHead makes the next push to c's ref ask the remote. c was taken for a duplicate, but it may
+// have ended a series of pushes that returned to the same commit and whose webhooks are still to come.
+func (tx *txn) doubtHead(c *Commit) {
+	key := nameKey(c.Repo, c.Ref)
+	if h, ok := tx.heads.Get(key); ok && c.previous() != "" && !h.Doubtful {
+		next := *h
+		next.Doubtful = true
+		tx.heads.Insert(key, &next)
+	}
+}
+
+// classify sets the RefState of a new build and decides when its forge gets the first status.
+func (tx *txn) classify(b *Build, c *AddBuild) {
+	if tx.version < sinceOrder {
+		return
+	}
+	p := &b.Commit
+	switch {
+	case c.RetryOf != 0:
+		b.RefState = tx.retryState(c)
+	case isPush(c.Key, p):
+		history := tx.pushesOf(p)
+		b.Missed, b.OutOfOrder = c.Missed, tx.outOfOrder(p, history)
+		b.Unreported = p.Forge != ""
+		if p.Unverified || b.OutOfOrder || history.unreliable() && p.previous() != "" {
+			b.RefState = RefUnchecked
+		}
+	case p.Unverified:
+		b.RefState = RefUnchecked
+	}
+}
+
+// outOfOrder reports whether the chain of SHAs fails to show that c is the newest push.
+func (tx *txn) outOfOrder(c *Commit, history pushHistory) bool {
+	head := history.head()
+	switch {
+	case head == nil:
+		return len(history) > 0 && c.previous() != ""
+	case c.previous() == "": // other pushes without a previous SHA keep their order of arrival
+		return c.Event == EventPullRequest && c.SHA != head.Commit.SHA
+	case c.previous() != head.Commit.SHA:
+		return true
+	}
+	if h, ok := tx.heads.Get(nameKey(c.Repo, c.Ref)); ok && h.Doubtful {
+		return true
+	}
+	return slices.ContainsFunc(history, func(b *Build) bool { // a rollback, or a late push that looks like one
+		return b.Commit.SHA == c.SHA || b.Commit.previous() == c.SHA
+	})
+}
+
+// unreliable reports whether webhooks of earlier pushes may still arrive. One of them could appear to
+// continue the chain.
+func (h pushHistory) unreliable() bool {
+	return slices.ContainsFunc(h, func(b *Build) bool { return b.OutOfOrder || b.Missed })
+}
+
+// retryState returns the RefState of a retry. It runs even if its commit is no longer the head.
+func (tx *txn) retryState(c *AddBuild) RefState {
+	old, known := tx.builds.Get(c.RetryOf.key())
+	switch head := tx.pushesOf(&c.Commit).head(); {
+	case c.Commit.Unverified && (!c.Failed || !known):
+		return RefUnchecked
+	case c.Commit.Unverified && (old.RefState == RefOff || old.RefState == RefUnchecked):
+		return old.RefState
+	case c.Commit.Bundle != "":
+		return RefCurrent
+	case head != nil && head.Commit.SHA != c.Commit.SHA, head == nil && known && old.RefState != RefCurrent:
+		return RefBehind
+	}
+	return RefCurrent
+}

@@ -1,0 +1,51 @@
+package fsm
+
+// concludePlan ends a plan job and adds the jobs of its pipeline, unless the build is superseded or
+// skipped.
+func (tx *txn) concludePlan(j *Job, o Outcome) {
+	if o.Ref != nil || o.Plan != nil {
+		tx.applyRefCheck(tx.buildOf(j), o.Ref)
+	}
+	b := tx.buildOf(j)
+	if b.RefState == RefSuperseded {
+		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseReplaced, Message: tx.whySuperseded(b)})
+		return
+	}
+	skip := tx.version >= sinceOrder && o.SkipMarker != "" && b.Commit.Event == EventPush && b.RetryOf == 0
+	if b.Unreported && !skip && !o.NoPipeline && !tx.mayBeLate(b) {
+		reported := *b
+		reported.Unreported = false
+		tx.putBuild(&reported)
+		tx.notifyForge(&reported)
+	}
+	if o.Plan != nil {
+		tx.takeText(tx.buildOf(j), o.Text)
+	}
+	switch {
+	case skip:
+		tx.endJob(j, Outcome{Status: Canceled, Cause: CauseSkipped, Message: "skipped: the commit message contains " + o.SkipMarker})
+	case o.Plan != nil:
+		tx.addJobs(tx.buildOf(j), o.Plan)
+		tx.endJob(j, o)
+		tx.enterGroups(j.ID.Build)
+	default:
+		tx.endJob(j, o)
+	}
+	if o.Plan != nil { // schedules build the head of the branch, even if its push was skipped
+		tx.takeSchedules(tx.buildOf(j), o.Plan)
+	}
+}
+
+// mayBeLate reports whether b was never checked and its commit has an earlier build on the same ref.
+// A status for b would then overwrite the verdict of that build.
+func (tx *txn) mayBeLate(b *Build) bool {
+	if b.RefState != RefUnchecked {
+		return false
+	}
+	for _, earlier := range tx.pushesOf(&b.Commit) {
+		if earlier.ID < b.ID && earlier.Commit.SHA == b.Commit.SHA {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,132 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// applyRefCheck sets the RefState of an unchecked build. check is nil if the remote did not respond.
+func (tx *txn) applyRefCheck(b *Build, check *RefCheck) {
+	if b.RefState != RefUnchecked {
+		return
+	}
+	state := tx.checkedState(b, check)
+	if !isPush(b.Key, &b.Commit) {
+		tx.setRefState(b, state)
+		return
+	}
+	if check != nil && (state == RefSuperseded || check.Head == b.Commit.SHA && !b.Commit.Unverified) {
+		tx.supersedeEarlier(b, check.Head)
+	}
+	if state == RefCurrent {
+		tx.confirmHead(b)
+		return
+	}
+	tx.setRefState(b, state)
+	if state == RefSuperseded && check.Head != "" {
+		tx.buildHead(b, check.Head)
+	}
+}
+
+func (tx *txn) setRefState(b *Build, state RefState) *Build {
+	next := *b
+	next.RefState = state
+	tx.putBuild(&next)
+	return &next
+}
+
+func (tx *txn) checkedState(b *Build, check *RefCheck) RefState {
+	c := &b.Commit
+	switch {
+	case check == nil && c.Unverified:
+		return RefOff
+	case check == nil || check.Head == c.SHA:
+		return RefCurrent
+	case !c.Unverified && check.Head == "" && c.Event == EventPullRequest: // the forge publishes no ref for it
+		return RefCurrent
+	case !c.Unverified:
+		return RefSuperseded
+	case !check.Contains:
+		return RefOff
+	}
+	late := b.OutOfOrder && slices.ContainsFunc(tx.pushesOf(c), func(earlier *Build) bool {
+		return earlier.ID < b.ID && earlier.Commit.SHA == check.Head
+	})
+	if late {
+		return RefSuperseded
+	}
+	return RefBehind
+}
+
+// awaitsCheck reports whether a build's plan job has yet to report the remote's answer.
+func (b *Build) awaitsCheck() bool { return b.RefState == RefUnchecked && !b.Status.Terminal() }
+
+// supersedeEarlier ends the wait of the pushes that arrived before b and are not head. The remote showed
+// head after they had arrived, so their own checks, which may be older, must not count.
+func (tx *txn) supersedeEarlier(b *Build, head string) {
+	for _, earlier := range tx.pushesOf(&b.Commit) {
+		if earlier.ID < b.ID && earlier.awaitsCheck() && !earlier.Commit.Unverified && earlier.Commit.SHA != head {
+			tx.setRefState(earlier, RefSuperseded)
+		}
+	}
+}
+
+// confirmHead makes an unchecked push current, unless that would only repeat the head's build.
+func (tx *txn) confirmHead(b *Build) {
+	if history := tx.pushesOf(&b.Commit); history.hasVerdictFor(b) {
+		tx.setRefState(b, RefSuperseded)
+		b = history.current()
+	} else {
+		b = tx.setRefState(b, RefCurrent)
+	}
+	if tx.pushesOf(&b.Commit).current() == b {
+		tx.noteHead(b, b.Missed)
+	}
+}
+
+// hasVerdictFor reports whether the newest current build has b's commit, and b's push was built before.
+func (h pushHistory) hasVerdictFor(b *Build) bool {
+	c, current := &b.Commit, h.current()
+	if current == nil || !sameTarget(c, &current.Commit) || c.Reopened {
+		return false
+	}
+	return b.Missed || current.Missed || !c.createsRef() && slices.ContainsFunc(h, func(other *Build) bool {
+		return other.RefState == RefCurrent && sameTarget(c, &other.Commit) && other.Commit.previous() == c.previous()
+	})
+}
+
+// buildHead makes sure that sha, which the remote has shown as the head of late's ref, gets a verdict.
+// Its webhook may be lost, or may have been taken for a duplicate.
+func (tx *txn) buildHead(late *Build, sha string) {
+	history := tx.pushesOf(&late.Commit)
+	at := slices.IndexFunc(history, func(b *Build) bool { return b.RefState == RefCurrent || b.awaitsCheck() })
+	c := late.Commit
+	c.SHA, c.Previous, c.Delivery, c.Reopened, c.Unverified, c.ReceivedAt = sha, "", "", false, false, time.Time{}
+	if c.Event != EventPullRequest {
+		c.Before, c.Message, c.Author = "", "", "" // the plan job reads the message and the author
+	}
+	if at >= 0 {
+		switch known := history[at]; {
+		case known.ID > late.ID: // it arrived later, and the check may be older than it
+			return
+		case known.Commit.SHA == sha && known.awaitsCheck():
+			tx.confirmHead(known)
+			return
+		case known.Commit.SHA == sha:
+			tx.noteHead(known, known.Missed)
+			return
+		case c.Event != EventPullRequest:
+			c.Before = known.Commit.SHA
+		}
+	}
+	// The check may be out of date, so the new build repeats it.
+	tx.insertBuild(&Build{Key: c.Key(), Commit: c, RefState: RefUnchecked, Missed: true, Unreported: c.Forge != ""}, nil)
+}
+
+func (tx *txn) whySuperseded(b *Build) string {
+	if current := tx.pushesOf(&b.Commit).current(); current != nil && current.Commit.SHA == b.Commit.SHA {
+		return fmt.Sprintf("superseded by build %d of the same commit", current.ID)
+	}
+	return "superseded by a later change of " + b.Commit.Ref
+}

@@ -1,0 +1,49 @@
+package fsm
+
+import (
+	"strings"
+	"testing"
+)
+
+// arrival reads the options of a script's push that concern order and trust:
+// [from=SHA] [id=DELIVERY] [forge=KIND] [pr=NUMBER base=BRANCH] [reopened=1] [claim=1]
+func arrival(c *Commit, opt lineOptions) {
+	c.Previous, c.Delivery, c.Forge = opt["from"], opt["id"], opt["forge"]
+	c.Reopened, c.Unverified = opt["reopened"] != "", opt["claim"] != ""
+	if number, ok := opt["pr"]; ok {
+		c.Event, c.Ref, c.Base = EventPullRequest, "refs/pull/"+number+"/head", opt["base"]
+	}
+}
+
+// planFindings reads what a plan job reports besides its jobs:
+// [head=SHA] [contains=1] [marker=TEXT] [nofile=1]. "head=" means that the ref does not exist.
+func planFindings(o *Outcome, opt lineOptions) {
+	if head, ok := opt["head"]; ok {
+		o.Ref = &RefCheck{Head: head, Contains: opt["contains"] != ""}
+	}
+	o.SkipMarker, o.NoPipeline = opt["marker"], opt["nofile"] != ""
+}
+
+func refState(b *Build) string {
+	if b.RefState == RefCurrent {
+		return ""
+	}
+	return " (" + string(b.RefState) + ")"
+}
+
+func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
+	for findings, want := range map[string]string{
+		"head=aaaa contains=1": "refs/heads/main",
+		"head=bbbb contains=1": "refs/heads/main",
+		"head=bbbb":            "bundle/refs/heads/main refs/heads/main",
+		"head=":                "bundle/refs/heads/main refs/heads/main",
+		"":                     "bundle/refs/heads/main refs/heads/main", // the remote did not respond
+	} {
+		w := &world{t: t, state: newest()}
+		w.block("node n1\npush acme/api aaaa event=manual claim=1\nassign 1.0 n1\nfinish 1.0 passed jobs=a " + findings)
+		b, _ := w.state.Build(1)
+		if got := strings.Join(w.state.BuildCacheScopes(b), " "); got != want {
+			t.Errorf("%q: got the scopes %q, want %q", findings, got, want)
+		}
+	}
+}

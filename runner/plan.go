@@ -1,19 +1,18 @@
 package runner
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
-
-// fileNames are where a repository keeps its file, the first that is there.
-func fileNames() []string { return []string{"narwhal.yml", ".narwhal.yml"} }
 
 const (
 	// maxPlan keeps a plan, in bytes, well inside one entry of the replicated log,
@@ -39,37 +38,51 @@ func (r *Runner) plan(a *attempt, words *words) (fsm.Outcome, error) {
 	r.mu.Unlock()
 	words.say("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
 	began := time.Now()
-	if err := r.cfg.Checkout.Ensure(a.prep, a.work.Commit); err != nil {
-		return errored(err, fsm.CauseCheckout), nil
+	fetchErr := r.cfg.Checkout.Ensure(a.prep, a.work.Commit)
+	// A late push is checked even if the remote has deleted its commit.
+	check, err := r.checkRef(a, words, fetchErr == nil)
+	if err = cmp.Or(fetchErr, err); err != nil {
+		o := errored(err, fsm.CauseCheckout)
+		o.Ref = check
+		return o, nil
 	}
 	words.say("commit is here after %d ms", time.Since(began).Milliseconds())
+	o := r.planFile(a, words)
+	o.Ref, o.SkipMarker = check, r.skipMarker(a)
+	return o, nil
+}
+
+// planFile reads the pipeline file of a fetched commit and returns the outcome of the plan job.
+func (r *Runner) planFile(a *attempt, words *words) fsm.Outcome {
 	name, data, err := r.readFile(a)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return errored(err, fsm.CauseConfig), nil
+		o := errored(err, fsm.CauseConfig)
+		o.NoPipeline = true
+		return o
 	case err != nil:
-		return errored(err, fsm.CauseCheckout), nil
+		return errored(err, fsm.CauseCheckout)
 	}
 	p, err := r.planOf(a, words, name, data)
 	switch {
 	case errors.Is(err, errChanged):
-		return errored(err, fsm.CauseCheckout), nil
+		return errored(err, fsm.CauseCheckout)
 	case err != nil:
-		return errored(err, fsm.CauseConfig), nil
+		return errored(err, fsm.CauseConfig)
 	}
 	o, err := planned(name, p)
 	if err != nil {
-		return errored(err, fsm.CauseConfig), nil
+		return errored(err, fsm.CauseConfig)
 	}
 	if a.work.Commit.Untold() {
 		message, author, err := r.cfg.Checkout.Describe(a.prep, a.work.Commit)
 		if err != nil {
-			return errored(err, fsm.CauseCheckout), nil
+			return errored(err, fsm.CauseCheckout)
 		}
 		o.Text = &fsm.CommitText{Message: message, Author: author}
 	}
 	words.say("%s: %d jobs", name, len(p.Jobs))
-	return o, nil
+	return o
 }
 
 // planned is the outcome that brings a plan.
@@ -137,12 +150,13 @@ func factsOf(a *attempt) pipeline.Facts {
 }
 
 func (r *Runner) readFile(a *attempt) (name string, data []byte, err error) {
-	names := fileNames()
+	names := pipeline.FileNames()
 	for _, name := range names {
 		data, err := r.cfg.Checkout.ReadFile(a.prep, a.work.Commit, name)
 		if err == nil || !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}
 	}
-	return "", nil, fmt.Errorf("commit %s has neither %s nor %s at its root: %w", a.work.Commit.SHA, names[0], names[1], fs.ErrNotExist)
+	return "", nil, fmt.Errorf("commit %s has no pipeline file (%s) at its root: %w",
+		a.work.Commit.SHA, strings.Join(names, ", "), fs.ErrNotExist)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +16,8 @@ import (
 	"github.com/codepr/narwhal/pipeline/sketch"
 )
 
-// FileNames are where a repository keeps its file, the first that is there.
-var FileNames = []string{"narwhal.yml", ".narwhal.yml"}
+// FileNames are the names that a repository's pipeline file may have. The first that exists is read.
+var FileNames = pipeline.FileNames()
 
 func lintCommand() *cobra.Command {
 	var asJSON bool
@@ -52,7 +53,8 @@ func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err
 			return name, data, err
 		}
 	}
-	return "", nil, fmt.Errorf("there is neither %s nor %s here: `narwhal init` writes one", FileNames[0], FileNames[1])
+	return "", nil, fmt.Errorf("no pipeline file (%s) in this directory; create one with `narwhal init`",
+		strings.Join(FileNames, ", "))
 }
 
 func ReadSome(path string, most int64) ([]byte, error) {

@@ -1,0 +1,86 @@
+package checkout
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// RefHead asks the remote for the commit that c.Ref points to. It returns "" if there is no such ref.
+func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit) (string, error) {
+	if err := checkRef(c.Ref); err != nil {
+		return "", err
+	}
+	r, err := parseRemote(c.CloneURL, s.cfg.Protocols)
+	if err != nil {
+		return "", err
+	}
+	args := []string{"ls-remote", "--quiet"}
+	switch { // only these options make the server send fewer refs
+	case c.Branch() != "":
+		args = append(args, "--heads")
+	case c.Tag() != "":
+		args = append(args, "--tags")
+	}
+	args = append(args, "--end-of-options", r.url, c.Ref, c.Ref+"^{}")
+	ctx, cancel := context.WithTimeout(ctx, headsWithin)
+	defer cancel()
+	out := &bounded{limit: maxHeadsBytes}
+	err = s.git.run(ctx, call{gitDir: s.git.home, remote: &r, stdout: out}, args...)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no response within %s: %w", headsWithin, ErrTransport)
+	}
+	if err != nil {
+		return "", fmt.Errorf("look up %s on %s: %w", c.Ref, scrub(c.CloneURL), err)
+	}
+	head := ""
+	for line := range strings.Lines(out.kept.String()) {
+		// The patterns also match longer names. The commit of an annotated tag follows the tag.
+		sha, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		if strings.TrimSuffix(name, "^{}") == c.Ref && checkSHA(sha) == nil {
+			head = sha
+		}
+	}
+	return head, nil
+}
+
+// IsAncestor reports whether c, which Ensure has fetched, is head or one of its ancestors. It fetches
+// head if necessary.
+func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bool, error) {
+	if c.SHA == head {
+		return true, nil
+	}
+	tip := c
+	tip.SHA = head
+	if err := s.Ensure(ctx, tip); err != nil {
+		return false, err
+	}
+	m, err := s.of(c)
+	if err != nil {
+		return false, err
+	}
+	var notReachable bytes.Buffer
+	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &notReachable}, "rev-list", "--max-count=1", c.SHA, "^"+head, "--")
+	if err != nil {
+		return false, fmt.Errorf("compare %s with %s: %w", short(c.SHA), c.Ref, locally(err))
+	}
+	return notReachable.Len() == 0, nil
+}
+
+// Message returns the full message of a commit that Ensure has fetched. The text is not sanitized.
+func (s *Mirrors) Message(ctx context.Context, c fsm.Commit) (string, error) {
+	m, err := s.of(c)
+	if err != nil {
+		return "", err
+	}
+	_, object, err := m.contents(ctx, c.SHA)
+	if err != nil {
+		return "", fmt.Errorf("read commit %s: %w", short(c.SHA), err)
+	}
+	_, message, _ := strings.Cut(string(object), "\n\n")
+	return message, nil
+}

@@ -1,0 +1,53 @@
+package checkout
+
+import (
+	"errors"
+	"testing"
+)
+
+func TestRefHead(t *testing.T) {
+	o := newOrigin(t)
+	first := o.commit("refs/heads/main", files{"a": "1"})
+	second := o.commit("refs/heads/x/refs/heads/main", files{"a": "2"}, first) // git's pattern matches it too
+	o.git("-c", "user.name=A", "-c", "user.email=a@b", "tag", "-a", "-m", "m", "v1", second)
+	o.git("update-ref", "refs/pull/1/head", second)
+	s := open(t)
+	for ref, want := range map[string]string{
+		"refs/heads/main": first, "refs/tags/v1": second, "refs/pull/1/head": second, "refs/heads/deleted": "",
+	} {
+		if got, err := s.RefHead(t.Context(), o.at(first, ref)); err != nil || got != want {
+			t.Errorf("%s: got %q, %v; want %q", ref, got, err, want)
+		}
+	}
+	missing := o.at(first, "refs/heads/main")
+	missing.CloneURL += "-missing"
+	if _, err := s.RefHead(t.Context(), missing); !errors.Is(err, ErrNotFound) {
+		t.Errorf("a repository that does not exist: got %v, want ErrNotFound", err)
+	}
+}
+
+func TestIsAncestorFetchesTheHead(t *testing.T) {
+	o := newOrigin(t)
+	base := o.commit("refs/heads/main", files{"a": "1"})
+	feature := o.commit("refs/heads/feature", files{"a": "2"}, base)
+	s := open(t)
+	ensure(t, s, o.at(feature, "refs/heads/main"))
+	head := o.commit("refs/heads/main", files{"a": "3"}, base)
+	for sha, want := range map[string]bool{base: true, feature: false, head: true} {
+		if got, err := s.IsAncestor(t.Context(), o.at(sha, "refs/heads/main"), head); err != nil || got != want {
+			t.Errorf("%s: got %v, %v; want %v", sha, got, err, want)
+		}
+	}
+}
+
+func TestMessageIncludesTheBody(t *testing.T) {
+	o := newOrigin(t)
+	base := o.commit("refs/heads/main", files{"a": "1"})
+	sha := o.git("commit-tree", "-p", base, "-m", "release", "-m", "[skip ci]", base+"^{tree}")
+	o.git("update-ref", "refs/heads/main", sha)
+	s, c := open(t), o.at(sha, "refs/heads/main")
+	ensure(t, s, c)
+	if got, err := s.Message(t.Context(), c); err != nil || got != "release\n\n[skip ci]\n" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

@@ -1,0 +1,65 @@
+package runner
+
+import (
+	"context"
+	"regexp"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// history is a Checkout that can answer questions about refs and commit messages. Without it, no ref
+// is verified and no push is skipped.
+type history interface {
+	// RefHead returns the commit that c.Ref points to on the remote, or "" if there is no such ref.
+	RefHead(ctx context.Context, c fsm.Commit) (string, error)
+	// IsAncestor reports whether c is head or one of its ancestors.
+	IsAncestor(ctx context.Context, c fsm.Commit, head string) (bool, error)
+	// Message returns the commit's full message.
+	Message(ctx context.Context, c fsm.Commit) (string, error)
+}
+
+// checkRef asks the remote about the build's ref, if the leader has requested that. fetched says
+// whether the commit is in the mirror. If the remote does not respond, an unverified commit is built
+// without the ref's trust, but a push returns an error: it may be older than one that has run.
+func (r *Runner) checkRef(a *attempt, words *words, fetched bool) (*fsm.RefCheck, error) {
+	c := a.work.Commit
+	git, ok := r.cfg.Checkout.(history)
+	if !ok || !a.work.CheckRef || c.Unverified && !fetched {
+		return nil, nil //nolint:nilnil // there is nothing to check
+	}
+	head, err := git.RefHead(a.prep, c)
+	check := &fsm.RefCheck{Head: head}
+	if err == nil && c.Unverified && head != "" {
+		check.Contains, err = git.IsAncestor(a.prep, c, head)
+	}
+	switch {
+	case err != nil && (!c.Unverified || a.prep.Err() != nil):
+		return nil, err
+	case err != nil:
+		words.say("could not verify that the commit is on %s, so it does not write that ref's cache or badge: %v", c.Ref, err)
+		return nil, nil //nolint:nilnil // the state machine treats it as not on the ref
+	case c.Unverified && !check.Contains:
+		words.say("the commit is not on %s, so it does not write that ref's cache or badge", c.Ref)
+	case head != "" && head != c.SHA:
+		words.say("%s points to %s on the remote", c.Ref, head)
+	}
+	return check, nil
+}
+
+// skipMarkers matches the ways in which a commit message asks CI systems to skip a push.
+var skipMarkers = regexp.MustCompile(
+	`(?im)\[(?:skip[ _-](?:ci|narwhal)|(?:ci|narwhal)[ _-]skip|no[ _-]ci)\]|\*\*\*NO_CI\*\*\*|^skip-checks: ?true\b`)
+
+// skipMarker returns the skip marker in the message of a push to a branch, or "".
+func (r *Runner) skipMarker(a *attempt) string {
+	c := a.work.Commit
+	git, ok := r.cfg.Checkout.(history)
+	if !ok || c.Event != fsm.EventPush || c.Bundle != "" {
+		return ""
+	}
+	message, err := git.Message(a.prep, c)
+	if err != nil { // for example, it is too large to read
+		message = c.Message
+	}
+	return skipMarkers.FindString(message)
+}

@@ -1,0 +1,101 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/codepr/narwhal/checkout"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+)
+
+var _ history = (*checkout.Mirrors)(nil)
+
+// fakeRemote is a repository whose ref points to head.
+type fakeRemote struct {
+	*files
+	head     string
+	contains bool
+	err      error
+	message  string
+}
+
+func (f *fakeRemote) RefHead(context.Context, fsm.Commit) (string, error) { return f.head, f.err }
+
+func (f *fakeRemote) IsAncestor(context.Context, fsm.Commit, string) (bool, error) {
+	return f.contains, nil
+}
+
+func (f *fakeRemote) Message(context.Context, fsm.Commit) (string, error) { return f.message, nil }
+
+// planWith runs a plan job against a remote and returns its outcome.
+func planWith(t *testing.T, remote fakeRemote, work link.Work) fsm.Outcome {
+	t.Helper()
+	n := newNode(t)
+	if remote.files == nil {
+		remote.files = &files{content: map[string]string{"narwhal.yaml": "steps: [{command: make}]"}}
+	}
+	n.adjust = func(c *Config) { c.Checkout = &remote }
+	n.start()
+	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1, Token: fsm.Token{Index: 3}}
+	work.Kind, work.Name = fsm.KindPlan, fsm.PlanName
+	n.leader.want(link.Assignment{Ref: ref, Work: &work})
+	return n.leader.awaitOutcome(t, ref)
+}
+
+func TestPlanChecksTheRef(t *testing.T) {
+	down := errors.New("connection refused")
+	gone := &files{ensure: func(context.Context) error { return errors.New("no such commit") }}
+	claim := commit()
+	claim.Unverified = true
+	push, request := link.Work{Commit: commit(), CheckRef: true}, link.Work{Commit: claim, CheckRef: true}
+	for name, c := range map[string]struct {
+		remote fakeRemote
+		work   link.Work
+		status fsm.Status
+		check  *fsm.RefCheck
+	}{
+		"push in order":            {fakeRemote{err: down}, link.Work{Commit: commit()}, fsm.Passed, nil},
+		"push after a gap":         {fakeRemote{head: "b"}, push, fsm.Passed, &fsm.RefCheck{Head: "b"}},
+		"push, remote is down":     {fakeRemote{err: down}, push, fsm.Errored, nil},
+		"push of a deleted commit": {fakeRemote{files: gone, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"push without a file":      {fakeRemote{files: &files{}, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"request on the ref":       {fakeRemote{head: "b", contains: true}, request, fsm.Passed, &fsm.RefCheck{Head: "b", Contains: true}},
+		"request off the ref":      {fakeRemote{head: "b"}, request, fsm.Passed, &fsm.RefCheck{Head: "b"}},
+		"request, remote is down":  {fakeRemote{err: down}, request, fsm.Passed, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := planWith(t, c.remote, c.work)
+			if o.Status != c.status || !reflect.DeepEqual(o.Ref, c.check) {
+				t.Errorf("got %s with %+v, want %s with %+v", o.Status, o.Ref, c.status, c.check)
+			}
+			if want := name == "push without a file"; o.NoPipeline != want {
+				t.Errorf("NoPipeline is %v, want %v", o.NoPipeline, want)
+			}
+		})
+	}
+}
+
+func TestSkipMarkers(t *testing.T) {
+	for message, want := range map[string]string{
+		"bump [skip ci]": "[skip ci]", "[CI SKIP] bump": "[CI SKIP]", "bump\n\n[no ci]\n": "[no ci]",
+		"bump [skip-ci]": "[skip-ci]", "bump [skip narwhal]": "[skip narwhal]", "bump ***NO_CI***": "***NO_CI***",
+		"bump\n\n\nskip-checks: true\n": "skip-checks: true",
+		"do not skip ci":                "", "[skip actions]": "", "explain skip-checks: true": "", "[skip cider]": "",
+	} {
+		if got := skipMarkers.FindString(message); got != want {
+			t.Errorf("%q: got %q, want %q", message, got, want)
+		}
+	}
+	for event, want := range map[fsm.Event]string{
+		fsm.EventPush: "[skip ci]", fsm.EventTag: "", fsm.EventPullRequest: "", fsm.EventManual: "", fsm.EventSchedule: "",
+	} {
+		c := commit()
+		c.Event = event
+		if o := planWith(t, fakeRemote{message: "bump\n\n[skip ci]"}, link.Work{Commit: c}); o.SkipMarker != want {
+			t.Errorf("%s: got the marker %q, want %q", event, o.SkipMarker, want)
+		}
+	}
+}

@@ -15,9 +15,14 @@ func (r *nodeRunner) run(a *nodeAttempt) {
 	a.preparing = true
 	if a.work.Kind == fsm.KindPlan {
 		r.report(link.Report{Ref: a.ref, Started: true})
+		check := w.remote.checkRef(&a.work)
 		r.m.after(w.between(10*time.Millisecond, 900*time.Millisecond), func() {
 			a.preparing = false
-			r.finish(a, w.planOutcome(a.work.Commit))
+			o := w.planOutcome(a.work.Commit)
+			if o.Cause != fsm.CauseCheckout {
+				o.Ref = check
+			}
+			r.finish(a, o)
 		})
 		return
 	}

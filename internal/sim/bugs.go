@@ -21,6 +21,11 @@ type Bugs struct {
 	ReadBeforeBarrier bool // a new leader answers before it has applied what came before
 	NeverStepsDown    bool // a deposed leader goes on for tens of seconds
 
+	// Of push order.
+	OrderedByArrival    bool // the previous SHA of a push is ignored
+	RemoteNotAsked      bool // a push after a gap is taken for the head
+	RollbackIsDuplicate bool // a commit that has a build on the ref is not built again
+
 	// Of Apply and snapshots.
 	NoFence            bool // a result counts for the current attempt, whichever it is of
 	CapacityLeaks      bool // what an ended attempt had reserved is not all given back
@@ -84,6 +89,12 @@ func (b *Bugs) rewrite(v *voter, index uint64, commands []fsm.Command) []fsm.Com
 		switch {
 		case c.AddBuild != nil && b.NoDedupe:
 			c.AddBuild.Key = fmt.Sprintf("%s at %d", c.AddBuild.Key, index)
+		case c.AddBuild != nil && b.OrderedByArrival:
+			c.AddBuild.Commit.Previous = ""
+		case c.AddBuild != nil && b.RollbackIsDuplicate:
+			if old, ok := v.state.BuildByKey(c.AddBuild.Key); ok {
+				c.AddBuild.Commit = old.Commit
+			}
 		case c.FireSchedule != nil && b.SchedulesRepeat:
 			*c = fireUnnoticed(v, index, c)
 		case c.CancelBuild != nil && b.CommandSkipped && v.m.id == "n2":
@@ -101,6 +112,9 @@ func (b *Bugs) rewriteFinish(v *voter, f *fsm.FinishAttempt, out []fsm.Command) 
 		return out
 	}
 	a, _ := j.Current()
+	if build, _ := v.state.Build(j.ID.Build); b.RemoteNotAsked && f.Outcome.Ref != nil {
+		f.Outcome.Ref.Head = build.Commit.SHA
+	}
 	if b.NoFence {
 		f.Ref = j.Ref(a)
 	}

@@ -129,6 +129,8 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 		if c.clocked[b.Commit.Repo]++; c.clocked[b.Commit.Repo] > len(dues()) {
 			c.w.fail("index %d: the clock has started %d builds of %s, and it came due %d times", index, c.clocked[b.Commit.Repo], b.Commit.Repo, len(dues()))
 		}
+	case b.Commit.Repo == remoteRepo && (old == nil || old.Jobs != b.Jobs):
+		c.w.remote.checkOrder()
 	case old == nil && b.RetryOf == 0:
 		if was, ok := c.bySHA[b.Commit.SHA]; ok {
 			c.w.fail("index %d: commit %s is built twice, as %d and %d", index, b.Commit.SHA, was, b.ID)

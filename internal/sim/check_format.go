@@ -17,6 +17,7 @@ const (
 	schedulesSince = 3 // a schedule counts from the leader's clock, not from the state's
 	restsSince     = 4 // a build that only waits for people has no place in a group
 	replacesSince  = 5 // a build ends only what has no more to do, and a job only once it may run
+	orderSince     = 6 // pushes are ordered by their SHAs
 )
 
 // groups counts who is in the concurrency groups.
@@ -179,7 +180,8 @@ func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.
 		if r := commands[i].RaiseVersion; r != nil {
 			version = max(version, r.Version)
 		}
-		if a := commands[i].AddBuild; a != nil && a.Commit.Event == fsm.EventPush && !results[i].Known && a.RetryOf == 0 && version >= headsSince {
+		if a := commands[i].AddBuild; a != nil && a.Commit.Repo != remoteRepo &&
+			a.Commit.Event == fsm.EventPush && !results[i].Known && a.RetryOf == 0 && version >= headsSince {
 			c.heads[a.Commit.Repo] = a.Commit.SHA
 		}
 	}

@@ -4,6 +4,7 @@
 //
 // It owns a model of what is around the pure parts: raft as one committed log
 // with followers that lag and leaders that have not noticed that they are none,
+// a branch whose webhooks are reordered and repeated (remote.go),
 // RabbitMQ as a queue that gives again what was not acknowledged, streams that
 // delay, stall and break, a runner with a durable ledger and containers that
 // outlive its process. The parts under test are the real ones: fsm (Apply, the

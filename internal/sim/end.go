@@ -12,7 +12,7 @@ import (
 // atRest reports whether nothing is left to do: after the last fault every run
 // must come to this.
 func (w *world) atRest() bool {
-	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
+	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.remote.pending > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
 		return false
 	}
 	for _, m := range w.members {
@@ -50,6 +50,7 @@ func (c *check) end() {
 			c.w.fail("build %d was canceled, and is %s", b.ID, b.Status)
 		}
 	}
+	c.w.remote.checkHead()
 	for _, m := range c.w.members {
 		c.endMember(m)
 	}

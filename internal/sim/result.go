@@ -24,6 +24,8 @@ type Result struct {
 	Fired       int           // builds that the clock started
 	Parted      int           // sets of attempts that took more than one message
 	Rested      int           // builds that waited for nothing but people
+	Rollbacks   int           // pushes that returned a branch to an earlier commit
+	Superseded  int           // late pushes after the build of the branch's head
 	Took        time.Duration // virtual
 }
 
@@ -48,5 +50,7 @@ func (r *Result) add(o Result) {
 	r.Fired += o.Fired
 	r.Parted += o.Parted
 	r.Rested += o.Rested
+	r.Rollbacks += o.Rollbacks
+	r.Superseded += o.Superseded
 	r.Took += o.Took
 }

@@ -41,7 +41,7 @@ func TestSeeds(t *testing.T) {
 	for what, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.Sooner, "awaited": sum.Awaited, "requeued": sum.Requeued,
 		"stale": sum.Stale, "expired": sum.Expired, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
-		"sets in parts": sum.Parted, "at rest": sum.Rested} {
+		"sets in parts": sum.Parted, "at rest": sum.Rested, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {
 			t.Errorf("not one run has seen %s: the simulation does not go there", what)
 		}

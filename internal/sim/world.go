@@ -81,6 +81,7 @@ type world struct {
 	raft     raft
 	clients  clients
 	broker   broker
+	remote   remote
 	check    check
 	result   Result
 	failure  *Failure
@@ -136,6 +137,9 @@ func Run(opt Options) (Result, error) {
 	w.chooseVersion()
 	w.found()
 	w.clients.begin(w)
+	if w.remote.w = w; !opt.Calm && opt.Seed%3 == 0 {
+		w.after(w.between(0, opt.Faults/2), w.remote.begin)
+	}
 	w.after(time.Second, w.check.tick)
 	if !opt.Calm {
 		w.after(w.between(time.Second, 3*time.Second), w.fault)

@@ -80,25 +80,13 @@ func (d *Docker) startBeside(ctx context.Context, s *setting, parts []part) erro
 				err = d.api.ContainerStart(ctx, id, container.StartOptions{})
 			}
 			if err != nil {
-				return &besideError{p, err}
+				return fmt.Errorf("%s of image %s: %w", p, p.image, err)
 			}
 			return nil
 		})
 	}
 	return group.Wait()
 }
-
-// besideError is of a container that isn't the job's own.
-type besideError struct {
-	part part
-	err  error
-}
-
-func (e *besideError) Error() string {
-	return fmt.Sprintf("%s of image %s: %v", e.part, e.part.image, e.err)
-}
-
-func (e *besideError) Unwrap() error { return e.err }
 
 func (p part) String() string {
 	if p.role == roleService {

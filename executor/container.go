@@ -59,6 +59,10 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	config.Healthcheck = s.engine.probing(config.Healthcheck)
 	host := d.hostConfig(s)
 	host.Mounts = p.mounts
+	if p.role == roleWarm {
+		// The size cannot be changed later, so it must suit any job.
+		host.ShmSize = max(host.ShmSize, s.engine.Memory)
+	}
 	if p.joins != "" {
 		host.NetworkMode = container.NetworkMode("container:" + p.joins)
 	}
@@ -67,6 +71,9 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 			host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeVolume, Target: path,
 				VolumeOptions: &mount.VolumeOptions{Labels: labels(s.t, roleVolume, "")}})
 		}
+	}
+	if s.engine.SELinux && p.role != roleService {
+		labelForSELinux(host, s.t)
 	}
 	var nets *network.NetworkingConfig
 	if len(p.aliases) > 0 {
@@ -158,7 +165,11 @@ func (d *Docker) hostConfig(s *setting) *container.HostConfig {
 		NetworkMode: container.NetworkMode(s.network),
 		// Output goes to the attempt's log. What the engine keeps is only what the
 		// supervisor says when it can't even do that, and the end of what services say.
-		LogConfig:   container.LogConfig{Type: "json-file", Config: map[string]string{"max-size": "64k", "max-file": "1"}},
+		// The engine adds the log-opts of daemon.json, and rejects compression with one file.
+		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{
+			"max-size": "64k", "max-file": "1", "compress": "false",
+		}},
+		ShmSize:     shmSize(memory),
 		Init:        &noInit,
 		CapDrop:     []string{"ALL"},
 		CapAdd:      capabilities,
@@ -181,6 +192,10 @@ func (d *Docker) hostConfig(s *setting) *container.HostConfig {
 	}
 	return host
 }
+
+// shmSize returns the size of /dev/shm for a memory limit: all of it, and at least Docker's
+// default. The size reserves nothing; pages in use count toward the memory limit.
+func shmSize(memory int64) int64 { return max(memory, 64<<20) }
 
 func memoryLimit(t Task) int64 { return max(t.Work.Spec.Resources.Memory, minMemory) }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
+
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -30,6 +32,14 @@ func TestLimitsThatTheEngineHas(t *testing.T) {
 		}
 		if limited := host.NanoCPUs == 1e9; limited != can {
 			t.Errorf("an engine that can (%t) is told %d nano-CPUs", can, host.NanoCPUs)
+		}
+	}
+}
+
+func TestInstalledBinaryKeepsItsSELinuxLabel(t *testing.T) {
+	for binary, want := range map[string]bool{"/usr/local/bin/narwhal": false, "/home/ann/go/bin/narwhal": true} {
+		if got := needsLabel(mount.Mount{Type: mount.TypeBind, Source: binary, Target: binaryIn}); got != want {
+			t.Errorf("%s: relabelled %t, want %t", binary, got, want)
 		}
 	}
 }

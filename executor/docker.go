@@ -46,6 +46,9 @@ type DockerConfig struct {
 	// SignIn is what people run, with a registry's host behind it, to give its credentials;
 	// empty tells nobody.
 	SignIn string
+	// Standalone is set if there is no other node. An image that is missing under PullNever is
+	// then a permanent error.
+	Standalone bool
 	// SecretDir is a folder in memory where versions of narwhal before this one left
 	// secrets: /run or /dev/shm where it is empty. It is only tidied.
 	SecretDir string
@@ -196,6 +199,9 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if failed != nil {
 		return ended{*failed}, nil
 	}
+	if isRefusal(err) {
+		return ended{refusalOutcome(err)}, nil
+	}
 	var r Run
 	if err == nil {
 		r, err = d.assemble(ctx, t, images)
@@ -265,9 +271,6 @@ func (d *Docker) begin(ctx context.Context, s *setting, id string) (Run, error) 
 	}
 	if err == nil {
 		err = d.api.ContainerStart(ctx, id, container.StartOptions{})
-		if err != nil {
-			err = &startError{err}
-		}
 	}
 	if err == nil {
 		err = d.startBeside(ctx, s, d.satelliteParts(s, id))
@@ -281,27 +284,13 @@ func (d *Docker) begin(ctx context.Context, s *setting, id string) (Run, error) 
 	return &dockerRun{d: d, t: t, id: id}, nil
 }
 
-// startError is the engine's word on a container that it has made.
-type startError struct{ error }
-
-func (e *startError) Unwrap() error { return e.error }
-
-// notStarted removes what there is, and tells a container that can't be started
-// from an engine that can't be asked.
+// notStarted removes the attempt's containers and network. It returns an outcome if the engine
+// refused a request, and an error if the engine or the machine failed.
 func (d *Docker) notStarted(ctx context.Context, t Task, err error) (Run, error) {
 	cleanup, cancel := context.WithTimeout(d.afterwards(ctx), time.Minute)
 	defer cancel()
-	if removed := d.discard(cleanup, t); removed != nil || client.IsErrConnectionFailed(err) || ctx.Err() != nil {
+	if removed := d.discard(cleanup, t); removed != nil || ctx.Err() != nil || !isRefusal(err) {
 		return nil, errors.Join(err, removed)
 	}
-	_, job := errors.AsType[*startError](err)
-	_, beside := errors.AsType[*besideError](err)
-	if !job && !beside {
-		return nil, err
-	}
-	cause := fsm.CauseNodeLost // another engine may do it
-	if errdefs.IsInvalidArgument(err) {
-		cause = fsm.CauseConfig // a program that the image doesn't have, and the like
-	}
-	return ended{fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: "the container could not be started: " + err.Error()}}, nil
+	return ended{refusalOutcome(err)}, nil
 }

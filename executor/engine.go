@@ -29,6 +29,7 @@ type Engine struct {
 	// either it is, short of what capabilities and seccomp take from it.
 	Rootless, UserNS bool
 	Seccomp          bool // the default filter of system calls is on
+	SELinux          bool // the engine confines containers with SELinux labels
 	// CPULimit says that a container's share of the processors can be limited: a rootless engine
 	// has the controller for it only where systemd leaves it to users.
 	CPULimit bool
@@ -93,6 +94,7 @@ func ask(ctx context.Context, api *client.Client) (Engine, error) {
 	for _, option := range info.SecurityOptions {
 		e.Rootless = e.Rootless || option == "name=rootless"
 		e.UserNS = e.UserNS || option == "name=userns"
+		e.SELinux = e.SELinux || option == "name=selinux"
 		e.Seccomp = e.Seccomp || strings.HasPrefix(option, "name=seccomp") && !strings.Contains(option, "unconfined")
 	}
 	return e, nil

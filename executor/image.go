@@ -138,8 +138,9 @@ func (d *Docker) image(ctx context.Context, t Task, name string, hold *holding) 
 		return found, nil, nil
 	}
 	if d.cfg.PullPolicy == PullNever {
-		return picture{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Message: fmt.Sprintf(
-			"image %s is not on this node, or not for this job, and the node's policy is to pull none", name)}, nil
+		return picture{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
+			Message: fmt.Sprintf(
+				"image %s is not on this node, or not for this job, and the node's policy is to pull none", name)}, nil
 	}
 	if given {
 		if err := d.intents.begin(name, found.id); err != nil {
@@ -205,6 +206,7 @@ func (d *Docker) fetch(ctx context.Context, t Task, name string, creds Credentia
 	}
 	if err != nil {
 		o := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Message: fmt.Sprintf("pull image %s: %v", name, err)}
+		o.Permanent = isPermanentPullError(err)
 		switch {
 		case errdefs.IsInvalidArgument(err):
 			o.Cause = fsm.CauseConfig
@@ -220,9 +222,7 @@ func (d *Docker) fetch(ctx context.Context, t Task, name string, creds Credentia
 // wantsCredentials reports whether a registry doesn't know who asks. The engine hands on
 // its words only.
 func wantsCredentials(err error) bool {
-	said := strings.ToLower(err.Error())
-	return slices.ContainsFunc([]string{"unauthorized", "denied", "no basic auth credentials", "authentication required"},
-		func(words string) bool { return strings.Contains(said, words) })
+	return mentions(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
 }
 
 // refused is the outcome where the engine says that the name can't be one.

@@ -204,7 +204,7 @@ func (d *Docker) shape(s *setting) string {
 	t := s.t
 	t.Secrets = nil
 	p, host := d.job(t), d.hostConfig(s)
-	host.Resources = container.Resources{}
+	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm suits any job
 	for _, m := range p.mounts {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
 		host.Mounts = append(host.Mounts, m)

@@ -53,6 +53,10 @@ func (d *Docker) handOver(ctx context.Context, s *setting, w *slot) error {
 	if hasBeside(s.t) || d.shape(s) != w.shape {
 		return errors.New("it is not as this job's would be")
 	}
+	if s.engine.SELinux && len(s.t.Restore) > 0 {
+		// Archives are hard links into the blob store, and the engine labels files only at the start.
+		return errors.New("the archives to restore have no SELinux label for it")
+	}
 	now, err := mounted(s.t)
 	if err != nil {
 		return err

@@ -208,6 +208,9 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 
 // tryAgain queues a job whose attempt has ended once more, where it may.
 func (tx *txn) tryAgain(j *Job, o *Outcome) bool {
+	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.Nodes()) {
+		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
+	}
 	wait, again := retry(j, o, tx.version)
 	if !again || o.Status == Passed || j.CanceledBy != "" {
 		return false

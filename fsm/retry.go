@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 
 const (
 	maxNodeLosses = 2 // a job that has lost so many nodes is quarantined
-	maxRetries    = 2 // of image_pull and checkout each, where the file says nothing
+	maxRetries    = 2 // of image_pull, checkout and engine each, where the file says nothing
 
 	firstBackoff = 5 * time.Second // and four times as long before the second retry
 	mostBackoff  = 10 * time.Minute
@@ -30,14 +31,27 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
 	switch {
 	case o.Cause == CauseRejected: // the answer would be asked for again
 		return 0, false
-	case asked:
+	case asked && o.Cause != CauseEngine: // a file has no retry class for engine errors
 		return retryAsAsked(j, o, version)
-	case o.Cause == CauseImagePull || o.Cause == CauseCheckout:
+	case o.Permanent:
+		return 0, false
+	case o.Cause == CauseImagePull || o.Cause == CauseCheckout || o.Cause == CauseEngine && version >= 6:
 		n := j.ended(o.Cause)
 		return defaultBackoff(n), n <= maxRetries
 	default:
 		return 0, false
 	}
+}
+
+// hasUntriedNode reports whether a Docker node on which the job had no attempt could run it.
+func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
+	for n := range nodes {
+		tried := slices.ContainsFunc(j.Attempts, func(a Attempt) bool { return a.Node == n.ID })
+		if !tried && !n.Drained && n.Executor == "docker" && j.Spec != nil && n.Matches(j.Spec.Labels) {
+			return true
+		}
+	}
+	return false
 }
 
 // speaksOf reports whether a file's retry has a say on a cause. On the

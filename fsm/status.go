@@ -28,7 +28,7 @@ func (s Status) Placed() bool { return s == Assigned || s == Running }
 // Cause says why a job or attempt did not pass.
 type Cause string
 
-// The causes. ImagePull, Checkout and NodeLost are the infrastructure's and are
+// The causes. ImagePull, Checkout, Engine and NodeLost are the infrastructure's and are
 // retried; the others are the user's and are retried only where the file says so.
 const (
 	CauseFailure   Cause = "failure"    // a step exited with another status than 0
@@ -36,6 +36,7 @@ const (
 	CauseOOM       Cause = "oom"        // it used more memory than its limit
 	CauseImagePull Cause = "image_pull" // the image could not be had
 	CauseCheckout  Cause = "checkout"   // the commit could not be fetched
+	CauseEngine    Cause = "engine"     // the container engine refused to create or start a container
 	CauseNodeLost  Cause = "node_lost"  // the node went away with it
 	CauseCanceled  Cause = "canceled"   // a person stopped it
 	CauseConfig    Cause = "config"     // narwhal.yml is missing or wrong

@@ -41,6 +41,7 @@ func newTurns() *Turns {
 	}{
 		{fsm.Passed, ""}, {fsm.Failed, fsm.CauseFailure}, {fsm.Failed, fsm.CauseTimeout}, {fsm.Failed, fsm.CauseOOM}, {fsm.Canceled, fsm.CauseCanceled},
 		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored, fsm.CauseNodeLost}, {fsm.Errored, fsm.CauseConfig},
+		{fsm.Errored, fsm.CauseEngine},
 	} {
 		// Prometheus sees no increase in a series that begins with its first count.
 		t.jobs.WithLabelValues(string(end.status), string(end.cause))

@@ -224,7 +224,7 @@ func (h *host) score(j *fsm.Job, images []string) float64 {
 // ownFault reports whether an attempt that ended so may do better on another node: this one
 // was lost, or its disk or its network would not have the commit or the image.
 func ownFault(c fsm.Cause) bool {
-	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull
+	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
 }
 
 func share(used, all int64) float64 {

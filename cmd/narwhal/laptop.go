@@ -147,6 +147,7 @@ func (l *laptop) assemble() error {
 	cfg := nodeConfig{
 		dataDir: l.dir, name: "here", executor: l.o.executor, defaultImage: l.o.image, pull: l.o.pull, signIn: "docker login", grace: 10 * time.Second,
 		logBytes: 1 << 30, suspect: link.DefaultSuspect, lost: link.DefaultLost, protocols: []string{"https", "ssh"},
+		standalone: true,
 	}
 	store, err := blob.Open(blob.Config{Dir: filepath.Join(l.dir, "blobs"), Limit: maxBlob}, l.log)
 	if err != nil {

@@ -42,6 +42,7 @@ type nodeConfig struct {
 	warm         int // containers made ahead for an image
 	pull         string
 	signIn       string // no flag: the command that gives a registry's credentials
+	standalone   bool   // no flag: set by `narwhal run`, which has no other node
 	jobNetworks  string
 	jobProcesses int64
 	jobFirewall  bool

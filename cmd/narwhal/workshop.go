@@ -173,6 +173,7 @@ func newExecutor(cfg nodeConfig, id cluster.Identity, capacity pipeline.Resource
 		Binary: binary, Cluster: id.ClusterID, Node: node, Dir: cfg.dataDir, Grace: cfg.grace, LogLimit: cfg.logBytes,
 		PullPolicy: executor.PullPolicy(cfg.pull), SignIn: cmp.Or(cfg.signIn, "narwhal registry set"), ServicePool: cfg.servicePool, Pids: cfg.jobProcesses,
 		Warm: cfg.warm, WarmDir: filepath.Join(cfg.dataDir, "warm"), Offer: capacity, Tracer: calls,
+		Standalone: cfg.standalone,
 	}, log)
 }
 

@@ -1,0 +1,58 @@
+package executor
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+)
+
+// labelForSELinux lets a container that SELinux confines use its bind mounts.
+//
+// Only the Binds form of a mount can ask the engine to relabel the source. The label is the
+// shared one (z), because several containers mount the workspace, the mirror and the lease.
+func labelForSELinux(host *container.HostConfig, t Task) {
+	var unlabelled []mount.Mount
+	for _, m := range host.Mounts {
+		if !needsLabel(m) {
+			unlabelled = append(unlabelled, m)
+			continue
+		}
+		options := "z"
+		if m.ReadOnly {
+			options = "ro,z"
+		}
+		host.Binds = append(host.Binds, m.Source+":"+m.Target+":"+options)
+	}
+	host.Mounts = unlabelled
+	if len(satellites(t)) > 0 {
+		// The supervisor can connect to a satellite's socket only if both have the same level.
+		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))
+	}
+}
+
+// systemDirs hold programs that containers may already execute. With a container's label,
+// systemd could no longer start narwhal from there.
+var systemDirs = []string{"/usr/", "/bin/", "/sbin/", "/opt/"}
+
+func needsLabel(m mount.Mount) bool {
+	if m.Type != mount.TypeBind || strings.Contains(m.Source, ":") { // Binds cannot express a colon
+		return false
+	}
+	installed := slices.ContainsFunc(systemDirs, func(dir string) bool { return strings.HasPrefix(m.Source, dir) })
+	return m.Target != binaryIn || !installed
+}
+
+// selinuxLevel derives an MCS level with two distinct categories from the attempt.
+func selinuxLevel(t Task) string {
+	const categories = 1024
+	hash := fnv.New32a()
+	fmt.Fprint(hash, t.Node, refName(t.Ref))
+	sum := hash.Sum32()
+	first := sum % categories
+	second := (first + 1 + sum/categories%(categories-1)) % categories
+	return fmt.Sprintf("s0:c%d,c%d", min(first, second), max(first, second))
+}

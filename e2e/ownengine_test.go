@@ -85,6 +85,7 @@ jobs:
     steps:
       - command: |
           id -u; cat given/file; echo "root is $(awk '{print $2}' /proc/self/uid_map)"
+          stat -c 'owner %u, mode %a' given/file
           mkdir -p dist kept; echo program > dist/app; echo kept > kept/file; echo changed > given/file; chown 5:5 dist/app
   use:
     needs: [make]
@@ -94,7 +95,7 @@ jobs:
 	made := trigger(t, c, r, sha)
 	b := ended(t, c, made.ID)
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, job(t, b, "make").ID, "0", "checked out", "root is 231072")
+	says(t, c, job(t, b, "make").ID, "0", "checked out", "root is 231072", "owner 0, mode 644")
 	says(t, c, job(t, b, "use").ID, "program")
 }
 

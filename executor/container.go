@@ -56,6 +56,10 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	config.Image = p.image
 	var name string
 	name, config.Labels = d.identity(s.t, p)
+	if image := s.images[p.image]; !image.root() && (p.role == roleJob || p.role == roleWarm) {
+		// The supervisor needs root to take over the checkout. It then switches to the image's user.
+		config.User, config.Labels[labelUser] = "0:0", image.user
+	}
 	config.Healthcheck = s.engine.probing(config.Healthcheck)
 	host := d.hostConfig(s)
 	host.Mounts = p.mounts

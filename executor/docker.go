@@ -223,10 +223,10 @@ func (d *Docker) assemble(ctx context.Context, t Task, images map[string]picture
 	if err != nil {
 		return nil, err
 	}
-	if err := d.prepare(t, images, engine); err != nil {
+	s := &setting{t: t, engine: engine, images: images}
+	if err := d.prepare(s); err != nil {
 		return nil, err
 	}
-	s := &setting{t: t, engine: engine, images: images}
 	if r, err := d.takeOver(ctx, s); r != nil || err != nil {
 		return r, err
 	}

@@ -41,17 +41,7 @@ func api(t *testing.T) *client.Client {
 // derive makes an image of busybox with a change, such as "USER 1000".
 func derive(t *testing.T, change string) string {
 	t.Helper()
-	c, name := api(t), "narwhal/test:"+string(newNode())
-	made, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.ContainerCommit(t.Context(), made.ID, container.CommitOptions{Reference: name, Changes: []string{change}})
-	if err := errors.Join(err, c.ContainerRemove(t.Context(), made.ID, container.RemoveOptions{Force: true})); err != nil {
-		t.Fatal(err)
-	}
-	dropImage(t, c, name)
-	return name
+	return deriveWithFiles(t, nil, change)
 }
 
 func dropImage(t *testing.T, c *client.Client, name string) {

@@ -37,6 +37,8 @@ type Engine struct {
 	DiskLimit    bool
 	CgroupDriver string // "cgroupfs" or "systemd"
 	LiveRestore  bool   // containers go on while the engine is restarted
+
+	dataRoot string // the engine's own data directory
 }
 
 // Detect reports the engine at host (empty for the usual socket), or why there is
@@ -90,6 +92,7 @@ func ask(ctx context.Context, api *client.Client) (Engine, error) {
 		Version: info.ServerVersion, API: api.ClientVersion(), OS: info.OSType, Arch: info.Architecture,
 		CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal,
 		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
+		dataRoot: info.DockerRootDir,
 	}
 	for _, option := range info.SecurityOptions {
 		e.Rootless = e.Rootless || option == "name=rootless"

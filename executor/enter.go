@@ -34,7 +34,12 @@ func (r *dockerRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 }
 
 func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.ReadWriteCloser, error) {
+	found, err := d.api.ContainerInspect(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
+	}
 	made, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
+		User:        found.Config.Labels[labelUser],
 		AttachStdin: true, AttachStdout: true, AttachStderr: true,
 		Cmd: []string{binaryIn, "supervise", shellFlag, superviseIn},
 	})

@@ -52,9 +52,10 @@ func (c Credentials) proof(host string) proof {
 
 // picture is what narwhal wants to know of an image that is here.
 type picture struct {
-	id      string
-	user    string
-	volumes []string // folders, for each of which the engine makes a volume
+	id       string
+	user     string
+	setsHome bool     // its environment has HOME
+	volumes  []string // folders, for each of which the engine makes a volume
 	// lost is why it can't be had, where the job goes on without it.
 	lost *fsm.Outcome
 }
@@ -252,6 +253,9 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *holding) (
 	p := picture{id: found.ID}
 	if found.Config != nil {
 		p.user = found.Config.User
+		p.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
+			return strings.HasPrefix(entry, "HOME=") && entry != "HOME="
+		})
 		for path := range found.Config.Volumes {
 			p.volumes = append(p.volumes, path)
 		}

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,7 +13,8 @@ import (
 
 // prepare lays out what the container finds of the attempt's folder: single
 // files, so that the job can't put a link in the place of one that we read.
-func (d *Docker) prepare(t Task, images map[string]picture, engine Engine) error {
+func (d *Docker) prepare(s *setting) error {
+	t, images := s.t, s.images
 	if err := t.layOut(); err != nil {
 		return err
 	}
@@ -33,13 +35,14 @@ func (d *Docker) prepare(t Task, images map[string]picture, engine Engine) error
 			spec.Steps[i].Missing = &supervise.Missing{Cause: lost.Cause, Message: lost.Message}
 		}
 	}
-	if err := supervise.WriteSpec(t.Dir, spec); err != nil {
-		return err
+	var err error
+	if spec.Chown, err = prepareOwnership(s); err != nil {
+		return fmt.Errorf("prepare workspace: %w", err)
 	}
-	if !engine.UserNS && !engine.Rootless && rootOnly(t, images) {
-		return nil
+	if image := images[t.Work.Spec.Image]; !image.root() {
+		spec.User, spec.KeepHome = image.user, image.setsHome
 	}
-	return openTo(t.Workspace)
+	return supervise.WriteSpec(t.Dir, spec)
 }
 
 // layOut makes what of the attempt's folder is mounted, but for the checkout and the
@@ -56,16 +59,6 @@ func (t Task) layOut() error {
 		}
 	}
 	return nil
-}
-
-// rootOnly reports whether every step is run by root.
-func rootOnly(t Task, images map[string]picture) bool {
-	for _, step := range t.Work.Spec.Steps {
-		if step.Image != "" && !images[step.Image].root() {
-			return false
-		}
-	}
-	return images[t.Work.Spec.Image].root()
 }
 
 // touch makes a file that the container's user can write to, whoever that is.
@@ -85,23 +78,4 @@ func (t Task) folder(name string, mode fs.FileMode) error {
 		return err
 	}
 	return os.Chmod(path, mode)
-}
-
-// openTo lets every user work in the checkout, for images whose user isn't root.
-// No step has run yet, so what it finds is git's.
-func openTo(workspace string) error {
-	return filepath.WalkDir(workspace, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.Type()&fs.ModeSymlink != 0 {
-			return err
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		mode := info.Mode().Perm() | 0o666
-		if entry.IsDir() || mode&0o100 != 0 {
-			mode |= 0o111
-		}
-		return os.Chmod(path, mode)
-	})
 }

@@ -20,6 +20,7 @@ const (
 	labelToken   = "narwhal.token"
 	labelRole    = "narwhal.role"
 	labelName    = "narwhal.name" // a service's or a satellite's
+	labelUser    = "narwhal.user" // the image's user, if the container starts as root instead
 	labelSlot    = "narwhal.slot" // of what was made ahead, which has none of an attempt's labels
 )
 

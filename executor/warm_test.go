@@ -190,7 +190,7 @@ func TestWarmContainerOfAnotherUser(t *testing.T) {
 	image := derive(t, "USER 1000:1000")
 	var task executor.Task
 	for _, ahead := range []bool{false, true} { // the first one has it made for the second
-		task = k.task(t, "id -u; cat given; echo more > made")
+		task = k.task(t, "id -u; cat given; chmod +x given; echo more > made")
 		task.Work.Spec.Image = image
 		if ahead {
 			if err := os.RemoveAll(task.Dir); err != nil {

@@ -26,6 +26,7 @@ type run struct {
 	since   time.Time
 
 	satellites *satellites
+	ownership  *ownership // nil unless Task.Chown is set
 
 	over      chan struct{} // closed when no step will print any more
 	lingering sync.WaitGroup
@@ -136,6 +137,7 @@ func (r *run) whole(ctx context.Context) ending {
 	defer closing()
 	end := r.bounded(ctx)
 	r.clean(ctx)
+	r.ownership.release()
 	return r.save(ctx, end)
 }
 
@@ -143,6 +145,9 @@ func (r *run) whole(ctx context.Context) ending {
 func (r *run) bounded(ctx context.Context) ending {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
 		return broken("the working directory %s is not there", r.task.Dir)
+	}
+	if end := r.becomeJobUser(); !passed(end) {
+		return end
 	}
 	ctx, cancel := bounded(ctx, r.task.Timeout, errJobTimeout)
 	defer cancel()

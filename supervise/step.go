@@ -91,6 +91,7 @@ func (r *run) tries(ctx context.Context, i int, step *Step) (end ending, tries i
 		return broken("%v", err), 0
 	}
 	defer room.leave()
+	defer r.lendWorkspace(i)()
 	secrets := r.secrets(step)
 	var used usage
 	for {

@@ -17,6 +17,7 @@ package supervise
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -64,6 +65,12 @@ type Task struct {
 	// Open has the folders in Dir be anybody's at the end: who removes them is neither root
 	// nor, as a rule, the user of the container who made them.
 	Open bool `json:"open,omitempty"`
+	// User is an image's USER. If it is set, the supervisor starts as root and switches to that user
+	// before it restores archives. HOME becomes the user's home, unless Env has it or KeepHome is set.
+	User     string `json:"user,omitempty"`
+	KeepHome bool   `json:"keep_home,omitempty"`
+	// Chown gives Dir to the job's user at the start, and to another user before a step of that user.
+	Chown bool `json:"chown,omitempty"`
 	// Marks are entries of Env that together no other job has. By them processes
 	// are found that left their session. None are looked for where it is empty.
 	Marks []string `json:"marks,omitempty"`
@@ -169,7 +176,8 @@ func WriteSpec(dir string, t Task) error {
 		return fmt.Errorf("write spec: %w", err)
 	}
 	// Readable by all: the container's user is not ours, and the folder is closed.
-	if err := os.WriteFile(filepath.Join(dir, SpecFile), data, 0o644); err != nil {
+	path := filepath.Join(dir, SpecFile)
+	if err := errors.Join(os.WriteFile(path, data, 0o644), os.Chmod(path, 0o644)); err != nil { // whatever the umask
 		return fmt.Errorf("write spec: %w", err)
 	}
 	return nil

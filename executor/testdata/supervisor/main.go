@@ -23,10 +23,12 @@ func main() {
 		}
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--warm":
 		os.Exit(supervise.Await(context.Background(), args[2], os.Environ()))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":
+		os.Exit(supervise.ChownHelper(args[2], os.Stdin, os.Stdout))
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
 		os.Exit(supervise.Satellite(context.Background(), args[2], args[3], os.Environ()))
 	default:
-		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --satellite NAME] DIR")
+		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)
 	}
 }

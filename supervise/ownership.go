@@ -1,0 +1,159 @@
+package supervise
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+)
+
+// ownership keeps the workspace writable for the user of each step, without changing file modes.
+//
+// The checkout first belongs to the job's user. Before a step of another user starts, the files
+// pass to that user. A step that runs as root needs no change. Only while steps of two users
+// other than root run at once are the files writable for all.
+type ownership struct {
+	apply  func(chownRequest) error
+	printf func(format string, args ...any)
+	job    user
+
+	mu      sync.Mutex
+	helper  *chownClient // nil if the supervisor stays root, or runs all steps itself
+	uids    []int        // of the job and of the steps so far; files of other users are left alone
+	running map[int]int  // number of running steps, by UID
+	owner   int          // UID that owns the files of all uids, or mixedOwners
+	shared  bool         // the files are writable for all
+}
+
+const mixedOwners = -1
+
+// takeWorkspace gives the checkout to the job's user. The supervisor must still be root.
+func (r *run) takeWorkspace(job user) error {
+	o := &ownership{
+		apply: newChowner(r.task.Dir).apply, printf: r.log.Printf,
+		job: job, uids: []int{job.UID}, running: make(map[int]int),
+	}
+	if job.UID != 0 && slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Satellite != "" }) {
+		helper, err := startChownHelper(r.site.parent, r.task.Dir)
+		if err != nil {
+			return err
+		}
+		o.helper, o.apply = helper, helper.apply
+	}
+	o.transfer(job, nil)
+	r.ownership = o
+	return nil
+}
+
+// lendWorkspace makes the workspace writable for the user of step i, until done is called.
+func (r *run) lendWorkspace(i int) (done func()) {
+	if r.ownership == nil {
+		return func() {}
+	}
+	u := r.ownership.job
+	if satellite := r.satellites.rooms[i]; satellite != nil {
+		var err error
+		if u, err = peerUser(satellite.conn); err != nil {
+			return func() {} // the connection is closed, which fails the step
+		}
+	}
+	return r.ownership.lend(u)
+}
+
+func (o *ownership) lend(u user) (done func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !slices.Contains(o.uids, u.UID) {
+		o.uids = append(o.uids, u.UID)
+	}
+	switch {
+	case u.UID == 0:
+	case o.usedByOtherThan(u.UID):
+		if !o.shared {
+			o.printf("steps of different users run at the same time: the workspace is writable for all users meanwhile")
+		}
+		o.share(o.uids)
+	case o.owner != u.UID:
+		o.transfer(u, o.uids)
+	}
+	o.running[u.UID]++
+	o.noteWriter(u.UID)
+	return func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.running[u.UID]--
+		o.noteWriter(u.UID)
+		if o.shared && o.owner == mixedOwners && !o.usedByOtherThan(0) {
+			o.transfer(o.job, o.uids)
+		}
+	}
+}
+
+// noteWriter records that a step of uid may have created files.
+func (o *ownership) noteWriter(uid int) {
+	if o.owner != uid {
+		o.owner = mixedOwners
+	}
+}
+
+// usedByOtherThan reports whether a step is running whose user is neither uid nor root.
+func (o *ownership) usedByOtherThan(uid int) bool {
+	return slices.ContainsFunc(o.uids, func(other int) bool { return other != 0 && other != uid && o.running[other] > 0 })
+}
+
+// transfer gives the files of the UIDs in from to a user. Some file systems do not permit that;
+// the files then become writable for all.
+func (o *ownership) transfer(to user, from []int) {
+	err := o.apply(chownRequest{To: &to, From: from})
+	o.owner, o.shared = to.UID, false
+	if err != nil {
+		o.printf("cannot give the workspace to user %d, making it writable for all users: %v", to.UID, err)
+		o.share(nil)
+		o.owner = to.UID // do not try again for the same user
+	}
+}
+
+func (o *ownership) share(from []int) {
+	if err := o.apply(chownRequest{From: from}); err != nil {
+		o.printf("cannot make the workspace writable for all users: %v", err)
+	}
+	o.owner, o.shared = mixedOwners, true
+}
+
+// release returns the workspace to the job's user, who packs the artifacts, and stops the helper.
+// It may be called on a nil ownership.
+func (o *ownership) release() {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.owner != o.job.UID && o.job.UID != 0 {
+		o.transfer(o.job, o.uids)
+	}
+	if o.helper != nil {
+		o.helper.close()
+	}
+}
+
+// peerUser returns the user of the process at the other end of a Unix socket.
+func peerUser(conn net.Conn) (user, error) {
+	unix, ok := conn.(*net.UnixConn)
+	if !ok {
+		return user{}, errors.New("not a Unix socket")
+	}
+	raw, err := unix.SyscallConn()
+	if err != nil {
+		return user{}, err
+	}
+	var peer *syscall.Ucred
+	var peerErr error
+	err = raw.Control(func(fd uintptr) {
+		peer, peerErr = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	})
+	if err := errors.Join(err, peerErr); err != nil {
+		return user{}, err
+	}
+	return user{UID: int(peer.Uid), GID: int(peer.Gid)}, nil
+}

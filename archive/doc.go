@@ -7,7 +7,8 @@
 // home of whoever unpacks, which need not be the home of whoever packed. A file of
 // the workspace whose path begins with ~ has "./" before it.
 //
-// Invariants: packing follows no link, and the same files give the same bytes.
+// Invariants: packing follows only the links that a path leads through, and leaves the
+// workspace only with FollowLinks. The same files give the same bytes.
 // Unpacking writes nothing outside the places that its caller names, whatever the
 // archive says, and through no link that came with it. Owners are not kept, nor
 // are bits beyond 0777.

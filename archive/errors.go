@@ -12,6 +12,8 @@ var (
 	ErrCorrupt = errors.New("corrupt archive")
 	// ErrPath is returned for a path that can't be packed or looked for.
 	ErrPath = errors.New("invalid path")
+	// ErrOutsideLink is returned when a path to pack leads out of its root through a symbolic link.
+	ErrOutsideLink = errors.New("symbolic link that leads out of the workspace")
 	// ErrNotFound is returned when an archive has no such file.
 	ErrNotFound = errors.New("no such file in the archive")
 )

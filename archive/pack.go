@@ -34,6 +34,10 @@ type PackOptions struct {
 	// HardLinks keeps files that are one file as one. An archive with hard links
 	// is for Unpack: Open can't read them.
 	HardLinks bool
+	// FollowLinks lets a path lead out of Root through a symbolic link to a directory, as in
+	// "link/", "link/file" or "link/*.jar". Set it only inside a job's container. Without it,
+	// such a path is ErrOutsideLink. All other links are stored as links.
+	FollowLinks bool
 }
 
 // Entry is one file of an archive.
@@ -55,6 +59,8 @@ type Summary struct {
 	// Skipped are what an archive can't hold, such as sockets, and what went away
 	// while it was packed. (Pack)
 	Skipped []string
+	// Warnings describe paths whose symbolic links left files out of the archive. (Pack)
+	Warnings []string
 }
 
 func (s *Summary) add(e Entry) {
@@ -95,11 +101,12 @@ func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
 // packer is a Pack at work: one goroutine walks, some read the small files, and
 // one writes them in the order of the walk.
 type packer struct {
-	opts    PackOptions
-	ordered chan *item
-	reads   chan *item
-	sum     Summary // Missing is the walker's, the rest the writer's
-	missing []string
+	opts     PackOptions
+	ordered  chan *item
+	reads    chan *item
+	sum      Summary // Missing and Warnings are the walker's, the rest the writer's
+	missing  []string
+	warnings []string
 }
 
 // item is an entry on its way from the walker to the writer.
@@ -140,7 +147,7 @@ func (p *packer) pack(ctx context.Context, w io.Writer) error {
 	for it := range p.ordered { // those that an error has left
 		it.release()
 	}
-	p.sum.Missing = p.missing
+	p.sum.Missing, p.sum.Warnings = p.missing, p.warnings
 	return errors.Join(err, z.Close())
 }
 

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
 )
@@ -19,13 +17,14 @@ type walker struct {
 	exclude []string
 	at      place
 	seen    map[string]bool      // entries of the paths so far
+	entered map[string]bool      // directories that the paths lead through, by entry name
 	linked  map[fileID]string    // the names of files that have several
 	emit    func(it *item) error // hands an entry on
 }
 
 // walk sends what the paths name to the readers and the writer.
 func (p *packer) walk(ctx context.Context) error {
-	w := &walker{packer: p, seen: make(map[string]bool), linked: make(map[fileID]string)}
+	w := &walker{packer: p, seen: make(map[string]bool), entered: make(map[string]bool), linked: make(map[fileID]string)}
 	w.emit = func(it *item) error {
 		if it.Mode.IsRegular() && it.Link == "" && it.Size <= small {
 			it.ready = make(chan struct{})
@@ -47,88 +46,53 @@ func (p *packer) walk(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	for i, name := range p.opts.Paths {
+	return w.packPaths()
+}
+
+// packPaths selects all matches first, to know the links that the paths lead through.
+func (w *walker) packPaths() error {
+	var matches []match
+	for i, name := range w.opts.Paths {
 		if isExclusion(name) {
 			continue
 		}
-		var err error
-		if w.exclude, err = p.opts.exclusions(i); err != nil {
+		exclude, err := w.opts.exclusions(i)
+		if err != nil {
 			return err
 		}
-		if err := w.path(name); err != nil {
+		found, err := w.selectPath(name)
+		if err != nil {
 			return err
 		}
+		for _, m := range found {
+			m.exclude = exclude
+			matches = append(matches, m)
+			for dir, _ := m.split(); dir != "."; dir = path.Dir(dir) {
+				w.entered[m.at.entryName(dir)] = true
+			}
+		}
 	}
-	return nil
-}
-
-// path walks what one of the paths names.
-func (w *walker) path(name string) (err error) {
-	if w.at, err = w.opts.locate(name); err != nil {
-		return err
-	}
-	root, err := os.OpenRoot(w.at.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		w.missing = append(w.missing, name)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	matches, err := w.matches(root)
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	if len(matches) == 0 {
-		w.missing = append(w.missing, name)
-	}
-	for _, rel := range matches {
-		if err := w.match(root, rel); err != nil {
+	for _, m := range matches {
+		if err := w.match(m); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// matches are the paths below root that the pattern names, without those that lie
-// in another of them.
-func (w *walker) matches(root *os.Root) (top []string, err error) {
-	all := []string{w.at.pattern}
-	if hasMeta(w.at.pattern) {
-		all, err = doublestar.Glob(root.FS(), w.at.pattern, doublestar.WithNoFollow())
-	} else if _, err = root.Lstat(w.at.pattern); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	slices.SortFunc(all, byParts)
-	for _, rel := range all {
-		if n := len(top); n > 0 && (top[n-1] == "." || strings.HasPrefix(rel+"/", top[n-1]+"/")) {
-			continue
-		}
-		top = append(top, rel)
-	}
-	return top, nil
-}
-
-// byParts orders paths so that a folder is followed by what is in it.
-func byParts(a, b string) int {
-	return strings.Compare(strings.ReplaceAll(a, "/", "\x00"), strings.ReplaceAll(b, "/", "\x00"))
-}
-
-// match takes one match, from the folder that it lies in.
-func (w *walker) match(root *os.Root, rel string) error {
-	if w.inExcludedDir(rel) {
+// match packs one match.
+func (w *walker) match(m match) error {
+	w.at, w.exclude = m.at, m.exclude
+	if w.inExcludedDir(m.rel) {
 		return nil
 	}
-	parent, err := root.OpenRoot(path.Dir(rel))
+	dir, base := m.split()
+	parent, err := w.openDir(m.at, dir)
 	if err != nil {
-		return fmt.Errorf("%s: %w", w.at.entryName(rel), err)
+		return fmt.Errorf("%s: %w", w.at.entryName(m.rel), err)
 	}
 	f := newFolder(parent)
-	return errors.Join(w.visit(f, path.Base(rel), rel), f.release())
+	return errors.Join(w.visit(f, base, m.rel), f.release())
 }
 
 // visit takes the entry base of the folder f, and where it is a folder itself all
@@ -179,7 +143,8 @@ func (w *walker) folder(f *folder, rel string) error {
 
 // entry hands one entry on, once.
 func (w *walker) entry(f *folder, base, name string, info fs.FileInfo) (err error) {
-	if w.seen[name] {
+	// A link that another path leads through is stored as a directory. It cannot be both.
+	if w.seen[name] || w.entered[name] && info.Mode()&fs.ModeSymlink != 0 {
 		return nil
 	}
 	w.seen[name] = true

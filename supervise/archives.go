@@ -88,7 +88,7 @@ func (r *run) save(ctx context.Context, end ending) ending {
 		return end
 	case ctx.Err() != nil && passed(end):
 		return stopped(ctx)
-	case passed(end) && errors.Is(err, archive.ErrTooLarge):
+	case passed(end) && (errors.Is(err, archive.ErrTooLarge) || errors.Is(err, archive.ErrOutsideLink)):
 		return misconfigured("%v", err)
 	case passed(end):
 		return broken("%v", err)
@@ -125,12 +125,21 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opts archive.PackOptions) error {
 	began := time.Now()
 	path := filepath.Join(r.dir, OutDir, filepath.Base(file))
+	// In a container, a link reaches only files that the job can read anyway. Elsewhere this code
+	// runs in the node's own process.
+	opts.FollowLinks = r.site.contained()
 	sum, err := packFile(ctx, path, limit, opts)
+	if errors.Is(err, archive.ErrOutsideLink) {
+		return fmt.Errorf("save %s: %w; without a container it is not followed: copy the files into the workspace", name, err)
+	}
 	if err != nil {
 		return fmt.Errorf("save %s: %w", name, err)
 	}
 	for _, path := range sum.Missing {
 		r.log.Printf("%s: there is nothing at %s", name, path)
+	}
+	for _, warning := range sum.Warnings {
+		r.log.Printf("%s: %s", name, warning)
 	}
 	for _, path := range sum.Skipped[:min(len(sum.Skipped), maxSkipped)] {
 		r.log.Printf("%s: %s can't be kept", name, path)

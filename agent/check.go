@@ -6,10 +6,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/oneline"
 )
 
 // What a commit from outside may be at most, in bytes.
@@ -17,8 +17,8 @@ const (
 	maxRepo    = 1024
 	maxRef     = 1024
 	maxURL     = 2048
-	maxMessage = 200
-	maxAuthor  = 100
+	maxMessage = oneline.MaxSubject
+	maxAuthor  = oneline.MaxAuthor
 	maxHolders = 16
 )
 
@@ -147,7 +147,7 @@ func checkURL(raw string, protocols []string) error {
 		return fmt.Errorf("%w: %s is missing", ErrBadCommit, field)
 	case len(raw) > maxURL:
 		return bad(field, raw, fmt.Sprintf("want at most %d bytes", maxURL))
-	case raw[0] == '-' || strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, invisible):
+	case raw[0] == '-' || strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, oneline.Hidden):
 		return bad(field, raw, "want a URL such as https://github.com/acme/api.git")
 	}
 	u, err := url.Parse(raw)
@@ -167,7 +167,7 @@ func checkURL(raw string, protocols []string) error {
 		return bad(field, raw, "its host is not a host's name")
 	}
 	path := strings.TrimPrefix(u.Path, "/")
-	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, invisible) {
+	if strings.HasPrefix(path, "-") || slices.Contains(strings.Split(path, "/"), "..") || strings.ContainsFunc(path, oneline.Hidden) {
 		return bad(field, raw, "its path begins with '-', or contains '..' or a control character")
 	}
 	if strings.Trim(u.Path, "/") == "" {
@@ -177,38 +177,14 @@ func checkURL(raw string, protocols []string) error {
 }
 
 func checkText(field, text string, limit int) error {
-	if len(text) > limit || !utf8.ValidString(text) || strings.ContainsFunc(text, invisible) {
+	if len(text) > limit || !utf8.ValidString(text) || strings.ContainsFunc(text, oneline.Hidden) {
 		return bad(field, text, fmt.Sprintf("want a line of at most %d bytes", limit))
 	}
 	return nil
 }
 
-// line makes what people wrote fit to be shown: its first line, without
-// characters that a terminal or a page would obey, at most limit bytes.
-func line(text string, limit int) string {
-	text, _, _ = strings.Cut(strings.TrimSpace(text), "\n")
-	if len(text) > 4*limit {
-		text = text[:4*limit] // the rest could not be in the result
-	}
-	text = strings.Map(func(r rune) rune {
-		if invisible(r) {
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(text, ""))
-	if len(text) <= limit {
-		return text
-	}
-	const more = "…"
-	cut := limit - len(more)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + more
-}
-
-// invisible are control characters, and those that reorder or hide text.
-func invisible(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Cf, r) }
+// line is oneline.Of.
+func line(text string, limit int) string { return oneline.Of(text, limit) }
 
 func bad(field string, value any, why string) error {
 	shown := fmt.Sprint(value)

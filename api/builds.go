@@ -208,6 +208,7 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 	}
 	c.By = startedBy(ctx, s.deps.State.State())
 	if c.RetryOf == 0 {
+		c.Commit = withShortText(c.Commit)
 		if err := errors.Join(s.config.Check(c.Commit), checkInputs(c.Inputs)); err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/oneline"
 )
 
 // Pushed is the answer to a push.
@@ -76,7 +77,7 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64
 	if !callerOf(r.Context()).Sees(commit.Repo) {
 		return nil, 0, notYours(r.Context(), commit.Repo)
 	}
-	if err := s.config.Check(commit); err != nil {
+	if err := s.config.Check(withShortText(commit)); err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
 	inputs, err := readInputs(q["input"])
@@ -97,6 +98,13 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64
 		return nil, 0, err
 	}
 	return &Pushed{Build: built.Body, Bundle: digest, Size: size, Copies: len(holders), Nodes: holders}, built.Index, nil
+}
+
+// withShortText shortens a commit's message and author as for a webhook, so that a request can pass
+// any text that git accepts.
+func withShortText(c fsm.Commit) fsm.Commit {
+	c.Message, c.Author = oneline.Of(c.Message, oneline.MaxSubject), oneline.Of(c.Author, oneline.MaxAuthor)
+	return c
 }
 
 // readInputs reads name=value pairs.

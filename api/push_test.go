@@ -69,7 +69,6 @@ func TestPushIsRefused(t *testing.T) {
 	for name, q := range map[string]url.Values{
 		"no repository": with("repo", ""), "a repository that climbs": with("repo", "../x"), "no SHA": with("sha", ""),
 		"a SHA that is an option": with("sha", "--help"), "a ref that is an option": with("ref", "--all"),
-		"a message of lines": with("message", "a\nb"),
 	} {
 		t.Run(name, func(t *testing.T) { push(n, q, bundle).WantProblem(422, api.CodeInvalid) })
 	}
@@ -142,4 +141,20 @@ func TestBundlesBetweenNodes(t *testing.T) {
 	}
 	// The public port knows nothing of it, token or not.
 	n.Call("GET", api.NodePath(digest), "").WantProblem(404, api.CodeNotFound)
+}
+
+func TestRequestsAcceptAnyCommitMessage(t *testing.T) {
+	n := newWorld(t, nil, "a").Nodes["a"]
+	q := pushQuery()
+	q.Set("message", "fix:\t"+strings.Repeat("x", 500)+"\n\nbody")
+	var pushed api.Pushed
+	push(n, q, bundle).Want(201).Into(&pushed)
+	var built api.Build
+	n.Call("POST", "/api/v1/builds", `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"`+sha+
+		`","message":"subject\n\nbody"}`).Want(201).Into(&built)
+	for id, want := range map[fsm.BuildID]string{pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", built.ID: "subject"} {
+		if b, _ := n.State().Build(id); b.Commit.Message != want {
+			t.Errorf("build %d has the message %q, want %q", id, b.Commit.Message, want)
+		}
+	}
 }

@@ -1,0 +1,18 @@
+package oneline
+
+import "testing"
+
+func TestOf(t *testing.T) {
+	for text, want := range map[string]string{
+		"\n subject \r\n\r\nbody": "subject",
+		"a\tb":                    "a b",
+		"\x1b[2Ja\u202eb":         "[2Jab",
+		"caf\xe9":                 "caf",
+		"exactly 10":              "exactly 10",
+		"ääääää":                  "äää…",
+	} {
+		if got := Of(text, 10); got != want {
+			t.Errorf("Of(%q) = %q, want %q", text, got, want)
+		}
+	}
+}

@@ -30,8 +30,8 @@ var mayImport = map[string][]string{
 	"cluster": {},                          // gossip + Raft: who is here, who leads, one ordered log
 	"sched":   {"fsm", "pipeline", "link"}, // which job runs where
 	"runner":  {"fsm", "pipeline", "link", "joblog", "executor", "archive", "junit"},
-	"agent":   {"fsm", "inbox", "internal/webhooksig"},                                                            // the forge side: webhooks, RabbitMQ in and out
-	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox"}, // REST, live streams
+	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline"},                                                            // the forge side: webhooks, RabbitMQ in and out
+	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline"}, // REST, live streams
 
 	// What the siblings stand on.
 	"access":      {"fsm"},                                                 // who asks, and what they may
@@ -42,21 +42,21 @@ var mayImport = map[string][]string{
 	"joblog":      {"joblog/mask"},                                         // the log of an attempt, as a file
 	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask"}, // a job's first process: its steps
 	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise"},
-	"checkout":    {"fsm", "pipeline", "bundle"},               // git, from a bare mirror
-	"bundle":      {"fsm", "blob"},                             // what `narwhal push` brought
-	"blob":        {"fsm"},                                     // a node's store of files, named by what is in them
-	"bucket":      {"fsm"},                                     // blobs where no node's end touches them: S3 and the like
-	"copies":      {"fsm", "blob", "joblog"},                   // second copies of logs, and their seals
-	"heads":       {"fsm"},                                     // what was pushed while nobody was told
-	"notice":      {"fsm", "internal/webhooksig"},              // what forges and webhooks are told of builds
-	"mend":        {"fsm"},                                     // copies that were lost, made again
-	"inbox":       {"fsm"},                                     // the webhooks that came to a node
-	"junit":       {"fsm", "joblog/mask", "internal/textfile"}, // what JUnit XML reports say. Pure
-	"snapshot":    {},                                          // the file that a cluster is saved in
-	"meter":       {"fsm"},                                     // what a node measures, for Prometheus
-	"trace":       {"fsm"},                                     // a build's trace, for OpenTelemetry
-	"secret":      {},                                          // the cipher and the key of what jobs must keep to themselves
-	"archive":     {},                                          // tar and zstd: what a cache or artifacts are packed in
+	"checkout":    {"fsm", "pipeline", "bundle", "internal/gitversion", "internal/oneline"}, // git, from a bare mirror
+	"bundle":      {"fsm", "blob", "internal/gitversion", "internal/oneline"},               // what `narwhal push` brought
+	"blob":        {"fsm"},                                                                  // a node's store of files, named by what is in them
+	"bucket":      {"fsm"},                                                                  // blobs where no node's end touches them: S3 and the like
+	"copies":      {"fsm", "blob", "joblog"},                                                // second copies of logs, and their seals
+	"heads":       {"fsm"},                                                                  // what was pushed while nobody was told
+	"notice":      {"fsm", "internal/webhooksig"},                                           // what forges and webhooks are told of builds
+	"mend":        {"fsm"},                                                                  // copies that were lost, made again
+	"inbox":       {"fsm"},                                                                  // the webhooks that came to a node
+	"junit":       {"fsm", "joblog/mask", "internal/textfile"},                              // what JUnit XML reports say. Pure
+	"snapshot":    {},                                                                       // the file that a cluster is saved in
+	"meter":       {"fsm"},                                                                  // what a node measures, for Prometheus
+	"trace":       {"fsm"},                                                                  // a build's trace, for OpenTelemetry
+	"secret":      {},                                                                       // the cipher and the key of what jobs must keep to themselves
+	"archive":     {},                                                                       // tar and zstd: what a cache or artifacts are packed in
 
 	"pipeline/sketch": {}, // the first narwhal.yml of a repository
 

@@ -5,15 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/internal/oneline"
 )
 
 // Created is a bundle that was made from a checkout, and what it holds.
@@ -35,8 +35,12 @@ const Detached = "refs/narwhal/detached"
 // Create makes a bundle in the folder scratch, which is empty and the caller's to
 // remove. It holds the commit rev of the checkout around dir. With an empty rev it
 // is what lies in the checkout: HEAD, or where files differ from it a new commit
-// on top, with all that .gitignore doesn't name.
+// on top, with all that .gitignore doesn't name. The bundle also has the tags in the
+// commit's history and, if the pipeline file mentions them, its submodules.
 func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
+	if _, err := gitversion.Find(); err != nil {
+		return Created{}, err
+	}
 	c := creation{dir: dir, scratch: scratch}
 	out, err := c.create(ctx, rev)
 	if err != nil {
@@ -47,10 +51,20 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 
 // creation is a bundle that is being made.
 type creation struct {
-	dir     string // in the checkout; later its top
-	gitDir  string
-	objects string // the checkout's
-	scratch string
+	dir        string // in the checkout; later its top
+	objects    string // the checkout's object directory
+	index      string // its index file
+	shallow    string // its list of shallow commits, which may not exist
+	scratch    string
+	submodules bool // bundle the submodules too
+}
+
+// newObjects is the directory for the objects of uncommitted changes.
+func (c *creation) newObjects() string { return filepath.Join(c.scratch, "objects") }
+
+// readEnv lets git read the objects of uncommitted changes, and the real history.
+func (c *creation) readEnv() []string {
+	return []string{borrow(c.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
 }
 
 func (c *creation) create(ctx context.Context, rev string) (out Created, err error) {
@@ -61,9 +75,15 @@ func (c *creation) create(ctx context.Context, rev string) (out Created, err err
 	if err != nil {
 		return out, err
 	}
+	if err := os.Mkdir(c.newObjects(), 0o700); err != nil {
+		return out, err
+	}
 	out.Root, out.SHA = c.dir, head
-	if rev == "" {
-		if out.SHA, err = c.asItLies(ctx, head); err != nil {
+	if rev != "" {
+		c.submodules = c.mentionsSubmodules(ctx, head)
+	} else {
+		c.submodules = c.mentionsSubmodules(ctx, "")
+		if out.SHA, err = c.snapshot(ctx, head); err != nil {
 			return out, err
 		}
 	}
@@ -83,9 +103,9 @@ func (c *creation) create(ctx context.Context, rev string) (out Created, err err
 	return out, nil
 }
 
-// locate finds the checkout's top and its object store.
+// locate finds the checkout's top directory and git's files.
 func (c *creation) locate(ctx context.Context) error {
-	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--absolute-git-dir", "--git-path", "objects", "--is-shallow-repository")
+	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index", "--git-path", "shallow")
 	if err != nil {
 		return fmt.Errorf("%s is no git checkout: %w", c.dir, err)
 	}
@@ -93,16 +113,20 @@ func (c *creation) locate(ctx context.Context) error {
 	if len(lines) != 4 {
 		return fmt.Errorf("git rev-parse answered %q", text)
 	}
-	if lines[3] == "true" {
-		return errors.New("this is a shallow clone, whose history can't be passed on: run `git fetch --unshallow` first")
+	// Relative paths start at the physical directory in which git ran.
+	ranIn, err := filepath.Abs(c.dir)
+	if err == nil {
+		ranIn, err = filepath.EvalSymlinks(ranIn)
 	}
-	c.gitDir, c.objects = lines[1], lines[2]
-	if !filepath.IsAbs(c.objects) { // relative to where git ran
-		if c.objects, err = filepath.Abs(filepath.Join(c.dir, c.objects)); err != nil {
-			return err
+	if err != nil {
+		return err
+	}
+	for i, path := range lines {
+		if !filepath.IsAbs(path) {
+			lines[i] = filepath.Join(ranIn, path)
 		}
 	}
-	c.dir = lines[0]
+	c.dir, c.objects, c.index, c.shallow = lines[0], lines[1], lines[2], lines[3]
 	return nil
 }
 
@@ -123,17 +147,14 @@ func (c *creation) resolve(ctx context.Context, rev string) (string, error) {
 	return sha, nil
 }
 
-// asItLies gives head where nothing differs from it, else a new commit. The new
-// objects go to scratch, by way of an index there.
-func (c *creation) asItLies(ctx context.Context, head string) (string, error) {
-	env, err := c.ownIndex(ctx)
+// snapshot returns head if the working tree equals it, else a new commit. The new objects and a
+// temporary index are written to scratch.
+func (c *creation) snapshot(ctx context.Context, head string) (string, error) {
+	env, err := c.ownIndex()
 	if err != nil {
 		return "", err
 	}
-	if _, err := c.git(ctx, env, "add", "--all", "--", ":/"); err != nil {
-		return "", err
-	}
-	tree, err := c.git(ctx, env, "write-tree")
+	tree, err := c.writeTree(ctx, env)
 	if err != nil {
 		return "", err
 	}
@@ -151,22 +172,43 @@ func (c *creation) asItLies(ctx context.Context, head string) (string, error) {
 	return c.git(ctx, append(env, c.identity(ctx)...), args...)
 }
 
+// writeTree stores the working tree, including uncommitted changes in submodules.
+func (c *creation) writeTree(ctx context.Context, env []string) (string, error) {
+	if _, err := c.git(ctx, env, "add", "--all", "--", ":/"); err != nil {
+		return "", err
+	}
+	tree, err := c.git(ctx, env, "write-tree")
+	if err != nil || !c.submodules {
+		return tree, err
+	}
+	err = c.eachSubmodule(ctx, tree, func(sub *creation, path, pinned string) error {
+		sha, err := sub.resolve(ctx, "")
+		if err == nil {
+			sha, err = sub.snapshot(ctx, sha)
+		}
+		if err == nil && sha != pinned {
+			_, err = c.git(ctx, env, "update-index", "--cacheinfo", "160000,"+sha+","+path)
+		}
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	return c.git(ctx, env, "write-tree")
+}
+
 // ownIndex copies the checkout's index, so that only changed files are read.
-func (c *creation) ownIndex(ctx context.Context) (env []string, err error) {
-	index := filepath.Join(c.scratch, "index")
-	theirs, err := c.git(ctx, nil, "rev-parse", "--path-format=absolute", "--git-path", "index")
+func (c *creation) ownIndex() (env []string, err error) {
+	dir, err := os.MkdirTemp(c.scratch, "index-")
 	if err != nil {
 		return nil, err
 	}
-	err = copyFile(index, theirs)
+	index := filepath.Join(dir, "index")
+	err = copyFile(index, c.index)
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // a checkout that nothing was added to has none
 		return nil, err
 	}
-	objects := filepath.Join(c.scratch, "objects")
-	if err := os.Mkdir(objects, 0o700); err != nil {
-		return nil, err
-	}
-	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + objects, borrow(c.objects)}, nil
+	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + c.newObjects(), borrow(c.objects)}, nil
 }
 
 // copyFile copies the time too: git takes a file that is as old as the index for
@@ -204,15 +246,15 @@ func (c *creation) identity(ctx context.Context) (env []string) {
 }
 
 func (c *creation) describe(ctx context.Context, out *Created) error {
-	env := []string{borrow(filepath.Join(c.scratch, "objects"))}
-	text, err := c.git(ctx, env, "show", "--no-patch", "--no-show-signature", "--format=%s%n%an", out.SHA)
+	text, err := c.git(ctx, c.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8", "--format=%s%n%an", out.SHA, "--")
 	if err != nil {
 		return err
 	}
-	out.Message, out.Author, _ = strings.Cut(text, "\n")
+	subject, author, _ := strings.Cut(text, "\n")
+	out.Message, out.Author = oneline.Of(subject, oneline.MaxSubject), oneline.Of(author, oneline.MaxAuthor)
 	out.Ref = Detached
 	if branch, err := c.git(ctx, nil, "symbolic-ref", "--quiet", "HEAD"); err == nil {
-		out.Ref = branch
+		out.Ref = strings.ToValidUTF8(branch, "\ufffd")
 	}
 	origin, err := c.git(ctx, nil, "config", "--get", "remote.origin.url")
 	if err != nil {
@@ -220,58 +262,6 @@ func (c *creation) describe(ctx context.Context, out *Created) error {
 	}
 	out.Repo = repoName(origin, c.dir)
 	return nil
-}
-
-// repoName is the remote's path, such as acme/api, else the folder's name.
-func repoName(origin, dir string) string {
-	p := origin
-	if u, err := url.Parse(origin); err == nil && u.Host != "" {
-		p = u.Path
-	} else if _, scp, found := strings.Cut(origin, ":"); found {
-		p = scp
-	}
-	p = strings.TrimSuffix(strings.TrimRight(p, "/"), ".git")
-	parts := strings.FieldsFunc(p, func(r rune) bool { return r == '/' })
-	if strings.HasPrefix(origin, "/") || strings.HasPrefix(origin, ".") || !slices.ContainsFunc(parts, isName) {
-		parts = []string{filepath.Base(dir)}
-	}
-	parts = parts[max(0, len(parts)-2):]
-	for i, part := range parts {
-		if !isName(part) {
-			parts[i] = "repository"
-		}
-	}
-	return strings.Join(parts, "/")
-}
-
-// isName tells a name from what a path or a terminal would take for more.
-func isName(s string) bool {
-	return s != "" && s != "." && s != ".." && s != "/" && s[0] != '-' && utf8.ValidString(s) &&
-		!strings.ContainsFunc(s, unicode.IsControl)
-}
-
-// pack writes the bundle by a repository of our own that borrows the checkout's
-// objects: a bundle is of refs, and the checkout gets none.
-func (c *creation) pack(ctx context.Context, sha, file string) error {
-	own := filepath.Join(c.scratch, "git")
-	objects := filepath.Join(c.scratch, "objects")
-	format, err := c.git(ctx, nil, "rev-parse", "--show-object-format")
-	if err != nil {
-		return err
-	}
-	bare := creation{dir: c.scratch}
-	if _, err := bare.git(ctx, nil, "init", "--quiet", "--bare", "--template=", "--object-format="+format, own); err != nil {
-		return err
-	}
-	alternates := c.objects + "\n" + objects + "\n"
-	if err := os.WriteFile(filepath.Join(own, "objects", "info", "alternates"), []byte(alternates), 0o600); err != nil {
-		return err
-	}
-	if _, err := bare.git(ctx, nil, "--git-dir="+own, "update-ref", "refs/heads/push", sha); err != nil {
-		return err
-	}
-	_, err = bare.git(ctx, nil, "--git-dir="+own, "bundle", "create", "--quiet", file, "refs/heads/push")
-	return err
 }
 
 // git runs git as the developer would, with their settings, and gives what it

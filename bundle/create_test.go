@@ -124,15 +124,15 @@ func unpack(t *testing.T, made bundle.Created) (files []string) {
 	}
 	defer f.Close()
 	header, _, err := bundle.ReadHeader(f)
-	if err != nil || len(header.Needs) > 0 || len(header.Refs) != 1 || !slices.Contains(slices.Collect(maps.Values(header.Refs)), made.SHA) {
-		t.Errorf("header is %+v (%v), want the one commit %s and no needs", header, err, made.SHA)
+	if err != nil || len(header.Needs) > 0 || header.Refs["refs/heads/push"] != made.SHA {
+		t.Errorf("header is %+v (%v), want the commit %s and no needs", header, err, made.SHA)
 	}
 	dir := t.TempDir()
 	git(t, dir, "init", "--quiet", "--bare", "--template=", "--object-format="+header.Hash)
 	git(t, dir, "-c", "fetch.fsckObjects=true", "fetch", "--quiet", made.Path, "refs/heads/push:refs/heads/x")
-	for _, line := range strings.Split(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", "--format=%(objectname) %(path)", made.SHA), "\n") {
-		if oid, path, found := strings.Cut(line, " "); found {
-			files = append(files, path+" "+git(t, dir, "cat-file", "blob", oid))
+	for _, line := range strings.Split(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", made.SHA), "\n") {
+		if entry, path, found := strings.Cut(line, "\t"); found {
+			files = append(files, path+" "+git(t, dir, "cat-file", "blob", strings.Fields(entry)[2]))
 		}
 	}
 	return files
@@ -284,13 +284,6 @@ func TestCreateFromAPathWithColons(t *testing.T) {
 func TestCreateRefusals(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)
-	write(t, dir, "a", "2")
-	git(t, dir, "commit", "--quiet", "--all", "--message", "second")
-	shallow := filepath.Join(t.TempDir(), "shallow")
-	git(t, ".", "clone", "--quiet", "--depth=1", "file://"+dir, shallow)
-	if _, err := bundle.Create(context.Background(), shallow, "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "git fetch --unshallow") {
-		t.Errorf("a shallow clone: %v", err)
-	}
 	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "no git checkout") {
 		t.Errorf("no checkout: %v", err)
 	}
@@ -323,4 +316,15 @@ func TestCreateInAHook(t *testing.T) {
 		}
 	}
 	want(t, made, ".gitignore *.log", "a A", "b b", "dir/c c")
+}
+
+// The API and the replicated log accept only a short line of valid UTF-8.
+func TestCreateShortensTheMessage(t *testing.T) {
+	t.Parallel()
+	dir := checkout(t)
+	git(t, dir, "config", "i18n.commitEncoding", "ISO-8859-1")
+	git(t, dir, "commit", "--quiet", "--allow-empty", "--message", "caf\xe9\t"+strings.Repeat("x", 500))
+	if got, want := create(t, dir, "").Message, "café "+strings.Repeat("x", 191)+"…"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

@@ -1,5 +1,5 @@
 // Package bundle owns what `narwhal push` brings: it makes git bundles out of a
-// developer's checkout (create.go), reads their headers (header.go), and is a
+// developer's checkout (create.go, pack.go), reads their headers (header.go), and is a
 // node's store of them (store.go), which is a blob.Store.
 //
 // Invariants: a bundle's name is the SHA-256 of its bytes, and none is handed out

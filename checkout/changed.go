@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
@@ -14,38 +15,25 @@ import (
 // more is as good as one that changes everything.
 const maxChanged = 20_000
 
-// Changed lists the paths that differ between c.Before and the commit, both sides
-// of a rename among them. What a pull request changes is counted from where it left
-// its base. known is false where that can't be told, such as for a branch's first
-// push, or one that was forced over a commit that is gone.
+// Changed lists the paths that the commit changes, including both sides of a rename. A push is
+// compared with c.Before, and a pull request with its merge base. known is false if there is
+// nothing to compare with, such as for a branch's first push, or a force push over a commit that
+// is gone.
 func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
-	if c.Before == "" {
-		return nil, false, nil
-	}
-	if err := checkSHA(c.Before); err != nil {
-		return nil, false, fmt.Errorf("list changed files: %w", err)
-	}
 	m, err := s.of(c)
 	if err != nil {
 		return nil, false, err
 	}
-	ok, err := m.has(ctx, c.Before)
+	from, err := m.comparisonBase(ctx, c)
 	if err != nil {
 		return nil, false, fmt.Errorf("list changed files: %w", err)
 	}
-	if !ok { // the base of a pull request may be newer than all that was fetched
-		before := c
-		before.SHA = c.Before
-		if m.ensure(ctx, before) != nil {
-			return nil, false, nil //nolint:nilerr // the server doesn't have it any more
-		}
-	}
-	span := c.Before + ".." + c.SHA
-	if c.Event == fsm.EventPullRequest {
-		span = c.Before + "..." + c.SHA
+	if from == "" {
+		return nil, false, nil
 	}
 	var out pathList
-	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out}, "diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--end-of-options", span, "--")
+	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out},
+		"diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--end-of-options", from, c.SHA, "--")
 	if out.paths > maxChanged {
 		return nil, false, nil
 	}
@@ -57,6 +45,57 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 		paths = nil
 	}
 	return paths, true, nil
+}
+
+// comparisonBase returns the commit that c is compared with, or "" if there is none.
+func (m *mirror) comparisonBase(ctx context.Context, c fsm.Commit) (string, error) {
+	isPull := c.Event == fsm.EventPullRequest
+	// The base branch comes first: GitLab sends no base commit, and GitHub's can be out of date.
+	if branch := "refs/heads/" + c.Base; isPull && checkRef(branch) == nil {
+		if base, err := m.mergeBase(ctx, branch, c.SHA); base != "" || err != nil {
+			return base, err
+		}
+	}
+	if c.Before == "" {
+		return "", nil
+	}
+	if err := checkSHA(c.Before); err != nil {
+		return "", err
+	}
+	ok, err := m.has(ctx, c.Before)
+	if err != nil {
+		return "", err
+	}
+	before := c
+	before.SHA = c.Before
+	if !ok && m.ensure(ctx, before) != nil { // the server no longer has it
+		return "", ctx.Err()
+	}
+	if isPull {
+		return m.mergeBase(ctx, c.Before, c.SHA)
+	}
+	return c.Before, nil
+}
+
+// mergeBase returns "" if target does not exist or shares no history with sha. It also does if
+// target contains sha, as after a merge: the empty difference would skip all filtered jobs.
+func (m *mirror) mergeBase(ctx context.Context, target, sha string) (string, error) {
+	tip, err := m.info(ctx, target)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	var out bytes.Buffer
+	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out}, "merge-base", tip.oid, sha)
+	if err != nil && !foundNothing(err) {
+		return "", locally(err)
+	}
+	if base := strings.TrimSpace(out.String()); base != sha {
+		return base, nil
+	}
+	return "", nil
 }
 
 // pathList is what git lists, as far as it may go: a few kilobytes of trees that hold each other

@@ -47,6 +47,39 @@ func TestChanged(t *testing.T) {
 	}
 }
 
+func TestChangedUsesTheMergeBase(t *testing.T) {
+	t.Parallel()
+	o := newOrigin(t)
+	first := o.commit("refs/heads/main", files{"a": "1"})
+	second := o.commit("refs/heads/main", files{"a": "2"}, first)
+	o.commit("refs/heads/main", files{"a": "2", "main-only": "1"}, second)
+	early := o.commit("refs/pull/1/head", files{"a": "1", "early": "1"}, first)
+	head := o.commit("refs/pull/1/head", files{"a": "2", "early": "1", "late": "1"}, early, second)
+	o.commit("refs/heads/merged", files{"a": "2", "early": "1", "late": "1"}, second, head)
+	o.commit("refs/heads/unrelated", files{"b": "1"})
+	s := open(t)
+	for _, test := range []struct {
+		name, base, before, want string
+		known                    bool
+	}{
+		{"no base commit, as from GitLab", "main", "", "early late", true},
+		{"an outdated base commit", "main", first, "early late", true},
+		{"the previous head", "main", early, "early late", true},
+		{"a deleted base branch", "gone", second, "early late", true},
+		{"already merged, with a base commit", "merged", second, "early late", true},
+		{"already merged", "merged", "", "", false},
+		{"no common history", "unrelated", "", "", false},
+	} {
+		c := o.at(head, "refs/pull/1/head")
+		c.Event, c.Base, c.Before = fsm.EventPullRequest, test.base, test.before
+		ensure(t, s, c)
+		got, known, err := s.Changed(t.Context(), c)
+		if err != nil || known != test.known || strings.Join(got, " ") != test.want {
+			t.Errorf("%s: got %q, known %v, %v; want %q, known %v", test.name, got, known, err, test.want, test.known)
+		}
+	}
+}
+
 func TestChangedTakesNoOption(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -13,8 +13,9 @@
 // pack arrives whole or not at all, so a commit that is there has its tree.
 // One process owns the directory.
 //
-// Start reading at Mirrors, then mirror (mirror.go) and fetch.go; git.go is
-// where git is hardened, remote.go where input is judged.
+// Start reading at Mirrors, then mirror (mirror.go), fetch.go and refresh.go. git.go
+// hardens git, remote.go validates input, and failure.go decides which errors are
+// retried. Every git option that is used must exist in git 2.30 or have a fallback.
 package checkout
 
 import (
@@ -25,7 +26,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -33,6 +33,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gitversion"
 )
 
 // What goes wrong. All of them mean that the job's cause is checkout; the
@@ -68,19 +69,22 @@ type Config struct {
 	// Protocols are the schemes that clone URLs may have. Default: https, ssh.
 	// Others are http, git and file.
 	Protocols []string
+	// SubmoduleHosts are the hosts, other than a repository's own, that its submodules may be
+	// fetched from. Each is a host or host:port. They get no credentials.
+	SubmoduleHosts []string
 	// Timeout bounds one git process. Default: 10 minutes.
 	Timeout time.Duration
 	// Bundles is asked for commits that have a bundle and no URL.
 	Bundles BundleSource
-	// Home is the checkout on this machine that all pushed commits come from; empty where
-	// they come from elsewhere.
+	// Home is the checkout on this machine that all pushed commits come from, or empty. Their
+	// LFS files are copied from it.
 	Home string
 	// Credentials gives what a URL wants; ok is false where it wants none. They
 	// are handed to the one git process through its environment, for the URL's
 	// own host alone.
 	Credentials func(url string) (user, secret string, ok bool)
-	// Env is all of narwhal's own environment that git gets, such as PATH,
-	// SSH_AUTH_SOCK and https_proxy. Default PATH: the system's.
+	// Env is the part of narwhal's environment that git gets; see Environment.
+	// Default PATH: the system's.
 	Env []string
 }
 
@@ -103,9 +107,12 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 		cfg.Protocols = []string{"https", "ssh"}
 	}
 	for _, p := range cfg.Protocols { // git would take ext, which runs commands
-		if !slices.Contains([]string{"https", "ssh", "http", "git", "file"}, p) {
+		if !slices.Contains(allProtocols, p) {
 			return nil, fmt.Errorf("open mirrors: protocol %q: %w", p, ErrForbidden)
 		}
+	}
+	if err := CheckSubmoduleHosts(cfg.SubmoduleHosts); err != nil {
+		return nil, fmt.Errorf("open mirrors: %w", err)
 	}
 	if cfg.Timeout <= 0 {
 		cfg.Timeout = 10 * time.Minute
@@ -113,7 +120,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	if !filepath.IsAbs(cfg.Dir) {
 		return nil, fmt.Errorf("open mirrors %s: want an absolute path", cfg.Dir)
 	}
-	program, err := exec.LookPath("git")
+	program, err := gitversion.Find()
 	if err != nil {
 		return nil, fmt.Errorf("open mirrors: git is needed on every node that runs jobs: %w", err)
 	}
@@ -154,9 +161,14 @@ func takeDir(dir string) (*os.File, error) {
 func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
 	m, err := s.of(c)
 	if err != nil {
-		return err
+		return markPermanent(err)
 	}
-	err = m.ensure(ctx, c)
+	return markPermanent(m.obtain(ctx, c))
+}
+
+// obtain is ensure, with a second try after a damaged mirror was renewed.
+func (m *mirror) obtain(ctx context.Context, c fsm.Commit) error {
+	err := m.ensure(ctx, c)
 	if err != nil && m.renew(ctx, c) {
 		err = m.ensure(ctx, c)
 	}

@@ -4,16 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
-)
-
-// What Describe answers with at most, in bytes.
-const (
-	maxSubject = 200
-	maxAuthor  = 100
+	"github.com/codepr/narwhal/internal/oneline"
 )
 
 // Describe reads who wrote a commit, which Ensure has brought, and its message's first
@@ -40,30 +33,9 @@ func describe(object string) (message, author string) {
 	for line := range strings.SplitSeq(headers, "\n") {
 		if who, ok := strings.CutPrefix(line, "author "); ok {
 			name, _, _ := strings.Cut(who, "<")
-			author = tame(name, maxAuthor)
+			author = oneline.Of(name, oneline.MaxAuthor)
 			break
 		}
 	}
-	subject, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return tame(subject, maxSubject), author
-}
-
-// tame makes a line of what a stranger wrote.
-func tame(text string, limit int) string {
-	text = text[:min(len(text), 4*limit)] // the rest could not be in the result
-	text = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || unicode.Is(unicode.Cf, r) {
-			return -1
-		}
-		return r
-	}, strings.ToValidUTF8(text, "")))
-	if len(text) <= limit {
-		return text
-	}
-	const more = "…"
-	cut := limit - len(more)
-	for cut > 0 && !utf8.RuneStart(text[cut]) {
-		cut--
-	}
-	return text[:cut] + more
+	return oneline.Of(text, oneline.MaxSubject), author
 }

@@ -102,7 +102,6 @@ func (m *mirror) bring(ctx context.Context, batch []*want) {
 		} else {
 			m.fetchAll(ctx, batch)
 		}
-		m.forgetRefs()
 		m.tidy(ctx)
 	}
 	if ctx.Err() != nil {
@@ -118,10 +117,13 @@ func (m *mirror) bring(ctx context.Context, batch []*want) {
 // there reports whether all of a commit that is wanted is in the mirror.
 type there func(context.Context, fsm.Commit) (bool, error)
 
-// holds wants its tag, too.
+// holds also requires the commit's tag, or the header of its bundle.
 func (m *mirror) holds(ctx context.Context, c fsm.Commit) (bool, error) {
 	if ok, err := m.has(ctx, c.SHA); !ok || err != nil {
 		return false, err
+	}
+	if c.Bundle != "" {
+		return m.imports.get(c.Bundle) != nil, nil
 	}
 	return m.tagged(ctx, c)
 }
@@ -154,7 +156,7 @@ func (m *mirror) missing(ctx context.Context, batch []*want, enough there) (rest
 // many wait for it. What is still missing (pull requests, branches that moved
 // on) is asked for by SHA, and from servers that refuse that by ref.
 func (m *mirror) fetchAll(ctx context.Context, batch []*want) {
-	first := m.fetch(ctx, "--prune", "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
+	first := m.fetchRefs(ctx, m.git.timeout)
 	reached, enough := first == nil || isOfSomeRef(first), m.bare
 	if !reached {
 		enough = m.holds
@@ -247,11 +249,18 @@ func (m *mirror) fetchRef(ctx context.Context, w *want, before error) {
 	case ok:
 		w.end(nil)
 	case err == nil || errors.Is(err, ErrNotFound):
-		w.end(fmt.Errorf("commit %s of %s (%s): the server does not have it, or no longer gives it out: %w",
-			short(c.SHA), m.Repo, c.Ref, ErrNotFound))
+		w.end(commitNotFound(c))
 	default:
 		w.end(fmt.Errorf("fetch %s of %s: %w", short(c.SHA), m.Repo, err))
 	}
+}
+
+func commitNotFound(c fsm.Commit) error {
+	err := fmt.Errorf("commit %s of %s: %w at %s", short(c.SHA), c.Repo, ErrNotFound, c.CloneURL)
+	if c.Fork && c.Forge != "" { // a forge may copy the commit from the fork after it sends the webhook
+		return fmt.Errorf("%w; %w", err, errNotYetPublished)
+	}
+	return fmt.Errorf("%w; push the commit, or build the current head if a force push removed it", err)
 }
 
 func (m *mirror) endAll(ctx context.Context, batch []*want, err error) {
@@ -295,7 +304,11 @@ func (m *mirror) tidy(ctx context.Context) {
 	}
 	m.stopReader() // it would hold the old packs open
 	c := call{gitDir: m.dir}
-	err = m.git.run(ctx, c, "repack", "-d", "-q", "--geometric=2", "--no-write-bitmap-index")
+	repack := []string{"repack", "-d", "-q", "--no-write-bitmap-index", "--geometric=2"}
+	if !m.git.program.AtLeast(2, 32) { // no --geometric: write one pack with all objects
+		repack = []string{"repack", "-d", "-q", "--no-write-bitmap-index", "-a", "--keep-unreachable"}
+	}
+	err = m.git.run(ctx, c, repack...)
 	if err == nil {
 		err = m.git.run(ctx, c, "pack-refs", "--all", "--prune")
 	}

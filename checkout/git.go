@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -9,18 +10,20 @@ import (
 	"io"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 	"unicode"
+
+	"github.com/codepr/narwhal/internal/gitversion"
 )
 
-// hardening is the configuration of every git process. It travels in the
-// environment, where it wins over any file and reaches submodules' processes.
+// hardening is the configuration of every git process. It is passed in the environment, so it
+// overrides all files and reaches child processes. Older versions of git ignore the keys that they
+// do not know.
 var hardening = [][2]string{
 	{"core.hooksPath", "/dev/null"},
-	{"core.fsmonitor", "false"},
+	{"core.fsmonitor", ""}, // git before 2.36 runs "false" as a command
 	{"core.attributesFile", "/dev/null"},
 	{"core.excludesFile", "/dev/null"},
 	{"core.protectHFS", "true"},
@@ -30,9 +33,9 @@ var hardening = [][2]string{
 	{"safe.bareRepository", "explicit"},
 	{"credential.helper", ""},
 	{"transfer.credentialsInUrl", "die"},
-	{"http.followRedirects", "false"},
-	{"http.lowSpeedLimit", "1000"}, // bytes a second …
-	{"http.lowSpeedTime", "30"},    // … for as many seconds end a transfer
+	{"http.followRedirects", "false"}, // see redirect.go
+	{"http.lowSpeedLimit", "1000"},    // bytes a second …
+	{"http.lowSpeedTime", "30"},       // … for as many seconds end a transfer
 	{"submodule.recurse", "false"},
 	{"fetch.recurseSubmodules", "false"},
 	{"advice.detachedHead", "false"},
@@ -43,27 +46,45 @@ var hardening = [][2]string{
 	{"fetch.unpackLimit", "1"},
 	{"transfer.unpackLimit", "1"},
 	{"core.fsync", "committed,-loose-object"},
-	// What arrives is checked, but for tolerated.
+	// Fetched objects are checked, except for the tolerated defects.
 	{"fetch.fsckObjects", "true"},
 	{"transfer.fsckObjects", "true"},
-	{"fetch.fsck." + tolerated[0], "ignore"},
-	{"fetch.fsck." + tolerated[1], "ignore"},
-	{"fetch.fsck." + tolerated[2], "ignore"},
 	// Nothing runs behind our back, and nothing is deleted: workspaces borrow.
 	{"gc.auto", "0"},
 	{"gc.pruneExpire", "never"},
 	{"maintenance.auto", "false"},
 }
 
-// tolerated are old blemishes of honest repositories that harm no one.
-var tolerated = [...]string{"zeroPaddedFilemode", "missingSpaceBeforeDate", "badTimezone"}
+// tolerated lists the fsck messages for defects that old importers and tools left in real
+// histories, and that cannot affect a checkout. The checks of paths, of the order and uniqueness
+// of tree entries, and of .gitmodules and .gitattributes stay on: they protect the host. git
+// exits if it does not know a name, so each must exist in git 2.30.
+var tolerated = [...]string{
+	"badDate", "badDateOverflow", "badEmail", "badName", "badTimezone", "zeroPaddedDate",
+	"missingAuthor", "multipleAuthors", "missingCommitter", "missingEmail", "missingNameBeforeEmail",
+	"missingSpaceBeforeDate", "missingSpaceBeforeEmail", "nulInCommit",
+	"badTagName", "missingTaggerEntry", "badFilemode", "zeroPaddedFilemode", "nullSha1",
+}
 
 // blemishes is tolerated as git index-pack takes it.
 func blemishes() string { return strings.Join(tolerated[:], "=ignore,") + "=ignore" }
 
+// configParameters encodes hardening, tolerated and extra for GIT_CONFIG_PARAMETERS, the variable
+// behind "git -c". GIT_CONFIG_COUNT needs git 2.31, and arguments would expose credentials.
+func configParameters(extra [][2]string) string {
+	var words []string
+	for _, kv := range slices.Concat(hardening, extra) {
+		words = append(words, "'"+strings.ReplaceAll(kv[0]+"="+kv[1], "'", `'\''`)+"'")
+	}
+	for _, id := range tolerated {
+		words = append(words, "'fetch.fsck."+id+"=ignore'")
+	}
+	return strings.Join(words, " ")
+}
+
 // git runs the git command line. It holds no state.
 type git struct {
-	program string
+	program gitversion.Git
 	home    string // its HOME: an empty folder
 	env     []string
 	allowed string // GIT_ALLOW_PROTOCOL
@@ -71,13 +92,11 @@ type git struct {
 	creds   func(url string) (user, secret string, ok bool)
 }
 
-func newGit(program, home string, cfg Config) git {
-	env := []string{
-		"PATH=/usr/local/bin:/usr/bin:/bin",
-		"HOME=" + home, "XDG_CONFIG_HOME=" + home, "LC_ALL=C",
-	}
-	env = append(env, cfg.Env...)
+func newGit(program gitversion.Git, home string, cfg Config) git {
+	env := append([]string{"PATH=/usr/local/bin:/usr/bin:/bin"}, cfg.Env...)
 	env = append(env,
+		// Git before 2.32 ignores GIT_CONFIG_GLOBAL and reads the user's configuration from here.
+		"HOME="+home, "XDG_CONFIG_HOME="+home, "LC_ALL=C",
 		"GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_SYSTEM=/dev/null", "GIT_CONFIG_GLOBAL=/dev/null",
 		"GIT_ATTR_NOSYSTEM=1", "GIT_NO_REPLACE_OBJECTS=1", "GIT_TEMPLATE_DIR=",
 		"GIT_TERMINAL_PROMPT=0", "GIT_ASKPASS=", "SSH_ASKPASS=", "GIT_LFS_SKIP_SMUDGE=1",
@@ -98,23 +117,15 @@ type call struct {
 	stdin    io.Reader
 	protocol string // GIT_ALLOW_PROTOCOL instead of the operator's; empty for that
 	config   [][2]string
+	env      []string // additional variables
 	stdout   io.Writer
+	stderr   *excerpt // nil unless the caller needs more than the error
 }
-
-// failure is what git said when it did not succeed. It holds no secret.
-type failure struct {
-	verb string
-	said string
-	kind error
-}
-
-func (f *failure) Error() string { return fmt.Sprintf("git %s: %s: %s", f.verb, f.kind, f.said) }
-func (f *failure) Unwrap() error { return f.kind }
 
 // command prepares a git process without starting it.
 func (g git) command(c call, args []string) (cmd *exec.Cmd, secrets []string) {
-	config := append(slices.Clone(hardening), c.config...)
-	if c.remote != nil && g.creds != nil && strings.HasPrefix(c.remote.scheme, "http") {
+	config := slices.Clone(c.config)
+	if c.remote != nil && g.creds != nil && c.remote.isHTTP() && !c.remote.anonymous {
 		if user, secret, ok := g.creds(c.remote.url); ok {
 			basic := base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 			// Bound to scheme and host: submodules elsewhere don't get it.
@@ -126,29 +137,24 @@ func (g git) command(c call, args []string) (cmd *exec.Cmd, secrets []string) {
 	if c.protocol != "" {
 		allowed = c.protocol
 	}
-	env := append(slices.Clone(g.env), "GIT_ALLOW_PROTOCOL="+allowed, "GIT_CONFIG_COUNT="+strconv.Itoa(len(config)))
-	for i, kv := range config {
-		n := strconv.Itoa(i)
-		env = append(env, "GIT_CONFIG_KEY_"+n+"="+kv[0], "GIT_CONFIG_VALUE_"+n+"="+kv[1])
-	}
+	env := append(slices.Concat(g.env, c.env), "GIT_ALLOW_PROTOCOL="+allowed, "GIT_CONFIG_PARAMETERS="+configParameters(config))
 	full := []string{"--git-dir=" + c.gitDir}
 	dir := c.gitDir
 	if c.workTree != "" {
 		full = append(full, "--work-tree="+c.workTree)
 		dir = c.workTree
 	}
-	cmd = &exec.Cmd{Path: g.program, Args: append(append([]string{"git"}, full...), args...), Dir: dir, Env: env}
+	cmd = &exec.Cmd{Path: g.program.Path, Args: append(append([]string{"git"}, full...), args...), Dir: dir, Env: env}
 	cmd.SysProcAttr = ownGroup()
 	return cmd, secrets
 }
 
-// run runs git to its end. When ctx ends or the time is up, the process and
-// all that it started are killed. The error is a *failure or the context's.
-func (g git) run(ctx context.Context, c call, args ...string) error {
+// runOnce is run without redirects. The error is a *failure or the context's.
+func (g git) runOnce(ctx context.Context, c call, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	cmd, secrets := g.command(c, args)
-	stderr := &excerpt{limit: 8 << 10}
+	stderr := cmp.Or(c.stderr, &excerpt{limit: 8 << 10})
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, stderr
 	cmd.WaitDelay = 5 * time.Second
 	if err := cmd.Start(); err != nil {
@@ -167,7 +173,7 @@ func (g git) run(ctx context.Context, c call, args ...string) error {
 	}
 	if err != nil {
 		said := scrub(strings.TrimSpace(stderr.String()), secrets...)
-		return &failure{verb: args[0], said: firstLines(said, err), kind: classify(said)}
+		return &failure{verb: args[0], said: firstLines(said, err), kind: classify(said), remote: c.remote}
 	}
 	return nil
 }
@@ -175,27 +181,6 @@ func (g git) run(ctx context.Context, c call, args ...string) error {
 func killGroup(pid int) {
 	// The group may be gone already: that is what is wanted.
 	_ = syscall.Kill(-pid, syscall.SIGKILL)
-}
-
-// classify finds the kind of failure in git's words, which LC_ALL=C keeps in
-// English.
-func classify(said string) error {
-	kinds := []struct {
-		kind  error
-		words []string
-	}{
-		{ErrForbidden, []string{"not allowed"}},
-		{ErrCorrupt, []string{"fsck error", "fsck-objects", "invalid sha1", "corrupt", "did not send all necessary objects", "pack has bad object", "unresolved deltas", "invalid path", "inflate"}},
-		{ErrAuth, []string{"authentication failed", "could not read username", "could not read password", "permission denied", "returned error: 401", "returned error: 403", "host key verification failed"}},
-		{ErrNotFound, []string{"not our ref", "not found", "couldn't find remote ref", "does not appear to be a git repository", "does not exist", "unadvertised object", "returned error: 404"}},
-	}
-	lower := strings.ToLower(said)
-	for _, k := range kinds {
-		if slices.ContainsFunc(k.words, func(w string) bool { return strings.Contains(lower, w) }) {
-			return k.kind
-		}
-	}
-	return ErrTransport
 }
 
 // firstLines keeps an error short enough for a build's page. What a server says

@@ -12,80 +12,29 @@ import (
 	"strings"
 )
 
-// home is the checkout on this machine that a commit was pushed from. What the commit
-// only names, and no server is known for, is taken from there as it lies: submodules and
-// large files.
+// home is the checkout on this machine that a commit was pushed from. A bundle has only the
+// pointers to LFS files, so their contents are copied from here.
 type home struct {
-	git git
 	dir string
-	to  *os.Root // the workspace: whatever the commit's links say, nothing is written beside it
+	to  *os.Root // the workspace; symbolic links in the commit cannot redirect a write
 }
 
-func (w *workspace) fromHome(ctx context.Context) (err error) {
+// copyLFS replaces the LFS pointers in the workspace with the files from the home checkout.
+func (w *workspace) copyLFS(ctx context.Context) (err error) {
+	var out bytes.Buffer
+	c := call{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
+	if err := w.mirror.git.run(ctx, c, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
+		return fmt.Errorf("clone.lfs: %w", locally(err))
+	}
 	to, err := os.OpenRoot(w.dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	h := home{git: w.mirror.git, dir: w.home, to: to}
-	if w.clone.LFS {
-		large, err := h.list(ctx, ".", "--cached", ":(attr:filter=lfs)")
-		if err != nil {
+	h := home{dir: w.home, to: to}
+	for name := range strings.FieldsFuncSeq(out.String(), func(r rune) bool { return r == 0 }) {
+		if err := h.copy(name); err != nil {
 			return fmt.Errorf("clone.lfs: %w", err)
-		}
-		for _, name := range large {
-			if err := h.copy(name); err != nil {
-				return fmt.Errorf("clone.lfs: %w", err)
-			}
-		}
-	}
-	if !w.clone.Submodules {
-		return nil
-	}
-	links, err := w.gitlinks(ctx, call{gitDir: w.gitDir(), workTree: w.dir})
-	if err != nil {
-		return err
-	}
-	for path := range links {
-		if err := h.submodule(ctx, path); err != nil {
-			return fmt.Errorf("clone.submodules: %s: %w", path, err)
-		}
-	}
-	return nil
-}
-
-// list gives paths of the repository at a path in the checkout, from the checkout's root.
-func (h home) list(ctx context.Context, at string, which ...string) (names []string, err error) {
-	var out bytes.Buffer
-	dir := filepath.Join(h.dir, at)
-	c := call{gitDir: filepath.Join(dir, ".git"), workTree: dir, stdout: &out}
-	if err := h.git.run(ctx, c, append([]string{"ls-files", "-z"}, which...)...); err != nil {
-		return nil, locally(err)
-	}
-	for name := range strings.SplitSeq(strings.TrimSuffix(out.String(), "\x00"), "\x00") {
-		if name != "" {
-			names = append(names, filepath.Join(at, name))
-		}
-	}
-	return names, nil
-}
-
-// submodule copies all that git would take of one.
-func (h home) submodule(ctx context.Context, path string) error {
-	if _, err := os.Lstat(filepath.Join(h.dir, path, ".git")); errors.Is(err, fs.ErrNotExist) {
-		return errors.New("it is not checked out: run `git submodule update --init` first")
-	}
-	names, err := h.list(ctx, path, "--cached", "--others", "--exclude-standard")
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		bring := h.copy
-		if info, err := os.Lstat(filepath.Join(h.dir, name)); err == nil && info.IsDir() {
-			bring = func(name string) error { return h.submodule(ctx, name) }
-		}
-		if err := bring(name); err != nil {
-			return err
 		}
 	}
 	return nil

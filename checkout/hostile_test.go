@@ -206,6 +206,16 @@ func blemished(t *testing.T, o *origin) (sha string) {
 	blob := plant(t, o.dir, "blob", "a")
 	tree := plant(t, o.dir, "tree", entry("0100644", "a", blob))
 	sha = plant(t, o.dir, "commit", "tree "+tree+"\nauthor A <a@b>1700000000 +0000\ncommitter A <a@b> 1700000000 +051800\n\nm\n")
+	const who = "A <a@b> 1700000000 +0000"
+	for _, headers := range []string{
+		"author A<a@b> 1 +0000\ncommitter <a@b> 1 +0000", "author A 1 +0000\ncommitter A> <a@b> 1 +0000",
+		"author A <a<b> 1 +0000\ncommitter A <a@b> 01 +0000", "author A <a@b> x +0000\ncommitter A <a@b> 99999999999999999999 +0000",
+		"committer " + who, "author " + who, "author " + who + "\nauthor " + who + "\ncommitter " + who,
+	} {
+		sha = plant(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\n"+headers+"\n\nm\x00\n")
+	}
+	sha = plant(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\nauthor "+who+"\ncommitter "+who+"\n\nm\n")
+	o.git("update-ref", "refs/tags/old", plant(t, o.dir, "tag", "object "+sha+"\ntype commit\ntag old name\n\nno tagger\n"))
 	o.git("update-ref", "refs/heads/main", sha)
 	return sha
 }

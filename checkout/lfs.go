@@ -56,7 +56,7 @@ func (w *workspace) judgeLFS(ctx context.Context, c call) error {
 		if !strings.HasSuffix(key, "url") {
 			continue
 		}
-		r, err := parseRemote(url, w.allowed)
+		r, err := parseRemote(url, w.mirrors.cfg.Protocols)
 		if err != nil {
 			return fmt.Errorf("clone.lfs: %s of .lfsconfig: %w", key, err)
 		}

@@ -42,6 +42,9 @@ type mirror struct {
 	refsMu sync.Mutex
 	refs   []ref // for workspaces; nil when they changed
 
+	fresh   freshness // of a remote's refs
+	imports imports   // of pushed bundles
+
 	used, noted time.Time // last use, and what the disk says of it; under Mirrors.mu
 }
 
@@ -50,14 +53,18 @@ type mirror struct {
 // and the right label is whole.
 type label struct {
 	Repo   string `json:"repo"`   // Commit.Repo
-	Source string `json:"source"` // the clone URL, or push:REPO
+	Source string `json:"source"` // the clone URL, anonymous:URL or push:REPO
 	Hash   string `json:"hash"`   // sha1 or sha256
 }
 
 const labelFile = "narwhal.json"
 
 // of gives the mirror for a commit, which it judges first.
-func (s *Mirrors) of(c fsm.Commit) (*mirror, error) {
+func (s *Mirrors) of(c fsm.Commit) (*mirror, error) { return s.mirrorFor(c, false) }
+
+// mirrorFor is of with a choice of access. An anonymous mirror is separate from the mirror of the
+// same URL with credentials, so that it has only public objects.
+func (s *Mirrors) mirrorFor(c fsm.Commit, anonymous bool) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -78,6 +85,9 @@ func (s *Mirrors) of(c fsm.Commit) (*mirror, error) {
 			return nil, err
 		}
 		host, path = r.host, r.path
+		if r.anonymous = anonymous; anonymous {
+			l.Source = "anonymous:" + l.Source
+		}
 	} else {
 		if !digestPattern.MatchString(c.Bundle) {
 			return nil, fmt.Errorf("bundle %q: want a SHA-256: %w", c.Bundle, ErrInvalid)
@@ -189,6 +199,7 @@ func (m *mirror) make() error {
 // crash leaves a whole mirror or none.
 func (m *mirror) create() error {
 	m.stopReader()
+	m.imports.clear()
 	if err := os.RemoveAll(m.dir); err != nil {
 		return err
 	}
@@ -271,7 +282,7 @@ func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 // tagged reports whether the tag that names the commit, if one does, leads to it in the
 // mirror. It may have been made, or moved, after the commit was fetched.
 func (m *mirror) tagged(ctx context.Context, c fsm.Commit) (bool, error) {
-	if c.Tag() == "" || m.remote.url == "" { // a bundle brings no tags
+	if c.Tag() == "" {
 		return true, nil
 	}
 	o, err := m.info(ctx, c.Ref+"^{commit}")
@@ -288,7 +299,7 @@ func (m *mirror) tagged(ctx context.Context, c fsm.Commit) (bool, error) {
 // fs.ErrNotExist where there is none.
 func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
-		if _, err := fmt.Fprintf(r.in, "info %s\n", name); err != nil {
+		if err := r.ask("info", name); err != nil {
 			return err
 		}
 		o, err = r.header()
@@ -301,7 +312,7 @@ func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 // line break. fs.ErrNotExist where there is none.
 func (m *mirror) contents(ctx context.Context, name string) (kind string, data []byte, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
-		if _, err := fmt.Fprintf(r.in, "contents %s\n", name); err != nil {
+		if err := r.ask("contents", name); err != nil {
 			return err
 		}
 		o, err := r.header()

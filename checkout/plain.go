@@ -7,8 +7,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -146,7 +144,7 @@ func (p *plainReader) contents() (ok bool, err error) {
 // objects reads several objects in one exchange, if they have no more than limit
 // bytes together: else the error is errTooBig, and the reader stays usable.
 func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
-	if err := r.ask("info", names); err != nil {
+	if err := r.ask("info", names...); err != nil {
 		return nil, err
 	}
 	var total int64
@@ -163,7 +161,7 @@ func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 	if total > limit {
 		return nil, errTooBig
 	}
-	if err := r.ask("contents", names); err != nil {
+	if err := r.ask("contents", names...); err != nil {
 		return nil, err
 	}
 	out := make([][]byte, len(names))
@@ -177,19 +175,6 @@ func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 		}
 	}
 	return out, nil
-}
-
-// ask sends commands, no more than a pipe holds while git is stuck on its answers.
-func (r *reader) ask(verb string, names []string) error {
-	var b strings.Builder
-	for _, name := range names {
-		b.WriteString(verb + " " + name + "\n")
-	}
-	if b.Len() > 60<<10 {
-		return fmt.Errorf("ask git cat-file: %d objects at once are too many", len(names))
-	}
-	_, err := io.WriteString(r.in, b.String())
-	return err
 }
 
 // writePlain writes a plain tree and its index; ok is false where git has to.

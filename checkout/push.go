@@ -1,19 +1,79 @@
 package checkout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/codepr/narwhal/bundle"
+	"github.com/codepr/narwhal/fsm"
 )
+
+// All pushes of a repository share a mirror, but each has its own tags and shallow boundary. These
+// are read from the bundle's header and kept in memory. The mirror has the ref refs/narwhal/SHA
+// only if it has the commit's complete history.
+
+// history is a bundle.History whose tags were validated.
+type history struct {
+	tags    []ref
+	shallow []string
+}
+
+// imports holds the histories of recently used bundles, with the keys of bundle.Header.Histories.
+type imports struct {
+	mu       sync.Mutex
+	byDigest map[string]*imported
+}
+
+type imported struct {
+	histories map[string]history
+	used      time.Time
+}
+
+// get returns nil if the bundle was not imported.
+func (i *imports) get(digest string) map[string]history {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	found := i.byDigest[digest]
+	if found == nil {
+		return nil
+	}
+	found.used = time.Now()
+	return found.histories
+}
+
+func (i *imports) put(digest string, histories map[string]history) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.byDigest == nil {
+		i.byDigest = map[string]*imported{}
+	}
+	maps.DeleteFunc(i.byDigest, func(_ string, old *imported) bool { return time.Since(old.used) > keptFor })
+	i.byDigest[digest] = &imported{histories, time.Now()}
+}
+
+func (i *imports) clear() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.byDigest = nil
+}
 
 // importAll brings commits from the bundles that `narwhal push` left.
 func (m *mirror) importAll(ctx context.Context, batch []*want) {
 	for _, w := range batch {
-		err := m.importOne(ctx, w)
+		done, err := m.holds(ctx, w.commit) // several jobs of a build may be in the batch
+		if !done && err == nil {
+			err = m.importOne(ctx, w.commit)
+		}
 		if ctx.Err() != nil {
 			return
 		}
@@ -24,15 +84,15 @@ func (m *mirror) importAll(ctx context.Context, batch []*want) {
 	}
 }
 
-// importOne hands the bundle's pack to git index-pack, which checks every
-// object and every link, as a fetch does; git's own road from a bundle checks
-// nothing and wants the file protocol.
-func (m *mirror) importOne(ctx context.Context, w *want) (err error) {
+func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	if m.bundles == nil {
 		return fmt.Errorf("this node keeps no bundles: %w", ErrForbidden)
 	}
-	path, err := m.bundles.Path(ctx, w.commit.Bundle, w.commit.Holders)
+	path, err := m.bundles.Path(ctx, c.Bundle, c.Holders)
 	if err != nil {
+		if m.complete(ctx, c.SHA) { // the job can run without tags
+			return nil
+		}
 		return err
 	}
 	f, err := os.Open(path)
@@ -47,23 +107,97 @@ func (m *mirror) importOne(ctx context.Context, w *want) (err error) {
 	if header.Hash != m.Hash {
 		return fmt.Errorf("its objects are %s: %w", header.Hash, ErrInvalid)
 	}
+	histories, all, err := m.resolveHistories(ctx, header)
+	for key := range histories {
+		all = all && m.complete(ctx, cmp.Or(key, c.SHA))
+	}
+	if err == nil && !all {
+		if err = m.importPack(ctx, c, header, pack); err == nil {
+			histories, _, err = m.resolveHistories(ctx, header)
+		}
+	}
+	if err == nil {
+		m.imports.put(c.Bundle, histories)
+	}
+	return err
+}
+
+// resolveHistories looks up the header's tags. It omits invalid names, and tags whose objects the
+// mirror lacks; all is false if there are any of the latter.
+func (m *mirror) resolveHistories(ctx context.Context, header bundle.Header) (histories map[string]history, all bool, err error) {
+	histories, all = map[string]history{}, true
+	for key, h := range header.Histories() {
+		if key != "" && checkSHA(key) != nil {
+			return nil, false, fmt.Errorf("submodule commit %.80q: %w", key, ErrInvalid)
+		}
+		resolved := history{shallow: h.Shallow}
+		for name, oid := range h.Tags {
+			target, err := m.info(ctx, oid+"^{}")
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+				all = false
+			case err != nil:
+				return nil, false, err
+			case checkRef(name) == nil:
+				resolved.tags = append(resolved.tags, ref{name: name, oid: oid, target: target.oid})
+			}
+		}
+		histories[key] = resolved
+	}
+	return histories, all, nil
+}
+
+// importPack stores the bundle's objects and checks that its commits are among them.
+func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Header, pack io.Reader) error {
 	for _, need := range header.Needs {
 		if ok, err := m.has(ctx, need); err != nil || !ok {
-			return fmt.Errorf("it needs commit %s, which is not here: %w", short(need), errors.Join(ErrNotFound, err))
+			return fmt.Errorf("it needs commit %s, which is not here: %w", short(need), cmp.Or(err, errNoPrerequisite))
 		}
 	}
-	args := []string{"index-pack", "--stdin", "--fix-thin", "--strict=" + blemishes(), "--threads=1"}
-	if err := m.git.run(ctx, call{gitDir: m.dir, stdin: pack}, args...); err != nil {
-		var said *failure
-		if errors.As(err, &said) && errors.Is(said.kind, ErrTransport) {
-			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
-		}
+	var commits, shallow []string
+	for key, h := range header.Histories() {
+		commits, shallow = append(commits, cmp.Or(key, c.SHA)), append(shallow, h.Shallow...)
+	}
+	if err := m.indexPack(ctx, pack, shallow); err != nil {
 		return errors.Join(err, m.clearLeftovers())
 	}
-	if ok, err := m.has(ctx, w.commit.SHA); err != nil || !ok {
-		return fmt.Errorf("commit %s is not in it: %w", short(w.commit.SHA), errors.Join(ErrNotFound, err))
+	for _, sha := range commits {
+		if ok, err := m.has(ctx, sha); err != nil || !ok {
+			return fmt.Errorf("commit %s is not in it: %w", short(sha), cmp.Or(err, ErrNotFound))
+		}
+		if len(shallow) > 0 {
+			continue
+		}
+		if err := m.keep(sha); err != nil {
+			return err
+		}
 	}
-	return m.keep(w.commit.SHA)
+	return nil
+}
+
+// indexPack runs git index-pack, which checks every object and every link as a fetch does. Git's
+// own import of a bundle checks nothing and needs the file protocol.
+func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string) error {
+	c := call{gitDir: m.dir, stdin: pack}
+	if len(shallow) > 0 {
+		file := filepath.Join(m.dir, "import-shallow.lock") // clearLeftovers removes it after a crash
+		if err := os.WriteFile(file, []byte(strings.Join(shallow, "\n")+"\n"), 0o644); err != nil {
+			return err
+		}
+		defer os.Remove(file)
+		c.env = []string{"GIT_SHALLOW_FILE=" + file}
+	}
+	err := m.git.run(ctx, c, "index-pack", "--stdin", "--fix-thin", "--strict="+blemishes(), "--threads=1")
+	if f, ok := errors.AsType[*failure](err); ok && errors.Is(f.kind, ErrTransport) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return err
+}
+
+// complete reports whether the commit was imported with its whole history.
+func (m *mirror) complete(ctx context.Context, sha string) bool {
+	o, err := m.info(ctx, "refs/narwhal/"+sha)
+	return err == nil && o.oid == sha
 }
 
 // keep gives a commit a ref of its own, by way of a lock as git does.

@@ -23,16 +23,47 @@ const (
 
 var errTooBig = fmt.Errorf("it is larger than %d MiB", maxObject>>20)
 
-// reader is one `git cat-file --batch-command` that is kept, so that looking up
-// an object costs no fork. It is used by one caller at a time.
+// reader is a long-lived `git cat-file`, so that looking up an object costs no fork. It is used
+// by one caller at a time. Git before 2.36 has no --batch-command and needs one process for each
+// of the two commands.
 type reader struct {
+	cmd            *exec.Cmd     // the leader of the process group
+	info, contents *catFile      // the same process with --batch-command
+	out            *bufio.Reader // of the process that got the last request
+}
+
+// catFile is one `git cat-file` process.
+type catFile struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
 	out *bufio.Reader
 }
 
 func (g git) startReader(gitDir string) (*reader, error) {
-	cmd, _ := g.command(call{gitDir: gitDir}, []string{"cat-file", "--batch-command", "--follow-symlinks"})
+	if g.program.AtLeast(2, 36) {
+		p, err := g.startCatFile(gitDir, "--batch-command", 0)
+		if err != nil {
+			return nil, err
+		}
+		return &reader{cmd: p.cmd, info: p, contents: p}, nil
+	}
+	info, err := g.startCatFile(gitDir, "--batch-check", 0)
+	if err != nil {
+		return nil, err
+	}
+	contents, err := g.startCatFile(gitDir, "--batch", info.cmd.Process.Pid)
+	if err != nil {
+		killGroup(info.cmd.Process.Pid)
+		info.wait()
+		return nil, err
+	}
+	return &reader{cmd: info.cmd, info: info, contents: contents}, nil
+}
+
+// startCatFile starts the process in the given process group, or in a new one if group is 0.
+func (g git) startCatFile(gitDir, mode string, group int) (*catFile, error) {
+	cmd, _ := g.command(call{gitDir: gitDir}, []string{"cat-file", mode, "--follow-symlinks"})
+	cmd.SysProcAttr.Pgid = group
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
 	if err := errors.Join(errIn, errOut); err != nil {
@@ -41,14 +72,43 @@ func (g git) startReader(gitDir string) (*reader, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start git cat-file: %w", err)
 	}
-	return &reader{cmd: cmd, in: in, out: bufio.NewReaderSize(out, 64<<10)}, nil
+	return &catFile{cmd: cmd, in: in, out: bufio.NewReaderSize(out, 64<<10)}, nil
 }
 
-// stop ends the process and waits for it. It is asked once.
+func (p *catFile) wait() {
+	_ = p.in.Close()
+	_ = p.cmd.Wait() // it was killed, so its status has no meaning
+}
+
+// stop kills the processes and waits for them. It is called once.
 func (r *reader) stop() {
-	_ = r.in.Close()
 	killGroup(r.cmd.Process.Pid)
-	_ = r.cmd.Wait() // killed: its status says nothing
+	r.info.wait()
+	if r.contents != r.info {
+		r.contents.wait()
+	}
+}
+
+// ask sends the command "info" or "contents" for each name. The request must fit into the pipe,
+// because git blocks until its responses are read.
+func (r *reader) ask(command string, names ...string) error {
+	p, prefix := r.info, ""
+	if command == "contents" {
+		p = r.contents
+	}
+	if r.info == r.contents {
+		prefix = command + " "
+	}
+	var b strings.Builder
+	for _, name := range names {
+		b.WriteString(prefix + name + "\n")
+	}
+	if b.Len() > 60<<10 {
+		return fmt.Errorf("ask git cat-file: %d objects at once are too many", len(names))
+	}
+	r.out = p.out
+	_, err := io.WriteString(p.in, b.String())
+	return err
 }
 
 // object is what git says of one before its contents.

@@ -2,14 +2,16 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// ref is a name and what it points at.
-type ref struct{ name, oid string }
+// ref is a name and the object that it points to. For an annotated tag, target is the tagged
+// object; otherwise it equals oid.
+type ref struct{ name, oid, target string }
 
 // clonedRefs are the mirror's branches and tags under the names that a clone gives
 // them, sorted. They are read once and kept until a fetch.
@@ -21,17 +23,18 @@ func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {
 	}
 	var out bytes.Buffer
 	err := m.git.run(ctx, call{gitDir: m.dir, stdout: &out},
-		"for-each-ref", "--format=%(objectname) %(refname)", "refs/heads/", "refs/tags/")
+		"for-each-ref", "--format=%(objectname) %(*objectname) %(refname)", "refs/heads/", "refs/tags/")
 	if err != nil {
 		return nil, locally(err)
 	}
 	refs := []ref{}
 	for line := range strings.Lines(out.String()) {
-		oid, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		oid, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		target, name, _ := strings.Cut(rest, " ")
 		if branch, found := strings.CutPrefix(name, "refs/heads/"); found {
 			name = "refs/remotes/origin/" + branch
 		}
-		refs = append(refs, ref{name, oid})
+		refs = append(refs, ref{name, oid, cmp.Or(target, oid)})
 	}
 	m.refs = refs
 	return refs, nil

@@ -14,6 +14,7 @@ var (
 	shaPattern    = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
 	digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 	hostPattern   = regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?)(:[0-9]{1,5})?$`)
+	portSuffix    = regexp.MustCompile(`:[0-9]+$`)
 	userPattern   = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 	encodedCtl    = regexp.MustCompile(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
 	userinfo      = regexp.MustCompile(`://\S*@`) // a secret may hold slashes
@@ -26,7 +27,20 @@ type remote struct {
 	scheme string
 	host   string // empty for file
 	path   string
+
+	anonymous bool // never send credentials
 }
+
+func (r remote) isHTTP() bool { return r.scheme == "http" || r.scheme == "https" }
+
+// authority is the host in lower case, with the port unless it is the scheme's default.
+func (r remote) authority() string {
+	defaults := map[string]string{"https": ":443", "http": ":80", "ssh": ":22", "git": ":9418"}
+	return strings.TrimSuffix(strings.ToLower(r.host), defaults[r.scheme])
+}
+
+// hostname is the host in lower case, without the port.
+func (r remote) hostname() string { return portSuffix.ReplaceAllString(strings.ToLower(r.host), "") }
 
 // parseRemote accepts scheme://host/path for the schemes that are allowed, and
 // ssh's [user@]host:path where ssh is. Everything that git could take for an
@@ -50,7 +64,7 @@ func parseRemote(raw string, allowed []string) (remote, error) {
 		return bad(why)
 	}
 	if !slices.Contains(allowed, r.scheme) {
-		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w", scrub(raw), r.scheme, ErrForbidden)
+		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w; add it to --allow-protocol", scrub(raw), r.scheme, ErrForbidden)
 	}
 	return r, nil
 }

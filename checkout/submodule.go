@@ -2,32 +2,33 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"github.com/codepr/narwhal/fsm"
 )
 
 // maxNesting is how deep submodules may have submodules.
 const maxNesting = 8
 
-// addSubmodules clones the submodules of the repository in dir, one level after
-// the other, so that each URL is judged before git goes there: it must be of the
-// host that the superproject came from, since what a repository names would
-// otherwise reach any host that the node can.
-func (w *workspace) addSubmodules(ctx context.Context, dir, origin string, nesting int) error {
-	if _, err := os.Lstat(filepath.Join(dir, ".gitmodules")); errors.Is(err, os.ErrNotExist) {
+// addSubmodules checks out the submodules recursively. Each has a mirror of its own, so the jobs
+// of a build share one fetch. Git never contacts a URL that submodulePolicy has not accepted.
+func (w *workspace) addSubmodules(ctx context.Context) error {
+	if _, err := os.Lstat(filepath.Join(w.dir, ".gitmodules")); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if origin == "" {
-		return fmt.Errorf("clone.submodules: what was pushed has no server that its submodules could be relative to: %w", ErrForbidden)
-	}
-	if nesting == maxNesting {
+	if _, nesting := w.root(); nesting == maxNesting {
 		return fmt.Errorf("clone.submodules: more than %d levels: %w", maxNesting, ErrForbidden)
 	}
-	c := call{gitDir: filepath.Join(dir, ".git"), workTree: dir, remote: &w.mirror.remote}
+	c := call{gitDir: w.gitDir(), workTree: w.dir}
 	// This resolves relative URLs and refuses names that leave .git/modules.
 	if err := w.mirror.git.run(ctx, c, "submodule", "--quiet", "init"); err != nil {
 		return locally(err)
@@ -37,32 +38,162 @@ func (w *workspace) addSubmodules(ctx context.Context, dir, origin string, nesti
 		return err
 	}
 	for _, sub := range subs {
-		r, err := parseRemote(sub.url, w.allowed)
+		err := w.checkPaths(sub, subs)
+		if err == nil {
+			err = w.addSubmodule(ctx, sub)
+		}
 		if err != nil {
 			return fmt.Errorf("submodule %s: %w", sub.name, err)
-		}
-		if r.host != w.mirror.remote.host {
-			return fmt.Errorf("submodule %s: its host %q is not the repository's: %w", sub.name, r.host, ErrForbidden)
-		}
-	}
-	if err := w.mirror.git.run(ctx, c, "submodule", "--quiet", "update", "--no-recommend-shallow", "--depth=1"); err != nil {
-		return err
-	}
-	for _, sub := range subs {
-		if err := w.addSubmodules(ctx, filepath.Join(dir, sub.path), sub.url, nesting+1); err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
-type submodule struct{ name, path, url string }
+type submodule struct{ name, path, url, sha string }
+
+// root returns the workspace of the repository that is built, and w's depth below it.
+func (w *workspace) root() (root *workspace, nesting int) {
+	for root = w; root.parent != nil; root = root.parent {
+		nesting++
+	}
+	return root, nesting
+}
+
+// checkPaths makes sure that the submodule's git directory and files cannot overwrite anything.
+func (w *workspace) checkPaths(sub submodule, all []submodule) error {
+	if !fs.ValidPath(sub.name) || sub.name == "." || hasControl(sub.name) {
+		return fmt.Errorf("its name is %w; use its path as the name in .gitmodules", ErrInvalid)
+	}
+	for _, other := range all {
+		if other != sub && strings.HasPrefix(strings.ToLower(sub.name)+"/", strings.ToLower(other.name)+"/") {
+			return fmt.Errorf("its name is %w next to %q; rename one of them in .gitmodules", ErrInvalid, other.name)
+		}
+	}
+	dir := w.dir
+	for part := range strings.SplitSeq(sub.path, "/") {
+		dir = filepath.Join(dir, part)
+		if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
+			return fmt.Errorf("its path %q is not a directory: %w", sub.path, ErrInvalid)
+		}
+	}
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
+		return fmt.Errorf("its path %q is already in use: %w", sub.path, ErrInvalid)
+	}
+	return nil
+}
+
+func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error) {
+	child := &workspace{
+		mirrors: w.mirrors, clone: w.clone, parent: w,
+		dir: filepath.Join(w.dir, sub.path), moduleDir: filepath.Join(w.gitDir(), "modules", sub.name),
+	}
+	if w.home != "" {
+		child.home = filepath.Join(w.home, sub.path)
+	}
+	if w.commit.Bundle != "" {
+		err = child.findInBundle(sub)
+	} else {
+		err = child.fetchSubmodule(ctx, sub)
+	}
+	if err != nil {
+		return err
+	}
+	if err := child.make(ctx); err != nil {
+		return err
+	}
+	if root, _ := w.root(); child.mirror != root.mirror {
+		if err := child.copyObjects(ctx); err != nil {
+			return err
+		}
+	}
+	return child.linkGitDir()
+}
+
+// findInBundle sets the source of a pushed commit's submodule.
+func (w *workspace) findInBundle(sub submodule) error {
+	from := w.parent
+	history, found := from.mirror.imports.get(from.commit.Bundle)[sub.sha]
+	if !found {
+		return fmt.Errorf("commit %s was %w in the checkout; run \"git submodule update --init --recursive\" first",
+			short(sub.sha), ErrNotFound)
+	}
+	w.mirror, w.pushed, w.commit = from.mirror, history, fsm.Commit{SHA: sub.sha, Bundle: from.commit.Bundle}
+	return nil
+}
+
+// fetchSubmodule sets the source of a submodule and brings its commit into the mirror.
+func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
+	root, _ := w.root()
+	cfg := w.mirrors.cfg
+	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols, hosts: cfg.SubmoduleHosts}
+	remotes, err := policy.remotes(sub.url)
+	if err != nil {
+		return err
+	}
+	use := func(r remote) (err error) {
+		w.commit = fsm.Commit{Repo: repoName(r), CloneURL: r.url, SHA: sub.sha}
+		w.mirror, err = w.mirrors.mirrorFor(w.commit, r.anonymous)
+		return err
+	}
+	if last := len(remotes) - 1; last > 0 && use(remotes[last]) == nil {
+		if ok, _ := w.mirror.has(ctx, sub.sha); ok { // an earlier job needed the fallback
+			remotes = remotes[last:]
+		}
+	}
+	build := root.mirror.fresh.request(0)
+	var first error
+	for _, r := range remotes {
+		if err := use(r); err != nil {
+			return err
+		}
+		w.mirror.fresh.request(build)
+		if err := w.mirror.obtain(ctx, w.commit); err != nil {
+			first = cmp.Or(first, err)
+			continue
+		}
+		if err := w.mirror.refresh(ctx, build); err != nil && ctx.Err() == nil {
+			w.mirror.log.Warn("a submodule's branches and tags may be out of date", "url", r.url, "error", err)
+		}
+		return nil
+	}
+	return first
+}
+
+// copyObjects makes a submodule independent of its mirror, which is not mounted in the container.
+func (w *workspace) copyObjects(ctx context.Context) error {
+	objects := filepath.Join(w.gitDir(), "objects")
+	if err := os.MkdirAll(filepath.Join(objects, "pack"), 0o755); err != nil {
+		return err
+	}
+	err := w.mirror.git.run(ctx, call{gitDir: w.gitDir()},
+		"pack-objects", "--quiet", "--all", "--delta-base-offset", filepath.Join(objects, "pack", "pack"))
+	if err != nil {
+		return locally(err)
+	}
+	return os.Remove(filepath.Join(objects, "info", "alternates"))
+}
+
+// linkGitDir connects a submodule's files and its git directory. The paths are relative, because a
+// container sees the workspace at another path.
+func (w *workspace) linkGitDir() error {
+	toGitDir, errGit := filepath.Rel(w.dir, w.gitDir())
+	toFiles, errFiles := filepath.Rel(w.gitDir(), w.dir)
+	if err := errors.Join(errGit, errFiles); err != nil {
+		return err
+	}
+	config, err := os.OpenFile(filepath.Join(w.gitDir(), "config"), os.O_APPEND|os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(config, "[core]\n\tworktree = %s\n", configValue(toFiles))
+	return errors.Join(err, config.Close(), os.WriteFile(filepath.Join(w.dir, ".git"), []byte("gitdir: "+toGitDir+"\n"), 0o644))
+}
 
 // submodules joins what .gitmodules says of paths with the URLs that git has
 // resolved into the configuration. Only those are given that the commit has a
 // submodule at: any other path could lead through a link to another job's .git.
 func (w *workspace) submodules(ctx context.Context, c call) ([]submodule, error) {
-	urls, err := w.settings(ctx, c, "--local", `^submodule\..*\.url$`)
+	local, err := w.settings(ctx, c, "--local", `^submodule\..*\.(url|update)$`)
 	if err != nil {
 		return nil, err
 	}
@@ -75,27 +206,27 @@ func (w *workspace) submodules(ctx context.Context, c call) ([]submodule, error)
 		return nil, err
 	}
 	var subs []submodule
-	for key, url := range urls {
-		name := strings.TrimSuffix(strings.TrimPrefix(key, "submodule."), ".url")
+	for _, key := range slices.Sorted(maps.Keys(local)) {
+		name, isURL := strings.CutSuffix(strings.TrimPrefix(key, "submodule."), ".url")
 		path := filepath.Clean(paths["submodule."+name+".path"])
-		if links[path] {
-			subs = append(subs, submodule{name: name, path: path, url: url})
+		if isURL && links[path] != "" && local["submodule."+name+".update"] != "none" {
+			subs = append(subs, submodule{name: name, path: path, url: local[key], sha: links[path]})
 		}
 	}
 	return subs, nil
 }
 
-// gitlinks are the paths at which the index has a submodule.
-func (w *workspace) gitlinks(ctx context.Context, c call) (map[string]bool, error) {
+// gitlinks returns the commit of each submodule in the index, by path.
+func (w *workspace) gitlinks(ctx context.Context, c call) (map[string]string, error) {
 	var out bytes.Buffer
 	c.stdout = &out
 	if err := w.mirror.git.run(ctx, c, "ls-files", "--stage", "-z"); err != nil {
 		return nil, locally(err)
 	}
-	links := map[string]bool{}
+	links := map[string]string{}
 	for entry := range strings.SplitSeq(out.String(), "\x00") {
 		if facts, path, found := strings.Cut(entry, "\t"); found && strings.HasPrefix(facts, "160000 ") {
-			links[path] = true
+			links[path] = strings.Fields(facts)[1]
 		}
 	}
 	return links, nil
@@ -105,9 +236,8 @@ func (w *workspace) settings(ctx context.Context, c call, where, pattern string)
 	var out bytes.Buffer
 	c.stdout = &out
 	err := w.mirror.git.run(ctx, c, "config", where, "--null", "--get-regexp", pattern)
-	var f *failure
-	if errors.As(err, &f) && out.Len() == 0 && f.said == "exit status 1" {
-		return nil, nil // git's way to say that there is none
+	if foundNothing(err) {
+		return nil, nil
 	}
 	if err != nil {
 		return nil, locally(err)

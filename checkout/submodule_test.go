@@ -134,7 +134,7 @@ func TestSubmoduleBehindALink(t *testing.T) {
 	}
 	w := workspace{mirror: mirrorOf(t, s, c), commit: c, dir: dir}
 	subs, err := w.submodules(context.Background(), call{gitDir: w.gitDir(), workTree: dir})
-	if err != nil || len(subs) != 1 || subs[0] != (submodule{"real", "real", "file:///lib.git"}) {
+	if err != nil || len(subs) != 1 || subs[0] != (submodule{"real", "real", "file:///lib.git", strings.Repeat("ab", 20)}) {
 		t.Errorf("got %v, %v; want only the real one", subs, err)
 	}
 }
@@ -142,12 +142,15 @@ func TestSubmoduleBehindALink(t *testing.T) {
 func TestSubmodulesNestTooDeep(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	w := workspace{mirror: &mirror{}}
-	if err := w.addSubmodules(context.Background(), dir, "file:///x", maxNesting); err != nil {
+	w := &workspace{}
+	for range maxNesting {
+		w = &workspace{parent: w, dir: dir}
+	}
+	if err := w.addSubmodules(context.Background()); err != nil {
 		t.Errorf("the deepest may have none: %v", err)
 	}
 	write(t, dir+"/.gitmodules", gitmodules("s", "../s.git"), 0o644)
-	if err := w.addSubmodules(context.Background(), dir, "file:///x", maxNesting); !errors.Is(err, ErrForbidden) {
+	if err := w.addSubmodules(context.Background()); !errors.Is(err, ErrForbidden) {
 		t.Errorf("want ErrForbidden, got %v", err)
 	}
 }
@@ -156,7 +159,7 @@ func TestSubmodulesOfWhatWasPushed(t *testing.T) {
 	t.Parallel()
 	s, c := pushed(t, files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + strings.Repeat("ab", 20)})
 	ensure(t, s, c)
-	if err := s.Checkout(context.Background(), c, withSubmodules, t.TempDir()); !errors.Is(err, ErrForbidden) {
-		t.Errorf("want ErrForbidden, got %v", err)
+	if err := s.Checkout(context.Background(), c, withSubmodules, t.TempDir()); !errors.Is(err, ErrNotFound) {
+		t.Errorf("the bundle lacks the submodule: want ErrNotFound, got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package checkout
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +26,15 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	}
 	m, err := s.of(c)
 	if err != nil {
-		return err
+		return markPermanent(err)
 	}
-	w := workspace{mirror: m, commit: c, clone: clone, dir: dir, allowed: s.cfg.Protocols}
+	w := workspace{mirrors: s, mirror: m, commit: c, clone: clone, dir: dir}
 	if c.Bundle != "" {
-		w.home = s.cfg.Home
+		w.home, w.pushed = s.cfg.Home, m.imports.get(c.Bundle)[""]
 	}
 	if clone.LFS && w.home == "" {
 		if _, err := exec.LookPath("git-lfs"); err != nil {
-			return ErrNoLFS
+			return markPermanent(ErrNoLFS)
 		}
 	}
 	err = w.make(ctx)
@@ -46,22 +47,27 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return fmt.Errorf("check out %s of %s: %w", short(c.SHA), c.Repo, err)
+		return markPermanent(fmt.Errorf("check out %s of %s: %w", short(c.SHA), c.Repo, err))
 	}
 	return nil
 }
 
 // workspace is one that is being made. No step has run in it yet, so git may.
 type workspace struct {
+	mirrors *Mirrors
 	mirror  *mirror
 	commit  fsm.Commit
 	clone   pipeline.Clone
 	dir     string
-	allowed []string // protocols of submodules
-	home    string   // the checkout that the commit was pushed from, if it is here
+	home    string  // the checkout that the commit was pushed from, if it is here
+	pushed  history // of a commit from a bundle
+
+	// Set for a submodule.
+	parent    *workspace
+	moduleDir string // its git directory, inside the parent's
 }
 
-func (w *workspace) gitDir() string { return filepath.Join(w.dir, ".git") }
+func (w *workspace) gitDir() string { return cmp.Or(w.moduleDir, filepath.Join(w.dir, ".git")) }
 
 // clear takes out what a try has left.
 func (w *workspace) clear() error {
@@ -88,18 +94,16 @@ func (w *workspace) make(ctx context.Context) error {
 			return locally(err)
 		}
 	}
-	if w.home != "" {
-		return w.fromHome(ctx)
+	switch {
+	case w.clone.LFS && w.home != "":
+		err = w.copyLFS(ctx)
+	case w.clone.LFS && w.parent == nil:
+		err = w.pullLFS(ctx)
 	}
-	if w.clone.LFS {
-		if err := w.pullLFS(ctx); err != nil {
-			return err
-		}
+	if err != nil || !w.clone.Submodules {
+		return err
 	}
-	if w.clone.Submodules {
-		return w.addSubmodules(ctx, w.dir, w.commit.CloneURL, 0)
-	}
-	return nil
+	return w.addSubmodules(ctx)
 }
 
 // locally takes the meaning of a broken transfer from a process that made none.
@@ -112,7 +116,11 @@ func locally(err error) error {
 }
 
 func (w *workspace) writeGitDir(ctx context.Context) error {
-	packed, err := w.packedRefs(ctx)
+	boundary, visible, err := w.shallow(ctx)
+	if err != nil {
+		return err
+	}
+	packed, err := w.packedRefs(ctx, visible)
 	if err != nil {
 		return err
 	}
@@ -122,14 +130,8 @@ func (w *workspace) writeGitDir(ctx context.Context) error {
 		"objects/info/alternates": filepath.Join(w.mirror.dir, "objects") + "\n",
 		"packed-refs":             packed,
 	}
-	if w.clone.Depth > 0 {
-		edge, err := w.shallow(ctx)
-		if err != nil {
-			return err
-		}
-		if edge != "" { // the file alone, though empty, means shallow
-			files["shallow"] = edge
-		}
+	if len(boundary) > 0 { // even an empty file marks the repository as shallow
+		files["shallow"] = strings.Join(boundary, "\n") + "\n"
 	}
 	for _, d := range []string{"objects/info", "refs"} {
 		if err := os.MkdirAll(filepath.Join(w.gitDir(), d), 0o755); err != nil {
@@ -157,61 +159,67 @@ func (w *workspace) config() string {
 		b.WriteString("[extensions]\n\tobjectFormat = sha256\n")
 	}
 	if w.commit.CloneURL != "" {
-		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(w.commit.CloneURL)
-		fmt.Fprintf(&b, "[remote \"origin\"]\n\turl = \"%s\"\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n", quoted)
+		fmt.Fprintf(&b, "[remote \"origin\"]\n\turl = %s\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n", configValue(w.commit.CloneURL))
 	}
 	return b.String()
 }
 
-// packedRefs is the remote's branches and tags as git clone would leave them. The
-// commit's own branch stands at the commit, wherever the server's is by now. A
-// shallow clone has that branch, or the commit's own tag, and no other.
-func (w *workspace) packedRefs(ctx context.Context) (string, error) {
+// configValue quotes text for a git configuration file.
+func configValue(text string) string {
+	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace(text) + `"`
+}
+
+// packedRefs returns the branches and tags as git clone would leave them. The commit's own branch
+// points to the commit, even if it has moved on the server. With clone.depth, the workspace has
+// only that branch and the tags of the visible commits.
+func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (string, error) {
 	own := map[string]string{}
 	if branch := w.commit.Branch(); branch != "" {
 		own["refs/remotes/origin/"+branch] = w.commit.SHA
 	}
-	if w.clone.Depth > 0 && w.commit.Tag() == "" {
-		return packRefs(nil, own), nil
-	}
-	known, err := w.mirror.clonedRefs(ctx)
-	if err != nil {
-		return "", err
+	known := w.pushed.tags
+	if w.commit.Bundle == "" {
+		var err error
+		if known, err = w.mirror.clonedRefs(ctx); err != nil {
+			return "", err
+		}
 	}
 	if w.clone.Depth > 0 {
-		known = slices.DeleteFunc(slices.Clone(known), func(r ref) bool { return r.name != w.commit.Ref })
+		known = slices.DeleteFunc(slices.Clone(known), func(r ref) bool {
+			return !visible[r.target] || !strings.HasPrefix(r.name, "refs/tags/")
+		})
 	}
 	return packRefs(known, own), nil
 }
 
-// shallow lists the commits whose parents are left out: those that are as far
-// from the commit as the depth says. See gitformat-shallow.
-func (w *workspace) shallow(ctx context.Context) (string, error) {
-	var edge strings.Builder
-	level, seen := []string{w.commit.SHA}, map[string]bool{w.commit.SHA: true}
+// shallow returns the commits whose parents are omitted, because of clone.depth or because the
+// commit was pushed from a shallow clone. With clone.depth it also returns the visible commits.
+func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map[string]bool, err error) {
+	if w.clone.Depth <= 0 {
+		return w.pushed.shallow, nil, nil
+	}
+	level, visible := []string{w.commit.SHA}, map[string]bool{w.commit.SHA: true}
 	for depth := 1; len(level) > 0; depth++ {
 		var next []string
 		for _, sha := range level {
 			parents, err := w.mirror.parents(ctx, sha)
 			if err != nil {
-				return "", err
+				return nil, nil, err
 			}
-			if depth == w.clone.Depth {
-				if len(parents) > 0 {
-					edge.WriteString(sha + "\n")
-				}
+			if len(parents) > 0 && (depth == w.clone.Depth || slices.Contains(w.pushed.shallow, sha)) {
+				boundary = append(boundary, sha)
 				continue
 			}
 			for _, p := range parents {
-				if !seen[p] {
-					seen[p] = true
+				if !visible[p] {
+					visible[p] = true
 					next = append(next, p)
 				}
 			}
 		}
 		level = next
 	}
-	return edge.String(), nil
+	return boundary, visible, nil
 }
 
 // parents reads a commit's.

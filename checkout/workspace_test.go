@@ -152,8 +152,9 @@ func TestDepth(t *testing.T) {
 			if (len(edge(t, dir, root)) > 0) != exists(filepath.Join(dir, ".git/shallow")) {
 				t.Errorf("%s, depth %d: an empty file says that it is shallow", c.branch, depth)
 			}
-			if got, want := in(t, dir, "for-each-ref", "--format=%(refname)"), "refs/remotes/origin/"+c.branch; got != want {
-				t.Errorf("refs are %s, want only %s", got, want)
+			refs := []string{"for-each-ref", "--format=%(refname)", "refs/remotes/origin/[a-z]*", "refs/tags/"}
+			if got, want := in(t, dir, refs...), in(t, clone, refs...); got != want {
+				t.Errorf("%s, depth %d: refs are %s, of a clone %s", c.branch, depth, got, want)
 			}
 		}
 	}

@@ -159,7 +159,7 @@ func (r *Runner) runJob(a *attempt, words *words) (fsm.Outcome, error) {
 	}
 	words.hide(t)
 	began := time.Now()
-	if err := r.checkout(a, t); err != nil {
+	if err := r.checkout(a, t, words); err != nil {
 		return errored(err, fsm.CauseCheckout), nil
 	}
 	if !a.work.Spec.Clone.Skip {
@@ -187,14 +187,14 @@ func (r *Runner) runJob(a *attempt, words *words) (fsm.Outcome, error) {
 	return r.wait(a, t, run, words)
 }
 
-func (r *Runner) checkout(a *attempt, t executor.Task) error {
+func (r *Runner) checkout(a *attempt, t executor.Task, words *words) error {
 	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // a container's user reads it; the folder above is closed
 		return fmt.Errorf("make workspace: %w", err)
 	}
 	if a.work.Spec.Clone.Skip {
 		return nil
 	}
-	if err := r.cfg.Checkout.Ensure(a.prep, a.work.Commit); err != nil {
+	if err := r.fetch(a, words); err != nil {
 		return err
 	}
 	return r.cfg.Checkout.Checkout(a.prep, a.work.Commit, a.work.Spec.Clone, t.Workspace)

@@ -38,7 +38,7 @@ func (r *Runner) plan(a *attempt, words *words) (fsm.Outcome, error) {
 	r.mu.Unlock()
 	words.say("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
 	began := time.Now()
-	fetchErr := r.cfg.Checkout.Ensure(a.prep, a.work.Commit)
+	fetchErr := r.fetch(a, words)
 	// A late push is checked even if the remote has deleted its commit.
 	check, err := r.checkRef(a, words, fetchErr == nil)
 	if err = cmp.Or(fetchErr, err); err != nil {

@@ -50,12 +50,13 @@ type nodeConfig struct {
 	voterOnly    bool
 	noVoter      bool
 
-	webhooks  webhookConfig
-	amqp      string
-	amqpFile  string
-	protocols []string
-	gitFile   string // with git servers' credentials
-	forward   bool
+	webhooks       webhookConfig
+	amqp           string
+	amqpFile       string
+	protocols      []string
+	submoduleHosts []string
+	gitFile        string // with git servers' credentials
+	forward        bool
 
 	allowDrill bool
 	access     accessConfig
@@ -152,6 +153,7 @@ func (c *nodeConfig) flags(f *pflag.FlagSet) {
 	f.StringVar(&c.amqp, "amqp", "", "take commits from and send events to this RabbitMQ, as `amqp://user:password@host:port/`; better by NARWHAL_AMQP or --amqp-file, since it holds a password")
 	f.StringVar(&c.amqpFile, "amqp-file", "", "a `file` with the URL of --amqp")
 	f.StringSliceVar(&c.protocols, "allow-protocol", []string{"https", "ssh"}, "the `protocols` that repositories are fetched by: https, ssh, http, git, file")
+	f.StringSliceVar(&c.submoduleHosts, "submodule-host", nil, "other `hosts` that submodules may be fetched from, without credentials, such as github.com")
 	f.StringVar(&c.gitFile, "git-credentials-file", "", "a `file` with what git servers want by https, a line for each: https://user:token@host; read again when it changes")
 	f.BoolVar(&c.catchUp, "catch-up", true, "ask remotes for what was pushed while no node could be told, and build it")
 	f.BoolVar(&c.forward, "forward", false, "carry writes to the leader instead of answering 307")

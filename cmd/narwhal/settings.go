@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/bucket"
+	"github.com/codepr/narwhal/checkout"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/executor"
@@ -65,6 +66,9 @@ func (c *nodeConfig) secrets() error {
 	}
 	if err := c.webhooks.complete(c.protocols); err != nil {
 		return err
+	}
+	if err := checkout.CheckSubmoduleHosts(c.submoduleHosts); err != nil {
+		return fmt.Errorf("--submodule-host: %w", err)
 	}
 	if c.gitFile != "" {
 		if _, err := openGitCredentials(c.gitFile, nil); err != nil {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gitversion"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -76,7 +76,8 @@ func newWorkshop(cfg nodeConfig, id cluster.Identity, around surroundings, log *
 	}
 	w := &workshop{log: log, clearUp: around.clearUp}
 	mirrors := checkout.Config{
-		Dir: filepath.Join(cfg.dataDir, "mirrors"), Protocols: cfg.protocols, Bundles: around.bundles, Home: around.home, Env: gitEnvironment(),
+		Dir: filepath.Join(cfg.dataDir, "mirrors"), Protocols: cfg.protocols, SubmoduleHosts: cfg.submoduleHosts,
+		Bundles: around.bundles, Home: around.home, Env: checkout.Environment(os.Getenv),
 	}
 	if cfg.gitFile != "" {
 		credentials, err := openGitCredentials(cfg.gitFile, log)
@@ -127,7 +128,7 @@ func haveTools(ctx context.Context, cfg nodeConfig) error {
 	if cfg.voterOnly {
 		return nil
 	}
-	if _, err := exec.LookPath("git"); err != nil {
+	if _, err := gitversion.Find(); err != nil {
 		return fmt.Errorf("git is needed on every node that runs jobs: %w", err)
 	}
 	if cfg.executor != "docker" {
@@ -214,17 +215,6 @@ func (w *workshop) Close() {
 			w.log.Warn("close mirrors", "error", err)
 		}
 	}
-}
-
-// gitEnvironment is all of this process's own environment that git gets to see.
-func gitEnvironment() []string {
-	var env []string
-	for _, name := range []string{"PATH", "SSH_AUTH_SOCK", "https_proxy", "http_proxy", "no_proxy"} {
-		if value, ok := os.LookupEnv(name); ok {
-			env = append(env, name+"="+value)
-		}
-	}
-	return env
 }
 
 // capacity is what the node offers to jobs: what the operator said, else what the

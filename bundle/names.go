@@ -1,0 +1,55 @@
+package bundle
+
+import (
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// notInNames matches the characters that the API rejects in a repository's name.
+var notInNames = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
+
+// repoName is the origin's path, such as acme/api, or else the name of the directory.
+func repoName(origin, dir string) string {
+	path, whole := originPath(origin)
+	path = strings.TrimSuffix(strings.TrimRight(path, "/"), ".git")
+	parts := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
+	if strings.HasPrefix(origin, "/") || strings.HasPrefix(origin, ".") || !slices.ContainsFunc(parts, isName) {
+		parts = []string{filepath.Base(dir)}
+	}
+	if !whole {
+		parts = parts[max(0, len(parts)-2):]
+	}
+	for i, part := range parts {
+		parts[i] = notInNames.ReplaceAllString(part, "_")
+		if i > 0 { // only the whole name must not begin with a dash
+			part = strings.TrimLeft(part, "-")
+		}
+		if !isName(part) {
+			parts[i] = "repository"
+		}
+	}
+	return strings.Join(parts, "/")
+}
+
+// originPath returns the path of a clone URL. whole is true if all of it names the repository, as
+// with GitLab's subgroups. Otherwise it may begin with the directory that the server lives in.
+func originPath(origin string) (path string, whole bool) {
+	if u, err := url.Parse(origin); err == nil && u.Host != "" {
+		return u.Path, strings.Contains(u.Host, "gitlab") || u.Scheme == "ssh" && u.User.Username() == "git"
+	}
+	if _, path, found := strings.Cut(origin, ":"); found {
+		return path, strings.HasPrefix(origin, "git@") && !strings.HasPrefix(path, "/")
+	}
+	return origin, false
+}
+
+// isName rejects text that a path, a command line or a terminal would interpret.
+func isName(s string) bool {
+	return s != "" && s != "." && s != ".." && s != "/" && s[0] != '-' && utf8.ValidString(s) &&
+		!strings.ContainsFunc(s, unicode.IsControl)
+}

@@ -1,0 +1,141 @@
+package bundle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// maxRefs keeps a bundle's header below maxHeaderLines. The oldest tags are omitted beyond it.
+const maxRefs = 8_000
+
+// packing collects the contents of a bundle from a checkout and its submodules.
+type packing struct {
+	refs    map[string]string // object IDs by name, without "refs/"
+	shallow []string
+	stores  []string // object directories
+}
+
+// pack writes the bundle from a temporary repository that borrows the objects. A bundle is made
+// from refs, and the checkout must not get any.
+func (c *creation) pack(ctx context.Context, sha, file string) error {
+	p := packing{refs: map[string]string{}, stores: []string{c.newObjects()}}
+	if err := p.add(ctx, c, sha, ""); err != nil {
+		return err
+	}
+	format, err := c.git(ctx, nil, "rev-parse", "--show-object-format")
+	if err != nil {
+		return err
+	}
+	own, bare := filepath.Join(c.scratch, "git"), creation{dir: c.scratch}
+	env := []string{"GIT_DEFAULT_REF_FORMAT=files"} // for packed-refs
+	if _, err := bare.git(ctx, env, "init", "--quiet", "--bare", "--template=", "--object-format="+format, own); err != nil {
+		return err
+	}
+	var refs []string
+	for _, name := range slices.Sorted(maps.Keys(p.refs)) {
+		refs = append(refs, p.refs[name]+" refs/"+name)
+	}
+	for name, lines := range map[string][]string{"objects/info/alternates": p.stores, "packed-refs": refs, "shallow": p.shallow} {
+		if len(lines) == 0 {
+			continue
+		}
+		if err := os.WriteFile(filepath.Join(own, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	_, err = bare.git(ctx, nil, "--git-dir="+own, "bundle", "create", "--quiet", file, "--glob=refs/*")
+	return err
+}
+
+// add adds a commit of c with its tags and submodules. Its refs get the prefix.
+func (p *packing) add(ctx context.Context, c *creation, sha, prefix string) error {
+	p.refs[prefix+headRef] = sha
+	p.stores = append(p.stores, c.objects)
+	boundary, err := c.shallowBoundary(ctx, sha)
+	if err != nil {
+		return err
+	}
+	p.shallow = append(p.shallow, boundary...)
+	for _, oid := range boundary {
+		p.refs[prefix+shallowRefs+oid] = oid
+	}
+	tags, err := c.git(ctx, c.readEnv(), "for-each-ref", "--merged="+sha, "--sort=-creatordate",
+		"--format=%(objectname) %(refname:lstrip=2)", "refs/tags/")
+	if err != nil {
+		return err
+	}
+	for line := range strings.SplitSeq(tags, "\n") {
+		if oid, name, found := strings.Cut(line, " "); found && len(p.refs) < maxRefs {
+			p.refs[prefix+tagRefs+name] = oid
+		}
+	}
+	return c.eachSubmodule(ctx, sha, func(sub *creation, _, pinned string) error {
+		if _, err := sub.git(ctx, sub.readEnv(), "cat-file", "-e", pinned); err != nil {
+			return nil //nolint:nilerr // a job that needs the submodule reports that it is missing
+		}
+		return p.add(ctx, sub, pinned, submoduleRefs+pinned+"/")
+	})
+}
+
+// shallowBoundary returns the ancestors of sha whose parents a shallow clone lacks.
+func (c *creation) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
+	data, err := os.ReadFile(c.shallow)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	roots, err := c.git(ctx, c.readEnv(), "rev-list", "--max-parents=0", sha, "--")
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(strings.Fields(roots), func(oid string) bool { return !strings.Contains(string(data), oid) }), nil
+}
+
+// mentionsSubmodules reports whether the pipeline file may ask for submodules. They can be large,
+// so they are not bundled otherwise. An empty sha stands for the working tree.
+func (c *creation) mentionsSubmodules(ctx context.Context, sha string) bool {
+	args := []string{"grep", "--quiet", "-e", "submodules", sha}
+	if sha == "" {
+		args = []string{"grep", "--quiet", "--untracked", "-e", "submodules"}
+	}
+	_, err := c.git(ctx, nil, append(args, "--", ":(top,glob)*narwhal.y*ml")...)
+	return err == nil
+}
+
+// eachSubmodule calls visit for each submodule of a tree or commit that is checked out.
+func (c *creation) eachSubmodule(ctx context.Context, tree string, visit func(sub *creation, path, pinned string) error) error {
+	if !c.submodules {
+		return nil
+	}
+	entries, err := c.git(ctx, c.readEnv(), "ls-tree", "-r", "-z", tree)
+	if err != nil {
+		return err
+	}
+	for entry := range strings.SplitSeq(entries, "\x00") {
+		rest, isSubmodule := strings.CutPrefix(entry, "160000 commit ")
+		if !isSubmodule {
+			continue
+		}
+		pinned, path, _ := strings.Cut(rest, "\t")
+		sub := &creation{dir: filepath.Join(c.dir, path), scratch: c.scratch, submodules: true}
+		if _, err := os.Lstat(filepath.Join(sub.dir, ".git")); err != nil {
+			continue
+		}
+		err := sub.locate(ctx)
+		if err == nil {
+			err = visit(sub, path, pinned)
+		}
+		if err != nil {
+			return fmt.Errorf("submodule %s: %w", path, err)
+		}
+	}
+	return nil
+}

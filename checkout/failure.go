@@ -1,0 +1,127 @@
+package checkout
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// failure is the error of a git process. It contains no secret.
+type failure struct {
+	verb   string
+	said   string // the first lines of standard error
+	kind   error
+	remote *remote // nil if the process did not contact a server
+}
+
+func (f *failure) Error() string { return fmt.Sprintf("git %s: %s: %s", f.verb, f.kind, f.said) }
+func (f *failure) Unwrap() error { return f.kind }
+
+// foundNothing reports whether git exited with status 1 and no message, as queries do that have
+// no result.
+func foundNothing(err error) bool {
+	f, ok := errors.AsType[*failure](err)
+	return ok && f.said == "exit status 1"
+}
+
+// classify finds the kind of failure in git's output, which LC_ALL=C keeps in English.
+func classify(said string) error {
+	kinds := []struct {
+		kind  error
+		words []string
+	}{
+		{ErrTransport, []string{"rate limit", "too many requests", "returned error: 5"}},
+		{ErrForbidden, []string{"' not allowed"}},
+		{ErrCorrupt, []string{
+			"fsck error", "fsck-objects", "invalid sha1", "corrupt", "did not send all necessary objects",
+			"pack has bad object", "unresolved deltas", "invalid path", "inflate",
+		}},
+		{ErrAuth, []string{
+			"authentication failed", "could not read username", "could not read password", "permission denied (",
+			"returned error: 401", "returned error: 403", "host key verification failed", "not allowed to download",
+			"git credentials for",
+		}},
+		{ErrNotFound, []string{
+			"not our ref", "not found", "not be found", "couldn't find remote ref", "cannot find repository",
+			"does not appear to be a git repository", "repository not exported", "does not exist",
+			"unadvertised object", "returned error: 404",
+		}},
+	}
+	for _, k := range kinds {
+		if containsAny(said, k.words...) {
+			return k.kind
+		}
+	}
+	return ErrTransport
+}
+
+// containsAny reports whether text contains one of the lower-case words, in any letter case.
+func containsAny(text string, words ...string) bool {
+	lower := strings.ToLower(text)
+	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
+}
+
+// fix tells the user how to correct the failure. It is empty if a retry can succeed.
+func (f *failure) fix() string {
+	switch {
+	case containsAny(f.said, "fsck error"):
+		return "the history contains an object that is unsafe to check out; find it with \"git fsck\" and remove it"
+	case f.remote == nil:
+		return ""
+	case errors.Is(f.kind, ErrForbidden):
+		return "add the protocol to --allow-protocol"
+	case errors.Is(f.kind, ErrAuth), errors.Is(f.kind, ErrNotFound):
+		return "check the URL " + f.remote.url + "; " + f.remote.accessHint()
+	case containsAny(f.said, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
+		return "set SSL_CERT_FILE in the node's environment to a file with the server's CA certificate"
+	}
+	return ""
+}
+
+// accessHint explains how a node gets access to the remote.
+func (r remote) accessHint() string {
+	switch {
+	case r.anonymous:
+		return "a submodule on another host is fetched without credentials, so it must be public"
+	case r.scheme == "ssh":
+		return "the node's user needs the host in known_hosts and an ssh key with read access"
+	case r.isHTTP():
+		return "a private repository needs a token with read access in --git-credentials-file on every node"
+	}
+	return "the node's user needs read access"
+}
+
+// permanentError is an error that a retry cannot fix. The runner does not retry the job.
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// Permanent implements the runner's check for errors that are not retried.
+func (permanentError) Permanent() bool { return true }
+
+// Missing commits that a retry may find.
+var (
+	errNotYetPublished = errors.New("the forge may not have published the pull request's ref yet")
+	errNoPrerequisite  = fmt.Errorf("%w on this node", ErrNotFound)
+)
+
+// markPermanent wraps err in a permanentError, and adds the fix, if a retry cannot succeed.
+func markPermanent(err error) error {
+	if _, marked := errors.AsType[permanentError](err); marked ||
+		errors.Is(err, errNotYetPublished) || errors.Is(err, errNoPrerequisite) {
+		return err
+	}
+	if f, ok := errors.AsType[*failure](err); ok {
+		if fix := f.fix(); fix != "" {
+			return permanentError{fmt.Errorf("%w; %s", err, fix)}
+		}
+		return err
+	}
+	for _, kind := range []error{ErrInvalid, ErrForbidden, ErrNotFound, ErrAuth, ErrNoLFS} {
+		if errors.Is(err, kind) {
+			return permanentError{err}
+		}
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+package checkout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// git follows either no redirect or one to any host. narwhal therefore turns redirects off, reads
+// the target from git's HTTP trace, and runs git again if the target is on the same host.
+
+const maxRedirects = 5
+
+var (
+	redirectStatus = regexp.MustCompile(`returned error: 30[12378]\b`)
+	locationHeader = regexp.MustCompile(`(?im)^<= Recv header: location: *(\S+)`)
+)
+
+// run runs git until it exits. If ctx ends or the timeout expires, it kills git and its child
+// processes. If an argument is the URL of c.remote, run follows redirects on the same host.
+func (g git) run(ctx context.Context, c call, args ...string) error {
+	for redirects := 0; ; redirects++ {
+		err := g.runOnce(ctx, c, args)
+		f, failed := errors.AsType[*failure](err)
+		if !failed || c.remote == nil || !redirectStatus.MatchString(f.said) {
+			return err
+		}
+		i := slices.Index(args, c.remote.url)
+		if i < 0 {
+			return err
+		}
+		if redirects == maxRedirects {
+			return fmt.Errorf("%s redirects more than %d times; use the final URL: %w", c.remote.url, maxRedirects, ErrInvalid)
+		}
+		location := g.location(ctx, *c.remote)
+		if location == "" {
+			return err
+		}
+		target, err := c.remote.redirect(location, strings.Split(g.allowed, ":"))
+		if err != nil {
+			return err
+		}
+		args = slices.Clone(args)
+		c.remote, args[i] = &target, target.url
+	}
+}
+
+// location returns the Location header of the remote's response, or "" if there is none.
+func (g git) location(ctx context.Context, r remote) string {
+	trace := &excerpt{limit: 256 << 10} // never shown: it contains the request headers
+	c := call{
+		gitDir: g.home, remote: &r, stderr: trace,
+		env: []string{"GIT_TRACE_CURL=2", "GIT_TRACE_CURL_NO_DATA=1", "GIT_TRACE_BARE=1"},
+	}
+	_ = g.runOnce(ctx, c, []string{"ls-remote", "--end-of-options", r.url, "HEAD"}) // fails because of the redirect
+	if found := locationHeader.FindStringSubmatch(trace.String()); found != nil {
+		return found[1]
+	}
+	return ""
+}
+
+// redirect returns the remote that location points to. It rejects another host or port, and a
+// change from https to http.
+func (r remote) redirect(location string, protocols []string) (remote, error) {
+	const discovery = "/info/refs"
+	from, err := url.Parse(strings.TrimSuffix(r.url, "/") + discovery)
+	if err != nil {
+		return remote{}, err
+	}
+	to, err := from.Parse(location)
+	if err != nil {
+		return remote{}, fmt.Errorf("%s redirects to an invalid URL: %w", r.url, ErrInvalid)
+	}
+	to.User, to.RawQuery, to.Fragment = nil, "", ""
+	base, isRepository := strings.CutSuffix(to.String(), discovery)
+	if !isRepository {
+		return remote{}, fmt.Errorf("%s redirects to %.200q, which is not a repository: %w; %s", r.url, base, ErrAuth, r.accessHint())
+	}
+	target, err := parseRemote(base, protocols)
+	if err != nil {
+		return remote{}, fmt.Errorf("redirect from %s: %w", r.url, err)
+	}
+	if target.authority() != r.authority() || target.scheme != r.scheme && target.scheme != "https" {
+		return remote{}, fmt.Errorf("%s redirects to %s: a redirect to another host or to a weaker protocol is %w; use the new URL",
+			r.url, base, ErrForbidden)
+	}
+	target.anonymous = r.anonymous
+	return target, nil
+}

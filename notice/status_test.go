@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/forgeapi"
 )
 
 func TestDescriptionIsAccepted(t *testing.T) {
@@ -44,5 +45,20 @@ func TestGitLabGetsAStatusForEachRef(t *testing.T) {
 	}
 	if slices.Sort(refs); !slices.Equal(refs, []string{"main", "release"}) {
 		t.Errorf("statuses for %q", refs)
+	}
+}
+
+func TestSamePathOnTwoForges(t *testing.T) {
+	w := newWorld(t)
+	github, first := w.serve("github", "right")
+	gitlab, second := w.serve("gitlab", "right")
+	w.push(first, sha)
+	w.push(second, sha)
+	w.lead()
+	w.told()
+	for link, got := range map[string][]forgeapi.Status{"/builds/1": github.Taken(sha), "/builds/2": gitlab.Taken(sha)} {
+		if len(got) != 1 || !strings.HasSuffix(got[0].TargetURL, link) {
+			t.Errorf("statuses %+v, want one that links to %s", got, link)
+		}
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"path"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/textfile"
 )
 
@@ -20,7 +22,7 @@ type gitCredentials struct {
 	log  *slog.Logger
 
 	mu     sync.Mutex
-	known  map[string]*url.Userinfo // by scheme://host[:port]
+	known  map[string]*url.Userinfo // by credentialsKey
 	size   int64
 	edited time.Time
 }
@@ -70,19 +72,27 @@ func parseGitCredentials(text string) (map[string]*url.Userinfo, error) {
 		if secret, ok := u.User.Password(); !ok || secret == "" || u.User.Username() == "" {
 			return bad("want a user and a token, as https://user:token@host")
 		}
-		if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
-			return bad("credentials are for a whole host: leave out what stands behind it")
+		group := strings.Trim(u.Path, "/")
+		valid := group == "" || fsm.IsGroup(group) && fsm.ScopeOf(group)
+		if !valid || u.RawQuery != "" || u.Fragment != "" {
+			return bad("credentials are for a whole host, or for a group as in https://user:token@host/acme/**")
 		}
-		origin := u.Scheme + "://" + strings.ToLower(u.Host)
-		if known[origin] != nil {
-			return bad("there are credentials for " + origin + " already")
+		key := credentialsKey(u, group)
+		if known[key] != nil {
+			return bad("there are credentials for " + key + " already")
 		}
-		known[origin] = u.User
+		known[key] = u.User
 	}
 	return known, nil
 }
 
-// find gives what a URL's host wants.
+// credentialsKey names the credentials for a group, such as "acme/**", on u's host. The empty
+// group is the whole host.
+func credentialsKey(u *url.URL, group string) string {
+	return strings.ToLower(u.Scheme + "://" + u.Host + "/" + group)
+}
+
+// find returns the credentials of the innermost group that contains a repository, or of its host.
 func (c *gitCredentials) find(cloneURL string) (user, secret string, ok bool) {
 	u, err := url.Parse(cloneURL)
 	if err != nil {
@@ -93,10 +103,11 @@ func (c *gitCredentials) find(cloneURL string) (user, secret string, ok bool) {
 	if err := c.refresh(); err != nil {
 		c.log.Warn("the credentials of git servers could not be read again: those of before are used", "error", err)
 	}
-	who := c.known[u.Scheme+"://"+strings.ToLower(u.Host)]
-	if who == nil {
-		return "", "", false
+	for _, scope := range fsm.SecretScopes(strings.TrimPrefix(path.Clean("/"+u.Path), "/")) {
+		if login := c.known[credentialsKey(u, scope)]; login != nil {
+			secret, _ = login.Password()
+			return login.Username(), secret, true
+		}
 	}
-	secret, _ = who.Password()
-	return who.Username(), secret, true
+	return "", "", false
 }

@@ -65,3 +65,24 @@ func TestGitCredentials(t *testing.T) {
 		t.Errorf("a file that all can read: %v", err)
 	}
 }
+
+func TestGitCredentialsOfGroups(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "git")
+	text := "https://host:a@h\nhttps://group:b@h/Acme/**\nhttps://subgroup:c@h/acme/ops/**\nhttps://only:d@other/acme/**\n"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := openGitCredentials(path, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for url, want := range map[string]string{
+		"https://h/acme/api.git": "group", "https://h/acme/backend/api.git": "group",
+		"https://h/acme/ops/eu/api.git": "subgroup", "https://h/acme-labs/api.git": "host",
+		"https://other/acme/api.git": "only", "https://other/acme/../else/api.git": "",
+	} {
+		if user, _, _ := c.find(url); user != want {
+			t.Errorf("%s: user %q, want %q", url, user, want)
+		}
+	}
+}

@@ -36,8 +36,9 @@ func (q queues) admit(s *fsm.State, j *fsm.Job) bool {
 
 // possible reports whether some node could take the job when empty.
 func possible(s *fsm.State, j *fsm.Job) bool {
+	sel := newSelector(s)
 	for n := range s.Nodes() {
-		if n.Matches(j.Spec.Labels) && within(j.Request(), n.Capacity) {
+		if sel.selects(j.Spec.Labels, n) && within(j.Request(), n.Capacity) {
 			return true
 		}
 	}

@@ -96,6 +96,7 @@ func longest(hosts []*host, jobs []*fsm.Job) (first *fsm.Job) {
 type host struct {
 	node  *fsm.Node
 	p     Presence
+	sel   selector
 	free  pipeline.Resources
 	plans int
 	kept  *fsm.Job // room is kept for this job
@@ -103,12 +104,13 @@ type host struct {
 
 func hosts(s *fsm.State, fleet Fleet) []*host {
 	var out []*host
+	sel := newSelector(s)
 	for n := range s.Nodes() {
 		p := fleet[n.ID]
 		if !p.Connected || p.Incarnation != n.Incarnation || n.Drained || p.Full {
 			continue
 		}
-		h := &host{node: n, p: p, free: n.Free(), plans: plansOn(s, n.ID)}
+		h := &host{node: n, p: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
 		if s.Version() < 5 && !within(pipeline.Resources{}, h.free) {
 			h.plans = plansPerNode // what takes nothing is refused, too
 		}
@@ -188,7 +190,7 @@ func (h *host) takes(j *fsm.Job) bool {
 	if h.kept != nil && h.kept.ID != j.ID {
 		return false
 	}
-	return h.node.Matches(j.Spec.Labels) && within(j.Request(), h.free)
+	return within(j.Request(), h.free) && h.sel.selects(j.Spec.Labels, h.node)
 }
 
 func within(r, free pipeline.Resources) bool {
@@ -275,7 +277,7 @@ func keepRoom(hosts []*host, j *fsm.Job, now time.Time) {
 
 // could reports whether the host could take a job when empty.
 func (h *host) could(j *fsm.Job) bool {
-	return h.node.Matches(j.Spec.Labels) && within(j.Request(), h.node.Capacity)
+	return h.sel.selects(j.Spec.Labels, h.node) && within(j.Request(), h.node.Capacity)
 }
 
 // lack is how much of the node would have to become free, as the largest share.

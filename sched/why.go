@@ -88,7 +88,7 @@ func openNeeds(s *fsm.State, j *fsm.Job) []string {
 
 func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	if j.Kind == fsm.KindRun {
-		if r, ok := neverReason(n, j); ok {
+		if r, ok := neverReason(s, n, j); ok {
 			return r
 		}
 	}
@@ -113,7 +113,7 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 
 // neverReason finds what no waiting mends: a label the node lacks, more than it
 // has when empty.
-func neverReason(n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
+func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
 			has := "it has no such label"
@@ -122,6 +122,11 @@ func neverReason(n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 			}
 			return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf("wants label %s=%s, %s", k, want, has)}, true
 		}
+	}
+	if n.Executor == "process" && !newSelector(s).selects(j.Spec.Labels, n) {
+		return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf(
+			"runs jobs without a container, so it takes only jobs that select it with a label that no Docker node has, "+
+				"such as node=%s", n.Name)}, true
 	}
 	switch want, all := j.Request(), n.Capacity; {
 	case want.CPU > all.CPU:

@@ -1,0 +1,36 @@
+package sched
+
+import "github.com/codepr/narwhal/fsm"
+
+// selector decides which nodes a job's labels select.
+//
+// A process node runs jobs on its host and ignores their image. If the cluster has Docker nodes, a job therefore
+// selects a process node only with labels that no Docker node has. Docker nodes count while they are down or drained,
+// until they leave the cluster.
+type selector struct{ docker []*fsm.Node }
+
+func newSelector(s *fsm.State) selector {
+	var sel selector
+	for n := range s.Nodes() {
+		if n.Executor == "docker" {
+			sel.docker = append(sel.docker, n)
+		}
+	}
+	return sel
+}
+
+// selects reports whether a job with the given labels may run on n.
+func (sel selector) selects(labels map[string]string, n *fsm.Node) bool {
+	if !n.Matches(labels) {
+		return false
+	}
+	if n.Executor != "process" {
+		return true
+	}
+	for _, docker := range sel.docker {
+		if docker.Matches(labels) {
+			return false
+		}
+	}
+	return true
+}

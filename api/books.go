@@ -157,6 +157,9 @@ func (s *Server) searchLog(ctx context.Context, in *findInput) (*struct{ Body Fo
 		return &struct{ Body FoundLines }{out}, nil
 	}
 	log, err := s.Book(ctx, id, a, 0)
+	if errors.Is(err, errNoLog) && log.Lines() == 0 {
+		return nil, s.noLog(id, a)
+	}
 	if err != nil && log.Lines() == 0 {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s", err)
 	}

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -51,7 +53,7 @@ func (s *Server) inputRoutes(api huma.API) {
 		}
 		inputs, err := s.Inputs(ctx, b)
 		if err != nil {
-			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "which inputs build %d takes can't be said now: %s", b.ID, err)
+			return nil, inputsProblem(b, err)
 		}
 		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
 	})
@@ -62,6 +64,10 @@ func (s *Server) inputRoutes(api huma.API) {
 			return
 		}
 		inputs, err := s.readInputs(r.Context(), c)
+		if p, ok := errors.AsType[*Problem](err); ok {
+			p.write(w)
+			return
+		}
 		if err != nil {
 			problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
 			return
@@ -71,12 +77,32 @@ func (s *Server) inputRoutes(api huma.API) {
 	})
 }
 
+// cachedError is a failure to read a file, which is returned again for declaredAgain.
+type cachedError struct{ error }
+
+func (e cachedError) Unwrap() error { return e.error }
+
+// inputsProblem converts an error of Inputs. The status is 503 only if a retry can succeed.
+func inputsProblem(b *fsm.Build, err error) *Problem {
+	if p, ok := errors.AsType[*Problem](err); ok {
+		return p
+	}
+	p := problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "cannot read the inputs of build %d: %s", b.ID, err)
+	if _, ok := errors.AsType[cachedError](err); ok {
+		p.retryAfter = strconv.Itoa(int(declaredAgain.Seconds()))
+	}
+	return p
+}
+
 // Inputs are those that a build's file declares. The node that has planned the build is asked,
 // since it has the commit.
 func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
 	plan, ok := s.deps.State.State().Job(fsm.JobID{Build: b.ID})
-	if !ok || !plan.Status.Terminal() || len(plan.Attempts) == 0 {
+	if !ok || !plan.Status.Terminal() {
 		return nil, fmt.Errorf("build %d is not planned yet", b.ID)
+	}
+	if len(plan.Attempts) == 0 {
+		return nil, problem(http.StatusConflict, CodeConflict, "build %d ended before its pipeline file was read", b.ID)
 	}
 	now := s.config.Now()
 	s.declared.mu.Lock()
@@ -97,7 +123,7 @@ func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, er
 		d.inputs, d.err = s.askInputs(ctx, a.Node, b.Commit)
 	}
 	if d.until = (time.Time{}); d.err != nil {
-		d.until = now.Add(declaredAgain)
+		d.until, d.err = now.Add(declaredAgain), cachedError{d.err}
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // by who asked; another may have longer
@@ -115,7 +141,11 @@ func (s *Server) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input
 	if s.deps.Inputs == nil {
 		return nil, fmt.Errorf("node %s runs no jobs, and so has no git", s.nodeName(s.deps.Cluster.Self()))
 	}
-	return s.deps.Inputs(ctx, c)
+	inputs, err := s.deps.Inputs(ctx, c)
+	if _, invalid := errors.AsType[pipeline.Errors](err); invalid {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "the pipeline file is invalid: %s", err)
+	}
+	return inputs, err
 }
 
 func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) ([]pipeline.Input, error) {
@@ -136,6 +166,9 @@ func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) (
 		var p Problem
 		if json.NewDecoder(resp.Body).Decode(&p) != nil || p.Detail == "" {
 			p.Detail = resp.Status
+		}
+		if p.Code == CodeInvalid {
+			return nil, &p
 		}
 		return nil, fmt.Errorf("node %s, which has planned the build: %s", s.nodeName(node), p.Detail)
 	}

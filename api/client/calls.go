@@ -93,6 +93,13 @@ func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs
 	return get[api.DeclaredInputs](ctx, c, fmt.Sprintf("/builds/%d/inputs", id), nil)
 }
 
+// TryInputs is like Inputs, but does not retry if the inputs are temporarily unavailable.
+func (c *Client) TryInputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
+	var out api.DeclaredInputs
+	err := c.call(ctx, &request{method: http.MethodGet, path: prefix + "/builds/" + number(id) + "/inputs", once: true}, &out)
+	return out, err
+}
+
 // Build shows a build with its jobs.
 func (c *Client) Build(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return get[api.Build](ctx, c, "/builds/"+number(id), nil)

@@ -115,6 +115,7 @@ type request struct {
 	kind   string                        // Content-Type
 	body   func() (io.ReadCloser, error) // nil for none
 	size   int64
+	once   bool // do not retry after a temporary error
 }
 
 // again reports whether sending it twice does no harm.
@@ -135,7 +136,7 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 		var p *api.Problem
 		temporary := errors.As(err, &p) && p.Status == http.StatusServiceUnavailable && r.again() ||
 			errors.Is(err, errLeaderAway) && (r.again() || refused(err))
-		if !temporary || time.Now().After(deadline) {
+		if !temporary || r.once || permanent(err) || time.Now().After(deadline) {
 			return err
 		}
 		if !wait(ctx, pause) {
@@ -168,7 +169,11 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 			break // it may have arrived
 		}
 	}
-	return nil, fmt.Errorf("%w: %w", ErrUnreachable, errors.Join(failed...))
+	err := fmt.Errorf("%w: %w", ErrUnreachable, errors.Join(failed...))
+	if !slices.ContainsFunc(failed, transient) {
+		err = permanentError{err}
+	}
+	return nil, err
 }
 
 // sendTo sends to one node, and on to the leader that it names.
@@ -317,11 +322,15 @@ func check(resp *http.Response) (*http.Response, error) {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
 	p := &api.Problem{}
 	if json.Unmarshal(text, p) != nil || p.Detail == "" {
-		return nil, fmt.Errorf("%s answers %s: is that a narwhal node?", resp.Request.URL.Host, resp.Status)
+		err := fmt.Errorf("%s answers %s: is that a narwhal node?", resp.Request.URL.Host, resp.Status)
+		return nil, classify(resp, err)
 	}
 	p.Status = resp.StatusCode
 	for _, e := range p.Errors {
 		p.Detail += "; " + strings.TrimPrefix(e.Location+": ", ": ") + e.Message
+	}
+	if p.Status == http.StatusServiceUnavailable {
+		return nil, classify(resp, p)
 	}
 	return nil, p
 }

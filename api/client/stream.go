@@ -59,7 +59,7 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, take
 			return ctx.Err()
 		case errors.As(err, &stop):
 			return stop.error
-		case errors.As(err, &p) && p.Status != http.StatusServiceUnavailable:
+		case permanent(err), errors.As(err, &p) && p.Status != http.StatusServiceUnavailable:
 			return err
 		case time.Now().After(deadline):
 			return fmt.Errorf("follow %s: the stream broke off: %w", path, err)

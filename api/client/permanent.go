@@ -1,0 +1,46 @@
+package client
+
+import (
+	"bufio"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// permanentError marks an error that a retry would only repeat.
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }
+
+// permanent reports whether retrying after err is pointless.
+func permanent(err error) bool {
+	_, marked := errors.AsType[permanentError](err)
+	return marked || errors.Is(err, bufio.ErrTooLong)
+}
+
+// transient reports whether a request that got no final response may succeed later. That is true for network errors
+// and during an election, but not for a rejected certificate, the wrong protocol or a refused redirect.
+func transient(err error) bool {
+	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	if certificate || notTLS || errors.Is(err, http.ErrSchemeMismatch) {
+		return false
+	}
+	_, network := errors.AsType[*url.Error](err)
+	return network || errors.Is(err, errFrozen) || errors.Is(err, errLeaderAway)
+}
+
+// classify marks the error for a response as permanent if the status is not a server error or a request to slow down,
+// or if Retry-After is longer than the default retry period.
+func classify(resp *http.Response, err error) error {
+	code := resp.StatusCode
+	retryable := code >= 500 || code == http.StatusRequestTimeout || code == http.StatusTooManyRequests
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
+	if !retryable || time.Duration(seconds)*time.Second > defaultPatient {
+		return permanentError{err}
+	}
+	return err
+}

@@ -29,6 +29,7 @@ require (
 	google.golang.org/grpc v1.85.0
 	gopkg.in/yaml.v3 v3.0.1
 	pgregory.net/rapid v1.3.0
+	mvdan.cc/sh/v3 v3.13.1
 )
 
 require (

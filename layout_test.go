@@ -30,17 +30,17 @@ var mayImport = map[string][]string{
 	"cluster": {},                          // gossip + Raft: who is here, who leads, one ordered log
 	"sched":   {"fsm", "pipeline", "link"}, // which job runs where
 	"runner":  {"fsm", "pipeline", "link", "joblog", "executor", "archive", "junit"},
-	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline"},                                                            // the forge side: webhooks, RabbitMQ in and out
-	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline"}, // REST, live streams
+	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline"},                                                                               // the forge side: webhooks, RabbitMQ in and out
+	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline", "internal/script"}, // REST, live streams
 
 	// What the siblings stand on.
-	"access":      {"fsm"},                                                 // who asks, and what they may
-	"link":        {"fsm", "pipeline"},                                     // the stream between a node and its leader
-	"joblog/ansi": {},                                                      // a log's lines as HTML
-	"joblog/book": {"joblog", "joblog/ansi"},                               // a log whose lines are had by their number
-	"joblog/mask": {},                                                      // secret values in what is printed
-	"joblog":      {"joblog/mask"},                                         // the log of an attempt, as a file
-	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask"}, // a job's first process: its steps
+	"access":      {"fsm"},                                                                    // who asks, and what they may
+	"link":        {"fsm", "pipeline"},                                                        // the stream between a node and its leader
+	"joblog/ansi": {},                                                                         // a log's lines as HTML
+	"joblog/book": {"joblog", "joblog/ansi"},                                                  // a log whose lines are had by their number
+	"joblog/mask": {},                                                                         // secret values in what is printed
+	"joblog":      {"joblog/mask"},                                                            // the log of an attempt, as a file
+	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask", "internal/script"}, // a job's first process: its steps
 	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise"},
 	"checkout":    {"fsm", "pipeline", "bundle", "internal/gitversion", "internal/oneline"}, // git, from a bare mirror
 	"bundle":      {"fsm", "blob", "internal/gitversion", "internal/oneline"},               // what `narwhal push` brought

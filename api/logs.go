@@ -335,9 +335,9 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request) {
 		bad.write(w)
 		return
 	}
-	out := logWriter{w: w, next: q.offset, ndjson: q.ndjson}
+	out := logWriter{w: w, next: q.offset, ndjson: q.ndjson, running: !a.Status.Terminal()}
 	if ok {
-		for line, err := range s.lines(r.Context(), q.job, a, q.offset, false) {
+		for line, err := range joblog.Join(s.lines(r.Context(), q.job, a, q.offset, false)) {
 			if err == nil {
 				err = out.line(line)
 			}
@@ -360,11 +360,13 @@ func wroteNone(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes =
 
 // logWriter holds an answer's head back until it is known whether all fits in it.
 type logWriter struct {
-	w      http.ResponseWriter
-	ndjson bool
-	next   int64
-	head   bytes.Buffer
-	sent   bool // the head is out
+	w          http.ResponseWriter
+	ndjson     bool
+	next       int64
+	head       bytes.Buffer
+	sent       bool // the head is out
+	running    bool // the attempt has not ended
+	unfinished bool // the last line was written without a line end
 	// missing is why the log's end can't be had now.
 	missing string
 }
@@ -376,7 +378,14 @@ func (o *logWriter) line(l joblog.Line) error {
 			return err
 		}
 	} else {
-		o.head.WriteString(l.Text + "\n")
+		if o.unfinished {
+			o.head.WriteByte('\n')
+		}
+		o.head.WriteString(l.Text)
+		// The response for the next offset continues a partial line, unless the attempt has ended.
+		if o.unfinished = l.Partial && o.running; !o.unfinished {
+			o.head.WriteByte('\n')
+		}
 	}
 	if o.head.Len() < headFits {
 		return nil

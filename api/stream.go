@@ -78,6 +78,13 @@ type LogLine struct {
 	Text    string    `json:"text"`           // empty where HTML was asked for
 	HTML    string    `json:"html,omitempty"` // text, and spans with the classes of terminal-to-html
 	Offset  int64     `json:"offset"`
+	// Partial is set if the step paused in the middle of the line. The step's next event continues the line.
+	Partial bool `json:"partial,omitempty"`
+	// Overwrite is set if HTML replaces the earlier parts of the line, because the text has a carriage return.
+	Overwrite bool `json:"overwrite,omitempty"`
+	// Command is set if the line is the echo of a command that step CommandStep is about to run.
+	Command     bool `json:"command,omitempty"`
+	CommandStep int  `json:"command_step,omitempty"`
 }
 
 // logStream is one client that follows a job.

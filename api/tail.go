@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -175,9 +176,16 @@ type wording struct {
 }
 
 func (w *wording) event(attempt int, l joblog.Line) ([]byte, error) {
-	out := LogLine{Attempt: attempt, Time: l.Time, Step: l.Step, Text: l.Text, Offset: l.Offset}
+	out := LogLine{
+		Attempt: attempt, Time: l.Time, Step: l.Step, Text: l.Text, Offset: l.Offset,
+		Partial: l.Partial, Command: l.Command, CommandStep: l.CommandStep,
+	}
 	if w.html {
-		out.Text, out.HTML = "", w.colour.Line(l.Text)
+		render := w.colour.Line
+		if l.Partial {
+			render = w.colour.Partial
+		}
+		out.Text, out.HTML, out.Overwrite = "", render(l.Text), strings.Contains(l.Text, "\r")
 	}
 	return eventOf("line", eventID(attempt, l.Offset), out)
 }

@@ -56,6 +56,7 @@ type Job struct {
 	Labels     map[string]string   `json:"labels,omitempty"`
 	Resources  *pipeline.Resources `json:"resources,omitempty" doc:"CPU in thousandths, memory and disk in bytes"`
 	Steps      []string            `json:"steps,omitempty" doc:"Their names, in order"`
+	StepTitles []string            `json:"step_titles,omitempty" doc:"For display, in order: each step's name, or its command if it has no name"`
 	Priority   int                 `json:"priority,omitempty"`
 	Node       fsm.NodeID          `json:"node,omitempty" doc:"Where the current attempt lies or lay"`
 	CanceledBy string              `json:"canceled_by,omitempty"`
@@ -171,6 +172,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		for i := range spec.Steps {
 			v.Steps = append(v.Steps, spec.Steps[i].Name)
 		}
+		v.StepTitles = stepTitles(j)
 	}
 	for _, a := range j.Attempts {
 		x := Attempt{

@@ -399,7 +399,7 @@ func awaitLog(t *testing.T, c *client.Client, id fsm.JobID, text string) {
 	await(t, fmt.Sprintf("job %s to print %q", id, text), func(ctx context.Context) (bool, error) {
 		var log bytes.Buffer
 		err := c.ReadLog(ctx, id, 0, &log)
-		return strings.Contains(log.String(), text), err
+		return strings.Contains(withoutCommands(log.String()), text), err
 	})
 }
 

@@ -230,8 +230,21 @@ func outline(b api.Build) string {
 	return s.String()
 }
 
-// logText is what there is of a job's log.
+// logText returns a job's log without the text of its commands, so that a match is a match in the output.
 func logText(t *testing.T, c *client.Client, id fsm.JobID) string {
+	t.Helper()
+	return withoutCommands(wholeLog(t, c, id))
+}
+
+// commandText matches the echo of a command, and a command that is quoted in a step's heading or in a failure.
+var commandText = regexp.MustCompile(`(?m)^\$ .*\n(> .*\n)*|".*"( \(step-\d+, | exited with | was killed by )|\(command: ".*"\)`)
+
+func withoutCommands(log string) string {
+	return commandText.ReplaceAllString(log, "$2")
+}
+
+// wholeLog returns a job's log as it is now.
+func wholeLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 	t.Helper()
 	var text bytes.Buffer
 	if err := c.ReadLog(deadline(t, patience), id, 0, &text); err != nil {

@@ -412,7 +412,7 @@ steps:
 	b := ended(t, c, made.ID)
 	wantStatus(t, b, fsm.Passed)
 	says(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== is the line break of echo
-	if text := logText(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
+	if text := wholeLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
 		t.Errorf("the log shows the secret:\n%s", text)
 	}
 	if strings.Contains(fmt.Sprintf("%+v %+v", seen.Config, seen.HostConfig), "swordfish") {

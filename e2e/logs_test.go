@@ -68,7 +68,7 @@ steps:
 	}
 	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
 	for _, n := range l.Nodes {
-		if got := strings.Split(strings.TrimSuffix(logText(t, caughtUp(t, n, made.ID), runs.ID), "\n"), "\n"); !slices.Equal(got, text) {
+		if got := strings.Split(strings.TrimSuffix(wholeLog(t, caughtUp(t, n, made.ID), runs.ID), "\n"), "\n"); !slices.Equal(got, text) {
 			t.Errorf("%s shows\n%s, followed was\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
 		}
 	}

@@ -42,7 +42,7 @@ steps:
 	must(t, os.WriteFile(filepath.Join(dir, "killed"), nil, 0o600))
 	b.until("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
 	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	want := strings.Split(strings.TrimSuffix(logText(t, c, runs.ID), "\n"), "\n")
+	want := strings.Split(strings.TrimSuffix(wholeLog(t, c, runs.ID), "\n"), "\n")
 	got := eval[[]string](b, `[...document.querySelectorAll("#lines .chunk p")].map((p) => [...p.childNodes].slice(1).map((n) => n.textContent).join(""))`)
 	if !slices.Equal(got, want) {
 		t.Errorf("the page has %d lines, the log %d", len(got), len(want))
@@ -84,7 +84,7 @@ steps:
   - command: |
       echo "this is attempt $NARWHAL_ATTEMPT"
       while [ ! -e DIR/led ]; do sleep 0.05; done
-      echo "another leads"
+      echo another "leads" # the quotes keep the echoed command from matching
       while [ ! -e DIR/go ]; do sleep 0.05; done
 `, "DIR", dir)))
 	job := running(t, c, made.ID, "build")

@@ -120,11 +120,13 @@ func liveLog(t *testing.T, c *client.Client, b *tab, road *road, at string) {
 steps:
   - name: speak
     command: |
-      echo before the signs
+      printf 'before the %s ... ' signs
       for sign in 1 2 3; do
         while [ ! -e DIR/$sign ]; do sleep 0.02; done
+        echo ok
         printf '\033[31mred <b>%s</b>\033[0m\n' $sign
         seq -f "$sign-%g" 700
+        printf 'after %s ... ' $sign
       done
   - name: last <script>alert(1)</script>
     command: echo the last step; exit 3
@@ -138,12 +140,12 @@ steps:
 			t.Error("there was no connection to cut")
 		}
 		must(t, os.WriteFile(filepath.Join(dir, sign), nil, 0o600))
-		b.until("lines after the connection was cut", `document.querySelector("#lines").textContent.includes("`+sign+`-700")`)
+		b.until("lines after the connection was cut", `document.querySelector("#lines").textContent.includes("after `+sign+` ... ")`)
 	}
 	wantStatus(t, ended(t, c, made.ID), fsm.Failed)
 	b.until("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .failed") !== null`)
 
-	want := strings.Split(strings.TrimSuffix(logText(t, c, runs.ID), "\n"), "\n")
+	want := strings.Split(strings.TrimSuffix(wholeLog(t, c, runs.ID), "\n"), "\n")
 	for i, line := range want {
 		want[i] = strings.NewReplacer("\x1b[31m", "", "\x1b[0m", "").Replace(line)
 	}
@@ -153,6 +155,9 @@ steps:
 	live := shown()
 	if !slices.Equal(live, want) {
 		t.Errorf("the page that was watched has %d lines, the log %d:\n%q", len(live), len(want), live[:min(10, len(live))])
+	}
+	if !slices.Contains(live, "before the signs ... ok") || !slices.Contains(live, "after 1 ... ok") {
+		t.Error("a pause has split a line")
 	}
 	if got := b.text("#lines .term-fg31"); len(got) != 3 || got[2] != "red <b>3</b>" {
 		t.Errorf("what is red: %q", got)
@@ -177,7 +182,7 @@ steps:
 	b.do(chromedp.SendKeys("#find", "\r"))
 	b.until("the line that was looked for", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)
 	b.click("#failure")
-	b.until("the first failure", `document.querySelector("p:target")?.textContent.includes("the last step")`)
+	b.until("the first failure", `document.querySelector("p:target")?.lastChild.textContent === "the last step"`)
 	white := func() string {
 		return eval[string](b, `getComputedStyle(document.querySelector("p:target")).whiteSpace`)
 	}
@@ -195,7 +200,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, at string) {
 	b1 := ended(t, c, made.ID)
 	wantStatus(t, b1, fsm.Failed)
 	id := job(t, b1, "build").ID
-	all := strings.Split(logText(t, c, id), "\n")
+	all := strings.Split(wholeLog(t, c, id), "\n")
 	path := at + "/jobs/" + id.String() + "/log"
 	b.do(chromedp.Navigate(path), chromedp.WaitVisible("#lines"))
 	const size = `performance.getEntriesByType("navigation")[0].transferSize`
@@ -247,7 +252,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, at string) {
 
 	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + seen + `)(p) })()`
 	b.click("#failure")
-	b.until("the first failure", target+` && document.querySelector("p:target").textContent.includes("the end")`)
+	b.until("the first failure", target+` && document.querySelector("p:target").lastChild.textContent === "the end"`)
 	b.do(chromedp.Evaluate(`location.hash = "#L33333"`, nil))
 	b.until("a line that is linked to", target)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path+"#L66666"))
@@ -277,7 +282,7 @@ func endlessLog(t *testing.T, c *client.Client, b *tab, at string) {
 	must(t, os.WriteFile(sign, nil, 0o600))
 	b.until("the end", `document.querySelector("#lines").dataset.ended !== undefined`)
 	b.until("the line that has come", `document.querySelector("#found").textContent === "2 lines"`)
-	all := strings.Split(strings.TrimSuffix(logText(t, c, id), "\n"), "\n")
+	all := strings.Split(strings.TrimSuffix(wholeLog(t, c, id), "\n"), "\n")
 	b.until("the last line in view", fmt.Sprintf(`document.querySelector("#L%d")?.getBoundingClientRect().bottom <= innerHeight`, len(all)))
 	if n := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); n > 25_000 {
 		t.Errorf("the page holds %d lines", n)

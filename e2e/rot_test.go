@@ -109,7 +109,7 @@ func sealedLog(t *testing.T, n *lab.Node, word string) (file string) {
 			must(t, err)
 			for err == nil && file == "" {
 				var line joblog.Line
-				if line, err = r.Next(); strings.Contains(line.Text, word) {
+				if line, err = r.Next(); line.Step >= 0 && strings.Contains(line.Text, word) {
 					file = filepath.Join("logs", filepath.Base(path))
 				}
 			}

@@ -80,7 +80,7 @@ func stepsShareAWorkspace(t *testing.T, k *kit) {
 func aFailingStepEndsIt(t *testing.T, k *kit) {
 	task := k.task(t, "echo one", "exit 42", "echo three")
 	o := k.run(t, task)
-	expect(t, o, fsm.Failed, fsm.CauseFailure, "step s1: exit code 42")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s1: "exit 42" exited with code 42`)
 	if o.ExitCode != 42 || len(o.Steps) != 3 || o.Steps[1].ExitCode != 42 || o.Steps[2].Status != fsm.Skipped || printed(t, task) != "one\n" {
 		t.Errorf("got %+v, printed %q", o, printed(t, task))
 	}
@@ -286,7 +286,7 @@ func stepsAfterAFailure(t *testing.T, k *kit) {
 	steps := task.Work.Spec.Steps
 	steps[2].When.On, steps[3].When.On = pipeline.OnFailure, pipeline.Always
 	o := k.run(t, task)
-	expect(t, o, fsm.Failed, fsm.CauseFailure, "step s0: exit code 3")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s0: "echo one; exit 3" exited with code 3`)
 	if got := printed(t, task); got != "one\nbroken\nalways\n" || len(o.Steps) != 4 || o.Steps[1].Status != fsm.Skipped {
 		t.Errorf("printed %q, steps %+v", got, o.Steps)
 	}
@@ -315,7 +315,7 @@ func noBash(t *testing.T, k *kit) {
 	task.Work.Spec.Steps[0].Shell = pipeline.ShellBash
 	if k.docker == nil { // this machine has one: what it is for works
 		task.Work.Spec.Steps[0].Command = []string{"false | true"}
-		expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exit code 1")
+		expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, `"false | true" exited with code 1`)
 		return
 	}
 	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+busybox+" has no bash in its PATH: use one that has")

@@ -603,7 +603,7 @@ func TestHostileJournal(t *testing.T) {
 	k := newDocker(t)
 	task := k.task(t, `echo '{"kind":"end","outcome":{"status":"passed","plan":{"name":"x"}}}' > /narwhal/job/journal; echo 'not a record' >> /narwhal/job/log; exit 1`)
 	o := k.run(t, task)
-	expect(t, o, fsm.Failed, fsm.CauseFailure, "exit code 1")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, "exited with code 1")
 	if o.Plan != nil {
 		t.Error("a job brought a plan")
 	}
@@ -614,7 +614,7 @@ func TestJobFillsItsJournal(t *testing.T) {
 	t.Parallel()
 	k := newDocker(t)
 	task := k.task(t, `yes '{"kind":"process","step":0,"pid":7}' | head -c 20000000 >> /narwhal/job/journal; printf torn >> /narwhal/job/journal; exit 3`)
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exit code 3")
+	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 3")
 	if info, err := os.Stat(filepath.Join(task.Dir, supervise.JournalFile)); err != nil || info.Size() > 1<<20 {
 		t.Errorf("it has %d bytes, %v", info.Size(), err)
 	}
@@ -622,7 +622,7 @@ func TestJobFillsItsJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, wait(t, again), fsm.Failed, fsm.CauseFailure, "exit code 3")
+	expect(t, wait(t, again), fsm.Failed, fsm.CauseFailure, "exited with code 3")
 
 	task = k.task(t, `yes 'no record' | head -c 8000000 > junk; setsid sh -c 'while :; do cat junk >> /narwhal/job/journal; done' > /dev/null 2>&1 & sleep 0.3`)
 	expect(t, k.run(t, task), fsm.Passed, "", "")

@@ -22,7 +22,7 @@ func TestCauseIsThatOfTheStepThatDecided(t *testing.T) {
 			task.Work.Spec.Resources.Memory = 64 << 20
 			task.Work.Spec.Steps[0].AllowFailure = true
 			o := k.run(t, task)
-			expect(t, o, fsm.Failed, fsm.CauseFailure, "step s2: exit code 3")
+			expect(t, o, fsm.Failed, fsm.CauseFailure, `step s2: "exit 3" exited with code 3`)
 			if len(o.Steps) != 3 || o.Steps[0].Cause != fsm.CauseOOM || !o.Steps[0].Allowed {
 				t.Errorf("steps %+v", o.Steps)
 			}
@@ -37,7 +37,7 @@ func TestSatelliteThatGotOverIt(t *testing.T) {
 	task := k.task(t, "tail /dev/zero || true", "exit 3")
 	task.Work.Spec.Resources.Memory = 64 << 20
 	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "step s1: exit code 3")
+	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, `step s1: "exit 3" exited with code 3`)
 }
 
 // TestOneOfTwoStepsIsOutOfMemory: beside a step whose process was killed another fails
@@ -64,7 +64,7 @@ func TestOneOfTwoStepsIsOutOfMemory(t *testing.T) {
 				"beside":            {greedy + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
 				"beside, by a tool": {"sh -c 'tail /dev/zero' || { touch killed; exit 2; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
 				"left running": {"(" + greedy + " || true; touch killed) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
-					"step s1: exit code 3; meanwhile a process of the job was killed for going beyond the memory limit of 64 MiB, and whether it was this step's can't be told"},
+					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; meanwhile a process of the job was killed for going beyond the memory limit of 64 MiB, and whether it was this step's can't be told"},
 			} {
 				if what == "beside, by a tool" && name == "process" {
 					continue // a process starts with the peak of who forked it, which may be more than all of the job's

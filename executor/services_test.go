@@ -47,7 +47,7 @@ func own(t *testing.T, task executor.Task) string {
 	}
 	var b strings.Builder
 	for _, l := range lines {
-		if l.Step < 0 {
+		if l.Step < 0 && !l.Command {
 			b.WriteString(l.Text + "\n")
 		}
 	}
@@ -311,7 +311,7 @@ func TestServiceThatEndsBeforeTheJob(t *testing.T) {
 	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // its name goes with it
 	task := k.task(t, untilGone)
 	task.Work.Spec.Services = []pipeline.Service{shell("db", "echo no disk >&2; exit 7", nil), shell("other", "echo no such table; sleep 600", nil)}
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "step s0: exit code 4; service db ended with exit code 7 while the job ran")
+	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db ended with exit code 7 while the job ran")
 	untilOwn(t, task, "service db: no disk")
 	untilOwn(t, task, "service other: no such table")
 
@@ -340,7 +340,7 @@ func TestSecretsThatServicesPrint(t *testing.T) {
 	}
 	task := failing()
 	touch(t, filepath.Join(task.Workspace, "go"))
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exit code 4")
+	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4")
 	if got := own(t, task); !strings.Contains(got, "service db: ALTER USER app PASSWORD '***'\nservice db: ***\n") {
 		t.Errorf("the log says:\n%s", got)
 	}
@@ -353,7 +353,7 @@ func TestSecretsThatServicesPrint(t *testing.T) {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
-	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, "exit code 4")
+	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, "exited with code 4")
 	if got := own(t, task); strings.Contains(got, "service db:") || !strings.Contains(got, "what the services printed is left out") {
 		t.Errorf("the log says:\n%s", got)
 	}

@@ -142,4 +142,7 @@ type StepResult struct {
 	Allowed    bool          `json:"allowed,omitempty"`     // it failed, and may: the job goes on
 	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, of its largest process; 0 where that had no more than its supervisor, whose own peak hides it
 	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // user and system, of all its processes that were waited for
+
+	// Title is the masked command of an unnamed step. It is set only in jobs that have secrets.
+	Title string `json:"title,omitempty" since:"6" optional:"true"`
 }

@@ -6,6 +6,10 @@
 // ever and a follower resumes at one. It doesn't own where the file lies, how
 // long it is kept, or how it travels to another node.
 //
+// The step index may have a prefix. "+" marks a partial line, which the step's next
+// record continues. "0" marks the echo of a command. Older versions parse both as a
+// plain index, so they can still read the log.
+//
 // Invariant: a record is written whole by one write to a file opened for
 // appending, so several writers, in one process or several, never mix their
 // records. What a reader is given is valid UTF-8 and at most MaxLine bytes long,
@@ -34,12 +38,23 @@ const (
 	maxSeen    = 1 << 20 // where a reader ends a record that has no end
 )
 
+// Prefixes of a record's step index.
+const (
+	partialPrefix = '+'
+	commandPrefix = '0'
+)
+
 // Line is a record of the log.
 type Line struct {
 	Time   time.Time `json:"time"`   // zero where the record has none
 	Step   int       `json:"step"`   // from 0; Narwhal for narwhal's own words
 	Text   string    `json:"text"`   // valid UTF-8 without a line feed
 	Offset int64     `json:"offset"` // the byte after this record: where to resume
+	// Partial is set if the step paused in the middle of a line. The step's next record continues the line.
+	Partial bool `json:"partial,omitempty"`
+	// Command is set if Text is the echo of a command that step CommandStep is about to run. Step is Narwhal then.
+	Command     bool `json:"command,omitempty"`
+	CommandStep int  `json:"command_step,omitempty"`
 }
 
 // parse reads a record without its line feed. What is none, because the job
@@ -52,7 +67,10 @@ func parse(record []byte) Line {
 	if !ok || !ok2 || errTime != nil || errStep != nil || step < Narwhal {
 		return Line{Step: Narwhal, Text: valid(record)}
 	}
-	return Line{Time: at, Step: step, Text: valid(text)}
+	if len(index) > 1 && index[0] == commandPrefix {
+		return Line{Time: at, Step: Narwhal, Text: valid(text), Command: true, CommandStep: step}
+	}
+	return Line{Time: at, Step: step, Text: valid(text), Partial: index[0] == partialPrefix}
 }
 
 func valid(text []byte) string {

@@ -80,8 +80,8 @@ func (r *Reader) Next() (Line, error) {
 // Close closes the file.
 func (r *Reader) Close() error { return r.file.Close() }
 
-// Read gives the records from offset that are there now, at most limit of them
-// (all of them where it is 0).
+// Read returns the lines that the log has now, starting at offset, with partial records joined as by Join. It returns
+// at most limit lines, or all of them if limit is 0.
 func Read(path string, offset int64, limit int) ([]Line, error) {
 	r, err := Open(path, offset)
 	if err != nil {
@@ -93,15 +93,23 @@ func Read(path string, offset int64, limit int) ([]Line, error) {
 
 func (r *Reader) read(limit int) ([]Line, error) {
 	var lines []Line
-	for limit <= 0 || len(lines) < limit {
-		line, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
+	for line, err := range Join(r.records) {
 		if err != nil {
 			return lines, err
 		}
-		lines = append(lines, line)
+		if lines = append(lines, line); len(lines) == limit {
+			break
+		}
 	}
 	return lines, nil
+}
+
+// records yields the records up to the current end of the log, or up to the first error.
+func (r *Reader) records(yield func(Line, error) bool) {
+	for {
+		line, err := r.Next()
+		if errors.Is(err, io.EOF) || !yield(line, err) || err != nil {
+			return
+		}
+	}
 }

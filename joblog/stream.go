@@ -2,6 +2,8 @@ package joblog
 
 import (
 	"bytes"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/codepr/narwhal/joblog/mask"
 )
@@ -12,6 +14,7 @@ type Stream struct {
 	w       *Writer
 	step    int
 	partial []byte       // the line that has not ended, without its prefix
+	written int          // bytes of the current line that FlushPartial has written
 	flushed bool         // what came before partial was taken for a line by Flush
 	mask    *mask.Stream // nil masks nothing
 }
@@ -56,19 +59,19 @@ func (s *Stream) lines(p []byte) {
 			s.partial = append(s.partial, line...)
 			line = s.partial
 		}
-		for len(line) > MaxLine {
-			n := runeStart(line, MaxLine)
+		for s.written+len(line) > MaxLine {
+			n := runeStart(line, MaxLine-s.written)
 			s.w.emit(prefix, line[:n])
-			line = line[n:]
+			line, s.written = line[n:], 0
 		}
 		if !ended {
 			s.partial = append(s.partial[:0], line...)
 			continue
 		}
-		if len(line) > 0 || !s.flushed { // else it only ends what was flushed
+		if len(line) > 0 || s.written > 0 || !s.flushed { // else it only ends what was flushed
 			s.w.emit(prefix, line)
 		}
-		s.partial, s.flushed = s.partial[:0], false
+		s.partial, s.written, s.flushed = s.partial[:0], 0, false
 	}
 }
 
@@ -88,6 +91,41 @@ func (s *Stream) Flush() {
 	s.w.send()
 }
 
+// FlushPartial writes the unfinished line as a partial record, so that followers see it now. Later output continues
+// the same line. An incomplete character, or a carriage return that may be part of the line end, stays buffered.
+func (s *Stream) FlushPartial() {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	text := s.partial
+	if n := runeStart(text, max(len(text)-1, 0)); !utf8.FullRune(text[n:]) {
+		text = text[:n]
+	}
+	if text = bytes.TrimRight(text, "\r"); len(text) == 0 {
+		return
+	}
+	s.w.emit(marked(s.w.prefix(s.step), partialPrefix), text)
+	s.written += len(text)
+	s.partial = append(s.partial[:0], s.partial[len(text):]...)
+	s.w.send()
+}
+
+// Command ends the current line and echoes a command that the step is about to run, with secrets masked. The first
+// line of the echo starts with "$ " and the others with "> ".
+func (s *Stream) Command(text string) {
+	text = strings.TrimRight(s.w.mask.String(text), "\n")
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	s.endLine()
+	s.flushed = false
+	prefix, prompt := marked(s.w.prefix(s.step), commandPrefix), "$ "
+	for line := range strings.SplitSeq(text, "\n") {
+		record := []byte(prompt + line)
+		s.w.emit(prefix, record[:runeStart(record, min(len(record), MaxLine))])
+		prompt = "> "
+	}
+	s.w.send()
+}
+
 // Close ends the output, with what was held back of it.
 func (s *Stream) Close() {
 	s.w.mu.Lock()
@@ -101,8 +139,8 @@ func (s *Stream) Close() {
 }
 
 func (s *Stream) endLine() {
-	if len(s.partial) > 0 {
+	if len(s.partial) > 0 || s.written > 0 {
 		s.w.emit(s.w.prefix(s.step), s.partial)
-		s.partial, s.flushed = s.partial[:0], true
+		s.partial, s.written, s.flushed = s.partial[:0], 0, true
 	}
 }

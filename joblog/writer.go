@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -127,6 +128,11 @@ func prefix(at time.Time, step int) []byte {
 	b = append(b, '\t')
 	b = strconv.AppendInt(b, int64(step), 10)
 	return append(b, '\t')
+}
+
+// marked returns a copy of a record's prefix with mark before the step index.
+func marked(prefix []byte, mark byte) []byte {
+	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, mark)
 }
 
 // emit adds a record to out. The one that crosses the limit is cut to end right

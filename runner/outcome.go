@@ -26,6 +26,7 @@ func fit(o fsm.Outcome) fsm.Outcome {
 	o.Steps = slices.Clone(o.Steps)
 	for i := range o.Steps {
 		o.Steps[i].Name = clip(o.Steps[i].Name, maxStepName)
+		o.Steps[i].Title = clip(o.Steps[i].Title, maxStepName)
 	}
 	if weight(o) <= maxOutcome {
 		return o

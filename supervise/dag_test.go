@@ -65,7 +65,7 @@ func TestStepsAfterAFailure(t *testing.T) {
 	j.task.Steps[5].Parallel = true
 	j.task.Steps[6].Skip, j.task.Steps[6].On = "it isn't Tuesday", pipeline.Always
 	o := j.run(t.Context())
-	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, "step s1: exit code 3")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, `step s1: "exit 3" exited with code 3`)
 	if got := statuses(o); got != "passed failed skipped failed passed passed skipped" {
 		t.Errorf("steps %s", got)
 	}
@@ -99,7 +99,7 @@ func (j *job) said() string {
 	}
 	var b strings.Builder
 	for _, l := range all {
-		if l.Step < 0 {
+		if l.Step < 0 && !l.Command {
 			b.WriteString(l.Text + "\n")
 		}
 	}
@@ -196,14 +196,14 @@ func TestRetry(t *testing.T) {
 	j.task.Steps[1].Timeout = 5 * time.Second // a busy machine takes long to start a shell
 	j.task.Steps[2].Retry = &pipeline.Retry{Max: 1, ExitCodes: []int{8}}
 	o := j.run(t.Context())
-	expect(t, o, fsm.Failed, fsm.CauseFailure, 9, "step s2: exit code 9")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, 9, `step s2: "exit 9" exited with code 9`)
 	if got := statuses(o); got != "passed passed failed" || o.Steps[0].Tries != 3 || o.Steps[1].Tries != 2 || o.Steps[2].Tries != 0 {
 		t.Errorf("steps %s: %+v", got, o.Steps)
 	}
 	if got := j.printed(); got != "0 try\n0 try\n0 try\n" {
 		t.Errorf("printed %q", got)
 	}
-	if !strings.Contains(j.said(), "step s0: exit code 1; trying again (3 of 6) in 2ms") {
+	if !strings.Contains(j.said(), "exited with code 1; trying again (3 of 6) in 2ms") {
 		t.Errorf("narwhal said %q", j.said())
 	}
 	j = newJob(t, "exit 1")

@@ -16,12 +16,19 @@ var (
 	errStepTimeout = errors.New("it took longer than its timeout")
 )
 
+// Prefixes of the messages for a process that failed.
+const (
+	exitMessage   = "exit code "
+	signalMessage = "killed by signal "
+)
+
 // ending is how a step, or a job, came to its end.
 type ending struct {
 	status  fsm.Status
 	cause   fsm.Cause
 	exit    int
 	message string
+	command string // the last command that started, not masked; empty if none did
 	usage   usage
 	allowed bool // it is a failure that the job goes on after
 }
@@ -76,10 +83,10 @@ func judge(ctx context.Context, status syscall.WaitStatus, told bool) ending {
 		return end
 	case status.Signaled():
 		return ending{status: fsm.Failed, cause: fsm.CauseFailure, exit: exitCode(status),
-			message: fmt.Sprintf("killed by signal %d (%s)", status.Signal(), status.Signal())}
+			message: fmt.Sprintf(signalMessage+"%d (%s)", status.Signal(), status.Signal())}
 	default:
 		return ending{status: fsm.Failed, cause: fsm.CauseFailure, exit: exitCode(status),
-			message: fmt.Sprintf("exit code %d", status.ExitStatus())}
+			message: fmt.Sprintf(exitMessage+"%d", status.ExitStatus())}
 	}
 }
 

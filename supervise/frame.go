@@ -19,11 +19,13 @@ const (
 	frameStop  = 's' // a time.Duration, the grace; 0 ends an earlier one
 	frameLeave = 'l' // no order comes any more
 
-	frameOutput = 'o' // from it: what the step printed
-	frameFlush  = 'f' // half a line has waited long enough
-	frameSay    = 'n' // narwhal's own words
-	framePid    = 'p' // of what runs
-	frameResult = 'e' // the report of an order
+	frameOutput  = 'o' // from it: what the step printed
+	frameFlush   = 'f' // end the current line
+	framePartial = 'h' // show the unfinished line
+	frameCommand = 'c' // the text of the command that starts now
+	frameSay     = 'n' // narwhal's own words
+	framePid     = 'p' // of what runs
+	frameResult  = 'e' // the report of an order
 )
 
 // maxFrame bounds a frame, in bytes: commands and environment are in one.
@@ -43,6 +45,7 @@ type report struct {
 	Cause     fsm.Cause     `json:"cause,omitempty"`
 	Exit      int           `json:"exit"`
 	Message   string        `json:"message,omitempty"`
+	Command   string        `json:"command,omitempty"`
 	CPU       time.Duration `json:"cpu"`
 	Peak      int64         `json:"peak"`
 	Container int64         `json:"container"` // what the container has used at most, in bytes
@@ -120,6 +123,17 @@ func (s *wireSink) Flush() {
 		s.half = false
 		_ = s.wire.send(frameFlush, nil)
 	}
+}
+
+func (s *wireSink) FlushPartial() {
+	if s.half {
+		_ = s.wire.send(framePartial, nil)
+	}
+}
+
+func (s *wireSink) Command(text string) {
+	s.half = false
+	_ = s.wire.send(frameCommand, []byte(text))
 }
 
 func (s *wireSink) Close() {}

@@ -268,7 +268,7 @@ var ends = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseOOM, fsm
 	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost}
 
 func soundStep(s *fsm.StepResult) bool {
-	s.Name = clip(s.Name)
+	s.Name, s.Title = clip(s.Name), clip(s.Title)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
 	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // a job of which that is said has no journal
 	return s.Status == fsm.Skipped && s.Cause == "" || noImage || soundEnd(s.Status, s.Cause)

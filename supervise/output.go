@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/script"
 )
 
 const (
 	pipeSize = 256 << 10
-	// flushAfter is how long half a line waits for its other half.
+	// flushAfter is how long a step may pause in the middle of a line before that part is shown.
 	flushAfter = 100 * time.Millisecond
 	// lastWords is how long what the steps have left running may hold the output once the job is
 	// over, such as the tee of `exec > >(tee log)`, for which no shell waits.
@@ -30,8 +32,10 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, pipeSize); return &b
 // another container.
 type sink interface {
 	Write(p []byte)
-	Pending() bool // a line has not ended
-	Flush()        // as if it had
+	Pending() bool       // a line has not ended
+	Flush()              // as if it had
+	FlushPartial()       // show the unfinished line, but do not end it
+	Command(text string) // echo the command that starts now
 	Close()
 }
 
@@ -44,6 +48,8 @@ type output struct {
 	write  *os.File // nil once the step has ended
 	null   *os.File
 	buffer *[]byte
+	// scanner removes the script's markers from the output. It is nil unless a script is running.
+	scanner *script.Scanner
 }
 
 func openOutput(to sink) (*output, error) {
@@ -67,6 +73,15 @@ func (o *output) files() []uintptr {
 	return []uintptr{o.null.Fd(), o.write.Fd(), o.write.Fd()}
 }
 
+// forward passes the first n bytes of the buffer to the sink.
+func (o *output) forward(n int) {
+	if o.scanner != nil {
+		o.scanner.Write((*o.buffer)[:n])
+		return
+	}
+	o.sink.Write((*o.buffer)[:n])
+}
+
 // interrupt makes copy look at whether it is to return.
 func (o *output) interrupt() { _ = o.read.SetReadDeadline(time.Unix(1, 0)) }
 
@@ -77,11 +92,11 @@ func (o *output) copy(quiet <-chan struct{}) {
 	for {
 		n, err := o.read.Read(*o.buffer)
 		if n > 0 {
-			o.sink.Write((*o.buffer)[:n])
+			o.forward(n)
 		}
 		switch pending := o.sink.Pending(); {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			o.sink.Flush()
+			o.sink.FlushPartial()
 			timed = false
 			_ = o.read.SetReadDeadline(time.Time{})
 		case err != nil:
@@ -118,11 +133,14 @@ func (o *output) settle() (ended bool) {
 				return
 			}
 			if n > 0 {
-				o.sink.Write((*o.buffer)[:n])
+				o.forward(n)
 				taken += n
 			}
 		}
 	})
+	if o.scanner != nil {
+		o.scanner.Close()
+	}
 	o.sink.Flush()
 	_ = o.read.SetReadDeadline(time.Time{})
 	return ended
@@ -147,7 +165,7 @@ func (o *output) drain(until time.Time) bool {
 	for {
 		n, err := o.read.Read(*o.buffer)
 		if n > 0 {
-			o.sink.Write((*o.buffer)[:n])
+			o.forward(n)
 		}
 		if err != nil {
 			return errors.Is(err, io.EOF)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type run struct {
 	site    *site
 	stopper *stopper
 	since   time.Time
+
+	hasSecrets bool // a step names a secret
 
 	satellites *satellites
 	ownership  *ownership // nil unless Task.Chown is set
@@ -106,6 +109,7 @@ func newRun(task *Task, p parent, log *joblog.Writer, journal *Journal) *run {
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
 		over: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
+	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
 	r.site = &site{task: task, parent: p, say: log.Printf, started: r.started, installs: newInstalls(), crowd: newCrowd()}
 	return r
 }
@@ -127,7 +131,7 @@ func (r *run) outcome(end ending) fsm.Outcome {
 // whole runs the job with all that is around its steps.
 func (r *run) whole(ctx context.Context) ending {
 	for i := range r.task.Steps { // what isn't reached is left out
-		r.results[i] = fsm.StepResult{Name: r.task.Steps[i].Name, Status: fsm.Skipped}
+		r.results[i] = r.newResult(i)
 	}
 	r.satellites = newSatellites(r)
 	closing, err := r.serveControl()
@@ -198,6 +202,8 @@ func (r *run) steps(ctx context.Context) ending {
 		graph.end(e.step, bad)
 		if bad && passed(verdict) {
 			verdict = e.end
+		} else if bad && ctx.Err() == nil {
+			r.log.Printf("%s", e.end.message) // the job's result names only the first failure
 		}
 	}
 	if passed(verdict) && reached < len(r.task.Steps) {

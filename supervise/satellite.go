@@ -139,7 +139,7 @@ func (o *outpost) serve(ctx context.Context, conn net.Conn) {
 		end := s.try(g.ctx, g.Index, &g.Step, g.Secrets, out)
 		g.cancel(nil)
 		answer := report{
-			Status: end.status, Cause: end.cause, Exit: end.exit, Message: end.message,
+			Status: end.status, Cause: end.cause, Exit: end.exit, Message: end.message, Command: end.command,
 			CPU: end.usage.cpu, Peak: end.usage.peak, Container: peakMemory(),
 		}
 		if v.wire.tell(frameResult, answer) != nil {

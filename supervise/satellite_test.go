@@ -54,7 +54,7 @@ func ends(t *testing.T, child *exec.Cmd) {
 func TestSatellite(t *testing.T) {
 	j := newJob(t,
 		"echo $BELOW $OVER $MORE $PPID",
-		"echo $BELOW $OVER $MORE $PPID; echo $TOKEN; pwd; printf half; while ! grep -q half log; do sleep 0.01; done; echo ' more'; echo err >&2; sh -c 'i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null'",
+		"echo $BELOW $OVER $MORE $PPID; echo $TOKEN; pwd; printf half; while ! grep -q 'half$' log; do sleep 0.01; done; echo ' more'; echo err >&2; sh -c 'i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null'",
 		"echo here",
 		"echo x >> tries; [ $(wc -l < tries) -ge 2 ]; exit 6")
 	child := j.withSatellite()
@@ -67,8 +67,8 @@ func TestSatellite(t *testing.T) {
 	}
 	j.task.Steps[3].Retry = &pipeline.Retry{Max: 3, ExitCodes: []int{1}}
 	o := j.run(t.Context())
-	expect(t, o, fsm.Failed, fsm.CauseFailure, 6, "step s3: exit code 6")
-	want := fmt.Sprintf("0 task %d\n1 satellite task step %d\n1 ***\n1 %s\n1 half\n1  more\n1 err\n2 here\n", os.Getpid(), child.Process.Pid, j.dir)
+	expect(t, o, fsm.Failed, fsm.CauseFailure, 6, `exit 6" exited with code 6`)
+	want := fmt.Sprintf("0 task %d\n1 satellite task step %d\n1 ***\n1 %s\n1 half more\n1 err\n2 here\n", os.Getpid(), child.Process.Pid, j.dir)
 	if got := j.printed(); got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}

@@ -178,7 +178,7 @@ func (d *distant) ending(ctx context.Context, got report) ending {
 	d.s.mu.Lock()
 	d.s.peaks[d.name] = max(d.s.peaks[d.name], got.Container)
 	d.s.mu.Unlock()
-	end := ending{status: got.Status, cause: got.Cause, exit: got.Exit, message: got.Message,
+	end := ending{status: got.Status, cause: got.Cause, exit: got.Exit, message: got.Message, command: got.Command,
 		usage: usage{cpu: got.CPU, peak: got.Peak}}
 	if ctx.Err() != nil && got.Status == fsm.Canceled {
 		why := stopped(ctx)
@@ -211,6 +211,10 @@ func (d *distant) read() {
 			d.stream.Write(payload)
 		case frameFlush:
 			d.stream.Flush()
+		case framePartial:
+			d.stream.FlushPartial()
+		case frameCommand:
+			d.stream.Command(string(payload))
 		case frameSay:
 			d.s.r.log.Printf("%s", payload)
 		case framePid:

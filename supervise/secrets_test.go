@@ -77,7 +77,7 @@ func TestSecrets(t *testing.T) {
 	}
 	code, said := j.main(nil)
 	o, ok := supervise.Outcome(j.records())
-	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, "step says ***: exit code 3")
+	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, `step says ***: "echo "${TOKEN-none}"; exit 3" exited with code 3`)
 	if !ok || code != 3 || said != "" {
 		t.Errorf("exit code %d, said %q", code, said)
 	}

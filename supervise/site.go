@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/script"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -60,13 +61,26 @@ func (s *site) try(ctx context.Context, i int, step *Step, secrets []string, out
 	if !ok {
 		return end
 	}
-	script, err := script(step.Command)
-	if err != nil {
+	if err := checkCommands(step.Command); err != nil {
 		return misconfigured("%v", err)
 	}
 	argv[0] = path
-	end = s.command(ctx, i, append(argv, script), env, out)
+	end = s.runScript(ctx, i, argv, script.New(step.Command), env, out)
 	end.usage.add(used)
+	return end
+}
+
+// runScript runs a script in the given shell, and echoes each command when it starts.
+func (s *site) runScript(ctx context.Context, i int, shell []string, sc *script.Script, env []string, out *output) ending {
+	var current string
+	started := func(command string) {
+		current = command
+		out.sink.Command(command)
+	}
+	started(sc.Commands[0])
+	out.scanner = sc.Scanner(out.sink.Write, started)
+	end := s.command(ctx, i, append(shell, sc.Args(shell[0])...), env, out)
+	out.scanner, end.command = nil, current
 	return end
 }
 
@@ -100,15 +114,15 @@ func (s *site) lookShell(name string, env []string) string {
 	return ""
 }
 
-func script(pieces []string) (string, error) {
-	text := strings.Join(pieces, "\n")
-	switch {
+// checkCommands returns an error if the entries cannot be passed to a shell.
+func checkCommands(entries []string) error {
+	switch text := strings.Join(entries, "\n"); {
 	case strings.ContainsRune(text, 0):
-		return "", fmt.Errorf("its command holds a NUL byte")
+		return fmt.Errorf("its command holds a NUL byte")
 	case len(text) > pipeline.MaxScript:
-		return "", fmt.Errorf("its command is longer than %d KiB: put it into a file of the repository", pipeline.MaxScript>>10)
+		return fmt.Errorf("its command is longer than %d KiB: put it into a file of the repository", pipeline.MaxScript>>10)
 	}
-	return text, nil
+	return nil
 }
 
 func passed(end ending) bool { return end.status == fsm.Passed }

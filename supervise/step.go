@@ -48,9 +48,10 @@ func (r *run) room(i int) (room, error) {
 func (r *run) step(ctx context.Context, i int) ending {
 	step := &r.task.Steps[i]
 	end, tries := r.turn(ctx, i), 0
-	result := fsm.StepResult{Name: step.Name, StartedAt: time.Now().UTC()}
+	result := r.newResult(i)
+	result.StartedAt = time.Now().UTC()
 	if passed(end) {
-		r.log.Printf("step %s (%d of %d)", step.Name, i+1, len(r.task.Steps))
+		r.announce(i)
 		r.began(i, result.StartedAt)
 		if err := r.journal.Append(Record{Kind: RecordStart, Step: i}); err != nil {
 			end = broken("%v", err) // nobody would know that it ran, and it might run again
@@ -60,7 +61,7 @@ func (r *run) step(ctx context.Context, i int) ending {
 		r.ended(i)
 	}
 	if end.message != "" {
-		end.message = "step " + step.Name + ": " + end.message
+		end.message = r.describe(i, end)
 	}
 	result.Status, result.Cause, result.ExitCode, result.EndedAt = end.status, end.cause, end.exit, time.Now().UTC()
 	result.CPUTime, result.PeakMemory = end.usage.cpu, end.usage.peak
@@ -103,7 +104,7 @@ func (r *run) tries(ctx context.Context, i int, step *Step) (end ending, tries i
 			return end, tries
 		}
 		pause := backoff(step.Retry, tries)
-		r.log.Printf("step %s: %s; trying again (%d of %d) in %s", step.Name, end.message, tries+1, step.Retry.Max+1, pause)
+		r.log.Printf("%s; trying again (%d of %d) in %s", r.describe(i, end), tries+1, step.Retry.Max+1, pause)
 		if !sleep(ctx, pause) {
 			last := stopped(ctx)
 			last.usage = used
@@ -129,9 +130,9 @@ func (r *run) secrets(step *Step) []string {
 func (r *run) leaveOut(i int) {
 	step := &r.task.Steps[i]
 	if step.Skip != "" {
-		r.log.Printf("step %s is left out: %s", step.Name, step.Skip)
+		r.log.Printf("step %s is left out: %s", r.label(i), step.Skip)
 	}
-	r.note(i, fsm.StepResult{Name: step.Name, Status: fsm.Skipped})
+	r.note(i, r.newResult(i))
 }
 
 // note keeps a step's result. The journal's end record says it again: a failure

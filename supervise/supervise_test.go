@@ -183,13 +183,13 @@ func TestNothingOfThisProcessLeaks(t *testing.T) {
 
 func TestFirstFailureEndsTheJob(t *testing.T) {
 	j := newJob(t, "echo one; false; echo not reached", "echo later")
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s0: exit code 1")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, `step s0: "echo one; false; echo not reached" exited with code 1`)
 	if got := j.printed(); got != "0 one\n" {
 		t.Errorf("printed %q", got)
 	}
-	expect(t, newJob(t, "exit 42").run(t.Context()), fsm.Failed, fsm.CauseFailure, 42, "exit code 42")
+	expect(t, newJob(t, "exit 42").run(t.Context()), fsm.Failed, fsm.CauseFailure, 42, "exited with code 42")
 	expect(t, newJob(t, "kill -9 $$").run(t.Context()), fsm.Failed, fsm.CauseFailure, 137, "killed by signal 9")
-	expect(t, newJob(t, "no-such-command").run(t.Context()), fsm.Failed, fsm.CauseFailure, 127, "exit code 127")
+	expect(t, newJob(t, "no-such-command").run(t.Context()), fsm.Failed, fsm.CauseFailure, 127, "exited with code 127")
 }
 
 func TestWhatCannotBeRun(t *testing.T) {
@@ -263,7 +263,7 @@ func TestPartialLinesAndOrder(t *testing.T) {
 		}
 	}()
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.printed(); got != "0 half\n0  more\n" {
+	if got := j.printed(); got != "0 half more\n" {
 		t.Errorf("printed %q", got)
 	}
 	j = newJob(t, "i=0; while [ $i -lt 500 ]; do echo $i; i=$((i+1)); echo $i >&2; i=$((i+1)); done")

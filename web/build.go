@@ -80,7 +80,7 @@ func (p *Pages) build(w http.ResponseWriter, r *http.Request) {
 	for j := range state.Jobs(b.ID) {
 		card := jobCard{Job: api.ViewJob(state, j)}
 		a, _ := j.Current()
-		card.Steps = stepsOf(card.Job.Steps, a, -1)
+		card.Steps = stepsOf(&card.Job, a, -1)
 		if n := len(card.Attempts); n > 0 {
 			card.Current = card.Attempts[n-1]
 		}

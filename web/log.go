@@ -26,8 +26,9 @@ type logView struct {
 	Groups  []*logGroup
 	Steps   []logStep
 	Lines   int
-	Failure int    // the last line of the first step that failed; 0 where none did
-	Why     string // the log, or a part of it, can't be had
+	Partial map[int]int // by step, the number of its unfinished line
+	Failure int         // the last line of the first step that failed; 0 where none did
+	Why     string      // the log, or a part of it, can't be had
 	Raw     string
 	Stream  string
 	Heads   string // where the page's words on the attempt and its steps are had anew
@@ -74,17 +75,17 @@ func attemptOf(s *fsm.State, j *fsm.Job, a fsm.Attempt, seen int) *logView {
 			v.Newer = a.N + 1
 		}
 	}
-	v.Steps = stepsOf(v.Job.Steps, a, seen)
+	v.Steps = stepsOf(&v.Job, a, seen)
 	return v
 }
 
 // stepsOf says how an attempt's steps stand; seen is the last one that has printed.
 // What a step came to is known once the attempt has ended.
-func stepsOf(names []string, a fsm.Attempt, seen int) []logStep {
+func stepsOf(job *api.Job, a fsm.Attempt, seen int) []logStep {
 	asks := a.Asks()
 	var out []logStep
-	for i, name := range names {
-		s := logStep{N: i, Name: name}
+	for i, name := range job.Steps {
+		s := logStep{N: i, Name: job.StepTitles[i]}
 		switch {
 		case i < len(a.Steps) && a.Steps[i].Name == name:
 			r := a.Steps[i]
@@ -108,7 +109,7 @@ func (s logStep) bad() bool {
 
 // arrange gives a log's groups their steps, and those that printed nothing a place.
 func (v *logView) arrange(log *book.Book) {
-	v.Lines = log.Lines()
+	v.Lines, v.Partial = log.Lines(), log.Unfinished()
 	next := 0
 	empty := func(upTo int) {
 		for ; next < upTo; next++ {

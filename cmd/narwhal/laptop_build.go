@@ -125,7 +125,7 @@ func (l *laptop) showLog(ctx context.Context, j *fsm.Job, a fsm.Attempt) error {
 		if err != nil {
 			return fmt.Errorf("read log of job %s: %w", j.Name, err)
 		}
-		l.printer.line(j.Name, line)
+		l.printer.line(j.Name, a.N, line)
 	}
 	return nil
 }

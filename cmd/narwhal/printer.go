@@ -16,6 +16,7 @@ import (
 // its job's name, and narwhal's own words to the other.
 type printer struct {
 	out, err terminal.Stream
+	log      *terminal.Log // prints to out
 
 	mu   sync.Mutex      // held while a line is written
 	tags map[string]*tag // by the job's name
@@ -24,9 +25,21 @@ type printer struct {
 
 // tag is what stands before a job's lines.
 type tag struct {
-	name string
-	code string   // its colour
-	last []string // of its lines, to be shown again with its failure; lastLines at most
+	name    string
+	code    string   // its colour
+	last    []string // of its lines, to be shown again with its failure; lastLines at most
+	partial bool     // the last of them has not ended
+	step    int      // that printed the last of them
+}
+
+// remember keeps a step's line or command for the summary.
+func (t *tag) remember(l joblog.Line) {
+	if t.partial && t.step == l.Step {
+		t.last[len(t.last)-1] += l.Text
+	} else {
+		t.last = append(t.last[max(len(t.last)-lastLines+1, 0):], l.Text)
+	}
+	t.partial, t.step = l.Partial, l.Step
 }
 
 // lastLines are shown again of a job that failed, where others have run as well and
@@ -44,6 +57,8 @@ func newPrinter(out, err *os.File, color string) (*printer, error) {
 		return nil, bad
 	}
 	p.err, bad = terminal.Open(err, color)
+	p.log = terminal.NewLog(p.out)
+	p.err.Writer = p.log.Before(err)
 	return p, bad
 }
 
@@ -61,7 +76,7 @@ func (p *printer) jobs(names []string) {
 
 // line prints a line of a job's log. Its own colours are kept at a terminal, and
 // ended with it.
-func (p *printer) line(job string, l joblog.Line) {
+func (p *printer) line(job string, attempt int, l joblog.Line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tags[job]
@@ -69,23 +84,20 @@ func (p *printer) line(job string, l joblog.Line) {
 		t = &tag{name: terminal.Plain(job)}
 		p.tags[job] = t
 	}
-	text := l.Text
-	switch {
-	case l.Step == joblog.Narwhal && strings.HasPrefix(text, "step "):
-		text = p.out.Paint(terminal.Bold, terminal.Plain(text))
-	case l.Step == joblog.Narwhal:
-		text = p.out.Paint(terminal.Dim, terminal.Plain(text))
-	default:
-		text = p.out.Text(text)
+	if l.Step != joblog.Narwhal || l.Command {
+		t.remember(l)
 	}
+	prefix := p.out.Paint(t.code, fmt.Sprintf("%-*s |", p.wide, t.name)) + " "
+	// Write errors are ignored: if the reader is gone, SIGPIPE ends the process.
 	if l.Step != joblog.Narwhal {
-		if len(t.last) == lastLines {
-			t.last = t.last[1:]
-		}
-		t.last = append(t.last, l.Text)
+		_ = p.log.Print(terminal.Source{Job: job, Attempt: attempt, Step: l.Step}, prefix, l.Text, l.Partial)
+		return
 	}
-	// A reader that has gone ends the process by SIGPIPE.
-	_, _ = fmt.Fprintln(p.out, p.out.Paint(t.code, fmt.Sprintf("%-*s |", p.wide, t.name))+" "+text)
+	style := terminal.Dim
+	if l.Command || strings.HasPrefix(l.Text, "step ") {
+		style = terminal.Bold
+	}
+	fmt.Fprintln(p.log, prefix+p.out.Paint(style, terminal.Plain(l.Text)))
 }
 
 func (p *printer) say(format string, args ...any) {

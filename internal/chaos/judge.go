@@ -182,7 +182,7 @@ func (j *judge) log(ctx context.Context, job fsm.JobID, attempt int) error {
 		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s: %s", attempt, job, err)
 		return ctx.Err()
 	}
-	if !strings.Contains(got.String(), printed()) || strings.Count(got.String(), "line ") != lines {
+	if !strings.Contains(got.String(), printed()) || strings.Count("\n"+got.String(), "\nline ") != lines {
 		j.report.finding(&j.report.Broken, "the log of attempt %d of job %s is %q", attempt, job, got.String())
 	}
 	return nil

@@ -45,6 +45,16 @@ func (c *Colours) Line(text string) string {
 	return out
 }
 
+// Partial is like Line for text that a later part continues. It keeps trailing spaces, which Line may drop.
+func (c *Colours) Partial(text string) string {
+	const end = "\ue000" // a private-use character, which protects the spaces before it
+	out := c.Line(text + end)
+	if at := strings.LastIndex(out, end); at >= 0 {
+		return out[:at] + out[at+len(end):]
+	}
+	return out
+}
+
 // Skip takes a line whose HTML nobody wants: the lines after it have its colour.
 func (c *Colours) Skip(text string) {
 	if strings.IndexByte(text, 0x1b) >= 0 {

@@ -2,7 +2,7 @@
 // be found in it, without reading all that comes before. It doesn't own where a log
 // comes from, nor how many books a node keeps.
 //
-// Invariant: lines are only ever added, and have the numbers that they came in, from 1. A
+// Invariant: lines are only ever added or extended, and have the numbers that they came in, from 1. A
 // Book that Now has given never changes, so it needs no lock.
 //
 // Start reading at Add.
@@ -13,6 +13,7 @@ import (
 	"context"
 	"encoding/binary"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,8 +28,9 @@ const (
 	leafBytes = 256 << 10
 	// maxGroups bounds how often a page says which step prints: steps that run side by side
 	// may take turns at each line.
-	maxGroups = 200
-	maxSteps  = 1000 // of which the last line is known: a job may write any number into its log
+	maxGroups        = 200
+	continuationSize = 24   // bytes of memory, without the text
+	maxSteps         = 1000 // of which the last line is known: a job may write any number into its log
 )
 
 // Mixed is the step of a group that has lines of several.
@@ -43,21 +45,34 @@ type Group struct {
 
 // Book is a log, or its beginning.
 type Book struct {
-	leaves []leaf
-	open   leaf // the one that lines are added to, not packed yet
-	groups []Group
-	last   []int // by step, the last line that it has printed
-	lines  int
-	offset int64 // in the log, behind the last line
-	packed int
-	colour ansi.Colours
+	leaves     []leaf
+	open       leaf // the one that lines are added to, not packed yet
+	groups     []Group
+	last       []int // by step, the last line that it has printed
+	lines      int
+	offset     int64 // in the log, behind the last line
+	packed     int
+	colour     ansi.Colours
+	unfinished map[int]openLine // by step
 }
 
-// leaf is some lines: for each its step and its text, with its length.
+// openLine is a line that the step's next record continues.
+type openLine struct {
+	n, leaf, size int
+}
+
+// continuation is text that was added to line n after a pause.
+type continuation struct {
+	n    int
+	text string
+}
+
+// leaf holds consecutive lines. Each has its step (shifted left, with the command flag in bit 0), length and text.
 type leaf struct {
 	first  int // its first line's number
 	data   []byte
-	colour ansi.Colours // as it is before the first line
+	colour ansi.Colours   // as it is before the first line
+	more   []continuation // append-only
 }
 
 // Line is one as people see it.
@@ -66,8 +81,15 @@ type Line struct {
 	HTML    string // text, and spans with the classes of terminal-to-html
 }
 
-// Add adds the line that comes next.
+// Add adds the next record. If it continues a partial line, it extends that line.
 func (b *Book) Add(l joblog.Line) {
+	if b.extend(l) {
+		return
+	}
+	kind := int64(l.Step) << 1
+	if l.Command {
+		l.Step, kind = l.CommandStep, int64(l.CommandStep)<<1|1
+	}
 	if b.lines-b.open.first+1 >= leafLines || len(b.open.data) >= leafBytes || b.lines == 0 {
 		b.turn()
 	}
@@ -78,10 +100,39 @@ func (b *Book) Add(l joblog.Line) {
 		b.last = append(b.last, make([]int, max(0, l.Step+1-len(b.last)))...)
 		b.last[l.Step] = b.lines
 	}
-	b.open.data = binary.AppendVarint(b.open.data, int64(l.Step))
+	b.open.data = binary.AppendVarint(b.open.data, kind)
 	b.open.data = binary.AppendUvarint(b.open.data, uint64(len(l.Text)))
 	b.open.data = append(b.open.data, l.Text...)
 	b.colour.Skip(l.Text)
+	if l.Partial && l.Step < maxSteps {
+		if b.unfinished == nil {
+			b.unfinished = make(map[int]openLine)
+		}
+		b.unfinished[l.Step] = openLine{n: b.lines, leaf: len(b.leaves), size: len(l.Text)}
+	}
+}
+
+// extend appends a record to its step's unfinished line, and reports whether there was one.
+func (b *Book) extend(l joblog.Line) bool {
+	open, ok := b.unfinished[l.Step]
+	if !ok {
+		return false
+	}
+	to := &b.open
+	if open.leaf < len(b.leaves) {
+		b.leaves = slices.Clone(b.leaves) // snapshots share the slice
+		to = &b.leaves[open.leaf]
+	}
+	to.more = append(to.more, continuation{open.n, l.Text})
+	b.packed += len(l.Text) + continuationSize
+	b.offset = l.Offset
+	b.colour.Skip(l.Text)
+	open.size += len(l.Text)
+	b.unfinished[l.Step] = open
+	if !l.Partial || open.size > joblog.MaxLine {
+		delete(b.unfinished, l.Step)
+	}
+	return true
 }
 
 // turn packs the leaf that is full, and begins another.
@@ -113,6 +164,7 @@ func (b *Book) group(step int) {
 func (b *Book) Now() *Book {
 	now := *b
 	now.groups, now.last = slices.Clone(b.groups), slices.Clone(b.last) // these change in place
+	now.unfinished = maps.Clone(b.unfinished)
 	return &now
 }
 
@@ -154,12 +206,34 @@ func (b *Book) Read(from, to int) iter.Seq[Line] {
 					return
 				case n < from:
 					l.colour.Skip(record.text)
-				case !yield(Line{n, record.step, l.colour.Line(record.text)}):
+				case !yield(b.line(n, record, &l.colour)):
 					return
 				}
 			}
 		}
 	}
+}
+
+func (b *Book) line(n int, r record, colour *ansi.Colours) Line {
+	line := Line{N: n, Step: r.step}
+	if b.unfinished[r.step].n == n {
+		line.HTML = colour.Partial(r.text)
+	} else {
+		line.HTML = colour.Line(r.text)
+	}
+	if r.command {
+		line.HTML = `<span class="command">` + line.HTML + "</span>"
+	}
+	return line
+}
+
+// Unfinished returns the number of each step's partial line.
+func (b *Book) Unfinished() map[int]int {
+	numbers := make(map[int]int, len(b.unfinished))
+	for step, open := range b.unfinished {
+		numbers[step] = open.n
+	}
+	return numbers
 }
 
 // Find gives the numbers of the lines in which people read a text, in whatever case: the
@@ -197,20 +271,25 @@ func (b *Book) leaf(i int) leaf {
 }
 
 type record struct {
-	step int
-	text string
+	step    int
+	command bool
+	text    string
 }
 
 // all yields a leaf's lines by their numbers.
 func (l leaf) all() iter.Seq2[int, record] {
 	return func(yield func(int, record) bool) {
 		data := string(l.data) // once for all lines
+		more := make(map[int][]byte)
+		for _, c := range l.more {
+			more[c.n] = append(more[c.n], c.text...)
+		}
 		for n, at := l.first, 0; at < len(data); n++ {
-			step, size := binary.Varint(l.data[at:])
+			kind, size := binary.Varint(l.data[at:])
 			at += size
 			length, size := binary.Uvarint(l.data[at:])
 			at += size
-			if !yield(n, record{int(step), data[at : at+int(length)]}) {
+			if !yield(n, record{int(kind >> 1), kind&1 == 1, data[at:at+int(length)] + string(more[n])}) {
 				return
 			}
 			at += int(length)

@@ -37,7 +37,7 @@ export function added(p) {
     mark(p);
     return;
   }
-  if (!matches(p)) return;
+  if (marked.has(numberOf(p)) || !matches(p)) return; // a partial line is added again when it grows
   if (unnamed > 0) {
     unnamed++;
     return;

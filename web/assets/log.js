@@ -46,7 +46,25 @@ function newGroup(step) {
   chunk = newChunk(group, chunk);
 }
 
+// The number of each step's unfinished line. The step's next event continues that line.
+const partial = new Map((lines.dataset.partial?.match(/\S+/g) ?? []).map((pair) => pair.split(":").map(Number)));
+
+function extend(line) {
+  const p = document.getElementById(`L${partial.get(line.step)}`);
+  if (!line.partial) partial.delete(line.step);
+  if (!p) return; // not loaded; the server sends the whole line when it is needed
+  if (line.overwrite && line.html) p.replaceChildren(p.firstChild);
+  p.insertAdjacentHTML("beforeend", line.html ?? "");
+  p.normalize();
+  added(p);
+}
+
 function add(line) {
+  if (partial.has(line.step)) {
+    extend(line);
+    return;
+  }
+  if (line.command) line.step = line.command_step ?? 0;
   const of = Number(group?.dataset.step);
   if (!group || (line.step >= 0 && line.step !== of && of !== mixed)) newGroup(line.step);
   else if (room(chunk) <= 0) chunk = newChunk(group, chunk);
@@ -58,6 +76,8 @@ function add(line) {
   const p = document.createElement("p");
   p.id = `L${count}`;
   if (line.step < 0) p.className = "own";
+  if (line.command) p.className = "command";
+  if (line.partial) partial.set(line.step, count);
   // The server made this HTML of the line: text, and spans with classes.
   p.innerHTML = `<a href="#L${count}">${count}</a>${line.html ?? ""}`;
   chunk.append(p);

@@ -32,12 +32,9 @@ func buildCommand() *cobra.Command {
 		}
 		b, err := r.client.Build(ctx, id)
 		if err == nil && wait && !b.Status.Terminal() {
-			people := asker{say: r.say}
-			err = r.client.FollowBuild(ctx, id, func(now api.Build) error {
+			err = r.followBuild(ctx, id, func(now api.Build) {
 				b = now
-				people.tell(b)
 				r.waiting(b)
-				return nil
 			})
 		}
 		if err != nil {
@@ -45,9 +42,7 @@ func buildCommand() *cobra.Command {
 		}
 		if err := r.print(b, func(w io.Writer) {
 			showBuild(w, b)
-			if takes, err := r.client.Inputs(ctx, id); err == nil { // else it isn't planned, or that node is away
-				showInputs(w, takes)
-			}
+			showInputs(w, r.declaredInputs(ctx, b))
 		}); err != nil {
 			return err
 		}
@@ -56,6 +51,20 @@ func buildCommand() *cobra.Command {
 		}
 		return nil
 	}))
+}
+
+// inputsTimeout limits the wait for a build's declared inputs, which are an optional part of the output.
+const inputsTimeout = time.Second
+
+// declaredInputs returns the inputs that a build's file declares, or none if they are not available right now.
+func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredInputs {
+	if len(b.Jobs) == 0 || !b.Jobs[0].Status.Terminal() { // the plan job has not read the file yet
+		return api.DeclaredInputs{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, inputsTimeout)
+	defer cancel()
+	inputs, _ := r.client.TryInputs(ctx, b.ID)
+	return inputs
 }
 
 // verdict makes the exit status of a build's.
@@ -99,7 +108,7 @@ func showBuild(w io.Writer, b api.Build) {
 			}
 			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N), terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt), exitCode(a.Status, a.ExitCode), cpuTime(a.CPUTime), memory(a.PeakMemory))
 			for _, step := range a.Steps {
-				terminal.Row(w, "", "    "+step.Name, terminal.Marked(step.Status, stepStatus(step)), "", terminal.Took(step.StartedAt, step.EndedAt), exitCode(step.Status, step.ExitCode), cpuTime(step.CPUTime), memory(step.PeakMemory))
+				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "", terminal.Took(step.StartedAt, step.EndedAt), exitCode(step.Status, step.ExitCode), cpuTime(step.CPUTime), memory(step.PeakMemory))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -112,13 +113,33 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 			}
 			return r.jsonLine(id, &l)
 		}})
-	case r.out.Width == 0:
-		return r.client.ReadLog(ctx, id, attempt, r.out)
 	}
-	return r.client.ReadLog(ctx, id, attempt, &lines{take: func(line []byte) error {
-		_, err := fmt.Fprintln(r.out, r.out.Text(string(line)))
-		return err
-	}})
+	out := &lastLine{to: r.out}
+	if r.out.Width > 0 {
+		out.to = &lines{take: func(line []byte) error {
+			_, err := fmt.Fprintln(r.out, r.out.Text(string(line)))
+			return err
+		}}
+	}
+	err := r.client.ReadLog(ctx, id, attempt, out)
+	if out.unfinished { // a running step has paused in the middle of a line
+		fmt.Fprintln(out)
+	}
+	return err
+}
+
+// lastLine records whether the text written through it ends in the middle of a line.
+type lastLine struct {
+	to         io.Writer
+	unfinished bool
+}
+
+// Write implements io.Writer.
+func (l *lastLine) Write(p []byte) (int, error) {
+	if len(p) > 0 {
+		l.unfinished = p[len(p)-1] != '\n'
+	}
+	return l.to.Write(p)
 }
 
 // lines takes what is written apart into lines.
@@ -144,20 +165,20 @@ func (l *lines) Write(p []byte) (int, error) {
 
 // followJob prints a job's log as it comes, each line behind tag, and then what it came to where
 // that is asked for.
-func (r *remote) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, outcome bool) error {
-	return r.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
+func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, outcome bool) error {
+	return w.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
 		switch {
-		case e.Line != nil && r.data():
-			return r.jsonLine(id, e.Line)
+		case e.Line != nil && w.data():
+			return w.jsonLine(id, e.Line)
 		case e.Line != nil:
-			_, err := fmt.Fprintf(r.out, "%s%s\n", tag, r.out.Text(e.Line.Text))
-			return err
+			from := terminal.Source{Job: id.String(), Attempt: e.Line.Attempt, Step: e.Line.Step}
+			return w.log.Print(from, tag, e.Line.Text, e.Line.Partial)
 		case e.Problem != nil:
-			r.say("job %s: %s", id, e.Problem.Detail)
+			w.say("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
-			r.say("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
+			w.say("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
 		case e.End != nil && outcome:
-			r.say("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
+			w.say("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
 		}
 		return nil
 	})

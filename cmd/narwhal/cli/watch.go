@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"io"
 	"strings"
 	"sync"
 
@@ -18,6 +17,7 @@ import (
 // name.
 type watcher struct {
 	remote // whose streams take whole lines from several goroutines
+	log    *terminal.Log
 	group  *errgroup.Group
 	whose  bool // several builds are followed: their jobs' IDs stand before the names
 
@@ -28,8 +28,8 @@ type watcher struct {
 func (r *remote) watcher(ctx context.Context) (*watcher, context.Context) {
 	group, ctx := errgroup.WithContext(ctx)
 	w := &watcher{remote: *r, group: group, followed: make(map[fsm.JobID]bool)}
-	var one sync.Mutex
-	w.out.Writer, w.err.Writer = &lineWriter{&one, r.out.Writer}, &lineWriter{&one, r.err.Writer}
+	w.log = terminal.NewLog(r.out)
+	w.out.Writer, w.err.Writer = w.log, w.log.Before(r.err.Writer)
 	w.live = terminal.NewLive(w.err)
 	return w, ctx
 }
@@ -40,17 +40,24 @@ func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	w, ctx := r.watcher(ctx)
 	var last api.Build
 	w.group.Go(func() error { return w.build(ctx, id, &last) })
-	err := w.group.Wait()
+	err := w.wait()
 	return last, err
+}
+
+// wait waits for all followers, and ends a line that a job left unfinished.
+func (w *watcher) wait() error {
+	defer w.log.Break()
+	return w.group.Wait()
 }
 
 // follow prints the logs of what is asked for until all of it has ended, and says what
 // whole builds came to.
 func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error {
-	if len(asked) == 1 && asked[0].job != (fsm.JobID{}) {
-		return r.followJob(ctx, asked[0].job, attempt, "", true)
-	}
 	w, ctx := r.watcher(ctx)
+	if len(asked) == 1 && asked[0].job != (fsm.JobID{}) {
+		w.group.Go(func() error { return w.followJob(ctx, asked[0].job, attempt, "", true) })
+		return w.wait()
+	}
 	for _, l := range asked {
 		w.whose = w.whose || l.build != asked[0].build
 	}
@@ -70,7 +77,7 @@ func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error 
 			return err
 		})
 	}
-	if err := w.group.Wait(); err != nil {
+	if err := w.wait(); err != nil {
 		return err
 	}
 	for _, b := range ended {
@@ -97,16 +104,13 @@ func (w *watcher) build(ctx context.Context, id fsm.BuildID, last *api.Build) er
 	if _, err := w.client.Build(ctx, id); err != nil {
 		return err
 	}
-	people := asker{say: w.say}
-	return w.client.FollowBuild(ctx, id, func(b api.Build) error {
+	return w.followBuild(ctx, id, func(b api.Build) {
 		*last = b
-		people.tell(b)
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.job(ctx, j.ID, j.Name, false) {
 				w.say("job %s, %s, on %s", j.ID, j.Name, nodeOf(j))
 			}
 		}
-		return nil
 	})
 }
 
@@ -133,18 +137,4 @@ func nodeOf(j api.Job) string {
 		return a.NodeName
 	}
 	return string(a.Node)
-}
-
-// lineWriter lets several goroutines write whole lines, to streams that may be the same
-// terminal.
-type lineWriter struct {
-	mu *sync.Mutex
-	w  io.Writer
-}
-
-// Write implements io.Writer; each call is a line.
-func (l *lineWriter) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.w.Write(line)
 }

@@ -1,0 +1,45 @@
+package api
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/script"
+)
+
+// stepTitles returns each step's name, or its command if it has no name. A command may contain the value of a secret,
+// which cannot be masked here. A job with secrets therefore uses the masked titles from its results, and the default
+// names until it has a result.
+func stepTitles(j *fsm.Job) []string {
+	hasSecrets := len(j.Spec.SecretNames()) > 0
+	masked := make(map[string]string)
+	for _, a := range j.Attempts {
+		for _, result := range a.Steps {
+			if result.Title != "" {
+				masked[result.Name] = result.Title
+			}
+		}
+	}
+	titles := make([]string, len(j.Spec.Steps))
+	for i := range titles {
+		switch step := &j.Spec.Steps[i]; {
+		case !script.Unnamed(i, step.Name):
+			titles[i] = step.Name
+		case hasSecrets:
+			titles[i] = cmp.Or(masked[step.Name], step.Name)
+		default:
+			titles[i] = cmp.Or(script.Summary(strings.Join(step.Command, "\n")), step.Name)
+		}
+	}
+	return titles
+}
+
+// StepTitle returns the title of the step with the given name, or the name if the job has no title for it.
+func (j *Job) StepTitle(name string) string {
+	if i := slices.Index(j.Steps, name); i >= 0 && i < len(j.StepTitles) {
+		return j.StepTitles[i]
+	}
+	return name
+}

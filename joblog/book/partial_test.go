@@ -1,0 +1,36 @@
+package book
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/codepr/narwhal/joblog"
+)
+
+func TestPartialLineIsExtendedInPlace(t *testing.T) {
+	for _, between := range []int{0, 2 * leafLines} {
+		var b Book
+		b.Add(joblog.Line{Text: "\x1b[32mtest ... ", Partial: true})
+		for range between {
+			b.Add(joblog.Line{Step: 1, Text: "other"})
+		}
+		before := b.Now()
+		b.Add(joblog.Line{Text: "ok", Offset: 7})
+		if got := slices.Collect(before.Read(1, 1))[0].HTML; got != `<span class="term-fg32">test ... </span>` || before.Unfinished()[0] != 1 {
+			t.Errorf("the earlier snapshot has %q, and unfinished lines %v", got, before.Unfinished())
+		}
+		found, _, _ := b.Find(t.Context(), "test ... ok", 10)
+		if !slices.Equal(found, []int{1}) || b.Lines() != between+1 || b.Offset() != 7 || len(b.Unfinished()) != 0 {
+			t.Errorf("found %v in %d lines, offset %d, unfinished %v", found, b.Lines(), b.Offset(), b.Unfinished())
+		}
+	}
+}
+
+func TestCommandBelongsToItsStep(t *testing.T) {
+	var b Book
+	b.Add(joblog.Line{Step: joblog.Narwhal, Command: true, CommandStep: 1, Text: "$ a <b"})
+	want := Line{N: 1, Step: 1, HTML: `<span class="command">$ a &lt;b</span>`}
+	if got := slices.Collect(b.Read(1, 1))[0]; got != want || b.Last(1) != 1 {
+		t.Errorf("got %+v, want %+v; the step's last line is %d", got, want, b.Last(1))
+	}
+}

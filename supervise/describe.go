@@ -1,0 +1,68 @@
+package supervise
+
+import (
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/script"
+)
+
+// title returns the masked summary of an unnamed step's commands. It is empty if the step has a name.
+func (r *run) title(i int) string {
+	step := &r.task.Steps[i]
+	if !script.Unnamed(i, step.Name) {
+		return ""
+	}
+	return script.Summary(r.mask.String(strings.Join(step.Command, "\n")))
+}
+
+// label returns how messages refer to a step: by its name, or by its quoted command if it has none.
+func (r *run) label(i int) string {
+	if title := r.title(i); title != "" {
+		return `"` + title + `"`
+	}
+	return r.task.Steps[i].Name
+}
+
+// announce logs the start of a step. An unnamed step's default name is included, because "needs" and approvals use it.
+func (r *run) announce(i int) {
+	name, label := r.task.Steps[i].Name, r.label(i)
+	if label == name {
+		r.log.Printf("step %s (%d of %d)", name, i+1, len(r.task.Steps))
+		return
+	}
+	r.log.Printf("step %s (%s, %d of %d)", label, name, i+1, len(r.task.Steps))
+}
+
+// describe returns the message for a step that did not pass. If a command failed, the message names it.
+func (r *run) describe(i int, end ending) string {
+	command := script.Summary(r.mask.String(end.command))
+	if command == "" || end.status != fsm.Failed {
+		return "step " + r.label(i) + ": " + end.message
+	}
+	name, quoted := r.task.Steps[i].Name, `"`+command+`"`
+	prefix := "step " + name + ": "
+	if script.Unnamed(i, name) {
+		prefix = ""
+	}
+	switch code, exited := strings.CutPrefix(end.message, exitMessage); {
+	case exited:
+		return prefix + quoted + " exited with code " + code
+	case strings.HasPrefix(end.message, signalMessage):
+		return prefix + quoted + " was " + end.message
+	case prefix == "":
+		return quoted + ": " + end.message
+	default:
+		return prefix + end.message + " (command: " + quoted + ")"
+	}
+}
+
+// newResult returns the initial result of a step. Only the supervisor can mask a job's secrets, so the results of a
+// job with secrets carry the titles of its unnamed steps.
+func (r *run) newResult(i int) fsm.StepResult {
+	result := fsm.StepResult{Name: r.task.Steps[i].Name, Status: fsm.Skipped}
+	if r.hasSecrets {
+		result.Title = r.title(i)
+	}
+	return result
+}

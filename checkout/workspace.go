@@ -186,7 +186,7 @@ func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (st
 	}
 	if w.clone.Depth > 0 {
 		known = slices.DeleteFunc(slices.Clone(known), func(r ref) bool {
-			return !visible[r.target] || !strings.HasPrefix(r.name, "refs/tags/")
+			return r.name != w.commit.Ref && (!visible[r.target] || !strings.HasPrefix(r.name, "refs/tags/"))
 		})
 	}
 	return packRefs(known, own), nil

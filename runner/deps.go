@@ -77,11 +77,18 @@ type caused interface {
 	Cause() fsm.Cause
 }
 
+// permanent is an error that knows whether a retry would fail too, such as refused credentials.
+type permanent interface {
+	error
+	Permanent() bool
+}
+
 // errored is the outcome of an attempt that err has ended; otherwise is its
 // cause unless err knows better.
 func errored(err error, otherwise fsm.Cause) fsm.Outcome {
 	if c, ok := errors.AsType[caused](err); ok {
 		otherwise = c.Cause()
 	}
-	return fsm.Outcome{Status: fsm.Errored, Cause: otherwise, Message: err.Error()}
+	p, ok := errors.AsType[permanent](err)
+	return fsm.Outcome{Status: fsm.Errored, Cause: otherwise, Message: err.Error(), Permanent: ok && p.Permanent()}
 }

@@ -1,0 +1,43 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/link"
+)
+
+type accessDenied struct{}
+
+func (accessDenied) Error() string   { return "access denied" }
+func (accessDenied) Permanent() bool { return true }
+
+// refreshingFiles fails the fetch of each build with that build's error.
+type refreshingFiles struct {
+	*files
+	errs map[fsm.BuildID]error
+}
+
+func (f refreshingFiles) EnsureCurrent(_ context.Context, _ fsm.Commit, build fsm.BuildID) (string, error) {
+	return "", f.errs[build]
+}
+
+func TestFetchErrorsAreMarkedPermanent(t *testing.T) {
+	n := newNode(t)
+	errs := map[fsm.BuildID]error{1: fmt.Errorf("fetch: %w", accessDenied{}), 2: errors.New("connection reset")}
+	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{n.files, errs} }
+	n.start()
+	plan := link.Assignment{Ref: ref(1, 0, 3), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}}
+	all := []link.Assignment{plan, job(ref(1, 1, 4)), job(ref(2, 1, 5))}
+	n.leader.want(all...)
+	for _, a := range all {
+		if o := n.leader.awaitOutcome(t, a.Ref); o.Cause != fsm.CauseCheckout || o.Permanent != (a.Ref.Job.Build == 1) {
+			t.Errorf("attempt %s: outcome is %+v", a.Ref, o)
+		}
+	}
+	n.settled()
+	n.end()
+}

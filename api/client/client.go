@@ -36,6 +36,9 @@ var ErrUnreachable = errors.New("no node answers")
 // died, and the others have not elected another yet.
 var errLeaderAway = errors.New("the leader does not answer")
 
+// errInsecureRedirect is returned instead of following a redirect that would expose the token.
+var errInsecureRedirect = errors.New("refusing a redirect from https to http")
+
 const (
 	maxRedirects   = 3
 	maxAnswer      = 64 << 20 // bytes of JSON
@@ -164,6 +167,9 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+		if errors.Is(err, errInsecureRedirect) {
+			return nil, err
+		}
 		failed = append(failed, err)
 		if !r.again() && !refused(err) {
 			break // it may have arrived
@@ -199,6 +205,10 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 		next, err := resp.Location()
 		if err != nil || next.Host != resp.Header.Get(api.HeaderLeader) {
 			return nil, fmt.Errorf("node %s sends elsewhere, and not to a leader", target.Host)
+		}
+		if target.Scheme == "https" && next.Scheme != "https" {
+			return nil, fmt.Errorf("%s: %w (%s); start the nodes with --trusted-proxy or --forward",
+				target.Host, errInsecureRedirect, next.Host)
 		}
 		target = *next
 	}

@@ -78,19 +78,13 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 	results := make([]fsm.Result, len(commands))
 	waiting := make([]proposal, len(commands)) // without a command where the result is known
 	for i, c := range commands {
-		c, err := p.compatible(c)
-		if err != nil {
+		data, err := p.encode(c)
+		if errors.Is(err, fsm.ErrHeldBack) || errors.Is(err, fsm.ErrTooLarge) {
 			results[i].Err = err
 			continue
 		}
-		c.At = p.now().UTC()
-		data, err := fsm.EncodeCommand(c)
 		if err != nil {
 			return nil, err
-		}
-		if len(data) > maxEntry {
-			results[i].Err = fmt.Errorf("propose %d bytes: %w", len(data), fsm.ErrTooLarge)
-			continue
 		}
 		waiting[i] = proposal{command: data, done: make(chan answer, 1)}
 	}

@@ -1,0 +1,50 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// ProposeBatch writes a prefix of commands to the log as one entry, and returns a result for each
+// command of that prefix. Unlike ProposeAll, it guarantees that they are applied in their order.
+// The prefix ends when the entry is full, or before a command that cannot be proposed. If that is
+// the first command, its result holds the reason. The error is the log's.
+func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+	select {
+	case <-p.stopped:
+		return nil, ErrStopped
+	default:
+	}
+	var batch []proposal
+	size := 0
+	for _, c := range commands[:min(len(commands), maxBatch)] {
+		data, err := p.encode(c)
+		if err != nil && len(batch) == 0 {
+			return []fsm.Result{{Err: err}}, nil
+		}
+		if size += len(data); err != nil || size > maxEntry {
+			break
+		}
+		batch = append(batch, proposal{command: data})
+	}
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	return p.apply(ctx, batch)
+}
+
+// encode stamps a command and encodes it in a form that every node can apply.
+func (p *Proposer) encode(c fsm.Command) ([]byte, error) {
+	c, err := p.compatible(c)
+	if err != nil {
+		return nil, err
+	}
+	c.At = p.now().UTC()
+	data, err := fsm.EncodeCommand(c)
+	if len(data) > maxEntry {
+		return nil, fmt.Errorf("propose %d bytes: %w", len(data), fsm.ErrTooLarge)
+	}
+	return data, err
+}

@@ -30,8 +30,8 @@ var mayImport = map[string][]string{
 	"cluster": {},                          // gossip + Raft: who is here, who leads, one ordered log
 	"sched":   {"fsm", "pipeline", "link"}, // which job runs where
 	"runner":  {"fsm", "pipeline", "link", "joblog", "executor", "archive", "junit"},
-	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline"},                                                                               // the forge side: webhooks, RabbitMQ in and out
-	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline", "internal/script"}, // REST, live streams
+	"agent":   {"fsm", "inbox", "internal/webhooksig", "internal/oneline", "internal/origin"},                                                                               // the forge side: webhooks, RabbitMQ in and out
+	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline", "internal/script", "internal/origin"}, // REST, live streams
 
 	// What the siblings stand on.
 	"access":      {"fsm"},                                                                    // who asks, and what they may

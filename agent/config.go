@@ -31,6 +31,9 @@ type Config struct {
 	// Authorize reports whether a request carries a token of the API; such a
 	// request to /commit needs no signature. Nil: there are no tokens.
 	Authorize func(*http.Request) bool
+	// Identify is like Authorize, and also returns the token's name for the build's timeline.
+	// If it is set, Authorize is not called.
+	Identify func(*http.Request) (name string, ok bool)
 	// GitHubHosts are the hosts whose clone URLs a GitHub webhook may name.
 	// Default: github.com. GitHub Enterprise's host comes here.
 	GitHubHosts []string

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
+	"slices"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -19,13 +21,15 @@ const (
 	proposeLongest = 2 * time.Second
 )
 
-// Consumer takes commits from RabbitMQ's queue into the replicated log. It runs
-// only while this node leads; that two of them run for a moment is harmless: the
-// queue feeds one at a time, and the log knows a commit's key.
+// Consumer writes the messages of RabbitMQ's queue to the replicated log, in the queue's order.
+// It runs only on the leader. Two consumers may overlap briefly: the queue feeds one at a time,
+// and the log recognizes a redelivery.
 type Consumer struct {
 	// Back is given a token whenever the broker can be consumed from again: what could not be
 	// handed to it meanwhile is with nobody. Optional.
 	Back chan<- struct{}
+	// State returns the leader's state, which a request's clone URL is checked against. Optional.
+	State func() *fsm.State
 
 	broker    Broker
 	names     topology
@@ -35,7 +39,7 @@ type Consumer struct {
 }
 
 // NewConsumer makes a consumer; it connects in Run. overtaken asks the state that the
-// proposer changes.
+// proposer changes. If proposer is a BatchProposer, waiting commits share a log entry.
 func NewConsumer(broker Broker, proposer Proposer, overtaken Overtaken, log *slog.Logger) (*Consumer, error) {
 	if err := broker.Validate(); err != nil {
 		return nil, err
@@ -109,103 +113,156 @@ func gather(ctx context.Context, deliveries <-chan amqp.Delivery) ([]amqp.Delive
 	return batch, nil
 }
 
-// take proposes a batch and settles it with the broker. An error means that some
-// of it could not be proposed and is still the broker's.
-func (c *Consumer) take(ctx context.Context, ch *amqp.Channel, batch []amqp.Delivery) error {
-	results := make([]error, len(batch))
-	var proposals sync.WaitGroup
+// pending is a valid message that is not in the log yet.
+type pending struct {
+	message
+	source *amqp.Delivery
+}
+
+// take writes a batch to the log in order, and acknowledges each part once it is there. After an
+// error, the broker still has the rest.
+func (c *Consumer) take(ctx context.Context, ch amqp.Acknowledger, batch []amqp.Delivery) error {
+	queue := make([]pending, 0, len(batch))
 	for i := range batch {
-		proposals.Go(func() { results[i] = c.propose(ctx, &batch[i]) })
-	}
-	proposals.Wait()
-	var failed []error
-	for i, err := range results {
-		switch {
-		case errors.Is(err, ErrBadMessage):
-			c.log.Error("dead-lettered a message of the commit queue", "queue", c.names.dead, "message", line(batch[i].MessageId, 80), "error", err)
-			if err := ch.Reject(batch[i].DeliveryTag, false); err != nil {
-				return fmt.Errorf("reject message: %w", err)
-			}
-		case err != nil:
-			failed = append(failed, err)
-		}
-	}
-	if len(failed) == 0 {
-		return c.ackAll(ch, batch, results)
-	}
-	for i, err := range results {
-		if err != nil {
-			continue
-		}
-		if err := c.ack(ch, batch[i].DeliveryTag, false); err != nil {
+		m, err := decodeMessage(batch[i].Body)
+		if err == nil {
+			queue = append(queue, pending{m, &batch[i]})
+		} else if err := c.reject(ch, &batch[i], err); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("propose %d of %d messages: %w", len(failed), len(batch), failed[0])
-}
-
-// ackAll acknowledges a batch of which nothing failed, in one frame. That frame
-// names the last one that was not rejected: the broker closes the channel over a
-// number that is settled already.
-func (c *Consumer) ackAll(ch *amqp.Channel, batch []amqp.Delivery, results []error) error {
-	for i := len(batch) - 1; i >= 0; i-- {
-		if results[i] == nil {
-			return c.ack(ch, batch[i].DeliveryTag, true)
+	for len(queue) > 0 {
+		outcomes, err := c.proposeWithRetry(ctx, queue)
+		if err != nil {
+			return fmt.Errorf("propose %d of %d messages: %w", len(queue), len(batch), err)
 		}
+		if err := c.settle(ch, queue, outcomes); err != nil {
+			return err
+		}
+		queue = queue[len(outcomes):]
 	}
 	return nil
 }
 
-func (c *Consumer) ack(ch *amqp.Channel, tag uint64, multiple bool) error {
-	if err := ch.Ack(tag, multiple); err != nil {
+// settle rejects the messages whose outcome is an error, and acknowledges the others in one
+// frame. That frame must not name a rejected message: the broker would close the channel.
+func (c *Consumer) settle(ch amqp.Acknowledger, queue []pending, outcomes []error) error {
+	var last *amqp.Delivery
+	for i, outcome := range outcomes {
+		if outcome == nil {
+			last = queue[i].source
+		} else if err := c.reject(ch, queue[i].source, outcome); err != nil {
+			return err
+		}
+	}
+	if last == nil {
+		return nil
+	}
+	if err := ch.Ack(last.DeliveryTag, true); err != nil {
 		return fmt.Errorf("acknowledge: %w", err)
 	}
 	return nil
 }
 
-// enter has the log hold what a message brings.
-func (c *Consumer) enter(ctx context.Context, m *message, log *slog.Logger) error {
-	if m.Deleted != nil {
-		dropped, err := forget(ctx, c.proposer, c.overtaken, *m.Deleted)
-		if err == nil {
-			log.Info("deletion of a branch taken from RabbitMQ", "branch", m.Deleted.Branch, "overtaken", !dropped)
-		}
-		return err
+func (c *Consumer) reject(ch amqp.Acknowledger, d *amqp.Delivery, cause error) error {
+	c.log.Error("dead-lettered a message of the commit queue",
+		"queue", c.names.dead, "message", line(d.MessageId, 80), "error", cause)
+	if err := ch.Reject(d.DeliveryTag, false); err != nil {
+		return fmt.Errorf("reject message: %w", err)
 	}
-	result, err := c.proposer.Propose(ctx, addBuild(m.Commit))
-	if err == nil {
-		err = result.Err
-	}
-	if err == nil {
-		log.Info("commit taken from RabbitMQ", "build", result.Build, "known", result.Known)
-	}
-	return err
+	return nil
 }
 
-// propose returns nil once the log holds what the delivery brings. It does not give
-// up before ctx ends or this node is known not to lead: giving the message back
-// would only count as one of its deliveries, and the next one would fail alike.
-func (c *Consumer) propose(ctx context.Context, d *amqp.Delivery) error {
-	m, err := decodeMessage(d.Body)
-	if err != nil {
-		return err
-	}
-	log := c.log.With("key", m.key(), "repo", m.repo(), "delivery", m.Delivery, "redelivered", d.Redelivered)
+// proposeWithRetry calls propose until it succeeds, ctx ends or this node is not the leader.
+// Returning a message to the broker instead would only use up its delivery limit.
+func (c *Consumer) proposeWithRetry(ctx context.Context, queue []pending) ([]error, error) {
 	for wait := proposeBackoff; ; wait = min(2*wait, proposeLongest) {
-		err := c.enter(ctx, &m, log)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, fsm.ErrInvalid):
-			return fmt.Errorf("%w: %w", ErrBadMessage, err)
-		case errors.Is(err, ErrNotLeader) || ctx.Err() != nil:
-			return err
+		outcomes, err := c.propose(ctx, queue)
+		if len(outcomes) > 0 {
+			return outcomes, nil
 		}
-		log.Warn("message not taken yet", "error", err, "retry_in", wait)
+		if errors.Is(err, ErrNotLeader) || ctx.Err() != nil {
+			return nil, err
+		}
+		c.logOf(&queue[0]).Warn("message not taken yet", "error", err, "retry_in", wait)
 		select {
 		case <-ctx.Done():
-			return ctx.Err()
+			return nil, ctx.Err()
 		case <-time.After(wait):
 		}
 	}
+}
+
+// propose writes a prefix of queue to the log, and returns an outcome for each message of that
+// prefix: nil, or the reason to dead-letter it. The error says why the prefix is empty.
+func (c *Consumer) propose(ctx context.Context, queue []pending) (outcomes []error, err error) {
+	first := &queue[0]
+	if first.Deleted != nil {
+		return c.proposeDeletion(ctx, first)
+	}
+	if err := first.checkOrigin(c.State); err != nil {
+		return []error{err}, nil
+	}
+	results, err := c.proposeCommands(ctx, c.batchable(queue))
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range results {
+		switch log := c.logOf(&queue[i]); {
+		case r.Err == nil:
+			log.Info("commit taken from RabbitMQ", "build", r.Build, "known", r.Known)
+		case errors.Is(r.Err, ErrLate):
+			log.Info("late push from RabbitMQ is not built", "reason", r.Err)
+			r.Err = nil
+		case !errors.Is(r.Err, fsm.ErrInvalid):
+			return outcomes, r.Err
+		}
+		outcomes = append(outcomes, r.Err)
+	}
+	return outcomes, nil
+}
+
+func (c *Consumer) proposeDeletion(ctx context.Context, p *pending) ([]error, error) {
+	dropped, err := forget(ctx, c.proposer, c.overtaken, *p.Deleted)
+	switch {
+	case errors.Is(err, fsm.ErrInvalid):
+		return []error{err}, nil
+	case err != nil:
+		return nil, err
+	}
+	c.logOf(p).Info("deletion of a branch taken from RabbitMQ", "branch", p.Deleted.Branch, "overtaken", !dropped)
+	return []error{nil}, nil
+}
+
+// batchable returns the commands of the leading messages that can share a log entry. It stops at
+// a message that must be checked against the state after the earlier ones: a deletion, or a
+// request whose clone URL is rejected now or differs from an earlier one of its repository.
+func (c *Consumer) batchable(queue []pending) []fsm.Command {
+	commands := []fsm.Command{queue[0].command()}
+	for i := 1; i < len(queue); i++ {
+		next := &queue[i]
+		otherURL := func(p pending) bool {
+			return strings.EqualFold(p.Commit.Repo, next.Commit.Repo) && p.Commit.CloneURL != next.Commit.CloneURL
+		}
+		if next.Deleted != nil || next.Commit.Unverified && slices.ContainsFunc(queue[:i], otherURL) ||
+			next.checkOrigin(c.State) != nil {
+			break
+		}
+		commands = append(commands, next.command())
+	}
+	return commands
+}
+
+// proposeCommands is BatchProposer.ProposeBatch for any Proposer.
+func (c *Consumer) proposeCommands(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+	if p, ok := c.proposer.(BatchProposer); ok {
+		return p.ProposeBatch(ctx, commands)
+	}
+	result, err := c.proposer.Propose(ctx, commands[0])
+	result.Err = cmp.Or(err, result.Err)
+	return []fsm.Result{result}, nil
+}
+
+func (c *Consumer) logOf(p *pending) *slog.Logger {
+	return c.log.With("key", p.key(), "repo", p.repo(), "delivery", p.Delivery, "redelivered", p.source.Redelivered)
 }

@@ -19,8 +19,10 @@
 //     dies in between, it is delivered again, and fsm.Commit.Key makes it build
 //     once. A deletion that comes again, once its branch was pushed anew, drops
 //     nothing.
-//   - The key that signs for one repository signs for no other.
+//   - The queue's order is the log's order.
+//   - The key that signs for one repository signs for no other, and a request cannot name
+//     another repository's clone URL (request.go).
 //
 // Start reading at Hooks (hooks.go), then handin.go, Queue (queue.go), Publisher
-// (publisher.go) and Consumer (consumer.go).
+// (publisher.go), FallbackQueue (fallback.go) and Consumer (consumer.go).
 package agent

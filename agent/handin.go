@@ -40,12 +40,7 @@ func (h *Hooks) handIn(ctx context.Context, d *inbox.Delivery, body []byte, agai
 	} else {
 		o.Key = v.commit.Key()
 		var receipt Receipt
-		if again == "" {
-			v.commit.ReceivedAt = d.At
-			receipt, err = h.queue.Publish(ctx, v.commit, d.ForgeID)
-		} else {
-			receipt, err = h.record.Again(ctx, v.commit, again)
-		}
+		receipt, err = h.enqueue(ctx, d, v.commit, again)
 		switch o.Build = receipt.Build; {
 		case receipt.Known:
 			o.Status = inbox.Known

@@ -121,7 +121,7 @@ func (h *Hooks) serve(w http.ResponseWriter, r *http.Request) {
 // at only for the repository that it is about, since that has the secret.
 func (h *Hooks) admit(w http.ResponseWriter, r *http.Request, from *dialect, d *inbox.Delivery) ([]byte, error) {
 	// Told apart before the body is read: who has no credentials costs no memory.
-	trusted := h.authorized(r)
+	token, trusted := h.authorized(r)
 	if r.Header.Get(from.proof) == "" && !from.hasSigningToken(r.Header) && !trusted {
 		return nil, refuse(http.StatusUnauthorized, "%s", unsigned(r, from))
 	}
@@ -141,6 +141,7 @@ func (h *Hooks) admit(w http.ResponseWriter, r *http.Request, from *dialect, d *
 	repo := from.repo(text)
 	d.Repo = line(repo, maxRepo)
 	if trusted && from == &ours {
+		d.By = token
 		return body, nil
 	}
 	return body, h.verify(r, from, body, repo)

@@ -32,7 +32,7 @@ func openInbox(t *testing.T) *inbox.Inbox {
 
 // atDesk calls a leader's desk as other nodes do, over its log.
 func atDesk(log *fakeLog) LeaderQueue {
-	desk := &Desk{Proposer: log, Overtaken: log.overtaken, Log: quiet(), Made: func(key string) (fsm.BuildID, bool) {
+	desk := &Desk{Proposer: log, Overtaken: log.overtaken, State: log.now, Log: quiet(), Made: func(key string) (fsm.BuildID, bool) {
 		if b, ok := log.now().BuildByKey(key); ok {
 			return b.ID, true
 		}

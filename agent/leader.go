@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 )
 
-// LeaderQueue is the queue of a node where there is no RabbitMQ: whoever leads takes
-// commits into the replicated log, at its Desk.
+// LeaderQueue sends commits to the leader's Desk, which writes them to the replicated log. It is
+// the queue of a node without RabbitMQ, and the fallback of a node with it.
 type LeaderQueue struct {
 	// Call carries a call to the leader's Desk, and brings the answer. It tries again
 	// while leadership changes, until ctx ends.
@@ -24,6 +25,9 @@ type LeaderQueue struct {
 type deskCall struct {
 	message
 	Again string `json:"again,omitempty"`
+	// CheckOnly asks the leader only to check the clone URL. A leader of an older version builds
+	// the commit, and treats the message that follows as a redelivery.
+	CheckOnly bool `json:"check_only,omitempty"`
 }
 
 // deskAnswer is what came of a call; Bad is why the commit is not acceptable.
@@ -36,27 +40,28 @@ type deskAnswer struct {
 
 // Publish implements Queue.
 func (q LeaderQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return q.call(ctx, deskCall{message: message{Version: commitVersion, Commit: c, Delivery: delivery}})
+	return q.submit(ctx, deskCall{message: message{Version: commitVersion, Commit: c, Delivery: delivery}})
 }
 
 // Forget implements Queue.
 func (q LeaderQueue) Forget(ctx context.Context, d Deletion, delivery string) error {
-	_, err := q.call(ctx, deskCall{message: message{Version: deletionVersion, Deleted: &d, Delivery: delivery}})
+	_, err := q.submit(ctx, deskCall{message: message{Version: deletionVersion, Deleted: &d, Delivery: delivery}})
 	return err
 }
 
 // Again has a commit built though it was before; see Record.
 func (q LeaderQueue) Again(ctx context.Context, c fsm.Commit, key string) (Receipt, error) {
-	return q.call(ctx, deskCall{message: message{Version: commitVersion, Commit: c}, Again: key})
+	return q.submit(ctx, deskCall{message: message{Version: commitVersion, Commit: c}, Again: key})
 }
 
-func (q LeaderQueue) call(ctx context.Context, call deskCall) (Receipt, error) {
+// submit implements requestQueue.
+func (q LeaderQueue) submit(ctx context.Context, call deskCall) (Receipt, error) {
 	var a deskAnswer
 	if err := q.Call(ctx, call, &a); err != nil {
 		return Receipt{}, fmt.Errorf("%w: hand %s to the leader: %w", ErrUnavailable, call.key(), err)
 	}
 	if a.Bad != "" {
-		return Receipt{}, fmt.Errorf("%w: the leader refused it: %s", ErrBadCommit, a.Bad)
+		return Receipt{}, fmt.Errorf("%w: %s", ErrBadCommit, strings.TrimPrefix(a.Bad, ErrBadCommit.Error()+": "))
 	}
 	return Receipt{Build: a.Build, Known: a.Known, Late: a.Late}, nil
 }
@@ -68,7 +73,9 @@ type Desk struct {
 	Overtaken Overtaken
 	// Made finds the build that a key has made.
 	Made func(key string) (fsm.BuildID, bool)
-	Log  *slog.Logger
+	// State returns the leader's state, which a request's clone URL is checked against. Optional.
+	State func() *fsm.State
+	Log   *slog.Logger
 }
 
 // ServeHTTP implements http.Handler.
@@ -99,8 +106,11 @@ func (d *Desk) take(ctx context.Context, call *deskCall) (Receipt, error) {
 	if call.Deleted != nil {
 		return Receipt{}, log.Forget(ctx, *call.Deleted, call.Delivery)
 	}
+	if err := call.checkOrigin(d.State); err != nil || call.CheckOnly {
+		return Receipt{}, err
+	}
 	if call.Again == "" {
-		return log.Publish(ctx, call.Commit, call.Delivery)
+		return log.propose(ctx, call.command().AddBuild)
 	}
 	made, _ := d.Made(call.Commit.Key()) // none: then it is no retry of any
 	return log.propose(ctx, &fsm.AddBuild{Key: "replay:" + call.Again, Commit: call.Commit, RetryOf: made})

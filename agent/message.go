@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,25 @@ type message struct {
 	Commit   fsm.Commit `json:"commit,omitzero"`
 	Deleted  *Deletion  `json:"deleted,omitempty"`
 	Delivery string     `json:"delivery,omitempty"` // the forge's, for the logs
+	// By is the name of the token that a request had.
+	By string `json:"by,omitempty"`
+	// KnownOnly is true if the request may not create a repository with this clone URL.
+	KnownOnly bool `json:"known_only,omitempty"`
+}
+
+// command returns the command that builds the message's commit.
+func (m *message) command() fsm.Command {
+	cmd := addBuild(m.Commit)
+	cmd.AddBuild.By = m.By
+	return cmd
+}
+
+// kind is the AMQP type of the message.
+func (m *message) kind() string {
+	if m.Deleted != nil {
+		return "deletion"
+	}
+	return "commit"
 }
 
 func (m *message) key() string {
@@ -52,7 +72,10 @@ func (m *message) check() error {
 	switch m.Version {
 	case commitVersion:
 		m.Deleted = nil
-		return CheckCommit(m.Commit, nil)
+		if m.Commit.Bundle != "" {
+			return bad("bundle", m.Commit.Bundle, "only narwhal push can bring one")
+		}
+		return cmp.Or(CheckCommit(m.Commit, nil), checkText("by", m.By, maxAuthor))
 	case deletionVersion:
 		if m.Deleted == nil {
 			return errNothing
@@ -79,7 +102,7 @@ func decodeMessage(body []byte) (message, error) {
 	if err := m.check(); err != nil {
 		return m, fmt.Errorf("%w: %w", ErrBadMessage, err)
 	}
-	if checkText("delivery", m.Delivery, 128) != nil {
+	if checkText("delivery", m.Delivery, maxDeliveryID) != nil {
 		m.Delivery = ""
 	}
 	return m, nil

@@ -50,15 +50,15 @@ func (p *Publisher) Connected() bool { return p.up.Load() }
 // Publish implements Queue: nil says that the broker has confirmed the commit and
 // has put it into the queue.
 func (p *Publisher) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
-	return Receipt{}, p.queue(ctx, "commit", &message{Version: commitVersion, Commit: c, Delivery: delivery})
+	return Receipt{}, p.queue(ctx, &message{Version: commitVersion, Commit: c, Delivery: delivery})
 }
 
 // Forget implements Queue: as Publish.
 func (p *Publisher) Forget(ctx context.Context, d Deletion, delivery string) error {
-	return p.queue(ctx, "deletion", &message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
+	return p.queue(ctx, &message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
 }
 
-func (p *Publisher) queue(ctx context.Context, kind string, m *message) error {
+func (p *Publisher) queue(ctx context.Context, m *message) error {
 	body, err := m.encode()
 	if err != nil {
 		return err
@@ -66,11 +66,11 @@ func (p *Publisher) queue(ctx context.Context, kind string, m *message) error {
 	ctx, cancel := context.WithTimeout(ctx, p.broker.PublishTimeout)
 	defer cancel()
 	req := newRequest(p.names.ingest, commitKey+"."+escapeKey(m.repo()), true, amqp.Publishing{
-		DeliveryMode: amqp.Persistent, MessageId: m.key(), Type: kind, AppId: "narwhal",
+		DeliveryMode: amqp.Persistent, MessageId: m.key(), Type: m.kind(), AppId: "narwhal",
 		ContentType: "application/json", Timestamp: time.Now(), Body: body,
 	})
 	if err := p.do(ctx, req); err != nil {
-		return fmt.Errorf("publish %s %s: %w", kind, m.key(), err)
+		return fmt.Errorf("publish %s %s: %w", m.kind(), m.key(), err)
 	}
 	return nil
 }

@@ -37,6 +37,14 @@ type Proposer interface {
 	Propose(ctx context.Context, cmd fsm.Command) (fsm.Result, error)
 }
 
+// BatchProposer is a Proposer that can write several commands in a given order.
+type BatchProposer interface {
+	// ProposeBatch applies a prefix of commands in their order, and returns one result for each
+	// command of that prefix. If the error is nil, the prefix is not empty. The error is as
+	// for Propose.
+	ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
+}
+
 // LogQueue is the replicated log itself, at the node that leads.
 type LogQueue struct {
 	Proposer  Proposer

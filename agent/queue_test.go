@@ -32,8 +32,6 @@ func testQueue(t *testing.T, q Queue, log *fakeLog, setDown func(t *testing.T, d
 		if _, err := q.Publish(t.Context(), someCommit(3), "d3"); err != nil {
 			t.Fatal(err)
 		}
-		// Those of one round are proposed side by side: the last to be published is
-		// not the last to be applied.
 		log.mustUntil(t, "all four are applied", func(s *fsm.State) bool { return s.Index() >= index+4 && hasBuild(3)(s) })
 		if got := log.builds() - before; got != 2 {
 			t.Errorf("made %d builds, want 2", got)

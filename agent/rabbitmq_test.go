@@ -123,6 +123,9 @@ func TestRabbitMQ(t *testing.T) {
 	t.Run("acknowledged after the log only", func(t *testing.T) { testAckAfterCommit(t, url) })
 	t.Run("a consumer's crash delivers again", func(t *testing.T) { testConsumerCrash(t, url) })
 	t.Run("a leader that is none gives back", func(t *testing.T) { testNotLeader(t, url) })
+	t.Run("order", func(t *testing.T) { testQueueOrder(t, url) })
+	t.Run("requests", func(t *testing.T) { testRequestsAtTheBroker(t, url) })
+	t.Run("a blocked broker", func(t *testing.T) { testBlockedBroker(t, url, server) })
 	t.Run("poison", func(t *testing.T) { testPoison(t, url) })
 	t.Run("one active consumer", func(t *testing.T) { testOneActive(t, url) })
 	t.Run("events", func(t *testing.T) { testEvents(t, url) })
@@ -302,7 +305,7 @@ func testPoison(t *testing.T, url string) {
 	r := newRig(t, url, "poison")
 	names := r.broker.topology()
 	evil := someCommit(9)
-	evil.Ref = "refs/heads/--upload-pack=id"
+	evil.Ref = "--upload-pack=id"
 	hostile, err := (&message{Version: commitVersion, Commit: evil}).encode()
 	if err != nil {
 		t.Fatal(err)
@@ -313,7 +316,7 @@ func testPoison(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	running(t, consumer.Run)
-	for i, body := range []string{`{`, `{"v":2,"commit":{}}`, `{"v":3,"commit":{}}`, `{"v":2,"deleted":{"repo":"a/b","branch":"--all"}}`, `{"v":1,"commit":{"repo":"a/b"}}`, string(hostile), "\x00\xff"} {
+	for i, body := range []string{`{`, `{"v":2,"commit":{}}`, `{"v":3,"commit":{}}`, `{"v":2,"deleted":{"repo":"a/b","branch":"../x"}}`, `{"v":1,"commit":{"repo":"a/b"}}`, string(hostile), "\x00\xff"} {
 		r.publish(t, 100+i)
 		err := r.ch.Publish(names.ingest, "commit.x", true, false, amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent})
 		if err != nil {

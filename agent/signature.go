@@ -14,11 +14,22 @@ import (
 
 const tokenPrefix = "sha256="
 
-// authorized tells whether a request may do without a signature. GitHub sends no
-// tokens, so only /commit may.
-func (h *Hooks) authorized(r *http.Request) bool {
-	return r.URL.Path == "/commit" && h.config.Authorize != nil && h.config.Authorize(r)
+// authorized reports whether a request has a token instead of a signature, and returns the
+// token's name if it is known. Forges send no tokens, so only /commit accepts one.
+func (h *Hooks) authorized(r *http.Request) (name string, ok bool) {
+	switch {
+	case r.URL.Path != "/commit":
+		return "", false
+	case h.config.Identify != nil:
+		return h.config.Identify(r)
+	case h.config.Authorize != nil && h.config.Authorize(r):
+		return unnamedToken, true
+	}
+	return "", false
 }
+
+// unnamedToken stands for the name of a token that Config.Authorize accepted.
+const unnamedToken = "token"
 
 // hasSigningToken reports whether a request carries a signature made with GitLab's signing token.
 func (d *dialect) hasSigningToken(header http.Header) bool {

@@ -2,30 +2,24 @@ package api
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/origin"
 )
 
 const (
-	maxBody      = 1 << 20 // of JSON, bytes
-	bodyWithin   = 30 * time.Second
-	maxList      = 200
-	maxIdemKey   = 255
-	keyNamespace = "api:"
+	maxBody    = 1 << 20 // of JSON, bytes
+	bodyWithin = 30 * time.Second
+	maxList    = 200
 )
 
 func (s *Server) buildRoutes(api huma.API) {
@@ -114,24 +108,10 @@ func noBuild(id fsm.BuildID) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
 }
 
-// Idempotency lets a client that got no answer send its request again.
-type Idempotency struct {
-	Key string `header:"Idempotency-Key" maxLength:"255" doc:"The same key makes one build, however often it is sent"`
-}
-
-// key is what the build is known by: the client's own, or a random one.
-func (i Idempotency) key() string {
-	if i.Key == "" {
-		return keyNamespace + rand.Text()
-	}
-	sum := sha256.Sum256([]byte(i.Key))
-	return keyNamespace + hex.EncodeToString(sum[:16])
-}
-
 // NewBuild is what a build is started by hand with.
 type NewBuild struct {
 	Repo     string `json:"repo" doc:"The repository's name" example:"acme/api"`
-	CloneURL string `json:"clone_url" doc:"Where git fetches it from" example:"https://github.com/acme/api.git"`
+	CloneURL string `json:"clone_url" doc:"Where git fetches it from. For a known repository, it must have the known host and path" example:"https://github.com/acme/api.git"`
 	SHA      string `json:"sha" doc:"40 or 64 hexadecimal digits"`
 	Ref      string `json:"ref,omitempty" default:"refs/heads/main" example:"refs/heads/main" doc:"What is neither a branch nor a tag, such as refs/pull/7/head, is built as a pull request from a fork: without secrets"`
 	Message  string `json:"message,omitempty"`
@@ -147,7 +127,7 @@ func (s *Server) createBuild(ctx context.Context, in *struct {
 },
 ) (*buildOutput, error) {
 	b := in.Body
-	return s.addBuild(ctx, fsm.AddBuild{Key: in.key(), Commit: byHand(fsm.Commit{
+	return s.addBuild(ctx, fsm.AddBuild{Key: s.buildKey(ctx, in.Idempotency), Commit: byHand(fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
 	}), Inputs: b.Inputs})
 }
@@ -187,7 +167,10 @@ func (s *Server) retryBuild(ctx context.Context, in *struct {
 	}
 	commit := b.Commit
 	commit.ReceivedAt = time.Time{} // no webhook asks for this one
-	again := fsm.AddBuild{Key: in.key(), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs, Failed: in.Body != nil && in.Body.Failed}
+	again := fsm.AddBuild{
+		Key: s.buildKey(ctx, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
+		Failed: in.Body != nil && in.Body.Failed,
+	}
 	if in.Body != nil && in.Body.Inputs != nil {
 		err := checkInputs(in.Body.Inputs)
 		if again.Failed {
@@ -212,9 +195,8 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 		if err := errors.Join(s.config.Check(c.Commit), checkInputs(c.Inputs)); err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
-		if !callerOf(ctx).Whole() && !fromItsOwn(s.deps.State.State(), c.Commit) {
-			return nil, problem(http.StatusForbidden, CodeForbidden,
-				"clone_url: a token for some repositories has %.200s built from where it is, and %.200q is neither that nor what an earlier build of it had", c.Commit.Repo, c.Commit.CloneURL)
+		if p := s.checkOrigin(ctx, c.Commit); p != nil {
+			return nil, p
 		}
 	}
 	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{AddBuild: &c})
@@ -239,19 +221,21 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }
 
-// fromItsOwn reports whether a commit is fetched from the repository that it is said to be of: the
-// nodes may read others, too. The URL says so, or an earlier build had the same.
-func fromItsOwn(s *fsm.State, c fsm.Commit) bool {
-	u, err := url.Parse(c.CloneURL)
-	if c.CloneURL == "" || err == nil && strings.EqualFold(strings.TrimSuffix(strings.TrimPrefix(u.Path, "/"), ".git"), c.Repo) {
-		return true
+// checkOrigin rejects a clone URL that is not the repository's: the nodes can read other
+// repositories too. A token for some repositories can create one only from a URL with its name.
+func (s *Server) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
+	if c.Bundle != "" {
+		return nil
 	}
-	for b := range s.Builds(0) {
-		if b.Commit.Repo == c.Repo && b.Commit.CloneURL == c.CloneURL {
-			return true
-		}
+	scoped := !callerOf(ctx).Whole()
+	err := origin.Check(s.deps.State.State(), c, scoped && !origin.Named(c))
+	switch {
+	case err == nil:
+		return nil
+	case scoped:
+		return problem(http.StatusForbidden, CodeForbidden, "%s", err)
 	}
-	return false
+	return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 }
 
 // asked reports whether a build is what a command asks for.

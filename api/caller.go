@@ -8,7 +8,6 @@ import (
 	"iter"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -220,9 +219,8 @@ func (s *Server) sender(r *http.Request) string {
 		return r.RemoteAddr
 	}
 	addr := at.Addr().Unmap()
-	trusted := func(p netip.Prefix) bool { return p.Contains(addr) }
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	for i := len(hops) - 1; i >= 0 && slices.ContainsFunc(s.config.TrustedProxies, trusted); i-- {
+	for i := len(hops) - 1; i >= 0 && s.trustedProxy(addr); i-- {
 		before, err := netip.ParseAddr(strings.TrimSpace(hops[i]))
 		if err != nil {
 			break
@@ -247,10 +245,18 @@ func notYours(ctx context.Context, repo string) *Problem {
 	return problem(http.StatusForbidden, CodeForbidden, "this is about %.200s, and the token %s is for %s only", of, c.Name, strings.Join(c.Scope, ", "))
 }
 
-// MayPush reports whether a request that comes instead of a signed webhook shows a token
-// that may start any build.
+// MayPush reports whether an unsigned POST /commit has a token that may start any build.
 func (s *Server) MayPush(r *http.Request) bool {
+	_, ok := s.Pusher(r)
+	return ok
+}
+
+// Pusher is like MayPush, and also returns the token's name.
+func (s *Server) Pusher(r *http.Request) (name string, ok bool) {
 	need := access.Need{Role: fsm.RoleDeveloper}
 	caller, refused := s.identify(r, need)
-	return refused == nil && !caller.Session && need.Refuses(caller) == ""
+	if refused != nil || caller.Session || need.Refuses(caller) != "" {
+		return "", false
+	}
+	return caller.Name, true
 }

@@ -48,8 +48,8 @@ type Config struct {
 	// PublicRead are the repositories that anybody may read without a token, as a grant has
 	// them, or * for all.
 	PublicRead []string
-	// TrustedProxies are those whose X-Forwarded-For is believed, for what is limited by
-	// address.
+	// TrustedProxies are the proxies whose X-Forwarded-For is used for limits by address. Writes
+	// that come from them are forwarded to the leader, not redirected.
 	TrustedProxies []netip.Prefix
 	// RateLimit is how many requests a second one token may make, and one address without a
 	// token; 0 is no limit.

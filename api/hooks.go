@@ -213,7 +213,7 @@ func (s *Server) replayHook(ctx context.Context, in *struct {
 	}
 	again := ""
 	if in.Force {
-		again = in.key()
+		again = s.buildKey(ctx, in.Idempotency)
 	}
 	out := &struct{ Body Delivery }{d.Delivery}
 	if d.Node == s.deps.Cluster.Self() {

@@ -38,7 +38,7 @@ func (s *Server) pushRoutes() {
 			param("repo", "The repository's name", true), param("sha", "The commit's", true),
 			param("ref", "Such as refs/heads/main, the default", false), param("message", "", false), param("author", "", false),
 			{Name: "input", In: "query", Description: "An input of its narwhal.yml, as name=value; may be given more than once", Schema: &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}},
-			{Name: "Idempotency-Key", In: "header", Description: "The same key makes one build, however often it is sent", Schema: &huma.Schema{Type: "string"}},
+			{Name: "Idempotency-Key", In: "header", Description: "Requests with the same token and key take effect once", Schema: &huma.Schema{Type: "string"}},
 		},
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
@@ -93,7 +93,8 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64
 		return nil, 0, err
 	}
 	commit.Bundle, commit.Holders = digest, holders
-	built, err := s.addBuild(r.Context(), fsm.AddBuild{Key: Idempotency{key}.key(), Commit: commit, Inputs: inputs})
+	add := fsm.AddBuild{Key: s.buildKey(r.Context(), Idempotency{key}), Commit: commit, Inputs: inputs}
+	built, err := s.addBuild(r.Context(), add)
 	if err != nil {
 		return nil, 0, err
 	}

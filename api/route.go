@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/http"
 	"net/http/httputil"
+	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -100,10 +102,22 @@ func fromPerson(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
-// mayRedirect reports whether the client can be sent to the leader: a session's
-// cookie would stay behind, and one that another node asks for knows only that node.
+// mayRedirect reports whether the client can follow a redirect to the leader. A session's cookie
+// is not sent to another host, and the client of a proxy or of another node may reach only that.
 func (s *Server) mayRedirect(r *http.Request, leader Leader) bool {
-	return !s.config.Forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && r.Context().Value(fromPage) == nil && r.Header.Get(headerPassed) == ""
+	indirect := r.Context().Value(fromPage) != nil || r.Header.Get(headerPassed) != "" || s.viaProxy(r)
+	return !s.config.Forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && !indirect
+}
+
+// viaProxy reports whether a request came from a trusted proxy, or over HTTPS. The leader's own
+// address is plain HTTP, so a redirect to it would expose the token.
+func (s *Server) viaProxy(r *http.Request) bool {
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+	return strings.HasPrefix(Origin(r), "https:") || err == nil && s.trustedProxy(peer.Addr().Unmap())
+}
+
+func (s *Server) trustedProxy(addr netip.Addr) bool {
+	return slices.ContainsFunc(s.config.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 // parseReadOptions reads the query options that select the state for a request.

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -24,7 +25,6 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
@@ -50,6 +50,8 @@ type brokered struct {
 	ran    ledger
 	flags  []string // what a node and an agent are started with to take webhooks
 	heard  []heard  // what RabbitMQ has told so far, in its order
+
+	branches map[string]string // by SHA, for the commits that are not pushed to main
 }
 
 // TestRabbitMQ is one cluster and one broker, which the parts take turns with: each
@@ -76,6 +78,7 @@ func TestRabbitMQ(t *testing.T) {
 		{"events of a build", b.eventsOfABuild},
 		{"events of tests", b.eventsOfTests},
 		{"a deleted branch", b.deletedBranch},
+		{"a request with a token", b.request},
 		{"garbage", b.garbage},
 		{"the agent alone", b.agentAlone},
 		{"the broker restarts", b.brokerRestarts},
@@ -120,7 +123,7 @@ func (b *brokered) commits(t *testing.T, n int) []string {
 // hook sends GitHub's webhook of a push to a node or an agent.
 func (b *brokered) hook(ctx context.Context, addr, sha, secret string) (status int, body string, err error) {
 	text, err := json.Marshal(map[string]any{
-		"ref": "refs/heads/main", "after": sha,
+		"ref": "refs/heads/" + cmp.Or(b.branches[sha], "main"), "after": sha,
 		"repository":  map[string]any{"full_name": forgeRepo, "clone_url": b.clone},
 		"head_commit": map[string]any{"id": sha, "message": "a change", "author": map[string]any{"name": "somebody"}},
 	})
@@ -327,26 +330,69 @@ func (b *brokered) agentAlone(t *testing.T) {
 	}
 }
 
-// brokerRestarts kills the broker while webhooks come in and commits wait, and
-// starts it again. What was answered 2xx is built, and once.
+// request sends POST /commit to a follower.
+func (b *brokered) request(t *testing.T) {
+	ctx, n, shas := deadline(t, patience), follower(t, b.Lab), b.commits(t, 1)
+	for cloneURL, want := range map[string]int{
+		b.clone: http.StatusAccepted, strings.Replace(b.clone, forgeRepo, "other/private", 1): http.StatusUnprocessableEntity,
+	} {
+		body := fmt.Appendf(nil, `{"repo":%q,"clone_url":%q,"commit":%q,"ref":"main"}`, forgeRepo, cloneURL, shas[0])
+		a, err := send(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
+		if err != nil || a.code != want {
+			t.Fatalf("%s: response %+v, %v; want %d", cloneURL, a, err, want)
+		}
+	}
+	timeline, err := anyNode(t, b.Lab).Timeline(ctx, b.built(t, shas)[0].ID)
+	must(t, err)
+	if by := timeline.Moments[0].By; by != fsm.ByAdmin {
+		t.Errorf("the timeline names %q, want the token", by)
+	}
+}
+
+// brokerRestarts kills the broker while commits wait in its queue. Every node still accepts
+// webhooks, and they are built before the broker is back. Each commit is built once.
 func (b *brokered) brokerRestarts(t *testing.T) {
 	shas := b.commits(t, 24)
 	half := len(shas) / 2
+	// Each commit has its own ref, so that none supersedes another. The last one is main's head.
+	b.branches = map[string]string{}
+	for _, sha := range shas[:len(shas)-1] {
+		b.branches[sha] = "at-" + sha
+		_, err := b.repo.Git("branch", b.branches[sha], sha)
+		must(t, err)
+	}
 	must(t, b.redeliver(deadline(t, patience), addrs(b.Nodes...), shas[:half]))
-	var senders errgroup.Group
-	ctx := deadline(t, patience)
 	b.broker.Kill(t)
-	for i := range 3 {
-		senders.Go(func() error { return b.redeliver(ctx, addrs(b.Nodes[i]), shas[half+4*i:half+4*i+4]) })
+	for i, sha := range shas[half:] {
+		b.accepted(t, b.Nodes[i%len(b.Nodes)].API, sha)
 	}
-	// They come while it is away: the forge is told to come again.
-	status, body, err := b.hook(ctx, b.Nodes[0].API, shas[half], hookSecret)
-	if status != http.StatusServiceUnavailable {
-		t.Errorf("a webhook without the broker: %d %s %v", status, body, err)
+	body := deletionOf(t, forgeRepo, b.clone, "gone", shas[0])
+	a, err := send(deadline(t, patience), follower(t, b.Lab), "/hooks/github", body, delivery("gone", hookSecret, body))
+	if err != nil || a.code != http.StatusAccepted {
+		t.Errorf("a deletion without the broker: %+v, %v", a, err)
 	}
+	b.built(t, shas[half:])
 	b.broker.Restart(t)
-	must(t, senders.Wait())
+	b.awaitPublishers(t)
 	b.once(t, shas)
+}
+
+// awaitPublishers waits until the leader consumes again and every node publishes to the broker.
+// The response to such a webhook has no build number.
+func (b *brokered) awaitPublishers(t *testing.T) {
+	t.Helper()
+	body := pushOf(t, forgeRepo, b.clone, "main", b.commits(t, 1)[0])
+	for _, n := range b.Nodes {
+		await(t, n.Name+" to publish again", func(ctx context.Context) (bool, error) {
+			a, err := send(ctx, n, "/hooks/github", body, delivery("reconnected", hookSecret, body))
+			return err == nil && a.code == http.StatusAccepted && a.Build == 0, err
+		})
+	}
+	ch := b.channel(t)
+	await(t, "the leader to consume again", func(context.Context) (bool, error) {
+		q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
+		return err == nil && q.Consumers == 1 && q.Messages == 0, err
+	})
 }
 
 // once checks that each commit has been built once, and each step has run once.

@@ -38,6 +38,8 @@ type Delivery struct {
 	Size    int       `json:"size" doc:"Of its body, bytes"`
 	// Verified says that its signature or token was good. Only then it can be replayed.
 	Verified bool `json:"verified" doc:"Its signature or token was good"`
+	// By is empty for a signed delivery.
+	By string `json:"by,omitempty" doc:"The name of the API token that it was sent with"`
 
 	Outcome
 

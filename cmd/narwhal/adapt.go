@@ -49,6 +49,15 @@ func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result
 	return r, named(err)
 }
 
+func (p proposer) ProposeBatch(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
+	begin := time.Now()
+	r, err := p.Proposer.ProposeBatch(ctx, c)
+	if len(r) > 0 && r[0].Index > 0 {
+		p.committed(time.Since(begin))
+	}
+	return r, named(err)
+}
+
 func named(err error) error {
 	switch {
 	case err == nil:

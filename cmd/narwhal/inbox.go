@@ -4,14 +4,13 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
-	"slices"
-	"time"
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
 	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/latepush"
 )
 
 // openHooks makes what takes webhooks, and opens their record.
@@ -21,14 +20,14 @@ func (n *node) openHooks() (err error) {
 		return err
 	}
 	config := n.cfg.webhooks.agent(n.cfg.protocols)
-	config.Authorize = func(r *http.Request) bool { return n.api.MayPush(r) } // it is made after this
+	config.Identify = func(r *http.Request) (string, bool) { return n.api.Pusher(r) } // n.api is set later
 	toLeader := agent.LeaderQueue{Call: func(ctx context.Context, call, answer any) error {
 		_, err := leaderDesk{leaders{n.cluster}, n.nodes}.call(ctx, api.CommitsPath, call, answer)
 		return err
 	}}
 	var queue agent.Queue = toLeader
 	if n.publisher != nil {
-		queue = n.publisher
+		queue = agent.FallbackQueue{Broker: n.publisher, Leader: toLeader, State: n.replica.State, Log: log}
 	}
 	n.hooks, err = agent.NewHooks(config, queue, agent.Record{Inbox: n.inbox, Again: toLeader.Again}, log)
 	return err
@@ -38,6 +37,7 @@ func (n *node) openHooks() (err error) {
 func (n *node) desk() *agent.Desk {
 	return &agent.Desk{
 		Proposer: arrivals{n.proposer, n.replica.State, n.look}, Overtaken: n.overtaken, Log: n.log.With("part", "agent"),
+		State: n.replica.State,
 		Made: func(key string) (fsm.BuildID, bool) {
 			if b, ok := n.replica.State().BuildByKey(key); ok {
 				return b.ID, true
@@ -47,50 +47,27 @@ func (n *node) desk() *agent.Desk {
 	}
 }
 
-// arrivals proposes the commits of webhooks.
+// consumer returns the leader's reader of RabbitMQ's commit queue.
+func (n *node) consumer() (*agent.Consumer, error) {
+	log := latepush.Filter{Proposer: n.proposer, Detector: latepush.Detector{State: n.replica.State, Look: n.look}}
+	consumer, err := agent.NewConsumer(n.broker, log, n.overtaken, n.log.With("part", "agent"))
+	if err != nil {
+		return nil, err
+	}
+	consumer.State = n.replica.State
+	return consumer, nil
+}
+
+// arrivals proposes the commits that nodes send to the leader, except for late pushes.
 type arrivals struct {
 	agent.Proposer
 	state func() *fsm.State
-	// look asks a remote; nil where what comes is in order, and nothing late: from RabbitMQ's queue.
-	look func(ctx context.Context, cloneURL string) ([]heads.Head, error)
-}
-
-// lateAfter is how long a webhook was on its way that had to wait at its node, for a leader
-// or for the node's own return.
-const lateAfter = 10 * time.Second
-
-// lookWithin leaves most of the time that a hand-in has to the proposal.
-const lookWithin = 2 * time.Second
-
-// late reports whether the remote, and the state with it, have moved on from a push since its
-// webhook came. In doubt it is built.
-func (a arrivals) late(ctx context.Context, add *fsm.AddBuild) bool {
-	c := &add.Commit
-	if a.look == nil || c.ReceivedAt.IsZero() || time.Since(c.ReceivedAt) < lateAfter {
-		return false
-	}
-	s := a.state()
-	if _, built := s.BuildByKey(add.Key); built {
-		return false
-	}
-	known := ""
-	for h := range s.Heads(c.Repo) {
-		if h.Ref == c.Ref {
-			known = h.SHA
-		}
-	}
-	if known == "" || known == c.SHA || known == c.Before {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
-	defer cancel()
-	found, err := a.look(ctx, c.CloneURL)
-	return err == nil && slices.Contains(found, heads.Head{Ref: c.Ref, SHA: known})
+	look  func(ctx context.Context, cloneURL string) ([]heads.Head, error)
 }
 
 // Propose implements agent.Proposer.
 func (a arrivals) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if c.AddBuild != nil && a.late(ctx, c.AddBuild) {
+	if c.AddBuild != nil && (latepush.Detector{State: a.state, Look: a.look}).Late(ctx, c.AddBuild) {
 		return fsm.Result{Err: agent.ErrLate}, nil
 	}
 	return a.Proposer.Propose(ctx, c)

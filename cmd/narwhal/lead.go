@@ -41,7 +41,7 @@ func (n *node) lead(ctx context.Context) error {
 			tenure.start("bucket's sweeper", n.sweeper().Run)
 		}
 		if n.publisher != nil {
-			consumer, err := agent.NewConsumer(n.broker, arrivals{n.proposer, n.replica.State, nil}, n.overtaken, n.log.With("part", "agent"))
+			consumer, err := n.consumer()
 			if err != nil {
 				return err
 			}

@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Together these leave the leader time to commit within the four seconds that a webhook may take.
+const (
+	confirmWithin = 1500 * time.Millisecond // until a message is also sent to the leader
+	checkWithin   = time.Second             // for the leader to check a request's clone URL
+)
+
+// FallbackQueue is the Queue of a node with RabbitMQ. It publishes to the broker. If the broker
+// is disconnected, blocked, slow or rejects a message, it also sends the message to the leader,
+// and the first to store it wins. A message that reaches both is a redelivery and builds once.
+type FallbackQueue struct {
+	Broker *Publisher
+	Leader LeaderQueue
+	// State returns this node's state. It checks a request's clone URL if no leader responds.
+	State func() *fsm.State
+	Log   *slog.Logger
+}
+
+// Publish implements Queue.
+func (q FallbackQueue) Publish(ctx context.Context, c fsm.Commit, delivery string) (Receipt, error) {
+	return q.store(ctx, message{Version: commitVersion, Commit: c, Delivery: delivery})
+}
+
+// Forget implements Queue.
+func (q FallbackQueue) Forget(ctx context.Context, d Deletion, delivery string) error {
+	_, err := q.store(ctx, message{Version: deletionVersion, Deleted: &d, Delivery: delivery})
+	return err
+}
+
+// submit implements requestQueue. The clone URL is checked first, because the consumer
+// cannot report a rejection to the sender.
+func (q FallbackQueue) submit(ctx context.Context, call deskCall) (Receipt, error) {
+	if call.Again != "" {
+		return q.Leader.submit(ctx, call)
+	}
+	checking, cancel := context.WithTimeout(ctx, checkWithin)
+	defer cancel()
+	_, err := q.Leader.submit(checking, deskCall{message: call.message, CheckOnly: true})
+	switch {
+	case errors.Is(err, ErrBadCommit):
+		return Receipt{}, err
+	case err != nil && call.checkOrigin(q.State) != nil:
+		return q.Leader.submit(ctx, call) // this node's state may be stale, so only the leader rejects
+	}
+	return q.store(ctx, call.message)
+}
+
+func (q FallbackQueue) store(ctx context.Context, m message) (Receipt, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var publishing sync.WaitGroup
+	defer publishing.Wait()
+	defer cancel()
+	published := make(chan struct{})
+	var brokerErr error
+	publishing.Go(func() {
+		defer close(published)
+		if brokerErr = q.Broker.queue(ctx, &m); brokerErr == nil {
+			cancel() // ends the call to the leader
+		}
+	})
+	if q.Broker.Connected() {
+		select {
+		case <-published:
+			if brokerErr == nil {
+				return Receipt{}, nil
+			}
+		case <-time.After(confirmWithin):
+		}
+	}
+	receipt, err := q.Leader.submit(ctx, deskCall{message: m})
+	if err == nil {
+		q.Log.Warn("RabbitMQ is unavailable; the leader stored the message", "key", m.key(), "repo", m.repo())
+	}
+	if !errors.Is(err, ErrUnavailable) {
+		return receipt, err
+	}
+	<-published
+	if brokerErr == nil {
+		return Receipt{}, nil
+	}
+	return Receipt{}, errors.Join(brokerErr, err)
+}

@@ -1,0 +1,134 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/rabbit"
+)
+
+func fallbackTo(log *fakeLog, p *Publisher) FallbackQueue {
+	return FallbackQueue{Broker: p, Leader: atDesk(log), State: log.now, Log: quiet()}
+}
+
+// idlePublisher returns a publisher that never dials. The test can play its session.
+func idlePublisher(t *testing.T, connected bool) *Publisher {
+	t.Helper()
+	p, err := NewPublisher(Broker{URL: "amqp://127.0.0.1:1/"}, quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.up.Store(connected)
+	return p
+}
+
+func TestFallbackWithoutABroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newFakeLog()
+		testRequests(t, fallbackTo(log, idlePublisher(t, false)), log)
+	})
+	// A connection that looks healthy and confirms nothing is the slowest case.
+	for connected, want := range map[bool]time.Duration{false: 0, true: 2 * confirmWithin} {
+		synctest.Test(t, func(t *testing.T) {
+			log, start := newFakeLog(), time.Now()
+			q := fallbackTo(log, idlePublisher(t, connected))
+			if r, err := q.Publish(t.Context(), someCommit(1), ""); err != nil || r.Build != 1 {
+				t.Errorf("commit: %+v, %v", r, err)
+			}
+			if err := q.Forget(t.Context(), Deletion{Repo: "acme/api", Branch: "old"}, ""); err != nil || log.applied() != 2 {
+				t.Errorf("deletion: %v after %d commands", err, log.applied())
+			}
+			if took := time.Since(start); took != want {
+				t.Errorf("connected %v: took %s of virtual time, want %s", connected, took, want)
+			}
+		})
+	}
+}
+
+func TestFallbackWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newFakeLog()
+		propose(t, log, addBuild(someCommit(1)))
+		q := fallbackTo(log, idlePublisher(t, true))
+		q.Leader.Call = func(ctx context.Context, _, _ any) error { <-ctx.Done(); return ctx.Err() }
+		ctx, cancel := context.WithTimeout(t.Context(), handInWithin)
+		defer cancel()
+		if _, err := q.Publish(ctx, someCommit(2), ""); !errors.Is(err, ErrUnavailable) {
+			t.Errorf("without a broker either: got %v, want ErrUnavailable", err)
+		}
+		request := commitMessage(3)
+		request.Commit.CloneURL, request.Commit.Unverified = "https://elsewhere.example/acme/api.v2.git", true
+		time.AfterFunc(handInWithin+2*confirmWithin, func() { (<-q.Broker.requests).done <- nil })
+		ctx, cancel = context.WithTimeout(t.Context(), handInWithin)
+		defer cancel()
+		if _, err := q.submit(ctx, deskCall{message: request}); !errors.Is(err, ErrUnavailable) || strings.Contains(err.Error(), "publish") {
+			t.Errorf("another host: got %v, want ErrUnavailable from the leader", err)
+		}
+		if _, err := q.Publish(t.Context(), someCommit(2), ""); err != nil {
+			t.Errorf("with a slow broker: %v", err)
+		}
+	})
+}
+
+// historyCommit returns a commit with all the fields that order pushes.
+func historyCommit(n int) fsm.Commit {
+	c := someCommit(n)
+	c.Previous, c.Delivery, c.Reopened, c.Unverified = sha(n-1), "delivery-"+sha(n), true, true
+	return c
+}
+
+func testRequestsAtTheBroker(t *testing.T, url string) {
+	r := newRig(t, url, "requests")
+	c, err := NewConsumer(r.broker, r.log, r.log.overtaken, quiet())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.State = r.log.now
+	running(t, c.Run)
+	q := fallbackTo(r.log, r.publisher)
+	toLeader := q.Leader.Call
+	q.Leader.Call = func(ctx context.Context, call, answer any) error {
+		if !call.(deskCall).CheckOnly && call.(deskCall).Again == "" {
+			return errDown // commits must pass through the broker
+		}
+		return toLeader(ctx, call, answer)
+	}
+	testRequests(t, q, r.log)
+}
+
+// testBlockedBroker raises the broker's disk alarm. The first message is already on its way
+// when the broker blocks the connection, so it reaches both the broker and the log.
+func testBlockedBroker(t *testing.T, url string, server *rabbit.Broker) {
+	r := newRig(t, url, "blocked")
+	propose(t, r.log, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
+	r.consume(t, r.log)
+	r.publish(t, 1)
+	r.log.mustUntil(t, "the first build exists", hasBuild(1))
+	server.Control(t, "eval", "rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}).")
+	q := fallbackTo(r.log, r.publisher)
+	for n := 2; n <= 3; n++ {
+		if receipt, err := q.Publish(t.Context(), historyCommit(n), ""); err != nil || receipt.Build != fsm.BuildID(n) {
+			t.Errorf("commit %d: %+v, %v", n, receipt, err)
+		}
+	}
+	before := r.log.applied()
+	server.Control(t, "eval", "rabbit_alarm:clear_alarm({resource_limit, disk, node()}).")
+	if _, err := r.publisher.Publish(t.Context(), historyCommit(4), ""); err != nil {
+		t.Fatal(err)
+	}
+	r.log.mustUntil(t, "the last build exists", hasBuild(4))
+	if copies := r.log.applied() - before - 1; copies == 0 || r.log.builds() != 4 {
+		t.Errorf("%d builds after %d second copies, want 4 builds and a second copy", r.log.builds(), copies)
+	}
+	for n := 2; n <= 4; n++ {
+		if b, _ := r.log.now().BuildByKey(someCommit(n).Key()); !reflect.DeepEqual(b.Commit, historyCommit(n)) {
+			t.Errorf("stored %+v, want %+v", b.Commit, historyCommit(n))
+		}
+	}
+}

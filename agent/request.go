@@ -1,0 +1,75 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/inbox"
+	"github.com/codepr/narwhal/internal/origin"
+)
+
+// requestQueue is a Queue that checks a request's clone URL against the cluster's state, and
+// records the name of its token.
+type requestQueue interface {
+	submit(ctx context.Context, call deskCall) (Receipt, error)
+}
+
+// enqueue passes a delivery's commit on. If again is set, it is built even if it was built before.
+func (h *Hooks) enqueue(ctx context.Context, d *inbox.Delivery, c fsm.Commit, again string) (Receipt, error) {
+	m := message{Version: commitVersion, Commit: c, Delivery: d.ForgeID}
+	if again == "" {
+		m.Commit.ReceivedAt, m.By = d.At, d.By
+	}
+	m.KnownOnly = c.Unverified && d.By == "" && !h.config.signerMayCreate(c)
+	q, checksURL := h.queue.(requestQueue)
+	switch {
+	case c.Unverified && checksURL:
+		return q.submit(ctx, deskCall{message: m, Again: again})
+	case m.KnownOnly:
+		return Receipt{}, fmt.Errorf("%w: %w", ErrBadCommit, origin.NotNamed(c))
+	case again != "":
+		return h.record.Again(ctx, c, again)
+	}
+	return h.queue.Publish(ctx, m.Commit, d.ForgeID)
+}
+
+// signerMayCreate reports whether a signed request may create a repository with the commit's
+// clone URL. On a configured forge, the URL must name the repository, as in a webhook. Elsewhere
+// only the secret for all repositories may use another path.
+func (c Config) signerMayCreate(commit fsm.Commit) bool {
+	u, err := url.Parse(commit.CloneURL)
+	if err != nil {
+		return false
+	}
+	onForge := false
+	for _, forge := range slices.Concat(c.GitHubHosts, c.GitLabHosts, c.GiteaHosts) {
+		base, err := url.Parse("//" + forge)
+		if err != nil || !strings.EqualFold(base.Hostname(), u.Hostname()) {
+			continue
+		}
+		if strings.EqualFold(strings.TrimSuffix(u.Path, ".git"), base.Path+"/"+commit.Repo) {
+			return true
+		}
+		onForge = true
+	}
+	return origin.Named(commit) || !onForge && c.secretFor(commit.Repo) == c.Secret
+}
+
+// checkOrigin returns an error that wraps ErrBadCommit if m comes from a request that may not
+// use its clone URL. If state is nil, every repository counts as new.
+func (m *message) checkOrigin(state func() *fsm.State) error {
+	if !m.Commit.Unverified {
+		return nil
+	}
+	if state == nil {
+		state = fsm.New
+	}
+	if err := origin.Check(state(), m.Commit, m.KnownOnly); err != nil {
+		return fmt.Errorf("%w: %w", ErrBadCommit, err)
+	}
+	return nil
+}

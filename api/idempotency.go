@@ -1,0 +1,39 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+)
+
+const (
+	maxIdemKey   = 255
+	keyNamespace = "api:"
+)
+
+// Idempotency lets a client repeat a request that got no response.
+type Idempotency struct {
+	Key string `header:"Idempotency-Key" maxLength:"255" doc:"Requests with the same token and key take effect once"`
+}
+
+// buildKey returns the key of the build that a request creates. It is random if the request has
+// no Idempotency-Key. Each token has its own keys, so no caller can take or probe another's.
+func (s *Server) buildKey(ctx context.Context, i Idempotency) string {
+	if i.Key == "" {
+		return keyNamespace + rand.Text()
+	}
+	// The cluster's own token has no grant. Older versions used its form of key for every token,
+	// so a request that is repeated after an upgrade finds its build there.
+	caller, shared := callerOf(ctx), hashKey(i.Key)
+	b, found := s.deps.State.State().BuildByKey(shared)
+	if found && b.By == caller.Name || caller.Grant == "" && (!found || b.By == "") {
+		return shared
+	}
+	return hashKey(caller.Grant + "\x00" + i.Key)
+}
+
+func hashKey(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return keyNamespace + hex.EncodeToString(sum[:16])
+}

@@ -1,0 +1,135 @@
+// Package latepush drops delayed pushes that the replicated state cannot order by itself: those
+// without a previous SHA, and all pushes while the cluster has a node of an older version.
+//
+// Invariant: a push is dropped only if the remote confirms that the recorded head of its ref,
+// another commit, is still the head. In doubt it is built.
+//
+// Start reading at Detector.Late.
+package latepush
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/heads"
+)
+
+const (
+	// orderedSince is the state version from which fsm.Apply orders pushes by their previous SHA.
+	orderedSince = 6
+	// lateAfter is the age from which a webhook counts as delayed.
+	lateAfter = 10 * time.Second
+	// clockSlack absorbs differences between the clocks of the nodes that receive webhooks.
+	clockSlack = time.Second
+	// lookWithin leaves most of a webhook's time to the proposal.
+	lookWithin = 2 * time.Second
+)
+
+// Detector recognizes late pushes on the leader.
+type Detector struct {
+	State func() *fsm.State
+	// Look returns the branches and tags of a remote.
+	Look func(ctx context.Context, cloneURL string) ([]heads.Head, error)
+}
+
+// Late reports whether a push waited at its node while a later push to its ref was built.
+func (d Detector) Late(ctx context.Context, add *fsm.AddBuild) bool {
+	if time.Since(add.Commit.ReceivedAt) < lateAfter {
+		return false
+	}
+	head, ok := otherHead(d.State(), add)
+	return ok && d.isHead(ctx, &add.Commit, head)
+}
+
+// unordered reports whether c came from a webhook and fsm.Apply cannot order it.
+func unordered(s *fsm.State, c *fsm.Commit) bool {
+	return !c.ReceivedAt.IsZero() && (c.Previous == "" || s.Version() < orderedSince)
+}
+
+// otherHead returns the recorded head of the ref of a new, unordered push that does not follow it.
+func otherHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
+	c := &add.Commit
+	if _, built := s.BuildByKey(add.Key); built || !unordered(s, c) {
+		return "", false
+	}
+	for h := range s.Heads(c.Repo) {
+		if h.Ref == c.Ref {
+			return h.SHA, h.SHA != c.SHA && h.SHA != c.Before
+		}
+	}
+	return "", false
+}
+
+// isHead reports whether the remote confirms that c's ref points to sha.
+func (d Detector) isHead(ctx context.Context, c *fsm.Commit, sha string) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	defer cancel()
+	found, err := d.Look(ctx, c.CloneURL)
+	return err == nil && slices.Contains(found, heads.Head{Ref: c.Ref, SHA: sha})
+}
+
+// Proposer is the log as RabbitMQ's consumer needs it.
+type Proposer interface {
+	agent.Proposer
+	agent.BatchProposer
+}
+
+// Filter is the Proposer of RabbitMQ's consumer. The age of a message says little there, because a
+// backlog is old but in order. Filter asks the remote only about a push that another has overtaken.
+type Filter struct {
+	Proposer
+	Detector Detector
+}
+
+// ProposeBatch implements agent.BatchProposer for AddBuild commands. The result of a late push
+// is agent.ErrLate.
+func (f Filter) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+	s, first := f.Detector.State(), commands[0].AddBuild
+	if head, ok := overtakingHead(s, first); ok && f.Detector.isHead(ctx, &first.Commit, head) {
+		return []fsm.Result{{Err: agent.ErrLate}}, nil
+	}
+	n := 1
+	for n < len(commands) && !mayBeLate(s, commands[:n], commands[n].AddBuild) {
+		n++
+	}
+	return f.Proposer.ProposeBatch(ctx, commands[:n])
+}
+
+// mayBeLate reports whether add must be checked after the commands before it are applied.
+func mayBeLate(s *fsm.State, before []fsm.Command, add *fsm.AddBuild) bool {
+	c := &add.Commit
+	if !unordered(s, c) {
+		return false
+	}
+	_, overtaken := overtakingHead(s, add)
+	return overtaken || slices.ContainsFunc(before, func(cmd fsm.Command) bool {
+		other := &cmd.AddBuild.Commit
+		return other.Repo == c.Repo && other.Ref == c.Ref && overtakes(other.ReceivedAt, c)
+	})
+}
+
+// overtakingHead is otherHead for a head that was reported after add.
+func overtakingHead(s *fsm.State, add *fsm.AddBuild) (sha string, ok bool) {
+	head := add.Commit
+	if head.SHA, ok = otherHead(s, add); !ok {
+		return "", false
+	}
+	b, ok := s.BuildByKey(head.Key())
+	if !ok {
+		return "", false
+	}
+	reported := b.Commit.ReceivedAt
+	if reported.IsZero() { // it was found on the remote
+		reported = b.CreatedAt
+	}
+	return head.SHA, overtakes(reported, &add.Commit)
+}
+
+// overtakes reports whether a push that was received at a given time is later than c.
+func overtakes(received time.Time, c *fsm.Commit) bool {
+	gap := received.Sub(c.ReceivedAt)
+	return gap >= clockSlack || gap > 0 && time.Since(c.ReceivedAt) >= lateAfter
+}

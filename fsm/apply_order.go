@@ -36,7 +36,7 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 		}
 	}
 	for _, b := range history {
-		if repeats(c, b, head) {
+		if tx.repeats(c, b, head) {
 			tx.doubtHead(p)
 			return b
 		}
@@ -46,7 +46,7 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 
 // repeats reports whether c is the push that created b. Both have the same target, and the delivery
 // IDs do not prove it. head is the build of the ref's head, or nil.
-func repeats(c *AddBuild, b, head *Build) bool {
+func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
 	p, old := &c.Commit, &b.Commit
 	newDelivery := p.Delivery != "" && old.Delivery != ""
 	switch {
@@ -63,12 +63,18 @@ func repeats(c *AddBuild, b, head *Build) bool {
 	case p.previous() != old.previous() && (!p.createsRef() || old.Previous != ""):
 		return false
 	case b == head && newDelivery:
-		// A ref that was deleted and pushed again is built. The check of an unchecked build may predate c.
-		return !p.createsRef() && b.RefState == RefCurrent
+		return b.RefState == RefCurrent && !tx.recreates(p) // the check of an unchecked build may predate c
 	case b == head:
 		return true
 	}
 	return !newDelivery && (head == nil || head.Commit.SHA != p.previous())
+}
+
+// recreates reports whether a new delivery creates a ref that was deleted. The deletion of a tag is not
+// recorded, so for a tag the delivery ID alone decides.
+func (tx *txn) recreates(c *Commit) bool {
+	_, exists := tx.heads.Get(nameKey(c.Repo, c.Ref))
+	return c.createsRef() && (c.Tag() != "" || !exists)
 }
 
 // doubtHead makes the next push to c's ref ask the remote. c was taken for a duplicate, but it may

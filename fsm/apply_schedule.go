@@ -86,6 +86,9 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 	if tx.version >= 2 { // a node of before would not
 		tx.silence(c.Repo, c.Branch)
 	}
+	if tx.version >= sinceOrder && c.By == ByWebhook { // the branch was deleted
+		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
+	}
 	return nil
 }
 

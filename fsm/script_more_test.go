@@ -40,6 +40,8 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 		return Command{FireSchedule: &FireSchedule{Repo: arg(1), Branch: arg(2), Spec: cron(arg(3), arg(2)), Due: due}}
 	case "unschedule": // unschedule REPO BRANCH [pending]
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: "somebody"}}
+	case "delete": // delete REPO BRANCH: a webhook reports the deletion of a branch
+		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: ByWebhook}}
 	case "see": // see REPO [url=U] [done=1] [pending=1] +REF=SHA new, REF=WAS/SHA moved, -REF=WAS gone; REF is a branch or tags/T
 		c := &SeeHeads{Repo: arg(1), CloneURL: opt.get("url", "git://"+arg(1)), Done: opt["done"] != ""}
 		for _, word := range f[2:] {

@@ -34,14 +34,14 @@ var mayImport = map[string][]string{
 	"api":     {"access", "fsm", "pipeline", "joblog", "joblog/ansi", "joblog/book", "archive", "junit", "inbox", "internal/oneline", "internal/script", "internal/origin"}, // REST, live streams
 
 	// What the siblings stand on.
-	"access":      {"fsm"},                                                                    // who asks, and what they may
-	"link":        {"fsm", "pipeline"},                                                        // the stream between a node and its leader
-	"joblog/ansi": {},                                                                         // a log's lines as HTML
-	"joblog/book": {"joblog", "joblog/ansi"},                                                  // a log whose lines are had by their number
-	"joblog/mask": {},                                                                         // secret values in what is printed
-	"joblog":      {"joblog/mask"},                                                            // the log of an attempt, as a file
-	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask", "internal/script"}, // a job's first process: its steps
-	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise"},
+	"access":      {"fsm"},                                                                                         // who asks, and what they may
+	"link":        {"fsm", "pipeline"},                                                                             // the stream between a node and its leader
+	"joblog/ansi": {},                                                                                              // a log's lines as HTML
+	"joblog/book": {"joblog", "joblog/ansi"},                                                                       // a log whose lines are had by their number
+	"joblog/mask": {},                                                                                              // secret values in what is printed
+	"joblog":      {"joblog/mask"},                                                                                 // the log of an attempt, as a file
+	"supervise":   {"archive", "fsm", "pipeline", "joblog", "joblog/mask", "internal/script", "internal/peercred"}, // a job's first process: its steps
+	"executor":    {"fsm", "pipeline", "link", "joblog", "joblog/mask", "supervise", "internal/peercred"},
 	"checkout":    {"fsm", "pipeline", "bundle", "internal/gitversion", "internal/oneline"}, // git, from a bare mirror
 	"bundle":      {"fsm", "blob", "internal/gitversion", "internal/oneline"},               // what `narwhal push` brought
 	"blob":        {"fsm"},                                                                  // a node's store of files, named by what is in them

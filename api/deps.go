@@ -90,6 +90,13 @@ type Member struct {
 	Used *NodeUse `json:"used,omitempty"`
 	// Bucket is nil on a node that has none.
 	Bucket *NodeBucket `json:"bucket,omitempty"`
+	// Engine is nil unless the node's container engine has warnings.
+	Engine *NodeEngine `json:"engine,omitempty"`
+}
+
+// NodeEngine is the result of the check that a node makes of its container engine when it starts.
+type NodeEngine struct {
+	Warnings []string `json:"warnings" doc:"Limits or isolation that the engine does not enforce, each with its fix"`
 }
 
 // Health is how the cluster stands.

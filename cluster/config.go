@@ -85,6 +85,8 @@ type Load struct {
 	Waiting    int    `cbor:"7,keyasint,omitempty"` // blobs that stay on it until they are there
 
 	Open bool `cbor:"9,keyasint,omitempty"` // nothing keeps its containers off other nodes' ports
+
+	EngineWarnings uint32 `cbor:"11,keyasint,omitempty"` // bits of executor.EngineWarnings
 }
 
 func (c Config) withDefaults() Config {

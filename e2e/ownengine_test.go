@@ -97,6 +97,13 @@ jobs:
 	wantStatus(t, b, fsm.Passed)
 	says(t, c, job(t, b, "make").ID, "0", "checked out", "root is 231072", "owner 0, mode 644")
 	says(t, c, job(t, b, "use").ID, "program")
+
+	// The test's engine runs with --iptables=false.
+	status, err := c.Status(deadline(t, patience))
+	must(t, err)
+	if e := status.Members[0].Engine; e == nil || !strings.Contains(strings.Join(e.Warnings, "\n"), "iptables=false") {
+		t.Errorf("engine warnings: %+v", e)
+	}
 }
 
 // TestFrozenJobs: a job that is frozen can't end itself when its time is up. The leader

@@ -40,6 +40,10 @@ func (p PullPolicy) Validate() error {
 // Credentials are for a registry.
 type Credentials struct{ Username, Password string }
 
+// IdentityTokenUser is the Username of credentials whose Password is an OAuth identity token.
+// Docker's credential helpers use the same name.
+const IdentityTokenUser = "<token>"
+
 // String keeps them out of messages.
 func (Credentials) String() string { return "[credentials]" }
 

@@ -18,7 +18,11 @@ const pullTimeout = 30 * time.Minute
 
 // authHeader is how the engine takes credentials for one request. It keeps none.
 func authHeader(c Credentials, host string) string {
-	data, err := json.Marshal(registry.AuthConfig{Username: c.Username, Password: c.Password, ServerAddress: host})
+	auth := registry.AuthConfig{Username: c.Username, Password: c.Password, ServerAddress: host}
+	if c.Username == IdentityTokenUser {
+		auth = registry.AuthConfig{IdentityToken: c.Password, ServerAddress: host}
+	}
+	data, err := json.Marshal(auth)
 	if err != nil {
 		return "" // of three strings: it can't
 	}

@@ -1,11 +1,10 @@
 package supervise
 
 import (
-	"errors"
-	"net"
 	"slices"
 	"sync"
-	"syscall"
+
+	"github.com/codepr/narwhal/internal/peercred"
 )
 
 // ownership keeps the workspace writable for the user of each step, without changing file modes.
@@ -53,10 +52,11 @@ func (r *run) lendWorkspace(i int) (done func()) {
 	}
 	u := r.ownership.job
 	if satellite := r.satellites.rooms[i]; satellite != nil {
-		var err error
-		if u, err = peerUser(satellite.conn); err != nil {
+		peer, err := peercred.Of(satellite.conn)
+		if err != nil {
 			return func() {} // the connection is closed, which fails the step
 		}
+		u = user{UID: int(peer.Uid), GID: int(peer.Gid)}
 	}
 	return r.ownership.lend(u)
 }
@@ -135,25 +135,4 @@ func (o *ownership) release() {
 	if o.helper != nil {
 		o.helper.close()
 	}
-}
-
-// peerUser returns the user of the process at the other end of a Unix socket.
-func peerUser(conn net.Conn) (user, error) {
-	unix, ok := conn.(*net.UnixConn)
-	if !ok {
-		return user{}, errors.New("not a Unix socket")
-	}
-	raw, err := unix.SyscallConn()
-	if err != nil {
-		return user{}, err
-	}
-	var peer *syscall.Ucred
-	var peerErr error
-	err = raw.Control(func(fd uintptr) {
-		peer, peerErr = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	})
-	if err := errors.Join(err, peerErr); err != nil {
-		return user{}, err
-	}
-	return user{UID: int(peer.Uid), GID: int(peer.Gid)}, nil
 }

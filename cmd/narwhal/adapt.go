@@ -235,6 +235,7 @@ func (v view) Members() []api.Member {
 			ID: fsm.NodeID(m.ID), Name: m.Offer.Name, Addr: m.Addr, APIAddr: m.Offer.APIAddr, Role: role,
 			Leader: snap.HasLeader && snap.Leader.ID == m.ID, Alive: m.State == cluster.Alive, Version: m.Offer.Version, Full: m.Load.Full, Hangs: m.Load.Hangs, Open: m.Load.Open,
 			Used: useOf(m.Load), Bucket: bucketOf(m.Load), Protocol: m.Offer.Protocol, StateVersion: max(1, m.Offer.State),
+			Engine: engineOf(m.Load),
 		})
 	}
 	return out

@@ -159,6 +159,8 @@ type node struct {
 	notices    *notice.Poster
 	auth       *access.Auth
 
+	engineWarnings executor.EngineWarnings
+
 	ledTerm atomic.Uint64 // the last term in which this node was leader and applied its backlog
 }
 
@@ -181,6 +183,9 @@ func openNode(ctx context.Context, cfg nodeConfig, public net.Listener, log *slo
 		return nil, err
 	}
 	n := &node{cfg: cfg, log: log, apiAddr: apiAddr, replica: replica.New(), guard: &guard{}}
+	if n.engineWarnings, err = checkEngine(ctx, cfg); err != nil {
+		return nil, err
+	}
 	n.meter = n.newMeter()
 	n.turns.each = append(n.turns.each, n.meter.Turns.Count)
 	n.replica.Tell(n.turns.seen)
@@ -319,6 +324,7 @@ func (n *node) openWorkshop(ctx context.Context, id cluster.Identity) error {
 		return fmt.Errorf("find the networks of jobs, which are kept off narwhal's ports: %w", err)
 	}
 	n.guard.refuse(docker.Local)
+	n.reportEngine()
 	return nil
 }
 

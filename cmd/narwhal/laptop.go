@@ -29,6 +29,7 @@ import (
 type laptop struct {
 	o       runOptions
 	dir     string // the data directory
+	engine  string // the Docker engine's address; empty for the usual socket
 	lock    *os.File
 	scratch string // removed at the end
 	made    bundle.Created
@@ -62,7 +63,10 @@ func openLaptop(ctx context.Context, o runOptions, p *printer) (_ *laptop, err e
 	if o.verbose {
 		l.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	if err := haveTools(ctx, nodeConfig{executor: o.executor}); err != nil {
+	if l.engine, err = o.findEngine(); err != nil {
+		return nil, err
+	}
+	if err := haveTools(ctx, nodeConfig{executor: o.executor, engineHost: l.engine}); err != nil {
 		return nil, err
 	}
 	if l.scratch, err = os.MkdirTemp("", "narwhal-run-"); err != nil {
@@ -147,7 +151,7 @@ func (l *laptop) assemble() error {
 	cfg := nodeConfig{
 		dataDir: l.dir, name: "here", executor: l.o.executor, defaultImage: l.o.image, pull: l.o.pull, signIn: "docker login", grace: 10 * time.Second,
 		logBytes: 1 << 30, suspect: link.DefaultSuspect, lost: link.DefaultLost, protocols: []string{"https", "ssh"},
-		standalone: true,
+		standalone: true, engineHost: l.engine,
 	}
 	store, err := blob.Open(blob.Config{Dir: filepath.Join(l.dir, "blobs"), Limit: maxBlob}, l.log)
 	if err != nil {

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/dockerconfig"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/sched"
 )
@@ -21,21 +23,17 @@ func (l *laptop) signIn(ctx context.Context, jobs []pipeline.Job) error {
 			hosts[host] = true
 		}
 	}
-	known, err := readLogins()
-	if err != nil {
-		l.printer.say("credentials of registries: %v", err)
-		return nil
-	}
+	docker := dockerconfig.Load()
 	var commands []fsm.Command
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		found, err := known.of(ctx, host)
+		found, err := docker.Credentials(host)
 		if err != nil {
 			l.printer.say("%v", err)
 		}
 		if found == nil {
 			continue
 		}
-		text, err := json.Marshal(found)
+		text, err := json.Marshal(api.Credentials{Username: found.Username, Password: found.Password})
 		if err != nil {
 			return err
 		}
@@ -49,6 +47,6 @@ func (l *laptop) signIn(ctx context.Context, jobs []pipeline.Job) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	_, err = l.proposer.ProposeAll(ctx, commands)
+	_, err := l.proposer.ProposeAll(ctx, commands)
 	return err
 }

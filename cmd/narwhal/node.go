@@ -35,6 +35,7 @@ type nodeConfig struct {
 
 	executor     string
 	dockerSocket string // empty for the usual one
+	engineHost   string // no flag: the engine that `narwhal run` found
 	defaultImage string
 	labels       []string
 	cpu          string

@@ -22,18 +22,19 @@ import (
 
 // runOptions is what `narwhal run` was asked for.
 type runOptions struct {
-	dir         string
-	job         string   // empty for all
-	inputs      []string // name=value
-	secretFiles []string
-	approve     []string // manual jobs and steps, by name
-	executor    string
-	image       string // where the file names none
-	pull        string // the policy
-	artifacts   string // folder to unpack artifacts into; empty for none
-	color       string // auto, always or never
-	verbose     bool
-	warned      bool // the pipeline file's warnings have been printed
+	dir          string
+	job          string   // empty for all
+	inputs       []string // name=value
+	secretFiles  []string
+	approve      []string // manual jobs and steps, by name
+	executor     string
+	dockerSocket string // empty to find the engine as the docker command does
+	image        string // where the file names none
+	pull         string // the policy
+	artifacts    string // folder to unpack artifacts into; empty for none
+	color        string // auto, always or never
+	verbose      bool
+	warned       bool // the pipeline file's warnings have been printed
 }
 
 func runCommand() *cobra.Command {
@@ -56,6 +57,7 @@ func runCommand() *cobra.Command {
 	f.StringArrayVar(&o.secretFiles, "secret-file", nil, "a `file` of secrets, a NAME=value on each line; may be given more than once")
 	f.StringArrayVar(&o.approve, "approve", nil, "let the job or step with this `name` go on, that waits for a person; may be given more than once")
 	f.StringVar(&o.executor, "executor", "docker", "how steps run: `docker`, or process, which isolates nothing")
+	f.StringVar(&o.dockerSocket, "docker-socket", "", "the `path` of the Docker engine's socket (default: DOCKER_HOST, or the current Docker context)")
 	f.StringVar(&o.image, "default-image", "ubuntu", "the `image` of jobs that name none")
 	f.StringVar(&o.pull, "pull", string(executor.PullIfNotPresent), "when an image is asked for at its registry: `if-not-present`, always or never")
 	f.StringVar(&o.artifacts, "artifacts", "", "unpack what jobs leave into this `folder`, one below it for each job")

@@ -152,7 +152,7 @@ func haveTools(ctx context.Context, cfg nodeConfig) error {
 // dockerHost is the engine's address; empty for the usual one.
 func (c *nodeConfig) dockerHost() string {
 	if c.dockerSocket == "" {
-		return ""
+		return c.engineHost
 	}
 	return "unix://" + c.dockerSocket
 }

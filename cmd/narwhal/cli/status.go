@@ -56,6 +56,7 @@ func statusCommand() *cobra.Command {
 			if len(hanging) > 0 {
 				terminal.Row(w, "disk hangs", fmt.Sprintf("on %s: no job runs there until it answers", strings.Join(hanging, ", ")))
 			}
+			printEngineWarnings(w, s.Members)
 			if s.Disagreement != "" {
 				terminal.Row(w, "WARNING", s.Disagreement)
 			}
@@ -70,6 +71,17 @@ func statusCommand() *cobra.Command {
 			terminal.Row(w, "answered by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
 		})
 	}))
+}
+
+func printEngineWarnings(w io.Writer, members []api.Member) {
+	for _, m := range members {
+		if !m.Alive || m.Engine == nil {
+			continue
+		}
+		for _, text := range m.Engine.Warnings {
+			terminal.Row(w, "WARNING", fmt.Sprintf("on %s, %s", m.Name, text))
+		}
+	}
 }
 
 // bucketLine says how the bucket stands, and what waits for it on all nodes.

@@ -1,0 +1,108 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/client"
+)
+
+// EngineWarnings is a set of guarantees that an engine does not keep. Nodes gossip it, so the
+// values of the bits must not change.
+type EngineWarnings uint32
+
+// The warnings.
+const (
+	NoMemoryLimit EngineWarnings = 1 << iota
+	NoCPULimit
+	NoProcessLimit
+	NoIsolationPodman
+	NoIsolationIptables
+)
+
+var warningTexts = []string{
+	"the engine discards memory limits; enable the memory cgroup controller",
+	"the engine discards CPU limits; enable the cpu cgroup controller, or delegate it to a rootless engine",
+	"the engine discards process limits; enable the pids cgroup controller",
+	"jobs can reach each other over the network: Podman ignores enable_icc=false; use Docker for untrusted jobs",
+	"jobs can reach each other over the network: the engine runs with iptables=false; remove that setting",
+}
+
+// Texts describes each warning and its fix.
+func (w EngineWarnings) Texts() (texts []string) {
+	for bit, text := range warningTexts {
+		if w&(1<<bit) != 0 {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}
+
+// CheckEngine examines the engine at host (empty for the usual socket). It returns an error if no
+// job can run there because the engine does not see binary or dataDir. It needs no image and
+// starts no container.
+func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarnings, error) {
+	api, err := connect(host, nil, defaultAnswer)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = api.Close() }()
+	info, err := api.Info(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("ask Docker engine at %s: %w", api.DaemonHost(), err)
+	}
+	return limitWarnings(info) | isolationWarnings(ctx, api), checkMounts(ctx, api, binary, dataDir)
+}
+
+func limitWarnings(info system.Info) (w EngineWarnings) {
+	noCgroups := info.CgroupDriver == "none" // rootless without systemd or cgroup v2
+	if noCgroups || !info.MemoryLimit {
+		w |= NoMemoryLimit
+	}
+	if noCgroups || !info.CPUCfsQuota || !info.CPUCfsPeriod {
+		w |= NoCPULimit
+	}
+	if noCgroups || !info.PidsLimit {
+		w |= NoProcessLimit
+	}
+	return w
+}
+
+func isolationWarnings(ctx context.Context, api *client.Client) EngineWarnings {
+	isPodman := func(c types.ComponentVersion) bool { return strings.Contains(strings.ToLower(c.Name), "podman") }
+	if version, err := api.ServerVersion(ctx); err == nil && slices.ContainsFunc(version.Components, isPodman) {
+		return NoIsolationPodman
+	}
+	if socket, local := strings.CutPrefix(api.DaemonHost(), "unix://"); local && iptablesDisabled(dockerdArgs(ctx, socket)) {
+		return NoIsolationIptables
+	}
+	return 0
+}
+
+// checkMounts asks the engine to create a container with bind mounts, from an image that does
+// not exist. Docker validates the mounts first, so its error tells whether it sees their sources.
+func checkMounts(ctx context.Context, api *client.Client, binary, dataDir string) error {
+	// The engine's machine may have another directory with the same path, but not this file.
+	source := dataDir
+	if marker, err := os.CreateTemp(dataDir, ".engine-check-"); err == nil { // a full disk must not stop the node
+		source = marker.Name()
+		defer func() { _ = errors.Join(marker.Close(), os.Remove(source)) }()
+	}
+	host := &container.HostConfig{Mounts: []mount.Mount{
+		{Type: mount.TypeBind, Source: source, Target: superviseIn, ReadOnly: true},
+		{Type: mount.TypeBind, Source: binary, Target: binaryIn, ReadOnly: true},
+	}}
+	config := &container.Config{Image: "narwhal.invalid/engine-check", Cmd: []string{binaryIn}}
+	if _, err := api.ContainerCreate(ctx, config, host, nil, nil, ""); err != nil && isMountError(err) {
+		return fmt.Errorf("the Docker engine at %s cannot mount this node's files: %w; %s", api.DaemonHost(), err, mountAdvice)
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package executor_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types"
+	"github.com/docker/docker/api/types/system"
+
+	"github.com/codepr/narwhal/executor"
+)
+
+func TestCheckEngineFindsInvisibleMounts(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if warnings, err := executor.CheckEngine(t.Context(), "", supervisor, dir); warnings != 0 || err != nil {
+		t.Errorf("got %q, %v", warnings.Texts(), err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("left %v, %v", left, err)
+	}
+	missing := filepath.Join(dir, "narwhal")
+	if _, err := executor.CheckEngine(t.Context(), "", missing, dir); err == nil || !strings.Contains(err.Error(), missing) {
+		t.Errorf("with a binary that the engine does not see: got %v", err)
+	}
+}
+
+func TestCheckEngineWarnings(t *testing.T) {
+	t.Parallel()
+	const noLimits = executor.NoMemoryLimit | executor.NoCPULimit | executor.NoProcessLimit
+	for i, c := range []struct {
+		component string
+		change    func(*system.Info)
+		want      executor.EngineWarnings
+	}{
+		{"Engine", func(*system.Info) {}, 0},
+		{"Engine", func(i *system.Info) { i.MemoryLimit = false }, executor.NoMemoryLimit},
+		{"Engine", func(i *system.Info) { i.CPUCfsQuota = false }, executor.NoCPULimit},
+		{"Engine", func(i *system.Info) { i.PidsLimit = false }, executor.NoProcessLimit},
+		{"Engine", func(i *system.Info) { i.CgroupDriver = "none" }, noLimits},
+		{"Podman Engine", func(*system.Info) {}, executor.NoIsolationPodman},
+	} {
+		info := system.Info{MemoryLimit: true, CPUCfsQuota: true, CPUCfsPeriod: true, PidsLimit: true}
+		c.change(&info)
+		host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+			switch filepath.Base(r.URL.Path) {
+			case "_ping":
+			case "info":
+				respond(t, w, http.StatusOK, info)
+			case "version":
+				respond(t, w, http.StatusOK, types.Version{Components: []types.ComponentVersion{{Name: c.component}}})
+			default:
+				refuse(t, w, http.StatusNotFound, "no such image")
+			}
+		})
+		if got, err := executor.CheckEngine(t.Context(), host, supervisor, t.TempDir()); got != c.want || err != nil {
+			t.Errorf("case %d: got %q, %v; want %q", i, got.Texts(), err, c.want.Texts())
+		}
+	}
+}

@@ -1,0 +1,27 @@
+// Package peercred identifies the process at the other end of a Unix socket.
+package peercred
+
+import (
+	"errors"
+	"net"
+	"syscall"
+)
+
+// Of returns the process and user IDs of the peer. For a dialed connection, they are those of the
+// process that called listen.
+func Of(conn net.Conn) (*syscall.Ucred, error) {
+	unix, ok := conn.(*net.UnixConn)
+	if !ok {
+		return nil, errors.New("not a Unix socket")
+	}
+	raw, err := unix.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var peer *syscall.Ucred
+	var peerErr error
+	err = raw.Control(func(fd uintptr) {
+		peer, peerErr = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	})
+	return peer, errors.Join(err, peerErr)
+}

@@ -24,6 +24,9 @@ func (tx *txn) noteHead(b *Build, missed bool) {
 	switch {
 	case ok && missed:
 		next = *was
+	case ok && p.Unverified: // only a webhook changes a repository's remote
+		next = *was
+		next.PushedAt = tx.now
 	case ok:
 		next.Looked = was.Looked
 	case missed:

@@ -68,7 +68,7 @@ func (m *message) checkOrigin(state func() *fsm.State) error {
 	if state == nil {
 		state = fsm.New
 	}
-	if err := origin.Check(state(), m.Commit, m.KnownOnly); err != nil {
+	if err := origin.Check(state(), m.Commit, origin.Sender{Token: m.By, KnownOnly: m.KnownOnly}); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadCommit, err)
 	}
 	return nil

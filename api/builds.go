@@ -228,7 +228,8 @@ func (s *Server) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 		return nil
 	}
 	scoped := !callerOf(ctx).Whole()
-	err := origin.Check(s.deps.State.State(), c, scoped && !origin.Named(c))
+	from := origin.Sender{Token: callerOf(ctx).Name, KnownOnly: scoped && !origin.Named(c)}
+	err := origin.Check(s.deps.State.State(), c, from)
 	switch {
 	case err == nil:
 		return nil

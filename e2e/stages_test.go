@@ -160,7 +160,7 @@ func (p *parade) fetch(t *testing.T, name string) {
 			}
 		})
 	})
-	r := server.repository(t, "slow")
+	r := server.repository(t, p.repo.Name+"-slow") // each server needs its own name
 	b, err := p.client.CreateBuild(deadline(t, patience), api.NewBuild{
 		Repo: r.Name, CloneURL: server.url + "/" + r.Name + ".git", SHA: commit(t, r, p.file(name, "", "")), Ref: "refs/heads/main",
 	}, client.NewKey())

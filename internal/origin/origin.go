@@ -1,6 +1,6 @@
 // Package origin decides whether an API request may name a clone URL for a repository.
 //
-// Invariant: only a forge's signed webhook adds a location to a repository that the cluster
+// Invariant: only a forge's signed webhook adds a server to a repository that the cluster
 // already knows. A request can only name the location of a new repository.
 //
 // Start reading at Check.
@@ -19,22 +19,35 @@ import (
 // ErrMismatch is returned when a clone URL does not belong to the repository.
 var ErrMismatch = errors.New("clone_url does not belong to the repository")
 
+// Sender describes the credential of a request.
+type Sender struct {
+	// Token is the name of the API token. It is empty for a signed request.
+	Token string
+	// KnownOnly is true if the sender may not create a repository with this clone URL.
+	KnownOnly bool
+}
+
 // Check returns an error that wraps ErrMismatch if a request may not build c from c.CloneURL.
 //
 // The URL of a known repository must have the host and path of one of its webhooks, or of its
 // first build if it has had no webhook. A new repository can have any URL that webhooks have not
-// shown to be another repository's. If knownOnly is true, new repositories are rejected.
-func Check(s *fsm.State, c fsm.Commit, knownOnly bool) error {
+// shown to be another repository's.
+//
+// A repository that is only a local directory can be built from another one with the cluster's own
+// token. That token is stored on the nodes, so its holder already has access to their files.
+func Check(s *fsm.State, c fsm.Commit, from Sender) error {
 	requested := parse(c.CloneURL)
 	matches := func(known string) bool { return requested.matches(parse(known), c.Repo) }
 	known := knownURLs(s, c)
 	switch {
 	case slices.ContainsFunc(known, matches):
 		return nil
+	case from.Token == fsm.ByAdmin && len(known) == 1 && requested.scheme == "file" && parse(known[0]).scheme == "file":
+		return nil
 	case len(known) > 0:
 		return fmt.Errorf("%w: %s is at %s, not at %.200q; use that host and path",
 			ErrMismatch, c.Repo, strings.Join(known, " and "), c.CloneURL)
-	case knownOnly:
+	case from.KnownOnly:
 		return NotNamed(c)
 	}
 	for r := range s.Remotes() {

@@ -39,6 +39,10 @@ func (c *cursor) seek(n *yaml.Node) bool {
 	return c.line == n.Line && c.column == n.Column
 }
 
+func (c *cursor) atBang() bool {
+	return len(c.rest) > 0 && (c.rest[0] == '!' || c.rest[0] == '&') && bangPrefix.Match(c.rest)
+}
+
 // markBangs returns the nodes that follow a "!", in file order, and sets bangTag on the unquoted scalars among them.
 func markBangs(data []byte, root *yaml.Node) []*yaml.Node {
 	var found []*yaml.Node
@@ -46,7 +50,7 @@ func markBangs(data []byte, root *yaml.Node) []*yaml.Node {
 	var visit func(n *yaml.Node)
 	visit = func(n *yaml.Node) {
 		startsAtFirstChild := len(n.Content) > 0 && n.Content[0].Line == n.Line && n.Content[0].Column == n.Column
-		if !startsAtFirstChild && c.seek(n) && bangPrefix.Match(c.rest) {
+		if !startsAtFirstChild && c.seek(n) && c.atBang() {
 			found = append(found, n)
 			if n.Kind == yaml.ScalarNode && n.Style == 0 && n.Tag != nullTag && n.Tag != mergeTag {
 				n.Tag = bangTag
@@ -78,10 +82,11 @@ func (r *reader) restoreBang(n *yaml.Node, s string) string {
 func (r *reader) warnBangs(nodes []*yaml.Node) {
 	for _, n := range nodes {
 		if r.restored[n] {
-			r.warnf(n, `YAML reads an unquoted "!" as a tag; narwhal passes it to the shell, but other YAML tools drop it: `+
-				`put the command in quotes`)
+			r.warnf(n, `YAML reads an unquoted "!" as a tag; narwhal passes it to the shell, `+
+				`but other YAML tools drop it: put the command in quotes`)
 		} else {
-			r.warnf(n, `YAML reads this "!" as a tag and drops it; to negate or exclude, put it inside quotes, as in "!main"`)
+			r.warnf(n, `YAML reads this "!" as a tag and drops it; `+
+				`to negate or exclude, put it inside quotes, as in "!main"`)
 		}
 	}
 }

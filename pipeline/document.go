@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -128,10 +129,35 @@ func syntaxError(data []byte, err error) *Error {
 		return &Error{Line: bytes.Count(before, []byte("\n")) + 1, Column: utf8.RuneCount(before[start:]) + 1,
 			Message: fmt.Sprintf("*%s has no anchor &%s before it", anchor, anchor)}
 	}
+	if e := pasteError(data, line); e != nil {
+		return e
+	}
 	if hint := syntaxHints[message]; hint != "" {
 		message += ": " + hint
 	}
 	return &Error{Line: line, Column: firstColumn(data, line), Message: "not YAML: " + message}
+}
+
+// pasted matches a Markdown fence, or a no-break space where YAML needs a space.
+var pasted = regexp.MustCompile("^```|^[ ]*(?:-|[\\w-]+:)?\u00a0")
+
+// pasteError explains a syntax error that comes from copying a web page or a chat message. The parser reports it at
+// the given line or the one after the cause.
+func pasteError(data []byte, line int) *Error {
+	n := 0
+	for text := range bytes.Lines(data) {
+		if n++; n < line-1 || n > line {
+			continue
+		}
+		switch match := pasted.Find(text); {
+		case string(match) == "```":
+			return &Error{Line: n, Column: 1, Message: "not YAML: remove the Markdown code fence"}
+		case match != nil:
+			return &Error{Line: n, Column: utf8.RuneCount(match),
+				Message: "not YAML: this is a no-break space (U+00A0); replace it with a space"}
+		}
+	}
+	return nil
 }
 
 // parserMessages come with a line that yaml.v3 counts from 0; the others', which

@@ -67,7 +67,8 @@ func (r *reader) warnVariable(sc *scope, l *layer, v *variable) {
 	own.env = l
 	r.warnUnexpanded(&own, v, v.at, "env."+v.name)
 	if strings.HasPrefix(v.text, "~/") {
-		r.warnf(v.at, `env.%s: ~ is not expanded here; write an absolute path, or export the variable in a command`, v.name)
+		r.warnf(v.at, `env.%s: ~ is not expanded here; write an absolute path, or export the variable in a command`,
+			v.name)
 	}
 }
 

@@ -81,7 +81,8 @@ func (s *shape) schema() map[string]any {
 		to = anyOf(map[string]any{"type": "integer", "minimum": s.least, "maximum": s.most},
 			map[string]any{"type": "string", "pattern": `^[+-]?[0-9]+$|` + reference})
 	case isBool:
-		to = anyOf(map[string]any{"type": "boolean"}, map[string]any{"type": "string", "pattern": "^(true|True|TRUE|false|False|FALSE)$|" + reference})
+		to = anyOf(map[string]any{"type": "boolean"},
+			map[string]any{"type": "string", "pattern": "^(true|True|TRUE|false|False|FALSE)$|" + reference})
 	case isChoice:
 		to = anyOf(map[string]any{"enum": s.words}, map[string]any{"type": "string", "pattern": reference})
 	case isList:

@@ -210,3 +210,14 @@ func TestListAliasInCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestPastedTextNamesTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		"```yaml\nsteps: [{command: x}]\n```\n": "f:1:1: not YAML: remove the Markdown code fence",
+		"name:\u00a0a" + oneStep:                "f:1:6: not YAML: this is a no-break space",
+	} {
+		if _, err := Read("f", []byte(text), Options{}); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}

@@ -86,3 +86,20 @@ func TestGitCredentialsOfGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestGitCredentialsFromWindows(t *testing.T) {
+	const line = "https://u:token@h \r\n"
+	for _, text := range []string{"\ufeff" + line, "\xff\xfe" + strings.Join(strings.Split(line, ""), "\x00") + "\x00"} {
+		path := filepath.Join(t.TempDir(), "git")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := openGitCredentials(path, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if user, token, _ := c.find("https://h/acme/api.git"); user != "u" || token != "token" {
+			t.Errorf("%q: got %q and %q", text, user, token)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/textfile"
 )
 
 // remote is how a command reaches a node, and how it prints.
@@ -33,6 +34,8 @@ type remote struct {
 	err    terminal.Stream // everything else
 	form   *template.Template
 	live   *terminal.Live // of err, which changes while something is waited for
+
+	emptyTokenFile bool // explains a 401 response
 }
 
 // connectionFlags can be given by the environment, for every command. Others can't:
@@ -83,13 +86,14 @@ func (r *remote) open(cmd *cobra.Command) error {
 
 func (r *remote) findToken() (string, error) {
 	if r.token != "" {
-		return r.token, nil
+		return textfile.Token([]byte(r.token)), nil // NARWHAL_TOKEN=$(cat file) keeps a BOM and a CR
 	}
 	if r.tokenFile != "" {
 		token, err := flags.ReadSecret(r.tokenFile)
 		if err != nil {
 			return "", fmt.Errorf("--token-file: %w", err)
 		}
+		r.emptyTokenFile = token == ""
 		return token, nil
 	}
 	path := filepath.Join(r.dataDir, "api-token")
@@ -113,6 +117,9 @@ func (r *remote) explain(err error) error {
 	case errors.Is(err, client.ErrUnreachable):
 		return fmt.Errorf("%w\nis `narwhal node` running there? Give another node's address by --addr or NARWHAL_ADDR", err)
 	case errors.As(err, &p) && p.Status == http.StatusUnauthorized:
+		if r.emptyTokenFile {
+			return fmt.Errorf("--token-file %s is empty: %w", r.tokenFile, err)
+		}
 		return fmt.Errorf("%w; give it by --token-file or NARWHAL_TOKEN", err)
 	}
 	return err

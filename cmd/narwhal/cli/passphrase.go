@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/internal/textfile"
@@ -50,21 +52,26 @@ func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
 	return first.verbatim, err
 }
 
-// open decrypts a snapshot with either form of the passphrase.
-func (p phrase) open(f io.Reader) (snapshot.Header, io.ReadCloser, error) {
-	if p.trimmed == p.verbatim || p.trimmed == "" {
-		return snapshot.Open(f, p.verbatim)
+// open decrypts a snapshot with either form of the passphrase. It also tries composed and decomposed accents, which
+// look the same and depend on where the text was typed.
+func (p phrase) open(f io.Reader) (header snapshot.Header, state io.ReadCloser, err error) {
+	forms := []string{p.trimmed, p.verbatim, norm.NFC.String(p.trimmed), norm.NFD.String(p.trimmed)}
+	for i, form := range forms {
+		if form == "" || slices.Contains(forms[:i], form) {
+			continue
+		}
+		head := &recorder{}
+		header, state, err = snapshot.Open(io.TeeReader(f, head), form)
+		head.stopped = true
+		if !errors.Is(err, snapshot.ErrPassphrase) {
+			break
+		}
+		f = io.MultiReader(&head.data, f)
 	}
-	head := &recorder{}
-	header, state, err := snapshot.Open(io.TeeReader(f, head), p.trimmed)
-	head.stopped = true
-	if !errors.Is(err, snapshot.ErrPassphrase) {
-		return header, state, err
-	}
-	return snapshot.Open(io.MultiReader(&head.data, f), p.verbatim)
+	return header, state, err
 }
 
-// recorder stores the start of a snapshot for a second attempt, because a pipe cannot be rewound.
+// recorder stores the start of a snapshot for the next attempt, because a pipe cannot be rewound.
 type recorder struct {
 	data    bytes.Buffer
 	stopped bool

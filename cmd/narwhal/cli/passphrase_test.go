@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -36,24 +37,27 @@ func TestNewPassphraseIsTrimmed(t *testing.T) {
 	}
 }
 
-// Release 9c40280 encrypts with the byte order mark and the spaces.
-func TestSnapshotOpensWithVerbatimPassphrase(t *testing.T) {
-	const verbatim = "\ufeffcorrect horse "
-	var file bytes.Buffer
-	if err := snapshot.Write(&file, verbatim, snapshot.Header{ClusterID: "c"}, strings.NewReader("state")); err != nil {
-		t.Fatal(err)
-	}
-	p, err := (&passphrase{}).read(withStdin(verbatim+"\r\n", io.Discard), "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, state, err := p.open(&file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = state.Close() }()
-	if got, err := io.ReadAll(state); err != nil || string(got) != "state" {
-		t.Errorf("got %q, %v", got, err)
+func TestSnapshotOpensWithOtherFormsOfPassphrase(t *testing.T) {
+	for saved, given := range map[string]string{
+		"\ufeffcorrect horse ": "\ufeffcorrect horse \r\n", // release 9c40280 encrypts with the BOM and the space
+		"correct h\u00f6rse":   "correct ho\u0308rse\n",
+	} {
+		var file bytes.Buffer
+		if err := snapshot.Write(&file, saved, snapshot.Header{ClusterID: "c"}, strings.NewReader("state")); err != nil {
+			t.Fatal(err)
+		}
+		p, err := (&passphrase{}).read(withStdin(given, io.Discard), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, state, err := p.open(&file)
+		if err != nil {
+			t.Fatalf("%q: %v", given, err)
+		}
+		got, err := io.ReadAll(state)
+		if err := errors.Join(err, state.Close()); err != nil || string(got) != "state" {
+			t.Errorf("%q: got %q, %v", given, got, err)
+		}
 	}
 }
 

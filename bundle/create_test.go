@@ -284,6 +284,14 @@ func TestCreateFromAPathWithColons(t *testing.T) {
 func TestCreateRefusals(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)
+	write(t, dir, "a", "2")
+	git(t, dir, "commit", "--quiet", "--all", "--message", "second")
+	git(t, dir, "config", "uploadpack.allowFilter", "true")
+	partial := filepath.Join(t.TempDir(), "partial")
+	git(t, ".", "clone", "--quiet", "--filter=blob:none", "file://"+dir, partial)
+	if _, err := bundle.Create(t.Context(), partial, "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "partial clone") {
+		t.Errorf("a partial clone: %v", err)
+	}
 	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "no git checkout") {
 		t.Errorf("no checkout: %v", err)
 	}

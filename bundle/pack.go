@@ -50,7 +50,16 @@ func (c *creation) pack(ctx context.Context, sha, file string) error {
 		}
 	}
 	_, err = bare.git(ctx, nil, "--git-dir="+own, "bundle", "create", "--quiet", file, "--glob=refs/*")
+	if err != nil && c.isPartial(ctx) {
+		return fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
+	}
 	return err
+}
+
+// isPartial reports whether the checkout was cloned with --filter.
+func (c *creation) isPartial(ctx context.Context) bool {
+	_, err := c.git(ctx, nil, "config", "--get-regexp", `^remote\..*\.promisor$`, "true")
+	return err == nil
 }
 
 // add adds a commit of c with its tags and submodules. Its refs get the prefix.

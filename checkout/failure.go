@@ -114,7 +114,7 @@ func markPermanent(err error) error {
 	}
 	if f, ok := errors.AsType[*failure](err); ok {
 		if fix := f.fix(); fix != "" {
-			return permanentError{fmt.Errorf("%w; %s", err, fix)}
+			return permanentError{fmt.Errorf("%w (%s)", err, fix)}
 		}
 		return err
 	}

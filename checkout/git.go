@@ -189,7 +189,8 @@ func firstLines(said string, err error) string {
 	if said == "" {
 		return err.Error()
 	}
-	lines := strings.Split(said, "\n")
+	said, _, _ = strings.Cut(said, "\n\nPlease make sure you have") // markPermanent gives more specific advice
+	lines := strings.FieldsFunc(said, func(r rune) bool { return r == '\n' })
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return -1

@@ -2,11 +2,13 @@ package checkout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -50,6 +52,19 @@ func BenchmarkEnsureWarm(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if err := s.Ensure(context.Background(), c); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// BenchmarkRefresh is the cost for each build and node of a commit that the mirror already has.
+func BenchmarkRefresh(b *testing.B) {
+	o := newOrigin(b)
+	c := o.at(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
+	s := open(b)
+	ensure(b, s, c)
+	for build := fsm.BuildID(1); b.Loop(); build++ {
+		if err := errors.Join(s.EnsureFor(b.Context(), c, build), s.Refresh(b.Context(), c, build)); err != nil {
 			b.Fatal(err)
 		}
 	}

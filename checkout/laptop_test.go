@@ -53,7 +53,7 @@ func TestEachPushHasItsOwnTags(t *testing.T) {
 	}
 
 	first.Bundle = strings.Repeat("ab", 32)
-	if _, warning := job(t, s, first, 1, noClone); warning == "" {
+	if _, warning := job(t, s, first, 1, noClone); warning == nil {
 		t.Error("the bundle is gone, but there is no warning about the tags")
 	}
 }

@@ -2,7 +2,7 @@ package checkout
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"sync"
 	"time"
 
@@ -48,28 +48,30 @@ func (f *freshness) covers(build fsm.BuildID) (bool, error) {
 	return build <= f.covered && time.Since(f.fetchedAt) < maxRefsAge, f.err
 }
 
-// EnsureCurrent is Ensure for a job of a build. It also updates the mirror's branches and tags,
-// with one fetch for each build. If the mirror has the commit and only the update fails, the
-// result is a warning for the job's log and not an error.
-func (s *Mirrors) EnsureCurrent(ctx context.Context, c fsm.Commit, build fsm.BuildID) (warning string, err error) {
+// EnsureFor is Ensure for a job of a build. If it fetches, Refresh does not fetch again for that
+// build.
+func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
 	m, err := s.of(c)
 	if err != nil {
-		return "", markPermanent(err)
+		return markPermanent(err)
 	}
 	m.fresh.request(build)
-	if err := m.obtain(ctx, c); err != nil {
-		return "", markPermanent(err)
+	return markPermanent(m.obtain(ctx, c))
+}
+
+// Refresh updates the branches and tags of the mirror that EnsureFor has filled, with one fetch
+// for each build. After an error the commit can still be checked out.
+func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
+	m, err := s.of(c)
+	switch {
+	case err != nil:
+		return err
+	case c.Bundle == "":
+		return markPermanent(m.refresh(ctx, build))
+	case m.imports.get(c.Bundle) == nil:
+		return errors.New("the pushed bundle, which has the tags, is not available; push again")
 	}
-	if c.Bundle != "" {
-		if m.imports.get(c.Bundle) == nil {
-			return "the pushed bundle is not available, so the checkout has no tags; push again", nil
-		}
-		return "", nil
-	}
-	if err := m.refresh(ctx, build); err != nil && ctx.Err() == nil {
-		return fmt.Sprintf("branches and tags may be out of date: %v", markPermanent(err)), nil
-	}
-	return "", ctx.Err()
+	return nil
 }
 
 // refresh fetches branches and tags unless they are current for the build.

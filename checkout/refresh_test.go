@@ -11,13 +11,12 @@ import (
 )
 
 // job checks the commit out as a job of the build does.
-func job(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID, clone pipeline.Clone) (dir, warning string) {
+func job(t *testing.T, s *Mirrors, c fsm.Commit, build fsm.BuildID, clone pipeline.Clone) (dir string, warning error) {
 	t.Helper()
-	warning, err := s.EnsureCurrent(t.Context(), c, build)
-	if err != nil {
+	if err := s.EnsureFor(t.Context(), c, build); err != nil {
 		t.Fatal(err)
 	}
-	dir = t.TempDir()
+	dir, warning = t.TempDir(), s.Refresh(t.Context(), c, build)
 	if err := s.Checkout(t.Context(), c, clone, dir); err != nil {
 		t.Fatal(err)
 	}
@@ -46,8 +45,8 @@ func TestEachBuildFetchesTagsOnce(t *testing.T) {
 	check := func(build fsm.BuildID, wantTags string, wantFetches int64, wantWarning bool) {
 		t.Helper()
 		dir, warning := job(t, s, c, build, noClone)
-		if tags := in(t, dir, "tag"); tags != wantTags || fetches.Load() != wantFetches || (warning != "") != wantWarning {
-			t.Errorf("build %d: tags %q after %d fetches, warning %q; want %q after %d",
+		if tags := in(t, dir, "tag"); tags != wantTags || fetches.Load() != wantFetches || (warning != nil) != wantWarning {
+			t.Errorf("build %d: tags %q after %d fetches, warning %v; want %q after %d",
 				build, tags, fetches.Load(), warning, wantTags, wantFetches)
 		}
 	}

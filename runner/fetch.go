@@ -6,21 +6,30 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// refresher is a Checkout that can also update the mirror's branches and tags for a build.
-type refresher interface {
-	// EnsureCurrent returns a warning if it has the commit but could not update the refs.
-	EnsureCurrent(ctx context.Context, c fsm.Commit, build fsm.BuildID) (warning string, err error)
+// Refresher is a Checkout that can also update the mirror's branches and tags for a build.
+type Refresher interface {
+	// EnsureFor is Ensure. A fetch that it makes also serves Refresh.
+	EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
+	// Refresh fetches at most once for each build.
+	Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
 }
 
-// fetch brings the attempt's commit, and the remote's current refs, into the mirror.
+// fetch brings the attempt's commit into the mirror, and the remote's current refs if the attempt
+// reads them.
 func (r *Runner) fetch(a *attempt, words *words) error {
-	mirrors, ok := r.cfg.Checkout.(refresher)
+	c, build := a.work.Commit, a.ref.Job.Build
+	mirrors, ok := r.cfg.Checkout.(Refresher)
 	if !ok {
-		return r.cfg.Checkout.Ensure(a.prep, a.work.Commit)
+		return r.cfg.Checkout.Ensure(a.prep, c)
 	}
-	warning, err := mirrors.EnsureCurrent(a.prep, a.work.Commit, a.ref.Job.Build)
-	if warning != "" {
-		words.say("warning: %s", warning)
+	if err := mirrors.EnsureFor(a.prep, c, build); err != nil {
+		return err
 	}
-	return err
+	if a.work.Kind == fsm.KindPlan && c.Event != fsm.EventPullRequest { // a plan reads only the base branch
+		return nil
+	}
+	if err := mirrors.Refresh(a.prep, c, build); err != nil && a.prep.Err() == nil {
+		words.say("warning: branches and tags may be out of date: %v", err)
+	}
+	return a.prep.Err()
 }

@@ -18,17 +18,48 @@ func (accessDenied) Permanent() bool { return true }
 // refreshingFiles fails the fetch of each build with that build's error.
 type refreshingFiles struct {
 	*files
-	errs map[fsm.BuildID]error
+	errs      map[fsm.BuildID]error
+	refreshed chan fsm.BuildID
 }
 
-func (f refreshingFiles) EnsureCurrent(_ context.Context, _ fsm.Commit, build fsm.BuildID) (string, error) {
-	return "", f.errs[build]
+func (f refreshingFiles) EnsureFor(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+	return f.errs[build]
+}
+
+func (f refreshingFiles) Refresh(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+	f.refreshed <- build
+	return errors.New("the server is down")
+}
+
+func TestOnlyThePlanOfAPullRequestRefreshesRefs(t *testing.T) {
+	n := newNode(t)
+	n.files.content = map[string]string{"narwhal.yml": "steps: [{command: make}]"}
+	refreshed := make(chan fsm.BuildID, 2)
+	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{files: n.files, refreshed: refreshed} }
+	n.start()
+	pull := commit()
+	pull.Event = fsm.EventPullRequest
+	all := []link.Assignment{
+		{Ref: ref(1, 0, 3), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}},
+		{Ref: ref(2, 0, 4), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: pull}},
+	}
+	n.leader.want(all...)
+	for _, a := range all {
+		if o := n.leader.awaitOutcome(t, a.Ref); o.Status != fsm.Passed {
+			t.Errorf("attempt %s: outcome is %+v", a.Ref, o)
+		}
+	}
+	if len(refreshed) != 1 || <-refreshed != 2 {
+		t.Error("want one refresh, for build 2")
+	}
+	n.settled()
+	n.end()
 }
 
 func TestFetchErrorsAreMarkedPermanent(t *testing.T) {
 	n := newNode(t)
 	errs := map[fsm.BuildID]error{1: fmt.Errorf("fetch: %w", accessDenied{}), 2: errors.New("connection reset")}
-	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{n.files, errs} }
+	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{files: n.files, errs: errs} }
 	n.start()
 	plan := link.Assignment{Ref: ref(1, 0, 3), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}}
 	all := []link.Assignment{plan, job(ref(1, 1, 4)), job(ref(2, 1, 5))}

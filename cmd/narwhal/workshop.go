@@ -25,6 +25,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
+var _ runner.Refresher = (*checkout.Mirrors)(nil)
+
 // workshop is where jobs are run: the runner and what it works with.
 type workshop struct {
 	*runner.Runner

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -184,13 +183,7 @@ func enter(spec *supervise.Task, dirs []string) {
 	for _, dir := range dirs {
 		fmt.Fprintf(&script, "echo $$ > '%s/cgroup.procs'; ", dir)
 	}
-	for i := range spec.Steps {
-		step := &spec.Steps[i]
-		if len(step.Command) > 0 {
-			step.Command = slices.Clone(step.Command)
-			step.Command[0] = script.String() + step.Command[0]
-		}
-	}
+	spec.Prelude = script.String()
 }
 
 // Adopt finds nothing: an attempt ends with the narwhal that runs it. Its processes

@@ -83,3 +83,12 @@ func TestPausedLineIsVisibleAndWhole(t *testing.T) {
 		}
 	})
 }
+
+func TestPreludeIsNotEchoed(t *testing.T) {
+	j := newJob(t, "echo $A")
+	j.task.Prelude = "A=a; "
+	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
+	if got, want := j.logLines(), []string{"step s0 (1 of 1)", "$ echo $A", "a"}; !slices.Equal(got, want) {
+		t.Errorf("log %q, want %q", got, want)
+	}
+}

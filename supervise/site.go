@@ -79,7 +79,9 @@ func (s *site) runScript(ctx context.Context, i int, shell []string, sc *script.
 	}
 	started(sc.Commands[0])
 	out.scanner = sc.Scanner(out.sink.Write, started)
-	end := s.command(ctx, i, append(shell, sc.Args(shell[0])...), env, out)
+	args := sc.Args(shell[0])
+	args[0] = s.task.Prelude + args[0]
+	end := s.command(ctx, i, append(shell, args...), env, out)
 	out.scanner, end.command = nil, current
 	return end
 }

@@ -42,6 +42,9 @@ type Task struct {
 	// Shell is looked up in the PATH of Env; "sh" where it is empty. It is of steps
 	// that name none of their own.
 	Shell string `json:"shell,omitempty"`
+	// Prelude is shell code that each step's shell runs before the step's commands. It is not shown in the log.
+	// It must end in "; " or a line feed.
+	Prelude string `json:"prelude,omitempty"`
 	// Where names where the steps run in messages, such as "image alpine".
 	Where string `json:"where,omitempty"`
 	// Install lets dependencies be installed; otherwise they must be in PATH.

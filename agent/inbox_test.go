@@ -224,3 +224,15 @@ func TestDeskTrustsNoNode(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The ref may have moved since the delivery, so its commit must not be taken for the head.
+func TestForcedReplayWithoutABuildIsUnverified(t *testing.T) {
+	log := newFakeLog()
+	receipt, err := atDesk(log).Again(t.Context(), someCommit(1), "forced")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b, _ := log.now().Build(receipt.Build); !b.Commit.Unverified {
+		t.Errorf("the commit is trusted as the head: %+v", b.Commit)
+	}
+}

@@ -112,6 +112,9 @@ func (d *Desk) take(ctx context.Context, call *deskCall) (Receipt, error) {
 	if call.Again == "" {
 		return log.propose(ctx, call.command().AddBuild)
 	}
-	made, _ := d.Made(call.Commit.Key()) // none: then it is no retry of any
+	made, built := d.Made(call.Commit.Key())
+	if !built { // it is no retry, and the ref may have moved since the delivery
+		call.Commit.Unverified = true
+	}
 	return log.propose(ctx, &fsm.AddBuild{Key: "replay:" + call.Again, Commit: call.Commit, RetryOf: made})
 }

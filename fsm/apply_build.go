@@ -111,6 +111,10 @@ func (tx *txn) enterGroups(id BuildID) {
 			continue
 		}
 		done = done || c.PerBuild && contends(j, tx.version)
+		if newer, ok := tx.newerHasRun(tx.buildOf(j), c.Group); ok {
+			tx.replace(j.ID, newer)
+			continue
+		}
 		tx.contend(tx.buildOf(j), j)
 	}
 }
@@ -193,6 +197,12 @@ func (tx *txn) prune() {
 		}
 		if id, _ := tx.keys.Get([]byte(b.Key)); id == b.ID {
 			tx.keys.Delete([]byte(b.Key))
+			tx.eachLive(func(older *Build) bool { // one that shares the key may still wait for an approval
+				if older.ID < b.ID && older.Key == b.Key {
+					tx.keys.Insert([]byte(b.Key), older.ID)
+				}
+				return older.ID < b.ID
+			})
 		}
 		if isPush(b.Key, &b.Commit) {
 			tx.pushes.Delete(pushKey(b))

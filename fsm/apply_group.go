@@ -26,6 +26,28 @@ func (tx *txn) contend(b *Build, j *Job) {
 	}
 }
 
+// newerHasRun returns a newer push to b's ref that has already finished a job in the group with
+// cancel_in_progress. That job would have canceled b's, had b been planned in time.
+func (tx *txn) newerHasRun(b *Build, group string) (BuildID, bool) {
+	if tx.version < sinceOrder || !isPush(b.Key, &b.Commit) {
+		return 0, false
+	}
+	for _, newer := range tx.pushesOf(&b.Commit) {
+		if newer.ID <= b.ID {
+			break
+		}
+		for seq := range newer.Jobs {
+			j, _ := tx.jobs.Get(JobID{Build: newer.ID, Seq: seq}.key())
+			c, grouped := j.Group()
+			ran := j.Status.Terminal() && len(j.Attempts) > 0
+			if grouped && ran && c.Group == group && c.CancelInProgress && mayReplace(newer, b, tx.version) {
+				return newer.ID, true
+			}
+		}
+	}
+	return 0, false
+}
+
 // contends reports whether a job asks for its group's place: one that a person must approve does
 // so only then, and one with a group of its own not before all that it needs has ended. It may
 // never run, and what it would end does.

@@ -28,7 +28,8 @@ func (tx *txn) duplicateOf(c *AddBuild) *Build {
 	head := history.head()
 	history = slices.DeleteFunc(history, func(b *Build) bool {
 		// A request that only claimed the ref must not keep the real push from being built.
-		return !sameTarget(&b.Commit, p) || b.RefState == RefOff && !p.Unverified
+		claim := b.Commit.Unverified && b.RefState != RefCurrent && (!c.Missed || !b.awaitsCheck())
+		return !sameTarget(&b.Commit, p) || claim && !p.Unverified
 	})
 	for _, b := range history {
 		if p.Delivery != "" && b.Commit.Delivery == p.Delivery {
@@ -55,7 +56,7 @@ func (tx *txn) repeats(c *AddBuild, b, head *Build) bool {
 	case p.Reopened && p.Delivery != "":
 		return false
 	case b == head && b.Missed:
-		return true
+		return p.Tag() != "" || !b.Status.Terminal() || !tx.recreates(p)
 	case p.previous() == "" && p.Event == EventPullRequest && p.Delivery != "":
 		return b == head // the ref may have returned to this commit or base
 	case p.previous() == "" || b == head && old.previous() == "":
@@ -137,11 +138,12 @@ func (h pushHistory) unreliable() bool {
 // retryState returns the RefState of a retry. It runs even if its commit is no longer the head.
 func (tx *txn) retryState(c *AddBuild) RefState {
 	old, known := tx.builds.Get(c.RetryOf.key())
-	switch head := tx.pushesOf(&c.Commit).head(); {
-	case c.Commit.Unverified && (!c.Failed || !known):
+	unchecked := known && old.RefState == RefUnchecked
+	switch head := tx.pushesOf(&c.Commit).newest(); {
+	case unchecked, c.Commit.Unverified && (!c.Failed || !known):
 		return RefUnchecked
-	case c.Commit.Unverified && (old.RefState == RefOff || old.RefState == RefUnchecked):
-		return old.RefState
+	case known && old.RefState == RefOff:
+		return RefOff
 	case c.Commit.Bundle != "":
 		return RefCurrent
 	case head != nil && head.Commit.SHA != c.Commit.SHA, head == nil && known && old.RefState != RefCurrent:

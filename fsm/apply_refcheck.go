@@ -13,6 +13,9 @@ func (tx *txn) applyRefCheck(b *Build, check *RefCheck) {
 	}
 	state := tx.checkedState(b, check)
 	if !isPush(b.Key, &b.Commit) {
+		if state == RefSuperseded { // a retry runs even if its commit is not the head
+			state = RefBehind
+		}
 		tx.setRefState(b, state)
 		return
 	}
@@ -43,7 +46,7 @@ func (tx *txn) checkedState(b *Build, check *RefCheck) RefState {
 		return RefOff
 	case check == nil || check.Head == c.SHA:
 		return RefCurrent
-	case !c.Unverified && check.Head == "" && c.Event == EventPullRequest: // the forge publishes no ref for it
+	case !c.Unverified && c.Event == EventPullRequest && tx.pullRefLags(c, check.Head):
 		return RefCurrent
 	case !c.Unverified:
 		return RefSuperseded
@@ -57,6 +60,14 @@ func (tx *txn) checkedState(b *Build, check *RefCheck) RefState {
 		return RefSuperseded
 	}
 	return RefBehind
+}
+
+// pullRefLags reports whether a pull request's ref, which points to head, has yet to show the push c.
+// A forge may update that ref after it has sent the webhook, or may not publish it at all.
+func (tx *txn) pullRefLags(c *Commit, head string) bool {
+	return head == "" || head == c.Previous && !slices.ContainsFunc(tx.pushesOf(c), func(b *Build) bool {
+		return b.Commit.Previous == c.SHA // the ref has moved on from c
+	})
 }
 
 // awaitsCheck reports whether a build's plan job has yet to report the remote's answer.
@@ -91,7 +102,10 @@ func (h pushHistory) hasVerdictFor(b *Build) bool {
 	if current == nil || !sameTarget(c, &current.Commit) || c.Reopened {
 		return false
 	}
-	return b.Missed || current.Missed || !c.createsRef() && slices.ContainsFunc(h, func(other *Build) bool {
+	if b.Missed || c.Unverified || current.Commit.Unverified { // another report of the same push
+		return true
+	}
+	return current.Missed && (!c.createsRef() || !current.Status.Terminal()) || !c.createsRef() && slices.ContainsFunc(h, func(other *Build) bool {
 		return other.RefState == RefCurrent && sameTarget(c, &other.Commit) && other.Commit.previous() == c.previous()
 	})
 }

@@ -116,6 +116,16 @@ func (h pushHistory) current() *Build {
 	return nil
 }
 
+// newest is like head, but ignores requests that are not verified and pushes whose check has failed.
+func (h pushHistory) newest() *Build {
+	for _, b := range h {
+		if b.RefState == RefCurrent || b.awaitsCheck() && !b.Commit.Unverified {
+			return b
+		}
+	}
+	return nil
+}
+
 // PreviousPush returns the build of the head that b's ref had before b, as far as the state knows.
 func (s *State) PreviousPush(b *Build) (*Build, bool) {
 	previous := pushesOf(s.pushes.Root(), s.builds.Get, &b.Commit, b.ID-1).current()

@@ -47,3 +47,22 @@ func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
 		}
 	}
 }
+
+// A restored node indexes the keys of all builds, so pruning must do the same.
+func TestPruningKeepsTheKeyOfAnOlderLiveBuild(t *testing.T) {
+	w := &world{t: t, state: NewKeeping(1)}
+	w.block(`raise
+push acme/api aaaa pr=1 base=main id=1
+push acme/api aaaa pr=1 base=main id=2 reopened=1
+cancel 2
+push acme/web bbbb
+cancel 3
+push acme/web cccc`)
+	if _, kept := w.state.Build(2); kept {
+		t.Fatal("build 2 was not pruned")
+	}
+	first, _ := w.state.Build(1)
+	if b, _ := w.state.BuildByKey(first.Key); b != first {
+		t.Errorf("the key leads to %+v, want build 1", b)
+	}
+}

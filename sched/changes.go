@@ -18,11 +18,7 @@ func countedFrom(s *fsm.State, build *fsm.Build) string {
 	if c.Event != fsm.EventPush {
 		return c.Before
 	}
-	if build.OutOfOrder && c.Before != "" { // the pushes in the gap were not built, and will not be
-		if previous, ok := s.PreviousPush(build); ok && previous.Commit.SHA != c.SHA {
-			c.Before = previous.Commit.SHA
-		}
-	}
+	c.Before = beforeGap(s, build)
 	for range maxUntested {
 		last := c
 		last.SHA = c.Before
@@ -30,9 +26,20 @@ func countedFrom(s *fsm.State, build *fsm.Build) string {
 		if !ok || !cutShort(s, b) {
 			return c.Before
 		}
-		c.Before = b.Commit.Before
+		c.Before = beforeGap(s, b)
 	}
 	return ""
+}
+
+// beforeGap returns the SHA before b's push. If b arrived after a gap, it returns the SHA before the
+// gap, because the pushes in the gap are not built.
+func beforeGap(s *fsm.State, b *fsm.Build) string {
+	if b.OutOfOrder && b.Commit.Before != "" {
+		if previous, ok := s.PreviousPush(b); ok && previous.Commit.SHA != b.Commit.SHA {
+			return previous.Commit.SHA
+		}
+	}
+	return b.Commit.Before
 }
 
 // cutShort reports whether a build was stopped before all of its jobs had their say, or gives

@@ -105,4 +105,7 @@ func TestChangesAreCountedAcrossAGap(t *testing.T) {
 	if w.Commit.Before != "b" || !w.CheckRef {
 		t.Errorf("changes are counted from %q and CheckRef is %v, want b and true", w.Commit.Before, w.CheckRef)
 	}
+	if w := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: p.push("d", "e")}}); w.Commit.Before != "b" {
+		t.Errorf("the next push counts its changes from %q, want b", w.Commit.Before)
+	}
 }

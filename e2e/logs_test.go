@@ -37,6 +37,7 @@ steps:
 	runs := running(t, c, made.ID, "build")
 	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.ID != runs.Node })]
 	var text []string
+	var partial string
 	var end *api.LogStatus
 	err := nodeClient(t, other).FollowLog(deadline(t, patience), runs.ID, 0, func(e client.LogEvent) error {
 		switch {
@@ -44,8 +45,10 @@ steps:
 			return e.Problem
 		case e.End != nil:
 			end = e.End
+		case e.Line != nil && e.Line.Partial:
+			partial += e.Line.Text
 		case e.Line != nil:
-			text = append(text, e.Line.Text)
+			text, partial = append(text, partial+e.Line.Text), ""
 			if e.Line.Text == "before the sign" {
 				return os.WriteFile(sign, nil, 0o600)
 			}

@@ -96,7 +96,11 @@ func (o *output) copy(quiet <-chan struct{}) {
 		}
 		switch pending := o.sink.Pending(); {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			o.sink.FlushPartial()
+			select {
+			case <-quiet: // an interrupt, not a pause
+			default:
+				o.sink.FlushPartial()
+			}
 			timed = false
 			_ = o.read.SetReadDeadline(time.Time{})
 		case err != nil:

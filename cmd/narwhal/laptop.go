@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"time"
 
@@ -49,6 +50,13 @@ type laptop struct {
 func nameOf(path string) string {
 	sum := sha256.Sum256([]byte(path))
 	return filepath.Base(path) + "-" + hex.EncodeToString(sum[:4])
+}
+
+var notInContainerNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]`)
+
+// runNodeID is the node ID of a run in the data directory dir. It is part of container names.
+func runNodeID(dir string) string {
+	return "run-" + notInContainerNames.ReplaceAllString(nameOf(dir), "_")
 }
 
 // openLaptop makes a commit of what lies in the checkout, and the parts that build
@@ -147,7 +155,7 @@ func (l *laptop) lockDir() error {
 
 // assemble makes the parts as a node does, but for the cluster.
 func (l *laptop) assemble() error {
-	id := cluster.Identity{ClusterID: "laptop", NodeID: "run-" + nameOf(l.dir), Incarnation: uint64(time.Now().UnixNano())}
+	id := cluster.Identity{ClusterID: "laptop", NodeID: runNodeID(l.dir), Incarnation: uint64(time.Now().UnixNano())}
 	cfg := nodeConfig{
 		dataDir: l.dir, name: "here", executor: l.o.executor, defaultImage: l.o.image, pull: l.o.pull, signIn: "docker login", grace: 10 * time.Second,
 		logBytes: 1 << 30, suspect: link.DefaultSuspect, lost: link.DefaultLost, protocols: []string{"https", "ssh"},

@@ -5,16 +5,49 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
 )
 
-// RefHead asks the remote for the commit that c.Ref points to. It returns "" if there is no such ref.
-func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit) (string, error) {
-	if err := checkRef(c.Ref); err != nil {
+// RefHead returns the commit that c.Ref pointed to on the remote at some time after the build was
+// created, or "" if there was no such ref. The caller has called EnsureFor. A branch or tag is read
+// from the fetch that the build's jobs need anyway.
+func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error) {
+	m, err := s.of(c)
+	if err != nil {
 		return "", err
 	}
+	if (c.Branch() != "" || c.Tag() != "") && sound(m.dir) && m.refresh(ctx, build) == nil {
+		return m.fetchedHead(ctx, c)
+	}
+	return s.listHead(ctx, c)
+}
+
+// fetchedHead returns the commit that c's branch or tag points to in the mirror, or "".
+func (m *mirror) fetchedHead(ctx context.Context, c fsm.Commit) (string, error) {
+	refs, err := m.clonedRefs(ctx)
+	if err != nil {
+		return "", err
+	}
+	name := c.Ref
+	if c.Branch() != "" {
+		name = "refs/remotes/origin/" + c.Branch()
+	}
+	at := slices.IndexFunc(refs, func(r ref) bool { return r.name == name })
+	if at < 0 {
+		return "", nil
+	}
+	commit, err := m.info(ctx, refs[at].oid+"^{commit}")
+	if err != nil {
+		return "", fmt.Errorf("resolve %s: %w", c.Ref, err)
+	}
+	return commit.oid, nil
+}
+
+// listHead is RefHead without a fetch.
+func (s *Mirrors) listHead(ctx context.Context, c fsm.Commit) (string, error) {
 	r, err := parseRemote(c.CloneURL, s.cfg.Protocols)
 	if err != nil {
 		return "", err

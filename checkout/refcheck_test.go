@@ -11,17 +11,29 @@ func TestRefHead(t *testing.T) {
 	second := o.commit("refs/heads/x/refs/heads/main", files{"a": "2"}, first) // git's pattern matches it too
 	o.git("-c", "user.name=A", "-c", "user.email=a@b", "tag", "-a", "-m", "m", "v1", second)
 	o.git("update-ref", "refs/pull/1/head", second)
-	s := open(t)
+	s, withoutMirror := open(t), open(t)
+	if err := s.EnsureFor(t.Context(), o.at(first, "refs/heads/main"), 1); err != nil {
+		t.Fatal(err)
+	}
 	for ref, want := range map[string]string{
 		"refs/heads/main": first, "refs/tags/v1": second, "refs/pull/1/head": second, "refs/heads/deleted": "",
 	} {
-		if got, err := s.RefHead(t.Context(), o.at(first, ref)); err != nil || got != want {
-			t.Errorf("%s: got %q, %v; want %q", ref, got, err, want)
+		for _, mirrors := range []*Mirrors{s, withoutMirror} {
+			if got, err := mirrors.RefHead(t.Context(), o.at(first, ref), 1); err != nil || got != want {
+				t.Errorf("%s: got %q, %v; want %q", ref, got, err, want)
+			}
 		}
+	}
+	o.git("update-ref", "refs/heads/main", second)
+	if err := s.EnsureFor(t.Context(), o.at(first, "refs/heads/main"), 2); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := s.RefHead(t.Context(), o.at(first, "refs/heads/main"), 2); err != nil || got != second {
+		t.Errorf("a later build sees %q, %v; want %q", got, err, second)
 	}
 	missing := o.at(first, "refs/heads/main")
 	missing.CloneURL += "-missing"
-	if _, err := s.RefHead(t.Context(), missing); !errors.Is(err, ErrNotFound) {
+	if _, err := s.RefHead(t.Context(), missing, 3); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a repository that does not exist: got %v, want ErrNotFound", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // is verified and no push is skipped.
 type history interface {
 	// RefHead returns the commit that c.Ref points to on the remote, or "" if there is no such ref.
-	RefHead(ctx context.Context, c fsm.Commit) (string, error)
+	RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error)
 	// IsAncestor reports whether c is head or one of its ancestors.
 	IsAncestor(ctx context.Context, c fsm.Commit, head string) (bool, error)
 	// Message returns the commit's full message.
@@ -27,7 +27,7 @@ func (r *Runner) checkRef(a *attempt, words *words, fetched bool) (*fsm.RefCheck
 	if !ok || !a.work.CheckRef || c.Unverified && !fetched {
 		return nil, nil //nolint:nilnil // there is nothing to check
 	}
-	head, err := git.RefHead(a.prep, c)
+	head, err := git.RefHead(a.prep, c, a.ref.Job.Build)
 	check := &fsm.RefCheck{Head: head}
 	if err == nil && c.Unverified && head != "" {
 		check.Contains, err = git.IsAncestor(a.prep, c, head)

@@ -22,7 +22,9 @@ type fakeRemote struct {
 	message  string
 }
 
-func (f *fakeRemote) RefHead(context.Context, fsm.Commit) (string, error) { return f.head, f.err }
+func (f *fakeRemote) RefHead(context.Context, fsm.Commit, fsm.BuildID) (string, error) {
+	return f.head, f.err
+}
 
 func (f *fakeRemote) IsAncestor(context.Context, fsm.Commit, string) (bool, error) {
 	return f.contains, nil

@@ -40,10 +40,21 @@ func TestSnapshotOfVersion5IsRead(t *testing.T) {
 	goOn(t, "v5", "notices\nassign 2.1 n1\nraise\nassign 2.1 n1\nnotices\nslots all")
 }
 
+// Snapshot version 7 is state version 6. It has ref states, lint warnings and a push that awaits its check.
+func TestSnapshotOfVersion7IsRead(t *testing.T) {
+	goOn(t, "v7", `notices
+push acme/api aaaa from=0000 id=1 forge=gitlab url=https://gitlab.com/acme/api
+assign 4.0 n1
+finish 4.0 passed jobs=a head=dddd
+push acme/web bbbb from=aaaa id=6
+heads
+notices`)
+}
+
 // A snapshot of before is written as it was until the state's version is raised: a node of
 // before may be given it.
 func TestSnapshotIsWrittenAsBefore(t *testing.T) {
-	for _, version := range []string{"v3", "v4", "v5"} {
+	for _, version := range []string{"v3", "v4", "v5", "v7"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
 			t.Fatal(err)

@@ -41,7 +41,9 @@ func (d *dialect) hasSigningToken(header http.Header) bool {
 func (h *Hooks) verify(r *http.Request, from *dialect, body []byte, repo string) error {
 	secret, shown := h.config.secretFor(repo), line(repo, maxRepo)
 	proof := r.Header.Get(from.proof)
-	proven := func(secret string) bool { return proof != "" && secret != "" && from.proven(proof, body, []byte(secret)) }
+	proven := func(secret string) bool {
+		return proof != "" && secret != "" && from.proven(proof, body, []byte(secret))
+	}
 	switch {
 	case secret == "":
 		return refuse(http.StatusForbidden, "no webhook secret is configured for %q: "+

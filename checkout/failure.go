@@ -83,7 +83,9 @@ func (f *failure) fix() string {
 func (r remote) accessHint() string {
 	switch {
 	case r.anonymous:
-		return "a submodule on another host is fetched without credentials, so it must be public"
+		return "a submodule on another host or protocol is fetched without credentials, so it must be public"
+	case r.superproject != "" && r.isHTTP():
+		return "the token for " + r.superproject + " in --git-credentials-file needs read access to its submodules"
 	case r.scheme == "ssh":
 		return "the node's user needs the host in known_hosts and an ssh key with read access"
 	case r.isHTTP():

@@ -126,7 +126,7 @@ type call struct {
 func (g git) command(c call, args []string) (cmd *exec.Cmd, secrets []string) {
 	config := slices.Clone(c.config)
 	if c.remote != nil && g.creds != nil && c.remote.isHTTP() && !c.remote.anonymous {
-		if user, secret, ok := g.creds(c.remote.url); ok {
+		if user, secret, ok := g.creds(cmp.Or(c.remote.superproject, c.remote.url)); ok {
 			basic := base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 			// Bound to scheme and host: submodules elsewhere don't get it.
 			config = append(config, [2]string{"http." + c.remote.origin() + ".extraHeader", "Authorization: Basic " + basic})

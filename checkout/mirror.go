@@ -53,18 +53,14 @@ type mirror struct {
 // and the right label is whole.
 type label struct {
 	Repo   string `json:"repo"`   // Commit.Repo
-	Source string `json:"source"` // the clone URL, anonymous:URL or push:REPO
+	Source string `json:"source"` // the clone URL, or push:REPO
 	Hash   string `json:"hash"`   // sha1 or sha256
 }
 
 const labelFile = "narwhal.json"
 
 // of gives the mirror for a commit, which it judges first.
-func (s *Mirrors) of(c fsm.Commit) (*mirror, error) { return s.mirrorFor(c, false) }
-
-// mirrorFor is of with a choice of access. An anonymous mirror is separate from the mirror of the
-// same URL with credentials, so that it has only public objects.
-func (s *Mirrors) mirrorFor(c fsm.Commit, anonymous bool) (*mirror, error) {
+func (s *Mirrors) of(c fsm.Commit) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -85,9 +81,6 @@ func (s *Mirrors) mirrorFor(c fsm.Commit, anonymous bool) (*mirror, error) {
 			return nil, err
 		}
 		host, path = r.host, r.path
-		if r.anonymous = anonymous; anonymous {
-			l.Source = "anonymous:" + l.Source
-		}
 	} else {
 		if !digestPattern.MatchString(c.Bundle) {
 			return nil, fmt.Errorf("bundle %q: want a SHA-256: %w", c.Bundle, ErrInvalid)

@@ -88,6 +88,6 @@ func (r remote) redirect(location string, protocols []string) (remote, error) {
 		return remote{}, fmt.Errorf("%s redirects to %s: a redirect to another host or to a weaker protocol is %w; use the new URL",
 			r.url, base, ErrForbidden)
 	}
-	target.anonymous = r.anonymous
+	target.anonymous, target.superproject = r.anonymous, r.superproject
 	return target, nil
 }

@@ -28,7 +28,9 @@ type remote struct {
 	host   string // empty for file
 	path   string
 
-	anonymous bool // never send credentials
+	// Set for a submodule.
+	anonymous    bool   // never send credentials
+	superproject string // the URL of the repository that is built, which selects the credentials
 }
 
 func (r remote) isHTTP() bool { return r.scheme == "http" || r.scheme == "https" }

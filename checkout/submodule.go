@@ -2,7 +2,6 @@ package checkout
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +18,8 @@ import (
 // maxNesting is how deep submodules may have submodules.
 const maxNesting = 8
 
-// addSubmodules checks out the submodules recursively. Each has a mirror of its own, so the jobs
-// of a build share one fetch. Git never contacts a URL that submodulePolicy has not accepted.
+// addSubmodules checks out the submodules recursively. Git never contacts a URL that
+// submodulePolicy has not accepted.
 func (w *workspace) addSubmodules(ctx context.Context) error {
 	if _, err := os.Lstat(filepath.Join(w.dir, ".gitmodules")); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -84,93 +83,33 @@ func (w *workspace) checkPaths(sub submodule, all []submodule) error {
 
 func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error) {
 	child := &workspace{
-		mirrors: w.mirrors, clone: w.clone, parent: w,
+		mirrors: w.mirrors, mirror: w.mirror, clone: w.clone, parent: w,
 		dir: filepath.Join(w.dir, sub.path), moduleDir: filepath.Join(w.gitDir(), "modules", sub.name),
 	}
 	if w.home != "" {
 		child.home = filepath.Join(w.home, sub.path)
 	}
 	if w.commit.Bundle != "" {
-		err = child.findInBundle(sub)
+		err = child.makeFromBundle(ctx, sub)
 	} else {
-		err = child.fetchSubmodule(ctx, sub)
+		err = child.makeFromRemote(ctx, sub)
 	}
 	if err != nil {
 		return err
 	}
-	if err := child.make(ctx); err != nil {
-		return err
-	}
-	if root, _ := w.root(); child.mirror != root.mirror {
-		if err := child.copyObjects(ctx); err != nil {
-			return err
-		}
-	}
 	return child.linkGitDir()
 }
 
-// findInBundle sets the source of a pushed commit's submodule.
-func (w *workspace) findInBundle(sub submodule) error {
+// makeFromBundle checks out a pushed commit's submodule.
+func (w *workspace) makeFromBundle(ctx context.Context, sub submodule) error {
 	from := w.parent
 	history, found := from.mirror.imports.get(from.commit.Bundle)[sub.sha]
 	if !found {
 		return fmt.Errorf("commit %s was %w in the checkout; run \"git submodule update --init --recursive\" first",
 			short(sub.sha), ErrNotFound)
 	}
-	w.mirror, w.pushed, w.commit = from.mirror, history, fsm.Commit{SHA: sub.sha, Bundle: from.commit.Bundle}
-	return nil
-}
-
-// fetchSubmodule sets the source of a submodule and brings its commit into the mirror.
-func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
-	root, _ := w.root()
-	cfg := w.mirrors.cfg
-	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols, hosts: cfg.SubmoduleHosts}
-	remotes, err := policy.remotes(sub.url)
-	if err != nil {
-		return err
-	}
-	use := func(r remote) (err error) {
-		w.commit = fsm.Commit{Repo: repoName(r), CloneURL: r.url, SHA: sub.sha}
-		w.mirror, err = w.mirrors.mirrorFor(w.commit, r.anonymous)
-		return err
-	}
-	if last := len(remotes) - 1; last > 0 && use(remotes[last]) == nil {
-		if ok, _ := w.mirror.has(ctx, sub.sha); ok { // an earlier job needed the fallback
-			remotes = remotes[last:]
-		}
-	}
-	build := root.mirror.fresh.request(0)
-	var first error
-	for _, r := range remotes {
-		if err := use(r); err != nil {
-			return err
-		}
-		w.mirror.fresh.request(build)
-		if err := w.mirror.obtain(ctx, w.commit); err != nil {
-			first = cmp.Or(first, err)
-			continue
-		}
-		if err := w.mirror.refresh(ctx, build); err != nil && ctx.Err() == nil {
-			w.mirror.log.Warn("a submodule's branches and tags may be out of date", "url", r.url, "error", err)
-		}
-		return nil
-	}
-	return first
-}
-
-// copyObjects makes a submodule independent of its mirror, which is not mounted in the container.
-func (w *workspace) copyObjects(ctx context.Context) error {
-	objects := filepath.Join(w.gitDir(), "objects")
-	if err := os.MkdirAll(filepath.Join(objects, "pack"), 0o755); err != nil {
-		return err
-	}
-	err := w.mirror.git.run(ctx, call{gitDir: w.gitDir()},
-		"pack-objects", "--quiet", "--all", "--delta-base-offset", filepath.Join(objects, "pack", "pack"))
-	if err != nil {
-		return locally(err)
-	}
-	return os.Remove(filepath.Join(objects, "info", "alternates"))
+	w.pushed, w.commit = history, fsm.Commit{SHA: sub.sha, Bundle: from.commit.Bundle}
+	return w.make(ctx)
 }
 
 // linkGitDir connects a submodule's files and its git directory. The paths are relative, because a

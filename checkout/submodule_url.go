@@ -49,6 +49,7 @@ func (p submodulePolicy) remotes(raw string) ([]remote, error) {
 		return nil, err
 	}
 	if sameHost && slices.Contains(p.protocols, sub.scheme) { // the node may have access only by this protocol
+		sub.anonymous = sub.isHTTP() // the credentials are for the repository's protocol only
 		return []remote{rewritten, sub}, nil
 	}
 	return []remote{rewritten}, nil

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/codepr/narwhal/pipeline"
@@ -22,6 +21,7 @@ func TestSubmoduleRemotes(t *testing.T) {
 		{"https://forge.test:3000/gitea/acme/api", "git@forge.test:acme/lib", "https://forge.test:3000/gitea/acme/lib"},
 		{"ssh://git@forge.test:2222/acme/api", "https://forge.test/acme/lib", "ssh://git@forge.test:2222/acme/lib"},
 		{"git@forge.test:acme/api", "http://forge.test/acme/lib", "git@forge.test:acme/lib"},
+		{"git@forge.test:acme/api", "https://forge.test/acme/lib", "git@forge.test:acme/lib anonymous:https://forge.test/acme/lib"},
 		{https, "https://public.test/x/lib", "anonymous:https://public.test/x/lib"},
 		{https, "git@public.test:x/lib", "anonymous:https://public.test/x/lib"},
 		{https, "http://public.test/x/lib", ""},
@@ -52,11 +52,10 @@ func TestSubmoduleRemotes(t *testing.T) {
 	}
 }
 
-func TestSubmodulesFollowDepthAndShareAFetch(t *testing.T) {
+func TestSubmodulesFollowDepth(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
-	var fetches atomic.Int64
-	server := serve(t, root, countFetches(&fetches))
+	server := serve(t, root, nil)
 	lib := originAt(t, root, "acme/lib.git", "sha1")
 	pinned := lib.git("rev-parse", lib.chain("refs/heads/main", 5)+"~1")
 	lib.git("tag", "-a", "-m", "release", "v1", pinned+"~1")
@@ -83,9 +82,6 @@ func TestSubmodulesFollowDepthAndShareAFetch(t *testing.T) {
 			t.Error("the submodule borrows from a mirror that the container lacks")
 		}
 		in(t, moved+"/lib", "fsck")
-	}
-	if got := fetches.Load(); got != 2 {
-		t.Errorf("%d fetches for one build of two repositories", got)
 	}
 }
 

@@ -55,7 +55,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 // workspace is one that is being made. No step has run in it yet, so git may.
 type workspace struct {
 	mirrors *Mirrors
-	mirror  *mirror
+	mirror  *mirror // of the repository that is built, also in a submodule
 	commit  fsm.Commit
 	clone   pipeline.Clone
 	dir     string

@@ -1,0 +1,79 @@
+package checkout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// makeFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has
+// other branches and may have been fetched with other credentials.
+func (w *workspace) makeFromRemote(ctx context.Context, sub submodule) error {
+	if err := w.fetchSubmodule(ctx, sub); err != nil {
+		return err
+	}
+	c := call{gitDir: w.gitDir(), workTree: w.dir}
+	if err := w.mirror.git.run(ctx, c, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
+		return locally(err)
+	}
+	return w.addSubmodules(ctx)
+}
+
+// fetchSubmodule tries the remotes that the policy allows, with the credentials of the repository
+// that is built.
+func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
+	root, _ := w.root()
+	cfg := w.mirrors.cfg
+	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols, hosts: cfg.SubmoduleHosts}
+	remotes, err := policy.remotes(sub.url)
+	if err != nil {
+		return err
+	}
+	var first error
+	for _, r := range remotes {
+		r.superproject = policy.origin.url
+		w.commit = fsm.Commit{CloneURL: r.url, SHA: sub.sha}
+		err := w.fetchPinned(ctx, r)
+		if err == nil {
+			return nil
+		}
+		first = cmp.Or(first, err)
+		if err := os.RemoveAll(w.gitDir()); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("fetch commit %s: %w", short(sub.sha), first)
+}
+
+// fetchPinned creates the submodule's git directory with the commit, its history up to
+// clone.depth, and the tags that point into that history.
+func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
+	write := func(name, text string) error {
+		return os.WriteFile(filepath.Join(w.gitDir(), name), []byte(text), 0o644)
+	}
+	err := errors.Join(
+		os.MkdirAll(filepath.Join(w.gitDir(), "objects"), 0o755), os.MkdirAll(filepath.Join(w.gitDir(), "refs"), 0o755),
+		write("config", w.config()), write("HEAD", "ref: refs/heads/main\n"),
+	)
+	if err != nil {
+		return err
+	}
+	args := []string{"fetch", "--quiet", "--no-write-fetch-head", "--no-auto-maintenance", "--no-recurse-submodules"}
+	if w.clone.Depth > 0 {
+		args = append(args, "--depth="+strconv.Itoa(w.clone.Depth))
+	} else {
+		args = append(args, "--update-shallow") // the remote itself may be shallow
+	}
+	// git follows tags only if the refspec has a destination.
+	args = append(args, "--end-of-options", r.url, w.commit.SHA+":refs/narwhal/pinned")
+	if err := w.mirror.git.run(ctx, call{gitDir: w.gitDir(), remote: &r}, args...); err != nil {
+		return err
+	}
+	return errors.Join(write("HEAD", w.commit.SHA+"\n"), os.RemoveAll(filepath.Join(w.gitDir(), "refs", "narwhal")))
+}

@@ -102,7 +102,7 @@ func (b commitBody) commit() (fsm.Commit, error) {
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
 // matchEventToRef derives a missing event from the ref, and rejects an event or a pull request
-// number that contradicts the ref. A ref that is neither a branch nor a tag can hold anybody's
+// number that contradicts the ref. A ref that is neither a branch nor a tag can hold untrusted
 // code: unless the request describes it as a pull request, it is built as one from a fork.
 func matchEventToRef(c *fsm.Commit) error {
 	described := c.Event == fsm.EventPullRequest || c.Event == "" && c.PullRequest > 0

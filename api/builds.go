@@ -136,7 +136,7 @@ func (s *Server) createBuild(ctx context.Context, in *struct {
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
 // byHand sets the event of a commit that a request names, and marks its ref as unverified.
-// A ref that is neither a branch nor a tag can hold anybody's code, so it is built as a
+// A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a
 // pull request from a fork.
 func byHand(c fsm.Commit) fsm.Commit {
 	c.Event, c.Unverified = fsm.EventManual, true

@@ -132,6 +132,9 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Env, err = withSystemCAs(cfg.Env, cfg.Dir, log); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	s := &Mirrors{
 		cfg: cfg, log: log, lock: lock, mirrors: map[string]*mirror{},
 		git: newGit(program, home, cfg), pool: &pool{},

@@ -175,9 +175,8 @@ func (p *Process) supervise(ctx context.Context, t Task, desk *supervise.Desk) (
 	return o, err
 }
 
-// enter has each step's shell put itself into the group before it does anything
-// else: whatever it starts is then born there. It stands on the first line, so that
-// the numbers of the lines stay those of the file.
+// enter makes each step's shell join the cgroup first, so that its child processes start there. The prelude has no
+// line end, so it does not shift the line numbers in the shell's messages.
 func enter(spec *supervise.Task, dirs []string) {
 	var script strings.Builder
 	for _, dir := range dirs {

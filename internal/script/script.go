@@ -1,7 +1,7 @@
 // Package script builds the shell script for a step's commands, and describes commands in messages.
 //
-// Invariant: one shell runs all commands of a step, and it exits after the first command with a non-zero status.
-// The script starts no process of its own.
+// Invariant: one shell runs all commands of a step, and it exits after the first command with a non-zero status,
+// unless the commands have run "set +e". The script starts no process of its own.
 //
 // Start reading at New.
 package script
@@ -48,17 +48,38 @@ func New(entries []string) *Script {
 	if fd != stderr {
 		fmt.Fprintf(&b, "exec %d>&2; ", fd)
 	}
-	fmt.Fprintf(&b, `_narwhal() { [ "$1" = 0 ] || return "$1"; command printf '\036%s%%0%dd' "$2" || :; }`,
-		nonce, indexDigits)
+	fmt.Fprintf(&b, functions, nonce, indexDigits)
 	for i, c := range commands {
 		if i > 0 {
-			// The last argument preserves $_. Redirecting stderr hides the call from "set -x".
-			fmt.Fprintf(&b, "\n"+`{ _narwhal $? %d "${_-}"; } >&%d 2>/dev/null || exit $?`, i, fd)
+			fmt.Fprintf(&b, "\n"+between, i, markerRedirect(fd))
 		}
-		b.WriteString("\n" + c.source())
+		b.WriteString(c.separator() + c.source())
 	}
 	s.text = b.String()
 	return s
+}
+
+// functions defines the shell functions that run between two commands. _narwhal_check saves the status and returns it,
+// except if the shell started with -e and the commands have turned that off. _narwhal_restore sets $? again.
+const functions = `_narwhal_options=$-; ` +
+	`_narwhal_check() { _narwhal_status=$1; ` +
+	`case $- in *e*) ;; *) case $_narwhal_options in *e*) return 0;; esac;; esac; return "$1"; }; ` +
+	`_narwhal_mark() { command printf '\036%s%%0%dd' "$1"; }; ` +
+	`_narwhal_restore() { set -- "$_narwhal_status"; unset _narwhal_status; return "$1"; }`
+
+// between runs between two commands. The marker has its own statement, so a failed redirection cannot change the
+// status. Each last argument preserves $_. Redirecting stderr hides the calls from "set -x". The final "&&" keeps a
+// restored status from running an ERR trap again.
+const between = `{ _narwhal_check $? "${_-}"; } 2>/dev/null || exit $?; ` +
+	`{ _narwhal_mark %d "${_-}"; } %s || { : "${_-}"; } 2>/dev/null; ` +
+	`{ _narwhal_restore "${_-}"; } 2>/dev/null && { : "${_-}"; } 2>/dev/null`
+
+// markerRedirect returns the redirections that send stdout to fd and discard stderr.
+func markerRedirect(fd int) string {
+	if fd == stderr {
+		return ">&2 2>/dev/null"
+	}
+	return fmt.Sprintf("2>/dev/null >&%d", fd) // this order also discards the error if fd is closed
 }
 
 // Args returns the arguments that follow "-c" on the command line of the given shell.
@@ -78,14 +99,17 @@ func (s *Script) Args(shell string) []string {
 
 const stderr = 2
 
-var execRedirect = regexp.MustCompile(`\bexec\s+[0-9&]?[<>]`)
+// mayRedirect matches a command that can redirect the shell's own output: exec with a redirection, eval, source, or
+// "." at the start of a command.
+var mayRedirect = regexp.MustCompile(`\bexec\s+[0-9&]*[<>]|` +
+	`(?m:^|[;&|(){!]|\b(?:if|then|elif|else|while|until|do|command|builtin)\s)\s*\\?(?:eval|source|\.)\s`)
 
-// markerDescriptor returns the file descriptor that markers are written to. If the commands redirect the shell's own
-// output, it is an unused descriptor that holds a copy of the original stderr. Other steps get no copy, because every
-// child process would inherit it.
+// markerDescriptor returns the file descriptor that markers are written to. If the commands may redirect the shell's
+// own output, it is an unused descriptor that holds a copy of the original stderr. Other steps get no copy, because
+// every child process would inherit it.
 func markerDescriptor(entries []string) int {
 	text := strings.Join(entries, "\n")
-	if !execRedirect.MatchString(text) {
+	if !mayRedirect.MatchString(text) {
 		return stderr
 	}
 	for fd := 8; fd > stderr; fd-- { // POSIX shells support 0 to 9, and scripts often use 9 for locks

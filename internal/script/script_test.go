@@ -40,7 +40,10 @@ func TestScript(t *testing.T) {
 		"negation":          {[]string{"! true", "echo c"}, "", 1},
 		"exit code":         {[]string{":", "(exit 7) && :", "echo c"}, "<(exit 7) && :>", 7},
 		"handled failure":   {[]string{"false || true", "echo c"}, "<echo c>c\n", 0},
-		"errexit off":       {[]string{"set +e", "false", "echo c"}, "<false>", 1},
+		"errexit off":       {[]string{"set +e", "(exit 3)", "rc=$?", "echo $rc"}, "<(exit 3)><rc=$?><echo $rc>3\n", 0},
+		"errexit off, last": {[]string{"set +e", "false", "(exit 3)"}, "<false><(exit 3)>", 3},
+		"errexit on again":  {[]string{"set +e; false", "set -e", "false && :", ":"}, "<set -e><false && :>", 1},
+		"export all":        {[]string{"set -a", "! env | grep ^_narwhal"}, "<! env | grep ^_narwhal>", 0},
 		"state":             {[]string{"cd /; export A=1; f() { echo $A$#$PWD; }", "f"}, "<f>10/\n", 0},
 		"several lines":     {[]string{"echo a\nfalse && :\n", "echo c"}, "a\n", 1},
 		"trailing comment":  {[]string{"false && : # it's \\", "echo c"}, "", 1},
@@ -65,6 +68,54 @@ func TestScript(t *testing.T) {
 			if got, code := run(t, shell, c.entries...); got != c.want || code != c.code {
 				t.Errorf("%s, %s: got %q and exit code %d, want %q and %d", name, shell[0], got, code, c.want, c.code)
 			}
+		}
+	}
+}
+
+func TestShellWithoutErrexitChecksEveryEntry(t *testing.T) {
+	for _, shell := range shells {
+		got, code := run(t, shell[:len(shell)-1], ":", "(exit 3)", "echo c")
+		if got != "<(exit 3)>" || code != 3 {
+			t.Errorf("%s: got %q and exit code %d", shell[0], got, code)
+		}
+	}
+}
+
+func TestIndirectRedirection(t *testing.T) {
+	const marked = "<echo a>a\n<test ! -s err>"
+	for setup, want := range map[string]string{
+		`printf 'ex%s 2>err' ec >env.sh; . ./env.sh`:               marked,
+		`printf 'ex%s 2>&-' ec >env.sh; if :; then . ./env.sh; fi`: marked,
+		`e=exec; eval "$e 2>err"`:                                  marked,
+		`e=exec; eval "$e 2>&-"`:                                   marked,
+		// The markers are lost, but the step passes.
+		`e=exec; $e 2>&-`:                "a\n",
+		`n=7; eval "exec $((n + 1))>&-"`: "a\n",
+	} {
+		for _, shell := range shells {
+			if got, code := run(t, shell, setup, "echo a", "test ! -s err"); got != want || code != 0 {
+				t.Errorf("%s, %s: got %q and exit code %d, want %q and 0", setup, shell[0], got, code, want)
+			}
+			if got, code := run(t, shell, setup, "(exit 3) && :", "echo a"); code != 3 {
+				t.Errorf("%s, %s: got %q and exit code %d, want 3", setup, shell[0], got, code)
+			}
+		}
+	}
+}
+
+func TestLineNumbers(t *testing.T) {
+	for _, shell := range shells[:2] { // busybox prints no line number for -c
+		got, _ := run(t, shell, "true", "# comment\ntrue", "nosuch")
+		if !strings.Contains(got, " 4: nosuch") {
+			t.Errorf("%s: got %q, want an error in line 4", shell[0], got)
+		}
+	}
+}
+
+func TestSyntaxErrorFollowsItsMarker(t *testing.T) {
+	for _, entry := range []string{"fi", "a=(x y)", "cat <(:)", "a-b() { :; }"} {
+		if got, code := run(t, shells[0], "true", entry); !strings.HasPrefix(got, "<"+entry+">") || code == 0 {
+			t.Errorf("%s: got %q and exit code %d", entry, got, code)
 		}
 	}
 }

@@ -24,6 +24,17 @@ func (c command) source() string {
 	return "eval '" + strings.ReplaceAll(c.text, "'", `'\''`) + "'"
 }
 
+// separator returns the text between narwhal's own statements and the command. They share a line, which preserves the
+// line numbers in the shell's messages. The exception is a command that is not valid in every shell: a shell parses a
+// whole line before it runs any of it, so a syntax error would suppress the marker and blame the previous command.
+func (c command) separator() string {
+	parser := syntax.NewParser(syntax.Variant(syntax.LangPOSIX))
+	if _, err := parser.Parse(strings.NewReader(c.source()), ""); err != nil {
+		return "\n"
+	}
+	return "; "
+}
+
 // readsPipeStatus matches an entry that inspects the pipeline in the previous entry. A check between the two would
 // overwrite PIPESTATUS.
 var readsPipeStatus = regexp.MustCompile(`^[^|]*\$\{?PIPESTATUS`)

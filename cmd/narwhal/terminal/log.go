@@ -10,14 +10,21 @@ import (
 const maxRepeat = 256
 
 // Log prints the log lines of several jobs to one stream. A partial line is printed at once and continued in place.
-// If other output interrupts it, its start is repeated, so that the complete line appears in one piece.
+// If other output interrupts it, it continues on a new line. On a terminal, a short start is repeated there, so that
+// the complete line appears in one piece. Files and pipes get each part once.
 // Its methods may be called concurrently.
 type Log struct {
 	out Stream
 
 	mu      sync.Mutex
-	started map[Source]string // the start of each unfinished line; empty if it is too long to repeat
-	current *Source           // the source of the unfinished line that the cursor is on
+	started map[Source]lineStart // the unfinished lines
+	current *Source              // the source of the unfinished line that the cursor is on
+}
+
+// lineStart is the printed part of an unfinished line.
+type lineStart struct {
+	text    string
+	dropped bool // the line is not repeated, and text stays empty
 }
 
 // Source identifies the step that printed a line.
@@ -27,7 +34,7 @@ type Source struct {
 }
 
 // NewLog returns a Log that prints to out.
-func NewLog(out Stream) *Log { return &Log{out: out, started: make(map[Source]string)} }
+func NewLog(out Stream) *Log { return &Log{out: out, started: make(map[Source]lineStart)} }
 
 // Print prints a step's line, or a part of it, after tag.
 func (l *Log) Print(from Source, tag, text string, partial bool) error {
@@ -38,7 +45,7 @@ func (l *Log) Print(from Source, tag, text string, partial bool) error {
 	var out string
 	switch at := strings.LastIndexByte(text, '\r'); {
 	case inPlace && at >= 0 && l.out.Width > 0: // a progress bar redraws its line
-		start, text = "", text[at+1:]
+		start, text = lineStart{}, text[at+1:]
 		out = "\r\x1b[K" + tag + l.out.Text(text)
 	case inPlace:
 		out = l.out.Text(text)
@@ -46,11 +53,11 @@ func (l *Log) Print(from Source, tag, text string, partial bool) error {
 		delete(l.started, from)
 		return nil
 	default:
-		out = l.lineEnd() + tag + l.out.Text(start+text)
+		out = l.lineEnd() + tag + l.out.Text(start.text+text)
 	}
 	if partial {
-		if start += text; len(start) > maxRepeat {
-			start = ""
+		if start.text += text; start.dropped || len(start.text) > maxRepeat || l.out.Width == 0 {
+			start = lineStart{dropped: true}
 		}
 		l.started[from], l.current = start, &from
 	} else {

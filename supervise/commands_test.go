@@ -92,3 +92,9 @@ func TestPreludeIsNotEchoed(t *testing.T) {
 		t.Errorf("log %q, want %q", got, want)
 	}
 }
+
+func TestFailedScriptIsNotBlamedOnItsFirstLine(t *testing.T) {
+	j := newJob(t, "# build\necho one\nexit 3\n")
+	want := `step s0: script starting with "echo one" exited with code 3`
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 3, want)
+}

@@ -36,24 +36,24 @@ func (r *run) announce(i int) {
 
 // describe returns the message for a step that did not pass. If a command failed, the message names it.
 func (r *run) describe(i int, end ending) string {
-	command := script.Summary(r.mask.String(end.command))
+	command := script.Describe(r.mask.String(end.command))
 	if command == "" || end.status != fsm.Failed {
 		return "step " + r.label(i) + ": " + end.message
 	}
-	name, quoted := r.task.Steps[i].Name, `"`+command+`"`
+	name := r.task.Steps[i].Name
 	prefix := "step " + name + ": "
 	if script.Unnamed(i, name) {
 		prefix = ""
 	}
 	switch code, exited := strings.CutPrefix(end.message, exitMessage); {
 	case exited:
-		return prefix + quoted + " exited with code " + code
+		return prefix + command + " exited with code " + code
 	case strings.HasPrefix(end.message, signalMessage):
-		return prefix + quoted + " was " + end.message
+		return prefix + command + " was " + end.message
 	case prefix == "":
-		return quoted + ": " + end.message
+		return command + ": " + end.message
 	default:
-		return prefix + end.message + " (command: " + quoted + ")"
+		return prefix + end.message + " (command: " + command + ")"
 	}
 }
 

@@ -31,6 +31,23 @@ func Summary(text string) string {
 	return string(first)
 }
 
+// Describe returns how a message refers to a command that failed: by its quoted summary, or as a script if it has
+// several lines, because any of them may have failed. It is empty if the command has only comments. The caller must
+// mask secrets first.
+func Describe(text string) string {
+	var first string
+	for line := range strings.Lines(text) {
+		switch summary := Summary(line); {
+		case summary == "":
+		case first == "":
+			first = `"` + summary + `"`
+		default:
+			return "script starting with " + first
+		}
+	}
+	return first
+}
+
 func printable(r rune) rune {
 	if unicode.IsControl(r) {
 		return ' '

@@ -40,8 +40,11 @@ type reader struct {
 	paths   bool       // some when asks for changed paths
 	loose   *yaml.Node // the job's when, where it names a branch and takes any event
 
-	restored map[*yaml.Node]bool // commands whose leading "!" was restored
-	compared int                 // work spent on comparing patterns with each other
+	restored    map[*yaml.Node]bool // commands whose leading "!" was restored
+	compared    int                 // work spent on comparing patterns with each other
+	parsed      int                 // bytes of shell text parsed for warnings
+	source      []byte              // the content of the file
+	sourceLines []string            // the lines of source; nil until a warning needs them
 }
 
 // in reads in a scope.

@@ -44,7 +44,7 @@ func Read(name string, data []byte, opts Options) (*File, error) {
 	if len(errs) > 0 {
 		return nil, errs
 	}
-	r := reader{file: name, anchors: anchors, budget: maxExpanded}
+	r := reader{file: name, source: data, anchors: anchors, budget: maxExpanded}
 	bangs := markBangs(data, root)
 	f := r.outline(root, opts)
 	if !r.full() {

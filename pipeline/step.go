@@ -213,6 +213,7 @@ func (r *reader) shellText(n *yaml.Node, what, expected string) (string, bool) {
 		r.warnf(n, "%s: %s: there are no expressions, and no shell knows this: write %s", what, quote(wrong), right)
 	}
 	r.warnIgnoredNegation(n, what, s)
+	r.warnIgnoredAndList(n, what, s)
 	s, err := shellRefs(r.restoreBang(n, s), r.scope.checkOwn)
 	if err != nil {
 		r.errorf(n, "%s: %v", what, err)

@@ -27,7 +27,12 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 		if !digestPattern.MatchString(b.Digest) {
 			return "", err
 		}
-		ch := s.fetch.DoChan(b.Digest, func() (any, error) { return nil, s.bring(ctx, b.Digest, b.Holders) })
+		ch := s.fetch.DoChan(b.Digest, func() (any, error) {
+			if s.here(b.Digest) == nil { // another transfer has ended since the check above
+				return nil, nil
+			}
+			return nil, s.bring(ctx, b.Digest, b.Holders)
+		})
 		select {
 		case <-ctx.Done():
 			return "", ctx.Err()

@@ -60,6 +60,9 @@ func (s *Server) hookRoutes(api huma.API) {
 	}, s.replayHook)
 }
 
+// bodyWithin is how long another node has to send a webhook's body, which can have 25 MiB.
+const bodyWithin = time.Minute
+
 // replayWithin is how long another node has to replay: it looks for a leader meanwhile.
 const replayWithin = 15 * time.Second
 
@@ -142,6 +145,16 @@ func (s *Server) showHook(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
+	if d.Node != s.deps.Cluster.Self() {
+		ctx, cancel := context.WithTimeout(ctx, bodyWithin)
+		defer cancel()
+		var held heldDelivery
+		if err := s.askPeer(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {
+			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+				"could not read the webhook's body from %s (%s): try again", d.NodeName, err)
+		}
+		d = deliveryBody(held.Delivery, held.Body, d.Node, s.names())
+	}
 	return &struct{ Body DeliveryBody }{*d}, nil
 }
 
@@ -158,8 +171,8 @@ func (s *Server) findHook(ctx context.Context, id string) (*DeliveryBody, error)
 	return d, err
 }
 
-// anyHook looks for a delivery here and then at all other nodes: nothing but its record
-// says who took it.
+// anyHook looks for a delivery on this node and then on all others. It does not request the body
+// from another node, because the search has a short timeout.
 func (s *Server) anyHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	if !inbox.IDPattern.MatchString(id) {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.80q is not the ID of a webhook: `narwhal hooks list` has them", id)
@@ -174,7 +187,7 @@ func (s *Server) anyHook(ctx context.Context, id string) (*DeliveryBody, error) 
 	}
 	found, missing := gather(ctx, s, func(ctx context.Context, node fsm.NodeID) (*heldDelivery, error) {
 		var held heldDelivery
-		err := s.askPeer(ctx, node, http.MethodGet, hookPath(id), &held)
+		err := s.askPeer(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &held)
 		var p *Problem
 		if errors.As(err, &p) && p.Status == http.StatusNotFound {
 			return nil, nil

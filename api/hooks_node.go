@@ -53,6 +53,9 @@ func (s *Server) hookNodeRoutes() {
 	})
 	s.nodes.HandleFunc("GET "+hookPath("{id}"), func(w http.ResponseWriter, r *http.Request) {
 		d, body, err := s.deps.Deliveries.Find(r.PathValue("id"))
+		if r.URL.Query().Get("body") == "false" {
+			body = nil
+		}
 		s.answerNode(w, heldDelivery{d, body}, err)
 	})
 	s.nodes.HandleFunc("POST "+hookPath("{id}")+"/replay", func(w http.ResponseWriter, r *http.Request) {

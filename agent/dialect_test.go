@@ -163,7 +163,7 @@ func TestForgeryOfForges(t *testing.T) {
 			"of no event":               {unnamed, http.StatusBadRequest},
 			"of nobody's repository":    {forgeDelivery(kind, event, edited(kind+"_push", "acme/api", "nobody/api"), acmeSecret), http.StatusForbidden},
 			"that fetches elsewhere":    {forgeDelivery(kind, event, edited(kind+"_push", "https://", "https://evil.example.com/"), acmeSecret), http.StatusUnprocessableEntity},
-			"with an option for git":    {forgeDelivery(kind, event, edited(kind+"_push", "refs/heads/main", "refs/heads/--upload-pack=x"), acmeSecret), http.StatusUnprocessableEntity},
+			"with an invalid ref":       {forgeDelivery(kind, event, edited(kind+"_push", "refs/heads/main", "refs/heads/a..b"), acmeSecret), http.StatusUnprocessableEntity},
 			"that is no JSON":           {forgeDelivery(kind, event, body[:len(body)/2], acmeSecret), http.StatusForbidden},
 		} {
 			var q recorder

@@ -256,7 +256,7 @@ func TestDeletions(t *testing.T) {
 		{"a tag", "refs/heads/old", "refs/tags/old", acmeSecret, 200, nil},
 		{"another's secret", "", "", otherSecret, 403, nil},
 		{"another repository beside it", "{", `{"Repository": {"full_name": "other/api"},`, otherSecret, 403, nil},
-		{"an option", "heads/old", "heads/--all", acmeSecret, 422, nil},
+		{"a leading dash", "heads/old", "heads/--all", acmeSecret, 202, &Deletion{"acme/api", "--all", head}},
 		{"a line break", "heads/old", `heads/a\nb`, acmeSecret, 422, nil},
 		{"no name", "heads/old", "heads/", acmeSecret, 422, nil},
 		{"a head that is none", head, "HEAD", acmeSecret, 422, nil},

@@ -60,8 +60,8 @@ func (s *Server) hookRoutes(api huma.API) {
 	}, s.replayHook)
 }
 
-// bodyWithin is how long another node has to send a webhook's body, which can have 25 MiB.
-const bodyWithin = time.Minute
+// peerBodyTimeout is how long another node has to send a webhook's body, which can have 25 MiB.
+const peerBodyTimeout = time.Minute
 
 // replayWithin is how long another node has to replay: it looks for a leader meanwhile.
 const replayWithin = 15 * time.Second
@@ -146,7 +146,7 @@ func (s *Server) showHook(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if d.Node != s.deps.Cluster.Self() {
-		ctx, cancel := context.WithTimeout(ctx, bodyWithin)
+		ctx, cancel := context.WithTimeout(ctx, peerBodyTimeout)
 		defer cancel()
 		var held heldDelivery
 		if err := s.askPeer(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -89,6 +90,8 @@ type Docker struct {
 	cgroups cgroups
 	warm    *warmPool
 	lease   *supervise.Lease // nil where there is no folder for it
+
+	latestImage atomic.Pointer[string] // the ID of the latest job's image
 
 	leave sync.Once
 	left  chan struct{} // closed when the time is over that Leave has given
@@ -212,6 +215,7 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if _, over := r.(ended); !over {
 		d.warm.began(t)
 		d.used(ctx, t, images)
+		d.latestImage.Store(new(images[t.Work.Spec.Image].id))
 	}
 	return r, nil
 }

@@ -32,6 +32,7 @@ const (
 	roleNetwork   = "network"   // of one attempt
 	roleNode      = "node"      // the network of all attempts that have none
 	roleVolume    = "volume"
+	roleCleanup   = "cleanup"
 	roleWarm      = "warm" // the container that a job may get; then it has the attempt's name
 )
 

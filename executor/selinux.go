@@ -11,10 +11,19 @@ import (
 )
 
 // labelForSELinux lets a container that SELinux confines use its bind mounts.
+func labelForSELinux(host *container.HostConfig, t Task) {
+	relabelMounts(host)
+	if len(satellites(t)) > 0 {
+		// The supervisor can connect to a satellite's socket only if both have the same level.
+		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))
+	}
+}
+
+// relabelMounts asks the engine to relabel the sources of the bind mounts.
 //
 // Only the Binds form of a mount can ask the engine to relabel the source. The label is the
 // shared one (z), because several containers mount the workspace, the mirror and the lease.
-func labelForSELinux(host *container.HostConfig, t Task) {
+func relabelMounts(host *container.HostConfig) {
 	var unlabelled []mount.Mount
 	for _, m := range host.Mounts {
 		if !needsLabel(m) {
@@ -28,10 +37,6 @@ func labelForSELinux(host *container.HostConfig, t Task) {
 		host.Binds = append(host.Binds, m.Source+":"+m.Target+":"+options)
 	}
 	host.Mounts = unlabelled
-	if len(satellites(t)) > 0 {
-		// The supervisor can connect to a satellite's socket only if both have the same level.
-		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))
-	}
 }
 
 // systemDirs hold programs that containers may already execute. With a container's label,

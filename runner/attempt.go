@@ -107,7 +107,7 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 		token(r.freed)
 		return
 	}
-	r.clear(a.ref)
+	r.clear(a.life, a.ref)
 	token(r.freed)
 	spared := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left it, to be kept
 	if o.Cause == fsm.CauseNodeLost || spared {              // or have lost sight of it

@@ -115,9 +115,9 @@ func (r *Runner) tidyOnce(ctx context.Context, now time.Time) {
 			continue
 		}
 		dir := filepath.Join(root, e.Name())
-		r.clearFolder(dir)
+		r.clearFolder(ctx, dir)
 		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) && !r.holds(e.Name(), func(state) bool { return true }) {
-			r.remove(dir) // its log is sealed
+			r.remove(ctx, dir) // its log is sealed
 		}
 	}
 	kept, err := r.keptLogs(ctx)
@@ -125,7 +125,7 @@ func (r *Runner) tidyOnce(ctx context.Context, now time.Time) {
 		r.log.Warn("look for old logs", "error", err)
 	}
 	for _, name := range expired(kept, now.Add(-r.cfg.LogAge), r.cfg.LogBytes, r.cfg.LogCount) {
-		r.remove(filepath.Join(root, name))
+		r.remove(ctx, filepath.Join(root, name))
 	}
 }
 
@@ -146,8 +146,19 @@ func (r *Runner) keptLogs(ctx context.Context) (kept []keptLog, err error) {
 	return kept, err
 }
 
-func (r *Runner) remove(path string) {
-	if err := removeTree(path, r.trash()); err != nil {
+// dirEmptier is an executor that can delete files that belong to a job's user.
+type dirEmptier interface {
+	EmptyDir(ctx context.Context, dir string) error
+}
+
+func (r *Runner) remove(ctx context.Context, path string) {
+	err := removeTree(path, r.trash())
+	if e, ok := r.cfg.Executor.(dirEmptier); ok && errors.Is(err, fs.ErrPermission) {
+		if err = e.EmptyDir(ctx, path); err == nil {
+			err = removeTree(path, r.trash())
+		}
+	}
+	if err != nil {
 		r.log.Warn("remove leftovers", "path", path, "error", err)
 	}
 }

@@ -121,7 +121,7 @@ func (r *Runner) dropKept(ctx context.Context) (next time.Duration) {
 		token(r.litter)
 	}
 	for _, k := range gone {
-		r.clear(k.Ref)
+		r.clear(ctx, k.Ref)
 	}
 	return next
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -57,9 +58,9 @@ func (r *Runner) task(a *attempt) executor.Task {
 
 // clear removes what an attempt that is over needs no more: all but its log and the
 // journal.
-func (r *Runner) clear(ref fsm.AttemptRef) { r.clearFolder(r.dir(ref)) }
+func (r *Runner) clear(ctx context.Context, ref fsm.AttemptRef) { r.clearFolder(ctx, r.dir(ref)) }
 
-func (r *Runner) clearFolder(dir string) {
+func (r *Runner) clearFolder(ctx context.Context, dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.log.Warn("look for leftovers", "path", dir, "error", err)
@@ -71,7 +72,7 @@ func (r *Runner) clearFolder(dir string) {
 		case name == workspaceDir && r.cfg.KeepWorkspace:
 			continue
 		}
-		r.remove(filepath.Join(dir, e.Name()))
+		r.remove(ctx, filepath.Join(dir, e.Name()))
 	}
 }
 

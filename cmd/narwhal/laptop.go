@@ -19,11 +19,13 @@ import (
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
 	"github.com/codepr/narwhal/secret"
+	"github.com/codepr/narwhal/supervise"
 )
 
 // laptop is a node of a cluster of one, for one build.
@@ -98,7 +100,10 @@ func openLaptop(ctx context.Context, o runOptions, p *printer) (_ *laptop, err e
 		return nil, err
 	}
 	l.solo = newSolo(l.log)
-	return l, l.assemble()
+	if err := l.assemble(); err != nil {
+		return nil, err
+	}
+	return l, l.removeAttempts(ctx)
 }
 
 // randomKey is nobody else's, and gone with this process.
@@ -143,14 +148,23 @@ func (l *laptop) lockDir() error {
 		return errors.Join(fmt.Errorf("lock %s: %w", l.dir, err), lock.Close())
 	}
 	l.lock = lock
-	// An earlier run's, whose numbers this one gives out again.
+	return os.RemoveAll(filepath.Join(l.dir, "ledger"))
+}
+
+// removeAttempts deletes an earlier run's attempts, because this run uses the same numbers.
+func (l *laptop) removeAttempts(ctx context.Context) error {
 	attempts := filepath.Join(l.dir, "attempts")
-	if err := os.RemoveAll(attempts); errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("remove what an earlier run has left: %w: a container that was killed made it, as root; remove it with sudo rm -rf %s", err, attempts)
-	} else if err != nil {
+	err := supervise.EmptyDir(attempts)
+	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	return os.RemoveAll(filepath.Join(l.dir, "ledger"))
+	if docker, ok := l.workshop.executor.(*executor.Docker); ok {
+		if err = docker.EmptyDir(ctx, attempts); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("remove the files of an earlier run, which belong to a container's user: %w; run sudo rm -rf %s",
+		err, attempts)
 }
 
 // assemble makes the parts as a node does, but for the cluster.

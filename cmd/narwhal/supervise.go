@@ -19,13 +19,14 @@ func superviseCommand() *cobra.Command {
 		guard     bool
 		shell     bool
 		chown     bool
+		empty     bool
 	)
 	cmd := &cobra.Command{
 		Use:    "supervise DIR",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !guard && !shell && !chown && satellite == "" {
+			if !guard && !shell && !chown && !empty && satellite == "" {
 				if code, kept := supervise.Linger(cmd.Context(), args[0]); kept {
 					return exit.Error{Code: code}
 				}
@@ -36,6 +37,8 @@ func superviseCommand() *cobra.Command {
 				return executor.Guard(cmd.Context(), os.Stdin)
 			case satellite != "":
 				code = supervise.Satellite(cmd.Context(), satellite, args[0], os.Environ())
+			case empty:
+				return supervise.EmptyDir(args[0])
 			case chown:
 				code = supervise.ChownHelper(args[0], os.Stdin, os.Stdout)
 			case shell:
@@ -56,5 +59,6 @@ func superviseCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&warm, "warm", false, "wait until told to begin, and take the secrets then")
 	cmd.Flags().BoolVar(&shell, "shell", false, "run what a person calls for beside the steps, by standard input and output; an empty DIR takes all as it is here")
 	cmd.Flags().BoolVar(&chown, "chown", false, "change the owner of the files in DIR, as requested on standard input")
+	cmd.Flags().BoolVar(&empty, "empty", false, "delete the contents of DIR")
 	return cmd
 }

@@ -25,6 +25,11 @@ func main() {
 		os.Exit(supervise.Await(context.Background(), args[2], os.Environ()))
 	case len(args) == 3 && args[0] == "supervise" && args[1] == "--chown":
 		os.Exit(supervise.ChownHelper(args[2], os.Stdin, os.Stdout))
+	case len(args) == 3 && args[0] == "supervise" && args[1] == "--empty":
+		if err := supervise.EmptyDir(args[2]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
 		os.Exit(supervise.Satellite(context.Background(), args[2], args[3], os.Environ()))
 	default:

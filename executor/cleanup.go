@@ -1,0 +1,93 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/image"
+	"github.com/docker/docker/api/types/mount"
+)
+
+const cleanupTimeout = 2 * time.Minute
+
+// EmptyDir deletes the contents of dir from a container that runs as root. It is for the files of
+// a killed job, which belong to the job's user. It continues after ctx ends.
+func (d *Docker) EmptyDir(ctx context.Context, dir string) (err error) {
+	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the engine would follow a link
+		return cmp.Or(err, fmt.Errorf("empty %s: not a directory", dir))
+	}
+	ctx, cancel := context.WithTimeout(d.afterwards(ctx), cleanupTimeout)
+	defer cancel()
+	id, err := d.createCleanup(ctx, dir)
+	if err != nil {
+		return fmt.Errorf("create a container to empty %s: %w", dir, err)
+	}
+	defer func() { err = errors.Join(err, d.remove(d.afterwards(ctx), id)) }()
+	if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
+		return fmt.Errorf("start a container to empty %s: %w", dir, err)
+	}
+	exits, errs := d.api.ContainerWait(ctx, id, container.WaitConditionNotRunning)
+	select {
+	case err := <-errs:
+		return fmt.Errorf("wait for the container that empties %s: %w", dir, err)
+	case exit := <-exits:
+		if exit.StatusCode != 0 {
+			return fmt.Errorf("the container that empties %s exited with status %d", dir, exit.StatusCode)
+		}
+		return nil
+	}
+}
+
+// createCleanup creates the container for EmptyDir. It runs only narwhal's own binary.
+func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) {
+	engine, err := d.engine(ctx)
+	if err != nil {
+		return "", err
+	}
+	imageID, err := d.cleanupImage(ctx)
+	if err != nil {
+		return "", err
+	}
+	config := &container.Config{
+		Image: imageID, User: "0:0", WorkingDir: "/",
+		Entrypoint:  []string{binaryIn, "supervise", "--empty", workspaceIn},
+		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
+		Labels:      map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleCleanup},
+	}
+	noInit := false
+	host := &container.HostConfig{
+		NetworkMode: "none", ReadonlyRootfs: true, Init: &noInit, LogConfig: container.LogConfig{Type: "none"},
+		CapDrop: []string{"ALL"}, CapAdd: []string{"DAC_OVERRIDE", "FOWNER"}, SecurityOpt: []string{"no-new-privileges"},
+		Mounts: []mount.Mount{
+			{Type: mount.TypeBind, Source: d.cfg.Binary, Target: binaryIn, ReadOnly: true},
+			{Type: mount.TypeBind, Source: dir, Target: workspaceIn},
+		},
+	}
+	if engine.SELinux {
+		relabelMounts(host)
+	}
+	created, err := d.api.ContainerCreate(ctx, config, host, nil, nil, "")
+	return created.ID, err
+}
+
+// cleanupImage returns the image of the latest job, or else the smallest local image. Any image
+// works, because the binary is static.
+func (d *Docker) cleanupImage(ctx context.Context) (string, error) {
+	images, err := d.api.ImageList(ctx, image.ListOptions{})
+	if err != nil {
+		return "", err
+	}
+	if len(images) == 0 {
+		return "", errors.New("the engine has no image")
+	}
+	if id := d.latestImage.Load(); id != nil && slices.ContainsFunc(images, func(i image.Summary) bool { return i.ID == *id }) {
+		return *id, nil
+	}
+	return slices.MinFunc(images, func(a, b image.Summary) int { return cmp.Compare(a.Size, b.Size) }).ID, nil
+}

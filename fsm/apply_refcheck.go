@@ -105,7 +105,11 @@ func (h pushHistory) hasVerdictFor(b *Build) bool {
 	if b.Missed || c.Unverified || current.Commit.Unverified { // another report of the same push
 		return true
 	}
-	return current.Missed && (!c.createsRef() || !current.Status.Terminal()) || !c.createsRef() && slices.ContainsFunc(h, func(other *Build) bool {
+	if c.createsRef() {
+		return current.Missed && !current.Status.Terminal()
+	}
+	// A build that the remote has confirmed may already stand for this push.
+	return current.Missed || current.OutOfOrder || slices.ContainsFunc(h, func(other *Build) bool {
 		return other.RefState == RefCurrent && sameTarget(c, &other.Commit) && other.Commit.previous() == c.previous()
 	})
 }

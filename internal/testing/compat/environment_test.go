@@ -138,6 +138,9 @@ func unreadVariables(files []*ast.File) (breaks []string) {
 			switch n := n.(type) {
 			case *ast.SelectorExpr:
 				readsEnvironment = readsEnvironment || n.Sel.Name == "Getenv" || n.Sel.Name == "LookupEnv"
+			case *ast.CallExpr: // packages outside cmd get os.Getenv as a parameter
+				name, ok := n.Fun.(*ast.Ident)
+				readsEnvironment = readsEnvironment || ok && name.Name == "getenv"
 			case *ast.BasicLit:
 				if text, err := strconv.Unquote(n.Value); err == nil {
 					literals = append(literals, text)

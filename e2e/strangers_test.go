@@ -59,6 +59,8 @@ func paint(t *testing.T, n *lab.Node) wall {
 	w := wall{c: nodeClient(t, n), repo: "walls/painted", sign: filepath.Join(t.TempDir(), "sign")}
 	r, err := lab.NewRepository(filepath.Join(t.TempDir(), "repository"), w.repo)
 	must(t, err)
+	_, err = r.Git("checkout", "--quiet", "-b", daubedBranch) // only a commit on the branch sets its schedules
+	must(t, err)
 	build := func(files map[string]string) fsm.BuildID {
 		sha, err := r.Commit("paint", files)
 		must(t, err)

@@ -48,8 +48,8 @@ func (f *freshness) covers(build fsm.BuildID) (bool, error) {
 	return build <= f.covered && time.Since(f.fetchedAt) < maxRefsAge, f.err
 }
 
-// EnsureFor is Ensure for a job of a build. If it fetches, Refresh does not fetch again for that
-// build.
+// EnsureFor is Ensure for a caller that knows that the given build exists. After the next fetch, Refresh
+// does not fetch again for that build or an earlier one.
 func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
 	m, err := s.of(c)
 	if err != nil {

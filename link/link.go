@@ -118,6 +118,9 @@ type Work struct {
 	Inputs map[string]string `json:"inputs,omitempty"` // the build's, for a plan
 	// CheckRef asks a plan for the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
+	// NewestBuild is the highest build ID at the time of the assignment. A fetch that starts later
+	// serves all builds up to it, so a backlog does not fetch once for each build.
+	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`
 	// Secrets are those that Spec names, sealed with the cluster's key. One that is
 	// not in the store is not here.
 	Secrets map[string][]byte `json:"secrets,omitempty"`

@@ -22,7 +22,7 @@ func (r *Runner) fetch(a *attempt, words *words) error {
 	if !ok {
 		return r.cfg.Checkout.Ensure(a.prep, c)
 	}
-	if err := mirrors.EnsureFor(a.prep, c, build); err != nil {
+	if err := mirrors.EnsureFor(a.prep, c, max(build, a.work.NewestBuild)); err != nil {
 		return err
 	}
 	if a.work.Kind == fsm.KindPlan && c.Event != fsm.EventPullRequest { // a plan reads only the base branch

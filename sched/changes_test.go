@@ -109,3 +109,11 @@ func TestChangesAreCountedAcrossAGap(t *testing.T) {
 		t.Errorf("the next push counts its changes from %q, want b", w.Commit.Before)
 	}
 }
+
+func TestWorkNamesTheNewestBuild(t *testing.T) {
+	p := &pushes{t, fsm.New()}
+	first, second := p.push("a", "b"), p.push("b", "c")
+	if got := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: first}}).NewestBuild; got != second {
+		t.Errorf("got build %d, want %d", got, second)
+	}
+}

@@ -19,6 +19,10 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	b, _ := s.Build(ref.Job.Build)
 	w := &link.Work{Kind: j.Kind, Name: j.Name, Commit: b.Commit, Spec: j.Spec}
+	for newest := range s.Builds(0) {
+		w.NewestBuild = newest.ID
+		break
+	}
 	if j.Spec == nil {
 		w.Inputs, w.Commit.Before = b.Inputs, countedFrom(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked

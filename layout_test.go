@@ -47,8 +47,8 @@ var mayImport = map[string][]string{
 	"blob":        {"fsm"},                                                                  // a node's store of files, named by what is in them
 	"bucket":      {"fsm"},                                                                  // blobs where no node's end touches them: S3 and the like
 	"copies":      {"fsm", "blob", "joblog"},                                                // second copies of logs, and their seals
-	"heads":       {"fsm"},                                                                  // what was pushed while nobody was told
-	"notice":      {"fsm", "internal/webhooksig"},                                           // what forges and webhooks are told of builds
+	"heads":       {"fsm"},                                                                  // finds pushes whose webhooks were missed
+	"notice":      {"fsm", "internal/webhooksig"},                                           // sends commit statuses and outgoing webhooks
 	"mend":        {"fsm"},                                                                  // copies that were lost, made again
 	"inbox":       {"fsm"},                                                                  // the webhooks that came to a node
 	"junit":       {"fsm", "joblog/mask", "internal/textfile"},                              // what JUnit XML reports say. Pure

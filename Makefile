@@ -66,7 +66,7 @@ unit: test-images
 # For nights: ten thousand seeds take some minutes.
 sim: SEEDS ?= 10000
 sim:
-	go test -count=1 -timeout 0 ./internal/sim -run TestSeeds -seeds $(SEEDS)
+	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)
 
 e2e: test-images
 	$(TIERS) all e2e
@@ -74,7 +74,7 @@ e2e: test-images
 # Five minutes of random faults; MINUTES and SEED say how many and which.
 chaos: export MINUTES ?= 5
 chaos: deps
-	go run ./internal/lab/bench chaos
+	go run ./internal/testing/bench chaos
 
 provision-test: build test-images
 	NARWHAL_BINARY=bin/narwhal scripts/provision_test.sh
@@ -113,11 +113,11 @@ layout:
 demo:
 	scripts/deps.sh git
 	scripts/images.sh toolchain || echo "demo: no Docker images, see above" >&2
-	go run ./internal/lab/demo
+	go run ./internal/testing/demo
 
 self-build:
 	scripts/images.sh busybox go
-	SELF=1 go run ./internal/lab/demo
+	SELF=1 go run ./internal/testing/demo
 
 screenshots: export NARWHAL_SCREENSHOTS := $(CURDIR)/docs/screenshots
 screenshots:
@@ -126,7 +126,7 @@ screenshots:
 
 bench:
 	@[ -n "$(BENCH)" ] || { echo "which one? make bench BENCH=latency (throughput, failover, drill, chaos, starved, idle, steps, docker, checkout, logs, logcopies, cancel, cache, snapshot, api, pages, followers)" >&2; exit 2; }
-	@go run ./internal/lab/bench $(BENCH)
+	@go run ./internal/testing/bench $(BENCH)
 
 clean:
 	rm -rf bin

@@ -23,4 +23,4 @@ jobs:
     resources: {cpu: 1, memory: 2Gi}
     steps:
       - name: ten thousand seeds
-        command: go test ./internal/sim -count=1 -timeout 0 -run TestSeeds -seeds 10000
+        command: go test ./internal/testing/sim -count=1 -timeout 0 -run TestSeeds -seeds 10000

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/rabbit"
+	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
 func fallbackTo(log *fakeLog, p *Publisher) FallbackQueue {
@@ -104,7 +104,7 @@ func testRequestsAtTheBroker(t *testing.T, url string) {
 
 // testBlockedBroker raises the broker's disk alarm. The first message is already on its way
 // when the broker blocks the connection, so it reaches both the broker and the log.
-func testBlockedBroker(t *testing.T, url string, server *rabbit.Broker) {
+func testBlockedBroker(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "blocked")
 	propose(t, r.log, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	r.consume(t, r.log)

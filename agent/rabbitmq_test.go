@@ -16,7 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/rabbit"
+	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
 // rig is one cluster's corner of the broker that the subtests share.
@@ -117,7 +117,7 @@ func (r *rig) take(t *testing.T, queue string) amqp.Delivery {
 }
 
 func TestRabbitMQ(t *testing.T) {
-	url, server := rabbit.Start(t)
+	url, server := rabbittest.Start(t)
 	t.Run("conformance", func(t *testing.T) { testBrokerQueue(t, url) })
 	t.Run("publishing", func(t *testing.T) { testPublishing(t, url) })
 	t.Run("acknowledged after the log only", func(t *testing.T) { testAckAfterCommit(t, url) })
@@ -136,7 +136,7 @@ func TestRabbitMQ(t *testing.T) {
 
 // testFullQueue bounds the queue, as an operator's policy does: what does not fit is not
 // accepted, and it is once there is room; what was accepted is built.
-func testFullQueue(t *testing.T, url string, server *rabbit.Broker) {
+func testFullQueue(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "full")
 	server.Control(t, "set_policy", "full", "^"+regexp.QuoteMeta(r.broker.topology().commits)+"$", `{"max-length":5,"overflow":"reject-publish"}`, "--apply-to", "queues")
 	t.Cleanup(func() { server.Control(t, "clear_policy", "full") })

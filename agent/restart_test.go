@@ -11,12 +11,12 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/rabbit"
+	"github.com/codepr/narwhal/internal/testing/rabbittest"
 )
 
 // testBrokerRestarts publishes from many sides while the broker is ended, once in
 // order and once by SIGKILL, and started again: what was confirmed must all be built.
-func testBrokerRestarts(t *testing.T, url string, server *rabbit.Broker) {
+func testBrokerRestarts(t *testing.T, url string, server *rabbittest.Broker) {
 	r := newRig(t, url, "restarts")
 	back := make(chan struct{}, 1)
 	consumer, err := NewConsumer(r.broker, r.log, r.log.overtaken, quiet())

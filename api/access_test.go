@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // TestEveryRouteSaysWhoMayAsk fails for a route that api/access.go does not have: it is

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 	"github.com/codepr/narwhal/junit"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // document is what is looked at of the OpenAPI document.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 const newBuild = `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"` + sha + `","message":"by hand","author":"otter"}`

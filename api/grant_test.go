@@ -8,7 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // cutOff returns a node without the log that reaches one voter, b, but no leader.

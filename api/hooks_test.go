@@ -6,7 +6,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // kept puts a delivery into a node's inbox.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 const bundle = "# v2 git bundle\n" + sha + " refs/heads/main\n\nPACK and so on"

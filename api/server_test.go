@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // TestRunEnds stops a server that streams to a client: the stream ends, the request

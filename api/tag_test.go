@@ -7,7 +7,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // TestTags asks again with the tag of the answer before: it is told to be the same for as

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // TestManyFollowLog has followers come while a log is written, faster than what is kept for

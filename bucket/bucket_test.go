@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/s3"
+	"github.com/codepr/narwhal/internal/testing/s3test"
 )
 
 func open(t *testing.T, cfg Config) *Bucket {
@@ -79,13 +79,13 @@ func keys(t *testing.T, b *Bucket) (keys []string) {
 }
 
 // newS3 serves a bucket; its credentials go by the environment.
-func newS3(t *testing.T, bucket string) *s3.Server {
+func newS3(t *testing.T, bucket string) *s3test.Server {
 	t.Helper()
-	for _, v := range s3.Environment() {
+	for _, v := range s3test.Environment() {
 		name, value, _ := strings.Cut(v, "=")
 		t.Setenv(name, value)
 	}
-	return s3.New(t, bucket)
+	return s3test.New(t, bucket)
 }
 
 // TestDrivers has the same of every kind of bucket that can be had here.
@@ -190,7 +190,7 @@ func TestProbe(t *testing.T) {
 			_ = b.Close()
 			t.Fatalf("%s was opened", url)
 		}
-		for _, secret := range []string{s3.Secret, "use_path_style=true", "hunter2"} {
+		for _, secret := range []string{s3test.Secret, "use_path_style=true", "hunter2"} {
 			if strings.Contains(err.Error(), secret) {
 				t.Errorf("the error shows %s: %v", secret, err)
 			}
@@ -201,7 +201,7 @@ func TestProbe(t *testing.T) {
 	}
 	refused(url+"&hunter=hunter2", "unknown query parameter")
 	refused(strings.Replace(url, "//builds", "//other", 1), "write to it")
-	s.Set(func(s *s3.State) { s.Lie = []byte("other") })
+	s.Set(func(s *s3test.State) { s.Lie = []byte("other") })
 	refused(url, "read from it: it gives other bytes")
 	refused("file://"+filepath.Join(t.TempDir(), "none"), "no such")
 }
@@ -224,7 +224,7 @@ func TestOutage(t *testing.T) {
 	data := []byte("kept")
 	digest := put(t, b, fsm.BlobLog, data)
 	changed := b.Changed()
-	s.Set(func(s *s3.State) { s.Refuse = true })
+	s.Set(func(s *s3test.State) { s.Refuse = true })
 	if _, err := get(b, fsm.BlobLog, digest); err == nil || b.Health().Err == nil {
 		t.Fatalf("read from a bucket that is down: %v", err)
 	}
@@ -238,7 +238,7 @@ func TestOutage(t *testing.T) {
 		}
 	}
 	changed = b.Changed()
-	s.Set(func(s *s3.State) { s.Refuse = false })
+	s.Set(func(s *s3test.State) { s.Refuse = false })
 	<-changed
 	if b.Health().Err != nil {
 		t.Fatalf("it is not back: %v", b.Health().Err)
@@ -249,8 +249,8 @@ func TestOutage(t *testing.T) {
 
 	// Another bucket in its place is not taken for it.
 	b.fail(errors.New("down"))
-	s.Set(func(s *s3.State) {
-		s.Have[markKey] = s3.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), At: time.Now()}
+	s.Set(func(s *s3test.State) {
+		s.Have[markKey] = s3test.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), At: time.Now()}
 	})
 	b.again(t.Context())
 	if err := b.Health().Err; !errors.Is(err, ErrForeign) {
@@ -266,7 +266,7 @@ func TestStall(t *testing.T) {
 	b.cfg.Patience = 50 * time.Millisecond
 	hang := make(chan struct{})
 	defer close(hang)
-	s.Set(func(s *s3.State) { s.Hang = hang })
+	s.Set(func(s *s3test.State) { s.Hang = hang })
 	if err := b.Put(t.Context(), fsm.BlobLog, digestOf(nil), strings.NewReader("")); !errors.Is(err, errStalled) {
 		t.Errorf("put: %v", err)
 	}

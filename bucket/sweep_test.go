@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/s3"
+	"github.com/codepr/narwhal/internal/testing/s3test"
 )
 
 func cacheOf(keyName, digest string, size int64, holders ...fsm.NodeID) fsm.Command {
@@ -45,14 +45,14 @@ func TestSweep(t *testing.T) {
 	state = apply(t, state, now.Add(-3*time.Hour), cacheOf("k1", name("least used"), 60, b.Holder()))
 	state = apply(t, state, now.Add(-2*time.Hour), cacheOf("k2", name("named"), 60, "n1", b.Holder()))
 	state = apply(t, state, now.Add(-4*time.Hour), cacheOf("k3", name("elsewhere"), 1000, "n1"))
-	store.Set(func(s *s3.State) {
+	store.Set(func(s *s3test.State) {
 		for k, o := range s.Have {
 			if k != key(fsm.BlobArchive, name("young")) {
 				o.At = now.Add(-48 * time.Hour)
 				s.Have[k] = o
 			}
 		}
-		s.Have[blobPrefix+"something else"] = s3.Object{At: now.Add(-1000 * time.Hour)}
+		s.Have[blobPrefix+"something else"] = s3test.Object{At: now.Add(-1000 * time.Hour)}
 	})
 	sweeper := NewSweeper(SweepConfig{
 		Bucket: b, State: func() *fsm.State { return state }, KeepLogs: 24 * time.Hour, Caches: 100, Log: slog.New(slog.DiscardHandler),

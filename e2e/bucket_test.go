@@ -15,8 +15,8 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
-	"github.com/codepr/narwhal/internal/s3"
+	"github.com/codepr/narwhal/internal/testing/s3test"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // folder is a bucket that is a folder, which all nodes reach.
@@ -69,7 +69,7 @@ func (f folder) away(t *testing.T) (back func()) {
 }
 
 // keepsOn is a file whose one job runs on a node and leaves a file.
-func keepsOn(n *lab.Node) string {
+func keepsOn(n *testcluster.Node) string {
 	return small + "labels: {node: " + n.Name + `}
 artifacts: {paths: [left]}
 steps: [{command: "echo spoken; echo left behind > left"}]
@@ -77,7 +77,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 }
 
 // reads has a node show the job's log and artifacts.
-func reads(t *testing.T, n *lab.Node, id fsm.JobID) {
+func reads(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 	t.Helper()
 	c := nodeClient(t, n)
 	var list api.ArtifactList
@@ -95,7 +95,7 @@ func reads(t *testing.T, n *lab.Node, id fsm.JobID) {
 }
 
 // keptHere lists the sealed logs and archives that a node has itself.
-func keptHere(t *testing.T, n *lab.Node) (paths []string) {
+func keptHere(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	for _, pattern := range []string{filepath.Join("logs", "*.log.zst"), filepath.Join("blobs", strings.Repeat("[0-9a-f]", 64))} {
 		found, err := filepath.Glob(filepath.Join(n.Dir, pattern))
@@ -107,7 +107,7 @@ func keptHere(t *testing.T, n *lab.Node) (paths []string) {
 
 // awaitSealed waits until the state of every node that runs knows that the bucket has a
 // job's log.
-func awaitSealed(t *testing.T, l *lab.Lab, id fsm.JobID) {
+func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		if !n.Running() {
@@ -140,7 +140,7 @@ func coded(err error, code string) bool {
 func TestBucketOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	l := cluster(t, lab.Options{Args: append(append(f.flags(), "--sweep-every", "200ms"), quick...)})
+	l := cluster(t, testcluster.Options{Args: append(append(f.flags(), "--sweep-every", "200ms"), quick...)})
 	c, r := anyNode(t, l), repository(t)
 	ran := follower(t, l)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(ran))).ID)
@@ -214,7 +214,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 func TestBucketOutage(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	l := cluster(t, lab.Options{Args: append(f.flags(), quick...)})
+	l := cluster(t, testcluster.Options{Args: append(f.flags(), quick...)})
 	c, r := anyNode(t, l), repository(t)
 	ran, leads := follower(t, l), leader(t, l)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(ran))).ID)
@@ -295,7 +295,7 @@ func TestBucketOutage(t *testing.T) {
 func TestBucketComesLater(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(l.Nodes[1]))).ID)
 	wantStatus(t, b, fsm.Passed)
@@ -319,7 +319,7 @@ func TestBucketComesLater(t *testing.T) {
 		reads(t, n, id)
 	}
 	// It is this cluster's alone.
-	other := cluster(t, lab.Options{Nodes: 1})
+	other := cluster(t, testcluster.Options{Nodes: 1})
 	spare := other.Spare(f.flags()...)
 	must(t, spare.Launch())
 	if err := spare.Await(deadline(t, patience)); err == nil || !strings.Contains(spare.Log(), "give each cluster a bucket") {
@@ -331,8 +331,8 @@ func TestBucketComesLater(t *testing.T) {
 // nodes' environment, and neither in what they say nor in what jobs see.
 func TestBucketOfS3(t *testing.T) {
 	t.Parallel()
-	store := s3.New(t, "builds")
-	l := cluster(t, lab.Options{Args: append([]string{"--blob-bucket", store.URL}, quick...), Env: s3.Environment()})
+	store := s3test.New(t, "builds")
+	l := cluster(t, testcluster.Options{Args: append([]string{"--blob-bucket", store.URL}, quick...), Env: s3test.Environment()})
 	c, r := anyNode(t, l), repository(t)
 	ran := follower(t, l)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, strings.Replace(keepsOn(ran), "echo spoken", "env; echo spoken", 1))).ID)
@@ -349,7 +349,7 @@ func TestBucketOfS3(t *testing.T) {
 
 	// It can't be reached for a while.
 	c, on := anyNode(t, l), leader(t, l)
-	store.Set(func(s *s3.State) { s.Refuse = true })
+	store.Set(func(s *s3test.State) { s.Refuse = true })
 	b = ended(t, c, trigger(t, c, r, commit(t, r, strings.Replace(keepsOn(on), "left behind", "left in an outage", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
@@ -357,7 +357,7 @@ func TestBucketOfS3(t *testing.T) {
 		out, stderr, _ := cli(t, nil, "status", "--addr", on.API, "--data-dir", on.Dir)
 		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") && strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
 	})
-	store.Set(func(s *s3.State) { s.Refuse = false })
+	store.Set(func(s *s3test.State) { s.Refuse = false })
 	await(t, "the artifacts to be in the bucket", func(ctx context.Context) (bool, error) {
 		list, err := c.Artifacts(ctx, during, 0)
 		if err != nil {
@@ -371,7 +371,7 @@ func TestBucketOfS3(t *testing.T) {
 	for _, n := range l.Nodes {
 		said += n.Log()
 	}
-	for _, hidden := range []string{s3.Secret, "use_path_style"} {
+	for _, hidden := range []string{s3test.Secret, "use_path_style"} {
 		if i := strings.Index(said, hidden); i >= 0 {
 			t.Errorf("%s is shown: %s", hidden, said[max(0, i-200):i+50])
 		}

@@ -16,13 +16,13 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestBuild builds files of all kinds on one cluster.
 func TestBuild(t *testing.T) {
 	l := sharedCluster(t)
-	for name, test := range map[string]func(*testing.T, *lab.Lab){
+	for name, test := range map[string]func(*testing.T, *testcluster.Lab){
 		"several jobs":      severalJobs,
 		"environment":       environment,
 		"a step fails":      stepFails,
@@ -47,7 +47,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-func severalJobs(t *testing.T, l *lab.Lab) {
+func severalJobs(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
 name: several
@@ -83,7 +83,7 @@ jobs:
 
 // largeFiles builds a matrix of 256 jobs, all of which are skipped to be quick, beside
 // scripts of 250 KB; and is told what can't be built.
-func largeFiles(t *testing.T, l *lab.Lab) {
+func largeFiles(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	var script strings.Builder
 	for i := range 8000 {
@@ -122,7 +122,7 @@ jobs:
 	}
 }
 
-func environment(t *testing.T, l *lab.Lab) {
+func environment(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(small+`
 env: {A: top, B: top, C: top}
@@ -152,7 +152,7 @@ jobs:
 	}
 }
 
-func stepFails(t *testing.T, l *lab.Lab) {
+func stepFails(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
 jobs:
@@ -178,7 +178,7 @@ jobs:
 	}
 }
 
-func timeout(t *testing.T, l *lab.Lab) {
+func timeout(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, small+`
 jobs:
@@ -198,7 +198,7 @@ jobs:
 	}
 }
 
-func brokenFile(t *testing.T, l *lab.Lab) {
+func brokenFile(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, `name: broken
 imagee: alpine
@@ -232,7 +232,7 @@ jobs:
 	}
 }
 
-func noFile(t *testing.T, l *lab.Lab) {
+func noFile(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	sha, err := r.Commit("nothing to build", map[string]string{"README": "Nothing.\n"})
 	must(t, err)
@@ -245,7 +245,7 @@ func noFile(t *testing.T, l *lab.Lab) {
 
 // yamlBomb has files refused whose anchors multiply, to a million times what they
 // hold, and files that are too large as they stand.
-func yamlBomb(t *testing.T, l *lab.Lab) {
+func yamlBomb(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	before := pids(l)
 	var bomb strings.Builder
@@ -279,7 +279,7 @@ func yamlBomb(t *testing.T, l *lab.Lab) {
 	wantStatus(t, b, fsm.Passed)
 }
 
-func pids(l *lab.Lab) []int {
+func pids(l *testcluster.Lab) []int {
 	var out []int
 	for _, n := range l.Nodes {
 		out = append(out, n.PID())
@@ -287,7 +287,7 @@ func pids(l *lab.Lab) []int {
 	return out
 }
 
-func cloneSkip(t *testing.T, l *lab.Lab) {
+func cloneSkip(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
 clone: {skip: true}
@@ -301,7 +301,7 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 
 // cancelRunning cancels two jobs: one ends itself at TERM, the other doesn't and
 // has to be killed.
-func cancelRunning(t *testing.T, l *lab.Lab) {
+func cancelRunning(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	made := trigger(t, c, r, commit(t, r, ran.file(small+`
 jobs:
@@ -348,7 +348,7 @@ jobs:
 	}
 }
 
-func cancelQueued(t *testing.T, l *lab.Lab) {
+func cancelQueued(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, small+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n"))
 	until(t, c, made.ID, "its job is queued", func(b api.Build) bool { return len(b.Jobs) == 2 })
@@ -362,7 +362,7 @@ func cancelQueued(t *testing.T, l *lab.Lab) {
 }
 
 // oneKey sends one build many times at a time, to all nodes.
-func oneKey(t *testing.T, l *lab.Lab) {
+func oneKey(t *testing.T, l *testcluster.Lab) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(small+"steps: [{command: echo run >> LEDGER}]\n"))
 	key, ids := client.NewKey(), make([]fsm.BuildID, 12)

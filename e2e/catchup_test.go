@@ -12,11 +12,11 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // logged waits until any node's log has a text so often.
-func logged(t *testing.T, l *lab.Lab, text string, times int) {
+func logged(t *testing.T, l *testcluster.Lab, text string, times int) {
 	t.Helper()
 	await(t, "a node to say: "+text, func(context.Context) (bool, error) {
 		n := 0
@@ -47,7 +47,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 		must(t, err)
 		return out
 	}
-	told := func(r *lab.Repository, branch, sha, id string) answer {
+	told := func(r *testcluster.Repository, branch, sha, id string) answer {
 		t.Helper()
 		body := pushOf(t, r.Name, f.url+"/"+r.Name+".git", branch, sha)
 		a, err := send(deadline(t, patience), anotherThan(l, nil), "/hooks/github", body, delivery(id, secret, body))
@@ -160,7 +160,7 @@ func TestPushedWhileOneWasDown(t *testing.T) {
 }
 
 // wantMissed looks at what a build of a missed push says of its commit.
-func wantMissed(t *testing.T, b api.Build, r *lab.Repository) {
+func wantMissed(t *testing.T, b api.Build, r *testcluster.Repository) {
 	t.Helper()
 	if b.Repo != r.Name || b.RetryOf != 0 || b.Event != fsm.EventPush && b.Event != fsm.EventTag {
 		t.Errorf("build %d is %+v", b.ID, b)

@@ -20,7 +20,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // tab is a browser with one page open.
@@ -63,7 +63,7 @@ func newTab(t *testing.T) *tab {
 		stop()
 		over, cancel := context.WithTimeout(context.Background(), patience) // the test's own context has ended
 		defer cancel()
-		if err := lab.Await(over, "the browser's children to let go of its files", func(context.Context) (bool, error) {
+		if err := testcluster.Await(over, "the browser's children to let go of its files", func(context.Context) (bool, error) {
 			err := os.RemoveAll(profile)
 			return err == nil, err
 		}); err != nil {
@@ -207,7 +207,7 @@ func eval[T any](b *tab, expression string) (v T) {
 }
 
 // signIn opens a node's pages at an address, with its token.
-func (b *tab) signIn(at string, n *lab.Node) {
+func (b *tab) signIn(at string, n *testcluster.Node) {
 	b.t.Helper()
 	b.do(chromedp.Navigate(at), chromedp.SendKeys("#token", n.Token+"\r"), chromedp.WaitVisible(`.top nav`))
 }
@@ -224,7 +224,7 @@ type road struct {
 }
 
 // newRoad gives a way to a node, and its URL for a browser.
-func newRoad(t *testing.T, n *lab.Node) (*road, string) {
+func newRoad(t *testing.T, n *testcluster.Node) (*road, string) {
 	t.Helper()
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	must(t, err)

@@ -20,7 +20,7 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestCLI runs the scripts of testdata/cli, side by side, against one cluster. n1 to
@@ -36,7 +36,7 @@ import (
 //	                        $HELDBUILD its build
 func TestCLI(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
+	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
 	n4, err := l.Add(deadline(t, patience))
 	must(t, err)
 	settle(t, l)
@@ -170,7 +170,7 @@ func runningJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args
 		ts.Check(err)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		ts.Check(lab.Await(ctx, "job "+args[0]+" to run", func(ctx context.Context) (bool, error) {
+		ts.Check(testcluster.Await(ctx, "job "+args[0]+" to run", func(ctx context.Context) (bool, error) {
 			j, err := c.Job(ctx, id)
 			return j.Status == fsm.Running, err
 		}))
@@ -188,7 +188,7 @@ func heldJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args []
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		ts.Check(lab.Await(ctx, "job "+args[1]+" to be held", func(ctx context.Context) (bool, error) {
+		ts.Check(testcluster.Await(ctx, "job "+args[1]+" to be held", func(ctx context.Context) (bool, error) {
 			list, err := c.Jobs(ctx, client.Filter{Status: status, Limit: 200})
 			for _, j := range list.Jobs {
 				if j.Repo == args[0] && j.Name == args[1] && (len(args) == 2 || slices.Contains(j.Waiting, args[2])) {

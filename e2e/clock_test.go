@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestClocks has three nodes whose clocks are an hour apart, and sets them while jobs run
@@ -20,8 +20,8 @@ import (
 func TestClocks(t *testing.T) {
 	t.Parallel()
 	clocked := filepath.Join(t.TempDir(), "narwhal")
-	must(t, lab.BuildClocked(t.Context(), "..", clocked))
-	l := cluster(t, lab.Options{Binary: clocked, Args: quick, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
+	must(t, testcluster.BuildClocked(t.Context(), "..", clocked))
+	l := cluster(t, testcluster.Options{Binary: clocked, Args: quick, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
 	for i, want := range []time.Duration{0, time.Hour, -time.Hour} {
 		wantClock(t, l.Nodes[i], want)
 	}
@@ -32,7 +32,7 @@ func TestClocks(t *testing.T) {
 }
 
 // setClock sets a node's clock, and sees that it took it.
-func setClock(t *testing.T, n *lab.Node, ahead time.Duration) {
+func setClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
 	must(t, n.SetClock(ahead))
 	wantClock(t, n, ahead)
@@ -40,7 +40,7 @@ func setClock(t *testing.T, n *lab.Node, ahead time.Duration) {
 
 // wantClock asks a node for its time. One that has just been started passes such questions
 // on to the leader, which has a clock of its own.
-func wantClock(t *testing.T, n *lab.Node, ahead time.Duration) {
+func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
 	c := nodeClient(t, n)
 	await(t, n.Name+" to answer for itself", func(ctx context.Context) (bool, error) {
@@ -54,7 +54,7 @@ func wantClock(t *testing.T, n *lab.Node, ahead time.Duration) {
 
 // setWhileJobsRun sets all clocks back and forth, and kills the leader, while each of the
 // others has a job.
-func setWhileJobsRun(t *testing.T, l *lab.Lab) {
+func setWhileJobsRun(t *testing.T, l *testcluster.Lab) {
 	led := leader(t, l)
 	var jobs []held
 	for _, n := range l.Nodes {
@@ -92,7 +92,7 @@ func setWhileJobsRun(t *testing.T, l *lab.Lab) {
 
 // scheduleBehind has a schedule come due twice by the clock of a leader that is an hour behind
 // the one before, by setting it: there is one build for each time.
-func scheduleBehind(t *testing.T, l *lab.Lab) {
+func scheduleBehind(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
 	wantStatus(t, ended(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(small+`
@@ -130,7 +130,7 @@ steps: [{command: 'true'}]
 
 // wantOrder reads the timelines of all builds: time does not go back in them, nor from one
 // build to the next.
-func wantOrder(t *testing.T, l *lab.Lab) {
+func wantOrder(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	c := anyNode(t, l)
 	var accepted time.Time

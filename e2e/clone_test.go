@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // largeStore is a server of Git LFS: the part of its API by which files are fetched.
@@ -80,7 +80,7 @@ func TestClone(t *testing.T) {
 	})
 	credentials := filepath.Join(t.TempDir(), "git")
 	must(t, os.WriteFile(credentials, []byte("http://narwhal:hunter2@"+f.host+"\n"), 0o600))
-	l := cluster(t, lab.Options{Nodes: 1, Protocol: "file,http", Args: []string{"--git-credentials-file", credentials}})
+	l := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{"--git-credentials-file", credentials}})
 	c := anyNode(t, l)
 
 	library := f.repository(t, "acme/library")
@@ -127,7 +127,7 @@ func TestClone(t *testing.T) {
 // but they lie in the checkout.
 func TestRunTakesWhatLiesHere(t *testing.T) {
 	t.Parallel()
-	library, err := lab.NewRepository(filepath.Join(t.TempDir(), "library"), "acme/library")
+	library, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "library"), "acme/library")
 	must(t, err)
 	_, err = library.Commit("first", map[string]string{"sum.c": "int sum;\n", ".gitignore": "*.o\n"})
 	must(t, err)

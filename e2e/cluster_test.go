@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // patientHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine
@@ -21,14 +21,14 @@ var steady = []string{"--heartbeat", patientHeartbeat.String(), "--lost-after", 
 
 // cluster starts a cluster for one test, with three nodes by default. If the test kills nothing
 // and needs no flags, use sharedCluster.
-func cluster(t *testing.T, opts lab.Options) *lab.Lab {
+func cluster(t *testing.T, opts testcluster.Options) *testcluster.Lab {
 	t.Helper()
 	opts.Args = slices.Concat(steady, opts.Args)
 	return clusterWithDefaultTimeouts(t, opts)
 }
 
 // clusterWithDefaultTimeouts is cluster with the timeouts that users get.
-func clusterWithDefaultTimeouts(t *testing.T, opts lab.Options) *lab.Lab {
+func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testcluster.Lab {
 	t.Helper()
 	if opts.Binary == "" {
 		opts.Binary = binary
@@ -36,7 +36,7 @@ func clusterWithDefaultTimeouts(t *testing.T, opts lab.Options) *lab.Lab {
 	if opts.Dir == "" {
 		opts.Dir = filepath.Join(t.TempDir(), "nodes")
 	}
-	l, err := lab.Start(deadline(t, patience), opts)
+	l, err := testcluster.Start(deadline(t, patience), opts)
 	must(t, err)
 	t.Cleanup(func() {
 		logNodesOnFailure(t, l)
@@ -48,18 +48,18 @@ func clusterWithDefaultTimeouts(t *testing.T, opts lab.Options) *lab.Lab {
 }
 
 // shared is the cluster that sharedCluster returns; nil until it is first needed.
-var shared *lab.Lab
+var shared *testcluster.Lab
 
 // sharedCluster returns the cluster of the tests that kill nothing. Its first three nodes vote, and
 // the fourth has no copy of the state. Followers apply the log late.
 //
 // The test must not call t.Parallel, so that it has the cluster to itself; its subtests may. It
 // must tolerate the builds of earlier tests. Mark it "shared" in tiers.txt.
-func sharedCluster(t *testing.T) *lab.Lab {
+func sharedCluster(t *testing.T) *testcluster.Lab {
 	t.Helper()
 	if shared == nil {
 		ctx := deadline(t, patience)
-		l, err := lab.Start(ctx, lab.Options{
+		l, err := testcluster.Start(ctx, testcluster.Options{
 			Binary: binary, Dir: filepath.Join(scratch, "shared"), Args: steady, ApplyDelay: lateFollowers,
 		})
 		must(t, err)
@@ -81,7 +81,7 @@ func sharedCluster(t *testing.T) *lab.Lab {
 }
 
 // revokeTokens frees the names of all tokens for the next test.
-func revokeTokens(t *testing.T, l *lab.Lab) {
+func revokeTokens(t *testing.T, l *testcluster.Lab) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience) // the test's context has ended
 	defer cancel()
 	c := anyNode(t, l)
@@ -99,7 +99,7 @@ func closeSharedCluster() error {
 	return shared.Close()
 }
 
-func logNodesOnFailure(t *testing.T, l *lab.Lab) {
+func logNodesOnFailure(t *testing.T, l *testcluster.Lab) {
 	if t.Failed() {
 		var logs strings.Builder
 		l.Logs(&logs)

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestLogStreamDoesNotBreak follows a job whose log grows, by a client that was given
@@ -23,7 +23,7 @@ import (
 // attempt, no line missing or twice.
 func TestLogStreamDoesNotBreak(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 5, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 5, Args: quick})
 	r, dir := repository(t), t.TempDir()
 	sign, counted := filepath.Join(dir, "sign"), filepath.Join(dir, "count")
 	sha := commit(t, r, strings.NewReplacer("SIGN", sign, "COUNT", counted).Replace(small+`
@@ -36,7 +36,7 @@ steps:
 	c := anyNode(t, l)
 	known, err := c.Nodes(deadline(t, patience))
 	must(t, err)
-	var runs *lab.Node // not a voter: two of three that die are the majority
+	var runs *testcluster.Node // not a voter: two of three that die are the majority
 	for _, n := range l.Nodes {
 		if slices.ContainsFunc(known, func(v api.Node) bool { return v.ID == n.ID && v.Role != "voter" }) {
 			runs = n
@@ -121,7 +121,7 @@ steps:
 }
 
 // awaitCopy waits until a node has a copy of the log of a job's first attempt with a text.
-func awaitCopy(t *testing.T, l *lab.Lab, id fsm.JobID, text string) {
+func awaitCopy(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("a copy of the log with %q", text), func(context.Context) (bool, error) {
 		for _, n := range l.Nodes {

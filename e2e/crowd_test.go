@@ -15,7 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestCrowd has 200 browsers follow one busy log, over all nodes, while 1,000 clients ask
@@ -24,16 +24,16 @@ import (
 func TestCrowd(t *testing.T) {
 	t.Parallel()
 	const browsers, clients, lines = 200, 1000, 4000
-	l := cluster(t, lab.Options{Args: []string{"--rate-limit", "1000000"}})
+	l := cluster(t, testcluster.Options{Args: []string{"--rate-limit", "1000000"}})
 	c, r := anyNode(t, l), repository(t)
 	sign := filepath.Join(t.TempDir(), "sign")
-	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: "+strconv.Quote(lab.Numbers(sign, lines, 1000))+"}]\n"))
+	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: "+strconv.Quote(testcluster.Numbers(sign, lines, 1000))+"}]\n"))
 	id := running(t, c, made.ID, "build").ID
 
 	all, ctx := errgroup.WithContext(deadline(t, 2*patience))
 	ready := make(chan struct{}, browsers)
 	for i := range browsers {
-		f := &lab.Follower{Node: l.Nodes[i%len(l.Nodes)], Job: id, Ready: func() { ready <- struct{}{} }, Late: func(float64) {}}
+		f := &testcluster.Follower{Node: l.Nodes[i%len(l.Nodes)], Job: id, Ready: func() { ready <- struct{}{} }, Late: func(float64) {}}
 		if i%10 == 0 {
 			f.Cut = lines / 2
 		}
@@ -69,7 +69,7 @@ func TestCrowd(t *testing.T) {
 }
 
 // poll asks a node once a second, on a connection of its own, until a build has passed.
-func poll(ctx context.Context, n *lab.Node, id fsm.BuildID) error {
+func poll(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 	c := &http.Client{Transport: &http.Transport{}}
 	defer c.CloseIdleConnections()
 	every := time.NewTicker(time.Second)

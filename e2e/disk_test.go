@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestDiskFull has a node's disk, a small one of its own, filled by somebody else: a
@@ -31,7 +31,7 @@ func TestDiskFull(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, lab.Options{Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"}})
+	l := cluster(t, testcluster.Options{Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"}})
 	n, r := l.Nodes[0], repository(t)
 	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
 	first := trigger(t, anyNode(t, l), r, sha)

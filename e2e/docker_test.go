@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // inBusybox asks for as little as a container gets.
@@ -27,9 +27,9 @@ const inBusybox = "image: " + busyboxImage + "\nresources: {cpu: 250m, memory: 3
 // is executor's to test; here it is that a file's words arrive there.
 func TestDocker(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Args: []string{"--restart-within", "0s"}}) // a node that is killed counts as its machine
+	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // a node that is killed counts as its machine
 	t.Run("while all nodes run", func(t *testing.T) {
-		for name, test := range map[string]func(*testing.T, *lab.Lab, engine){
+		for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
 			"what a step sees":    whatAStepSees,
 			"dependencies":        dependencies,
 			"labels and limits":   labelsAndLimits,
@@ -47,12 +47,12 @@ func TestDocker(t *testing.T) {
 			})
 		}
 	})
-	t.Run("adopted after a kill", func(t *testing.T) { adopted(t, l, e, (*lab.Node).Kill) })
-	t.Run("adopted after a stop", func(t *testing.T) { adopted(t, l, e, (*lab.Node).Stop) })
+	t.Run("adopted after a kill", func(t *testing.T) { adopted(t, l, e, (*testcluster.Node).Kill) })
+	t.Run("adopted after a stop", func(t *testing.T) { adopted(t, l, e, (*testcluster.Node).Stop) })
 	t.Run("run elsewhere", func(t *testing.T) { runElsewhere(t, l, e) })
 }
 
-func whatAStepSees(t *testing.T, l *lab.Lab, _ engine) {
+func whatAStepSees(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, `
 image: `+busyboxImage+`
@@ -91,7 +91,7 @@ steps:
 	}
 }
 
-func dependencies(t *testing.T, l *lab.Lab, e engine) {
+func dependencies(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	withAPK := e.derive(t, busyboxImage, map[string]string{
 		"sbin/apk": "#!/bin/sh\necho apk \"$@\"\nprintf '#!/bin/sh\\necho I am figlet\\n' >/bin/figlet\nchmod +x /bin/figlet\n",
@@ -128,7 +128,7 @@ jobs:
 	}
 }
 
-func labelsAndLimits(t *testing.T, l *lab.Lab, e engine) {
+func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
 	j := running(t, c, made.ID, "build")
@@ -162,7 +162,7 @@ func labelsAndLimits(t *testing.T, l *lab.Lab, e engine) {
 	}
 }
 
-func outOfMemory(t *testing.T, l *lab.Lab, _ engine) {
+func outOfMemory(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, `
 image: `+busyboxImage+`
@@ -186,7 +186,7 @@ steps:
 	}
 }
 
-func containerTimeout(t *testing.T, l *lab.Lab, e engine) {
+func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
 	wantStatus(t, b, fsm.Failed)
@@ -197,7 +197,7 @@ func containerTimeout(t *testing.T, l *lab.Lab, e engine) {
 
 // cancelContainers cancels a job that ends itself at TERM, and one that has to be
 // killed.
-func cancelContainers(t *testing.T, l *lab.Lab, e engine) {
+func cancelContainers(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
@@ -238,7 +238,7 @@ jobs:
 
 // volumeGoes builds in an image that has a volume: the engine makes one without a
 // name for each container.
-func volumeGoes(t *testing.T, l *lab.Lab, e engine) {
+func volumeGoes(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, "image: "+e.derive(t, busyboxImage, nil, "VOLUME /data")+`
 resources: {cpu: 250m, memory: 32Mi}
@@ -257,7 +257,7 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 }
 
 // missingImage takes two retries, after 5 and 20 s.
-func missingImage(t *testing.T, l *lab.Lab, _ engine) {
+func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
 	b := ended(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
@@ -272,7 +272,7 @@ func missingImage(t *testing.T, l *lab.Lab, _ engine) {
 
 // defaultImage is that of a file which names none. This machine has no ubuntu and
 // no registry, so it is enough that it is asked for.
-func defaultImage(t *testing.T, l *lab.Lab, _ engine) {
+func defaultImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
 	b := until(t, c, made.ID, "it is planned", func(b api.Build) bool { _, ok := find(b, "build"); return ok })
@@ -283,7 +283,7 @@ func defaultImage(t *testing.T, l *lab.Lab, _ engine) {
 	must(t, err)
 }
 
-func noImageName(t *testing.T, l *lab.Lab, _ engine) {
+func noImageName(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
@@ -307,7 +307,7 @@ steps:
 
 // adopted ends the node that a job runs on and starts it again. The job's first
 // step ends, and its second begins, while no narwhal is there.
-func adopted(t *testing.T, l *lab.Lab, e engine, end func(*lab.Node) error) {
+func adopted(t *testing.T, l *testcluster.Lab, e engine, end func(*testcluster.Node) error) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, waits))
 	j := running(t, c, made.ID, "build")
@@ -344,7 +344,7 @@ func adopted(t *testing.T, l *lab.Lab, e engine, end func(*lab.Node) error) {
 
 // runElsewhere kills the node that a job runs on. Its container runs on, while the
 // job is run again on another node; when the node is back the container goes.
-func runElsewhere(t *testing.T, l *lab.Lab, e engine) {
+func runElsewhere(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, waits))
 	j := running(t, c, made.ID, "build")
@@ -414,7 +414,7 @@ func said(text string) string {
 	return strings.Join(lines, ", ")
 }
 
-func nodeOf(t *testing.T, l *lab.Lab, id fsm.NodeID) *lab.Node {
+func nodeOf(t *testing.T, l *testcluster.Lab, id fsm.NodeID) *testcluster.Node {
 	t.Helper()
 	for _, n := range l.Nodes {
 		if n.ID == id {

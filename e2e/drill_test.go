@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // drilled is what `narwhal drill --json` prints.
@@ -62,7 +62,7 @@ func TestLocalDrill(t *testing.T) {
 // TestDrill drills a cluster that runs, once all its nodes let it.
 func TestDrill(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	env := []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}
 	for _, n := range l.Nodes[1:] {
 		n.Args = []string{"--allow-drill"}

@@ -26,7 +26,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // The images that scripts/images.sh makes.
@@ -82,7 +82,7 @@ func countMade(t *testing.T, api *docker.Client) *made {
 
 // dockerCluster starts nodes that run jobs in containers. At the test's end they
 // are stopped in order, and then nothing of theirs may be left in the engine.
-func dockerCluster(t *testing.T, opts lab.Options) (*lab.Lab, engine) {
+func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, engine) {
 	t.Helper()
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
@@ -101,7 +101,7 @@ func dockerCluster(t *testing.T, opts lab.Options) (*lab.Lab, engine) {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 		defer cancel()
-		killed := make(map[*lab.Node]bool)
+		killed := make(map[*testcluster.Node]bool)
 		for _, n := range l.Nodes {
 			killed[n] = !n.Running()
 		}
@@ -120,11 +120,11 @@ func dockerCluster(t *testing.T, opts lab.Options) (*lab.Lab, engine) {
 
 // clearedUp stops all nodes. A node waits some seconds for its engine, and says so when it
 // leaves something to its next start: that one has to clear it up.
-func (e engine) clearedUp(ctx context.Context, l *lab.Lab) error {
-	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return !n.Running() })
+func (e engine) clearedUp(ctx context.Context, l *testcluster.Lab) error {
+	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	for range 3 {
 		var again atomic.Bool
-		if err := each(nodes, func(n *lab.Node) error {
+		if err := each(nodes, func(n *testcluster.Node) error {
 			from := len(n.Log())
 			err := n.Stop()
 			if strings.Contains(n.Log()[from:], "to the next start") {
@@ -138,19 +138,19 @@ func (e engine) clearedUp(ctx context.Context, l *lab.Lab) error {
 		if err != nil {
 			return err
 		}
-		if err := each(nodes, func(n *lab.Node) error { return n.Start(ctx) }); err != nil {
+		if err := each(nodes, func(n *testcluster.Node) error { return n.Start(ctx) }); err != nil {
 			return err
 		}
 		if err := e.gone(ctx, left); err != nil {
 			return err
 		}
 	}
-	return each(nodes, (*lab.Node).Stop)
+	return each(nodes, (*testcluster.Node).Stop)
 }
 
 // gone waits until the engine has none of these containers any more.
 func (e engine) gone(ctx context.Context, these []container.Summary) error {
-	return lab.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
 		for _, c := range these {
 			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
 				return false, errors.Join(err, fmt.Errorf("container %.12s %s is there", c.ID, c.Names))
@@ -161,7 +161,7 @@ func (e engine) gone(ctx context.Context, these []container.Summary) error {
 }
 
 // each does something with all nodes at a time.
-func each(nodes []*lab.Node, do func(*lab.Node) error) error {
+func each(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
 	var all errgroup.Group
 	for _, n := range nodes {
 		all.Go(func() error { return do(n) })
@@ -171,7 +171,7 @@ func each(nodes []*lab.Node, do func(*lab.Node) error) error {
 
 // empty tells what the cluster has left, and removes it: it is not to make other
 // tests fail too.
-func (e engine) empty(ctx context.Context, l *lab.Lab) error {
+func (e engine) empty(ctx context.Context, l *testcluster.Lab) error {
 	var errs []error
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelled()})
 	errs = append(errs, err)
@@ -183,7 +183,7 @@ func (e engine) empty(ctx context.Context, l *lab.Lab) error {
 	errs = append(errs, err)
 	for _, n := range networks {
 		err := e.api.NetworkRemove(ctx, n.ID)
-		if err != nil && slices.ContainsFunc(l.Nodes, func(node *lab.Node) bool {
+		if err != nil && slices.ContainsFunc(l.Nodes, func(node *testcluster.Node) bool {
 			return strings.Contains(node.Log(), n.ID+" has active endpoints, but no container is on it")
 		}) {
 			continue // its node has tried, and nobody can: moby/moby#42119

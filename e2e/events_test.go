@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // ear is the queue of somebody who listens to narwhal.events: durable, so that it
@@ -153,7 +153,7 @@ func (b *brokered) eventsOfABuild(t *testing.T) {
 		if h.Version != 1 || h.Cluster == "" || h.id != h.Cluster+"-"+strconv.FormatUint(h.Seq, 10) || h.SHA != shas[0] || h.Repo != forgeRepo || h.At.IsZero() {
 			t.Errorf("event %+v", h)
 		}
-		if h.Job != "" && h.Status != fsm.Queued && (h.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *lab.Node) bool { return n.ID == h.Node })) {
+		if h.Job != "" && h.Status != fsm.Queued && (h.Attempt != 1 || !slices.ContainsFunc(b.Nodes, func(n *testcluster.Node) bool { return n.ID == h.Node })) {
 			t.Errorf("event of job %s, attempt %d on node %q", h.Job, h.Attempt, h.Node)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -36,7 +36,7 @@ const (
 // the real ones: they have small programs that tell how they were called.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{
 		"--label", "zone=dmz", "--cpu", "8", "--memory", "16Gi", "--warm", "0", "--default-image", shelf + "ubuntu",
 	}})
 	c := anyNode(t, l)
@@ -193,7 +193,7 @@ func shopFiles(t *testing.T) (image, shop map[string]string) {
 
 // start has a repository of the example's own built: as a push, or by hand where the
 // example is of that.
-func (x *example) start(t *testing.T, l *lab.Lab, shop map[string]string) {
+func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string) {
 	t.Helper()
 	r := repository(t)
 	r.Name = "acme/" + strings.Trim(notInNames.ReplaceAllString(strings.ToLower(x.title), "-"), "-")

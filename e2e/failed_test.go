@@ -12,7 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestShellInAFailedJob looks into jobs that have failed, in a container beside a service and
@@ -20,7 +20,7 @@ import (
 // the room take it, with somebody inside.
 func TestShellInAFailedJob(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 2, Args: []string{"--keep-failed", "10m", "--memory", "300Mi", "--cpu", "2"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--keep-failed", "10m", "--memory", "300Mi", "--cpu", "2"}})
 	c, r := anyNode(t, l), repository(t)
 	on, other := l.Nodes[0], l.Nodes[1]
 	must(t, c.SetSecret(deadline(t, patience), r.Name, "PASSWORD", "hunter2"))

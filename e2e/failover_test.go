@@ -4,22 +4,22 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestFailoverWithDefaultTimeouts loses the leader and then a node that runs a job. Most other
 // tests lengthen the timeouts; this one sets none.
 func TestFailoverWithDefaultTimeouts(t *testing.T) {
 	t.Parallel()
-	l := clusterWithDefaultTimeouts(t, lab.Options{})
+	l := clusterWithDefaultTimeouts(t, testcluster.Options{})
 	t.Run("leader", func(t *testing.T) { leaderDiesBesideAJob(t, l) })
 	t.Run("node", func(t *testing.T) { machineDies(t, l) })
 }
 
 // leaderDiesBesideAJob runs a job on every node and crashes the leader. A new leader must dispatch
 // builds, and only the old leader's job may run again.
-func leaderDiesBesideAJob(t *testing.T, l *lab.Lab) {
-	jobs := make(map[*lab.Node]held)
+func leaderDiesBesideAJob(t *testing.T, l *testcluster.Lab) {
+	jobs := make(map[*testcluster.Node]held)
 	for _, n := range l.Nodes {
 		jobs[n] = hold(t, l, n)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -27,19 +27,19 @@ var quick = []string{"--suspect-after", "2s", "--lost-after", "15s", "--cpu", "2
 // and running and more coming in.
 func TestNodesDieUnderLoad(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	for _, tt := range []struct {
 		name  string
-		crash func(t *testing.T) []*lab.Node
+		crash func(t *testing.T) []*testcluster.Node
 	}{
-		{"the leader", func(t *testing.T) []*lab.Node { return []*lab.Node{busyLeader(t, l)} }},
-		{"all", func(t *testing.T) []*lab.Node { busyLeader(t, l); return l.Nodes }},
+		{"the leader", func(t *testing.T) []*testcluster.Node { return []*testcluster.Node{busyLeader(t, l)} }},
+		{"all", func(t *testing.T) []*testcluster.Node { busyLeader(t, l); return l.Nodes }},
 	} {
 		t.Run(tt.name, func(t *testing.T) { dieUnderLoad(t, l, tt.crash) })
 	}
 }
 
-func dieUnderLoad(t *testing.T, l *lab.Lab, crash func(*testing.T) []*lab.Node) {
+func dieUnderLoad(t *testing.T, l *testcluster.Lab, crash func(*testing.T) []*testcluster.Node) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	died := filepath.Join(t.TempDir(), "died") // until then the jobs run
 	sha := commit(t, r, strings.ReplaceAll(ran.file(`
@@ -83,7 +83,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 
 // wantBuilds waits until every node knows the same builds: one that follows the log
 // is a moment behind.
-func wantBuilds(t *testing.T, l *lab.Lab, want []fsm.BuildID) {
+func wantBuilds(t *testing.T, l *testcluster.Lab, want []fsm.BuildID) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		c := nodeClient(t, n)
@@ -96,7 +96,7 @@ func wantBuilds(t *testing.T, l *lab.Lab, want []fsm.BuildID) {
 
 // createAll starts a build for each of ids, four at a time. Each is sent until it
 // is answered.
-func createAll(ctx context.Context, c *client.Client, r *lab.Repository, sha string, ids []fsm.BuildID) error {
+func createAll(ctx context.Context, c *client.Client, r *testcluster.Repository, sha string, ids []fsm.BuildID) error {
 	senders, ctx := errgroup.WithContext(ctx)
 	senders.SetLimit(4)
 	for i := range ids {
@@ -110,7 +110,7 @@ func createAll(ctx context.Context, c *client.Client, r *lab.Repository, sha str
 }
 
 // busyLeader waits until the leader has jobs and others are queued.
-func busyLeader(t *testing.T, l *lab.Lab) *lab.Node {
+func busyLeader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
 	leads, c := leader(t, l), anyNode(t, l)
 	await(t, "jobs on the leader and in the queue", func(ctx context.Context) (bool, error) {
@@ -142,17 +142,17 @@ func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 }
 
 // buildsNow is allBuilds at the leader: another node may not have heard of the last yet.
-func buildsNow(t *testing.T, l *lab.Lab) []fsm.BuildID {
+func buildsNow(t *testing.T, l *testcluster.Lab) []fsm.BuildID {
 	t.Helper()
 	return allBuilds(t, nodeClient(t, leader(t, l)))
 }
 
 // checkAttempts holds a build that passed to: one result a job, nothing tried
 // again but what was on a node that died, and no step run twice on a node.
-func checkAttempts(t *testing.T, b api.Build, dead []*lab.Node, ran ledger) {
+func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledger) {
 	t.Helper()
 	died := func(id fsm.NodeID) bool {
-		return slices.ContainsFunc(dead, func(n *lab.Node) bool { return n.ID == id })
+		return slices.ContainsFunc(dead, func(n *testcluster.Node) bool { return n.ID == id })
 	}
 	for _, j := range b.Jobs {
 		for i, a := range j.Attempts {
@@ -175,22 +175,22 @@ func checkAttempts(t *testing.T, b api.Build, dead []*lab.Node, ran ledger) {
 // processes end.
 func TestNodeDies(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	t.Run("the machine, for good", func(t *testing.T) { machineDies(t, l) })
-	t.Run("the process, killed and restarted", func(t *testing.T) { processRestarts(t, l, (*lab.Node).Kill) })
-	t.Run("the process, stopped and restarted", func(t *testing.T) { processRestarts(t, l, (*lab.Node).Stop) })
+	t.Run("the process, killed and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Kill) })
+	t.Run("the process, stopped and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Stop) })
 	t.Run("two, one after the other", func(t *testing.T) { twoDie(t, l) })
 }
 
 // twoDie has a job lose two nodes: it is quarantined, and not tried on a third.
-func twoDie(t *testing.T, l *lab.Lab) {
+func twoDie(t *testing.T, l *testcluster.Lab) {
 	h := hold(t, l, follower(t, l))
 	for attempt := 1; attempt <= 2; attempt++ {
 		h.begun(t, attempt)
 		b, err := h.client.BuildNow(deadline(t, patience), h.build)
 		must(t, err)
 		a := job(t, b, "build").Attempts
-		at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.ID == a[attempt-1].Node })
+		at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID == a[attempt-1].Node })
 		must(t, l.Nodes[at].Crash())
 		await(t, "the job to be lost", func(ctx context.Context) (bool, error) {
 			b, err := h.client.Build(ctx, h.build)
@@ -224,7 +224,7 @@ type held struct {
 }
 
 // hold starts such a build on a node, and returns when its step runs.
-func hold(t *testing.T, l *lab.Lab, n *lab.Node) held {
+func hold(t *testing.T, l *testcluster.Lab, n *testcluster.Node) held {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
 	h := held{client: c, ran: newLedger(t), sign: filepath.Join(t.TempDir(), "sign")}
@@ -266,7 +266,7 @@ func (h held) release(t *testing.T) {
 }
 
 // wantSecondAttempt has the build pass with its second attempt, the first one lost.
-func (h held) wantSecondAttempt(t *testing.T, first *lab.Node) api.Build {
+func (h held) wantSecondAttempt(t *testing.T, first *testcluster.Node) api.Build {
 	t.Helper()
 	b := ended(t, h.client, h.build)
 	wantStatus(t, b, fsm.Passed)
@@ -288,7 +288,7 @@ func gone(t *testing.T, pid int) bool {
 	return !slices.ContainsFunc(all, func(p supervise.Proc) bool { return p.Pid == pid })
 }
 
-func machineDies(t *testing.T, l *lab.Lab) {
+func machineDies(t *testing.T, l *testcluster.Lab) {
 	victim := follower(t, l)
 	h := hold(t, l, victim)
 	awaitCopy(t, l, fsm.JobID{Build: h.build, Seq: 1}, "1 begins")
@@ -322,7 +322,7 @@ func machineDies(t *testing.T, l *lab.Lab) {
 
 // processRestarts ends the narwhal process alone, and starts it again at once.
 // What it ran must not run on beside the second attempt.
-func processRestarts(t *testing.T, l *lab.Lab, end func(*lab.Node) error) {
+func processRestarts(t *testing.T, l *testcluster.Lab, end func(*testcluster.Node) error) {
 	n := follower(t, l)
 	h := hold(t, l, n)
 	step := h.begun(t, 1)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // deploys writes to files for as long as it runs, ignores TERM, and leaves its session.
@@ -33,24 +33,24 @@ func TestNeverOnTwoNodes(t *testing.T) {
 		t.Run(executor, func(t *testing.T) {
 			start := cluster
 			if executor == "docker" {
-				start = func(t *testing.T, opts lab.Options) *lab.Lab {
+				start = func(t *testing.T, opts testcluster.Options) *testcluster.Lab {
 					l, _ := dockerCluster(t, opts)
 					return l
 				}
 			}
-			l := start(t, lab.Options{Args: []string{"--warm", "0"}}) // a node that was killed leaves what it made ahead, until it is back for a while
+			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}}) // a node that was killed leaves what it made ahead, until it is back for a while
 			t.Run("narwhal is killed", func(t *testing.T) {
-				neverOnTwo(t, l, file, (*lab.Node).Kill, func(n *lab.Node) error { return n.Start(deadline(t, patience)) })
+				neverOnTwo(t, l, file, (*testcluster.Node).Kill, func(n *testcluster.Node) error { return n.Start(deadline(t, patience)) })
 			})
 			t.Run("narwhal is frozen", func(t *testing.T) {
-				neverOnTwo(t, l, file, func(n *lab.Node) error { return n.Signal(syscall.SIGSTOP) },
-					func(n *lab.Node) error { return n.Signal(syscall.SIGCONT) })
+				neverOnTwo(t, l, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },
+					func(n *testcluster.Node) error { return n.Signal(syscall.SIGCONT) })
 			})
 		})
 	}
 }
 
-func neverOnTwo(t *testing.T, l *lab.Lab, file string, stop, back func(*lab.Node) error) {
+func neverOnTwo(t *testing.T, l *testcluster.Lab, file string, stop, back func(*testcluster.Node) error) {
 	n, r := follower(t, l), repository(t)
 	c := nodeClient(t, leader(t, l))
 	var made api.Build
@@ -90,7 +90,7 @@ func neverOnTwo(t *testing.T, l *lab.Lab, file string, stop, back func(*lab.Node
 func TestDeploymentOutlivesNarwhal(t *testing.T) {
 	t.Parallel()
 	const lost = 40 * time.Second
-	l, _ := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--lost-after", lost.String()}})
+	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--lost-after", lost.String()}})
 	c, r, n := anyNode(t, l), repository(t), l.Nodes[0]
 	made := trigger(t, c, r, commit(t, r, inBusybox+deploys))
 	j := running(t, c, made.ID, "build")
@@ -108,7 +108,7 @@ func TestDeploymentOutlivesNarwhal(t *testing.T) {
 }
 
 // awaitWriting waits until a deployment does what it does.
-func awaitWriting(t *testing.T, l *lab.Lab, j api.Job) {
+func awaitWriting(t *testing.T, l *testcluster.Lab, j api.Job) {
 	t.Helper()
 	await(t, "the job to write", func(context.Context) (bool, error) {
 		return !written(t, nodeOf(t, l, j.Node), j).IsZero(), nil
@@ -116,12 +116,12 @@ func awaitWriting(t *testing.T, l *lab.Lab, j api.Job) {
 }
 
 // workspace is where a job's first attempt runs, on its node.
-func workspace(n *lab.Node, j api.Job) string {
+func workspace(n *testcluster.Node, j api.Job) string {
 	return filepath.Join(n.Dir, "attempts", j.ID.String()+"-1", "src")
 }
 
 // written is when the deployment was last seen to run; zero where it was not.
-func written(t *testing.T, n *lab.Node, j api.Job) (last time.Time) {
+func written(t *testing.T, n *testcluster.Node, j api.Job) (last time.Time) {
 	t.Helper()
 	for _, name := range []string{"here", "away"} {
 		info, err := os.Stat(filepath.Join(workspace(n, j), name))

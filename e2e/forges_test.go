@@ -14,8 +14,8 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forgeapi"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const statusToken = "a token that may set a status"
@@ -24,8 +24,8 @@ const statusToken = "a token that may set a status"
 // cluster that they tell of pushes.
 type forges struct {
 	*forge
-	*lab.Lab
-	apis map[string]*forgeapi.Forge
+	*testcluster.Lab
+	apis map[string]*forgetest.Forge
 	ear  *receiver // at /ear
 
 	spans spans // of the cluster's traces
@@ -33,9 +33,9 @@ type forges struct {
 
 func newForges(t *testing.T) *forges {
 	t.Helper()
-	f := &forges{apis: make(map[string]*forgeapi.Forge), ear: &receiver{t: t}, spans: newSpans(t)}
+	f := &forges{apis: make(map[string]*forgetest.Forge), ear: &receiver{t: t}, spans: newSpans(t)}
 	for _, kind := range []string{"github", "gitlab", "gitea"} {
-		f.apis[kind] = &forgeapi.Forge{Kind: kind, Token: statusToken, Projects: []string{kind + "/api"}}
+		f.apis[kind] = &forgetest.Forge{Kind: kind, Token: statusToken, Projects: []string{kind + "/api"}}
 	}
 	f.forge = newForgeBehind(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,12 +54,12 @@ func newForges(t *testing.T) *forges {
 	})
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
-	f.Lab = cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host, "--otlp", f.spans.url}})
+	f.Lab = cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host, "--otlp", f.spans.url}})
 	return f
 }
 
 // narwhal runs a command at a node, with something on its standard input.
-func narwhal(t *testing.T, n *lab.Node, stdin string, args ...string) (stdout string, err error) {
+func narwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string) (stdout string, err error) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, patience), binary, args...)
 	cmd.Env = append(os.Environ(), "NARWHAL_ADDR="+n.API, "NARWHAL_DATA_DIR="+n.Dir)
@@ -73,7 +73,7 @@ func narwhal(t *testing.T, n *lab.Node, stdin string, args ...string) (stdout st
 }
 
 // pushed has a kind of forge tell a node of a push.
-func (f *forges) pushed(t *testing.T, n *lab.Node, kind string, r *lab.Repository, sha string) fsm.BuildID {
+func (f *forges) pushed(t *testing.T, n *testcluster.Node, kind string, r *testcluster.Repository, sha string) fsm.BuildID {
 	t.Helper()
 	body := f.push(t, r, sha)
 	header := delivery("d-"+sha, secret, body)
@@ -97,7 +97,7 @@ func (f *forges) pushed(t *testing.T, n *lab.Node, kind string, r *lab.Repositor
 }
 
 // settled waits until a forge has been told all, and returns what it shows of a commit.
-func (f *forges) settled(t *testing.T, kind, sha string) []forgeapi.Status {
+func (f *forges) settled(t *testing.T, kind, sha string) []forgetest.Status {
 	t.Helper()
 	await(t, kind+" to be told", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, f.Lab).Forges(ctx)
@@ -116,7 +116,7 @@ func (f *forges) settled(t *testing.T, kind, sha string) []forgeapi.Status {
 func TestForges(t *testing.T) {
 	t.Parallel()
 	f := newForges(t)
-	repos := make(map[string]*lab.Repository)
+	repos := make(map[string]*testcluster.Repository)
 	for kind, a := range f.apis {
 		repos[kind] = f.repository(t, kind+"/api")
 		_, err := narwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind, "--url", f.url+a.Path())
@@ -149,7 +149,7 @@ func TestForges(t *testing.T) {
 
 // comeBack has the forges be away while a build of each passes and the leader dies, and
 // looks at what they show afterwards. The leader stays dead.
-func (f *forges) comeBack(t *testing.T, repos map[string]*lab.Repository, ends map[fsm.BuildID]fsm.Status) (dead *lab.Node) {
+func (f *forges) comeBack(t *testing.T, repos map[string]*testcluster.Repository, ends map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
 	t.Helper()
 	away := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
 	shas := make(map[string]string)
@@ -181,7 +181,7 @@ func (f *forges) comeBack(t *testing.T, repos map[string]*lab.Repository, ends m
 }
 
 // refuses has a forge withdraw the token: that is seen, and another one makes it good.
-func (f *forges) refuses(t *testing.T, r *lab.Repository) {
+func (f *forges) refuses(t *testing.T, r *testcluster.Repository) {
 	f.apis["github"].Allow("another token")
 	sha := commit(t, r, small+"steps: [{command: echo}]\n")
 	id := f.pushed(t, leader(t, f.Lab), "github", r, sha)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestFrozenNodeKeepsNobodyWaiting freezes the only node that could take the second copy of
@@ -16,7 +16,7 @@ import (
 // still open; the job ends all the same.
 func TestFrozenNodeKeepsNobodyWaiting(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 2, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 2, Args: quick})
 	n, other := l.Nodes[0], l.Nodes[1]
 	c, r, sign := nodeClient(t, n), repository(t), filepath.Join(t.TempDir(), "sign")
 	sha := commit(t, r, small+"labels: {node: "+n.Name+`}

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // fillDisk takes all the room that is left on the file system of a folder.
@@ -40,7 +40,7 @@ func fillDisk(t *testing.T, dir string) (empty func()) {
 // once there is room.
 func TestNoRoomForTheLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	n := l.Nodes[0]
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=128m"); err != nil {
@@ -74,7 +74,7 @@ func TestNoRoomForTheLog(t *testing.T) {
 	})
 }
 
-func noRoom(t *testing.T, l *lab.Lab, n *lab.Node, disk string) {
+func noRoom(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) {
 	await(t, "the node to keep room for its next start", func(context.Context) (bool, error) {
 		info, err := os.Stat(filepath.Join(n.Dir, "ballast"))
 		return err == nil && info.Size() == 8<<20, err
@@ -111,7 +111,7 @@ func noRoom(t *testing.T, l *lab.Lab, n *lab.Node, disk string) {
 }
 
 // passesElsewhere has a build pass without the node.
-func passesElsewhere(t *testing.T, c *client.Client, n *lab.Node) {
+func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 	t.Helper()
 	r := repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: 'true'}]\n")).ID)
@@ -126,7 +126,7 @@ func passesElsewhere(t *testing.T, c *client.Client, n *lab.Node) {
 }
 
 // wantAgreement waits until all voters have the same state.
-func wantAgreement(t *testing.T, l *lab.Lab) {
+func wantAgreement(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	different, err := l.Diverged(deadline(t, patience))
 	must(t, err)

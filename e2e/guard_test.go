@@ -18,7 +18,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestJobsAreKeptOffThePorts: a job reaches its machine by its network's gateway, and
@@ -27,7 +27,7 @@ import (
 // without the firewall too.
 func TestJobsAreKeptOffThePorts(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
 	n := l.Nodes[0]
 	host := bridge(t, e) // lab nodes have loopback alone, where no job comes anyway
 	must(t, n.Kill())
@@ -107,7 +107,7 @@ jobs:
 // to see to that doesn't, and says so.
 func TestJobsAreKeptOffOtherNodes(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 2, Args: []string{"--warm", "0"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--warm", "0"}})
 	walled, open := l.Nodes[0], l.Nodes[1]
 	host := bridge(t, e)
 	open.Args = []string{"--job-firewall=false"}
@@ -199,7 +199,7 @@ func TestNoFirewall(t *testing.T) {
 	if code != 1 || !strings.Contains(stderr, "--job-firewall: ") || !strings.Contains(stderr, `"nft": executable file not found`) {
 		t.Errorf("exit status %d: %s", code, stderr)
 	}
-	l, _ := dockerCluster(t, lab.Options{Nodes: 1, Env: env})
+	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Env: env})
 	n := l.Nodes[0]
 	await(t, "the status to say it", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, n).Status(ctx)
@@ -212,7 +212,7 @@ func TestNoFirewall(t *testing.T) {
 }
 
 // dropTable removes the nftables table of a node, and reports whether there was one.
-func dropTable(ctx context.Context, n *lab.Node) bool {
+func dropTable(ctx context.Context, n *testcluster.Node) bool {
 	return exec.CommandContext(ctx, "nft", "delete", "table", "inet", "narwhal_"+string(n.ID)).Run() == nil
 }
 
@@ -220,7 +220,7 @@ func dropTable(ctx context.Context, n *lab.Node) bool {
 // processes they have, and that no image is pulled.
 func TestContainersAsTheOperatorSays(t *testing.T) {
 	t.Parallel()
-	l, _ := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"}})
+	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"}})
 	c := anyNode(t, l)
 	const knows = "hostname -i | grep -o '^10[.]177[.]'; cat /sys/fs/cgroup/pids.max 2>/dev/null || cat /sys/fs/cgroup/pids/pids.max"
 	b := build(t, c, inBusybox+`

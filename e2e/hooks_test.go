@@ -23,7 +23,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const secret = "a secret of the forge and narwhal"
@@ -56,15 +56,15 @@ func newForgeBehind(t *testing.T, door func(next http.Handler) http.Handler) *fo
 }
 
 // repository makes one that the forge serves.
-func (f *forge) repository(t *testing.T, name string) *lab.Repository {
+func (f *forge) repository(t *testing.T, name string) *testcluster.Repository {
 	t.Helper()
-	r, err := lab.NewRepository(filepath.Join(f.root, name+".git"), name)
+	r, err := testcluster.NewRepository(filepath.Join(f.root, name+".git"), name)
 	must(t, err)
 	return r
 }
 
 // push is the body of the webhook that tells of a push to main.
-func (f *forge) push(t *testing.T, r *lab.Repository, sha string) []byte {
+func (f *forge) push(t *testing.T, r *testcluster.Repository, sha string) []byte {
 	return pushOf(t, r.Name, f.url+"/"+r.Name+".git", "main", sha)
 }
 
@@ -93,7 +93,7 @@ func deletionOf(t *testing.T, repo, clone, branch, sha string) []byte {
 }
 
 // scheduled are the branches of which narwhal schedules lists something.
-func scheduled(t *testing.T, n *lab.Node, repo string) string {
+func scheduled(t *testing.T, n *testcluster.Node, repo string) string {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, patience), binary, "schedules", "--json", "--repo", repo)
 	cmd.Env = append(os.Environ(), "NARWHAL_ADDR="+n.API, "NARWHAL_DATA_DIR="+n.Dir)
@@ -117,7 +117,7 @@ type answer struct {
 }
 
 // send posts a webhook to a node. Empty values leave their header out.
-func send(ctx context.Context, n *lab.Node, path string, body []byte, header map[string]string) (answer, error) {
+func send(ctx context.Context, n *testcluster.Node, path string, body []byte, header map[string]string) (answer, error) {
 	var a answer
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.API+path, bytes.NewReader(body))
 	if err != nil {
@@ -150,7 +150,7 @@ func TestHooks(t *testing.T) {
 	f := newForge(t)
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
-	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
+	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
 	t.Run("GitHub", func(t *testing.T) { gitHub(t, l, f) })
 	t.Run("a deleted branch", func(t *testing.T) { deletedBranch(t, l, f) })
 	t.Run("commit", func(t *testing.T) { commitHook(t, l) })
@@ -159,7 +159,7 @@ func TestHooks(t *testing.T) {
 
 // gitHub sends a push to a follower, forged and then signed; and sends it again in
 // all ways that happen.
-func gitHub(t *testing.T, l *lab.Lab, f *forge) {
+func gitHub(t *testing.T, l *testcluster.Lab, f *forge) {
 	ctx := deadline(t, patience)
 	n, ran := follower(t, l), newLedger(t)
 	r := f.repository(t, "acme/api")
@@ -219,7 +219,7 @@ func gitHub(t *testing.T, l *lab.Lab, f *forge) {
 
 // deletedBranch deletes a branch that has a schedule, and replays that once it has
 // been pushed anew.
-func deletedBranch(t *testing.T, l *lab.Lab, f *forge) {
+func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 	ctx := deadline(t, patience)
 	n, r := follower(t, l), f.repository(t, "acme/nightly")
 	clone := f.url + "/" + r.Name + ".git"
@@ -271,7 +271,7 @@ func deletedBranch(t *testing.T, l *lab.Lab, f *forge) {
 }
 
 // wantDropped looks for the webhook in the audit log.
-func wantDropped(t *testing.T, l *lab.Lab, repo, branch string) {
+func wantDropped(t *testing.T, l *testcluster.Lab, repo, branch string) {
 	t.Helper()
 	await(t, "the webhook in the audit log", func(ctx context.Context) (bool, error) {
 		audit, err := anyNode(t, l).Audit(ctx, 0, 100)
@@ -286,7 +286,7 @@ func wantDropped(t *testing.T, l *lab.Lab, repo, branch string) {
 
 // commitHook tells of a commit as the original's agent was told, with a token and
 // with a signature.
-func commitHook(t *testing.T, l *lab.Lab) {
+func commitHook(t *testing.T, l *testcluster.Lab) {
 	ctx := deadline(t, patience)
 	n, r, ran := follower(t, l), repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(small+"steps: [{command: echo run >> LEDGER}]\n"))
@@ -316,8 +316,8 @@ func commitHook(t *testing.T, l *lab.Lab) {
 }
 
 // noToken asks every node for everything without a token, on loopback.
-func noToken(t *testing.T, l *lab.Lab) {
-	ask := func(n *lab.Node, method, path, token string) int {
+func noToken(t *testing.T, l *testcluster.Lab) {
+	ask := func(n *testcluster.Node, method, path, token string) int {
 		t.Helper()
 		req, err := http.NewRequestWithContext(deadline(t, patience), method, n.API+path, nil)
 		must(t, err)

@@ -20,19 +20,19 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/inbox"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // webhooked is a cluster that takes a forge's webhooks.
-func webhooked(t *testing.T, f *forge) *lab.Lab {
+func webhooked(t *testing.T, f *forge) *testcluster.Lab {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
-	return cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
+	return cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
 }
 
 // hooks runs narwhal hooks at a node; its standard output is JSON.
-func hooks(t *testing.T, n *lab.Node, out any, args ...string) (stderr string, err error) {
+func hooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stderr string, err error) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, patience), binary, append([]string{"hooks"}, args...)...)
 	cmd.Args = append(cmd.Args, "--json")
@@ -46,7 +46,7 @@ func hooks(t *testing.T, n *lab.Node, out any, args ...string) (stderr string, e
 	return said.String(), err
 }
 
-func deliveriesAt(t *testing.T, n *lab.Node, args ...string) []api.Delivery {
+func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Delivery {
 	t.Helper()
 	var l api.DeliveryList
 	await(t, "all nodes to tell their deliveries", func(context.Context) (bool, error) {
@@ -146,7 +146,7 @@ func TestDeliveries(t *testing.T) {
 	}
 }
 
-func anotherThan(l *lab.Lab, not *lab.Node) *lab.Node {
+func anotherThan(l *testcluster.Lab, not *testcluster.Node) *testcluster.Node {
 	for _, n := range l.Nodes {
 		if n != not {
 			return n
@@ -197,7 +197,7 @@ func TestKilledBetweenKeepAndHandIn(t *testing.T) {
 
 // halt stops all processes but one node's, as a machine that hangs would, until the
 // function that it returns is called.
-func halt(t *testing.T, l *lab.Lab, but *lab.Node) (goOn func()) {
+func halt(t *testing.T, l *testcluster.Lab, but *testcluster.Node) (goOn func()) {
 	t.Helper()
 	signal := func(s syscall.Signal) {
 		t.Helper()
@@ -213,7 +213,7 @@ func halt(t *testing.T, l *lab.Lab, but *lab.Node) (goOn func()) {
 
 // handedIn waits until the only webhook that a node has taken is handed in, and its build
 // has ended.
-func handedIn(t *testing.T, l *lab.Lab, n *lab.Node) api.Build {
+func handedIn(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
 	t.Helper()
 	var settled api.Delivery
 	await(t, "the webhook to be handed in", func(context.Context) (bool, error) {
@@ -260,7 +260,7 @@ func TestLateWebhook(t *testing.T) {
 	n := follower(t, l)
 	r := f.repository(t, "acme/api")
 	first := commit(t, r, small+"steps: [{command: 'true'}]\n")
-	push := func(n *lab.Node, sha, id string) answer {
+	push := func(n *testcluster.Node, sha, id string) answer {
 		t.Helper()
 		body := f.push(t, r, sha)
 		a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery(id, secret, body))

@@ -13,15 +13,15 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestJoin has nodes come to a cluster that they may join, and to one that they
 // may not.
 func TestJoin(t *testing.T) {
 	t.Parallel()
-	ours := cluster(t, lab.Options{Nodes: 1, Args: quick})
-	theirs := cluster(t, lab.Options{Nodes: 1, Args: quick})
+	ours := cluster(t, testcluster.Options{Nodes: 1, Args: quick})
+	theirs := cluster(t, testcluster.Options{Nodes: 1, Args: quick})
 	t.Run("a wrong token", func(t *testing.T) { wrongToken(t, ours) })
 	t.Run("another cluster's token", func(t *testing.T) { othersToken(t, ours, theirs) })
 	t.Run("another cluster's data directory", func(t *testing.T) { othersDirectory(t, ours, theirs) })
@@ -29,7 +29,7 @@ func TestJoin(t *testing.T) {
 }
 
 // unharmed has a cluster of one node build, and know no other node.
-func unharmed(t *testing.T, l *lab.Lab) {
+func unharmed(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	settle(t, l) // it may have been restarted a moment ago
 	n := l.Nodes[0]
@@ -44,7 +44,7 @@ func unharmed(t *testing.T, l *lab.Lab) {
 
 // refused starts a node that has to end by itself, leaving nothing that a later
 // start would take for a membership.
-func refused(t *testing.T, l *lab.Lab, status int, why string, args ...string) {
+func refused(t *testing.T, l *testcluster.Lab, status int, why string, args ...string) {
 	t.Helper()
 	n := l.Spare(args...)
 	must(t, n.Launch())
@@ -54,7 +54,7 @@ func refused(t *testing.T, l *lab.Lab, status int, why string, args ...string) {
 	}
 }
 
-func wrongToken(t *testing.T, l *lab.Lab) {
+func wrongToken(t *testing.T, l *testcluster.Lab) {
 	n := l.Nodes[0]
 	data, err := os.ReadFile(n.JoinToken())
 	must(t, err)
@@ -71,7 +71,7 @@ func wrongToken(t *testing.T, l *lab.Lab) {
 	unharmed(t, l)
 }
 
-func othersToken(t *testing.T, ours, theirs *lab.Lab) {
+func othersToken(t *testing.T, ours, theirs *testcluster.Lab) {
 	refused(t, ours, 78, "another cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
 	unharmed(t, ours)
 	unharmed(t, theirs)
@@ -80,14 +80,14 @@ func othersToken(t *testing.T, ours, theirs *lab.Lab) {
 // turnedAway starts a node with --join set to a host of another cluster and expects a rejection. The
 // node ignores a host that does not complete the handshake in time. It is started again only if
 // the host was measured to be paused.
-func turnedAway(t *testing.T, n, host *lab.Node) {
+func turnedAway(t *testing.T, n, host *testcluster.Node) {
 	t.Helper()
 	const hostsShare = time.Second // of the two seconds that both sides have for the handshake
 	for ctx := deadline(t, patience); ; must(t, n.Stop()) {
 		from, ignored := len(n.Log()), false
 		longestPause := measurePauses(t, host)
 		must(t, n.Launch())
-		must(t, lab.Await(ctx, n.Name+" to be turned away", func(context.Context) (bool, error) {
+		must(t, testcluster.Await(ctx, n.Name+" to be turned away", func(context.Context) (bool, error) {
 			ignored = strings.Contains(n.Log()[from:], "going on without")
 			return ctx.Err() == nil && (ignored || !n.Running()), nil
 		}))
@@ -104,7 +104,7 @@ func turnedAway(t *testing.T, n, host *lab.Node) {
 
 // othersDirectory restarts a node with its data directory, told to join another
 // cluster, with that one's token.
-func othersDirectory(t *testing.T, ours, theirs *lab.Lab) {
+func othersDirectory(t *testing.T, ours, theirs *testcluster.Lab) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
 	n.Args = []string{"--join", ours.Nodes[0].Cluster(), "--token-file", ours.Nodes[0].JoinToken()}
@@ -117,8 +117,8 @@ func othersDirectory(t *testing.T, ours, theirs *lab.Lab) {
 
 // twoClusters restarts the nodes of both, each told to join the other: one after
 // the other, then at the same time. Who finds the other up is refused.
-func twoClusters(t *testing.T, ours, theirs *lab.Lab) {
-	pair := []*lab.Node{ours.Nodes[0], theirs.Nodes[0]}
+func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
+	pair := []*testcluster.Node{ours.Nodes[0], theirs.Nodes[0]}
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
@@ -151,11 +151,11 @@ func twoClusters(t *testing.T, ours, theirs *lab.Lab) {
 // fourth node joins, and gets jobs.
 func TestAddressesChange(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	t.Run("of a node", func(t *testing.T) {
 		n := follower(t, l)
 		must(t, n.Stop())
-		must(t, n.Move(lab.Loopback()))
+		must(t, n.Move(testcluster.Loopback()))
 		must(t, n.Start(deadline(t, patience)))
 		wantMoved(t, l, n)
 	})
@@ -164,7 +164,7 @@ func TestAddressesChange(t *testing.T) {
 			must(t, n.Stop())
 		}
 		for _, n := range l.Nodes {
-			must(t, n.Move(lab.Loopback()))
+			must(t, n.Move(testcluster.Loopback()))
 		}
 		for _, n := range l.Nodes {
 			must(t, n.Launch())
@@ -194,7 +194,7 @@ func TestAddressesChange(t *testing.T) {
 
 // wantMoved has the cluster know nodes by their new addresses, and each of them run
 // a job.
-func wantMoved(t *testing.T, l *lab.Lab, moved ...*lab.Node) {
+func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
 	t.Helper()
 	settle(t, l)
 	for _, n := range moved {

@@ -11,12 +11,12 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // artifactsAndReports has a job leave files, which the next job and the API find,
 // from nodes that did not run it.
-func artifactsAndReports(t *testing.T, l *lab.Lab, _ engine) {
+func artifactsAndReports(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`
 jobs:
@@ -64,16 +64,16 @@ jobs:
 }
 
 // cacheOverNodes saves a cache on one node and finds it on another.
-func cacheOverNodes(t *testing.T, l *lab.Lab, _ engine) {
+func cacheOverNodes(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	on := func(n *lab.Node) string {
+	on := func(n *testcluster.Node) string {
 		return inBusybox + "labels: {node: " + n.Name + `}
 cache:
   - {key: "deps-${checksum:lock}", paths: [/cache/deps], restore_keys: [deps-]}
 steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; echo "of $(cat lock)" > /cache/deps/file'}]
 `
 	}
-	run := func(n *lab.Node, lock string) fsm.JobID {
+	run := func(n *testcluster.Node, lock string) fsm.JobID {
 		sha, err := r.Commit("lock "+lock, map[string]string{"narwhal.yml": on(n), "lock": lock})
 		must(t, err)
 		b := ended(t, c, trigger(t, c, r, sha).ID)
@@ -87,7 +87,7 @@ steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; e
 }
 
 // cacheScopes has a pull request read its base's cache, a branch main's, and both poison nobody's.
-func cacheScopes(t *testing.T, l *lab.Lab, _ engine) {
+func cacheScopes(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const file = inBusybox + `
 cache: [{key: "k-${checksum:lock}", paths: [/cache/k], restore_keys: [k-]}]
@@ -118,7 +118,7 @@ steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "b
 }
 
 // schedule waits for the clock: within the next two minutes a build of each minute.
-func schedule(t *testing.T, l *lab.Lab, _ engine) {
+func schedule(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
 schedule: [{cron: "* * * * *", branch: main, inputs: {who: clock}}]
@@ -128,7 +128,7 @@ steps: [{command: 'echo "$NARWHAL_EVENT by ${inputs.who}"'}]
 	says(t, c, job(t, b, "build").ID, "manual by nobody")
 	ctx := deadline(t, patience+time.Minute)
 	var found api.Build
-	err := lab.Await(ctx, "a build by the clock", func(ctx context.Context) (bool, error) {
+	err := testcluster.Await(ctx, "a build by the clock", func(ctx context.Context) (bool, error) {
 		page, err := c.Builds(ctx, client.Filter{Repo: r.Name, Limit: 10})
 		for _, b := range page.Builds {
 			if b.Event == fsm.EventSchedule {

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // patience is how long a test waits for anything at all. It is far above what
@@ -33,13 +33,13 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 // await looks until what is so.
 func await(t *testing.T, what string, look func(context.Context) (bool, error)) {
 	t.Helper()
-	if err := lab.Await(deadline(t, patience), what, look); err != nil {
+	if err := testcluster.Await(deadline(t, patience), what, look); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // anyNode is a client of all nodes that run now.
-func anyNode(t *testing.T, l *lab.Lab) *client.Client {
+func anyNode(t *testing.T, l *testcluster.Lab) *client.Client {
 	t.Helper()
 	c, err := l.Client()
 	if err != nil {
@@ -49,7 +49,7 @@ func anyNode(t *testing.T, l *lab.Lab) *client.Client {
 }
 
 // nodeClient is a client of one node.
-func nodeClient(t *testing.T, n *lab.Node) *client.Client {
+func nodeClient(t *testing.T, n *testcluster.Node) *client.Client {
 	t.Helper()
 	c, err := n.Client()
 	if err != nil {
@@ -59,7 +59,7 @@ func nodeClient(t *testing.T, n *lab.Node) *client.Client {
 }
 
 // caughtUp is a client of one node whose reads have all that has happened to a build so far.
-func caughtUp(t *testing.T, n *lab.Node, id fsm.BuildID) *client.Client {
+func caughtUp(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.Client {
 	t.Helper()
 	c := nodeClient(t, n)
 	_, err := c.BuildNow(deadline(t, patience), id) // the client remembers the leader's index
@@ -68,9 +68,9 @@ func caughtUp(t *testing.T, n *lab.Node, id fsm.BuildID) *client.Client {
 }
 
 // leader waits for the cluster to have one that runs.
-func leader(t *testing.T, l *lab.Lab) *lab.Node {
+func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
-	var found *lab.Node
+	var found *testcluster.Node
 	await(t, "a leader", func(ctx context.Context) (bool, error) {
 		var err error
 		found, err = l.Leader(ctx)
@@ -80,7 +80,7 @@ func leader(t *testing.T, l *lab.Lab) *lab.Node {
 }
 
 // follower is a node that runs and does not lead.
-func follower(t *testing.T, l *lab.Lab) *lab.Node {
+func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
 	leads := leader(t, l)
 	for _, n := range l.Nodes {
@@ -93,7 +93,7 @@ func follower(t *testing.T, l *lab.Lab) *lab.Node {
 }
 
 // settle waits until the cluster has all voters and nodes that it should have.
-func settle(t *testing.T, l *lab.Lab) {
+func settle(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	if err := l.Settle(deadline(t, patience)); err != nil {
 		t.Fatal(err)
@@ -111,10 +111,10 @@ func must(t *testing.T, err error) {
 var notInNames = regexp.MustCompile("[^a-z0-9]+")
 
 // repository makes a git repository; its name is that of the test.
-func repository(t *testing.T) *lab.Repository {
+func repository(t *testing.T) *testcluster.Repository {
 	t.Helper()
 	name := "e2e/" + notInNames.ReplaceAllString(strings.ToLower(t.Name()), "-")
-	r, err := lab.NewRepository(filepath.Join(t.TempDir(), "repository"), name)
+	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func repository(t *testing.T) *lab.Repository {
 const small = "resources: {cpu: 50m, memory: 16Mi}\n"
 
 // commit commits a narwhal.yml and returns the SHA.
-func commit(t *testing.T, r *lab.Repository, file string) string {
+func commit(t *testing.T, r *testcluster.Repository, file string) string {
 	t.Helper()
 	sha, err := r.Commit("commit of "+t.Name(), map[string]string{"narwhal.yml": file})
 	if err != nil {
@@ -135,7 +135,7 @@ func commit(t *testing.T, r *lab.Repository, file string) string {
 }
 
 // trigger has c build a commit.
-func trigger(t *testing.T, c *client.Client, r *lab.Repository, sha string) api.Build {
+func trigger(t *testing.T, c *client.Client, r *testcluster.Repository, sha string) api.Build {
 	t.Helper()
 	b, err := create(deadline(t, patience), c, r, sha, client.NewKey())
 	if err != nil {
@@ -144,7 +144,7 @@ func trigger(t *testing.T, c *client.Client, r *lab.Repository, sha string) api.
 	return b
 }
 
-func create(ctx context.Context, c *client.Client, r *lab.Repository, sha, key string) (api.Build, error) {
+func create(ctx context.Context, c *client.Client, r *testcluster.Repository, sha, key string) (api.Build, error) {
 	return c.CreateBuild(ctx, api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, key)
 }
 
@@ -288,7 +288,7 @@ func (l ledger) count(t *testing.T, line string) int {
 }
 
 // only runs do while no node but n gets new jobs.
-func only(t *testing.T, l *lab.Lab, n *lab.Node, do func()) {
+func only(t *testing.T, l *testcluster.Lab, n *testcluster.Node, do func()) {
 	t.Helper()
 	c := anyNode(t, l)
 	var drained []fsm.NodeID

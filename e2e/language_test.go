@@ -12,15 +12,15 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestLanguage drives each field of narwhal.yml from the file to the container and
 // back, on a cluster.
 func TestLanguage(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
-	for name, test := range map[string]func(*testing.T, *lab.Lab, engine){
+	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
+	for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
 		"matrix and inputs":      matrixAndInputs,
 		"services":               services,
 		"steps side by side":     stepsSideBySide,
@@ -70,7 +70,7 @@ func says(t *testing.T, c *client.Client, id fsm.JobID, want ...string) {
 	}
 }
 
-func matrixAndInputs(t *testing.T, l *lab.Lab, _ engine) {
+func matrixAndInputs(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`
 inputs:
@@ -116,7 +116,7 @@ jobs:
 	}
 }
 
-func services(t *testing.T, l *lab.Lab, e engine) {
+func services(t *testing.T, l *testcluster.Lab, e engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 services:
@@ -146,7 +146,7 @@ steps:
 	}
 }
 
-func stepsSideBySide(t *testing.T, l *lab.Lab, _ engine) {
+func stepsSideBySide(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 steps:
@@ -161,7 +161,7 @@ steps:
 	says(t, c, j.ID, "right", "last")
 }
 
-func stepImage(t *testing.T, l *lab.Lab, e engine) {
+func stepImage(t *testing.T, l *testcluster.Lab, e engine) {
 	c := anyNode(t, l)
 	b := build(t, c, "image: "+busyboxImage+`
 resources: {cpu: 500m, memory: 128Mi}
@@ -178,7 +178,7 @@ steps:
 	}
 }
 
-func conditions(t *testing.T, l *lab.Lab, _ engine) {
+func conditions(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 jobs:
@@ -216,7 +216,7 @@ jobs:
 	}
 }
 
-func changedPaths(t *testing.T, l *lab.Lab, _ engine) {
+func changedPaths(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const file = inBusybox + `
 jobs:
@@ -239,7 +239,7 @@ jobs:
 	}
 }
 
-func retries(t *testing.T, l *lab.Lab, _ engine) {
+func retries(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 jobs:
@@ -265,7 +265,7 @@ jobs:
 	}
 }
 
-func stepTimeout(t *testing.T, l *lab.Lab, _ engine) {
+func stepTimeout(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 steps:
@@ -280,7 +280,7 @@ steps:
 	says(t, c, j.ID, "told")
 }
 
-func diskLimit(t *testing.T, l *lab.Lab, _ engine) {
+func diskLimit(t *testing.T, l *testcluster.Lab, _ engine) {
 	b := build(t, anyNode(t, l), inBusybox+`
 jobs:
   fill:
@@ -293,7 +293,7 @@ jobs:
 	}
 }
 
-func allowFailure(t *testing.T, l *lab.Lab, _ engine) {
+func allowFailure(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+`
 jobs:
@@ -322,7 +322,7 @@ jobs:
 	says(t, c, scan.ID, "went on")
 }
 
-func manual(t *testing.T, l *lab.Lab, _ engine) {
+func manual(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
@@ -352,7 +352,7 @@ jobs:
 
 // concurrency starts five builds whose job is one of a group of two: each notes when
 // it comes and goes, in a file that all of them have.
-func concurrency(t *testing.T, l *lab.Lab, _ engine) {
+func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}\", limit: 2}\nsteps: [{command: sleep 1}]\n")
 	var all []api.Build
@@ -380,7 +380,7 @@ func concurrency(t *testing.T, l *lab.Lab, _ engine) {
 	}
 }
 
-func cancelInProgress(t *testing.T, l *lab.Lab, _ engine) {
+func cancelInProgress(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}/${NARWHAL_BRANCH}\", cancel_in_progress: true}\nsteps: [{command: 'test -e fast || sleep 600'}]\n")
 	old := trigger(t, c, r, sha)
@@ -395,7 +395,7 @@ func cancelInProgress(t *testing.T, l *lab.Lab, _ engine) {
 	}
 }
 
-func secrets(t *testing.T, l *lab.Lab, e engine) {
+func secrets(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	const token = "swordfish-is-the-word\nand a second line"
 	must(t, c.SetSecret(deadline(t, patience), r.Name, "TOKEN", token))
@@ -443,7 +443,7 @@ func holds(t *testing.T, dir, text string) {
 }
 
 // pullRequest has a commit built as a pull request's.
-func pullRequest(t *testing.T, l *lab.Lab, r *lab.Repository, sha string, number int, fork bool) api.Build {
+func pullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
 	return ended(t, anyNode(t, l), sent(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
 		r.Name, r.URL(), sha, number, number, fork)))
@@ -451,7 +451,7 @@ func pullRequest(t *testing.T, l *lab.Lab, r *lab.Repository, sha string, number
 
 // sent sends a commit as a forge of any kind does, and returns the repository's newest
 // build.
-func sent(t *testing.T, l *lab.Lab, r *lab.Repository, body string) fsm.BuildID {
+func sent(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body string) fsm.BuildID {
 	t.Helper()
 	n := leader(t, l)
 	req, err := http.NewRequestWithContext(deadline(t, patience), http.MethodPost, n.API+"/commit", strings.NewReader(body))
@@ -475,7 +475,7 @@ func sent(t *testing.T, l *lab.Lab, r *lab.Repository, body string) fsm.BuildID 
 	return page.Builds[0].ID
 }
 
-func forkSecrets(t *testing.T, l *lab.Lab, _ engine) {
+func forkSecrets(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	must(t, c.SetSecret(deadline(t, patience), r.Name, "TOKEN", "swordfish"))
 	sha := commit(t, r, inBusybox+"steps: [{secrets: [TOKEN], command: 'echo \"length ${#TOKEN}\"'}]\n")
@@ -490,7 +490,7 @@ func forkSecrets(t *testing.T, l *lab.Lab, _ engine) {
 	}
 }
 
-func badInput(t *testing.T, l *lab.Lab, _ engine) {
+func badInput(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := build(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
 	if b.Status != fsm.Errored || b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "who") {

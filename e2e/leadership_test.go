@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestLeadershipMoves takes leadership from a node that lives on.
 func TestLeadershipMoves(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: []string{"--suspect-after", "2s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
+	l := cluster(t, testcluster.Options{Args: []string{"--suspect-after", "2s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
 	t.Run("SIGTERM", func(t *testing.T) { handsOver(t, l) })
 	t.Run("SIGSTOP", func(t *testing.T) { deposed(t, l) })
 	t.Run("SIGKILL", func(t *testing.T) { succeeded(t, l) })
@@ -24,7 +24,7 @@ func TestLeadershipMoves(t *testing.T) {
 
 // handsOver ends the leader as an operator would: another leads before its
 // process has ended, and a job elsewhere does not notice.
-func handsOver(t *testing.T, l *lab.Lab) {
+func handsOver(t *testing.T, l *testcluster.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := hold(t, l, other)
 	before, asked := stood(l), time.Now()
@@ -50,7 +50,7 @@ func handsOver(t *testing.T, l *lab.Lab) {
 
 // succeeded kills the leader: another voter sees that its process is gone and stands for
 // election without waiting for Raft's timeout, and a job elsewhere does not notice.
-func succeeded(t *testing.T, l *lab.Lab) {
+func succeeded(t *testing.T, l *testcluster.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := hold(t, l, other)
 	before := stood(l)
@@ -70,7 +70,7 @@ func succeeded(t *testing.T, l *lab.Lab) {
 }
 
 // stood counts how often a node has stood for election since it saw that the leader is gone.
-func stood(l *lab.Lab) (times int) {
+func stood(l *testcluster.Lab) (times int) {
 	for _, n := range l.Nodes {
 		times += strings.Count(n.Log(), "the leader's process is gone, standing for election")
 	}
@@ -78,7 +78,7 @@ func stood(l *lab.Lab) (times int) {
 }
 
 // leads is when a node began to lead after a moment, by its log.
-func leads(t *testing.T, n *lab.Node, after time.Time) (at time.Time) {
+func leads(t *testing.T, n *testcluster.Node, after time.Time) (at time.Time) {
 	t.Helper()
 	await(t, n.Name+" to say that it leads", func(context.Context) (bool, error) {
 		for line := range strings.Lines(n.Log()) {
@@ -103,11 +103,11 @@ func leads(t *testing.T, n *lab.Node, after time.Time) (at time.Time) {
 // deposed stops the leader's process for so long that another leads and its job
 // runs elsewhere, and lets it go on: it believes to lead for a moment, and has a
 // result that nobody wants.
-func deposed(t *testing.T, l *lab.Lab) {
+func deposed(t *testing.T, l *testcluster.Lab) {
 	old := leader(t, l)
 	h := hold(t, l, old)
 	must(t, old.Signal(syscall.SIGSTOP))
-	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return n == old })
+	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == old })
 	c := nodeClient(t, others[0])
 	h.begun(t, 2)
 	r, ran := repository(t), newLedger(t)

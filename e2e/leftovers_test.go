@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // within is how long after a crash nothing may be left whose attempt does not live.
@@ -32,7 +32,7 @@ const within = time.Minute
 // is another cluster's or somebody else's.
 func TestNoLeftovers(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
 	n, c, r := l.Nodes[0], anyNode(t, l), repository(t)
 	const file = `
 services: [{name: web, image: ` + busyboxImage + `, command: [httpd, -f, -p, "8080"], ready: {port: 8080, timeout: 5m}}]
@@ -67,7 +67,7 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	limit := deadline(t, within)
 	gone := func(what string, look func(context.Context) error) {
 		t.Helper()
-		must(t, lab.Await(limit, what, func(ctx context.Context) (bool, error) {
+		must(t, testcluster.Await(limit, what, func(ctx context.Context) (bool, error) {
 			err := look(ctx)
 			return err == nil, err
 		}))
@@ -163,7 +163,7 @@ func (p planted) whole(ctx context.Context, e engine) error {
 }
 
 // litter puts what a crash may leave into a node's folders, and names it.
-func litter(t *testing.T, n *lab.Node) (paths []string) {
+func litter(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	packs, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "objects", "pack"))
 	must(t, err)
@@ -210,7 +210,7 @@ func there(paths []string) error {
 
 // attemptLeft is an error while something of an attempt is left in the engine, or
 // more of it on the disk than its log and journal.
-func (e engine) attemptLeft(ctx context.Context, n *lab.Node, ref fsm.AttemptRef) error {
+func (e engine) attemptLeft(ctx context.Context, n *testcluster.Node, ref fsm.AttemptRef) error {
 	if err := e.holds(ctx, ref); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/notice"
 )
 
@@ -43,7 +43,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 // listen has the receiver be told how builds of a repository end.
-func (r *receiver) listen(t *testing.T, n *lab.Node, url, repo string) {
+func (r *receiver) listen(t *testing.T, n *testcluster.Node, url, repo string) {
 	t.Helper()
 	if out, err := narwhal(t, n, "", "webhook", "set", "ear", url, "--repo", repo, "--on", "passed,failed"); err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func (r *receiver) listen(t *testing.T, n *lab.Node, url, repo string) {
 }
 
 // wantEnds waits until all has been told, and compares it with how builds ended.
-func (r *receiver) wantEnds(t *testing.T, l *lab.Lab, want map[fsm.BuildID]fsm.Status) {
+func (r *receiver) wantEnds(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
 	await(t, "the webhook to be told", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, l).Webhooks(ctx)

@@ -14,12 +14,12 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // logs follows a job at another node than the one that runs it, while the step
 // waits for a sign, and reads its log at every node afterwards.
-func logs(t *testing.T, l *lab.Lab) {
+func logs(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	sign := filepath.Join(t.TempDir(), "sign")
 	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
@@ -35,7 +35,7 @@ steps:
     command: echo the last step
 `, "SIGN", sign)))
 	runs := running(t, c, made.ID, "build")
-	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.ID != runs.Node })]
+	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID != runs.Node })]
 	var text []string
 	var partial string
 	var end *api.LogStatus
@@ -83,7 +83,7 @@ steps:
 }
 
 // why asks for jobs that fit nowhere, at every node: not now, and never.
-func why(t *testing.T, l *lab.Lab) {
+func why(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, small+`
 jobs:

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 var (
@@ -36,7 +36,7 @@ func run(m *testing.M) (code int, err error) {
 	defer func() { err = errors.Join(err, closeSharedCluster(), os.RemoveAll(scratch)) }()
 	if binary = os.Getenv("NARWHAL_TEST_BINARY"); binary == "" {
 		binary = filepath.Join(scratch, "narwhal")
-		if err := lab.Build(context.Background(), "..", binary); err != nil {
+		if err := testcluster.Build(context.Background(), "..", binary); err != nil {
 			return 0, err
 		}
 	}

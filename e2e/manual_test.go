@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const manualFile = inBusybox + `
@@ -69,10 +69,10 @@ func TestManualStep(t *testing.T) {
 func TestManualStepOutlivesNarwhal(t *testing.T) {
 	t.Parallel()
 	// What an engine makes late for a narwhal that was killed is swept half a minute later: leftovers_test.go has that.
-	l, _ := dockerCluster(t, lab.Options{Args: []string{"--warm", "0"}})
+	l, _ := dockerCluster(t, testcluster.Options{Args: []string{"--warm", "0"}})
 	c, r := anyNode(t, l), repository(t)
 	j := asks(t, c, trigger(t, c, r, commit(t, r, manualFile)).ID)
-	at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.Name == j.Attempts[0].NodeName })
+	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.Name == j.Attempts[0].NodeName })
 	n := l.Nodes[at]
 	must(t, n.Kill())
 	must(t, n.Start(deadline(t, patience)))

@@ -13,14 +13,14 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestNodesGoOnPurpose drains a node and takes it back, and has nodes leave until
 // one is left.
 func TestNodesGoOnPurpose(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	t.Run("drain", func(t *testing.T) { drain(t, l) })
 	t.Run("deadline", func(t *testing.T) { drainWithin(t, l) })
 	t.Run("leave", func(t *testing.T) { leave(t, l) })
@@ -44,7 +44,7 @@ func nodesOf(t *testing.T, c *client.Client, n int) []fsm.NodeID {
 	return slices.Compact(slices.Sorted(slices.Values(nodes)))
 }
 
-func drain(t *testing.T, l *lab.Lab) {
+func drain(t *testing.T, l *testcluster.Lab) {
 	n, c := follower(t, l), anyNode(t, l)
 	h := hold(t, l, n)
 	seen, err := c.Drain(deadline(t, patience), n.Name)
@@ -75,7 +75,7 @@ func drain(t *testing.T, l *lab.Lab) {
 
 // drainWithin gives a node a deadline and kills the leader before it: under the next one
 // the job that the node runs is stopped there, runs on another, and its build passes.
-func drainWithin(t *testing.T, l *lab.Lab) {
+func drainWithin(t *testing.T, l *testcluster.Lab) {
 	n, led := follower(t, l), leader(t, l)
 	r, c := repository(t), nodeClient(t, n)
 	once := newLedger(t)
@@ -107,8 +107,8 @@ func drainWithin(t *testing.T, l *lab.Lab) {
 }
 
 // leave takes a follower out, then the leader.
-func leave(t *testing.T, l *lab.Lab) {
-	for _, pick := range []func(*testing.T, *lab.Lab) *lab.Node{follower, leader} {
+func leave(t *testing.T, l *testcluster.Lab) {
+	for _, pick := range []func(*testing.T, *testcluster.Lab) *testcluster.Node{follower, leader} {
 		n := pick(t, l)
 		began := time.Now()
 		left, err := nodeClient(t, n).Leave(deadline(t, patience))
@@ -133,7 +133,7 @@ func leave(t *testing.T, l *lab.Lab) {
 		must(t, n.Launch())
 		wantExit(t, n, 78, "left its cluster")
 	}
-	last := l.Nodes[slices.IndexFunc(l.Nodes, (*lab.Node).Running)]
+	last := l.Nodes[slices.IndexFunc(l.Nodes, (*testcluster.Node).Running)]
 	var p *api.Problem
 	if _, err := nodeClient(t, last).Leave(deadline(t, patience)); !errors.As(err, &p) || p.Status != 409 {
 		t.Errorf("the last node was told to leave, and answered %v", err)
@@ -142,7 +142,7 @@ func leave(t *testing.T, l *lab.Lab) {
 }
 
 // wantExit has a node's process end with a status, and its log say why.
-func wantExit(t *testing.T, n *lab.Node, status int, why string) {
+func wantExit(t *testing.T, n *testcluster.Node, status int, why string) {
 	t.Helper()
 	err := n.Await(deadline(t, patience))
 	if n.Running() {
@@ -160,7 +160,7 @@ func wantExit(t *testing.T, n *lab.Node, status int, why string) {
 // TestWitness has two nodes and a witness go on when one of the two dies.
 func TestWitness(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 2, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 2, Args: quick})
 	witness, err := l.Add(deadline(t, patience), "--voter-only")
 	must(t, err)
 	settle(t, l) // with three voters

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestLostCopiesAreMadeAgain has a build leave a log and artifacts, and both of their
@@ -17,7 +17,7 @@ import (
 // Then a copy rots on a disk, and is made good from the other one.
 func TestLostCopiesAreMadeAgain(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 5, Args: append([]string{"--repair-after", "1s", "--scrub-every", "500ms"}, quick...)})
+	l := cluster(t, testcluster.Options{Nodes: 5, Args: append([]string{"--repair-after", "1s", "--scrub-every", "500ms"}, quick...)})
 	c, r := anyNode(t, l), repository(t)
 	made := trigger(t, c, r, commit(t, r, small+`
 artifacts: {paths: [left]}
@@ -27,7 +27,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 	id := fsm.JobID{Build: made.ID, Seq: 1}
 
 	// files are the node's copies: the job's sealed log and its archive.
-	files := func(n *lab.Node) (logs, archives []string) {
+	files := func(n *testcluster.Node) (logs, archives []string) {
 		logs, err := filepath.Glob(filepath.Join(n.Dir, "logs", "*.log.zst"))
 		must(t, err)
 		archives, err = filepath.Glob(filepath.Join(n.Dir, "blobs", strings.Repeat("[0-9a-f]", 64)))
@@ -49,7 +49,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 		})
 	}
 	// holder is a node that has some, but does not lead: leaders' deaths have tests of their own.
-	holder := func() *lab.Node {
+	holder := func() *testcluster.Node {
 		t.Helper()
 		leads := leader(t, l)
 		for _, n := range l.Nodes {

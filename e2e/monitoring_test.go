@@ -22,7 +22,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // monitoring is where the alert rules and the dashboard are that people are given.
@@ -49,9 +49,9 @@ func TestAlertsInTheirOwnTime(t *testing.T) {
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	alerts, rules := quickRules(t)
-	dark := lab.Loopback() + ":5672" // where the broker should be, nobody answers
+	dark := testcluster.Loopback() + ":5672" // where the broker should be, nobody answers
 	spans := newSpans(t)
-	l := cluster(t, lab.Options{Args: []string{
+	l := cluster(t, testcluster.Options{Args: []string{
 		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + dark + "/", "--otlp", spans.url,
 	}})
 	full, err := l.Add(deadline(t, patience), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
@@ -59,7 +59,7 @@ func TestMonitoring(t *testing.T) {
 	settle(t, l)
 	p := watch(t, l, rules)
 	var fired []string
-	fires := func(alert string, about ...*lab.Node) {
+	fires := func(alert string, about ...*testcluster.Node) {
 		t.Helper()
 		fired = append(fired, alert)
 		p.fires(t, alert, about...)
@@ -171,7 +171,7 @@ func dashboard(t *testing.T, p prometheus) {
 
 // loops asks the leader what its loops do, until the dispatcher is seen at its work: it may be
 // in what it calls.
-func loops(t *testing.T, n *lab.Node) {
+func loops(t *testing.T, n *testcluster.Node) {
 	await(t, "the leader's dispatcher to be among its loops", func(context.Context) (bool, error) {
 		var status struct {
 			Loops []struct {

@@ -11,14 +11,14 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPageOutlivesItsNode kills the node that serves a page while it is watched: a log goes
 // on with no line missing and none twice. The page of builds goes on from one that is frozen.
 func TestPageOutlivesItsNode(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, testcluster.Options{})
 	serves, leads := follower(t, l), leader(t, l)
 	b := newTab(t)
 	b.signIn(serves.API, serves)
@@ -72,10 +72,10 @@ steps:
 // has to load it anew.
 func TestLogPageGoesOnWithTheJob(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	leads, serves := leader(t, l), follower(t, l)
 	c, r, dir := nodeClient(t, serves), repository(t), t.TempDir()
-	for _, n := range []*lab.Node{leads, serves} {
+	for _, n := range []*testcluster.Node{leads, serves} {
 		_, err := c.Drain(deadline(t, patience), string(n.ID))
 		must(t, err)
 	}
@@ -88,7 +88,7 @@ steps:
       while [ ! -e DIR/go ]; do sleep 0.05; done
 `, "DIR", dir)))
 	job := running(t, c, made.ID, "build")
-	for _, n := range []*lab.Node{leads, serves} {
+	for _, n := range []*testcluster.Node{leads, serves} {
 		_, err := c.Resume(deadline(t, patience), string(n.ID))
 		must(t, err)
 	}

@@ -14,13 +14,13 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // ownEngine starts an engine of the test's own, and a node that runs jobs on it.
-func ownEngine(t *testing.T, options ...string) (*lab.Engine, *docker.Client, *lab.Lab) {
+func ownEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Lab) {
 	t.Helper()
-	own, err := lab.StartEngine(deadline(t, patience), []string{busyboxImage}, options...)
+	own, err := testcluster.StartEngine(deadline(t, patience), []string{busyboxImage}, options...)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := own.Close(); err != nil {
@@ -30,7 +30,7 @@ func ownEngine(t *testing.T, options ...string) (*lab.Engine, *docker.Client, *l
 	api, err := own.Client()
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
-	return own, api, cluster(t, lab.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", own.Socket(), "--warm", "0"}})
+	return own, api, cluster(t, testcluster.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", own.Socket(), "--warm", "0"}})
 }
 
 // TestEngineRestarts: under live-restore jobs don't notice that their engine is killed and
@@ -75,7 +75,7 @@ func TestEngineRestarts(t *testing.T) {
 // checkout and leave artifacts as anywhere, and services and images of steps work.
 func TestUserNamespaces(t *testing.T) {
 	t.Parallel()
-	_, _, l := ownEngine(t, lab.RemapUsers)
+	_, _, l := ownEngine(t, testcluster.RemapUsers)
 	c, r := anyNode(t, l), repository(t)
 	sha, err := r.Commit("files", map[string]string{"given/file": "checked out\n", "narwhal.yml": inBusybox + `
 jobs:
@@ -110,7 +110,7 @@ jobs:
 // does, and nothing of it is left.
 func TestFrozenJobs(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, lab.Options{Nodes: 1})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1})
 	c, r := anyNode(t, l), repository(t)
 	const hangs = "{timeout: 30s, steps: [{command: 'echo up; sleep 600'}]}\n"
 	made := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))

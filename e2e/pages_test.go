@@ -16,13 +16,13 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPages looks at a cluster with a browser, over a road to one of its nodes.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, testcluster.Options{})
 	n := follower(t, l)
 	c := nodeClient(t, n) // what another node says has happened, this one may not know yet
 	r, at := newRoad(t, n)
@@ -48,7 +48,7 @@ func TestPages(t *testing.T) {
 
 // clusterWithoutNode kills the node that serves the page of the cluster: the page says that
 // it is old, until the node is back.
-func clusterWithoutNode(t *testing.T, b *tab, n *lab.Node) {
+func clusterWithoutNode(t *testing.T, b *tab, n *testcluster.Node) {
 	must(t, n.Kill())
 	b.until("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
 	must(t, n.Start(deadline(t, patience)))

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPartitions isolates one of three nodes.
@@ -32,29 +32,29 @@ func TestUnreliableNetwork(t *testing.T) {
 		{"a follower that hears nothing", deafFollower},
 		{"a leader that hears one of two", halfDeafLeader},
 		{"a road that comes and goes", flapping},
-		{"a tenth of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.1) }},
-		{"three tenths of all packets lost", func(t *testing.T, l *lab.Lab) { lossy(t, l, 0.3) }},
-		{"packets that take 0 to 40 ms", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
-		{"200 ms there and back", func(t *testing.T, l *lab.Lab) { slowRoads(t, l, 100*time.Millisecond, 0) }},
+		{"a tenth of all packets lost", func(t *testing.T, l *testcluster.Lab) { lossy(t, l, 0.1) }},
+		{"three tenths of all packets lost", func(t *testing.T, l *testcluster.Lab) { lossy(t, l, 0.3) }},
+		{"packets that take 0 to 40 ms", func(t *testing.T, l *testcluster.Lab) { slowRoads(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
+		{"200 ms there and back", func(t *testing.T, l *testcluster.Lab) { slowRoads(t, l, 100*time.Millisecond, 0) }},
 	})
 }
 
 type networkFault struct {
 	name string
-	run  func(*testing.T, *lab.Lab)
+	run  func(*testing.T, *testcluster.Lab)
 }
 
 // runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
 // It stops at the first failure, which may leave the network cut.
 func runNetworkFaults(t *testing.T, faults []networkFault) {
-	w, err := lab.NewNetwork(deadline(t, patience), 3)
+	w, err := testcluster.NewNetwork(deadline(t, patience), 3)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, lab.Options{Args: quick, Network: w})
+	l := cluster(t, testcluster.Options{Args: quick, Network: w})
 	for _, fault := range faults {
 		if !t.Run(fault.name, func(t *testing.T) {
 			fault.run(t, l)
@@ -67,13 +67,13 @@ func runNetworkFaults(t *testing.T, faults []networkFault) {
 	}
 }
 
-func heal(t *testing.T, l *lab.Lab) {
+func heal(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	must(t, l.Heal(deadline(t, patience)))
 }
 
 // another waits until the nodes but old have a leader among them.
-func another(t *testing.T, l *lab.Lab, old *lab.Node) (next *lab.Node) {
+func another(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
 	t.Helper()
 	await(t, "another leader", func(ctx context.Context) (bool, error) {
 		for _, n := range l.Nodes {
@@ -93,7 +93,7 @@ func another(t *testing.T, l *lab.Lab, old *lab.Node) (next *lab.Node) {
 }
 
 // passes has a build made and run by way of a node, and gives the term that it ran in.
-func passes(t *testing.T, n *lab.Node) (term uint64) {
+func passes(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
 	c, r := nodeClient(t, n), repository(t)
 	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: \"true\"}]\n")).ID)
@@ -105,7 +105,7 @@ func passes(t *testing.T, n *lab.Node) (term uint64) {
 
 // leaderAlone: the majority goes on; the minority refuses writes and says why, and still
 // answers reads. Its job runs on, and again elsewhere, until it hears of that.
-func leaderAlone(t *testing.T, l *lab.Lab) {
+func leaderAlone(t *testing.T, l *testcluster.Lab) {
 	old := leader(t, l)
 	h := hold(t, l, old)
 	must(t, l.Isolate(deadline(t, patience), old))
@@ -139,7 +139,7 @@ func leaderAlone(t *testing.T, l *lab.Lab) {
 }
 
 // finishesAlone: a job's end on a node that is cut off for a moment is handed in later.
-func finishesAlone(t *testing.T, l *lab.Lab) {
+func finishesAlone(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
 	h := hold(t, l, n)
 	must(t, l.Isolate(deadline(t, patience), n))
@@ -154,7 +154,7 @@ func finishesAlone(t *testing.T, l *lab.Lab) {
 }
 
 // exclusiveAlone: a job that may not run twice fails with its node, and does not.
-func exclusiveAlone(t *testing.T, l *lab.Lab) {
+func exclusiveAlone(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
 	c, r, ran := nodeClient(t, leader(t, l)), repository(t), newLedger(t)
 	sha := commit(t, r, small+"on_node_loss: fail\n"+ran.file("steps: [{command: 'echo begins >> LEDGER; sleep 300'}]\n"))
@@ -178,8 +178,8 @@ func exclusiveAlone(t *testing.T, l *lab.Lab) {
 
 // deafFollower hears nothing of the others, who hear it: it elects nobody, and the
 // leader stays.
-func deafFollower(t *testing.T, l *lab.Lab) {
-	staysLeader(t, l, func(led *lab.Node) (term uint64) {
+func deafFollower(t *testing.T, l *testcluster.Lab) {
+	staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		deaf := follower(t, l)
 		for _, n := range l.Nodes {
@@ -192,8 +192,8 @@ func deafFollower(t *testing.T, l *lab.Lab) {
 }
 
 // halfDeafLeader hears one of its two followers, who both hear it: it goes on to lead.
-func halfDeafLeader(t *testing.T, l *lab.Lab) {
-	staysLeader(t, l, func(led *lab.Node) (term uint64) {
+func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
+	staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		must(t, l.Drop(deadline(t, patience), follower(t, l), led))
 		return lasts(t, led)
@@ -203,7 +203,7 @@ func halfDeafLeader(t *testing.T, l *lab.Lab) {
 // staysLeader checks that a fault causes no election. The fault returns the term of a build that
 // passed under it. An election proves nothing if a node was measured to be paused for long enough
 // to cost the leader its lease; only then is the fault repeated.
-func staysLeader(t *testing.T, l *lab.Lab, fault func(led *lab.Node) (term uint64)) {
+func staysLeader(t *testing.T, l *testcluster.Lab, fault func(led *testcluster.Node) (term uint64)) {
 	t.Helper()
 	const (
 		lease = patientHeartbeat / 2 // counted from the last Raft heartbeat
@@ -228,7 +228,7 @@ func staysLeader(t *testing.T, l *lab.Lab, fault func(led *lab.Node) (term uint6
 }
 
 // lasts has builds pass for as long as many elections would take, and gives the last one's term.
-func lasts(t *testing.T, n *lab.Node) (term uint64) {
+func lasts(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
 	for until := time.Now().Add(8 * patientHeartbeat); time.Now().Before(until) && !t.Failed(); {
 		term = passes(t, n)
@@ -237,7 +237,7 @@ func lasts(t *testing.T, n *lab.Node) (term uint64) {
 }
 
 // flapping: a follower whose road comes and goes costs no builds, and few elections.
-func flapping(t *testing.T, l *lab.Lab) {
+func flapping(t *testing.T, l *testcluster.Lab) {
 	led, n := leader(t, l), follower(t, l)
 	before := passes(t, led)
 	for range 5 {
@@ -253,7 +253,7 @@ func flapping(t *testing.T, l *lab.Lab) {
 
 // lossy: builds come in while packets are lost, and each ends once. Nodes may count as
 // lost by it and their jobs run again, twice at most, but no attempt is run twice.
-func lossy(t *testing.T, l *lab.Lab, share float64) {
+func lossy(t *testing.T, l *testcluster.Lab, share float64) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, small+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
 	c := anyNode(t, l)
@@ -278,8 +278,8 @@ func lossy(t *testing.T, l *lab.Lab, share float64) {
 
 // slowRoads: builds pass while packets between nodes take their time, and nobody is elected
 // for it.
-func slowRoads(t *testing.T, l *lab.Lab, by, jitter time.Duration) {
-	staysLeader(t, l, func(*lab.Node) (term uint64) {
+func slowRoads(t *testing.T, l *testcluster.Lab, by, jitter time.Duration) {
+	staysLeader(t, l, func(*testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		other := follower(t, l)
 		must(t, l.Delay(deadline(t, patience), by, jitter))

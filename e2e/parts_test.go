@@ -13,13 +13,13 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPartsOfPages uses in a browser what pages have beside builds and logs.
 func TestPartsOfPages(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{})
+	l := cluster(t, testcluster.Options{})
 	n := follower(t, l)
 	b := newTab(t)
 	b.signIn(n.API, n)
@@ -33,19 +33,19 @@ func TestPartsOfPages(t *testing.T) {
 }
 
 // revokedWhileItLooks: whose token is revoked is asked to sign in, and not told that the node is away.
-func revokedWhileItLooks(t *testing.T, b *tab, n *lab.Node) {
+func revokedWhileItLooks(t *testing.T, b *tab, n *testcluster.Node) {
 	c := nodeClient(t, n)
 	made, err := c.CreateToken(deadline(t, patience), api.NewToken{Name: "guest", Role: fsm.RoleReader}, client.NewKey())
 	must(t, err)
 	b.do(network.ClearBrowserCookies())
-	b.signIn(n.API, &lab.Node{Token: made.Secret})
+	b.signIn(n.API, &testcluster.Node{Token: made.Secret})
 	b.until("the list to be live", `performance.getEntriesByType("resource").length > 0 && document.querySelector("ol.builds") !== null`)
 	must(t, c.RevokeToken(deadline(t, patience), "guest"))
 	b.until("the way to sign in", `document.querySelector("#token") !== null`)
 }
 
 // firstOfAll is with whoever sets the cluster up: what comes is there without a reload.
-func firstOfAll(t *testing.T, l *lab.Lab, b *tab, n *lab.Node) {
+func firstOfAll(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(n.API+"/repos"), chromedp.WaitVisible("#deliveries"))
 	_, err := send(deadline(t, patience), anotherThan(l, n), "/hooks/github", []byte("{}"), nil)
 	must(t, err)
@@ -62,7 +62,7 @@ func firstOfAll(t *testing.T, l *lab.Lab, b *tab, n *lab.Node) {
 }
 
 // filteredList has builds come about under lists that have only some of them.
-func filteredList(t *testing.T, l *lab.Lab, b *tab, at string) {
+func filteredList(t *testing.T, l *testcluster.Lab, b *tab, at string) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, small+"steps: [{command: sleep 600}]\n")
 	build := func(repo string) api.Build {
@@ -103,7 +103,7 @@ func filteredList(t *testing.T, l *lab.Lab, b *tab, at string) {
 }
 
 // capacityBars has a job reserve a part of a node, and let it go.
-func capacityBars(t *testing.T, l *lab.Lab, b *tab, at string) {
+func capacityBars(t *testing.T, l *testcluster.Lab, b *tab, at string) {
 	c, r, on := anyNode(t, l), repository(t), l.Nodes[0]
 	b.do(chromedp.Navigate(at+"/nodes"), chromedp.WaitVisible("#nodes"))
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, on.ID)
@@ -141,7 +141,7 @@ func tryAPI(t *testing.T, c *client.Client, b *tab, at string) {
 
 // copyButtons copies with a clipboard that scripts may write to, and where browsers have none
 // for them, as at an address without TLS.
-func copyButtons(t *testing.T, b *tab, n *lab.Node) {
+func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 	b.do(browser.GrantPermissions([]browser.PermissionType{browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite}))
 	read := func() (text string) {
 		b.do(chromedp.Evaluate(`navigator.clipboard.readText()`, &text, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // measurePauses polls the nodes until the returned function is called. That function returns
 // the longest time for which one of them did not respond. A test may blame a timeout on a busy
 // machine only if this measurement is long enough to explain it.
-func measurePauses(t *testing.T, nodes ...*lab.Node) (longest func() time.Duration) {
+func measurePauses(t *testing.T, nodes ...*testcluster.Node) (longest func() time.Duration) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	pauses := make([]time.Duration, len(nodes))
@@ -58,7 +58,7 @@ func responds(ctx context.Context, url string) bool {
 func TestMeasurePauses(t *testing.T) {
 	t.Parallel()
 	const stopped, responding = time.Second, time.Second
-	n := cluster(t, lab.Options{Nodes: 1}).Nodes[0]
+	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
 	start := time.Now()
 	longestPause := measurePauses(t, n)
 	time.Sleep(responding)

@@ -16,14 +16,14 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPowerLoss takes all nodes their power while builds come in: what they had not
 // synced is lost, in part, and what was accepted is built all the same.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, small+"steps: [{command: sleep 0.3}]\n")
 	random := seeded(t)
@@ -34,7 +34,7 @@ func TestPowerLoss(t *testing.T) {
 		for i := range ids {
 			sender.Go(func() error {
 				key := client.NewKey()
-				return lab.Await(deadline(t, patience), "a build to be accepted", func(ctx context.Context) (bool, error) {
+				return testcluster.Await(deadline(t, patience), "a build to be accepted", func(ctx context.Context) (bool, error) {
 					b, err := create(ctx, c, r, sha, key)
 					ids[i] = b.ID
 					return err == nil, err
@@ -75,7 +75,7 @@ func TestPowerLoss(t *testing.T) {
 // its node has sealed it.
 func TestPowerLossOfAJobsNode(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
 	n := follower(t, l)
 	h := hold(t, l, n)
 	id := fsm.JobID{Build: h.build, Seq: 1}
@@ -122,13 +122,13 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 // fsync: builds take longer, and that is all.
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
 	for _, tt := range []struct {
 		name string
-		node func(*testing.T, *lab.Lab) *lab.Node
+		node func(*testing.T, *testcluster.Lab) *testcluster.Node
 	}{{"the leader's", leader}, {"a follower's", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
-			staysLeader(t, l, func(led *lab.Node) (term uint64) {
+			staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
 				n := tt.node(t, l)
 				n.Disk.Slow(400 * time.Millisecond)
 				for range 3 {
@@ -148,7 +148,7 @@ func TestSlowDisk(t *testing.T) {
 // job has ended, or begin what it is given: others run that.
 func TestHangingDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
 	old := leader(t, l)
 	before := passes(t, old)
 	c, r := nodeClient(t, anotherThan(l, old)), repository(t)

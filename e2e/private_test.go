@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestPrivateRepository builds from a server that wants a token, which changes meanwhile,
@@ -37,7 +37,7 @@ func TestPrivateRepository(t *testing.T) {
 		must(t, os.WriteFile(credentials, []byte("# of the forge\nhttp://narwhal:"+token+"@"+f.host+"\n"), 0o600))
 	}
 	write(*token.Load())
-	l := cluster(t, lab.Options{Nodes: 1, Protocol: "file,http", Args: []string{
+	l := cluster(t, testcluster.Options{Nodes: 1, Protocol: "file,http", Args: []string{
 		"--webhook-secret-file", signs, "--github-host", f.host, "--git-credentials-file", credentials,
 	}})
 	n, r := l.Nodes[0], f.repository(t, "acme/api")

@@ -16,7 +16,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // prometheus is Debian's, which watches a cluster.
@@ -29,7 +29,7 @@ type sample struct {
 }
 
 // watch starts a Prometheus that asks every node each second, and goes by rules.
-func watch(t *testing.T, l *lab.Lab, rules string) prometheus {
+func watch(t *testing.T, l *testcluster.Lab, rules string) prometheus {
 	t.Helper()
 	dir := t.TempDir()
 	var targets []string
@@ -48,7 +48,7 @@ func watch(t *testing.T, l *lab.Lab, rules string) prometheus {
 	})
 	must(t, err)
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600))
-	addr := lab.Loopback() + ":9090"
+	addr := testcluster.Loopback() + ":9090"
 	cmd := exec.Command("prometheus", "--config.file", filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", addr, "--log.level", "warn")
 	log := &strings.Builder{}
@@ -94,7 +94,7 @@ func (p prometheus) ask(ctx context.Context, expr string) ([]sample, error) {
 }
 
 // fires waits until an alert does, of a node where one is given.
-func (p prometheus) fires(t *testing.T, alert string, about ...*lab.Node) {
+func (p prometheus) fires(t *testing.T, alert string, about ...*testcluster.Node) {
 	t.Helper()
 	expr := fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q", alert, "firing")
 	for _, n := range about {

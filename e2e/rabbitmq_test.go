@@ -29,8 +29,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
-	"github.com/codepr/narwhal/internal/rabbit"
+	"github.com/codepr/narwhal/internal/testing/rabbittest"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const (
@@ -41,10 +41,10 @@ const (
 // brokered is a cluster whose commits come from RabbitMQ, a forge in front of it,
 // and an ear on what it tells.
 type brokered struct {
-	*lab.Lab
+	*testcluster.Lab
 	url    string // RabbitMQ's
-	broker *rabbit.Broker
-	repo   *lab.Repository
+	broker *rabbittest.Broker
+	repo   *testcluster.Repository
 	file   string // its narwhal.yml
 	clone  string // URL
 	ran    ledger
@@ -59,7 +59,7 @@ type brokered struct {
 func TestRabbitMQ(t *testing.T) {
 	t.Parallel()
 	b := &brokered{ran: newLedger(t)}
-	b.url, b.broker = rabbit.Start(t)
+	b.url, b.broker = rabbittest.Start(t)
 	b.listen(t)
 	b.serve(t)
 	dir := t.TempDir()
@@ -68,7 +68,7 @@ func TestRabbitMQ(t *testing.T) {
 	}
 	host, _, _ := strings.Cut(strings.TrimPrefix(b.clone, "http://"), "/")
 	b.flags = []string{"--amqp-file", filepath.Join(dir, "amqp"), "--webhook-secret-file", filepath.Join(dir, "secret"), "--github-host", host}
-	b.Lab = cluster(t, lab.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
+	b.Lab = cluster(t, testcluster.Options{Protocol: "http", Args: b.flags, Env: []string{"no_proxy=127.0.0.1"}})
 
 	for _, part := range []struct {
 		name string
@@ -98,7 +98,7 @@ func (b *brokered) serve(t *testing.T) {
 	t.Helper()
 	root := t.TempDir()
 	var err error
-	b.repo, err = lab.NewRepository(filepath.Join(root, forgeRepo+".git"), forgeRepo)
+	b.repo, err = testcluster.NewRepository(filepath.Join(root, forgeRepo+".git"), forgeRepo)
 	must(t, err)
 	b.file = small + b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n")
 	commit(t, b.repo, b.file)
@@ -161,7 +161,7 @@ func (b *brokered) accepted(t *testing.T, addr, sha string) {
 // redeliver sends webhooks as a forge does, again and again until each is taken.
 func (b *brokered) redeliver(ctx context.Context, addrs []string, shas []string) error {
 	for i, sha := range shas {
-		err := lab.Await(ctx, "the webhook of "+sha+" to be taken", func(ctx context.Context) (bool, error) {
+		err := testcluster.Await(ctx, "the webhook of "+sha+" to be taken", func(ctx context.Context) (bool, error) {
 			status, body, err := b.hook(ctx, addrs[i%len(addrs)], sha, hookSecret)
 			if err == nil && status != http.StatusAccepted {
 				err = fmt.Errorf("%d %s", status, body)
@@ -206,7 +206,7 @@ func (b *brokered) built(t *testing.T, shas []string) []api.Build {
 	return out
 }
 
-func addrs(nodes ...*lab.Node) []string {
+func addrs(nodes ...*testcluster.Node) []string {
 	var out []string
 	for _, n := range nodes {
 		out = append(out, n.API)
@@ -453,6 +453,6 @@ func (b *brokered) leaderDiesTaking(t *testing.T) {
 	settle(t, b.Lab)
 }
 
-func (b *brokered) otherThan(n *lab.Node) []string {
-	return addrs(slices.DeleteFunc(slices.Clone(b.Nodes), func(x *lab.Node) bool { return x == n })...)
+func (b *brokered) otherThan(n *testcluster.Node) []string {
+	return addrs(slices.DeleteFunc(slices.Clone(b.Nodes), func(x *testcluster.Node) bool { return x == n })...)
 }

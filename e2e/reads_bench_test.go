@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // BenchmarkReadBarrier compares reads at a follower with reads at the leader, which has no
@@ -21,7 +21,7 @@ func BenchmarkReadBarrier(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	l, err := lab.Start(b.Context(), lab.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: steady})
+	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: steady})
 	check(b, err)
 	b.Cleanup(func() { check(b, l.Close()) })
 	leads, err := l.Leader(b.Context())
@@ -37,7 +37,7 @@ func BenchmarkReadBarrier(b *testing.B) {
 		var took [2]time.Duration
 		for b.Loop() {
 			before()
-			for i, n := range []*lab.Node{leads, follows} {
+			for i, n := range []*testcluster.Node{leads, follows} {
 				start := time.Now()
 				check(b, listSecrets(b, n))
 				took[i] += time.Since(start)
@@ -56,7 +56,7 @@ func BenchmarkReadBarrier(b *testing.B) {
 	})
 }
 
-func listSecrets(b *testing.B, n *lab.Node) error {
+func listSecrets(b *testing.B, n *testcluster.Node) error {
 	req, err := http.NewRequestWithContext(b.Context(), http.MethodGet, n.API+"/api/v1/secrets", nil)
 	if err != nil {
 		return err

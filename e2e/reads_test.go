@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // lateFollowers is an ApplyDelay that is far longer than a request takes. Twice this plus
@@ -29,7 +29,7 @@ const lateFollowers = 300 * time.Millisecond
 // than the event. The readers send no index unless the subtest uses the Go client.
 func TestReadAfterWrite(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
+	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
 	nonVoter, err := l.Add(deadline(t, patience), "--no-voter")
 	must(t, err)
 	settle(t, l)
@@ -54,15 +54,15 @@ func TestReadAfterWrite(t *testing.T) {
 }
 
 type lateCluster struct {
-	leader    *lab.Node
-	followers []*lab.Node
-	nonVoter  *lab.Node
-	repo      *lab.Repository
+	leader    *testcluster.Node
+	followers []*testcluster.Node
+	nonVoter  *testcluster.Node
+	repo      *testcluster.Repository
 	sha       string
 }
 
 // open sends a request as curl would: with a token and no index, following redirects.
-func (c *lateCluster) open(t *testing.T, n *lab.Node, token, method, path, body string) *http.Response {
+func (c *lateCluster) open(t *testing.T, n *testcluster.Node, token, method, path, body string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(deadline(t, patience), method, n.API+path, strings.NewReader(body))
 	must(t, err)
@@ -78,7 +78,7 @@ func (c *lateCluster) open(t *testing.T, n *lab.Node, token, method, path, body 
 }
 
 // call returns the body of a response, which must have the status want.
-func (c *lateCluster) call(t *testing.T, n *lab.Node, token, method, path, body string, want int) string {
+func (c *lateCluster) call(t *testing.T, n *testcluster.Node, token, method, path, body string, want int) string {
 	t.Helper()
 	resp := c.open(t, n, token, method, path, body)
 	text, err := io.ReadAll(resp.Body)
@@ -97,7 +97,9 @@ func (c *lateCluster) write(t *testing.T, method, path, body string, want int) s
 
 // readers are all nodes but the leader. A follower comes first: only the first read after
 // a write is sure to arrive before the follower has applied it.
-func (c *lateCluster) readers() []*lab.Node { return append(slices.Clone(c.followers), c.nonVoter) }
+func (c *lateCluster) readers() []*testcluster.Node {
+	return append(slices.Clone(c.followers), c.nonVoter)
+}
 
 // wantRead checks at each reader whether the response for path contains text.
 func (c *lateCluster) wantRead(t *testing.T, path, text string, want bool) {
@@ -218,14 +220,14 @@ func (c *lateCluster) goClient(t *testing.T) {
 
 // commandLine runs each command in its own process, so that no index carries over.
 func (c *lateCluster) commandLine(t *testing.T) {
-	run := func(n *lab.Node, args ...string) string {
+	run := func(n *testcluster.Node, args ...string) string {
 		stdout, stderr, code := cli(t, []string{"NARWHAL_ADDR=" + n.API, "NARWHAL_TOKEN=" + n.Token}, args...)
 		if code != 0 {
 			t.Fatalf("narwhal %q at %s: exit status %d: %s", args, n.Name, code, stderr)
 		}
 		return stdout
 	}
-	for i, writer := range []*lab.Node{c.followers[0], c.leader} {
+	for i, writer := range []*testcluster.Node{c.followers[0], c.leader} {
 		name := fmt.Sprint("cli-", i)
 		run(writer, "token", "create", name)
 		if list := run(c.followers[0], "token", "list"); !strings.Contains(list, name) {
@@ -250,7 +252,7 @@ func (c *lateCluster) noLeader(t *testing.T) {
 	c.wantRead(t, path, c.sha, true)
 	survivor := c.followers[0]
 	read := func() {
-		for _, n := range []*lab.Node{c.nonVoter, survivor} {
+		for _, n := range []*testcluster.Node{c.nonVoter, survivor} {
 			c.call(t, n, n.Token, http.MethodGet, path, "", http.StatusOK)
 			c.call(t, n, token, http.MethodGet, path, "", http.StatusOK)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // roleOf is what a node is to the log, as the cluster sees it: voter, nonvoter or none.
@@ -22,7 +22,7 @@ func roleOf(nodes []api.Node, id fsm.NodeID) string {
 }
 
 // awaitRole waits until the others see a node so.
-func awaitRole(t *testing.T, l *lab.Lab, n *lab.Node, role string) {
+func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role string) {
 	t.Helper()
 	c := anyNode(t, l)
 	await(t, n.Name+" to be "+role, func(ctx context.Context) (bool, error) {
@@ -40,15 +40,15 @@ func awaitRole(t *testing.T, l *lab.Lab, n *lab.Node, role string) {
 // refused until its disk is empty.
 func TestMajorityIsLost(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 4, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: quick})
 	r, c := repository(t), anyNode(t, l)
 	sha := commit(t, r, small+"steps: [{command: \"true\"}]\n")
 	before := ended(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, before, fsm.Passed)
 	nodes, err := c.Nodes(deadline(t, patience))
 	must(t, err)
-	var voters []*lab.Node
-	var follower *lab.Node
+	var voters []*testcluster.Node
+	var follower *testcluster.Node
 	for _, n := range l.Nodes {
 		if roleOf(nodes, n.ID) == "voter" {
 			voters = append(voters, n)
@@ -89,11 +89,11 @@ func TestMajorityIsLost(t *testing.T) {
 // dead one in again when it comes back with its old disk.
 func TestVoterIsReplaced(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 4, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: quick})
 	nodes, err := anyNode(t, l).Nodes(deadline(t, patience))
 	must(t, err)
 	leads := leader(t, l)
-	var dead, next *lab.Node
+	var dead, next *testcluster.Node
 	for _, n := range l.Nodes {
 		switch {
 		case roleOf(nodes, n.ID) != "voter":

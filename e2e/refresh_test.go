@@ -11,13 +11,13 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestRefresh has what a page fetches come at the worst moment, or by half.
 func TestRefresh(t *testing.T) {
 	t.Parallel()
-	n := cluster(t, lab.Options{Nodes: 1}).Nodes[0]
+	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
 	c, b := nodeClient(t, n), newTab(t)
 	b.signIn(n.API, n)
 	t.Run("while one types", b.with(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))

@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
-	"github.com/codepr/narwhal/internal/registry"
+	"github.com/codepr/narwhal/internal/testing/registrytest"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // privateFile is of a job in an image that nobody gets without a password.
-func privateFile(r *registry.Server) string {
+func privateFile(r *registrytest.Server) string {
 	return `image: ` + r.Host + `/acme/private:1
 resources: {cpu: 250m, memory: 32Mi}
 retry: {max: 0, when: [image_pull]}
@@ -25,9 +25,9 @@ steps: [{command: echo ran}]
 // back.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
-	r := registry.New(t, "hunter2")
+	r := registrytest.New(t, "hunter2")
 	r.Open()
-	l, _ := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--warm", "0"}})
+	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0"}})
 	n, c := l.Nodes[0], anyNode(t, l)
 	narwhal := func(args ...string) {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestRegistry(t *testing.T) {
 // helper.
 func TestRunSignedIn(t *testing.T) {
 	t.Parallel()
-	r := registry.New(t, "hunter2")
+	r := registrytest.New(t, "hunter2")
 	r.Open()
 	h := checkoutHere(t, privateFile(r))
 	run := func(config string, want int, says string) {

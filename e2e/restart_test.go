@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestProcessIsNotTheJob kills narwhal while twenty jobs run and starts it again
@@ -25,7 +25,7 @@ func TestProcessIsNotTheJob(t *testing.T) {
 	t.Parallel()
 	own := filepath.Join(t.TempDir(), "narwhal")
 	copyFile(t, own, binary)
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Binary: own, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: own, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
 	n := l.Nodes[0]
 	for _, away := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
 		t.Run("away for "+away.String(), func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestOneOfThreeRestarts(t *testing.T) {
 	t.Parallel()
 	for when, within := range map[string]string{"in time": "10m", "too late": "0s"} {
 		t.Run(when, func(t *testing.T) {
-			l, e := dockerCluster(t, lab.Options{Args: []string{ // two nodes take the jobs, the third could
+			l, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes take the jobs, the third could
 				"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", "30s", "--restart-within", within,
 			}})
 			oneOfThree(t, l, e, when == "too late")
@@ -60,7 +60,7 @@ func TestOneOfThreeRestarts(t *testing.T) {
 	}
 }
 
-func oneOfThree(t *testing.T, l *lab.Lab, e engine, late bool) {
+func oneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 	made := twenty(t, l)
 	n := busyFollower(t, l, made)
 	must(t, n.Kill())
@@ -102,7 +102,7 @@ func oneOfThree(t *testing.T, l *lab.Lab, e engine, late bool) {
 }
 
 // busyFollower is a node that runs some of a build's jobs, and does not lead.
-func busyFollower(t *testing.T, l *lab.Lab, b api.Build) *lab.Node {
+func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.Node {
 	t.Helper()
 	leads := leader(t, l)
 	for _, j := range b.Jobs {
@@ -119,7 +119,7 @@ func busyFollower(t *testing.T, l *lab.Lab, b api.Build) *lab.Node {
 const twentyJobs = 20
 
 // twenty starts the jobs, and returns when all run. They go on until letGo.
-func twenty(t *testing.T, l *lab.Lab) api.Build {
+func twenty(t *testing.T, l *testcluster.Lab) api.Build {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
 	var file strings.Builder
@@ -154,7 +154,7 @@ func twenty(t *testing.T, l *lab.Lab) api.Build {
 }
 
 // letGo lets the jobs of twenty come to their end.
-func letGo(t *testing.T, l *lab.Lab, b api.Build) {
+func letGo(t *testing.T, l *testcluster.Lab, b api.Build) {
 	t.Helper()
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindRun {
@@ -230,7 +230,7 @@ func copyFile(t *testing.T, to, from string) {
 // cluster has long shown.
 func TestRestartedNodeIsNotBehind(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{ApplyDelay: lateFollowers})
+	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
 	r := repository(t)
 	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
 	n := follower(t, l)

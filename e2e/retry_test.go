@@ -8,10 +8,10 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-func retry(t *testing.T, l *lab.Lab) {
+func retry(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	first := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
 steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
@@ -34,7 +34,7 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 
 // retryFailed has one job of four fail once, and runs it again with the one that waited
 // for it: what passed is there with its log and what it left.
-func retryFailed(t *testing.T, l *lab.Lab) {
+func retryFailed(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	first := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
 jobs:

@@ -14,7 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -23,7 +23,7 @@ import (
 // left, and the copy is made good. Nothing else looks at it: the next scrub is a day off.
 func TestRottenCopyIsFoundOnRead(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	c, r := anyNode(t, l), repository(t)
 	made := ended(t, c, trigger(t, c, r, commit(t, r, small+`
 artifacts: {paths: [left]}
@@ -31,7 +31,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 `)).ID)
 	wantStatus(t, made, fsm.Passed)
 	j := job(t, made, "build")
-	at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return n.ID == j.Attempts[0].Node })
+	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID == j.Attempts[0].Node })
 	for _, tt := range []struct {
 		name, file string // below the node's folder
 		read       func(*testing.T, *client.Client)
@@ -53,7 +53,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			asked, other := holderAndOther(t, l, tt.file)
-			for _, reader := range []*lab.Node{other, asked} {
+			for _, reader := range []*testcluster.Node{other, asked} {
 				path := filepath.Join(asked.Dir, tt.file)
 				whole := rot(t, path)
 				await(t, "the copy that is read through "+reader.Name+" to be made good", func(context.Context) (bool, error) {
@@ -73,7 +73,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 
 // holderAndOther waits until two nodes have a blob, and gives the one that others ask first,
 // and the node that has none.
-func holderAndOther(t *testing.T, l *lab.Lab, file string) (holder, other *lab.Node) {
+func holderAndOther(t *testing.T, l *testcluster.Lab, file string) (holder, other *testcluster.Node) {
 	t.Helper()
 	digest, _, _ := strings.Cut(filepath.Base(file), ".")
 	await(t, "two nodes to have "+file, func(ctx context.Context) (bool, error) {
@@ -90,7 +90,7 @@ func holderAndOther(t *testing.T, l *lab.Lab, file string) (holder, other *lab.N
 				continue
 			}
 			holder = nodeOf(t, l, b.Holders[0])
-			at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool { return !slices.Contains(b.Holders, n.ID) })
+			at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return !slices.Contains(b.Holders, n.ID) })
 			other = l.Nodes[at]
 			return true, nil
 		}
@@ -100,7 +100,7 @@ func holderAndOther(t *testing.T, l *lab.Lab, file string) (holder, other *lab.N
 }
 
 // sealedLog waits until a node has a sealed log with that word in it.
-func sealedLog(t *testing.T, n *lab.Node, word string) (file string) {
+func sealedLog(t *testing.T, n *testcluster.Node, word string) (file string) {
 	t.Helper()
 	await(t, "the log to be sealed", func(context.Context) (bool, error) {
 		logs, err := filepath.Glob(filepath.Join(n.Dir, "logs", "*.log.zst"))
@@ -121,7 +121,7 @@ func sealedLog(t *testing.T, n *lab.Node, word string) (file string) {
 }
 
 // archiveOf is the only archive that a node has.
-func archiveOf(t *testing.T, n *lab.Node) string {
+func archiveOf(t *testing.T, n *testcluster.Node) string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(n.Dir, "blobs", strings.Repeat("[0-9a-f]", 64)))
 	must(t, err)

@@ -20,7 +20,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestScreenshots takes pictures of the pages, wide and as a phone has them, light and dark,
@@ -28,7 +28,7 @@ import (
 func TestScreenshots(t *testing.T) {
 	t.Parallel()
 	dir := os.Getenv("NARWHAL_SCREENSHOTS")
-	l := cluster(t, lab.Options{})
+	l := cluster(t, testcluster.Options{})
 	b := newTab(t)
 	_, at := newRoad(t, l.Nodes[0])
 	b.do(chromedp.Navigate(at+"/"), chromedp.WaitVisible("#token"))
@@ -102,10 +102,10 @@ func fewColours(t *testing.T, shot []byte) []byte {
 
 // scene has builds on a cluster as a team has them: one whose jobs stand in all ways, and
 // one that failed, of which it returns the job.
-func scene(t *testing.T, l *lab.Lab) (shown fsm.BuildID, failed fsm.JobID) {
+func scene(t *testing.T, l *testcluster.Lab) (shown fsm.BuildID, failed fsm.JobID) {
 	t.Helper()
 	c := anyNode(t, l)
-	r, err := lab.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/lighthouse")
+	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/lighthouse")
 	must(t, err)
 	build := func(branch, author, message, file string) fsm.BuildID {
 		made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{

@@ -15,7 +15,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // site is another one, with a page that anybody may have made.
@@ -88,7 +88,7 @@ const attack = `(async (node, build, id) => {
 // anotherSite has a page of another origin change something while the browser is signed in.
 // On the same host it is sent the session with each request: a browser's cookies know no
 // ports.
-func anotherSite(t *testing.T, b *tab, n *lab.Node, w wall) {
+func anotherSite(t *testing.T, b *tab, n *testcluster.Node, w wall) {
 	s := newSite(t)
 	for _, at := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
 		b.do(chromedp.Navigate(at))

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestSnapshotBringsTheClusterBack loses all three nodes with their disks, and goes on
@@ -16,7 +16,7 @@ import (
 // the token of before.
 func TestSnapshotBringsTheClusterBack(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	n, c := follower(t, l), anyNode(t, l)
 	r := repository(t)
 	file := small + "secrets: [TOKEN]\nsteps: [{command: 'test \"$TOKEN\" = swordfish'}]\n"
@@ -73,7 +73,7 @@ func TestSnapshotBringsTheClusterBack(t *testing.T) {
 }
 
 // savedCluster saves the cluster of a node that runs.
-func savedCluster(t *testing.T, n *lab.Node) (file, phrase string) {
+func savedCluster(t *testing.T, n *testcluster.Node) (file, phrase string) {
 	t.Helper()
 	dir := t.TempDir()
 	file, phrase = filepath.Join(dir, "narwhal.snapshot"), filepath.Join(dir, "phrase")
@@ -89,7 +89,7 @@ func savedCluster(t *testing.T, n *lab.Node) (file, phrase string) {
 // numbers of what comes next, and its log still lies there.
 func TestRestoredNodeMixesNoLogs(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 1, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 1, Args: quick})
 	n, r := l.Nodes[0], repository(t)
 	saved, phrase := savedCluster(t, n)
 	forgotten := trigger(t, nodeClient(t, n), r, commit(t, r, small+"steps: [{command: sleep 60}]\n"))
@@ -110,7 +110,7 @@ func TestRestoredNodeMixesNoLogs(t *testing.T) {
 
 // damagedSnapshots damages the snapshot that a node's log begins from: it is refused, and
 // not taken for none.
-func damagedSnapshots(t *testing.T, n *lab.Node) {
+func damagedSnapshots(t *testing.T, n *testcluster.Node) {
 	must(t, n.Kill())
 	for _, name := range []string{"state.bin", "meta.json"} {
 		files, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", name))

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -28,7 +28,7 @@ const stagesLease = 30 * time.Second
 // there is a build at every stage of its life. All end as if nothing had been, once.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
+	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
 	for whom, role := range []string{"the leader", "a follower", "the runner"} {
 		t.Run(role+" is killed", func(t *testing.T) { strike(t, l, syscall.SIGKILL, whom) })
 		t.Run(role+" is stopped", func(t *testing.T) { strike(t, l, syscall.SIGSTOP, whom) })
@@ -38,10 +38,10 @@ func TestStages(t *testing.T) {
 
 // strike brings a build to each stage, on one node, and strikes the leader (0), a follower
 // (1) or that node (2).
-func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
+func strike(t *testing.T, l *testcluster.Lab, s syscall.Signal, whom int) {
 	led := leader(t, l)
-	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return n == led })
-	runs, struck := others[1], []*lab.Node{led, others[0], others[1]}[whom]
+	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == led })
+	runs, struck := others[1], []*testcluster.Node{led, others[0], others[1]}[whom]
 	asked := others[0] // a node that is well
 	if struck == asked {
 		asked = led
@@ -79,7 +79,7 @@ func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
 	}
 	settle(t, l)
 	// arrange stops the runner for a moment. Its lease counts from the last heartbeat before that.
-	lost := []*lab.Node{struck}
+	lost := []*testcluster.Node{struck}
 	if pause := longestPause(); struck != runs && link.DefaultBeat+pause > stagesLease {
 		t.Logf("%s was paused for %s, so its lease may have expired", runs.Name, pause)
 		lost = append(lost, runs)
@@ -94,7 +94,7 @@ func strike(t *testing.T, l *lab.Lab, s syscall.Signal, whom int) {
 // parade is a row of builds, each of which waits at a stage.
 type parade struct {
 	client *client.Client
-	repo   *lab.Repository
+	repo   *testcluster.Repository
 	ran    ledger // "BUILD ATTEMPT" for each step that has begun, "STAGE over" for those that have ended
 	signs  string // the folder of what steps wait for
 	builds []stage
@@ -107,7 +107,7 @@ type stage struct {
 
 // arrange returns with a node at rest, which has all the builds: it has not confirmed one
 // job, and not told what became of others.
-func (p *parade) arrange(t *testing.T, runs *lab.Node, others ...*lab.Node) {
+func (p *parade) arrange(t *testing.T, runs *testcluster.Node, others ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range others {
 		p.drain(t, n)
@@ -152,7 +152,7 @@ func (p *parade) fetch(t *testing.T, name string) {
 	server := newForgeBehind(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			once()
-			if lab.Await(t.Context(), "the sign", func(context.Context) (bool, error) {
+			if testcluster.Await(t.Context(), "the sign", func(context.Context) (bool, error) {
 				_, err := os.Stat(filepath.Join(p.signs, name))
 				return err == nil, nil
 			}) == nil {
@@ -173,7 +173,7 @@ func (p *parade) fetch(t *testing.T, name string) {
 	}
 }
 
-func (p *parade) drain(t *testing.T, n *lab.Node) {
+func (p *parade) drain(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	_, err := p.client.Drain(deadline(t, patience), string(n.ID))
 	must(t, err)
@@ -243,7 +243,7 @@ func (p *parade) finish(t *testing.T, s stage) {
 }
 
 // judge holds a build to having ended once, with its whole log.
-func (p *parade) judge(t *testing.T, s stage, lost []*lab.Node) {
+func (p *parade) judge(t *testing.T, s stage, lost []*testcluster.Node) {
 	t.Helper()
 	b, err := p.client.Build(deadline(t, patience), s.build)
 	must(t, err)

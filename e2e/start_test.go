@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestDamagedLog starts a node whose log can't be read: its process ends, says why,
 // and with a status that systemd does not answer with another start.
 func TestDamagedLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 1})
+	l := cluster(t, testcluster.Options{Nodes: 1})
 	n := l.Nodes[0]
 	must(t, n.Stop())
 	f, err := os.OpenFile(filepath.Join(n.Dir, "raft", "raft.db"), os.O_WRONLY, 0)
@@ -40,7 +40,7 @@ func TestDamagedLog(t *testing.T) {
 // vote: the node is a member as before.
 func TestLeaveGivenUp(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 2})
+	l := cluster(t, testcluster.Options{Nodes: 2})
 	n := leader(t, l)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

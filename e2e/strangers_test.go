@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestStrangers has people who may not sign in reach for the browser of somebody who has: by
@@ -26,7 +26,7 @@ func TestStrangers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
 	// Where other sites are too: a browser sends them the same cookies then.
-	l := cluster(t, lab.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
+	l := cluster(t, testcluster.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
 	n := follower(t, l)
 	b := newTab(t)
 	t.Run("sign-in code", b.with(func(t *testing.T) { codeIsSpent(t, b, n) }))
@@ -54,10 +54,10 @@ func daub(where string) string { return `"'><img src=x onerror=pwned=1 alt=` + w
 const daubedBranch = `"'><svg/id="branch"/onload=pwned=1>`
 
 // paint builds commits that have markup wherever their authors may write.
-func paint(t *testing.T, n *lab.Node) wall {
+func paint(t *testing.T, n *testcluster.Node) wall {
 	t.Helper()
 	w := wall{c: nodeClient(t, n), repo: "walls/painted", sign: filepath.Join(t.TempDir(), "sign")}
-	r, err := lab.NewRepository(filepath.Join(t.TempDir(), "repository"), w.repo)
+	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), w.repo)
 	must(t, err)
 	_, err = r.Git("checkout", "--quiet", "-b", daubedBranch) // only a commit on the branch sets its schedules
 	must(t, err)
@@ -131,7 +131,7 @@ const shown = `document.querySelector("main").textContent + [...document.querySe
 
 // markup looks at the pages that show what strangers write. The policy that would keep
 // scripts from running is off: what is looked for is that there are none.
-func markup(t *testing.T, b *tab, n *lab.Node, w wall) {
+func markup(t *testing.T, b *tab, n *testcluster.Node, w wall) {
 	b.do(page.SetBypassCSP(true))
 	defer func() { b.do(page.SetBypassCSP(false)) }()
 	b.do(chromedp.Navigate(n.API+"/login"), chromedp.WaitReady("#main"))
@@ -187,7 +187,7 @@ func markup(t *testing.T, b *tab, n *lab.Node, w wall) {
 }
 
 // codeIsSpent signs in with the link that a node prints, and goes on to another site.
-func codeIsSpent(t *testing.T, b *tab, n *lab.Node) {
+func codeIsSpent(t *testing.T, b *tab, n *testcluster.Node) {
 	_, link, ok := strings.Cut(n.Log(), "open (once):")
 	link = strings.TrimSpace(strings.SplitN(link, "\n", 2)[0])
 	_, code, has := strings.Cut(link, "code=")
@@ -216,7 +216,7 @@ func codeIsSpent(t *testing.T, b *tab, n *lab.Node) {
 }
 
 // withoutScripts goes through the pages by their links, and presses a button.
-func withoutScripts(t *testing.T, b *tab, n *lab.Node, w wall) {
+func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w wall) {
 	b.scripts(false)
 	defer b.scripts(true)
 	b.do(chromedp.Navigate(n.API + "/"))

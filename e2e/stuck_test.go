@@ -12,7 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // stuck is a way to the machine's engine. While still is held the engine seems to hang: it
@@ -81,7 +81,7 @@ func (s *stuck) pass(to, from net.Conn) {
 func TestStopWhileTheEngineHangs(t *testing.T) {
 	t.Parallel()
 	way := newStuck(t)
-	l, e := dockerCluster(t, lab.Options{Nodes: 1, Args: []string{"--docker-socket", way.socket, "--lost-after", "2m"}})
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--docker-socket", way.socket, "--lost-after", "2m"}})
 	n := l.Nodes[0]
 	c, r := nodeClient(t, n), repository(t)
 	made := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))

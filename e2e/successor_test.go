@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestLeaderDiesAfterANode kills a node that runs a job and, while its lease runs out, the
@@ -15,10 +15,10 @@ import (
 func TestLeaderDiesAfterANode(t *testing.T) {
 	t.Parallel()
 	const lease = 45 * time.Second
-	l := cluster(t, lab.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them vote
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them vote
 	nodes, err := anyNode(t, l).Nodes(deadline(t, patience))
 	must(t, err)
-	at := slices.IndexFunc(l.Nodes, func(n *lab.Node) bool {
+	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool {
 		return slices.ContainsFunc(nodes, func(seen api.Node) bool { return seen.ID == n.ID && seen.Role != "voter" })
 	})
 	if at < 0 {

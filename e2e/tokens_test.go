@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestTokens has one node make tokens that another one takes: each does what its role says
@@ -31,7 +31,7 @@ func TestTokens(t *testing.T) {
 		}
 		return strings.TrimSpace(out)
 	}
-	as := func(n *lab.Node, token string) *client.Client {
+	as := func(n *testcluster.Node, token string) *client.Client {
 		c, err := client.New(client.Config{Addrs: []string{n.API}, Token: token})
 		must(t, err)
 		return c
@@ -95,7 +95,7 @@ func TestTokens(t *testing.T) {
 }
 
 // signIn gives the cookie of a session that is opened with a token, as a browser would.
-func signIn(t *testing.T, n *lab.Node, token string) string {
+func signIn(t *testing.T, n *testcluster.Node, token string) string {
 	t.Helper()
 	resp := request(t, http.MethodPost, n.API+"/login", url.Values{"token": {token}}.Encode(), "Content-Type", "application/x-www-form-urlencoded", "Sec-Fetch-Site", "same-origin")
 	cookie, _, _ := strings.Cut(resp.Header.Get("Set-Cookie"), ";")
@@ -106,7 +106,7 @@ func signIn(t *testing.T, n *lab.Node, token string) string {
 }
 
 // look opens the page of builds.
-func look(t *testing.T, n *lab.Node, cookie string) (status int) {
+func look(t *testing.T, n *testcluster.Node, cookie string) (status int) {
 	t.Helper()
 	return request(t, http.MethodGet, n.API+"/", "", "Cookie", cookie, "Accept", "text/html").StatusCode
 }

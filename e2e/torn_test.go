@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestTornLog damages the log of a node as a disk that fails would, and starts the node:
@@ -18,7 +18,7 @@ import (
 // answer with a restart, and leaves the file alone.
 func TestTornLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: quick})
 	n := follower(t, l)
 	must(t, n.Kill())
 	path := filepath.Join(n.Dir, "raft", "raft.db")
@@ -68,7 +68,7 @@ func TestTornLog(t *testing.T) {
 // to do, and the status that systemd does not answer with a restart.
 func TestEntryOfNoVersion(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Nodes: 1})
+	l := cluster(t, testcluster.Options{Nodes: 1})
 	n := l.Nodes[0]
 	must(t, n.Kill())
 	store, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(n.Dir, "raft", "raft.db"), MsgpackUseNewTimeFormat: true})

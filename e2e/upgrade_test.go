@@ -17,8 +17,8 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
 	"github.com/codepr/narwhal/internal/testing/release"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // binaryOf returns the path of the binary of an earlier commit.
@@ -31,7 +31,7 @@ func binaryOf(t *testing.T, c release.Commit) string {
 
 // ticks is a file of one job on a node that prints a line again and again until it is
 // told to stop, and then how many there were.
-func ticks(n *lab.Node) string {
+func ticks(n *testcluster.Node) string {
 	return inBusybox + "labels: {node: " + n.Name + `}
 steps:
   - command: 'i=0; while test ! -e go; do echo line $i; i=$((i+1)); sleep 0.2; done; echo total $i'
@@ -47,7 +47,7 @@ var totalPattern = regexp.MustCompile(`(?m)^total (\d+)$`)
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	old, version := binaryOf(t, release.First), release.First.Version()
-	l, e := dockerCluster(t, lab.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
+	l, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
 	c, r := anyNode(t, l), repository(t)
 	knows := supportedStateVersion(t, l.Nodes[0])
 	quickly := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
@@ -59,7 +59,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	// The leader is the second: one of the new version may lead one of the old.
 	leads := leader(t, l)
-	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *lab.Node) bool { return n == leads })
+	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leads })
 	order = slices.Insert(order, 1, leads)
 	var between []api.Build
 	for i, n := range order {
@@ -131,14 +131,14 @@ func TestRollingUpgrade(t *testing.T) {
 // the old node would stop at that entry. The new rules take effect after the last upgrade.
 func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, lab.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
+	l := cluster(t, testcluster.Options{Binary: binaryOf(t, release.BeforeStateVersion5)})
 	old := l.Nodes[2]
 	oldVersion := supportedStateVersion(t, old)
 	if oldVersion >= fsm.StateVersion {
 		t.Fatalf("the old binary has state version %d, want less than %d", oldVersion, fsm.StateVersion)
 	}
 	awaitStateVersion(t, l, oldVersion)
-	wantHeldBack := func(when string, reader *lab.Node) {
+	wantHeldBack := func(when string, reader *testcluster.Node) {
 		t.Helper()
 		led := leader(t, l)
 		if led == old {
@@ -173,7 +173,7 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 }
 
 // upgrade restarts a node with the binary under test.
-func upgrade(t *testing.T, l *lab.Lab, n *lab.Node) {
+func upgrade(t *testing.T, l *testcluster.Lab, n *testcluster.Node) {
 	t.Helper()
 	must(t, n.Stop())
 	n.Binary = binary
@@ -183,7 +183,7 @@ func upgrade(t *testing.T, l *lab.Lab, n *lab.Node) {
 
 // retryReplacesPush reports whether, in the state of node n, a retried build cancels a running
 // push in its concurrency group. It does below state version 5, and waits for the push since then.
-func retryReplacesPush(t *testing.T, n *lab.Node) bool {
+func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
 	t.Helper()
 	const head = small + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
 	c, r := nodeClient(t, n), repository(t)
@@ -209,7 +209,7 @@ func retryReplacesPush(t *testing.T, n *lab.Node) bool {
 }
 
 // supportedStateVersion returns the highest state version that a running node says it can apply.
-func supportedStateVersion(t *testing.T, n *lab.Node) uint {
+func supportedStateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
 	nodes, err := nodeClient(t, n).Nodes(deadline(t, patience))
 	must(t, err)
@@ -221,7 +221,7 @@ func supportedStateVersion(t *testing.T, n *lab.Node) uint {
 }
 
 // awaitStateVersion waits until the state of every node has the given version.
-func awaitStateVersion(t *testing.T, l *lab.Lab, want uint) {
+func awaitStateVersion(t *testing.T, l *testcluster.Lab, want uint) {
 	t.Helper()
 	for _, n := range l.Nodes {
 		await(t, fmt.Sprintf("state version %d on %s", want, n.Name), func(context.Context) (bool, error) {
@@ -233,7 +233,7 @@ func awaitStateVersion(t *testing.T, l *lab.Lab, want uint) {
 
 // awaitVersions waits until that many nodes run the old version as `narwhal nodes` shows
 // it, and the others this one.
-func awaitVersions(t *testing.T, l *lab.Lab, version string, old int) {
+func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
 	t.Helper()
 	n := l.Nodes[0]
 	await(t, "the nodes' versions", func(ctx context.Context) (bool, error) {
@@ -246,7 +246,7 @@ func awaitVersions(t *testing.T, l *lab.Lab, version string, old int) {
 }
 
 // stateVersion is that of a node's state.
-func stateVersion(t *testing.T, n *lab.Node) uint {
+func stateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
 	_, data, err := stateOf(deadline(t, patience), n)
 	must(t, err)
@@ -257,7 +257,7 @@ func stateVersion(t *testing.T, n *lab.Node) uint {
 
 // sameState waits until all nodes that run have the same entries, and compares what has
 // become of these.
-func sameState(t *testing.T, l *lab.Lab) {
+func sameState(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	await(t, "all nodes to have the same entries", func(ctx context.Context) (bool, error) {
 		hashes := make(map[string][]string) // by index
@@ -283,7 +283,7 @@ func sameState(t *testing.T, l *lab.Lab) {
 }
 
 // stateOf is a node's own state, however old, and its index.
-func stateOf(ctx context.Context, n *lab.Node) (index string, state []byte, err error) {
+func stateOf(ctx context.Context, n *testcluster.Node) (index string, state []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/snapshot?stale=true", nil)
 	if err != nil {
 		return "", nil, err

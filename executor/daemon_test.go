@@ -9,7 +9,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestEngineIsKilled has jobs run while their engine is killed and started again.
@@ -24,7 +24,7 @@ func TestEngineIsKilled(t *testing.T) {
 		"without": {nil, func(o fsm.Outcome) bool { return o.Status == fsm.Errored && o.Cause == fsm.CauseNodeLost }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			engine, err := lab.StartEngine(t.Context(), []string{busybox}, c.options...)
+			engine, err := testcluster.StartEngine(t.Context(), []string{busybox}, c.options...)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -17,12 +17,12 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/registry"
+	"github.com/codepr/narwhal/internal/testing/registrytest"
 )
 
 // TestOnePullForAll has ten jobs want an image whose registry takes its time.
 func TestOnePullForAll(t *testing.T) {
-	r, k := registry.New(t, ""), newDocker(t)
+	r, k := registrytest.New(t, ""), newDocker(t)
 	name := r.Host + "/public/shell:1"
 	var wg sync.WaitGroup
 	tasks := make([]executor.Task, 10)
@@ -68,7 +68,7 @@ func TestOnePullForAll(t *testing.T) {
 // TestAllHearOfAPull: how far it is stands in the log of each that waits for it, and in
 // none that has ended, also where that one began it.
 func TestAllHearOfAPull(t *testing.T) {
-	r, k := registry.New(t, ""), newDocker(t)
+	r, k := registrytest.New(t, ""), newDocker(t)
 	r.Drip()
 	name := r.Host + "/public/shell:4"
 	start := func() (task executor.Task, leave func()) {
@@ -104,7 +104,7 @@ func TestAllHearOfAPull(t *testing.T) {
 }
 
 func TestPullPolicies(t *testing.T) {
-	r := registry.New(t, "")
+	r := registrytest.New(t, "")
 	r.Open()
 	name := r.Host + "/public/shell:2"
 	try := func(policy executor.PullPolicy) (fsm.Outcome, string) {
@@ -133,7 +133,7 @@ func TestPullPolicies(t *testing.T) {
 // TestCredentials: an image that took some is not for jobs that have none, though
 // it is here.
 func TestCredentials(t *testing.T) {
-	r := registry.New(t, "pa55")
+	r := registrytest.New(t, "pa55")
 	r.Open()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	name := r.Host + "/private/shell:1"
@@ -182,7 +182,7 @@ func TestCredentials(t *testing.T) {
 }
 
 // pulling starts a job with credentials that waits for the registry's layer.
-func pulling(t *testing.T, r *registry.Server, k *kit, name, user, password string) (task executor.Task, outcome func() fsm.Outcome) {
+func pulling(t *testing.T, r *registrytest.Server, k *kit, name, user, password string) (task executor.Task, outcome func() fsm.Outcome) {
 	t.Helper()
 	task = k.task(t, "echo ran")
 	task.Work.Spec.Image = name
@@ -207,7 +207,7 @@ func pulling(t *testing.T, r *registry.Server, k *kit, name, user, password stri
 	return task, func() fsm.Outcome { return <-done }
 }
 
-func awaitLayer(t *testing.T, r *registry.Server) {
+func awaitLayer(t *testing.T, r *registrytest.Server) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); r.Layers() == 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -219,7 +219,7 @@ func awaitLayer(t *testing.T, r *registry.Server) {
 // TestOnePullAtATime: one with other credentials waits for the pull that is under way,
 // and is then asked for his own.
 func TestOnePullAtATime(t *testing.T) {
-	r, k := registry.New(t, "pa55"), newDocker(t)
+	r, k := registrytest.New(t, "pa55"), newDocker(t)
 	name := r.Host + "/private/shell:2"
 	_, first := pulling(t, r, k, name, "ci", "pa55")
 	awaitLayer(t, r)
@@ -243,7 +243,7 @@ func TestOnePullAtATime(t *testing.T) {
 // TestCrashBeforeAnImageIsRecorded has narwhal's folder be as a crash in the middle of
 // the pull of a private image leaves it, and the engine end the pull by itself.
 func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
-	r := registry.New(t, "pa55")
+	r := registrytest.New(t, "pa55")
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	name := r.Host + "/private/shell:3"
 	_, first := pulling(t, r, k, name, "ci", "pa55")
@@ -279,7 +279,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 
 // TestTidy: what narwhal pulled and nobody uses goes, and nothing else.
 func TestTidy(t *testing.T) {
-	r, c := registry.New(t, ""), api(t)
+	r, c := registrytest.New(t, ""), api(t)
 	r.Open()
 	k := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
 	d, name := k.ex.(*executor.Docker), r.Host+"/public/shell:3"

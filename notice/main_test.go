@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forgeapi"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
 	"github.com/codepr/narwhal/replica"
 )
 
@@ -168,16 +168,16 @@ var broken = fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "
 const sha = "5f0c1d2e3b4a59687786a5b4c3d2e1f001122334"
 
 // serve starts a forge of a kind with the project acme/api, and has it be told.
-func (w *world) serve(kind, token string) (f *forgeapi.Forge, clone string) {
+func (w *world) serve(kind, token string) (f *forgetest.Forge, clone string) {
 	w.t.Helper()
-	f = &forgeapi.Forge{Kind: kind, Token: "right", Projects: []string{"acme/api"}}
+	f = &forgetest.Forge{Kind: kind, Token: "right", Projects: []string{"acme/api"}}
 	server := httptest.NewServer(f)
 	w.t.Cleanup(server.Close)
 	w.listen(w.listener(f, server.URL), token)
 	return f, server.URL + "/acme/api.git"
 }
 
-func (w *world) listener(f *forgeapi.Forge, url string) fsm.Listener {
+func (w *world) listener(f *forgetest.Forge, url string) fsm.Listener {
 	return fsm.Listener{Name: fsm.ForgeListener(strings.TrimPrefix(url, "http://")), Kind: fsm.ListenerKind(f.Kind), URL: url + f.Path()}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/forgeapi"
+	"github.com/codepr/narwhal/internal/testing/forgetest"
 )
 
 func TestDescriptionIsAccepted(t *testing.T) {
@@ -56,7 +56,7 @@ func TestSamePathOnTwoForges(t *testing.T) {
 	w.push(second, sha)
 	w.lead()
 	w.told()
-	for link, got := range map[string][]forgeapi.Status{"/builds/1": github.Taken(sha), "/builds/2": gitlab.Taken(sha)} {
+	for link, got := range map[string][]forgetest.Status{"/builds/1": github.Taken(sha), "/builds/2": gitlab.Taken(sha)} {
 		if len(got) != 1 || !strings.HasSuffix(got[0].TargetURL, link) {
 			t.Errorf("statuses %+v, want one that links to %s", got, link)
 		}

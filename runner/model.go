@@ -5,7 +5,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// What follows lets internal/sim drive this package's decisions, which are pure,
+// What follows lets internal/testing/sim drive this package's decisions, which are pure,
 // with disks, clocks and processes of its own.
 
 // State is where an attempt stands on a node.

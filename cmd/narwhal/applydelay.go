@@ -9,7 +9,7 @@ import (
 )
 
 // applyDelayVariable makes a follower apply committed entries late. It is for tests only;
-// see ApplyDelay in internal/lab.
+// see ApplyDelay in internal/testing/testcluster.
 const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
 
 // withApplyDelay returns machine unchanged unless applyDelayVariable is set.

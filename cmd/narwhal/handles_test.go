@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // The disk can fill up after a starting node has checked its free space.
@@ -17,7 +17,7 @@ func TestWriteHandlesUsesBallast(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	disk, err := lab.NewDisk(t.TempDir())
+	disk, err := testcluster.NewDisk(t.TempDir())
 	check(err)
 	defer func() { check(disk.Close()) }()
 	check(takeBallast(disk.Path))

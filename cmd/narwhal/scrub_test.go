@@ -16,7 +16,7 @@ import (
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/apitest"
+	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
 // TestLostCopyIsBroughtAgain when its other holder is back: the state says that this node

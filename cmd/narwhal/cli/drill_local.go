@@ -12,7 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // localDrill is a cluster that is there for a drill alone.
@@ -46,21 +46,21 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	options := lab.Options{
+	options := testcluster.Options{
 		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: f.local.nodes, Executor: f.local.executor, Args: []string{"--allow-drill"},
 	}
 	if f.partition {
 		if os.Geteuid() != 0 {
 			return exit.Misuse("--partition takes root: each node gets a network namespace of its own")
 		}
-		if options.Network, err = lab.NewNetwork(ctx, f.local.nodes); err != nil {
+		if options.Network, err = testcluster.NewNetwork(ctx, f.local.nodes); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, options.Network.Close()) }()
 		f.drill.Partitions = 1
 	}
 	r.say("starting %d nodes on this machine", f.local.nodes)
-	l, err := lab.Start(ctx, options)
+	l, err := testcluster.Start(ctx, options)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 	return r.drill(ctx, f.drill)
 }
 
-func (r *remote) leaveLogs(l *lab.Lab) error {
+func (r *remote) leaveLogs(l *testcluster.Lab) error {
 	file, err := os.CreateTemp("", "narwhal-drill-*.log")
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (r *remote) leaveLogs(l *lab.Lab) error {
 }
 
 // roads are the network of a cluster that runs here.
-type roads struct{ lab *lab.Lab }
+type roads struct{ lab *testcluster.Lab }
 
 func (r roads) Isolate(ctx context.Context, id fsm.NodeID) error {
 	for _, n := range r.lab.Nodes {

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const (
@@ -43,7 +43,7 @@ jobs:
 
 // project is a repository with one of each kind of stored data.
 type project struct {
-	repo           *lab.Repository
+	repo           *testcluster.Repository
 	failed, passed api.Build
 	token          api.MadeToken
 	recorded       map[string]string // the release's responses, by kind of data

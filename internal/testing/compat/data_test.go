@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api/client"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // TestStoredData writes data with the release's binary and uses it with the current binary.
@@ -105,7 +105,7 @@ func compactRaftLog(ctx context.Context, t *testing.T, n *node) {
 	must(t, n.Stop())
 	n.Args = []string{"--snapshot-entries", "1", "--snapshot-interval", "1s"}
 	must(t, start(ctx, n.Node))
-	must(t, lab.Await(ctx, "a Raft snapshot", func(context.Context) (bool, error) {
+	must(t, testcluster.Await(ctx, "a Raft snapshot", func(context.Context) (bool, error) {
 		// The name of an unfinished snapshot ends in ".tmp".
 		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*[0-9]"))
 		return len(found) > 0, err
@@ -116,7 +116,7 @@ func compactRaftLog(ctx context.Context, t *testing.T, n *node) {
 }
 
 // start starts a node. Unlike Node.Start, it returns as soon as the process has exited.
-func start(ctx context.Context, n *lab.Node) error {
+func start(ctx context.Context, n *testcluster.Node) error {
 	if err := n.Launch(); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func start(ctx context.Context, n *lab.Node) error {
 }
 
 // startAgain starts a node on its existing data directory, and stops it when the test ends.
-func startAgain(ctx context.Context, t *testing.T, cluster *lab.Lab, n *lab.Node) *node {
+func startAgain(ctx context.Context, t *testing.T, cluster *testcluster.Lab, n *testcluster.Node) *node {
 	t.Helper()
 	t.Cleanup(func() { must(t, n.Stop()) })
 	if err := start(ctx, n); err != nil {

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/codepr/narwhal/internal/lab"
 	"github.com/codepr/narwhal/internal/testing/release"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const (
@@ -67,7 +67,7 @@ func buildWorkingTree(ctx context.Context) (string, error) {
 		return "", err
 	}
 	binary := filepath.Join(scratchDir, "narwhal")
-	return binary, lab.Build(ctx, tree, binary)
+	return binary, testcluster.Build(ctx, tree, binary)
 }
 
 // goEnvironment is the environment of go commands. It matches that of the binary's build.

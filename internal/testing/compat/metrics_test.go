@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const (
@@ -61,7 +61,7 @@ func allMetrics(t *testing.T, v *version) metricSet {
 func scrapeAfterBuild(ctx context.Context, n *node) (metrics metricSet, err error) {
 	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	_ = lab.Await(wait, lastBuildMetric, func(context.Context) (bool, error) {
+	_ = testcluster.Await(wait, lastBuildMetric, func(context.Context) (bool, error) {
 		metrics, err = scrape(ctx, n)
 		_, found := metrics[lastBuildMetric]
 		return found || err != nil, nil

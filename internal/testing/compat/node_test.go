@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // nodeTimeout bounds all the work with one node. It is reached only if the node hangs.
@@ -24,8 +24,8 @@ const smallJobs = "resources: {cpu: 50m, memory: 16Mi}\n"
 
 // node is a one-node cluster with the process executor.
 type node struct {
-	*lab.Node
-	cluster *lab.Lab
+	*testcluster.Node
+	cluster *testcluster.Lab
 	client  *client.Client
 }
 
@@ -35,7 +35,7 @@ func startNode(ctx context.Context, binary string) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := lab.Start(ctx, lab.Options{Binary: binary, Dir: dir, Nodes: 1})
+	cluster, err := testcluster.Start(ctx, testcluster.Options{Binary: binary, Dir: dir, Nodes: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -47,16 +47,16 @@ func startNode(ctx context.Context, binary string) (*node, error) {
 }
 
 // newRepository creates an empty git repository.
-func newRepository(name string) (*lab.Repository, error) {
+func newRepository(name string) (*testcluster.Repository, error) {
 	dir, err := os.MkdirTemp(scratchDir, "repository")
 	if err != nil {
 		return nil, err
 	}
-	return lab.NewRepository(filepath.Join(dir, name), name)
+	return testcluster.NewRepository(filepath.Join(dir, name), name)
 }
 
 // build commits a narwhal.yml, builds it and waits for the result.
-func (n *node) build(ctx context.Context, repo *lab.Repository, file string) (api.Build, error) {
+func (n *node) build(ctx context.Context, repo *testcluster.Repository, file string) (api.Build, error) {
 	sha, err := repo.Commit("Update the pipeline", map[string]string{"narwhal.yml": smallJobs + file})
 	if err != nil {
 		return api.Build{}, err

@@ -17,12 +17,12 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/codepr/narwhal/internal/lab"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 const (
 	e2ePackage    = "./e2e"
-	simPackage    = "./internal/sim"
+	simPackage    = "./internal/testing/sim"
 	compatPackage = "./internal/testing/compat"
 
 	// outputDir holds the test binaries and the "go test -json" events of the last run.
@@ -144,7 +144,7 @@ func (p phase) runIsolated(ctx context.Context, req request, tests []test, r *re
 		return err
 	}
 	pkg, narwhal, binary := tests[0].pkg, filepath.Join(dir, "narwhal"), filepath.Join(dir, p.name+".test")
-	if err := lab.Build(ctx, ".", narwhal); err != nil {
+	if err := testcluster.Build(ctx, ".", narwhal); err != nil {
 		return err
 	}
 	if out, err := p.goCommand(ctx, "test", "-c", "-vet=off", "-o", binary, pkg).CombinedOutput(); err != nil {

@@ -1,0 +1,184 @@
+// Package forgetest is so much of a forge as takes the status of commits, for tests: it has
+// GitHub's, GitLab's and Gitea's API as these document them, and refuses what they would.
+package forgetest
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
+
+// Status is a commit's status as the forge took it.
+type Status struct {
+	Project     string `json:"-"`
+	SHA         string `json:"-"`
+	State       string `json:"state"`
+	TargetURL   string `json:"target_url"`
+	Description string `json:"description"`
+	Context     string `json:"context"`
+	Name        string `json:"name"` // GitLab's word for Context
+	Ref         string `json:"ref"`
+}
+
+// Forge serves the API of one kind. Set its fields before it is asked.
+type Forge struct {
+	Kind     string // "github", "gitlab" or "gitea"
+	Token    string // that may set a status
+	Projects []string
+
+	mu    sync.Mutex
+	taken []Status
+	out   func(w http.ResponseWriter) // answers in its place
+	asked int
+}
+
+// Path is where the kind's API begins on a host of its own.
+func (f *Forge) Path() string {
+	return map[string]string{"github": "/api/v3", "gitlab": "/api/v4", "gitea": "/api/v1"}[f.Kind]
+}
+
+// Out has answer speak for the forge, which takes nothing meanwhile; nil ends that.
+func (f *Forge) Out(answer func(w http.ResponseWriter)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.out = answer
+}
+
+// Allow changes the token that may set a status.
+func (f *Forge) Allow(token string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.Token = token
+}
+
+// Asked is how often something was posted, whatever the answer.
+func (f *Forge) Asked() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.asked
+}
+
+// Taken are the statuses of a commit, in their order.
+func (f *Forge) Taken(sha string) (all []Status) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range f.taken {
+		if s.SHA == sha {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+var commit = regexp.MustCompile(`^[0-9a-f]{40}$`)
+
+// ServeHTTP implements http.Handler.
+func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.asked++
+	if f.out != nil {
+		f.out(w)
+		return
+	}
+	s, status, why := f.take(r)
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	if why != "" {
+		_ = json.NewEncoder(w).Encode(map[string]string{"message": why})
+		return
+	}
+	f.taken = append(f.taken, s)
+	_ = json.NewEncoder(w).Encode(s)
+}
+
+// take reads a request as the kind's API does; why is empty where it is fine.
+func (f *Forge) take(r *http.Request) (s Status, status int, why string) {
+	project, sha, ok := f.address(r)
+	switch {
+	case !ok || r.Method != http.MethodPost:
+		return s, http.StatusNotFound, "Not Found"
+	case !f.allowed(r.Header):
+		return s, http.StatusUnauthorized, "Bad credentials"
+	case !slices.Contains(f.Projects, project):
+		return s, http.StatusNotFound, "Project Not Found"
+	case !commit.MatchString(sha):
+		return s, http.StatusUnprocessableEntity, "No commit found for SHA: " + sha
+	case !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json"):
+		return s, http.StatusUnsupportedMediaType, "want JSON"
+	}
+	if err := json.NewDecoder(r.Body).Decode(&s); err != nil {
+		return s, http.StatusBadRequest, err.Error()
+	}
+	s.Project, s.SHA = project, sha
+	if f.Kind == "gitlab" {
+		s.Context = s.Name
+	}
+	status, why = f.check(&s)
+	return s, status, why
+}
+
+// address takes project and SHA out of a path. GitLab has the project as one part of it.
+func (f *Forge) address(r *http.Request) (project, sha string, ok bool) {
+	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), f.Path()+"/"), "/")
+	if f.Kind == "gitlab" {
+		if len(parts) != 4 || parts[0] != "projects" || parts[2] != "statuses" {
+			return "", "", false
+		}
+		project, err := url.PathUnescape(parts[1])
+		return project, parts[3], err == nil
+	}
+	if len(parts) != 5 || parts[0] != "repos" || parts[3] != "statuses" {
+		return "", "", false
+	}
+	return parts[1] + "/" + parts[2], parts[4], true
+}
+
+func (f *Forge) allowed(h http.Header) bool {
+	switch f.Kind {
+	case "gitlab":
+		return h.Get("PRIVATE-TOKEN") == f.Token
+	case "gitea":
+		return h.Get("Authorization") == "token "+f.Token
+	default:
+		return h.Get("Authorization") == "Bearer "+f.Token
+	}
+}
+
+var states = map[string][]string{
+	"github": {"error", "failure", "pending", "success"},
+	"gitlab": {"pending", "running", "success", "failed", "canceled", "skipped"},
+	"gitea":  {"pending", "success", "error", "failure", "warning"},
+}
+
+func (f *Forge) check(s *Status) (status int, why string) {
+	longest := map[string]int{"github": 140, "gitlab": 255, "gitea": 1 << 16}[f.Kind]
+	switch {
+	case !slices.Contains(states[f.Kind], s.State):
+		return http.StatusUnprocessableEntity, "state does not have a valid value"
+	case utf8.RuneCountInString(s.Description) > longest:
+		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", longest)
+	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
+		return http.StatusUnprocessableEntity, "description has a character of four bytes"
+	case strings.ContainsRune(s.Description, 0):
+		return http.StatusUnprocessableEntity, "description has a NUL"
+	}
+	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
+		for _, before := range slices.Backward(f.taken) {
+			if before.SHA != s.SHA || before.Context != s.Context || before.Ref != s.Ref {
+				continue
+			}
+			if before.State == s.State { // GitLab takes no state twice
+				return http.StatusBadRequest, fmt.Sprintf("Cannot transition status via :x from :%s (Reason(s): Status cannot transition via \"x\")", s.State)
+			}
+			break
+		}
+	}
+	return http.StatusCreated, ""
+}

@@ -1,0 +1,28 @@
+package testcluster
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+)
+
+// bootID is where Linux names the machine's current start.
+const bootID = "/proc/sys/kernel/random/boot_id"
+
+func (n *Node) bootFile() string { return n.Dir + ".boot" }
+
+// reboot has the node's next process see another start of its machine, as it has to where
+// the machine has forgotten something.
+func (n *Node) reboot() error {
+	if err := os.WriteFile(n.bootFile(), []byte(rand.Text()+"\n"), 0o600); err != nil {
+		return fmt.Errorf("start the machine of %s anew: %w", n.Name, err)
+	}
+	return nil
+}
+
+// booted is a command line that runs argv where the machine's start is the node's own. The
+// process that it starts becomes argv's.
+func (n *Node) booted(argv ...string) []string {
+	return append([]string{"unshare", "--mount", "--propagation", "slave", "--",
+		"sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.bootFile()}, argv...)
+}

@@ -1,0 +1,194 @@
+package testcluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+)
+
+// Delay has every packet between nodes take so long, give or take the jitter; they stay in
+// order, as on a road. The kernel keeps them and asks this process when to go on with each:
+// it knows no slow roads of its own here (netem).
+func (l *Lab) Delay(ctx context.Context, by, jitter time.Duration) error {
+	for _, to := range l.Nodes {
+		q, err := newQueue(to.space, by, jitter)
+		if err != nil {
+			return errors.Join(fmt.Errorf("delay what comes to %s: %w", to.Name, err), l.Heal(ctx))
+		}
+		l.queues = append(l.queues, q)
+		for _, from := range l.Nodes {
+			if from == to {
+				continue
+			}
+			argv := to.space.within("iptables", "-w", "-A", "INPUT", "-s", from.space.addr, "-j", "NFQUEUE", "--queue-num", "0")
+			if err := tool(ctx, argv[0], argv[1:]...); err != nil {
+				return errors.Join(err, l.Heal(ctx))
+			}
+		}
+	}
+	return nil
+}
+
+// queue holds packets back that come to a namespace.
+type queue struct {
+	socket     *os.File
+	by, jitter time.Duration
+	group      errgroup.Group
+}
+
+// held is a packet in the kernel's hands.
+type held struct {
+	id  uint32
+	due time.Time
+}
+
+// The kernel's names (linux/netfilter/nfnetlink_queue.h), of which package unix has none.
+const (
+	msgPacket, msgVerdict, msgConfig = unix.NFNL_SUBSYS_QUEUE << 8, unix.NFNL_SUBSYS_QUEUE<<8 | 1, unix.NFNL_SUBSYS_QUEUE<<8 | 2
+
+	attrCommand, attrParams, attrLength = 1, 2, 3 // of a configuration
+	attrPacket, attrVerdict             = 1, 2    // of a packet, of a verdict
+
+	most = 1 << 14 // packets that are held at a time; what comes then is lost, as on any road
+)
+
+func newQueue(s space, by, jitter time.Duration) (*queue, error) {
+	socket, err := s.netlink()
+	if err != nil {
+		return nil, err
+	}
+	q := &queue{socket: socket, by: by, jitter: jitter}
+	length := binary.BigEndian.AppendUint32(nil, most)
+	for _, attr := range [][]byte{
+		attribute(attrCommand, []byte{1, 0, 0, 0}),      // bind
+		attribute(attrParams, []byte{0, 0, 0, 0, 1, 0}), // only what is said of a packet, not the packet
+		attribute(attrLength, length),
+	} {
+		if err := q.send(msgConfig, attr); err != nil {
+			return nil, errors.Join(err, socket.Close())
+		}
+	}
+	packets := make(chan held, most)
+	q.group.Go(func() error { defer close(packets); return q.take(packets) })
+	q.group.Go(func() error { return q.release(packets) })
+	return q, nil
+}
+
+// netlink opens a socket to the kernel as from within the namespace.
+func (s space) netlink() (*os.File, error) {
+	runtime.LockOSThread()
+	home, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		runtime.UnlockOSThread()
+		return nil, err
+	}
+	defer func() { _ = home.Close() }()
+	there, err := os.Open("/run/netns/" + s.name)
+	if err != nil {
+		runtime.UnlockOSThread()
+		return nil, err
+	}
+	defer func() { _ = there.Close() }()
+	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+		runtime.UnlockOSThread()
+		return nil, fmt.Errorf("enter %s: %w", s.name, err)
+	}
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
+	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
+		return nil, fmt.Errorf("leave %s: %w", s.name, back) // the thread stays locked, and ends with its goroutine
+	}
+	runtime.UnlockOSThread()
+	if err != nil {
+		return nil, fmt.Errorf("open netlink in %s: %w", s.name, err)
+	}
+	return os.NewFile(uintptr(fd), "netlink of "+s.name), nil
+}
+
+// attribute is one of a message: its length, kind and value, in steps of four bytes.
+func attribute(kind uint16, value []byte) []byte {
+	out := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value))) //nolint:gosec // a few bytes
+	out = append(binary.NativeEndian.AppendUint16(out, kind), value...)
+	return append(out, make([]byte, -len(value)&3)...)
+}
+
+func (q *queue) send(kind uint16, attr []byte) error {
+	out := binary.NativeEndian.AppendUint32(nil, uint32(20+len(attr))) //nolint:gosec // a few bytes
+	out = binary.NativeEndian.AppendUint16(out, kind)
+	out = binary.NativeEndian.AppendUint16(out, unix.NLM_F_REQUEST)
+	out = append(out, make([]byte, 12)...) // nobody counts them; of any family, queue 0
+	_, err := q.socket.Write(append(out, attr...))
+	return err
+}
+
+// take reads what the kernel says of each packet, until the socket is closed.
+func (q *queue) take(packets chan<- held) error {
+	buf := make([]byte, 1<<16)
+	last := time.Now()
+	for {
+		n, err := q.socket.Read(buf)
+		switch {
+		case errors.Is(err, os.ErrClosed):
+			return nil
+		case errors.Is(err, syscall.ENOBUFS): // some were lost
+			continue
+		case err != nil:
+			return err
+		}
+		id, err := packet(buf[:n])
+		if err != nil {
+			return err
+		}
+		due := time.Now().Add(q.by)
+		if q.jitter > 0 {
+			due = due.Add(rand.N(2*q.jitter) - q.jitter) //nolint:gosec // any will do
+		}
+		if due.Before(last) {
+			due = last
+		}
+		last = due
+		packets <- held{id: id, due: due}
+	}
+}
+
+// packet is the number that the kernel gave to a packet.
+func packet(msg []byte) (uint32, error) {
+	const header, family = 16, 4
+	kind := binary.NativeEndian.Uint16(msg[4:])
+	if kind == unix.NLMSG_ERROR {
+		return 0, fmt.Errorf("netfilter's queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // as it comes
+	}
+	for rest := msg[header+family:]; kind == msgPacket && len(rest) >= 8; {
+		length := int(binary.NativeEndian.Uint16(rest))
+		if binary.NativeEndian.Uint16(rest[2:]) == attrPacket {
+			return binary.BigEndian.Uint32(rest[4:]), nil
+		}
+		rest = rest[min(len(rest), (length+3)&^3):]
+	}
+	return 0, fmt.Errorf("netfilter's queue sent a message of kind %#x that is no packet", kind)
+}
+
+// release lets each packet go on when it is due.
+func (q *queue) release(packets <-chan held) error {
+	for p := range packets {
+		time.Sleep(time.Until(p.due))
+		accept := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 1}, p.id)
+		if err := q.send(msgVerdict, attribute(attrVerdict, accept)); err != nil && !errors.Is(err, os.ErrClosed) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Close loses what is still held.
+func (q *queue) Close() error {
+	return errors.Join(q.socket.Close(), q.group.Wait())
+}

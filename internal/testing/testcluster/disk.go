@@ -1,0 +1,399 @@
+package testcluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Disk is a folder on a small disk that can be slow and full, and that forgets when its
+// power is cut what nobody had it write down: what was written since the file's last fsync.
+// Names are kept: what is made, renamed and removed is so at once. It takes root.
+type Disk struct {
+	Path string // of the folder
+
+	server  *fuse.Server
+	dir     string // holds all that is the disk's
+	backing string // where its files are in truth: in memory
+
+	hanging sync.RWMutex // is locked while no fsync is answered
+
+	mu    sync.Mutex
+	slow  time.Duration // what an fsync takes, beyond the disk's own time
+	files map[uint64]*unsynced
+	swept time.Time // when what was written back was last looked for
+}
+
+// unsynced is what a file was before it was written to, and what was written.
+type unsynced struct {
+	file   *os.File // of this package's own
+	since  time.Time
+	writes []write
+}
+
+// diskSize is far more than a node of a test needs, in the words of tmpfs.
+const diskSize = "512m"
+
+// writtenBack is how long a system keeps to itself what nobody has synced: Linux's
+// dirty_expire_centisecs.
+const writtenBack = 30 * time.Second
+
+// write changes a part of a file, or its length where data is nil.
+type write struct {
+	at     int64
+	data   []byte
+	before []byte // what was there, as far as the file went
+	length int64  // the file's, before
+	cut    int64  // the new length, where data is nil
+}
+
+// NewDisk makes a disk, mounted at its Path, of an empty folder.
+func NewDisk(dir string) (*Disk, error) {
+	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size="+diskSize); err != nil {
+		return nil, fmt.Errorf("make disk: %w; it takes root", err)
+	}
+	d, err := newDisk(dir)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("make disk: %w", err), syscall.Unmount(dir, 0))
+	}
+	return d, nil
+}
+
+func newDisk(dir string) (*Disk, error) {
+	// Shared, so that it also goes from the namespaces of other nodes (see booted) with Close,
+	// which waits for the last of them.
+	if err := syscall.Mount("", dir, "", syscall.MS_SHARED, ""); err != nil {
+		return nil, err
+	}
+	d := &Disk{Path: filepath.Join(dir, "mounted"), dir: dir, backing: filepath.Join(dir, "backing"), files: map[uint64]*unsynced{}}
+	if err := errors.Join(os.Mkdir(d.Path, 0o700), os.Mkdir(d.backing, 0o700)); err != nil {
+		return nil, err
+	}
+	root, err := fs.NewLoopbackRoot(d.backing)
+	if err != nil {
+		return nil, err
+	}
+	top := d.node(root)
+	server, err := fs.Mount(d.Path, top, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"}})
+	if err != nil {
+		return nil, fmt.Errorf("%w; it takes /dev/fuse", err)
+	}
+	d.server = server
+	return d, nil
+}
+
+// ownDisk puts the node's data directory on a disk.
+func (n *Node) ownDisk() error {
+	dir := n.Dir + ".disk"
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		n.Disk, err = NewDisk(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("give %s a disk: %w", n.Name, err)
+	}
+	data := filepath.Join(n.Disk.Path, "node")
+	return errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, n.Dir), n.reboot())
+}
+
+// Slow makes each fsync take so long.
+func (d *Disk) Slow(by time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.slow = by
+}
+
+// Hang has no fsync answered until answer is called, which it must be, once or more often,
+// before whoever waits for one can be killed.
+func (d *Disk) Hang() (answer func()) {
+	d.hanging.Lock()
+	return sync.OnceFunc(d.hanging.Unlock)
+}
+
+// Fill takes all the room that is left, as somebody else's files would.
+func (d *Disk) Fill() error {
+	f, err := os.Create(d.others())
+	if err != nil {
+		return fmt.Errorf("fill disk: %w", err)
+	}
+	for have := int64(0); err == nil; {
+		var stat syscall.Statfs_t
+		if err = syscall.Fstatfs(int(f.Fd()), &stat); err != nil || stat.Bavail == 0 {
+			break
+		}
+		free := int64(stat.Bavail) * stat.Bsize //nolint:gosec // far below 2^63
+		err = syscall.Fallocate(int(f.Fd()), 0, have, free)
+		switch {
+		case err == nil:
+			have += free
+		case errors.Is(err, syscall.ENOSPC): // a node has written meanwhile
+			err = nil
+		}
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("fill disk: %w", err)
+	}
+	return nil
+}
+
+// Free gives back what Fill has taken.
+func (d *Disk) Free() error { return os.Remove(d.others()) }
+
+func (d *Disk) others() string { return filepath.Join(d.backing, "others") }
+
+// CutPower loses what was not synced: of each file a part of what was written since,
+// whichever random says. Nobody may have a file of the disk open for writing.
+func (d *Disk) CutPower(random *rand.Rand) (lost int, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var failed []error
+	for ino, u := range d.files {
+		n, err := u.lose(random)
+		lost += n
+		failed = append(failed, err, u.file.Close())
+		delete(d.files, ino)
+	}
+	return lost, errors.Join(failed...)
+}
+
+// Close takes the disk away.
+func (d *Disk) Close() error {
+	err := d.server.Unmount()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, u := range d.files {
+		err = errors.Join(err, u.file.Close())
+	}
+	return errors.Join(err, syscall.Unmount(d.dir, syscall.MNT_DETACH)) // the server may not have closed all of its files
+}
+
+// undo reverts the unsynced writes, last first, and returns those that it reverted. It stops at a
+// truncation whose space has been reused: a file system reuses space only once that is durable.
+func (u *unsynced) undo() ([]write, error) {
+	for i := len(u.writes) - 1; i >= 0; i-- {
+		w := u.writes[i]
+		_, err := u.file.WriteAt(w.before, w.at)
+		if w.data == nil && errors.Is(err, syscall.ENOSPC) {
+			return u.writes[i+1:], u.file.Truncate(w.cut)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := u.file.Truncate(w.length); err != nil {
+			return nil, err
+		}
+	}
+	return u.writes, nil
+}
+
+// lose reverts the unsynced writes and repeats some of them.
+func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
+	undone, err := u.undo()
+	if err != nil {
+		return 0, err
+	}
+	for _, w := range undone {
+		if random.IntN(2) == 0 {
+			lost++
+			continue
+		}
+		if w.data == nil {
+			err = u.file.Truncate(w.cut)
+		} else {
+			_, err = u.file.WriteAt(w.data, w.at)
+		}
+		if errors.Is(err, syscall.ENOSPC) { // its space was taken after the undo
+			lost++
+		} else if err != nil {
+			return lost, err
+		}
+	}
+	return lost, nil
+}
+
+// change does a write to a file and remembers what was there before.
+func (d *Disk) change(path string, w write, do func() syscall.Errno) syscall.Errno {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return fs.ToErrno(err)
+	}
+	ino, err := w.look(file)
+	if err != nil {
+		return fs.ToErrno(errors.Join(err, file.Close()))
+	}
+	if errno := do(); errno != 0 { // a full disk's, say: there is nothing to take back
+		_ = file.Close() // it was only read
+		return errno
+	}
+	return fs.ToErrno(d.remember(file, ino, w))
+}
+
+// look takes down what a write is about to change.
+func (w *write) look(file *os.File) (ino uint64, err error) {
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	w.length = info.Size()
+	reach := int64(len(w.data))
+	if w.data == nil {
+		w.at, reach = w.cut, w.length-w.cut
+	}
+	if reach = min(reach, w.length-w.at); reach > 0 {
+		w.before = make([]byte, reach)
+		if _, err := file.ReadAt(w.before, w.at); err != nil {
+			return 0, err
+		}
+	}
+	return info.Sys().(*syscall.Stat_t).Ino, nil
+}
+
+// remember keeps what was written to a file until that is synced.
+func (d *Disk) remember(file *os.File, ino uint64, w write) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err := d.writeBack(time.Now()); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	u := d.files[ino]
+	if u == nil {
+		u = &unsynced{file: file, since: time.Now()}
+		d.files[ino] = u
+	} else if err := file.Close(); err != nil {
+		return err
+	}
+	u.writes = append(u.writes, w)
+	return nil
+}
+
+// writeBack forgets what is on the disk by now without having been synced. It is called
+// with mu held, and looks once a second.
+func (d *Disk) writeBack(now time.Time) error {
+	if now.Sub(d.swept) < time.Second {
+		return nil
+	}
+	d.swept = now
+	var failed []error
+	for ino, u := range d.files {
+		if now.Sub(u.since) >= writtenBack {
+			failed = append(failed, u.file.Close())
+			delete(d.files, ino)
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// synced forgets what was written to a file: it is safe.
+func (d *Disk) synced(path string) error {
+	var stat syscall.Stat_t
+	if err := syscall.Stat(path, &stat); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	slow, u := d.slow, d.files[stat.Ino]
+	delete(d.files, stat.Ino)
+	d.mu.Unlock()
+	time.Sleep(slow)
+	d.hanging.RLock()
+	defer d.hanging.RUnlock()
+	if u == nil {
+		return nil
+	}
+	return u.file.Close()
+}
+
+// diskNode is a file or folder.
+type diskNode struct {
+	*fs.LoopbackNode
+	disk *Disk
+}
+
+// WrapChild implements fs.NodeWrapChilder.
+func (n *diskNode) WrapChild(_ context.Context, child fs.InodeEmbedder) fs.InodeEmbedder {
+	return n.disk.node(child)
+}
+
+func (d *Disk) node(n fs.InodeEmbedder) fs.InodeEmbedder {
+	if plain, ok := n.(*fs.LoopbackNode); ok {
+		return &diskNode{plain, d}
+	}
+	return n
+}
+
+// Open implements fs.NodeOpener.
+func (n *diskNode) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
+	f, more, errno := n.LoopbackNode.Open(ctx, flags)
+	return n.disk.watch(f), more, errno
+}
+
+// Create implements fs.NodeCreater.
+func (n *diskNode) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
+	child, f, more, errno := n.LoopbackNode.Create(ctx, name, flags, mode, out)
+	return child, n.disk.watch(f), more, errno
+}
+
+// Setattr implements fs.NodeSetattrer.
+func (n *diskNode) Setattr(ctx context.Context, f fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+	set := func() syscall.Errno { return n.LoopbackNode.Setattr(ctx, f, in, out) }
+	if size, ok := in.GetSize(); ok && f == nil {
+		return n.disk.change(filepath.Join(n.RootData.Path, n.Path(n.Root())), write{cut: int64(size)}, set)
+	}
+	return set()
+}
+
+// diskFile is a file that is open.
+type diskFile struct {
+	*fs.LoopbackFile
+	disk *Disk
+}
+
+func (d *Disk) watch(f fs.FileHandle) fs.FileHandle {
+	if open, ok := f.(*fs.LoopbackFile); ok {
+		return &diskFile{open, d}
+	}
+	return f
+}
+
+// PassthroughFd implements fs.FilePassthroughFder: the kernel is not to write by itself.
+func (f *diskFile) PassthroughFd() (int, bool) { return 0, false }
+
+// path leads to the file whatever its name is by now.
+func (f *diskFile) path() string {
+	fd, _ := f.LoopbackFile.PassthroughFd()
+	return fmt.Sprintf("/proc/self/fd/%d", fd)
+}
+
+// Write implements fs.FileWriter.
+func (f *diskFile) Write(ctx context.Context, data []byte, at int64) (uint32, syscall.Errno) {
+	var n uint32
+	errno := f.disk.change(f.path(), write{at: at, data: bytes.Clone(data)}, func() (errno syscall.Errno) {
+		n, errno = f.LoopbackFile.Write(ctx, data, at)
+		return errno
+	})
+	return n, errno
+}
+
+// Setattr implements fs.FileSetattrer.
+func (f *diskFile) Setattr(ctx context.Context, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+	set := func() syscall.Errno { return f.LoopbackFile.Setattr(ctx, in, out) }
+	if size, ok := in.GetSize(); ok {
+		return f.disk.change(f.path(), write{cut: int64(size)}, set)
+	}
+	return set()
+}
+
+// Fsync implements fs.FileFsyncer. The disk below is not waited for: this machine keeps
+// its power.
+func (f *diskFile) Fsync(context.Context, uint32) syscall.Errno {
+	return fs.ToErrno(f.disk.synced(f.path()))
+}

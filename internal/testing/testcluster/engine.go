@@ -1,0 +1,197 @@
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/client"
+)
+
+// Engine is a Docker engine of a test's own, which touches nothing of the machine's. It
+// takes root. It has its own network namespace, since one that is told to have no default
+// bridge removes the machine's, and its own mounts.
+type Engine struct {
+	dir     string
+	options []string
+	process *exec.Cmd
+}
+
+// RemapUsers is the option by which root in a container is nobody on the machine.
+const RemapUsers = "--userns-remap=nobody:nogroup"
+
+// subordinates are whom it becomes, for the machine's /etc/subuid and /etc/subgid, which
+// the engine alone sees changed.
+const (
+	subordinates = "nobody:231072:65536\nnogroup:231072:65536\n"
+	withThem     = `mount --bind "$0" /etc/subuid && mount --bind "$0" /etc/subgid && exec "$@"`
+)
+
+// StartEngine starts one with further options of dockerd, and gives it images that the
+// machine's engine has.
+func StartEngine(ctx context.Context, images []string, options ...string) (*Engine, error) {
+	dir, err := os.MkdirTemp("", "nd") // a socket's path must be short
+	if err != nil {
+		return nil, err
+	}
+	e := &Engine{dir: dir, options: options}
+	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Space()).CombinedOutput(); err != nil {
+		return nil, errors.Join(fmt.Errorf("make network namespace: %w: %s", err, out), os.RemoveAll(dir))
+	}
+	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root passes through it
+		return nil, errors.Join(err, e.Close())
+	}
+	if err := e.load(ctx, images); err != nil {
+		return nil, errors.Join(err, e.Close())
+	}
+	return e, nil
+}
+
+// Socket is the path at which it answers.
+func (e *Engine) Socket() string { return filepath.Join(e.dir, "sock") }
+
+// Space is the name of its network namespace.
+func (e *Engine) Space() string { return "narwhal-" + filepath.Base(e.dir) }
+
+// Client speaks with it.
+func (e *Engine) Client() (*client.Client, error) {
+	return client.NewClientWithOpts(client.WithHost("unix://"+e.Socket()), client.WithAPIVersionNegotiation())
+}
+
+func (e *Engine) load(ctx context.Context, images []string) error {
+	machines, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = machines.Close() }()
+	own, err := e.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = own.Close() }()
+	saved, err := machines.ImageSave(ctx, images)
+	if err != nil {
+		return fmt.Errorf("save images: %w", err)
+	}
+	defer func() { _ = saved.Close() }()
+	loaded, err := own.ImageLoad(ctx, saved)
+	if err != nil {
+		return fmt.Errorf("load images: %w", err)
+	}
+	_, err = io.Copy(io.Discard, loaded.Body)
+	err = errors.Join(err, loaded.Body.Close())
+	for _, name := range images {
+		_, missing := own.ImageInspect(ctx, name)
+		err = errors.Join(err, missing)
+	}
+	return err
+}
+
+// Start starts it, again where it was killed, and returns when it answers.
+func (e *Engine) Start(ctx context.Context) error {
+	in := func(name string) string { return filepath.Join(e.dir, name) }
+	err := errors.Join(
+		// What one that was killed leaves would keep the next from starting.
+		os.RemoveAll(in("pid")), os.RemoveAll(in("exec/containerd/containerd.pid")),
+		os.WriteFile(in("config.json"), []byte("{}"), 0o600), // not the machine's
+		os.WriteFile(in("subordinates"), []byte(subordinates), 0o644),
+	)
+	if err != nil {
+		return err
+	}
+	log, err := os.OpenFile(in("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	args := []string{"--net=/run/netns/" + e.Space()}
+	if slices.Contains(e.options, RemapUsers) {
+		args = append(args, "unshare", "--mount", "sh", "-c", withThem, in("subordinates"))
+	}
+	args = append(args, "dockerd", "--config-file", in("config.json"), "--data-root", in("data"), "--exec-root", in("exec"),
+		"--pidfile", in("pid"), "-H", "unix://"+e.Socket(), "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--bridge=none")
+	e.process = exec.Command("nsenter", append(args, e.options...)...)
+	e.process.Stderr = log
+	if err := e.process.Start(); err != nil {
+		return fmt.Errorf("start an engine: %w", err)
+	}
+	own, err := e.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = own.Close() }()
+	err = Await(ctx, "the engine to answer", func(ctx context.Context) (bool, error) {
+		_, err := own.Ping(ctx)
+		return err == nil, err
+	})
+	if err != nil {
+		text, _ := os.ReadFile(in("log"))
+		return fmt.Errorf("%w\n%s", err, text)
+	}
+	return nil
+}
+
+// Kill ends it as a crash would.
+func (e *Engine) Kill() {
+	_ = e.process.Process.Kill()
+	_ = e.process.Wait() // it says that it was killed
+}
+
+// Close ends the engine in an orderly way, and whatever a killed one has left.
+func (e *Engine) Close() error {
+	var errs []error
+	if e.process != nil && e.process.ProcessState == nil {
+		errs = append(errs, e.process.Process.Signal(os.Interrupt))
+		_ = e.process.Wait()
+	}
+	e.killAll()
+	if out, err := exec.Command("ip", "netns", "delete", e.Space()).CombinedOutput(); err != nil {
+		errs = append(errs, fmt.Errorf("remove network namespace: %w: %s", err, out))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	return errors.Join(append(errs, Await(ctx, "its mounts to go with the processes that hold them", func(context.Context) (bool, error) {
+		e.unmount()
+		err := os.RemoveAll(e.dir)
+		return err == nil, err
+	}))...)
+}
+
+// killAll ends every process that has the engine's folder in its command.
+func (e *Engine) killAll() {
+	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	if err != nil {
+		return
+	}
+	for _, path := range procs {
+		data, err := os.ReadFile(path)
+		if err != nil || !strings.Contains(string(data), e.dir+"/") {
+			continue
+		}
+		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(path))); err == nil && pid != os.Getpid() {
+			if p, err := os.FindProcess(pid); err == nil {
+				_ = p.Kill()
+			}
+		}
+	}
+}
+
+func (e *Engine) unmount() {
+	mounts, err := os.ReadFile("/proc/self/mounts")
+	if err != nil {
+		return
+	}
+	for line := range strings.Lines(string(mounts)) {
+		if fields := strings.Fields(line); len(fields) > 1 && strings.HasPrefix(fields[1], e.dir+"/") {
+			_ = exec.Command("umount", "-l", fields[1]).Run()
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package testcluster
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// Numbers is a shell's command that prints lines, each with its number, from 1, and when it
+// was printed: so many in a second, from when the file sign is there on. Before that it
+// prints that it is ready.
+func Numbers(sign string, lines, second int) string {
+	return strings.NewReplacer("SIGN", "'"+sign+"'", "LINES", strconv.Itoa(lines), "SECOND", strconv.Itoa(second)).Replace(`
+echo 0 0
+while [ ! -e SIGN ]; do sleep 0.05; done
+now() { read up rest < /proc/uptime; now=${up%.*}${up#*.}; }
+now; began=$now; i=0
+while [ $i -lt LINES ]; do
+  now; due=$(( (now - began) * SECOND / 100 )); [ $due -lt LINES ] || due=LINES
+  while [ $i -lt $due ]; do i=$((i+1)); echo $i $up; done
+  sleep 0.01
+done`)
+}
+
+// SinceBoot is what /proc/uptime shows, in milliseconds: the kernel's clock is one for
+// all containers. There it is cut to hundredths of a second, which makes what is
+// measured by it up to 10 ms more than it was.
+func SinceBoot() float64 {
+	var t unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
+		panic(err) // there is no Linux without it
+	}
+	return float64(t.Nano()) / 1e6
+}
+
+// Follower follows a log of Numbers as the page of a log does: as HTML, and after a break
+// from where it was.
+type Follower struct {
+	Node *Node
+	Job  fsm.JobID
+	Cut  int // it breaks its own connection after so many lines, once; 0 never
+
+	Ready func()           // is called with the first line
+	Late  func(ms float64) // is called with how late each line came
+
+	Lines int // that have come, each the one after the last
+
+	place string // where it is, as the last event's ID has it
+}
+
+var (
+	errEnd = errors.New("the log has ended")
+	errCut = errors.New("cut")
+)
+
+// Follow returns when the job has ended. That a line is not the one after the last is an
+// error.
+func (f *Follower) Follow(ctx context.Context) error {
+	c := &http.Client{Transport: &http.Transport{DisableCompression: true}}
+	defer c.CloseIdleConnections()
+	for {
+		err := f.read(ctx, c)
+		switch {
+		case errors.Is(err, errEnd):
+			return nil
+		case !errors.Is(err, errCut):
+			return fmt.Errorf("follow %s at %s: %w", f.Job, f.Node.Name, err)
+		}
+	}
+}
+
+func (f *Follower) read(ctx context.Context, c *http.Client) error {
+	target := fmt.Sprintf("%s/api/v1/jobs/%s/logs/stream?format=html", f.Node.API, f.Job)
+	if attempt, offset, ok := strings.Cut(f.place, "/"); ok {
+		target += "&attempt=" + attempt + "&offset=" + offset
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+f.Node.Token)
+	resp, err := c.Do(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	scan := bufio.NewScanner(resp.Body)
+	event, id := "", ""
+	for scan.Scan() {
+		field, value, _ := bytes.Cut(scan.Bytes(), []byte(": "))
+		switch string(field) {
+		case "id":
+			id = string(value)
+		case "event":
+			event = string(value)
+		case "data":
+			f.place = id
+			if err := f.take(event, value); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(errors.New("the stream broke off"), scan.Err())
+}
+
+// take looks at no more of a line than it has to: two hundred thousand come in a second.
+func (f *Follower) take(event string, data []byte) error {
+	switch event {
+	case "end":
+		return errEnd
+	case "problem":
+		return errors.New(string(data))
+	case "line":
+	default:
+		return nil
+	}
+	_, text, ok := bytes.Cut(data, []byte(`"html":"`))
+	text, _, _ = bytes.Cut(text, []byte{'"'})
+	number, printed, _ := bytes.Cut(text, []byte{' '})
+	if !ok || bytes.Contains(data, []byte(`"step":-1,`)) { // narwhal's own
+		return nil
+	}
+	n, err := strconv.Atoi(string(number))
+	if err != nil {
+		return fmt.Errorf("line %d is followed by %s: %w", f.Lines, data, err)
+	}
+	if n == 0 {
+		f.Ready()
+		return nil
+	}
+	if n != f.Lines+1 {
+		return fmt.Errorf("line %d is followed by line %d", f.Lines, n)
+	}
+	f.Lines = n
+	at, err := strconv.ParseFloat(string(printed), 64)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", n, err)
+	}
+	f.Late(SinceBoot() - at*1e3)
+	if n == f.Cut {
+		return errCut
+	}
+	return nil
+}

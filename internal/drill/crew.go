@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testing/testcluster"
+	"github.com/codepr/narwhal/internal/localcluster"
 )
 
 // crew is the cluster at full strength.
@@ -34,7 +34,7 @@ func (d *drill) settled(ctx context.Context) (*crew, error) {
 	ctx, cancel := context.WithTimeout(ctx, settlesWithin)
 	defer cancel()
 	var found *crew
-	err := testcluster.Await(ctx, "the cluster to be at full strength", func(ctx context.Context) (bool, error) {
+	err := localcluster.Await(ctx, "the cluster to be at full strength", func(ctx context.Context) (bool, error) {
 		nodes, err := d.Client.Nodes(ctx)
 		if err != nil {
 			return false, err
@@ -78,8 +78,8 @@ func (d *drill) muster(ctx context.Context, nodes []api.Node) (*crew, error) {
 	switch {
 	case w.leader == "":
 		return nil, errors.New("no node leads")
-	case voters < testcluster.Voters(len(w.hands)):
-		return nil, fmt.Errorf("%d nodes vote, and %d should", voters, testcluster.Voters(len(w.hands)))
+	case voters < localcluster.Voters(len(w.hands)):
+		return nil, fmt.Errorf("%d nodes vote, and %d should", voters, localcluster.Voters(len(w.hands)))
 	}
 	return w, nil
 }
@@ -157,7 +157,7 @@ func (w *crew) busiest(ctx context.Context, c *client.Client) (hand, error) {
 func (w *crew) successor(ctx context.Context, old fsm.NodeID) (next hand, at time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	err = testcluster.Await(ctx, "another leader", func(ctx context.Context) (bool, error) {
+	err = localcluster.Await(ctx, "another leader", func(ctx context.Context) (bool, error) {
 		for _, h := range w.hands {
 			if h.ID == old {
 				continue
@@ -182,5 +182,5 @@ func (w *crew) diverged(ctx context.Context) (int, error) {
 			others = append(others, h.client)
 		}
 	}
-	return testcluster.Diverged(ctx, w.hand(w.leader).client, others)
+	return localcluster.Diverged(ctx, w.hand(w.leader).client, others)
 }

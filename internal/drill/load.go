@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testing/testcluster"
+	"github.com/codepr/narwhal/internal/localcluster"
 )
 
 // Repo is the repository that a drill's builds are of.
@@ -55,7 +55,7 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	repo, err := testcluster.NewRepository(filepath.Join(scratch, "repository"), Repo)
+	repo, err := localcluster.NewRepository(filepath.Join(scratch, "repository"), Repo)
 	if err != nil {
 		return 0, err
 	}
@@ -114,7 +114,7 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 func (l *load) full(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return testcluster.Await(ctx, fmt.Sprintf("%d jobs to run at a time, which the nodes may not have room for", running), func(ctx context.Context) (bool, error) {
+	return localcluster.Await(ctx, fmt.Sprintf("%d jobs to run at a time, which the nodes may not have room for", running), func(ctx context.Context) (bool, error) {
 		live := 0
 		for _, status := range []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running} {
 			page, err := l.client.Jobs(ctx, client.Filter{Status: status, Limit: 200})

@@ -12,7 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/testing/testcluster"
+	"github.com/codepr/narwhal/internal/localcluster"
 )
 
 // localDrill is a cluster that is there for a drill alone.
@@ -46,23 +46,23 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	options := testcluster.Options{
+	options := localcluster.Config{
 		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: f.local.nodes, Executor: f.local.executor, Args: []string{"--allow-drill"},
 	}
 	if f.partition {
 		if os.Geteuid() != 0 {
 			return exit.Misuse("--partition takes root: each node gets a network namespace of its own")
 		}
-		if options.Network, err = testcluster.NewNetwork(ctx, f.local.nodes); err != nil {
+		if options.Network, err = localcluster.NewNetwork(ctx, f.local.nodes); err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, options.Network.Close()) }()
 		f.drill.Partitions = 1
 	}
 	r.say("starting %d nodes on this machine", f.local.nodes)
-	l, err := testcluster.Start(ctx, options)
-	if err != nil {
-		return err
+	l := localcluster.New(options)
+	if err := l.Start(ctx); err != nil {
+		return errors.Join(err, l.Close())
 	}
 	defer func() {
 		if err != nil {
@@ -72,7 +72,7 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 	}()
 	tending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var tender errgroup.Group
-	tender.Go(func() error { return l.Tend(tending) })
+	tender.Go(func() error { return l.Supervise(tending) })
 	defer func() { stop(); err = errors.Join(err, tender.Wait()) }()
 
 	if f.drill.Client, err = l.Client(); err != nil {
@@ -82,18 +82,18 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 	return r.drill(ctx, f.drill)
 }
 
-func (r *remote) leaveLogs(l *testcluster.Lab) error {
+func (r *remote) leaveLogs(l *localcluster.Cluster) error {
 	file, err := os.CreateTemp("", "narwhal-drill-*.log")
 	if err != nil {
 		return err
 	}
-	l.Logs(file)
+	l.WriteLogs(file)
 	r.say("what the nodes logged is in %s", file.Name())
 	return file.Close()
 }
 
 // roads are the network of a cluster that runs here.
-type roads struct{ lab *testcluster.Lab }
+type roads struct{ lab *localcluster.Cluster }
 
 func (r roads) Isolate(ctx context.Context, id fsm.NodeID) error {
 	for _, n := range r.lab.Nodes {

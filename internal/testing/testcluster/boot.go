@@ -20,9 +20,8 @@ func (n *Node) reboot() error {
 	return nil
 }
 
-// booted is a command line that runs argv where the machine's start is the node's own. The
-// process that it starts becomes argv's.
-func (n *Node) booted(argv ...string) []string {
-	return append([]string{"unshare", "--mount", "--propagation", "slave", "--",
-		"sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.bootFile()}, argv...)
+// bootIDWrapper returns a command prefix that execs its arguments in a mount namespace with the node's own boot ID.
+func (n *Node) bootIDWrapper() []string {
+	return []string{"unshare", "--mount", "--propagation", "slave", "--",
+		"sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.bootFile()}
 }

@@ -21,7 +21,7 @@ func BuildClocked(ctx context.Context, module, out string) error {
 	}
 	replace := make(map[string]string)
 	for _, name := range []string{"clock.go", "clock_amd64.s"} {
-		replace[filepath.Join(module, "cmd", "narwhal", "lab_"+name)] = filepath.Join(module, "internal", "lab", "testdata", "clock", name)
+		replace[filepath.Join(module, "cmd", "narwhal", "lab_"+name)] = filepath.Join(module, "internal", "testing", "testcluster", "testdata", "clock", name)
 	}
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // it knows no slow roads of its own here (netem).
 func (l *Lab) Delay(ctx context.Context, by, jitter time.Duration) error {
 	for _, to := range l.Nodes {
-		q, err := newQueue(to.space, by, jitter)
+		q, err := newQueue(to.Namespace.Name, by, jitter)
 		if err != nil {
 			return errors.Join(fmt.Errorf("delay what comes to %s: %w", to.Name, err), l.Heal(ctx))
 		}
@@ -29,8 +29,7 @@ func (l *Lab) Delay(ctx context.Context, by, jitter time.Duration) error {
 			if from == to {
 				continue
 			}
-			argv := to.space.within("iptables", "-w", "-A", "INPUT", "-s", from.space.addr, "-j", "NFQUEUE", "--queue-num", "0")
-			if err := tool(ctx, argv[0], argv[1:]...); err != nil {
+			if err := to.Namespace.Filter(ctx, from.Namespace, "-j", "NFQUEUE", "--queue-num", "0"); err != nil {
 				return errors.Join(err, l.Heal(ctx))
 			}
 		}
@@ -61,8 +60,8 @@ const (
 	most = 1 << 14 // packets that are held at a time; what comes then is lost, as on any road
 )
 
-func newQueue(s space, by, jitter time.Duration) (*queue, error) {
-	socket, err := s.netlink()
+func newQueue(namespace string, by, jitter time.Duration) (*queue, error) {
+	socket, err := netlink(namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +83,7 @@ func newQueue(s space, by, jitter time.Duration) (*queue, error) {
 }
 
 // netlink opens a socket to the kernel as from within the namespace.
-func (s space) netlink() (*os.File, error) {
+func netlink(namespace string) (*os.File, error) {
 	runtime.LockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
@@ -92,7 +91,7 @@ func (s space) netlink() (*os.File, error) {
 		return nil, err
 	}
 	defer func() { _ = home.Close() }()
-	there, err := os.Open("/run/netns/" + s.name)
+	there, err := os.Open("/run/netns/" + namespace)
 	if err != nil {
 		runtime.UnlockOSThread()
 		return nil, err
@@ -100,17 +99,17 @@ func (s space) netlink() (*os.File, error) {
 	defer func() { _ = there.Close() }()
 	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
-		return nil, fmt.Errorf("enter %s: %w", s.name, err)
+		return nil, fmt.Errorf("enter %s: %w", namespace, err)
 	}
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
 	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-		return nil, fmt.Errorf("leave %s: %w", s.name, back) // the thread stays locked, and ends with its goroutine
+		return nil, fmt.Errorf("leave %s: %w", namespace, back) // the thread stays locked, and ends with its goroutine
 	}
 	runtime.UnlockOSThread()
 	if err != nil {
-		return nil, fmt.Errorf("open netlink in %s: %w", s.name, err)
+		return nil, fmt.Errorf("open netlink in %s: %w", namespace, err)
 	}
-	return os.NewFile(uintptr(fd), "netlink of "+s.name), nil
+	return os.NewFile(uintptr(fd), "netlink of "+namespace), nil
 }
 
 // attribute is one of a message: its length, kind and value, in steps of four bytes.

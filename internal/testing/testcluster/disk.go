@@ -70,7 +70,7 @@ func NewDisk(dir string) (*Disk, error) {
 }
 
 func newDisk(dir string) (*Disk, error) {
-	// Shared, so that it also goes from the namespaces of other nodes (see booted) with Close,
+	// Shared, so that it also goes from the namespaces of other nodes (see bootIDWrapper) with Close,
 	// which waits for the last of them.
 	if err := syscall.Mount("", dir, "", syscall.MS_SHARED, ""); err != nil {
 		return nil, err
@@ -102,6 +102,7 @@ func (n *Node) ownDisk() error {
 	if err != nil {
 		return fmt.Errorf("give %s a disk: %w", n.Name, err)
 	}
+	n.Wrapper = n.bootIDWrapper()
 	data := filepath.Join(n.Disk.Path, "node")
 	return errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, n.Dir), n.reboot())
 }

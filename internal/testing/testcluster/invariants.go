@@ -19,7 +19,7 @@ func (l *Lab) Leftovers() (left []string, err error) {
 	}
 	for _, n := range l.Nodes {
 		for _, p := range procs {
-			if n.owns(p) {
+			if n.Owns(p) {
 				left = append(left, fmt.Sprintf("process %d of %s", p.Pid, n.Name))
 			}
 		}
@@ -56,8 +56,8 @@ func (l *Lab) Diverged(ctx context.Context) (int, error) {
 	}
 	var others []*client.Client
 	for _, m := range nodes {
-		n := l.byID(m.ID)
-		if m.Role != "voter" || n == nil || n == leader {
+		n := l.local.NodeByID(m.ID)
+		if m.Role != "voter" || n == nil || n == leader.Node {
 			continue
 		}
 		c, err := n.Client()
@@ -67,30 +67,4 @@ func (l *Lab) Diverged(ctx context.Context) (int, error) {
 		others = append(others, c)
 	}
 	return Diverged(ctx, first, others)
-}
-
-// Diverged waits until nodes that hold the log have applied the same entries, and counts
-// those whose state is another than the first one's.
-func Diverged(ctx context.Context, first *client.Client, others []*client.Client) (different int, err error) {
-	err = Await(ctx, "all voters to be at one index", func(ctx context.Context) (bool, error) {
-		want, err := first.Copy(ctx)
-		if err != nil {
-			return false, err
-		}
-		different = 0
-		for i, c := range others {
-			got, err := c.Copy(ctx)
-			if err != nil {
-				return false, err
-			}
-			if got.Index != want.Index { // something was written meanwhile, or it is a moment behind
-				return false, fmt.Errorf("voter %d is at index %d, the leader was at %d", i+1, got.Index, want.Index)
-			}
-			if got.Hash != want.Hash {
-				different++
-			}
-		}
-		return true, nil
-	})
-	return different, err
 }

@@ -1,4 +1,4 @@
-package testcluster
+package localcluster
 
 import (
 	"fmt"
@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Repository is a git repository on this machine, for builds to fetch from.
+// Repository is a local git repository that builds can fetch from.
 type Repository struct {
 	Name string
 	Dir  string
 }
 
-// NewRepository makes an empty one with a branch named main.
+// NewRepository creates an empty repository whose initial branch is main.
 func NewRepository(dir, name string) (*Repository, error) {
 	r := &Repository{Name: name, Dir: dir}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -26,10 +26,10 @@ func NewRepository(dir, name string) (*Repository, error) {
 	return r, nil
 }
 
-// URL is where nodes fetch it from.
+// URL returns the clone URL.
 func (r *Repository) URL() string { return "file://" + r.Dir }
 
-// Git runs git in it.
+// Git runs git in the repository and returns its trimmed output.
 func (r *Repository) Git(args ...string) (string, error) {
 	cmd := exec.Command("git", args...)
 	cmd.Dir = r.Dir
@@ -42,7 +42,7 @@ func (r *Repository) Git(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Commit writes files, by path and content, and commits them. It returns the SHA.
+// Commit writes files, a map from path to content, and commits them. It returns the commit SHA.
 func (r *Repository) Commit(message string, files map[string]string) (string, error) {
 	for path, text := range files {
 		path = filepath.Join(r.Dir, path)
@@ -62,15 +62,16 @@ func (r *Repository) Commit(message string, files map[string]string) (string, er
 	return r.Git("rev-parse", "HEAD")
 }
 
-// Commits makes n commits on main, one after the other, by one git process. Each
-// changes a file of its own.
+// Commits adds n commits to main with a single git process, and returns their SHAs, oldest first. Each commit changes
+// one file.
 func (r *Repository) Commits(n int) ([]string, error) {
 	var in strings.Builder
 	in.WriteString("reset refs/heads/main\nfrom refs/heads/main^0\n\n")
 	for i := range n {
 		text := fmt.Sprintf("change %d\n", i)
-		fmt.Fprintf(&in, "commit refs/heads/main\ncommitter lab <lab@example.org> %d +0000\ndata %d\n%s\nM 100644 inline changes/%d.txt\ndata %d\n%s\n",
-			1_700_000_000+i, len(text), text, i%16, len(text), text)
+		fmt.Fprintf(&in, "commit refs/heads/main\ncommitter lab <lab@example.org> %d +0000\ndata %d\n%s\n",
+			1_700_000_000+i, len(text), text)
+		fmt.Fprintf(&in, "M 100644 inline changes/%d.txt\ndata %d\n%s\n", i%16, len(text), text)
 	}
 	cmd := exec.Command("git", "fast-import", "--quiet")
 	cmd.Dir, cmd.Stdin = r.Dir, strings.NewReader(in.String())

@@ -1,0 +1,168 @@
+// Package testcluster runs clusters of real narwhal processes for the end-to-end tests, the benchmarks and the demo.
+// It builds on package localcluster and adds fault injection: packet loss and delay, clock skew, and disks that
+// stall, fill up or lose unsynced writes.
+//
+// Invariant: when Close returns, every node process and every step that a node left running has been killed.
+//
+// Start reading at Start.
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/codepr/narwhal/api/client"
+	"github.com/codepr/narwhal/internal/localcluster"
+)
+
+// Options describes a cluster.
+type Options struct {
+	Binary   string   // path of the narwhal binary
+	Dir      string   // holds the data directories and logs; Close removes it
+	Nodes    int      // number of nodes; default 3
+	Executor string   // default "process"
+	Args     []string // extra flags for every node
+	Env      []string // extra environment for every node, as KEY=VALUE
+	Keep     bool     // the nodes outlive this process, and Close does nothing
+	Protocol string   // git protocols to allow besides https and ssh; default "file"
+	Network  *Network // if nil, the nodes listen on loopback
+	Host     string   // address shared by all nodes; if empty, each node gets one from Loopback
+
+	// ApplyDelay makes followers apply each committed entry between one and two times this
+	// much later. Leaders are not delayed. If it is 0, Start reads it from the environment
+	// variable NARWHAL_TEST_APPLY_DELAY, such as "300ms".
+	ApplyDelay time.Duration
+
+	// Clocks holds the initial clock offset of each node. Binary must come from BuildClocked.
+	Clocks []time.Duration
+
+	// Disks gives each node its own Disk and its own boot ID, which Crash changes. It requires root.
+	Disks bool
+}
+
+// applyDelayVariable sets Options.ApplyDelay in a test process, and carries it to the nodes.
+const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
+
+// Lab is a cluster of narwhal processes with fault injection.
+type Lab struct {
+	Nodes []*Node // in the same order as local.Nodes
+
+	opts   Options
+	local  *localcluster.Cluster
+	queues []*queue // packet queues, while Delay is in effect
+}
+
+// Build compiles narwhal from the module in the given directory, and writes the binary to out.
+func Build(ctx context.Context, module, out string) error {
+	return build(ctx, module, out)
+}
+
+func build(ctx context.Context, module, out string, flags ...string) error {
+	args := slices.Concat([]string{"build", "-tags", "disable_grpc_modules", "-o", out}, flags, []string{"./cmd/narwhal"})
+	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd.Dir, cmd.Env = module, append(os.Environ(), "CGO_ENABLED=0")
+	if text, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build narwhal: %w\n%s", err, text)
+	}
+	return nil
+}
+
+// Start starts a cluster and waits until it is ready.
+func Start(ctx context.Context, opts Options) (*Lab, error) {
+	if text := os.Getenv(applyDelayVariable); text != "" && opts.ApplyDelay == 0 {
+		var err error
+		if opts.ApplyDelay, err = time.ParseDuration(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", applyDelayVariable, err)
+		}
+	}
+	env := slices.Clone(opts.Env)
+	if opts.ApplyDelay > 0 {
+		env = append(env, applyDelayVariable+"="+opts.ApplyDelay.String())
+	}
+	c := &Lab{opts: opts, local: localcluster.New(localcluster.Config{
+		Binary: opts.Binary, Dir: opts.Dir, Nodes: opts.Nodes, Executor: opts.Executor, Args: opts.Args, Env: env,
+		Keep: opts.Keep, Protocol: opts.Protocol, Network: opts.Network, Host: opts.Host,
+	})}
+	for _, n := range c.local.Nodes {
+		c.Nodes = append(c.Nodes, &Node{Node: n})
+	}
+	if err := c.start(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+func (c *Lab) start(ctx context.Context) error {
+	if c.opts.Disks {
+		for _, n := range c.Nodes {
+			if err := n.ownDisk(); err != nil {
+				return err
+			}
+		}
+	}
+	for i, offset := range c.opts.Clocks {
+		if err := c.Nodes[i].ownBinary(c.opts.Binary, offset); err != nil {
+			return err
+		}
+	}
+	err := c.local.Start(ctx)
+	for _, n := range c.Nodes {
+		n.Token = n.Node.Token
+	}
+	return err
+}
+
+// Add starts another node with the given flags and joins it to the cluster.
+func (c *Lab) Add(ctx context.Context, args ...string) (*Node, error) {
+	n := c.Spare(args...)
+	n.Join = c.Nodes[0].Node
+	return n, n.Start(ctx)
+}
+
+// Spare adds a node with the given flags, but does not start it. The node joins a cluster only if its flags say so.
+func (c *Lab) Spare(args ...string) *Node {
+	n := &Node{Node: c.local.NewNode(args...)}
+	c.Nodes = append(c.Nodes, n)
+	return n
+}
+
+// Settle waits until the running nodes have one leader and the expected number of voters, and accept jobs.
+func (c *Lab) Settle(ctx context.Context) error { return c.local.WaitReady(ctx) }
+
+// Tend restarts each node whenever it exits, like a service manager, until ctx is done.
+func (c *Lab) Tend(ctx context.Context) error { return c.local.Supervise(ctx) }
+
+// Client returns an API client that uses all running nodes.
+func (c *Lab) Client() (*client.Client, error) { return c.local.Client() }
+
+// Logs writes the log of every node to w.
+func (c *Lab) Logs(w io.Writer) { c.local.WriteLogs(w) }
+
+// Leader returns the running node that the API reports as the leader.
+func (c *Lab) Leader(ctx context.Context) (*Node, error) {
+	leader, err := c.local.Leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.Nodes[slices.Index(c.local.Nodes, leader)], nil
+}
+
+// Close terminates every node and removes its files, unless Options.Keep is set.
+func (c *Lab) Close() error {
+	if c.opts.Keep {
+		return nil
+	}
+	errs := []error{c.closeQueues(), c.local.Shutdown()}
+	for _, n := range c.Nodes {
+		if n.Disk != nil {
+			errs = append(errs, n.Disk.Close())
+		}
+	}
+	return errors.Join(append(errs, os.RemoveAll(c.opts.Dir))...)
+}

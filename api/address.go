@@ -19,15 +19,21 @@ func Origin(r *http.Request) string {
 }
 
 // Address is where forges and readers of a README are to find the cluster.
-func (s *Server) Address(r *http.Request) string { return s.addressFor(Origin(r)) }
+func (s *Server) Address(r *http.Request) string { return s.address.forOrigin(Origin(r)) }
 
-// addressFor is what the operator has said, else the address that a request came to: who asks
+// publicAddress is the URL at which forges and users reach the cluster.
+type publicAddress struct {
+	url      string
+	detected bool // the operator did not set url
+}
+
+// forOrigin is what the operator has said, else the address that a request came to: who asks
 // at this machine's own, which nobody else can reach, gets the one that the node has told others.
-func (s *Server) addressFor(origin string) string {
-	if s.config.Found && !ofThisMachine(origin) {
+func (a publicAddress) forOrigin(origin string) string {
+	if a.detected && !ofThisMachine(origin) {
 		return origin
 	}
-	return strings.TrimRight(s.config.URL, "/")
+	return strings.TrimRight(a.url, "/")
 }
 
 func ofThisMachine(address string) bool {

@@ -33,23 +33,29 @@ type Artifact struct {
 	Mode string `json:"mode" example:"-rw-r--r--"`
 }
 
-func (s *Server) artifactRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// artifactHandler lists and serves the artifacts of jobs.
+type artifactHandler struct {
+	*responder
+	blobs Blobs
+}
+
+func (h *artifactHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-artifacts", Method: http.MethodGet, Path: prefix + "/jobs/{id}/artifacts", Tags: []string{"artifacts"},
-		Summary: "List the files that a job left", Middlewares: s.tagged(ofMore),
-	}, s.listArtifacts)
-	s.download("artifact-archive", "/jobs/{id}/artifacts/archive", "Download all that a job left, as tar under zstd", s.sendArchive)
-	s.download("artifact-file", "/jobs/{id}/artifacts/file", "Download one file that a job left", s.sendArtifact,
+		Summary: "List the files that a job left", Middlewares: reg.withETag(ofMore),
+	}, h.listArtifacts)
+	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive", "Download all that a job left, as tar under zstd", h.sendArchive)
+	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one file that a job left", h.sendArtifact,
 		&huma.Param{Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "As the list has it"})
 }
 
-// download documents a route that answers with bytes.
-func (s *Server) download(id, path, summary string, handle http.HandlerFunc, more ...*huma.Param) {
+// registerDownload documents a route that answers with bytes.
+func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, more ...*huma.Param) {
 	params := []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
 		{Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"}, Description: "By default the newest one that left something"},
 	}
-	s.document(&huma.Operation{
+	reg.handle(&huma.Operation{
 		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"}, Summary: summary, Parameters: append(params, more...),
 		Responses: map[string]*huma.Response{"200": {Description: "The bytes", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
@@ -79,12 +85,12 @@ func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 	return found, nil
 }
 
-func (s *Server) listArtifacts(ctx context.Context, in *jobArtifacts) (*struct{ Body ArtifactList }, error) {
+func (h *artifactHandler) listArtifacts(ctx context.Context, in *jobArtifacts) (*struct{ Body ArtifactList }, error) {
 	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt)
 	if err != nil {
 		return nil, err
 	}
-	f, err := s.fetchArchive(ctx, list)
+	f, err := h.fetchArchive(ctx, list)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +107,7 @@ func (s *Server) listArtifacts(ctx context.Context, in *jobArtifacts) (*struct{ 
 		return nil
 	})
 	if list.More = errors.Is(err, errListed); err != nil && !list.More {
-		return nil, s.asProblem(fmt.Errorf("list artifacts of job %s: %w", list.Job, err))
+		return nil, h.asProblem(fmt.Errorf("list artifacts of job %s: %w", list.Job, err))
 	}
 	return &struct{ Body ArtifactList }{*list}, nil
 }
@@ -114,21 +120,21 @@ var errListed = errors.New("there are more")
 // archiveLimits bound what is read of an archive, which a job has made.
 var archiveLimits = archive.Limits{}
 
-func (s *Server) fetchArchive(ctx context.Context, list *ArtifactList) (io.ReadCloser, error) {
-	f, err := s.deps.Blobs.Fetch(ctx, list.Artifacts.Archive)
+func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) (io.ReadCloser, error) {
+	f, err := h.blobs.Fetch(ctx, list.Artifacts.Archive)
 	if errors.Is(err, ErrNoBlob) && !errors.Is(err, ErrBucket) {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 			"no node that can be reached has the artifacts of job %s: they can be read when one of %v is back (%s)", list.Job, list.Artifacts.Archive.Holders, err)
 	}
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
 	return f, nil
 }
 
-// wanted reads what a download asks for, and finds its archive. Otherwise it has
+// openRequested reads what a download asks for, and finds its archive. Otherwise it has
 // answered.
-func (s *Server) wanted(w http.ResponseWriter, r *http.Request) (list *ArtifactList, f io.ReadCloser, ok bool) {
+func (h *artifactHandler) openRequested(w http.ResponseWriter, r *http.Request) (list *ArtifactList, f io.ReadCloser, ok bool) {
 	n := 0
 	var err error
 	if text := r.URL.Query().Get("attempt"); text != "" {
@@ -138,29 +144,29 @@ func (s *Server) wanted(w http.ResponseWriter, r *http.Request) (list *ArtifactL
 		}
 	}
 	if list, err = artifactsOf(stateOf(r.Context()), r.PathValue("id"), n); err == nil {
-		f, err = s.fetchArchive(r.Context(), list)
+		f, err = h.fetchArchive(r.Context(), list)
 	}
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return nil, nil, false
 	}
 	return list, f, true
 }
 
-func (s *Server) sendArchive(w http.ResponseWriter, r *http.Request) {
-	list, f, ok := s.wanted(w, r)
+func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
+	list, f, ok := h.openRequested(w, r)
 	if !ok {
 		return
 	}
 	defer func() { _ = f.Close() }()
 	asFile(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
 	if _, err := io.Copy(w, f); err != nil {
-		s.log.Debug("send artifacts", "job", list.Job, "err", err)
+		h.log.Debug("send artifacts", "job", list.Job, "err", err)
 	}
 }
 
-func (s *Server) sendArtifact(w http.ResponseWriter, r *http.Request) {
-	list, f, ok := s.wanted(w, r)
+func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
+	list, f, ok := h.openRequested(w, r)
 	if !ok {
 		return
 	}
@@ -172,13 +178,13 @@ func (s *Server) sendArtifact(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err != nil {
-		s.writeError(w, fmt.Errorf("read artifact of job %s: %w", list.Job, err))
+		h.writeError(w, fmt.Errorf("read artifact of job %s: %w", list.Job, err))
 		return
 	}
 	defer func() { _ = file.Close() }()
 	asFile(w, path.Base(entry.Path), entry.Size)
 	if _, err := io.Copy(w, file); err != nil {
-		s.log.Debug("send artifact", "job", list.Job, "err", err)
+		h.log.Debug("send artifact", "job", list.Job, "err", err)
 		panic(http.ErrAbortHandler) // what merely ends would pass for whole
 	}
 }

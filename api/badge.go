@@ -14,11 +14,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// badgeRoutes are what images and desktop tools read.
-func (s *Server) badgeRoutes() {
+// badgeHandler serves status badges and the CCTray feed.
+type badgeHandler struct {
+	*responder
+	url string
+}
+
+// register are what images and desktop tools read.
+func (h *badgeHandler) register(reg *registrar) {
 	text := &huma.Schema{Type: "string"}
 	branch := &huma.Param{Name: "branch", In: "query", Description: "By default main, else master, else whatever was built last", Schema: &huma.Schema{Type: "string"}}
-	s.openAPI.AddOperation(&huma.Operation{
+	reg.openAPI.AddOperation(&huma.Operation{
 		OperationID: "badge", Method: http.MethodGet, Path: "/badges/{repo}", Tags: []string{"feeds"}, Summary: "Show how a branch stands, as an image",
 		Description: "The repository's name and .svg, such as /badges/acme/api.svg. One that is not there, or none of the caller's business, reads unknown. " +
 			"The token may be the password of HTTP's Basic.",
@@ -27,15 +33,15 @@ func (s *Server) badgeRoutes() {
 			"image/svg+xml": {Schema: text},
 		}}},
 	})
-	s.mux.HandleFunc("GET /badges/{repo...}", s.raw(withState, s.badge))
-	s.document(&huma.Operation{
+	reg.public.HandleFunc("GET /badges/{repo...}", reg.routedFunc(withState, h.badge))
+	reg.handle(&huma.Operation{
 		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"}, Summary: "Show how repositories stand, as CCTray reads it",
 		Description: "For CCMenu, CCTray and the like. The token may be the password of HTTP's Basic.",
 		Parameters:  []*huma.Param{branch},
 		Responses: map[string]*huma.Response{"200": {Description: "The feed", Content: map[string]*huma.MediaType{
 			"application/xml": {Schema: text},
 		}}},
-	}, withState, s.ccTray)
+	}, withState, h.ccTray)
 }
 
 // standing is how a branch stands: its newest build that has ended, and whether another
@@ -132,7 +138,7 @@ func (s standing) word() (word, colour string) {
 	return string(s.ended.Status), "#b3261e"
 }
 
-func (s *Server) badge(w http.ResponseWriter, r *http.Request) {
+func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 	repo, ok := strings.CutSuffix(r.PathValue("repo"), ".svg")
 	if !ok {
 		problem(http.StatusNotFound, CodeNotFound, "want the repository's name and .svg, such as /badges/acme/api.svg").write(w)
@@ -169,26 +175,26 @@ type ccProject struct {
 	URL      string `xml:"webUrl,attr"`
 }
 
-func (s *Server) ccTray(w http.ResponseWriter, r *http.Request) {
+func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 	feed := struct {
 		XMLName  xml.Name    `xml:"Projects"`
 		Projects []ccProject `xml:"Project"`
 	}{}
 	for repo, st := range standings(stateOf(r.Context()), callerOf(r.Context()).Sees, r.URL.Query().Get("branch")) {
-		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: s.config.URL + "/"}
+		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: h.url + "/"}
 		if st.live {
 			p.Activity = "Building"
 		}
 		if b := st.ended; b != nil {
 			p.Status, p.Label, p.Time = ccStatus(b.Status), fmt.Sprint(b.ID), b.EndedAt.Format(time.RFC3339)
-			p.URL = fmt.Sprintf("%s/builds/%d", s.config.URL, b.ID)
+			p.URL = fmt.Sprintf("%s/builds/%d", h.url, b.ID)
 		}
 		feed.Projects = append(feed.Projects, p)
 	}
 	slices.SortFunc(feed.Projects, func(a, b ccProject) int { return strings.Compare(a.Name, b.Name) })
 	text, err := xml.MarshalIndent(feed, "", "  ")
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/xml")

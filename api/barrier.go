@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
@@ -31,48 +32,75 @@ const (
 	unconfirmed                  // no leader responds; a voter's state is the best available
 )
 
-// withBarrier lets authentication, routing and a page's internal calls share one barrier.
+// readBarrier makes reads on this node see the writes that the leader has acknowledged.
+type readBarrier struct {
+	cluster   Cluster
+	state     State
+	transport Transport
+	prober    *prober
+
+	backlogApplied func() bool         // see Deps
+	voters         func() []fsm.NodeID // see Deps
+	announceCommit func()              // see Deps
+	indexTimeout   time.Duration
+	peerTimeout    time.Duration
+
+	missedIndex    atomic.Uint64 // the leader's index when catchUp last timed out
+	announcedIndex atomic.Uint64 // the last index that announce sent to the followers
+}
+
+func newReadBarrier(config Config, deps Deps) *readBarrier {
+	b := &readBarrier{
+		cluster: deps.Cluster, state: deps.State, transport: deps.Transport,
+		backlogApplied: deps.BacklogApplied, voters: deps.Voters, announceCommit: deps.AnnounceCommit,
+		indexTimeout: config.HoldForIndex, peerTimeout: config.AskWithin,
+	}
+	b.prober = &prober{cluster: deps.Cluster, state: deps.State, config: config, ask: b.requestLeaderIndex}
+	return b
+}
+
+// attach lets authentication, routing and a page's internal calls share one barrier.
 // Writes and stale reads have none.
-func (s *Server) withBarrier(r *http.Request) *http.Request {
+func (b *readBarrier) attach(r *http.Request) *http.Request {
 	ctx := r.Context()
 	stale, _ := boolOption(r.URL.Query(), "stale") // route rejects an invalid value
 	if stale || !safe(r.Method) || sharedBarrier(ctx) != nil {
 		return r
 	}
-	once := sync.OnceValue(func() freshness { return s.runBarrier(ctx) })
-	return r.WithContext(context.WithValue(ctx, readBarrier, once))
+	once := sync.OnceValue(func() freshness { return b.run(ctx) })
+	return r.WithContext(context.WithValue(ctx, barrierKey, once))
 }
 
 // withoutBarrier is for checks during a long request, when its barrier is out of date.
 func withoutBarrier(r *http.Request) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), readBarrier, nil))
+	return r.WithContext(context.WithValue(r.Context(), barrierKey, nil))
 }
 
 // sharedBarrier returns the barrier of a read request, or nil.
 func sharedBarrier(ctx context.Context) func() freshness {
-	once, _ := ctx.Value(readBarrier).(func() freshness)
+	once, _ := ctx.Value(barrierKey).(func() freshness)
 	return once
 }
 
-// barrier waits until the local state is as new as the leader's, if that is possible.
-func (s *Server) barrier(ctx context.Context) freshness {
+// wait waits until the local state is as new as the leader's, if that is possible.
+func (b *readBarrier) wait(ctx context.Context) freshness {
 	if once := sharedBarrier(ctx); once != nil {
 		return once()
 	}
-	return s.runBarrier(ctx)
+	return b.run(ctx)
 }
 
-func (s *Server) runBarrier(ctx context.Context) freshness {
-	if _, err := s.ownLeaderIndex(); err == nil {
+func (b *readBarrier) run(ctx context.Context) freshness {
+	if _, err := b.ownLeaderIndex(); err == nil {
 		return upToDate
 	}
-	index, err := s.prober.leaderIndex(ctx)
+	index, err := b.prober.leaderIndex(ctx)
 	switch {
 	case errors.Is(err, errLeaderBacklog):
 		return lagging
 	case err != nil:
 		return unconfirmed
-	case !s.deps.Cluster.HasLog() || !s.catchUp(ctx, index):
+	case !b.cluster.HasLog() || !b.catchUp(ctx, index):
 		return lagging
 	}
 	return upToDate
@@ -80,46 +108,46 @@ func (s *Server) runBarrier(ctx context.Context) freshness {
 
 // catchUp reports whether the local state reaches index in time. After a timeout it does not
 // wait again until the state has reached the index that it missed.
-func (s *Server) catchUp(ctx context.Context, index uint64) bool {
-	local := s.deps.State.State().Index()
+func (b *readBarrier) catchUp(ctx context.Context, index uint64) bool {
+	local := b.state.State().Index()
 	if local >= index {
 		return true
 	}
-	if local < s.missedIndex.Load() {
+	if local < b.missedIndex.Load() {
 		return false
 	}
-	wait, cancel := context.WithTimeout(ctx, min(s.config.HoldForIndex, catchUpTimeout))
+	wait, cancel := context.WithTimeout(ctx, min(b.indexTimeout, catchUpTimeout))
 	defer cancel()
-	_, err := s.deps.State.Wait(wait, index)
+	_, err := b.state.Wait(wait, index)
 	if err != nil && ctx.Err() == nil {
-		s.missedIndex.Store(index)
+		b.missedIndex.Store(index)
 	}
 	return err == nil
 }
 
 // ownLeaderIndex returns the local index if this node is the leader and has no backlog. The
 // leader acknowledges a write after applying it, so that index covers all acknowledged writes.
-func (s *Server) ownLeaderIndex() (uint64, error) {
-	switch leader, _ := s.deps.Cluster.Leader(); {
-	case leader.ID != s.deps.Cluster.Self():
+func (b *readBarrier) ownLeaderIndex() (uint64, error) {
+	switch leader, _ := b.cluster.Leader(); {
+	case leader.ID != b.cluster.Self():
 		return 0, ErrNotLeader
-	case s.deps.BacklogApplied != nil && !s.deps.BacklogApplied():
+	case b.backlogApplied != nil && !b.backlogApplied():
 		return 0, errLeaderBacklog
 	}
-	return s.deps.State.State().Index(), nil
+	return b.state.State().Index(), nil
 }
 
 // asLeader is the query of IndexPath that only a leader without a backlog responds to with
 // an index. Its value is the caller's own index. Older versions ignore it.
 const asLeader = "leader"
 
-// sendIndex serves IndexPath.
-func (s *Server) sendIndex(w http.ResponseWriter, r *http.Request) {
-	index := s.deps.State.State().Index()
+// serveIndex serves IndexPath.
+func (b *readBarrier) serveIndex(w http.ResponseWriter, r *http.Request) {
+	index := b.state.State().Index()
 	var err error
 	if r.URL.Query().Has(asLeader) {
-		if index, err = s.ownLeaderIndex(); err == nil {
-			s.announce(index, r.URL.Query().Get(asLeader))
+		if index, err = b.ownLeaderIndex(); err == nil {
+			b.announce(index, r.URL.Query().Get(asLeader))
 		}
 	}
 	switch {
@@ -135,33 +163,33 @@ func (s *Server) sendIndex(w http.ResponseWriter, r *http.Request) {
 
 // announce sends the commit index to the followers if the caller lacks it, once per index.
 // Otherwise the caller's read would wait for Raft's commit timeout.
-func (s *Server) announce(index uint64, callerIndex string) {
+func (b *readBarrier) announce(index uint64, callerIndex string) {
 	have, err := strconv.ParseUint(callerIndex, 10, 64)
-	if err == nil && have < index && s.deps.AnnounceCommit != nil && s.announcedIndex.Swap(index) != index {
-		s.deps.AnnounceCommit()
+	if err == nil && have < index && b.announceCommit != nil && b.announcedIndex.Swap(index) != index {
+		b.announceCommit()
 	}
 }
 
-// askLeaderIndex is one request of a probe.
-func (s *Server) askLeaderIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
-	if leader == s.deps.Cluster.Self() {
-		return s.ownLeaderIndex()
+// requestLeaderIndex is one request of a probe.
+func (b *readBarrier) requestLeaderIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
+	if leader == b.cluster.Self() {
+		return b.ownLeaderIndex()
 	}
 	path := IndexPath + "?" + asLeader
-	if s.deps.Cluster.HasLog() {
-		path += "=" + strconv.FormatUint(s.deps.State.State().Index(), 10)
+	if b.cluster.HasLog() {
+		path += "=" + strconv.FormatUint(b.state.State().Index(), 10)
 	}
-	return s.askIndex(ctx, leader, path)
+	return b.requestIndex(ctx, leader, path)
 }
 
-func (s *Server) askIndex(ctx context.Context, node fsm.NodeID, path string) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, min(s.config.AskWithin, probeTimeout))
+func (b *readBarrier) requestIndex(ctx context.Context, node fsm.NodeID, path string) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, min(b.peerTimeout, probeTimeout))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+string(node)+path, nil)
 	if err != nil {
 		return 0, err
 	}
-	resp, err := s.deps.Transport.Node(node).RoundTrip(req)
+	resp, err := b.transport.Node(node).RoundTrip(req)
 	if err != nil {
 		return 0, fmt.Errorf("get index of node %s: %w", node, err)
 	}
@@ -180,13 +208,13 @@ const hedgeAfter = 100 * time.Millisecond
 
 // reachableVoter returns the first voter that responds. It skips the leader, which the
 // caller has tried.
-func (s *Server) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
-	if s.deps.Voters == nil {
+func (b *readBarrier) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
+	if b.voters == nil {
 		return "", false
 	}
-	leader, _ := s.deps.Cluster.Leader()
-	voters := slices.DeleteFunc(s.deps.Voters(), func(id fsm.NodeID) bool {
-		return id == leader.ID || id == s.deps.Cluster.Self()
+	leader, _ := b.cluster.Leader()
+	voters := slices.DeleteFunc(b.voters(), func(id fsm.NodeID) bool {
+		return id == leader.ID || id == b.cluster.Self()
 	})
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -199,7 +227,7 @@ func (s *Server) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
 			case <-time.After(time.Duration(i) * hedgeAfter):
 			case <-ctx.Done():
 			}
-			if index, err := s.askIndex(ctx, id, IndexPath); err != nil || index == 0 {
+			if index, err := b.requestIndex(ctx, id, IndexPath); err != nil || index == 0 {
 				id = ""
 			}
 			responded <- id

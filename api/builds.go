@@ -22,27 +22,35 @@ const (
 	maxList    = 200
 )
 
-func (s *Server) buildRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// buildHandler lists, creates, cancels and retries builds.
+type buildHandler struct {
+	*responder
+	state       State
+	proposer    *proposer
+	checkCommit func(fsm.Commit) error
+}
+
+func (h *buildHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-builds", Method: http.MethodGet, Path: prefix + "/builds", Tags: []string{"builds"},
-		Summary: "List builds, the newest first", Middlewares: s.tagged(ofState),
-	}, s.listBuilds)
-	huma.Register(api, huma.Operation{
+		Summary: "List builds, the newest first", Middlewares: reg.withETag(ofState),
+	}, h.listBuilds)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-build", Method: http.MethodGet, Path: prefix + "/builds/{id}", Tags: []string{"builds"},
-		Summary: "Show a build with its jobs", Middlewares: s.tagged(ofState),
-	}, s.showBuild)
-	huma.Register(api, huma.Operation{
+		Summary: "Show a build with its jobs", Middlewares: reg.withETag(ofState),
+	}, h.showBuild)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build a commit", Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.createBuild)
-	huma.Register(api, huma.Operation{
+		Summary: "Build a commit", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.createBuild)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel", Tags: []string{"builds"},
-		Summary: "Cancel a build", Description: "What waits ends at once; what runs is told to stop. Sent again, it changes nothing.", Middlewares: s.placed(redirect),
-	}, s.cancelBuild)
-	huma.Register(api, huma.Operation{
+		Summary: "Cancel a build", Description: "What waits ends at once; what runs is told to stop. Sent again, it changes nothing.", Middlewares: reg.routed(redirect),
+	}, h.cancelBuild)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "retry-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/retry", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build the same commit again", Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.retryBuild)
+		Summary: "Build the same commit again", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.retryBuild)
 }
 
 // ReadInput is what every read takes; route looks at it. It is exported, like all
@@ -60,7 +68,7 @@ type buildList struct {
 	}
 }
 
-func (s *Server) listBuilds(ctx context.Context, in *struct {
+func (h *buildHandler) listBuilds(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 	BuildFilter
@@ -95,7 +103,7 @@ type buildOutput struct {
 	Body  Build
 }
 
-func (s *Server) showBuild(ctx context.Context, in *buildInput) (*buildOutput, error) {
+func (h *buildHandler) showBuild(ctx context.Context, in *buildInput) (*buildOutput, error) {
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {
@@ -121,13 +129,13 @@ type NewBuild struct {
 	Inputs map[string]string `json:"inputs,omitempty" doc:"What its narwhal.yml asks for"`
 }
 
-func (s *Server) createBuild(ctx context.Context, in *struct {
+func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	Idempotency
 	Body NewBuild
 },
 ) (*buildOutput, error) {
 	b := in.Body
-	return s.addBuild(ctx, fsm.AddBuild{Key: s.buildKey(ctx, in.Idempotency), Commit: byHand(fsm.Commit{
+	return h.addBuild(ctx, fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Commit: byHand(fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
 	}), Inputs: b.Inputs})
 }
@@ -155,7 +163,7 @@ type Retry struct {
 	Failed bool              `json:"failed,omitempty" doc:"Run again only what did not pass: the new build takes over the plan, the jobs that passed and their artifacts. Not with other inputs"`
 }
 
-func (s *Server) retryBuild(ctx context.Context, in *struct {
+func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	Idempotency
 	ID   fsm.BuildID `path:"id"`
 	Body *Retry
@@ -168,7 +176,7 @@ func (s *Server) retryBuild(ctx context.Context, in *struct {
 	commit := b.Commit
 	commit.ReceivedAt = time.Time{} // no webhook asks for this one
 	again := fsm.AddBuild{
-		Key: s.buildKey(ctx, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
+		Key: buildKey(ctx, h.state, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
 		Failed: in.Body != nil && in.Body.Failed,
 	}
 	if in.Body != nil && in.Body.Inputs != nil {
@@ -181,25 +189,25 @@ func (s *Server) retryBuild(ctx context.Context, in *struct {
 		}
 		again.Inputs = in.Body.Inputs
 	}
-	return s.addBuild(ctx, again)
+	return h.addBuild(ctx, again)
 }
 
 // addBuild proposes a build and shows what came of it.
-func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
+func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if !callerOf(ctx).Sees(c.Commit.Repo) {
 		return nil, notYours(ctx, c.Commit.Repo)
 	}
-	c.By = startedBy(ctx, s.deps.State.State())
+	c.By = startedBy(ctx, h.state.State())
 	if c.RetryOf == 0 {
 		c.Commit = withShortText(c.Commit)
-		if err := errors.Join(s.config.Check(c.Commit), checkInputs(c.Inputs)); err != nil {
+		if err := errors.Join(h.checkCommit(c.Commit), checkInputs(c.Inputs)); err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
-		if p := s.checkOrigin(ctx, c.Commit); p != nil {
+		if p := h.checkOrigin(ctx, c.Commit); p != nil {
 			return nil, p
 		}
 	}
-	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{AddBuild: &c})
+	result, err := h.proposer.Propose(ctx, fsm.Command{AddBuild: &c})
 	switch {
 	case errors.Is(err, fsm.ErrUnknownBuild):
 		return nil, noBuild(c.RetryOf)
@@ -208,9 +216,9 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 	case errors.Is(err, fsm.ErrNoneFailed):
 		return nil, problem(http.StatusConflict, CodeConflict, "nothing of build %d failed: run all of it again", c.RetryOf)
 	case err != nil:
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	state := s.deps.State.State()
+	state := h.state.State()
 	b, ok := state.Build(result.Build)
 	if !ok {
 		return nil, noBuild(result.Build)
@@ -223,13 +231,13 @@ func (s *Server) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, er
 
 // checkOrigin rejects a clone URL that is not the repository's: the nodes can read other
 // repositories too. A token for some repositories can create one only from a URL with its name.
-func (s *Server) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
+func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 	if c.Bundle != "" {
 		return nil
 	}
 	scoped := !callerOf(ctx).Whole()
 	from := origin.Sender{Token: callerOf(ctx).Name, KnownOnly: scoped && !origin.Named(c)}
-	err := origin.Check(s.deps.State.State(), c, from)
+	err := origin.Check(h.state.State(), c, from)
 	switch {
 	case err == nil:
 		return nil
@@ -276,15 +284,15 @@ func checkInputs(inputs map[string]string) error {
 	return nil
 }
 
-func (s *Server) cancelBuild(ctx context.Context, in *struct {
+func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	ID fsm.BuildID `path:"id"`
 },
 ) (*buildOutput, error) {
-	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: in.ID, By: callerOf(ctx).Name}})
+	result, err := h.proposer.Propose(ctx, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: in.ID, By: callerOf(ctx).Name}})
 	if err != nil && !errors.Is(err, fsm.ErrUnknownBuild) && !errors.Is(err, fsm.ErrEnded) {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	state := s.deps.State.State()
+	state := h.state.State()
 	b, ok := state.Build(in.ID)
 	if !ok {
 		return nil, noBuild(in.ID)
@@ -295,35 +303,3 @@ func (s *Server) cancelBuild(ctx context.Context, in *struct {
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }
-
-// lookOrRepeat is the way out for who does not know whether a write was done.
-const lookOrRepeat = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
-
-// asProblem says what a failed proposal means to who asked for it.
-func (s *Server) asProblem(err error) *Problem {
-	var p *Problem
-	switch {
-	case errors.As(err, &p):
-		return p
-	case errors.Is(err, ErrNotLeader):
-		return problem(http.StatusServiceUnavailable, CodeNotLeader, "leadership has just moved to another node: try again")
-	case errors.Is(err, ErrUncertain):
-		return problem(http.StatusServiceUnavailable, CodeUncertain,
-			"leadership was lost while it was written, so it may be done or not: %s", lookOrRepeat)
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return problem(http.StatusServiceUnavailable, CodeUncertain, "no majority confirmed it in time, so it may be done or not: %s", lookOrRepeat)
-	case errors.Is(err, ErrBucket):
-		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
-	case errors.Is(err, fsm.ErrHeldBack):
-		return problem(http.StatusConflict, CodeConflict, "%s", err)
-	case errors.Is(err, fsm.ErrUnknownNode):
-		return problem(http.StatusNotFound, CodeNotFound, "%s", err)
-	case errors.Is(err, fsm.ErrInvalid):
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
-	default:
-		s.log.Error("answer request", "err", err)
-		return problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it")
-	}
-}
-
-func (s *Server) writeError(w http.ResponseWriter, err error) { s.asProblem(err).write(w) }

@@ -28,19 +28,19 @@ type FindCache struct {
 	Restore []string `json:"restore,omitempty"`
 }
 
-func (s *Server) serveCaches(w http.ResponseWriter, r *http.Request) {
+func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 	var call CacheCall
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
 	if call.Find != nil {
-		s.findCache(w, r, call.Find)
+		h.findCache(w, r, call.Find)
 		return
 	}
 	c := fsm.Command{SaveCache: call.Save, UseCache: call.Use, DropCache: call.Drop}
-	if _, err := s.deps.Proposer.Propose(r.Context(), c); err != nil {
-		s.writeError(w, err)
+	if _, err := h.proposer.Propose(r.Context(), c); err != nil {
+		h.writeError(w, err)
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -48,12 +48,12 @@ func (s *Server) serveCaches(w http.ResponseWriter, r *http.Request) {
 
 // findCache answers at the leader only: a copy that is behind would miss what
 // another job has just saved.
-func (s *Server) findCache(w http.ResponseWriter, _ *http.Request, f *FindCache) {
-	if leader, _ := s.deps.Cluster.Leader(); leader.ID != s.deps.Cluster.Self() {
-		s.writeError(w, ErrNotLeader)
+func (h *peerHandler) findCache(w http.ResponseWriter, _ *http.Request, f *FindCache) {
+	if leader, _ := h.cluster.Leader(); leader.ID != h.cluster.Self() {
+		h.writeError(w, ErrNotLeader)
 		return
 	}
-	entry, ok := s.deps.State.State().Cache(f.Repo, f.Scopes, f.Key, f.Restore)
+	entry, ok := h.state.State().Cache(f.Repo, f.Scopes, f.Key, f.Restore)
 	if !ok {
 		w.WriteHeader(http.StatusNoContent)
 		return

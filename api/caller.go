@@ -2,16 +2,10 @@ package api
 
 import (
 	"context"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"iter"
 	"net/http"
-	"net/netip"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
@@ -70,171 +64,6 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 	return fsm.BuildID(id), err == nil && (strings.HasPrefix(path, "/builds/") || strings.HasPrefix(path, "/jobs/"))
 }
 
-// grantPath is where a node asks another one for a grant, on NodeHandler.
-func grantPath(digest string) string { return nodePrefix + "/grants/" + digest }
-
-// grantsFor looks up the grant of a request's token. Lookups of unknown tokens are rate
-// limited by address, because each can cost a request to the leader.
-func (s *Server) grantsFor(r *http.Request) access.Grants {
-	from := s.sender(r)
-	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
-		g, err := s.findGrant(ctx, digest, func() *Problem { return tooMany(s.doubts.Wait(from)) })
-		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
-		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
-			s.doubts.Take(from)
-		}
-		return g, err
-	}
-}
-
-// findGrant reads a grant like any other state: behind the read barrier, or from another node.
-// It returns nil if there is none.
-func (s *Server) findGrant(ctx context.Context, digest []byte, mayAsk func() *Problem) (*fsm.Grant, error) {
-	g, known := s.deps.State.State().Grant(digest)
-	known = known && s.deps.Cluster.HasLog()
-	isRead := sharedBarrier(ctx) != nil
-	if known && !isRead {
-		return g, nil
-	}
-	leader, _ := s.deps.Cluster.Leader()
-	leads := leader.ID == s.deps.Cluster.Self()
-	if !known && !leads {
-		if p := mayAsk(); p != nil {
-			return nil, p
-		}
-	}
-	if s.deps.Cluster.HasLog() {
-		if fresh := s.barrier(ctx); fresh != lagging || leads && known {
-			return s.localGrant(digest, fresh)
-		}
-	}
-	lookup := grantLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
-	return s.asked.ask(lookup, s.config.Now(), func() (*fsm.Grant, error) { return s.remoteGrant(ctx, lookup) })
-}
-
-// localGrant reads the local state. Only an up-to-date state proves that a grant does not exist.
-func (s *Server) localGrant(digest []byte, fresh freshness) (*fsm.Grant, error) {
-	if g, ok := s.deps.State.State().Grant(digest); ok {
-		return g, nil
-	}
-	if fresh != upToDate {
-		return nil, errors.New("no leader responds")
-	}
-	return nil, nil
-}
-
-// grantLookup is a request for a grant to another node.
-type grantLookup struct {
-	digest string // hexadecimal
-	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
-	// may have missed the token's revocation.
-	anyVoter bool
-}
-
-// remoteGrant asks the leader or a voter for a grant.
-func (s *Server) remoteGrant(ctx context.Context, lookup grantLookup) (*fsm.Grant, error) {
-	fresh := s.barrier(ctx)
-	leader, _ := s.deps.Cluster.Leader()
-	from := leader.ID
-	if fresh == unconfirmed && lookup.anyVoter {
-		from, _ = s.reachableVoter(ctx)
-	}
-	switch from {
-	case "":
-		return nil, errNoLeader
-	case s.deps.Cluster.Self():
-		return nil, errLeaderBacklog
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.config.AskWithin)
-	defer cancel()
-	g := &fsm.Grant{}
-	err := s.askPeer(ctx, from, http.MethodGet, grantPath(lookup.digest), g)
-	var p *Problem
-	if errors.As(err, &p) && p.Status == http.StatusNotFound {
-		return nil, nil
-	}
-	return g, err
-}
-
-// sendGrant serves grantPath.
-func (s *Server) sendGrant(w http.ResponseWriter, r *http.Request) {
-	var g *fsm.Grant
-	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
-		if g, err = s.localGrant(digest, s.barrier(r.Context())); err != nil {
-			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
-			return
-		}
-	}
-	if g == nil {
-		problem(http.StatusNotFound, CodeNotFound, "there is no such token").write(w)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(g) // the node has gone: it asks again
-}
-
-// askedGrants are what the leader has said of tokens a moment ago.
-type askedGrants struct {
-	mu    sync.Mutex
-	known map[grantLookup]askedGrant
-}
-
-type askedGrant struct {
-	grant *fsm.Grant // nil: there is none
-	until time.Time
-}
-
-const (
-	// grantKept is how long a node without the log may let a token in that was revoked.
-	grantKept = 2 * time.Second
-	maxAsked  = 1000
-)
-
-func (a *askedGrants) ask(key grantLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
-	a.mu.Lock()
-	was, ok := a.known[key]
-	a.mu.Unlock()
-	if ok && now.Before(was.until) {
-		return was.grant, nil
-	}
-	g, err := ask()
-	if err != nil {
-		return nil, err
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.known == nil || len(a.known) >= maxAsked {
-		a.known = make(map[grantLookup]askedGrant)
-	}
-	a.known[key] = askedGrant{g, now.Add(grantKept)}
-	return g, nil
-}
-
-// sender names where a request comes from, for limits: an address, or the network that is
-// given to one customer. Of those that it went through, each has noted the one before it,
-// and what an operator's proxies have noted is believed.
-func (s *Server) sender(r *http.Request) string {
-	at, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return r.RemoteAddr
-	}
-	addr := at.Addr().Unmap()
-	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	for i := len(hops) - 1; i >= 0 && s.trustedProxy(addr); i-- {
-		before, err := netip.ParseAddr(strings.TrimSpace(hops[i]))
-		if err != nil {
-			break
-		}
-		addr = before.Unmap()
-	}
-	if addr.Is6() {
-		if network, err := addr.Prefix(64); err == nil {
-			return network.String()
-		}
-	}
-	return strings.ToLower(addr.String())
-}
-
 // notYours refuses what is about a repository that the caller's token is not for.
 func notYours(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
@@ -254,7 +83,7 @@ func (s *Server) MayPush(r *http.Request) bool {
 // Pusher is like MayPush, and also returns the token's name.
 func (s *Server) Pusher(r *http.Request) (name string, ok bool) {
 	need := access.Need{Role: fsm.RoleDeveloper}
-	caller, refused := s.identify(r, need)
+	caller, refused := s.authn.identify(r, need)
 	if refused != nil || caller.Session || need.Refuses(caller) != "" {
 		return "", false
 	}

@@ -12,8 +12,17 @@ import (
 // MaxDown is the longest that a node stays away after a crash that was asked for.
 const MaxDown = 5 * time.Minute
 
-func (s *Server) crashRoutes() {
-	s.document(&huma.Operation{
+// crashHandler crashes nodes for drills.
+type crashHandler struct {
+	*responder
+	cluster Cluster
+	router  *router
+	crash   func(down time.Duration) error
+	peers   *peerClient
+}
+
+func (h *crashHandler) register(reg *registrar) {
+	reg.handle(&huma.Operation{
 		OperationID: "crash-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/crash", Tags: []string{"nodes"},
 		Summary: "End a node's process, as a crash would",
 		Description: "For drills. The process is killed at once, and tells nobody; what it ran in containers runs on. Whatever runs the " +
@@ -23,17 +32,17 @@ func (s *Server) crashRoutes() {
 			{Name: "down", In: "query", Description: "How long the node stays away, at least, however soon its process is started again; at most 5m", Schema: &huma.Schema{Type: "string", Default: "0s"}},
 		},
 		Responses: map[string]*huma.Response{"202": {Description: "The process ends"}},
-	}, here, s.crashNode)
+	}, here, h.crashNode)
 }
 
-func (s *Server) crashNode(w http.ResponseWriter, r *http.Request) {
-	target, p := s.memberNamed(r.PathValue("id"))
+func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
+	target, p := h.memberNamed(r.PathValue("id"))
 	if p != nil {
 		p.write(w)
 		return
 	}
-	if target != s.deps.Cluster.Self() {
-		s.proxy(w, r, target, "")
+	if target != h.cluster.Self() {
+		h.router.proxy(w, r, target, "")
 		return
 	}
 	down, err := time.ParseDuration(r.URL.Query().Get("down"))
@@ -44,26 +53,26 @@ func (s *Server) crashNode(w http.ResponseWriter, r *http.Request) {
 	case err != nil || down < 0 || down > MaxDown:
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: want a time such as 20s, at most %s", r.URL.Query().Get("down"), MaxDown).write(w)
 		return
-	case s.deps.Crash == nil:
-		problem(http.StatusForbidden, CodeForbidden, "node %s takes no part in drills: start it with --allow-drill", s.nodeName(target)).write(w)
+	case h.crash == nil:
+		problem(http.StatusForbidden, CodeForbidden, "node %s takes no part in drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)
 		return
 	}
-	s.log.Warn("a drill ends this process", "down", down, "from", r.RemoteAddr)
+	h.log.Warn("a drill ends this process", "down", down, "from", r.RemoteAddr)
 	w.Header().Set("Content-Length", "0")
 	w.WriteHeader(http.StatusAccepted)
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		s.log.Warn("answer a drill", "err", err) // it asked for the end, and gets it
+		h.log.Warn("answer a drill", "err", err) // it asked for the end, and gets it
 	}
-	if err := s.deps.Crash(down); err != nil {
-		s.log.Error("end this process for a drill", "err", err)
+	if err := h.crash(down); err != nil {
+		h.log.Error("end this process for a drill", "err", err)
 	}
 }
 
 // memberNamed finds a node by its ID or its name, among those that gossip knows: a drill
 // wants one that is there, not one that the log remembers.
-func (s *Server) memberNamed(text string) (fsm.NodeID, *Problem) {
+func (h *crashHandler) memberNamed(text string) (fsm.NodeID, *Problem) {
 	var found fsm.NodeID
-	for _, m := range s.deps.Cluster.Members() {
+	for _, m := range h.cluster.Members() {
 		switch {
 		case string(m.ID) == text:
 			return m.ID, nil

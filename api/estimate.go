@@ -37,11 +37,15 @@ func (e Estimate) Words(span func(time.Duration) string) string {
 // Estimates are those of a build's jobs, from the builds before it that the sender of a
 // request may see.
 func (s *Server) Estimates(ctx context.Context, b *fsm.Build) map[fsm.JobID]Estimate {
+	return estimates(ctx, b, s.config.Now)
+}
+
+func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.JobID]Estimate {
 	if b.Status.Terminal() {
 		return nil
 	}
 	state := stateOf(ctx)
-	f := forecast{jobs: make(map[string]*fsm.Job), usual: usual(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: s.config.Now(), known: make(map[fsm.JobID]forecastEnd)}
+	f := forecast{jobs: make(map[string]*fsm.Job), usual: usual(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: now(), known: make(map[fsm.JobID]forecastEnd)}
 	for j := range state.Jobs(b.ID) {
 		f.jobs[j.Name] = j
 	}

@@ -13,7 +13,7 @@ import (
 // followBuild tells a client how a build stands, each time that it stands
 // differently. Only the newest state counts: a slow client misses steps, never the
 // end.
-func (s *Server) followBuild(w http.ResponseWriter, r *http.Request) {
+func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	number, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
 	if err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "build %q: want a number", r.PathValue("id")).write(w)
@@ -24,12 +24,12 @@ func (s *Server) followBuild(w http.ResponseWriter, r *http.Request) {
 		noBuild(id).write(w)
 		return
 	}
-	out, ctx := s.newEvents(w, r)
+	out, ctx := h.newEvents(w, r)
 	defer out.close()
 	var build *fsm.Build
 	var jobs []*fsm.Job
 	for {
-		state, changed := s.deps.State.Watch()
+		state, changed := h.state.Watch()
 		b, ok := state.Build(id)
 		if !ok {
 			return // forgotten
@@ -75,15 +75,15 @@ func newest(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 
 // followBuilds tells a client of builds that are new, or stand differently than before,
 // among the newest. Like followBuild it may leave out steps between.
-func (s *Server) followBuilds(w http.ResponseWriter, r *http.Request) {
+func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 	sees := callerOf(r.Context()).Sees
 	last := newest(stateOf(r.Context()))
-	out, ctx := s.newEvents(w, r)
+	out, ctx := h.newEvents(w, r)
 	defer out.close()
 	pause := time.NewTicker(followEvery)
 	defer pause.Stop()
 	for {
-		state, changed := s.deps.State.Watch()
+		state, changed := h.state.Watch()
 		now := newest(state)
 		for _, id := range slices.Sorted(maps.Keys(now)) {
 			if now[id] == last[id] || !sees(now[id].Commit.Repo) { // a build that changed is another pointer

@@ -48,20 +48,28 @@ type NewForge struct {
 	Token string           `json:"token" minLength:"1" doc:"That may set the status of commits"`
 }
 
-func (s *Server) forgeRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// notificationHandler manages notification targets: forges and outgoing webhooks.
+type notificationHandler struct {
+	sealer   Sealer
+	proposer *proposer
+	sendTest func(ctx context.Context, l *fsm.Listener) fsm.Answer
+	now      func() time.Time
+}
+
+func (h *notificationHandler) registerForges(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-forges", Method: http.MethodGet, Path: prefix + "/forges", Tags: []string{"forges"},
-		Summary: "List the forges that show the status of commits", Middlewares: s.tagged(ofState),
-	}, s.listForges)
-	huma.Register(api, huma.Operation{
+		Summary: "List the forges that show the status of commits", Middlewares: reg.withETag(ofState),
+	}, h.listForges)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-forge", Method: http.MethodPut, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Have a forge show the status of commits", Description: "What it refused so far is told once more. No answer ever holds the token.",
-		Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.setForge)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.setForge)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-forge", Method: http.MethodDelete, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a forge nothing more, and forget its token", Middlewares: s.placed(redirect),
-	}, s.removeForge)
+		Summary: "Tell a forge nothing more, and forget its token", Middlewares: reg.routed(redirect),
+	}, h.removeForge)
 }
 
 type forgeList struct {
@@ -71,7 +79,7 @@ type forgeList struct {
 	}
 }
 
-func (s *Server) listForges(ctx context.Context, in *struct {
+func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },
@@ -96,7 +104,7 @@ var forgePaths = map[fsm.ListenerKind]string{fsm.KindGitHub: "/api/v3", fsm.Kind
 // forgeAddress is a host, and perhaps a part of the path of its repositories.
 var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
 
-func (s *Server) setForge(ctx context.Context, in *struct {
+func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255" example:"git.example.com"`
 	Body    NewForge
 },
@@ -117,19 +125,19 @@ func (s *Server) setForge(ctx context.Context, in *struct {
 	if in.Body.URL != "" {
 		l.URL = strings.TrimRight(in.Body.URL, "/")
 	}
-	return s.listen(ctx, l, in.Body.Token)
+	return h.setTarget(ctx, l, in.Body.Token)
 }
 
-// listen keeps a listener with its secret, which opens for its URL only.
-func (s *Server) listen(ctx context.Context, l fsm.Listener, secret string) (*empty, error) {
+// setTarget keeps a listener with its secret, which opens for its URL only.
+func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, secret string) (*empty, error) {
 	if err := checkListenerURL(l.URL); err != nil {
 		return nil, err
 	}
 	var err error
-	if l.Sealed, err = s.deps.Sealer.Seal("", l.SealedFor(), secret); err != nil {
+	if l.Sealed, err = h.sealer.Seal("", l.SealedFor(), secret); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	return s.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
+	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 }
 
 func checkListenerURL(text string) error {
@@ -143,17 +151,17 @@ func checkListenerURL(text string) error {
 	return nil
 }
 
-func (s *Server) removeForge(ctx context.Context, in *struct {
+func (h *notificationHandler) removeForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255"`
 },
 ) (*empty, error) {
 	name := fsm.ForgeListener(strings.TrimSuffix(in.Address, "/**"))
-	return s.unlisten(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
+	return h.removeTarget(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
 }
 
-func (s *Server) unlisten(ctx context.Context, name, missing string) (*empty, error) {
+func (h *notificationHandler) removeTarget(ctx context.Context, name, missing string) (*empty, error) {
 	if _, ok := stateOf(ctx).Listener(name); !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", missing)
 	}
-	return s.change(ctx, fsm.Command{RemoveListener: &fsm.RemoveListener{Name: name, By: callerOf(ctx).Name}})
+	return h.proposer.change(ctx, fsm.Command{RemoveListener: &fsm.RemoveListener{Name: name, By: callerOf(ctx).Name}})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"net/http"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"time"
@@ -16,16 +15,30 @@ import (
 type contextKey int
 
 const (
-	letIn       contextKey = iota // an access.Caller: who it is from
-	stateRead                     // a *fsm.State: what a read goes by
-	fromPage                      // a bool: an internal request of a page, which cannot follow a redirect
-	fromNode                      // a bool: another node has passed it on
-	readBarrier                   // a func() freshness: the barrier of a read request
+	letIn      contextKey = iota // an access.Caller: who it is from
+	stateRead                    // a *fsm.State: what a read goes by
+	fromPage                     // a bool: an internal request of a page, which cannot follow a redirect
+	fromNode                     // a bool: another node has passed it on
+	barrierKey                   // a func() freshness: the barrier of a read request
 )
+
+// authenticator identifies the caller of each request and checks it against the route's entry in access.go.
+type authenticator struct {
+	*responder
+	mux     *routes
+	barrier *readBarrier
+	auth    *access.Auth
+	tokens  *tokenFinder
+
+	publicRead []string
+	proxies    trustedProxies
+
+	rate *access.Limiter // requests, by token, or by client address if there is no token
+}
 
 // guard stands before all routes, of both ports: it finds out who asks, and whether they
 // may.
-func (s *Server) guard(next http.Handler) http.Handler {
+func (a *authenticator) guard(next http.Handler) http.Handler {
 	csrf := http.NewCrossOriginProtection()
 	deny := func(w http.ResponseWriter, _ *http.Request) {
 		problem(http.StatusForbidden, CodeCrossOrigin,
@@ -34,19 +47,19 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	csrf.SetDenyHandler(http.HandlerFunc(deny))
 	bySite := csrf.Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer s.recoverPanic(w, r)
+		defer a.recoverPanic(w, r)
 		secure(w.Header())
-		_, r.Pattern = s.mux.mux.Handler(r) // for who measures, too: the mux sees a copy of the request, or none
-		need := s.needOf(r.Pattern)
+		_, r.Pattern = a.mux.mux.Handler(r) // for who measures, too: the mux sees a copy of the request, or none
+		need := a.needOf(r.Pattern)
 		if need.Free {
 			next.ServeHTTP(w, r)
 			return
 		}
-		r = s.withBarrier(r)
-		caller, refused := s.admit(r, need)
+		r = a.barrier.attach(r)
+		caller, refused := a.authorize(r, need)
 		r = r.WithContext(context.WithValue(r.Context(), letIn, caller))
 		if refused != nil {
-			s.turnAway(w, r, need, refused)
+			a.deny(w, r, need, refused)
 			return
 		}
 		if caller.Origin != "" {
@@ -71,22 +84,22 @@ func safe(method string) bool {
 }
 
 // needOf is what a route takes; one that access.go does not have is closed.
-func (s *Server) needOf(pattern string) access.Need {
+func (a *authenticator) needOf(pattern string) access.Need {
 	if need, ok := needs[pattern]; ok {
 		return need
 	}
-	s.log.Error("a route is in no list of who may ask: it is closed", "route", pattern)
+	a.log.Error("a route is in no list of who may ask: it is closed", "route", pattern)
 	return access.Need{Role: "nobody"}
 }
 
-// admit finds out who sent a request, and what speaks against them.
-func (s *Server) admit(r *http.Request, need access.Need) (access.Caller, *Problem) {
-	caller, refused := s.identify(r, need)
+// authorize finds out who sent a request, and what speaks against them.
+func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Caller, *Problem) {
+	caller, refused := a.identify(r, need)
 	if refused != nil {
 		return caller, refused
 	}
 	if caller.Open = nil; need.Role == "" { // who shows a token sees no less than who shows none
-		caller.Open = s.config.PublicRead
+		caller.Open = a.publicRead
 	}
 	if why := need.Refuses(caller); why != "" {
 		if !caller.Known() {
@@ -99,24 +112,24 @@ func (s *Server) admit(r *http.Request, need access.Need) (access.Caller, *Probl
 	}
 	key := caller.Name
 	if !caller.Known() {
-		key = s.sender(r)
+		key = a.proxies.clientAddr(r)
 	}
-	return caller, tooMany(s.rate.Take(key))
+	return caller, tooMany(a.rate.Take(key))
 }
 
 // identify says who sent a request. What a page reads is for who was let in to the page,
 // however they were: a ticket is in the page's own address alone.
-func (s *Server) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
+func (a *authenticator) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
 	if r.Method == http.MethodGet && r.Context().Value(fromPage) != nil {
 		return callerOf(r.Context()), nil
 	}
-	caller, err := s.deps.Auth.Caller(r, need, s.grantsFor(r))
+	caller, err := a.auth.Caller(r, need, a.tokens.lookupFor(r))
 	var p *Problem
 	switch {
 	case err == nil:
 		return caller, nil
-	case errors.Is(err, access.ErrNothing) && len(s.config.PublicRead) > 0:
-		return access.Anybody(s.config.PublicRead), nil
+	case errors.Is(err, access.ErrNothing) && len(a.publicRead) > 0:
+		return access.Anybody(a.publicRead), nil
 	case errors.Is(err, access.ErrNothing):
 		return caller, problem(http.StatusUnauthorized, CodeUnauthorized,
 			"this needs an API token, as `Authorization: Bearer nwa_…`: an admin makes one by `narwhal token create`; the first is in the file api-token in a node's data directory")
@@ -142,17 +155,17 @@ func tooMany(wait time.Duration) *Problem {
 	return p
 }
 
-// turnAway answers who is not let in: programs with a problem, people with a page.
-func (s *Server) turnAway(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
+// deny answers who is not let in: programs with a problem, people with a page.
+func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
 	people := fromPerson(r)
 	switch {
 	case need.Password && p.Status == http.StatusUnauthorized:
 		w.Header().Add("WWW-Authenticate", `Basic realm="narwhal: the password is an API token"`)
 		p.write(w)
 	case people && p.Status == http.StatusUnauthorized:
-		s.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: Back(r)})
+		a.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: Back(r)})
 	case people:
-		s.pages.Problem(w, r, p)
+		a.pages.Problem(w, r, p)
 	default:
 		p.write(w)
 	}
@@ -174,14 +187,17 @@ func secure(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
-	p := recover()
-	if p == nil {
-		return
+// rightsEvery is how often it is looked whether somebody may still be there.
+const rightsEvery = 5 * time.Second
+
+// stillAuthorized reports whether who was let in still would be, and as the same. Where that can't be
+// known now, they are not thrown out.
+func (a *authenticator) stillAuthorized(r *http.Request) bool {
+	need := a.needOf(r.Pattern)
+	caller, refused := a.identify(withoutBarrier(r), need)
+	if refused != nil {
+		return refused.Status == http.StatusServiceUnavailable
 	}
-	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-		panic(p) // net/http's own word for "cut the connection"
-	}
-	s.log.Error("answer request", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it").write(w)
+	was := callerOf(r.Context())
+	return need.Refuses(caller) == "" && caller.Name == was.Name && caller.Grant == was.Grant
 }

@@ -20,17 +20,17 @@ type RemoteHead struct {
 	SHA string `json:"sha"`
 }
 
-func (s *Server) askHeads(w http.ResponseWriter, r *http.Request) {
+func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
 	var call HeadsCall
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	if s.deps.Heads == nil {
+	if h.heads == nil {
 		problem(http.StatusNotFound, CodeNotFound, "this node runs no jobs, and so no git").write(w)
 		return
 	}
-	heads, err := s.deps.Heads(r.Context(), call.CloneURL)
+	heads, err := h.heads(r.Context(), call.CloneURL)
 	if err != nil {
 		problem(http.StatusBadGateway, CodeNodeUnreachable, "%s", err).write(w)
 		return

@@ -2,10 +2,7 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"time"
 	"unicode/utf8"
@@ -43,21 +40,31 @@ type DeliveryList struct {
 	Missing    []Unasked  `json:"missing" doc:"Nodes that could not be asked: what they took is not in the list"`
 }
 
-func (s *Server) hookRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// deliveryHandler lists, shows and replays the incoming webhooks that the nodes have stored.
+type deliveryHandler struct {
+	*responder
+	deliveries Deliveries
+	peers      *peerClient
+	cluster    Cluster
+	state      State
+}
+
+func (h *deliveryHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-hooks", Method: http.MethodGet, Path: prefix + "/hooks", Tags: []string{"webhooks"},
 		Summary: "List the webhooks that came in, the newest first", Description: "Those of all nodes. What could not be asked for is named in missing.",
-		Middlewares: s.tagged(ofNodes),
-	}, s.listHooks)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.withETag(ofNodes),
+	}, h.listHooks)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-hook", Method: http.MethodGet, Path: prefix + "/hooks/{id}", Tags: []string{"webhooks"},
-		Summary: "Show a webhook that came in, with its body", Middlewares: s.placed(here),
-	}, s.showHook)
-	huma.Register(api, huma.Operation{
+		Summary: "Show a webhook that came in, with its body", Middlewares: reg.routed(here),
+	}, h.showHook)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "replay-hook", Method: http.MethodPost, Path: prefix + "/hooks/{id}/replay", Tags: []string{"webhooks"},
 		Summary: "Hand a webhook in once more", Description: "A commit that was built answers with the build that it has. With force it is built anew.",
-		Middlewares: s.placed(here),
-	}, s.replayHook)
+		Middlewares: reg.routed(here),
+	}, h.replayHook)
+	h.registerPeerRoutes(reg)
 }
 
 // peerBodyTimeout is how long another node has to send a webhook's body, which can have 25 MiB.
@@ -66,30 +73,7 @@ const peerBodyTimeout = time.Minute
 // replayWithin is how long another node has to replay: it looks for a leader meanwhile.
 const replayWithin = 15 * time.Second
 
-// askPeer asks another node and reads its answer into out. The error is a *Problem where
-// that is what it answered.
-func (s *Server) askPeer(ctx context.Context, to fsm.NodeID, method, path string, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+string(to)+path, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := s.deps.Transport.Node(to).RoundTrip(req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if resp.StatusCode != http.StatusOK {
-		p := &Problem{}
-		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(p) != nil || p.Detail == "" {
-			return fmt.Errorf("it answers %s", resp.Status)
-		}
-		p.Status = resp.StatusCode
-		return p
-	}
-	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerAnswer)).Decode(out)
-}
-
-func (s *Server) listHooks(ctx context.Context, in *struct {
+func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	ReadInput
 	Repo    string       `query:"repo"`
 	Outcome inbox.Status `query:"outcome" enum:"waiting,accepted,known,ignored,refused,failed"`
@@ -100,18 +84,18 @@ func (s *Server) listHooks(ctx context.Context, in *struct {
 		return nil, badCursor()
 	}
 	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope} // one more, to know whether there are
-	own, err := s.deps.Deliveries.List(f)
+	own, err := h.deliveries.List(f)
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	names := s.names()
+	names := h.peers.names()
 	at := make(map[string]fsm.NodeID)
 	for _, d := range own {
-		at[d.ID] = s.deps.Cluster.Self()
+		at[d.ID] = h.cluster.Self()
 	}
-	found, missing := gather(ctx, s, func(ctx context.Context, id fsm.NodeID) ([]inbox.Delivery, error) {
+	found, missing := gather(ctx, h.peers, func(ctx context.Context, id fsm.NodeID) ([]inbox.Delivery, error) {
 		var list []inbox.Delivery
-		err := s.askPeer(ctx, id, http.MethodGet, hooksPath(f), &list)
+		err := h.peers.call(ctx, id, http.MethodGet, hooksPath(f), &list)
 		return list, err
 	})
 	for id, list := range found {
@@ -136,24 +120,24 @@ type HookInput struct {
 	ID string `path:"id" maxLength:"64"`
 }
 
-func (s *Server) showHook(ctx context.Context, in *struct {
+func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 	ReadInput
 	HookInput
 },
 ) (*struct{ Body DeliveryBody }, error) {
-	d, err := s.findHook(ctx, in.ID)
+	d, err := h.findHook(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	if d.Node != s.deps.Cluster.Self() {
+	if d.Node != h.cluster.Self() {
 		ctx, cancel := context.WithTimeout(ctx, peerBodyTimeout)
 		defer cancel()
 		var held heldDelivery
-		if err := s.askPeer(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {
+		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {
 			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 				"could not read the webhook's body from %s (%s): try again", d.NodeName, err)
 		}
-		d = deliveryBody(held.Delivery, held.Body, d.Node, s.names())
+		d = deliveryBody(held.Delivery, held.Body, d.Node, h.peers.names())
 	}
 	return &struct{ Body DeliveryBody }{*d}, nil
 }
@@ -163,31 +147,31 @@ func noHook(id string) *Problem {
 }
 
 // findHook finds a delivery of one of the caller's repositories.
-func (s *Server) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
-	d, err := s.anyHook(ctx, id)
+func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
+	d, err := h.findAnyHook(ctx, id)
 	if c := callerOf(ctx); err == nil && !c.Whole() && (d.Repo == "" || !c.Sees(d.Repo)) {
 		return nil, noHook(id)
 	}
 	return d, err
 }
 
-// anyHook looks for a delivery on this node and then on all others. It does not request the body
+// findAnyHook looks for a delivery on this node and then on all others. It does not request the body
 // from another node, because the search has a short timeout.
-func (s *Server) anyHook(ctx context.Context, id string) (*DeliveryBody, error) {
+func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	if !inbox.IDPattern.MatchString(id) {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.80q is not the ID of a webhook: `narwhal hooks list` has them", id)
 	}
-	names := s.names()
-	d, body, err := s.deps.Deliveries.Find(id)
+	names := h.peers.names()
+	d, body, err := h.deliveries.Find(id)
 	if err == nil {
-		return deliveryBody(d, body, s.deps.Cluster.Self(), names), nil
+		return deliveryBody(d, body, h.cluster.Self(), names), nil
 	}
 	if !errors.Is(err, inbox.ErrNotFound) {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	found, missing := gather(ctx, s, func(ctx context.Context, node fsm.NodeID) (*heldDelivery, error) {
+	found, missing := gather(ctx, h.peers, func(ctx context.Context, node fsm.NodeID) (*heldDelivery, error) {
 		var held heldDelivery
-		err := s.askPeer(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &held)
+		err := h.peers.call(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &held)
 		var p *Problem
 		if errors.As(err, &p) && p.Status == http.StatusNotFound {
 			return nil, nil
@@ -214,27 +198,27 @@ func deliveryBody(d inbox.Delivery, body []byte, node fsm.NodeID, names map[fsm.
 	return v
 }
 
-func (s *Server) replayHook(ctx context.Context, in *struct {
+func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	Idempotency
 	HookInput
 	Force bool `query:"force" doc:"Build the commit anew, though it was built"`
 },
 ) (*struct{ Body Delivery }, error) {
-	d, err := s.findHook(ctx, in.ID)
+	d, err := h.findHook(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
 	again := ""
 	if in.Force {
-		again = s.buildKey(ctx, in.Idempotency)
+		again = buildKey(ctx, h.state, in.Idempotency)
 	}
 	out := &struct{ Body Delivery }{d.Delivery}
-	if d.Node == s.deps.Cluster.Self() {
-		out.Body.Delivery, err = s.deps.Deliveries.Replay(ctx, in.ID, again)
+	if d.Node == h.cluster.Self() {
+		out.Body.Delivery, err = h.deliveries.Replay(ctx, in.ID, again)
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, replayWithin)
 		defer cancel()
-		err = s.askPeer(ctx, d.Node, http.MethodPost, replayPath(in.ID, again), &out.Body.Delivery)
+		err = h.peers.call(ctx, d.Node, http.MethodPost, replayPath(in.ID, again), &out.Body.Delivery)
 	}
 	var p *Problem
 	switch {
@@ -242,10 +226,10 @@ func (s *Server) replayHook(ctx context.Context, in *struct {
 		return nil, p
 	case errors.Is(err, inbox.ErrUnverified):
 		return nil, unverified(err)
-	case err != nil && d.Node != s.deps.Cluster.Self():
+	case err != nil && d.Node != h.cluster.Self():
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s, which has the webhook, does not answer (%s): try again", d.NodeName, err)
 	case err != nil:
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	case out.Body.Status == inbox.Waiting:
 		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "webhook %s could not be handed in: %s: try again", in.ID, out.Body.Reason)
 	case out.Body.Status == inbox.Refused:

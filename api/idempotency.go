@@ -19,14 +19,14 @@ type Idempotency struct {
 
 // buildKey returns the key of the build that a request creates. It is random if the request has
 // no Idempotency-Key. Each token has its own keys, so no caller can take or probe another's.
-func (s *Server) buildKey(ctx context.Context, i Idempotency) string {
+func buildKey(ctx context.Context, state State, i Idempotency) string {
 	if i.Key == "" {
 		return keyNamespace + rand.Text()
 	}
 	// The cluster's own token has no grant. Older versions used its form of key for every token,
 	// so a request that is repeated after an upgrade finds its build there.
 	caller, shared := callerOf(ctx), hashKey(i.Key)
-	b, found := s.deps.State.State().BuildByKey(shared)
+	b, found := state.State().BuildByKey(shared)
 	if found && b.By == caller.Name || caller.Grant == "" && (!found || b.By == "") {
 		return shared
 	}

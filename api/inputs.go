@@ -42,28 +42,40 @@ type declaration struct {
 	until  time.Time // zero for ever
 }
 
-func (s *Server) inputRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// inputHandler finds the inputs that the pipeline file of a build declares.
+type inputHandler struct {
+	state    State
+	cluster  Cluster
+	peers    *peerClient
+	readFile func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)
+
+	now func() time.Time
+
+	declared declared
+}
+
+func (h *inputHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-inputs", Method: http.MethodGet, Path: prefix + "/builds/{id}/inputs", Tags: []string{"builds"},
-		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: s.placed(withState),
+		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: reg.routed(withState),
 	}, func(ctx context.Context, in *buildInput) (*struct{ Body DeclaredInputs }, error) {
 		b, ok := stateOf(ctx).Build(in.ID)
 		if !ok {
 			return nil, noBuild(in.ID)
 		}
-		inputs, err := s.Inputs(ctx, b)
+		inputs, err := h.inputsOf(ctx, b)
 		if err != nil {
 			return nil, inputsProblem(b, err)
 		}
 		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
 	})
-	s.nodes.HandleFunc("POST "+declaredPath, func(w http.ResponseWriter, r *http.Request) {
+	reg.peer.HandleFunc("POST "+declaredPath, func(w http.ResponseWriter, r *http.Request) {
 		var c fsm.Commit // one that runs jobs need not follow the log, and know the build
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
 			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 			return
 		}
-		inputs, err := s.readInputs(r.Context(), c)
+		inputs, err := h.readInputs(r.Context(), c)
 		if p, ok := errors.AsType[*Problem](err); ok {
 			p.write(w)
 			return
@@ -97,30 +109,35 @@ func inputsProblem(b *fsm.Build, err error) *Problem {
 // Inputs are those that a build's file declares. The node that has planned the build is asked,
 // since it has the commit.
 func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
-	plan, ok := s.deps.State.State().Job(fsm.JobID{Build: b.ID})
+	return s.inputs.inputsOf(ctx, b)
+}
+
+// inputsOf implements Server.Inputs.
+func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
+	plan, ok := h.state.State().Job(fsm.JobID{Build: b.ID})
 	if !ok || !plan.Status.Terminal() {
 		return nil, fmt.Errorf("build %d is not planned yet", b.ID)
 	}
 	if len(plan.Attempts) == 0 {
 		return nil, problem(http.StatusConflict, CodeConflict, "build %d ended before its pipeline file was read", b.ID)
 	}
-	now := s.config.Now()
-	s.declared.mu.Lock()
-	d, ok := s.declared.known[b.ID]
-	s.declared.mu.Unlock()
+	now := h.now()
+	h.declared.mu.Lock()
+	d, ok := h.declared.known[b.ID]
+	h.declared.mu.Unlock()
 	if ok && (d.until.IsZero() || now.Before(d.until)) {
 		return d.inputs, d.err
 	}
 	ctx, cancel := context.WithTimeout(ctx, declaredWithin)
 	defer cancel()
-	_, a := written(s.deps.State.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
-	if slices.ContainsFunc(s.deps.Cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
-		return nil, fmt.Errorf("node %s, which has planned the build, is away", s.nodeName(a.Node))
+	_, a := written(h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
+	if slices.ContainsFunc(h.cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
+		return nil, fmt.Errorf("node %s, which has planned the build, is away", h.peers.nodeName(a.Node))
 	}
-	if a.Node == s.deps.Cluster.Self() {
-		d.inputs, d.err = s.readInputs(ctx, b.Commit)
+	if a.Node == h.cluster.Self() {
+		d.inputs, d.err = h.readInputs(ctx, b.Commit)
 	} else {
-		d.inputs, d.err = s.askInputs(ctx, a.Node, b.Commit)
+		d.inputs, d.err = h.requestInputs(ctx, a.Node, b.Commit)
 	}
 	if d.until = (time.Time{}); d.err != nil {
 		d.until, d.err = now.Add(declaredAgain), cachedError{d.err}
@@ -128,27 +145,27 @@ func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, er
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // by who asked; another may have longer
 	}
-	s.declared.mu.Lock()
-	defer s.declared.mu.Unlock()
-	if s.declared.known == nil || len(s.declared.known) >= maxDeclared {
-		s.declared.known = make(map[fsm.BuildID]declaration)
+	h.declared.mu.Lock()
+	defer h.declared.mu.Unlock()
+	if h.declared.known == nil || len(h.declared.known) >= maxDeclared {
+		h.declared.known = make(map[fsm.BuildID]declaration)
 	}
-	s.declared.known[b.ID] = d
+	h.declared.known[b.ID] = d
 	return d.inputs, d.err
 }
 
-func (s *Server) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
-	if s.deps.Inputs == nil {
-		return nil, fmt.Errorf("node %s runs no jobs, and so has no git", s.nodeName(s.deps.Cluster.Self()))
+func (h *inputHandler) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
+	if h.readFile == nil {
+		return nil, fmt.Errorf("node %s runs no jobs, and so has no git", h.peers.nodeName(h.cluster.Self()))
 	}
-	inputs, err := s.deps.Inputs(ctx, c)
+	inputs, err := h.readFile(ctx, c)
 	if _, invalid := errors.AsType[pipeline.Errors](err); invalid {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "the pipeline file is invalid: %s", err)
 	}
 	return inputs, err
 }
 
-func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) ([]pipeline.Input, error) {
+func (h *inputHandler) requestInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) ([]pipeline.Input, error) {
 	body, err := json.Marshal(c)
 	if err != nil {
 		return nil, err
@@ -157,9 +174,9 @@ func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) (
 	if err != nil {
 		return nil, err
 	}
-	resp, err := s.deps.Transport.Node(node).RoundTrip(req)
+	resp, err := h.peers.roundTrip(node, req)
 	if err != nil {
-		return nil, fmt.Errorf("node %s, which has planned the build, does not answer", s.nodeName(node))
+		return nil, fmt.Errorf("node %s, which has planned the build, does not answer", h.peers.nodeName(node))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
@@ -170,7 +187,7 @@ func (s *Server) askInputs(ctx context.Context, node fsm.NodeID, c fsm.Commit) (
 		if p.Code == CodeInvalid {
 			return nil, &p
 		}
-		return nil, fmt.Errorf("node %s, which has planned the build: %s", s.nodeName(node), p.Detail)
+		return nil, fmt.Errorf("node %s, which has planned the build: %s", h.peers.nodeName(node), p.Detail)
 	}
 	var out DeclaredInputs
 	err = json.NewDecoder(resp.Body).Decode(&out)

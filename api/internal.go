@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-
-	"github.com/codepr/narwhal/fsm"
 )
 
 // nodePrefix is where nodes hand each other logs and bundles, on NodeHandler only.
@@ -29,109 +27,93 @@ func NodePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 // IndexPath answers with the index of the node's state, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
 
-func (s *Server) internalRoutes() {
-	s.nodes.HandleFunc("GET "+IndexPath, s.sendIndex)
-	s.nodes.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", s.sendLog)
-	s.nodes.HandleFunc("GET "+nodePrefix+"/bundles/{digest}", s.sendBundle)
-	s.nodes.HandleFunc("PUT "+nodePrefix+"/bundles/{digest}", s.takeBundle)
-	s.nodes.HandleFunc("GET "+BlobPath("{digest}"), s.sendBlob(s.deps.Blobs))
-	s.nodes.HandleFunc("PUT "+BlobPath("{digest}"), s.takeBlob(s.deps.Blobs))
-	s.nodes.HandleFunc("GET "+SealedPath("{digest}"), s.sendBlob(s.deps.Sealed))
-	s.nodes.HandleFunc("PUT "+SealedPath("{digest}"), s.takeBlob(s.deps.Sealed))
-	s.nodes.Handle("POST "+CopiesPath, s.deps.Copies)
-	s.nodes.Handle("POST "+CommitsPath, s.deps.Commits)
-	s.hookNodeRoutes()
-	s.nodes.HandleFunc("POST "+HeadsPath, s.askHeads)
-	s.nodes.HandleFunc("POST "+SealsPath, s.enterSeals)
-	s.nodes.HandleFunc("POST "+GivePath, s.giveBlob)
-	s.nodes.HandleFunc("GET "+HoldersPath("{kind}", "{digest}"), s.blobHolders)
-	s.nodes.HandleFunc("GET "+grantPath("{digest}"), s.sendGrant)
-	s.nodes.HandleFunc("POST "+CachePath, s.serveCaches)
+// peerHandler serves the node-to-node routes for blobs, caches, logs, tokens and the read barrier.
+type peerHandler struct {
+	*responder
+	proposer   *proposer
+	cluster    Cluster
+	state      State
+	replicator Giver
+	heads      func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
+	barrier    *readBarrier
+	blobs      Blobs
+	sealed     SealedLogs
+	copies     http.Handler
+	commits    http.Handler
+	tokens     *tokenFinder
+	bundles    Bundles
+
+	bundleLimit int64
+	blobLimit   int64
 }
 
-// sendLog gives another node the lines that are here.
-func (s *Server) sendLog(w http.ResponseWriter, r *http.Request) {
-	job, err := fsm.ParseJobID(r.PathValue("job"))
-	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
-	offset, errO := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64)
-	follow, errF := strconv.ParseBool(r.URL.Query().Get("follow"))
-	if err := errors.Join(err, errN, errO, errF); err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
-		return
-	}
-	// An answer needs its status before its first line: whether there is a log at
-	// all is found out first.
-	probe, err := s.deps.Logs.Open(job, attempt, offset)
-	if err != nil {
-		problem(http.StatusNotFound, CodeNotFound, "%s", errNoLog).write(w)
-		return
-	}
-	_ = probe.Close()
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	out := newLive(w, func() string { return "\n" }, s.config.StreamPing)
-	defer out.close()
-	for line, err := range s.localLines(r.Context(), logRef{job, attempt, offset, follow}) {
-		if err != nil {
-			if !errors.Is(err, context.Canceled) {
-				s.log.Warn("send log to another node", "job", job, "attempt", attempt, "err", err)
-			}
-			panic(http.ErrAbortHandler) // a log that merely ends would pass for a whole one
-		}
-		if out.json(line) != nil {
-			return
-		}
-	}
+func (h *peerHandler) register(reg *registrar) {
+	reg.peer.HandleFunc("GET "+IndexPath, h.barrier.serveIndex)
+	reg.peer.HandleFunc("GET "+nodePrefix+"/bundles/{digest}", h.sendBundle)
+	reg.peer.HandleFunc("PUT "+nodePrefix+"/bundles/{digest}", h.receiveBundle)
+	reg.peer.HandleFunc("GET "+BlobPath("{digest}"), h.sendBlob(h.blobs))
+	reg.peer.HandleFunc("PUT "+BlobPath("{digest}"), h.receiveBlob(h.blobs))
+	reg.peer.HandleFunc("GET "+SealedPath("{digest}"), h.sendBlob(h.sealed))
+	reg.peer.HandleFunc("PUT "+SealedPath("{digest}"), h.receiveBlob(h.sealed))
+	reg.peer.Handle("POST "+CopiesPath, h.copies)
+	reg.peer.Handle("POST "+CommitsPath, h.commits)
+	reg.peer.HandleFunc("POST "+HeadsPath, h.serveHeads)
+	reg.peer.HandleFunc("POST "+SealsPath, h.recordSeals)
+	reg.peer.HandleFunc("POST "+GivePath, h.replicateBlob)
+	reg.peer.HandleFunc("GET "+HoldersPath("{kind}", "{digest}"), h.blobHolders)
+	reg.peer.HandleFunc("GET "+grantPath("{digest}"), h.tokens.serveLookup)
+	reg.peer.HandleFunc("POST "+CachePath, h.serveCaches)
 }
 
 // A node's stores as other nodes reach them.
 
-func (s *Server) sendBundle(w http.ResponseWriter, r *http.Request) {
-	f, size, err := s.deps.Bundles.Open(r.PathValue("digest"))
-	s.sendStored(w, f, size, err)
+func (h *peerHandler) sendBundle(w http.ResponseWriter, r *http.Request) {
+	f, size, err := h.bundles.Open(r.PathValue("digest"))
+	h.sendStored(w, f, size, err)
 }
 
-func (s *Server) takeBundle(w http.ResponseWriter, r *http.Request) {
-	digest, _, err := s.deps.Bundles.Put(r.Context(), r.Body, s.config.BundleLimit)
-	s.answerStored(w, r, digest, err)
+func (h *peerHandler) receiveBundle(w http.ResponseWriter, r *http.Request) {
+	digest, _, err := h.bundles.Put(r.Context(), r.Body, h.bundleLimit)
+	h.confirmStored(w, r, digest, err)
 }
 
-func (s *Server) sendBlob(from Blobs) http.HandlerFunc {
+func (h *peerHandler) sendBlob(from Blobs) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		f, size, err := from.Open(r.PathValue("digest"))
-		s.sendStored(w, f, size, err)
+		h.sendStored(w, f, size, err)
 	}
 }
 
-func (s *Server) takeBlob(to Blobs) http.HandlerFunc {
+func (h *peerHandler) receiveBlob(to Blobs) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		digest, _, err := to.Put(r.Context(), r.Body, s.config.BlobLimit)
-		s.answerStored(w, r, digest, err)
+		digest, _, err := to.Put(r.Context(), r.Body, h.blobLimit)
+		h.confirmStored(w, r, digest, err)
 	}
 }
 
 // sendStored sends what a store has opened.
-func (s *Server) sendStored(w http.ResponseWriter, f io.ReadCloser, size int64, err error) {
+func (h *peerHandler) sendStored(w http.ResponseWriter, f io.ReadCloser, size int64, err error) {
 	if errors.Is(err, ErrNoBundle) || errors.Is(err, ErrNoBlob) {
 		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
 		return
 	}
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	defer func() { _ = f.Close() }()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	if _, err := io.Copy(w, f); err != nil {
-		s.log.Debug("send to another node", "err", err)
+		h.log.Debug("send to another node", "err", err)
 	}
 }
 
-// answerStored says whether what came is what the sender meant.
-func (s *Server) answerStored(w http.ResponseWriter, r *http.Request, digest string, err error) {
+// confirmStored says whether what came is what the sender meant.
+func (h *peerHandler) confirmStored(w http.ResponseWriter, r *http.Request, digest string, err error) {
 	switch {
 	case err != nil:
-		s.writeError(w, err)
+		h.writeError(w, err)
 	case digest != r.PathValue("digest"):
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "what came has the SHA-256 %s", digest).write(w)
 	default:

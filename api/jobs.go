@@ -5,39 +5,49 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
 )
 
-func (s *Server) jobRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// jobHandler lists and explains jobs, and records approvals and rejections.
+type jobHandler struct {
+	*responder
+	explainer Explainer
+	proposer  *proposer
+	state     State
+	now       func() time.Time
+}
+
+func (h *jobHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-jobs", Method: http.MethodGet, Path: prefix + "/jobs", Tags: []string{"jobs"},
-		Summary: "List jobs, the newest build's first", Middlewares: s.tagged(ofState),
-	}, s.listJobs)
-	huma.Register(api, huma.Operation{
+		Summary: "List jobs, the newest build's first", Middlewares: reg.withETag(ofState),
+	}, h.listJobs)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}", Tags: []string{"jobs"},
-		Summary: "Show a job with its attempts", Middlewares: s.tagged(ofState),
-	}, s.showJob)
-	huma.Register(api, huma.Operation{
+		Summary: "Show a job with its attempts", Middlewares: reg.withETag(ofState),
+	}, h.showJob)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}/why", Tags: []string{"jobs"},
 		Summary: "Say, per node, why a job does not run", Description: "The leader answers; other nodes pass the request on.",
-		Middlewares: s.placed(atLeader),
-	}, s.explainJob)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(atLeader),
+	}, h.explainJob)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-jobs", Method: http.MethodGet, Path: prefix + "/jobs/why", Tags: []string{"jobs"},
 		Summary: "Say why several jobs do not run", Description: "As for one. Jobs that are not there are left out.",
-		Middlewares: s.placed(atLeader),
-	}, s.explainJobs)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(atLeader),
+	}, h.explainJobs)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "approve-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/approve", Tags: []string{"jobs"},
-		Summary: "Let a job, or a step of it, go on that waits for a person", Middlewares: s.placed(redirect),
-	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return s.decideJob(ctx, in, true) })
-	huma.Register(api, huma.Operation{
+		Summary: "Let a job, or a step of it, go on that waits for a person", Middlewares: reg.routed(redirect),
+	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, true) })
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "reject-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/reject", Tags: []string{"jobs"},
-		Summary: "End a job that waits for a person, or fail its step", Middlewares: s.placed(redirect),
-	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return s.decideJob(ctx, in, false) })
+		Summary: "End a job that waits for a person, or fail its step", Middlewares: reg.routed(redirect),
+	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, false) })
 }
 
 type jobList struct {
@@ -49,7 +59,7 @@ type jobList struct {
 
 // listJobs ends a page after the build that fills it, so that a page is a little
 // longer than its limit, and no build's jobs are on two.
-func (s *Server) listJobs(ctx context.Context, in *struct {
+func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 	Status fsm.Status  `query:"status" enum:"blocked,held,queued,assigned,running,passed,failed,errored,canceled,skipped"`
@@ -102,7 +112,7 @@ type jobInput struct {
 	ID string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
 }
 
-func (s *Server) showJob(ctx context.Context, in *jobInput) (*struct{ Body Job }, error) {
+func (h *jobHandler) showJob(ctx context.Context, in *jobInput) (*struct{ Body Job }, error) {
 	state := stateOf(ctx)
 	j, err := findJob(state, in.ID)
 	if err != nil {
@@ -131,18 +141,18 @@ type Explanation struct {
 	Estimate Estimate     `json:"estimate,omitzero" doc:"What history says of it; absent where that is nothing"`
 }
 
-func (s *Server) explainJob(ctx context.Context, in *jobInput) (*struct{ Body Explanation }, error) {
+func (h *jobHandler) explainJob(ctx context.Context, in *jobInput) (*struct{ Body Explanation }, error) {
 	j, err := findJob(stateOf(ctx), in.ID)
 	if err != nil {
 		return nil, err
 	}
-	reasons, err := s.deps.Explainer.Why(ctx, j.ID)
+	reasons, err := h.explainer.Why(ctx, j.ID)
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
 	e := Explanation{Job: j.ID, Status: j.Status, Reasons: reasons[0]}
 	if b, ok := stateOf(ctx).Build(j.ID.Build); ok {
-		e.Estimate = s.Estimates(ctx, b)[j.ID]
+		e.Estimate = estimates(ctx, b, h.now)[j.ID]
 	}
 	return &struct{ Body Explanation }{e}, nil
 }
@@ -156,7 +166,7 @@ type explanationList struct {
 	}
 }
 
-func (s *Server) explainJobs(ctx context.Context, in *struct {
+func (h *jobHandler) explainJobs(ctx context.Context, in *struct {
 	ReadInput
 	Jobs []string `query:"jobs" required:"true" maxItems:"100" example:"42.1,42.2" doc:"Their IDs, with commas between them"`
 },
@@ -175,9 +185,9 @@ func (s *Server) explainJobs(ctx context.Context, in *struct {
 			out.Body.Jobs = append(out.Body.Jobs, Explanation{Job: id, Status: j.Status})
 		}
 	}
-	reasons, err := s.deps.Explainer.Why(ctx, ids...)
+	reasons, err := h.explainer.Why(ctx, ids...)
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
 	for i := range reasons {
 		out.Body.Jobs[i].Reasons = reasons[i]
@@ -191,8 +201,8 @@ type decisionInput struct {
 	Step    string `query:"step" maxLength:"100" doc:"Decide on this manual step of the job's current attempt, instead of on the job"`
 }
 
-// undecided says why a decision was refused.
-func (s *Server) undecided(err error, j *fsm.Job, step string) error {
+// decisionProblem says why a decision was refused.
+func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
 	case errors.Is(err, fsm.ErrNotHeld):
 		if a, ok := j.Current(); ok && len(a.Asks()) > 0 {
@@ -206,7 +216,7 @@ func (s *Server) undecided(err error, j *fsm.Job, step string) error {
 	case errors.Is(err, fsm.ErrNotManual), errors.Is(err, fsm.ErrDecided), errors.Is(err, fsm.ErrNotPlaced), errors.Is(err, fsm.ErrJobEnded):
 		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: %s; the job is %s", step, j.ID, err, j.Status)
 	}
-	return s.asProblem(err)
+	return h.asProblem(err)
 }
 
 type jobOutput struct {
@@ -214,7 +224,7 @@ type jobOutput struct {
 	Body  Job
 }
 
-func (s *Server) decideJob(ctx context.Context, in *decisionInput, approve bool) (*jobOutput, error) {
+func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve bool) (*jobOutput, error) {
 	j, err := findJob(stateOf(ctx), in.ID)
 	if err != nil {
 		return nil, err
@@ -227,12 +237,12 @@ func (s *Server) decideJob(ctx context.Context, in *decisionInput, approve bool)
 		}
 		decide = fsm.Command{DecideStep: &fsm.DecideStep{Job: j.ID, Step: in.Step, N: n, Approve: approve, By: callerOf(ctx).Name}}
 	}
-	result, err := s.deps.Proposer.Propose(ctx, decide)
+	result, err := h.proposer.Propose(ctx, decide)
 	late := errors.Is(err, fsm.ErrJobEnded) || errors.Is(err, fsm.ErrStale)
 	if err != nil && !(late && heard(j, decide.DecideStep)) {
-		return nil, s.undecided(err, j, in.Step)
+		return nil, h.decisionProblem(err, j, in.Step)
 	}
-	state := s.deps.State.State()
+	state := h.state.State()
 	if j, err = findJob(state, in.ID); err != nil {
 		return nil, err
 	}

@@ -128,25 +128,24 @@ func (l *live) close() {
 // ends with the request, with the rights of who follows, and where this node follows the log no
 // more: its state would never change again. Clients connect anew by themselves, and are passed on
 // to the leader.
-func (s *Server) newEvents(w http.ResponseWriter, r *http.Request) (*live, context.Context) {
+func (h *streamHandler) newEvents(w http.ResponseWriter, r *http.Request) (*live, context.Context) {
 	ctx, end := context.WithCancel(r.Context())
 	ping := func() string {
-		if !s.deps.Cluster.HasLog() {
+		if !h.cluster.HasLog() {
 			end()
 		}
 		return "event: ping\ndata: {}\n\n" // scripts of pages would not see a comment
 	}
-	h := w.Header()
-	h.Set("Content-Type", "text/event-stream")
-	h.Set("X-Accel-Buffering", "no") // a proxy in front is not to hold it back
-	l := newLive(w, ping, s.config.StreamPing)
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // a proxy in front is not to hold it back
+	l := newLive(w, ping, h.pingInterval)
 	l.loop.Go(func() {
-		look := time.NewTicker(min(rightsEvery, s.config.StreamPing))
+		look := time.NewTicker(min(rightsEvery, h.pingInterval))
 		defer look.Stop()
 		for {
 			select {
 			case <-look.C:
-				if !s.mayStay(r) {
+				if !h.authn.stillAuthorized(r) {
 					end()
 				}
 			case <-l.done:

@@ -1,17 +1,15 @@
 package api
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"iter"
 	"net/http"
-	"net/url"
 	"strconv"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
@@ -27,241 +25,38 @@ const HeaderMissing = "X-Narwhal-Missing"
 
 const headFits = 1 << 20 // bytes
 
-// errNoLog is returned when no node that should have the attempt's log has it.
-var errNoLog = errors.New("there is no log of this attempt")
+// logHandler serves and searches job logs.
+type logHandler struct {
+	*responder
+	indexes *logIndexCache
+	reader  *logReader
+	logs    Logs
 
-// errOnlyCopy is returned when all that a copy has was read, and the log may have more, or
-// has: copies are made once a second.
-var errOnlyCopy = errors.New("only a copy of the log could be read")
+	pingInterval time.Duration
 
-// lines yields an attempt's log from offset on, from whoever has it: sealed from any
-// node, or as it is written from the node that runs the attempt, or from a copy. With
-// follow it waits for more, until ctx ends or the attempt has ended on its node. It
-// ends with errNoLog, errOnlyCopy, a Problem that names the node, or ctx's error.
-func (s *Server) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
-	job, a = written(s.deps.State.State(), job, a)
-	return func(yield func(joblog.Line, error) bool) {
-		var failed error
-		for _, from := range s.sources(job, a) {
-			if !follow && from.node == a.Node && errors.Is(failed, errOnlyCopy) {
-				break // it is the last since it is away: nobody is to wait for it
-			}
-			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
-			var err error
-			for line, readErr := range s.read(ctx, from, ref) {
-				if err = readErr; err != nil {
-					break
-				}
-				offset = line.Offset
-				if !yield(line, nil) {
-					return
-				}
-			}
-			whole := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
-			if err == nil && whole {
-				return
-			}
-			if err == nil {
-				err = errOnlyCopy
-			}
-			failed = worse(failed, err)
-			if ctx.Err() != nil {
-				break
-			}
-		}
-		if errors.Is(failed, errOnlyCopy) && !follow && offset >= a.LogBytes {
-			return
-		}
-		yield(joblog.Line{}, failed)
-	}
+	searches chan struct{} // semaphore for concurrent searches
 }
 
-// written is the job and the attempt as which a log was written: of a job that was taken
-// over, those of the build where it ran, as long as that is kept.
-func written(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
-	j, ok := s.Job(job)
-	if !ok || j.TakenFrom == nil {
-		return job, a
-	}
-	if was, kept := s.Job(*j.TakenFrom); kept {
-		a = was.Attempts[a.N-1]
-	}
-	return *j.TakenFrom, a
+func (h *logHandler) register(reg *registrar) {
+	format := &huma.Param{Name: "format", In: "query", Schema: &huma.Schema{Type: "string", Enum: []any{"text", "ndjson"}}}
+	reg.handle(&huma.Operation{
+		OperationID: "read-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs", Tags: []string{"logs"},
+		Summary: "Read what there is of a job's log", Parameters: append(logParams(), format),
+		Description: "Text, or a JSON object {time, step, text, offset} a line. " + HeaderNextOffset + " says where to go on, and " + HeaderMissing + " why the end is not in it where it can't be had now: headers, or trailers where the log is longer than 1 MiB.",
+		Responses:   textResponse("text/plain", "The log"),
+	}, withState, h.readLog)
+	h.registerSearch(reg)
+	reg.peer.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", h.sendLog)
 }
 
-// worse is the error that says more: that there is no log anywhere is only known
-// where all could be asked, and where there was a copy nobody had more.
-func worse(a, b error) error {
-	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
-		return a
-	}
-	return b
-}
-
-// source is where an attempt's log may be had: sealed, or from a node.
-type source struct {
-	sealed *fsm.Blob
-	node   fsm.NodeID
-}
-
-// sources are where the log may be, the best first, and any node may have a copy, or a newer
-// one than another. A node that gossip does not see is asked last.
-func (s *Server) sources(job fsm.JobID, a fsm.Attempt) []source {
-	var list []source
-	if a.Log != nil {
-		list = append(list, source{sealed: a.Log})
-	}
-	var others []fsm.NodeID
-	away := true
-	for _, m := range s.deps.Cluster.Members() {
-		switch {
-		case !m.Alive:
-		case m.ID == a.Node:
-			away = false
-		default:
-			others = append(others, m.ID)
-		}
-	}
-	if !away {
-		list = append(list, source{node: a.Node})
-	}
-	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
-		list = append(list, source{node: id})
-	}
-	if away {
-		list = append(list, source{node: a.Node})
-	}
-	return list
-}
-
-func (s *Server) read(ctx context.Context, from source, ref logRef) iter.Seq2[joblog.Line, error] {
-	switch {
-	case from.sealed != nil:
-		return s.sealedLines(ctx, *from.sealed, ref.offset)
-	case from.node == s.deps.Cluster.Self():
-		return s.localLines(ctx, ref)
-	default:
-		return s.remoteLines(ctx, from.node, ref)
+// logParams documents the parameters that parseLogRequest reads, except format.
+func logParams() []*huma.Param {
+	return []*huma.Param{
+		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
+		{Name: "attempt", In: "query", Description: "From 1; the current one where left out", Schema: &huma.Schema{Type: "integer"}},
+		{Name: "offset", In: "query", Description: "Bytes, as earlier answers named them", Schema: &huma.Schema{Type: "integer", Format: "int64"}},
 	}
 }
-
-func (s *Server) sealedLines(ctx context.Context, b fsm.Blob, offset int64) iter.Seq2[joblog.Line, error] {
-	return func(yield func(joblog.Line, error) bool) {
-		reader, err := s.deps.Sealed.Read(ctx, b, offset)
-		if err != nil {
-			s.log.Debug("read sealed log", "digest", b.Digest, "err", err)
-			if errors.Is(err, ErrBucket) {
-				yield(joblog.Line{}, s.asProblem(err))
-				return
-			}
-			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
-			return
-		}
-		drain(ctx, reader, yield)
-	}
-}
-
-// drain yields all that a reader has, and closes it.
-func drain(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
-	defer func() { _ = reader.Close() }()
-	for ctx.Err() == nil {
-		line, err := reader.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if !yield(line, err) || err != nil {
-			return
-		}
-	}
-	yield(joblog.Line{}, ctx.Err())
-}
-
-// logRef is a place in an attempt's log, and whether to wait for more.
-type logRef struct {
-	job     fsm.JobID
-	attempt int
-	offset  int64
-	follow  bool
-}
-
-func (s *Server) localLines(ctx context.Context, ref logRef) iter.Seq2[joblog.Line, error] {
-	return func(yield func(joblog.Line, error) bool) {
-		if ref.follow {
-			seq, err := s.deps.Logs.Follow(ctx, ref.job, ref.attempt, ref.offset)
-			if err != nil {
-				yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
-				return
-			}
-			seq(yield)
-			return
-		}
-		reader, err := s.deps.Logs.Open(ref.job, ref.attempt, ref.offset)
-		if err != nil {
-			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
-			return
-		}
-		drain(ctx, reader, yield)
-	}
-}
-
-func (s *Server) remoteLines(ctx context.Context, node fsm.NodeID, ref logRef) iter.Seq2[joblog.Line, error] {
-	return func(yield func(joblog.Line, error) bool) {
-		if err := s.fetchLines(ctx, node, ref, yield); err != nil {
-			if ctx.Err() != nil {
-				err = ctx.Err()
-			}
-			yield(joblog.Line{}, err)
-		}
-	}
-}
-
-func (s *Server) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef, yield func(joblog.Line, error) bool) error {
-	q := url.Values{"offset": {strconv.FormatInt(ref.offset, 10)}, "follow": {strconv.FormatBool(ref.follow)}}
-	target := fmt.Sprintf("http://%s%s/logs/%s/%d?%s", node, nodePrefix, ref.job, ref.attempt, q.Encode())
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
-	if err != nil {
-		return fmt.Errorf("read log at node %s: %w", node, err)
-	}
-	away := problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-		"the log is on node %s, which does not answer: it can be read when the node is back", s.nodeName(node))
-	resp, err := s.deps.Transport.Node(node).RoundTrip(req)
-	if err != nil {
-		s.log.Debug("read log at another node", "node", node, "err", err)
-		return away
-	}
-	defer func() { _ = resp.Body.Close() }()
-	switch resp.StatusCode {
-	case http.StatusOK:
-	case http.StatusNotFound:
-		return fmt.Errorf("%w on node %s", errNoLog, s.nodeName(node))
-	default:
-		return away
-	}
-	scan := bufio.NewScanner(resp.Body)
-	scan.Buffer(nil, maxLogLine)
-	for scan.Scan() {
-		if len(scan.Bytes()) == 0 {
-			continue // a sign of life
-		}
-		var line joblog.Line
-		if err := json.Unmarshal(scan.Bytes(), &line); err != nil {
-			if scan.Err() != nil {
-				return away // the connection broke in the middle of a line
-			}
-			return fmt.Errorf("read log at node %s: %w", node, err)
-		}
-		if !yield(line, nil) {
-			return nil
-		}
-	}
-	if scan.Err() != nil {
-		return away
-	}
-	return nil
-}
-
-// maxLogLine holds a log line as JSON, which may be six times as long as its text.
-const maxLogLine = 8 * joblog.MaxLine
 
 // logRequest is what both log routes take.
 type logRequest struct {
@@ -321,7 +116,7 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 }
 
 // readLog serves what there is of a log now.
-func (s *Server) readLog(w http.ResponseWriter, r *http.Request) {
+func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 	q, bad := parseLogRequest(r)
 	if bad == nil && q.html {
 		bad = problem(http.StatusUnprocessableEntity, CodeInvalid, "format: want text or ndjson; html is for streams")
@@ -337,16 +132,16 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request) {
 	}
 	out := logWriter{w: w, next: q.offset, ndjson: q.ndjson, running: !a.Status.Terminal()}
 	if ok {
-		for line, err := range joblog.Join(s.lines(r.Context(), q.job, a, q.offset, false)) {
+		for line, err := range joblog.Join(h.reader.lines(r.Context(), q.job, a, q.offset, false)) {
 			if err == nil {
 				err = out.line(line)
 			}
 			if errors.Is(err, errOnlyCopy) {
-				out.missing = s.restOfLog(q.job, a, out.next).Detail
+				out.missing = h.reader.logIncomplete(q.job, a, out.next).Detail
 				break
 			}
 			if err != nil && !(errors.Is(err, errNoLog) && wroteNone(a)) {
-				out.fail(s, q, a, err)
+				out.fail(h, q, a, err)
 				return
 			}
 		}
@@ -426,25 +221,47 @@ func (o *logWriter) end() {
 
 // fail answers with the problem, or, where part of the log is out, cuts the
 // connection: a log that merely ends would pass for a whole one.
-func (o *logWriter) fail(s *Server, q logRequest, a fsm.Attempt, err error) {
+func (o *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) {
 	if o.sent {
 		panic(http.ErrAbortHandler)
 	}
 	if errors.Is(err, errNoLog) {
-		s.noLog(q.job, a).write(o.w)
+		h.reader.logNotFound(q.job, a).write(o.w)
 		return
 	}
-	s.writeError(o.w, err)
+	h.writeError(o.w, err)
 }
 
-// noLog says that the log of an attempt that has ended is nowhere.
-func (s *Server) noLog(job fsm.JobID, a fsm.Attempt) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, is on no node any more%s",
-		job, a.N, s.nodeName(a.Node), s.config.LogsKept)
-}
-
-// restOfLog says that what comes after offset is on no other node than the attempt's.
-func (s *Server) restOfLog(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
-	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are on node %s only, which does not answer: they can be read when it is back",
-		a.LogBytes-offset, job, a.N, s.nodeName(a.Node))
+// sendLog gives another node the lines that are here.
+func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
+	job, err := fsm.ParseJobID(r.PathValue("job"))
+	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
+	offset, errO := strconv.ParseInt(r.URL.Query().Get("offset"), 10, 64)
+	follow, errF := strconv.ParseBool(r.URL.Query().Get("follow"))
+	if err := errors.Join(err, errN, errO, errF); err != nil {
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
+		return
+	}
+	// An answer needs its status before its first line: whether there is a log at
+	// all is found out first.
+	probe, err := h.logs.Open(job, attempt, offset)
+	if err != nil {
+		problem(http.StatusNotFound, CodeNotFound, "%s", errNoLog).write(w)
+		return
+	}
+	_ = probe.Close()
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	out := newLive(w, func() string { return "\n" }, h.pingInterval)
+	defer out.close()
+	for line, err := range h.reader.localLines(r.Context(), logRef{job, attempt, offset, follow}) {
+		if err != nil {
+			if !errors.Is(err, context.Canceled) {
+				h.log.Warn("send log to another node", "job", job, "attempt", attempt, "err", err)
+			}
+			panic(http.ErrAbortHandler) // a log that merely ends would pass for a whole one
+		}
+		if out.json(line) != nil {
+			return
+		}
+	}
 }

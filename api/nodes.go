@@ -10,30 +10,39 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-func (s *Server) nodeRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// nodeHandler lists, drains and removes nodes.
+type nodeHandler struct {
+	*responder
+	cluster  Cluster
+	proposer *proposer
+	state    State
+	now      func() time.Time
+}
+
+func (h *nodeHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-nodes", Method: http.MethodGet, Path: prefix + "/nodes", Tags: []string{"nodes"},
-		Summary: "List nodes", Middlewares: s.tagged(ofMore),
-	}, s.listNodes)
-	huma.Register(api, huma.Operation{
+		Summary: "List nodes", Middlewares: reg.withETag(ofMore),
+	}, h.listNodes)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-node", Method: http.MethodGet, Path: prefix + "/nodes/{id}", Tags: []string{"nodes"},
-		Summary: "Show a node", Description: "By its ID or its name.", Middlewares: s.tagged(ofMore),
-	}, s.showNode)
-	huma.Register(api, huma.Operation{
+		Summary: "Show a node", Description: "By its ID or its name.", Middlewares: reg.withETag(ofMore),
+	}, h.showNode)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "drain-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/drain", Tags: []string{"nodes"},
 		Summary: "Give a node no new jobs", Description: "What runs on it runs on, until the deadline, if there is one. The last word counts, also on that.",
-		Middlewares: s.placed(redirect),
-	}, s.drainNode)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(redirect),
+	}, h.drainNode)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "resume-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/resume", Tags: []string{"nodes"},
-		Summary: "Give a drained node jobs again", Middlewares: s.placed(redirect),
+		Summary: "Give a drained node jobs again", Middlewares: reg.routed(redirect),
 	}, func(ctx context.Context, in *NodeInput) (*nodeOutput, error) {
-		return s.setDrain(ctx, in.ID, fsm.DrainNode{})
+		return h.setDrain(ctx, in.ID, fsm.DrainNode{})
 	})
-	huma.Register(api, huma.Operation{
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "leave", Method: http.MethodPost, Path: prefix + "/leave", Tags: []string{"nodes"},
-		Summary: "Take the node that is asked out of the cluster for good", Middlewares: s.placed(here),
-	}, s.leave)
+		Summary: "Take the node that is asked out of the cluster for good", Middlewares: reg.routed(here),
+	}, h.leave)
 }
 
 type nodeList struct {
@@ -43,13 +52,13 @@ type nodeList struct {
 	}
 }
 
-func (s *Server) listNodes(ctx context.Context, in *struct {
+func (h *nodeHandler) listNodes(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },
 ) (out *nodeList, err error) {
 	out = &nodeList{}
-	out.Body.Nodes, out.Body.Next, err = pageOf(nodeViews(stateOf(ctx), s.deps.Cluster.Members()), in.PageInput, func(n Node) string { return n.Name + "\x00" + string(n.ID) })
+	out.Body.Nodes, out.Body.Next, err = pageOf(nodeViews(stateOf(ctx), h.cluster.Members()), in.PageInput, func(n Node) string { return n.Name + "\x00" + string(n.ID) })
 	return out, err
 }
 
@@ -63,17 +72,17 @@ type nodeOutput struct {
 	Body  Node
 }
 
-func (s *Server) showNode(ctx context.Context, in *struct {
+func (h *nodeHandler) showNode(ctx context.Context, in *struct {
 	ReadInput
 	NodeInput
 },
 ) (*nodeOutput, error) {
-	return s.nodeIn(stateOf(ctx), in.ID)
+	return h.nodeIn(stateOf(ctx), in.ID)
 }
 
-func (s *Server) nodeIn(state *fsm.State, text string) (*nodeOutput, error) {
+func (h *nodeHandler) nodeIn(state *fsm.State, text string) (*nodeOutput, error) {
 	var found *Node
-	for _, n := range nodeViews(state, s.deps.Cluster.Members()) {
+	for _, n := range nodeViews(state, h.cluster.Members()) {
 		if string(n.ID) == text {
 			return &nodeOutput{Index: state.Index(), Body: n}, nil
 		}
@@ -90,7 +99,7 @@ func (s *Server) nodeIn(state *fsm.State, text string) (*nodeOutput, error) {
 	return &nodeOutput{Index: state.Index(), Body: *found}, nil
 }
 
-func (s *Server) drainNode(ctx context.Context, in *struct {
+func (h *nodeHandler) drainNode(ctx context.Context, in *struct {
 	NodeInput
 	Deadline string `query:"deadline" example:"30m" doc:"How long what runs there may go on; what is left then is stopped and runs elsewhere. By default for ever"`
 },
@@ -101,22 +110,22 @@ func (s *Server) drainNode(ctx context.Context, in *struct {
 		if err != nil || d < 0 {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "deadline %q: want a time such as 30m, or 0s to move all at once", in.Deadline)
 		}
-		c.Until = s.config.Now().Add(d)
+		c.Until = h.now().Add(d)
 	}
-	return s.setDrain(ctx, in.ID, c)
+	return h.setDrain(ctx, in.ID, c)
 }
 
-func (s *Server) setDrain(ctx context.Context, text string, c fsm.DrainNode) (*nodeOutput, error) {
-	n, err := s.nodeIn(stateOf(ctx), text)
+func (h *nodeHandler) setDrain(ctx context.Context, text string, c fsm.DrainNode) (*nodeOutput, error) {
+	n, err := h.nodeIn(stateOf(ctx), text)
 	if err != nil {
 		return nil, err
 	}
 	c.Node, c.By = n.Body.ID, callerOf(ctx).Name
-	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{DrainNode: &c})
+	result, err := h.proposer.Propose(ctx, fsm.Command{DrainNode: &c})
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	if n, err = s.nodeIn(s.deps.State.State(), string(n.Body.ID)); err != nil {
+	if n, err = h.nodeIn(h.state.State(), string(n.Body.ID)); err != nil {
 		return nil, err
 	}
 	n.Index = result.Index
@@ -130,11 +139,11 @@ type leaveOutput struct {
 	}
 }
 
-func (s *Server) leave(ctx context.Context, _ *struct{}) (*leaveOutput, error) {
-	if err := s.deps.Cluster.Leave(ctx); err != nil {
+func (h *nodeHandler) leave(ctx context.Context, _ *struct{}) (*leaveOutput, error) {
+	if err := h.cluster.Leave(ctx); err != nil {
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	}
 	out := &leaveOutput{}
-	out.Body.Node, out.Body.Left = s.deps.Cluster.Self(), true
+	out.Body.Node, out.Body.Left = h.cluster.Self(), true
 	return out, nil
 }

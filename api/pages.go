@@ -63,14 +63,14 @@ const AssetPrefix = "/assets/"
 
 // Show has people be shown pages. It is called before the server runs.
 func (s *Server) Show(pages Pages, assets http.Handler) {
-	s.pages = pages
-	s.mux.Handle("GET "+AssetPrefix, assets)
+	s.responder.pages = pages
+	s.reg.public.Handle("GET "+AssetPrefix, assets)
 }
 
 // Page adds a page or a form of one. Any node that follows the log answers it, from the
 // state that StateOf gives.
 func (s *Server) Page(pattern string, handle http.HandlerFunc) {
-	s.mux.HandleFunc(pattern, s.raw(withState, handle))
+	s.reg.public.HandleFunc(pattern, s.reg.routedFunc(withState, handle))
 }
 
 // StateOf is the state that a request is to be answered from.
@@ -161,7 +161,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		req.Header.Set("Idempotency-Key", c.Key)
 	}
 	a := &inside{header: http.Header{}}
-	s.guard(s.mux).ServeHTTP(a, req) // it is a part of the page's request, which is measured
+	s.authn.guard(s.reg.public).ServeHTTP(a, req) // it is a part of the page's request, which is measured
 	if a.status >= http.StatusMultipleChoices {
 		p := &Problem{}
 		if json.Unmarshal(a.body.Bytes(), p) != nil || p.Detail == "" {

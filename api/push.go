@@ -27,11 +27,24 @@ type Pushed struct {
 	Nodes  []fsm.NodeID `json:"nodes"`
 }
 
-func (s *Server) pushRoutes() {
+// pushHandler accepts the git bundles that "narwhal push" uploads.
+type pushHandler struct {
+	*responder
+	cluster Cluster
+	state   State
+	builds  *buildHandler
+	bundles Bundles
+	peers   *peerClient
+
+	checkCommit func(fsm.Commit) error
+	bundleLimit int64
+}
+
+func (h *pushHandler) register(reg *registrar) {
 	param := func(name, description string, required bool) *huma.Param {
 		return &huma.Param{Name: name, In: "query", Description: description, Required: required, Schema: &huma.Schema{Type: "string"}}
 	}
-	s.document(&huma.Operation{
+	reg.handle(&huma.Operation{
 		OperationID: "push", Method: http.MethodPost, Path: prefix + "/push", Tags: []string{"builds"}, Summary: "Build a commit that is brought along",
 		Description: "The body is a git bundle with the commit. It is answered once the bundle lies on two nodes, where there are two. The leader answers; other nodes pass it on.",
 		Parameters: []*huma.Param{
@@ -44,15 +57,15 @@ func (s *Server) pushRoutes() {
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}},
 		Responses: map[string]*huma.Response{"201": {Description: "Accepted", Content: map[string]*huma.MediaType{
-			"application/json": {Schema: s.openAPI.Components.Schemas.Schema(reflect.TypeFor[Pushed](), true, "Pushed")},
+			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[Pushed](), true, "Pushed")},
 		}}},
-	}, atLeader, s.push)
+	}, atLeader, h.push)
 }
 
-func (s *Server) push(w http.ResponseWriter, r *http.Request) {
-	pushed, index, err := s.accept(w, r)
+func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {
+	pushed, index, err := h.accept(w, r)
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -61,7 +74,7 @@ func (s *Server) push(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(pushed) // the client has gone: its key finds the build
 }
 
-func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64, error) {
+func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64, error) {
 	q := r.URL.Query()
 	key := r.Header.Get("Idempotency-Key")
 	if len(key) > maxIdemKey {
@@ -69,7 +82,7 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64
 	}
 	commit := fsm.Commit{
 		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"), Author: q.Get("author"),
-		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{s.deps.Cluster.Self()}, // stand-ins: what else is wrong is said before it is all sent
+		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // stand-ins: what else is wrong is said before it is all sent
 	}
 	if commit.Ref == "" {
 		commit.Ref = "refs/heads/main"
@@ -77,24 +90,24 @@ func (s *Server) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64
 	if !callerOf(r.Context()).Sees(commit.Repo) {
 		return nil, 0, notYours(r.Context(), commit.Repo)
 	}
-	if err := s.config.Check(withShortText(commit)); err != nil {
+	if err := h.checkCommit(withShortText(commit)); err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
 	inputs, err := readInputs(q["input"])
 	if err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	digest, size, err := s.store(w, r)
+	digest, size, err := h.store(w, r)
 	if err != nil {
 		return nil, 0, err
 	}
-	holders, err := s.copyBundle(r.Context(), digest)
+	holders, err := h.copyBundle(r.Context(), digest)
 	if err != nil {
 		return nil, 0, err
 	}
 	commit.Bundle, commit.Holders = digest, holders
-	add := fsm.AddBuild{Key: s.buildKey(r.Context(), Idempotency{key}), Commit: commit, Inputs: inputs}
-	built, err := s.addBuild(r.Context(), add)
+	add := fsm.AddBuild{Key: buildKey(r.Context(), h.state, Idempotency{key}), Commit: commit, Inputs: inputs}
+	built, err := h.builds.addBuild(r.Context(), add)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -122,21 +135,21 @@ func readInputs(pairs []string) (map[string]string, error) {
 }
 
 // store keeps the body here.
-func (s *Server) store(w http.ResponseWriter, r *http.Request) (digest string, size int64, err error) {
-	body := bufio.NewReader(http.MaxBytesReader(w, r.Body, s.config.BundleLimit))
+func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest string, size int64, err error) {
+	body := bufio.NewReader(http.MaxBytesReader(w, r.Body, h.bundleLimit))
 	const magic = "# v2 git bundle\n" // or v3, of the same length
 	head, err := body.Peek(len(magic))
 	if text := string(head); err == nil && text != magic && text != strings.Replace(magic, "2", "3", 1) || errors.Is(err, io.EOF) {
 		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "the body is not a git bundle: make one with `git bundle create`")
 	}
 	if err == nil {
-		digest, size, err = s.deps.Bundles.Put(r.Context(), body, s.config.BundleLimit)
+		digest, size, err = h.bundles.Put(r.Context(), body, h.bundleLimit)
 	}
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLarge):
 		return "", 0, problem(http.StatusRequestEntityTooLarge, CodeTooLarge,
-			"the bundle is larger than %d MiB, the most that can be pushed: have the cluster fetch the commit from a git server instead", s.config.BundleLimit>>20)
+			"the bundle is larger than %d MiB, the most that can be pushed: have the cluster fetch the commit from a git server instead", h.bundleLimit>>20)
 	case err != nil && r.Context().Err() != nil:
 		return "", 0, r.Context().Err()
 	case err != nil:
@@ -147,15 +160,15 @@ func (s *Server) store(w http.ResponseWriter, r *http.Request) (digest string, s
 
 // copyBundle brings the bundle to a second node, so that the build survives this
 // one's death. It answers with the nodes that hold it.
-func (s *Server) copyBundle(ctx context.Context, digest string) ([]fsm.NodeID, error) {
-	self := s.deps.Cluster.Self()
-	others := s.others(digest)
+func (h *pushHandler) copyBundle(ctx context.Context, digest string) ([]fsm.NodeID, error) {
+	self := h.cluster.Self()
+	others := h.peers.rankedPeers(digest)
 	var last error
 	for _, node := range others {
-		if last = s.sendBundleTo(ctx, node, digest); last == nil {
+		if last = h.sendBundleTo(ctx, node, digest); last == nil {
 			return []fsm.NodeID{self, node}, nil
 		}
-		s.log.Warn("copy bundle to another node", "node", node, "err", last)
+		h.log.Warn("copy bundle to another node", "node", node, "err", last)
 	}
 	if len(others) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, CodeNoCopy,
@@ -164,20 +177,8 @@ func (s *Server) copyBundle(ctx context.Context, digest string) ([]fsm.NodeID, e
 	return []fsm.NodeID{self}, nil
 }
 
-// others are the other live nodes, in an order of the digest's own, so that copies
-// are spread.
-func (s *Server) others(digest string) []fsm.NodeID {
-	var ids []fsm.NodeID
-	for _, m := range s.deps.Cluster.Members() {
-		if m.Alive && m.ID != s.deps.Cluster.Self() {
-			ids = append(ids, m.ID)
-		}
-	}
-	return fsm.Rank(digest, ids)
-}
-
-func (s *Server) sendBundleTo(ctx context.Context, node fsm.NodeID, digest string) error {
-	f, size, err := s.deps.Bundles.Open(digest)
+func (h *pushHandler) sendBundleTo(ctx context.Context, node fsm.NodeID, digest string) error {
+	f, size, err := h.bundles.Open(digest)
 	if err != nil {
 		return err
 	}
@@ -187,7 +188,7 @@ func (s *Server) sendBundleTo(ctx context.Context, node fsm.NodeID, digest strin
 		return err
 	}
 	req.ContentLength = size
-	resp, err := s.deps.Transport.Node(node).RoundTrip(req)
+	resp, err := h.peers.roundTrip(node, req)
 	if err != nil {
 		return err
 	}

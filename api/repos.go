@@ -112,15 +112,20 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	return v, nil
 }
 
-func (s *Server) repoRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// repoHandler serves build statistics by repository.
+type repoHandler struct {
+	address publicAddress
+}
+
+func (h *repoHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-repos", Method: http.MethodGet, Path: prefix + "/repos", Tags: []string{"repositories"},
-		Summary: "List repositories by name, with how their builds went", Middlewares: s.tagged(ofState),
-	}, s.listRepos)
-	huma.Register(api, huma.Operation{
+		Summary: "List repositories by name, with how their builds went", Middlewares: reg.withETag(ofState),
+	}, h.listRepos)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}", Tags: []string{"repositories"},
-		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: s.tagged(ofMore),
-	}, s.showRepo)
+		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: reg.withETag(ofMore),
+	}, h.showRepo)
 }
 
 type repoList struct {
@@ -130,7 +135,7 @@ type repoList struct {
 	}
 }
 
-func (s *Server) listRepos(ctx context.Context, in *struct {
+func (h *repoHandler) listRepos(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },
@@ -140,7 +145,7 @@ func (s *Server) listRepos(ctx context.Context, in *struct {
 	return out, err
 }
 
-func (s *Server) showRepo(ctx context.Context, in *struct {
+func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 	ReadInput
 	AskedAt
 	Repo string `path:"repo" example:"acme/api" doc:"Its name; a slash in it may be written as it is, or as %2F"`
@@ -150,7 +155,7 @@ func (s *Server) showRepo(ctx context.Context, in *struct {
 	if none != nil {
 		return nil, none
 	}
-	base := s.addressFor(in.origin)
+	base := h.address.forOrigin(in.origin)
 	v.Webhooks, v.Badge = HooksAt(base), BadgeAt(base, v.Name)
 	return &struct{ Body Repo }{v}, nil
 }

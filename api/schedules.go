@@ -27,18 +27,23 @@ type Schedule struct {
 	Build    fsm.BuildID       `json:"build,omitempty" doc:"The build that it started then"`
 }
 
-func (s *Server) scheduleRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
-		OperationID: "list-schedules", Method: http.MethodGet, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "List what the clock starts, and when", Middlewares: s.tagged(ofMore),
-	}, s.listSchedules)
-	huma.Register(api, huma.Operation{
-		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "Forget a branch's schedules, until its next commit brings some", DefaultStatus: http.StatusNoContent, Middlewares: s.placed(redirect),
-	}, s.removeSchedules)
+// scheduleHandler lists and removes schedules.
+type scheduleHandler struct {
+	proposer *proposer
 }
 
-func (s *Server) removeSchedules(ctx context.Context, in *struct {
+func (h *scheduleHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
+		OperationID: "list-schedules", Method: http.MethodGet, Path: prefix + "/schedules", Tags: []string{"builds"},
+		Summary: "List what the clock starts, and when", Middlewares: reg.withETag(ofMore),
+	}, h.listSchedules)
+	huma.Register(reg.api, huma.Operation{
+		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules", Tags: []string{"builds"},
+		Summary: "Forget a branch's schedules, until its next commit brings some", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(redirect),
+	}, h.removeSchedules)
+}
+
+func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 	Repo   string `query:"repo" required:"true" minLength:"1" maxLength:"1024"`
 	Branch string `query:"branch" required:"true" minLength:"1" maxLength:"1024"`
 },
@@ -48,7 +53,7 @@ func (s *Server) removeSchedules(ctx context.Context, in *struct {
 	}
 	for line := range stateOf(ctx).Schedules() {
 		if line.Repo == in.Repo && line.Branch == in.Branch {
-			return s.change(ctx, fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name}})
+			return h.proposer.change(ctx, fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name}})
 		}
 	}
 	return nil, problem(http.StatusNotFound, CodeNotFound, "branch %.100q of %.100q has no schedules: `narwhal schedules` lists what there is", in.Branch, in.Repo)
@@ -61,7 +66,7 @@ type scheduleList struct {
 	}
 }
 
-func (s *Server) listSchedules(ctx context.Context, in *struct {
+func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 	Repo string `query:"repo" doc:"Only this repository's"`

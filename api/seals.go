@@ -25,7 +25,7 @@ const (
 	SealRefused SealAnswer = "refused" // the attempt is not known any more
 )
 
-func (s *Server) enterSeals(w http.ResponseWriter, r *http.Request) {
+func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
 	var seals []fsm.SealLog
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSeals)).Decode(&seals); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
@@ -35,9 +35,9 @@ func (s *Server) enterSeals(w http.ResponseWriter, r *http.Request) {
 	for i := range seals {
 		commands[i].SealLog = &seals[i]
 	}
-	results, err := s.deps.Proposer.ProposeAll(r.Context(), commands)
+	results, err := h.proposer.ProposeAll(r.Context(), commands)
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	answers := make([]SealAnswer, len(results))

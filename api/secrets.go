@@ -23,28 +23,35 @@ type Secret struct {
 	At       time.Time `json:"at"`
 }
 
-func (s *Server) secretRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// secretHandler manages secrets and registry credentials.
+type secretHandler struct {
+	*responder
+	sealer   Sealer
+	proposer *proposer
+}
+
+func (h *secretHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-secrets", Method: http.MethodGet, Path: prefix + "/secrets", Tags: []string{"secrets"},
-		Summary: "List secrets, without their values", Middlewares: s.tagged(ofState),
-	}, s.listSecrets)
-	huma.Register(api, huma.Operation{
+		Summary: "List secrets, without their values", Middlewares: reg.withETag(ofState),
+	}, h.listSecrets)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Keep a secret, encrypted", Description: "No answer ever holds its value.",
-		Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.setSecret)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.setSecret)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-secret", Method: http.MethodDelete, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget a secret", Middlewares: s.placed(redirect),
-	}, s.removeSecret)
-	huma.Register(api, huma.Operation{
+		Summary: "Forget a secret", Middlewares: reg.routed(redirect),
+	}, h.removeSecret)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-registry", Method: http.MethodPut, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Keep the credentials of an image registry, encrypted", Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.setRegistry)
-	huma.Register(api, huma.Operation{
+		Summary: "Keep the credentials of an image registry, encrypted", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.setRegistry)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-registry", Method: http.MethodDelete, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget the credentials of an image registry", Middlewares: s.placed(redirect),
-	}, s.removeRegistry)
+		Summary: "Forget the credentials of an image registry", Middlewares: reg.routed(redirect),
+	}, h.removeRegistry)
 }
 
 type secretList struct {
@@ -54,7 +61,7 @@ type secretList struct {
 	}
 }
 
-func (s *Server) listSecrets(ctx context.Context, in *struct {
+func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 	Repo string `query:"repo" doc:"Only what this repository's jobs can name"`
@@ -83,11 +90,7 @@ type OfRepo struct {
 	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
 }
 
-type empty struct {
-	Index uint64 `header:"X-Narwhal-Index"`
-}
-
-func (s *Server) setSecret(ctx context.Context, in *struct {
+func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 	OfRepo
 	Name string `path:"name"`
 	Body struct {
@@ -98,7 +101,7 @@ func (s *Server) setSecret(ctx context.Context, in *struct {
 	if err := checkSecretName(in.Name); err != nil {
 		return nil, err
 	}
-	return s.keepSecret(ctx, in.Repo, in.Name, in.Body.Value)
+	return h.storeSecret(ctx, in.Repo, in.Name, in.Body.Value)
 }
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
@@ -119,40 +122,31 @@ func checkSecretName(name string) error {
 	return nil
 }
 
-func (s *Server) keepSecret(ctx context.Context, repo, name, value string) (*empty, error) {
+func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value string) (*empty, error) {
 	if !callerOf(ctx).Sees(repo) {
 		return nil, notYours(ctx, repo)
 	}
 	if err := stateOf(ctx).CheckSecretScope(repo); err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	sealed, err := s.deps.Sealer.Seal(repo, name, value)
+	sealed, err := h.sealer.Seal(repo, name, value)
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	return s.change(ctx, fsm.Command{SetSecret: &fsm.SetSecret{
+	return h.proposer.change(ctx, fsm.Command{SetSecret: &fsm.SetSecret{
 		Secret: fsm.Secret{Repo: repo, Name: name, Sealed: sealed, By: callerOf(ctx).Name, At: time.Now().UTC()},
 	}})
 }
 
-// change proposes a command whose answer is its index.
-func (s *Server) change(ctx context.Context, c fsm.Command) (*empty, error) {
-	result, err := s.deps.Proposer.Propose(ctx, c)
-	if err != nil {
-		return nil, s.asProblem(err)
-	}
-	return &empty{Index: result.Index}, nil
-}
-
-func (s *Server) removeSecret(ctx context.Context, in *struct {
+func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
 	OfRepo
 	Name string `path:"name"`
 },
 ) (*empty, error) {
-	return s.forgetSecret(ctx, in.Repo, in.Name, "secret "+in.Name)
+	return h.deleteSecret(ctx, in.Repo, in.Name, "secret "+in.Name)
 }
 
-func (s *Server) forgetSecret(ctx context.Context, repo, name, what string) (*empty, error) {
+func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, what string) (*empty, error) {
 	if !callerOf(ctx).Sees(repo) {
 		return nil, notYours(ctx, repo)
 	}
@@ -163,7 +157,7 @@ func (s *Server) forgetSecret(ctx context.Context, repo, name, what string) (*em
 		}
 		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no %s %s: see `narwhal secret list`", what, where)
 	}
-	return s.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
+	return h.proposer.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
 }
 
 // Credentials are a registry's.
@@ -175,7 +169,7 @@ type Credentials struct {
 // host of a registry, with its port, as it stands before an image's name.
 var registryHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
-func (s *Server) setRegistry(ctx context.Context, in *struct {
+func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 	OfRepo
 	Host string `path:"host" maxLength:"255" example:"registry.example.com:5000"`
 	Body Credentials
@@ -186,15 +180,15 @@ func (s *Server) setRegistry(ctx context.Context, in *struct {
 	}
 	value, err := json.Marshal(in.Body)
 	if err != nil {
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	return s.keepSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), string(value))
+	return h.storeSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), string(value))
 }
 
-func (s *Server) removeRegistry(ctx context.Context, in *struct {
+func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {
 	OfRepo
 	Host string `path:"host" maxLength:"255"`
 },
 ) (*empty, error) {
-	return s.forgetSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), "registry "+in.Host)
+	return h.deleteSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), "registry "+in.Host)
 }

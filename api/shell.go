@@ -30,8 +30,23 @@ type Rooms interface {
 	Enter(ctx context.Context, job fsm.JobID, attempt int) (io.ReadWriteCloser, error)
 }
 
-func (s *Server) shellRoutes() {
-	s.document(&huma.Operation{
+// shellHandler opens interactive shells in jobs and records the sessions.
+type shellHandler struct {
+	*responder
+	state    State
+	cluster  Cluster
+	peers    *peerClient
+	shells   Rooms
+	authn    *authenticator
+	router   *router
+	proposer *proposer
+
+	indexTimeout time.Duration
+	idleTimeout  time.Duration
+}
+
+func (h *shellHandler) register(reg *registrar) {
+	reg.handle(&huma.Operation{
 		OperationID: "enter-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/shell", Tags: []string{"jobs"},
 		Summary: "Open a shell in a job that runs, or has just failed",
 		Description: "For `narwhal shell`: the connection is upgraded to " + ShellProtocol + ". Who enters and leaves is in the build's timeline. " +
@@ -39,56 +54,56 @@ func (s *Server) shellRoutes() {
 			"The shell ends with the job, with the right to be there, and when nothing was typed for a while.",
 		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Description: "The job's ID", Schema: &huma.Schema{Type: "string"}, Example: "42.1"}},
 		Responses:  map[string]*huma.Response{"101": {Description: "The connection is the shell's"}},
-	}, withState, s.enterJob)
-	s.nodes.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", s.serveRoom)
-	s.nodes.HandleFunc("POST "+VisitsPath, s.enterVisit)
+	}, withState, h.enterJob)
+	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
+	reg.peer.HandleFunc("POST "+VisitsPath, h.serveRecordSession)
 }
 
 // enterJob lets a person into a job, on whichever node that is.
-func (s *Server) enterJob(w http.ResponseWriter, r *http.Request) {
+func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), ShellProtocol) {
 		problem(http.StatusUpgradeRequired, CodeInvalid, "this is for `narwhal shell`: ask for the protocol %s", ShellProtocol).write(w)
 		return
 	}
-	j, err := s.begun(r.Context(), r.PathValue("id"))
+	j, err := h.awaitStart(r.Context(), r.PathValue("id"))
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	a, _ := j.Current()
 	visit := fsm.NoteVisit{ID: rand.Text(), Job: j.ID, N: a.N, By: callerOf(r.Context()).Name}
 	if !a.Enterable() || j.TakenFrom != nil {
-		s.writeError(w, shut(j.ID, j.Status))
+		h.writeError(w, shut(j.ID, j.Status))
 		return
 	}
-	room, err := s.room(r.Context(), j.ID, a)
+	room, err := h.openShell(r.Context(), j.ID, a)
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	defer func() { _ = room.Close() }()
-	if err := s.noteVisit(r.Context(), visit); err != nil { // nobody is in there unseen
+	if err := h.recordSession(r.Context(), visit); err != nil { // nobody is in there unseen
 		if errors.Is(err, fsm.ErrNotRunning) || errors.Is(err, fsm.ErrStale) {
 			err = shut(j.ID, "not running any more")
 		}
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	began := time.Now()
-	s.converse(w, r, room)
+	h.runSession(w, r, room)
 	visit.Left, visit.Stayed = true, time.Since(began).Round(time.Second)
-	if err := s.noteVisit(context.WithoutCancel(r.Context()), visit); err != nil {
-		s.log.Warn("note that somebody has left a job", "job", j.ID, "by", visit.By, "stayed", visit.Stayed, "err", err)
+	if err := h.recordSession(context.WithoutCancel(r.Context()), visit); err != nil {
+		h.log.Warn("note that somebody has left a job", "job", j.ID, "by", visit.By, "stayed", visit.Stayed, "err", err)
 	}
 }
 
-// begun finds a job. One that a node has been given is waited for a moment: its first step
+// awaitStart finds a job. One that a node has been given is waited for a moment: its first step
 // may run before that is known here.
-func (s *Server) begun(ctx context.Context, id string) (*fsm.Job, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.config.HoldForIndex)
+func (h *shellHandler) awaitStart(ctx context.Context, id string) (*fsm.Job, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.indexTimeout)
 	defer cancel()
 	for {
-		state, changed := s.deps.State.Watch()
+		state, changed := h.state.Watch()
 		j, err := findJob(state, id)
 		if err != nil || j.Status != fsm.Assigned {
 			return j, err
@@ -101,17 +116,14 @@ func (s *Server) begun(ctx context.Context, id string) (*fsm.Job, error) {
 	}
 }
 
-// rightsEvery is how often it is looked whether somebody may still be there.
-const rightsEvery = 5 * time.Second
-
 func shut(id fsm.JobID, status fsm.Status) *Problem {
 	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell opens only in one that runs, or has just failed; `narwhal logs %s` has what it printed", id, status, id)
 }
 
-// room opens the way into an attempt.
-func (s *Server) room(ctx context.Context, job fsm.JobID, a fsm.Attempt) (io.ReadWriteCloser, error) {
-	if a.Node == s.deps.Cluster.Self() {
-		return s.roomHere(ctx, job, a.N)
+// openShell opens the way into an attempt.
+func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attempt) (io.ReadWriteCloser, error) {
+	if a.Node == h.cluster.Self() {
+		return h.openLocalShell(ctx, job, a.N)
 	}
 	target := fmt.Sprintf("http://%s%s/shells/%s/%d", a.Node, nodePrefix, job, a.N)
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, nil)
@@ -120,10 +132,10 @@ func (s *Server) room(ctx context.Context, job fsm.JobID, a fsm.Attempt) (io.Rea
 	}
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", ShellProtocol)
-	resp, err := s.deps.Transport.Node(a.Node).RoundTrip(req)
+	resp, err := h.peers.roundTrip(a.Node, req)
 	if err != nil {
-		s.log.Debug("enter job at another node", "node", a.Node, "err", err)
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which does not answer", s.nodeName(a.Node))
+		h.log.Debug("enter job at another node", "node", a.Node, "err", err)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which does not answer", h.peers.nodeName(a.Node))
 	}
 	if room, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return room, nil
@@ -131,43 +143,43 @@ func (s *Server) room(ctx context.Context, job fsm.JobID, a fsm.Attempt) (io.Rea
 	defer func() { _ = resp.Body.Close() }()
 	p := &Problem{}
 	if json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(p) != nil || p.Detail == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which runs the job, opens no shells: it answers %s", s.nodeName(a.Node), resp.Status)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which runs the job, opens no shells: it answers %s", h.peers.nodeName(a.Node), resp.Status)
 	}
 	p.Status = resp.StatusCode
 	return nil, p
 }
 
-func (s *Server) roomHere(ctx context.Context, job fsm.JobID, attempt int) (io.ReadWriteCloser, error) {
-	if s.deps.Rooms == nil {
+func (h *shellHandler) openLocalShell(ctx context.Context, job fsm.JobID, attempt int) (io.ReadWriteCloser, error) {
+	if h.shells == nil {
 		return nil, problem(http.StatusConflict, CodeConflict, "this node runs no jobs")
 	}
-	room, err := s.deps.Rooms.Enter(ctx, job, attempt)
+	room, err := h.shells.Enter(ctx, job, attempt)
 	if err != nil {
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	}
 	return room, nil
 }
 
-// serveRoom is the way into a job on this node for another one, which has looked at who
+// servePeerShell is the way into a job on this node for another one, which has looked at who
 // wants in.
-func (s *Server) serveRoom(w http.ResponseWriter, r *http.Request) {
+func (h *shellHandler) servePeerShell(w http.ResponseWriter, r *http.Request) {
 	job, err := fsm.ParseJobID(r.PathValue("job"))
 	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
 	if err := errors.Join(err, errN); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	room, err := s.roomHere(r.Context(), job, attempt)
+	room, err := h.openLocalShell(r.Context(), job, attempt)
 	if err != nil {
-		s.writeError(w, err)
+		h.writeError(w, err)
 		return
 	}
 	defer func() { _ = room.Close() }()
-	s.carry(w, r, room, func(<-chan struct{}, func()) {})
+	h.relay(w, r, room, func(<-chan struct{}, func()) {})
 }
 
-// converse carries a conversation for as long as its person may hold it.
-func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser) {
+// runSession carries a conversation for as long as its person may hold it.
+func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser) {
 	var typed atomic.Int64 // when, in nanoseconds
 	typed.Store(time.Now().UnixNano())
 	watched := struct {
@@ -178,8 +190,8 @@ func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWr
 		typed.Store(time.Now().UnixNano())
 		return room.Write(p)
 	}), room}
-	s.carry(w, r, watched, func(over <-chan struct{}, cut func()) {
-		look := time.NewTicker(min(rightsEvery, s.config.ShellIdle))
+	h.relay(w, r, watched, func(over <-chan struct{}, cut func()) {
+		look := time.NewTicker(min(rightsEvery, h.idleTimeout))
 		defer look.Stop()
 		for {
 			select {
@@ -190,7 +202,7 @@ func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWr
 				return
 			case <-look.C:
 			}
-			if time.Since(time.Unix(0, typed.Load())) > s.config.ShellIdle || !s.mayStay(r) {
+			if time.Since(time.Unix(0, typed.Load())) > h.idleTimeout || !h.authn.stillAuthorized(r) {
 				cut()
 				return
 			}
@@ -198,29 +210,17 @@ func (s *Server) converse(w http.ResponseWriter, r *http.Request, room io.ReadWr
 	})
 }
 
-// mayStay reports whether who was let in still would be, and as the same. Where that can't be
-// known now, they are not thrown out.
-func (s *Server) mayStay(r *http.Request) bool {
-	need := s.needOf(r.Pattern)
-	caller, refused := s.identify(withoutBarrier(r), need)
-	if refused != nil {
-		return refused.Status == http.StatusServiceUnavailable
-	}
-	was := callerOf(r.Context())
-	return need.Refuses(caller) == "" && caller.Name == was.Name && caller.Grant == was.Grant
-}
-
 type writer func(p []byte) (int, error)
 
 // Write implements io.Writer.
 func (w writer) Write(p []byte) (int, error) { return w(p) }
 
-// carry takes over the request's connection and carries what comes from either end to the
+// relay takes over the request's connection and carries what comes from either end to the
 // other, until one has gone. Beside it watch runs, which may cut it.
-func (s *Server) carry(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser, watch func(over <-chan struct{}, cut func())) {
+func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser, watch func(over <-chan struct{}, cut func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		s.writeError(w, fmt.Errorf("take over connection: %w", err))
+		h.writeError(w, fmt.Errorf("take over connection: %w", err))
 		return
 	}
 	defer func() { _ = conn.Close() }()

@@ -6,8 +6,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-func (s *Server) snapshotRoutes() {
-	s.document(&huma.Operation{
+func (h *clusterHandler) registerSnapshot(reg *registrar) {
+	reg.handle(&huma.Operation{
 		OperationID: "read-snapshot", Method: http.MethodGet, Path: prefix + "/snapshot", Tags: []string{"cluster"},
 		Summary: "Read the whole replicated state",
 		Description: "In the form that the nodes keep it in; " + HeaderIndex + " is that of the last entry in it. Secrets are in it as ciphertexts, " +
@@ -15,13 +15,13 @@ func (s *Server) snapshotRoutes() {
 		Responses: map[string]*huma.Response{"200": {Description: "The state", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
-	}, withState, s.sendSnapshot)
+	}, withState, h.sendSnapshot)
 }
 
-func (s *Server) sendSnapshot(w http.ResponseWriter, r *http.Request) {
+func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if _, err := stateOf(r.Context()).WriteTo(w); err != nil {
-		s.log.Debug("send snapshot", "err", err)
+		h.log.Debug("send snapshot", "err", err)
 		panic(http.ErrAbortHandler) // what merely ends would pass for whole
 	}
 }

@@ -15,27 +15,38 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-func (s *Server) statusRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// clusterHandler serves the cluster status, health checks and state snapshots.
+type clusterHandler struct {
+	*responder
+	cluster    Cluster
+	allowDrill bool
+
+	version     string
+	now         func() time.Time
+	jobSettings JobSettings
+}
+
+func (h *clusterHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-leader", Method: http.MethodGet, Path: prefix + "/leader", Tags: []string{"cluster"},
-		Summary: "Say which node leads", Middlewares: s.placed(here),
-	}, s.showLeader)
-	huma.Register(api, huma.Operation{
+		Summary: "Say which node leads", Middlewares: reg.routed(here),
+	}, h.showLeader)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-status", Method: http.MethodGet, Path: prefix + "/status", Tags: []string{"cluster"},
-		Summary: "Say how the cluster stands", Middlewares: s.placed(withState),
-	}, s.showStatus)
-	huma.Register(api, huma.Operation{
+		Summary: "Say how the cluster stands", Middlewares: reg.routed(withState),
+	}, h.showStatus)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "health", Method: http.MethodGet, Path: prefix + "/health", Tags: []string{"cluster"},
-		Summary: "Say whether this node can serve", Description: "Needs no token. 503 while it knows no leader.", Security: noToken, Middlewares: s.placed(here),
-	}, s.health)
-	huma.Register(api, huma.Operation{
+		Summary: "Say whether this node can serve", Description: "Needs no token. 503 while it knows no leader.", Security: noToken, Middlewares: reg.routed(here),
+	}, h.health)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "readyz", Method: http.MethodGet, Path: "/readyz", Tags: []string{"cluster"},
-		Summary: "The same as /api/v1/health, for load balancers", Security: noToken, Middlewares: s.placed(here),
-	}, s.health)
-	huma.Register(api, huma.Operation{
+		Summary: "The same as /api/v1/health, for load balancers", Security: noToken, Middlewares: reg.routed(here),
+	}, h.health)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "healthz", Method: http.MethodGet, Path: "/healthz", Tags: []string{"cluster"},
 		Summary: "Say that the process lives", Description: "Needs no token. It is no reason to start a node again that the cluster has no leader.",
-		Security: noToken, Middlewares: s.placed(here),
+		Security: noToken, Middlewares: reg.routed(here),
 	}, func(context.Context, *struct{}) (*healthOutput, error) { return healthy(), nil })
 }
 
@@ -49,21 +60,21 @@ type LeaderView struct {
 	Others []string `json:"others,omitempty" doc:"Where the API of the nodes that are there answers, host:port, but for this one: any of them goes on where this one dies"`
 }
 
-func (s *Server) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
-	leader, _ := s.deps.Cluster.Leader()
+func (h *clusterHandler) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
+	leader, _ := h.cluster.Leader()
 	if leader.ID == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "the cluster has no leader now: %s", s.deps.Cluster.Health().Tolerance)
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "the cluster has no leader now: %s", h.cluster.Health().Tolerance)
 	}
-	return &struct{ Body LeaderView }{s.leaderView(leader)}, nil
+	return &struct{ Body LeaderView }{h.leaderView(leader)}, nil
 }
 
-func (s *Server) leaderView(leader Leader) LeaderView {
-	v := LeaderView{ID: leader.ID, APIAddr: leader.APIAddr, Self: leader.ID == s.deps.Cluster.Self()}
-	for _, m := range s.deps.Cluster.Members() {
+func (h *clusterHandler) leaderView(leader Leader) LeaderView {
+	v := LeaderView{ID: leader.ID, APIAddr: leader.APIAddr, Self: leader.ID == h.cluster.Self()}
+	for _, m := range h.cluster.Members() {
 		if m.ID == leader.ID {
 			v.Name = m.Name
 		}
-		if m.Alive && m.ID != s.deps.Cluster.Self() {
+		if m.Alive && m.ID != h.cluster.Self() {
 			v.Others = append(v.Others, m.APIAddr)
 		}
 	}
@@ -99,14 +110,14 @@ type Status struct {
 	} `json:"events"`
 }
 
-func (s *Server) showStatus(ctx context.Context, _ *ReadInput) (*struct{ Body Status }, error) {
+func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{ Body Status }, error) {
 	state := stateOf(ctx)
 	v := Status{
-		Health: s.deps.Cluster.Health(), Node: s.deps.Cluster.Self(), Version: s.config.Version,
-		Index: state.Index(), Time: s.config.Now(), Drill: s.deps.Crash != nil, Settings: s.config.Jobs, Members: append([]Member{}, s.deps.Cluster.Members()...),
+		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version,
+		Index: state.Index(), Time: h.now(), Drill: h.allowDrill, Settings: h.jobSettings, Members: append([]Member{}, h.cluster.Members()...),
 	}
-	if leader, _ := s.deps.Cluster.Leader(); leader.ID != "" {
-		view := s.leaderView(leader)
+	if leader, _ := h.cluster.Leader(); leader.ID != "" {
+		view := h.leaderView(leader)
 		v.Leader = &view
 	}
 	v.Disagreement, v.Mixed = disagreement(v.Members), mixed(v.Members)
@@ -125,8 +136,8 @@ type healthOutput struct {
 	}
 }
 
-func (s *Server) health(context.Context, *struct{}) (*healthOutput, error) {
-	if leader, _ := s.deps.Cluster.Leader(); leader.ID == "" {
+func (h *clusterHandler) health(context.Context, *struct{}) (*healthOutput, error) {
+	if leader, _ := h.cluster.Leader(); leader.ID == "" {
 		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "this node knows no leader now")
 	}
 	return healthy(), nil

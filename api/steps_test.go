@@ -41,11 +41,11 @@ func TestPartialLineEndsOnlyWithTheAttempt(t *testing.T) {
 }
 
 func TestInputsOfAnInvalidFileAreNotRetryable(t *testing.T) {
-	s := &Server{deps: Deps{Inputs: func(context.Context, fsm.Commit) ([]pipeline.Input, error) {
+	h := &inputHandler{readFile: func(context.Context, fsm.Commit) ([]pipeline.Input, error) {
 		_, err := pipeline.Read("", []byte("stepz: []"), pipeline.Options{})
 		return nil, err
-	}}}
-	_, err := s.readInputs(t.Context(), fsm.Commit{})
+	}}
+	_, err := h.readInputs(t.Context(), fsm.Commit{})
 	if p := inputsProblem(&fsm.Build{ID: 1}, cachedError{err}); p.Status != 422 || p.Code != CodeInvalid {
 		t.Errorf("got %+v, want 422", p)
 	}

@@ -28,36 +28,36 @@ const (
 	ofNodes
 )
 
-// tagged is placed(withState) for answers that the client may have already. Their ETag is
+// withETag is placed(withState) for answers that the client may have already. Their ETag is
 // INDEX-REQUEST-ANSWER: the index of the state that it was first made from, and digests of
 // who asked for what, and of the answer. The tag of an answer that is the same at a later
 // index stays as it was.
-func (s *Server) tagged(from basis) huma.Middlewares {
+func (reg *registrar) withETag(from basis) huma.Middlewares {
 	where := withState
 	if from == ofNodes {
 		where = here
 	}
 	return huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
-		r, ok := s.route(where, w, r)
+		r, ok := reg.router.route(where, w, r)
 		if !ok {
 			return
 		}
 		w.Header().Set("Cache-Control", "private, no-cache")
 		w.Header().Set("Vary", "Authorization, Cookie")
-		q := s.about(r)
+		q := reg.cacheKey(r)
 		known := knownTags(r, q.short())
 		if tag, ok := known.at(q.index); ok && from == ofState {
 			notModified(w, tag)
 			return
 		}
-		a, ok := s.kept.find(q)
+		a, ok := reg.kept.find(q)
 		if !ok {
 			a = &made{header: w.Header(), status: http.StatusOK}
 			next(humago.NewContext(ctx.Operation(), r, a))
 			a.kind, a.digest = w.Header().Get("Content-Type"), digest(a.body.Bytes())
 			if from == ofState {
-				s.kept.keep(q, a)
+				reg.kept.keep(q, a)
 			}
 		}
 		if tag, ok := known.of(a.digest); ok && a.status == http.StatusOK {
@@ -78,13 +78,13 @@ type question struct {
 
 func (q question) short() string { return hex.EncodeToString(q.about[:8]) }
 
-func (s *Server) about(r *http.Request) question {
+func (reg *registrar) cacheKey(r *http.Request) question {
 	params := r.URL.Query()
 	params.Del("index") // these say how new the state has to be, and not what is asked
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
-	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), s.config.Version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
+	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
 	return question{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
 }
 

@@ -29,6 +29,8 @@ const (
 
 // tails are those of the logs that are followed at this node, while somebody does.
 type tails struct {
+	reader *logReader
+
 	mu   sync.Mutex
 	open map[tailOf]*tail
 }
@@ -63,8 +65,7 @@ type eventsEnd struct {
 
 // join gives the tail of an attempt's log, which begins at offset where there is none yet.
 // Who joins has to leave; the last one ends it.
-func (s *Server) join(ctx context.Context, a fsm.Attempt, offset int64, of tailOf, colour ansi.Colours) (f *tail, leave func()) {
-	all := &s.tails
+func (all *tails) join(ctx context.Context, a fsm.Attempt, offset int64, of tailOf, colour ansi.Colours) (f *tail, leave func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f = all.open[of]
@@ -73,7 +74,7 @@ func (s *Server) join(ctx context.Context, a fsm.Attempt, offset int64, of tailO
 		f = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
 		f.loop.Go(func() {
 			said := wording{html: of.html, colour: colour}
-			f.run(s.lines(ctx, of.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return said.event(of.attempt, l) })
+			f.run(all.reader.lines(ctx, of.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return said.event(of.attempt, l) })
 		})
 		if all.open == nil {
 			all.open = make(map[tailOf]*tail)

@@ -29,14 +29,14 @@ type JobTests struct {
 	Flaky []fsm.TestCase `json:"flaky,omitempty" doc:"Failed in one run of this job at the same commit, and passed in another"`
 }
 
-func (s *Server) testRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+func registerTests(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-tests", Method: http.MethodGet, Path: prefix + "/builds/{id}/tests", Tags: []string{"builds"},
-		Summary: "Show what a build's JUnit reports say", Middlewares: s.tagged(ofState),
-	}, s.buildTests)
+		Summary: "Show what a build's JUnit reports say", Middlewares: reg.withETag(ofState),
+	}, buildTests)
 }
 
-func (s *Server) buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }, error) {
+func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }, error) {
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {

@@ -35,18 +35,18 @@ type Moment struct {
 	ReplacedBy fsm.BuildID `json:"replaced_by,omitempty"`
 }
 
-func (s *Server) timelineRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+func registerTimeline(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-timeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/timeline", Tags: []string{"builds"},
-		Summary: "Show what happened to a build, when, where and why", Middlewares: s.tagged(ofState),
-	}, s.buildTimeline)
-	huma.Register(api, huma.Operation{
+		Summary: "Show what happened to a build, when, where and why", Middlewares: reg.withETag(ofState),
+	}, buildTimeline)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-audit", Method: http.MethodGet, Path: prefix + "/audit", Tags: []string{"nodes"},
-		Summary: "List who did what, the newest first", Description: "The newest 10,000 are kept.", Middlewares: s.tagged(ofState),
-	}, s.listAudit)
+		Summary: "List who did what, the newest first", Description: "The newest 10,000 are kept.", Middlewares: reg.withETag(ofState),
+	}, listAudit)
 }
 
-func (s *Server) buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline }, error) {
+func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline }, error) {
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {
@@ -77,7 +77,7 @@ type AuditLog struct {
 	Next  uint64     `json:"next,omitempty,string" doc:"The cursor of the next page; absent on the last one"`
 }
 
-func (s *Server) listAudit(ctx context.Context, in *struct {
+func listAudit(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },

@@ -10,6 +10,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/fsm"
 )
 
@@ -29,22 +30,31 @@ func tokenView(g *fsm.Grant) Token {
 	return Token{ID: g.ID(), Name: g.Name, Role: g.Role, Repos: g.Repos, By: g.By, At: g.At, Expires: g.Expires}
 }
 
-func (s *Server) tokenRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+// tokenHandler manages API tokens.
+type tokenHandler struct {
+	*responder
+	auth     *access.Auth
+	proposer *proposer
+	state    State
+	now      func() time.Time
+}
+
+func (h *tokenHandler) register(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-tokens", Method: http.MethodGet, Path: prefix + "/tokens", Tags: []string{"tokens"},
 		Summary: "List API tokens, by name", Description: "The cluster's own, which is in each node's data directory, is not among them.",
-		Middlewares: s.tagged(ofState),
-	}, s.listTokens)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.withETag(ofState),
+	}, h.listTokens)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-token", Method: http.MethodPost, Path: prefix + "/tokens", Tags: []string{"tokens"}, DefaultStatus: http.StatusCreated,
 		Summary: "Make an API token", Description: "The answer alone has it: the cluster keeps no more than its SHA-256.",
-		Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.createToken)
-	huma.Register(api, huma.Operation{
+		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.createToken)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "revoke-token", Method: http.MethodDelete, Path: prefix + "/tokens/{name}", Tags: []string{"tokens"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Make a token good for nothing", Description: "By its name or ID. The sessions that were opened with it end too, on every node.",
-		Middlewares: s.placed(redirect),
-	}, s.revokeToken)
+		Middlewares: reg.routed(redirect),
+	}, h.revokeToken)
 }
 
 type tokenList struct {
@@ -54,7 +64,7 @@ type tokenList struct {
 	}
 }
 
-func (s *Server) listTokens(ctx context.Context, in *struct {
+func (h *tokenHandler) listTokens(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },
@@ -87,29 +97,29 @@ type madeToken struct {
 	Body  MadeToken
 }
 
-func (s *Server) createToken(ctx context.Context, in *struct {
+func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	Idempotency
 	Body NewToken
 },
 ) (*madeToken, error) {
 	caller := callerOf(ctx)
-	text, digest := s.deps.Auth.NewToken(caller, in.Key)
+	text, digest := h.auth.NewToken(caller, in.Key)
 	grant := fsm.Grant{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
 	if in.Body.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.Body.ExpiresIn)
 		if err != nil || d <= 0 {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "expires_in %.40q: want a time such as 720h", in.Body.ExpiresIn)
 		}
-		grant.Expires = s.config.Now().Add(d).UTC()
+		grant.Expires = h.now().Add(d).UTC()
 	}
-	result, err := s.deps.Proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddGrant{Grant: grant}})
+	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddGrant{Grant: grant}})
 	switch {
 	case errors.Is(err, fsm.ErrTaken):
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	case err != nil:
-		return nil, s.asProblem(err)
+		return nil, h.asProblem(err)
 	}
-	g, ok := s.deps.State.State().Grant(digest)
+	g, ok := h.state.State().Grant(digest)
 	if !ok {
 		return nil, problem(http.StatusConflict, CodeConflict, "the token %.63q has been revoked meanwhile", grant.Name)
 	}
@@ -119,7 +129,7 @@ func (s *Server) createToken(ctx context.Context, in *struct {
 	return &madeToken{Index: result.Index, Body: MadeToken{tokenView(g), text}}, nil
 }
 
-func (s *Server) revokeToken(ctx context.Context, in *struct {
+func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
 	Name string `path:"name" maxLength:"63" doc:"Its name or ID"`
 },
 ) (*empty, error) {
@@ -128,7 +138,7 @@ func (s *Server) revokeToken(ctx context.Context, in *struct {
 		g, ok = stateOf(ctx).Grant(id)
 	}
 	if ok {
-		return s.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: g.ID(), By: callerOf(ctx).Name}})
+		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: g.ID(), By: callerOf(ctx).Name}})
 	}
 	return nil, problem(http.StatusNotFound, CodeNotFound, "there is no token %.63q: `narwhal token list` has them", in.Name)
 }

@@ -22,20 +22,20 @@ const VisitsPath = nodePrefix + "/visits"
 // noteWithin is how long it may take to write a visit down: an election may be on.
 const noteWithin = 15 * time.Second
 
-// noteVisit has the leader write a visit down.
-func (s *Server) noteVisit(ctx context.Context, v fsm.NoteVisit) error {
+// recordSession has the leader write a visit down.
+func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error {
 	ctx, cancel := context.WithTimeout(ctx, noteWithin)
 	defer cancel()
 	for {
-		leader, ok := s.awaitLeader(ctx)
+		leader, ok := h.router.awaitLeader(ctx)
 		if !ok {
 			return ErrNotLeader
 		}
 		var err error
-		if leader.ID == s.deps.Cluster.Self() {
-			_, err = s.deps.Proposer.Propose(ctx, fsm.Command{NoteVisit: &v})
+		if leader.ID == h.cluster.Self() {
+			_, err = h.proposer.Propose(ctx, fsm.Command{NoteVisit: &v})
 		} else {
-			err = s.tellVisit(ctx, leader.ID, v)
+			err = h.sendSession(ctx, leader.ID, v)
 		}
 		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
 			return err
@@ -48,7 +48,7 @@ func (s *Server) noteVisit(ctx context.Context, v fsm.NoteVisit) error {
 	}
 }
 
-func (s *Server) tellVisit(ctx context.Context, leader fsm.NodeID, v fsm.NoteVisit) error {
+func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm.NoteVisit) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Server) tellVisit(ctx context.Context, leader fsm.NodeID, v fsm.NoteVis
 	if err != nil {
 		return err
 	}
-	resp, err := s.deps.Transport.Node(leader).RoundTrip(req)
+	resp, err := h.peers.roundTrip(leader, req)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUncertain, err)
 	}
@@ -72,21 +72,21 @@ func (s *Server) tellVisit(ctx context.Context, leader fsm.NodeID, v fsm.NoteVis
 	}
 }
 
-// enterVisit writes down what another node saw.
-func (s *Server) enterVisit(w http.ResponseWriter, r *http.Request) {
+// serveRecordSession writes down what another node saw.
+func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request) {
 	var v fsm.NoteVisit
 	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&v); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	_, err := s.deps.Proposer.Propose(r.Context(), fsm.Command{NoteVisit: &v})
+	_, err := h.proposer.Propose(r.Context(), fsm.Command{NoteVisit: &v})
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case errors.Is(err, fsm.ErrNotRunning), errors.Is(err, fsm.ErrStale), errors.Is(err, fsm.ErrUnknownJob):
 		problem(http.StatusConflict, CodeConflict, "%s", err).write(w)
 	default:
-		s.writeError(w, err)
+		h.writeError(w, err)
 	}
 }
 

@@ -37,23 +37,23 @@ type WebhookSecret struct {
 	Secret string `json:"secret,omitempty" doc:"Where a new one was made: it is shown this once"`
 }
 
-func (s *Server) webhookRoutes(api huma.API) {
-	huma.Register(api, huma.Operation{
+func (h *notificationHandler) registerWebhooks(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-webhooks", Method: http.MethodGet, Path: prefix + "/webhooks", Tags: []string{"webhooks"},
-		Summary: "List the URLs that are told of builds", Middlewares: s.tagged(ofState),
-	}, s.listWebhooks)
-	huma.Register(api, huma.Operation{
+		Summary: "List the URLs that are told of builds", Middlewares: reg.withETag(ofState),
+	}, h.listWebhooks)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-webhook", Method: http.MethodPut, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"},
-		Summary: "Have a URL be told of builds", Middlewares: s.placed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
-	}, s.setWebhook)
-	huma.Register(api, huma.Operation{
+		Summary: "Have a URL be told of builds", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+	}, h.setWebhook)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-webhook", Method: http.MethodDelete, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a URL nothing more", Middlewares: s.placed(redirect),
-	}, s.removeWebhook)
-	huma.Register(api, huma.Operation{
+		Summary: "Tell a URL nothing more", Middlewares: reg.routed(redirect),
+	}, h.removeWebhook)
+	huma.Register(reg.api, huma.Operation{
 		OperationID: "test-webhook", Method: http.MethodPost, Path: prefix + "/webhooks/{name}/test", Tags: []string{"webhooks"},
-		Summary: "Send a test to a URL, once, and say what it answered", Middlewares: s.placed(redirect),
-	}, s.testWebhook)
+		Summary: "Send a test to a URL, once, and say what it answered", Middlewares: reg.routed(redirect),
+	}, h.testWebhook)
 }
 
 type webhookList struct {
@@ -63,7 +63,7 @@ type webhookList struct {
 	}
 }
 
-func (s *Server) listWebhooks(ctx context.Context, in *struct {
+func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 },
@@ -91,7 +91,7 @@ type madeWebhook struct {
 
 var webhookName = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]*$`)
 
-func (s *Server) setWebhook(ctx context.Context, in *struct {
+func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	WebhookInput
 	Body NewWebhook
 },
@@ -112,12 +112,12 @@ func (s *Server) setWebhook(ctx context.Context, in *struct {
 	var err error
 	if secret == "" && known && was.URL == l.URL && !in.Body.Anew {
 		l.Sealed = was.Sealed
-		done, err = s.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
+		done, err = h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 	} else {
 		if secret == "" {
 			made = newWebhookSecret()
 		}
-		done, err = s.listen(ctx, l, cmp.Or(secret, made))
+		done, err = h.setTarget(ctx, l, cmp.Or(secret, made))
 	}
 	if err != nil {
 		return nil, err
@@ -132,20 +132,20 @@ func newWebhookSecret() string {
 	return "whsec_" + base64.StdEncoding.EncodeToString(key)
 }
 
-func (s *Server) removeWebhook(ctx context.Context, in *WebhookInput) (*empty, error) {
-	return s.unlisten(ctx, fsm.WebhookListener(in.Name), noWebhook(in.Name))
+func (h *notificationHandler) removeWebhook(ctx context.Context, in *WebhookInput) (*empty, error) {
+	return h.removeTarget(ctx, fsm.WebhookListener(in.Name), noWebhook(in.Name))
 }
 
 func noWebhook(name string) string {
 	return "there is no webhook " + name + ": see `narwhal webhook list`"
 }
 
-func (s *Server) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.Answer }, error) {
+func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.Answer }, error) {
 	l, ok := stateOf(ctx).Listener(fsm.WebhookListener(in.Name))
 	if !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", noWebhook(in.Name))
 	}
-	answer := s.deps.TestWebhook(ctx, l)
-	answer.At = s.config.Now()
+	answer := h.sendTest(ctx, l)
+	answer.At = h.now()
 	return &struct{ Body fsm.Answer }{answer}, nil
 }

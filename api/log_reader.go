@@ -1,0 +1,277 @@
+package api
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/joblog"
+)
+
+// errNoLog is returned when no node that should have the attempt's log has it.
+var errNoLog = errors.New("there is no log of this attempt")
+
+// errOnlyCopy is returned when all that a copy has was read, and the log may have more, or
+// has: copies are made once a second.
+var errOnlyCopy = errors.New("only a copy of the log could be read")
+
+// logReader reads job logs from wherever they are stored: this node, another node, or a sealed blob.
+type logReader struct {
+	*responder
+	state   State
+	cluster Cluster
+	sealed  SealedLogs
+	logs    Logs
+	peers   *peerClient
+
+	retention string
+}
+
+// lines yields an attempt's log from offset on, from whoever has it: sealed from any
+// node, or as it is written from the node that runs the attempt, or from a copy. With
+// follow it waits for more, until ctx ends or the attempt has ended on its node. It
+// ends with errNoLog, errOnlyCopy, a Problem that names the node, or ctx's error.
+func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
+	job, a = written(lr.state.State(), job, a)
+	return func(yield func(joblog.Line, error) bool) {
+		var failed error
+		for _, from := range lr.sources(job, a) {
+			if !follow && from.node == a.Node && errors.Is(failed, errOnlyCopy) {
+				break // it is the last since it is away: nobody is to wait for it
+			}
+			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
+			var err error
+			for line, readErr := range lr.read(ctx, from, ref) {
+				if err = readErr; err != nil {
+					break
+				}
+				offset = line.Offset
+				if !yield(line, nil) {
+					return
+				}
+			}
+			whole := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
+			if err == nil && whole {
+				return
+			}
+			if err == nil {
+				err = errOnlyCopy
+			}
+			failed = worse(failed, err)
+			if ctx.Err() != nil {
+				break
+			}
+		}
+		if errors.Is(failed, errOnlyCopy) && !follow && offset >= a.LogBytes {
+			return
+		}
+		yield(joblog.Line{}, failed)
+	}
+}
+
+// written is the job and the attempt as which a log was written: of a job that was taken
+// over, those of the build where it ran, as long as that is kept.
+func written(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
+	j, ok := s.Job(job)
+	if !ok || j.TakenFrom == nil {
+		return job, a
+	}
+	if was, kept := s.Job(*j.TakenFrom); kept {
+		a = was.Attempts[a.N-1]
+	}
+	return *j.TakenFrom, a
+}
+
+// worse is the error that says more: that there is no log anywhere is only known
+// where all could be asked, and where there was a copy nobody had more.
+func worse(a, b error) error {
+	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
+		return a
+	}
+	return b
+}
+
+// source is where an attempt's log may be had: sealed, or from a node.
+type source struct {
+	sealed *fsm.Blob
+	node   fsm.NodeID
+}
+
+// sources are where the log may be, the best first, and any node may have a copy, or a newer
+// one than another. A node that gossip does not see is asked last.
+func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []source {
+	var list []source
+	if a.Log != nil {
+		list = append(list, source{sealed: a.Log})
+	}
+	var others []fsm.NodeID
+	away := true
+	for _, m := range lr.cluster.Members() {
+		switch {
+		case !m.Alive:
+		case m.ID == a.Node:
+			away = false
+		default:
+			others = append(others, m.ID)
+		}
+	}
+	if !away {
+		list = append(list, source{node: a.Node})
+	}
+	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
+		list = append(list, source{node: id})
+	}
+	if away {
+		list = append(list, source{node: a.Node})
+	}
+	return list
+}
+
+func (lr *logReader) read(ctx context.Context, from source, ref logRef) iter.Seq2[joblog.Line, error] {
+	switch {
+	case from.sealed != nil:
+		return lr.sealedLines(ctx, *from.sealed, ref.offset)
+	case from.node == lr.cluster.Self():
+		return lr.localLines(ctx, ref)
+	default:
+		return lr.remoteLines(ctx, from.node, ref)
+	}
+}
+
+func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) iter.Seq2[joblog.Line, error] {
+	return func(yield func(joblog.Line, error) bool) {
+		reader, err := lr.sealed.Read(ctx, b, offset)
+		if err != nil {
+			lr.log.Debug("read sealed log", "digest", b.Digest, "err", err)
+			if errors.Is(err, ErrBucket) {
+				yield(joblog.Line{}, lr.asProblem(err))
+				return
+			}
+			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
+			return
+		}
+		drain(ctx, reader, yield)
+	}
+}
+
+// drain yields all that a reader has, and closes it.
+func drain(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
+	defer func() { _ = reader.Close() }()
+	for ctx.Err() == nil {
+		line, err := reader.Next()
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if !yield(line, err) || err != nil {
+			return
+		}
+	}
+	yield(joblog.Line{}, ctx.Err())
+}
+
+// logRef is a place in an attempt's log, and whether to wait for more.
+type logRef struct {
+	job     fsm.JobID
+	attempt int
+	offset  int64
+	follow  bool
+}
+
+func (lr *logReader) localLines(ctx context.Context, ref logRef) iter.Seq2[joblog.Line, error] {
+	return func(yield func(joblog.Line, error) bool) {
+		if ref.follow {
+			seq, err := lr.logs.Follow(ctx, ref.job, ref.attempt, ref.offset)
+			if err != nil {
+				yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
+				return
+			}
+			seq(yield)
+			return
+		}
+		reader, err := lr.logs.Open(ref.job, ref.attempt, ref.offset)
+		if err != nil {
+			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
+			return
+		}
+		drain(ctx, reader, yield)
+	}
+}
+
+func (lr *logReader) remoteLines(ctx context.Context, node fsm.NodeID, ref logRef) iter.Seq2[joblog.Line, error] {
+	return func(yield func(joblog.Line, error) bool) {
+		if err := lr.fetchLines(ctx, node, ref, yield); err != nil {
+			if ctx.Err() != nil {
+				err = ctx.Err()
+			}
+			yield(joblog.Line{}, err)
+		}
+	}
+}
+
+func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef, yield func(joblog.Line, error) bool) error {
+	q := url.Values{"offset": {strconv.FormatInt(ref.offset, 10)}, "follow": {strconv.FormatBool(ref.follow)}}
+	target := fmt.Sprintf("http://%s%s/logs/%s/%d?%s", node, nodePrefix, ref.job, ref.attempt, q.Encode())
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	if err != nil {
+		return fmt.Errorf("read log at node %s: %w", node, err)
+	}
+	away := problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+		"the log is on node %s, which does not answer: it can be read when the node is back", lr.peers.nodeName(node))
+	resp, err := lr.peers.roundTrip(node, req)
+	if err != nil {
+		lr.log.Debug("read log at another node", "node", node, "err", err)
+		return away
+	}
+	defer func() { _ = resp.Body.Close() }()
+	switch resp.StatusCode {
+	case http.StatusOK:
+	case http.StatusNotFound:
+		return fmt.Errorf("%w on node %s", errNoLog, lr.peers.nodeName(node))
+	default:
+		return away
+	}
+	scan := bufio.NewScanner(resp.Body)
+	scan.Buffer(nil, maxLogLine)
+	for scan.Scan() {
+		if len(scan.Bytes()) == 0 {
+			continue // a sign of life
+		}
+		var line joblog.Line
+		if err := json.Unmarshal(scan.Bytes(), &line); err != nil {
+			if scan.Err() != nil {
+				return away // the connection broke in the middle of a line
+			}
+			return fmt.Errorf("read log at node %s: %w", node, err)
+		}
+		if !yield(line, nil) {
+			return nil
+		}
+	}
+	if scan.Err() != nil {
+		return away
+	}
+	return nil
+}
+
+// maxLogLine holds a log line as JSON, which may be six times as long as its text.
+const maxLogLine = 8 * joblog.MaxLine
+
+// logNotFound says that the log of an attempt that has ended is nowhere.
+func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
+	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, is on no node any more%s",
+		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
+}
+
+// logIncomplete says that what comes after offset is on no other node than the attempt's.
+func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
+	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are on node %s only, which does not answer: they can be read when it is back",
+		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
+}

@@ -1,0 +1,76 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// searchesAtATime leaves a node something to do its work with.
+const searchesAtATime = 2
+
+// maxFound is how many lines an answer names.
+const maxFound = 10_000
+
+// FoundLines are those of a log in which a text was found.
+type FoundLines struct {
+	Lines    []int `json:"lines" doc:"Their numbers, from 1: the first 10,000"`
+	Total    int   `json:"total" doc:"How many there are"`
+	Searched int   `json:"searched" doc:"How many lines the log has now"`
+	// Missing is for people.
+	Missing string `json:"missing,omitempty" doc:"Why a part of the log could not be searched"`
+}
+
+type findInput struct {
+	ID      string `path:"id" example:"42.1"`
+	Text    string `query:"q" required:"true" minLength:"1" maxLength:"1000" doc:"What to look for, in whatever case; colours are not in its way"`
+	Attempt int    `query:"attempt" minimum:"1" doc:"The current one where left out"`
+}
+
+func (h *logHandler) registerSearch(reg *registrar) {
+	huma.Register(reg.api, huma.Operation{
+		OperationID: "search-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/search", Tags: []string{"logs"},
+		Summary: "Find the lines of a job's log that have a text", Middlewares: reg.routed(withState),
+	}, h.searchLog)
+}
+
+func (h *logHandler) searchLog(ctx context.Context, in *findInput) (*struct{ Body FoundLines }, error) {
+	id, err := fsm.ParseJobID(in.ID)
+	if err != nil {
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
+	}
+	a, ok, bad := logRequest{job: id, attempt: in.Attempt}.find(stateOf(ctx))
+	if bad != nil {
+		return nil, bad
+	}
+	out := FoundLines{Lines: []int{}}
+	if !ok {
+		return &struct{ Body FoundLines }{out}, nil
+	}
+	log, err := h.indexes.index(ctx, id, a, 0)
+	if errors.Is(err, errNoLog) && log.Lines() == 0 {
+		return nil, h.reader.logNotFound(id, a)
+	}
+	if err != nil && log.Lines() == 0 {
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s", err)
+	}
+	if err != nil {
+		out.Missing = err.Error()
+	}
+	select {
+	case h.searches <- struct{}{}:
+		defer func() { <-h.searches }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	found, total, err := log.Find(ctx, in.Text, maxFound)
+	if err != nil {
+		return nil, err // who asked has gone
+	}
+	out.Lines, out.Total, out.Searched = append(out.Lines, found...), total, log.Lines()
+	return &struct{ Body FoundLines }{out}, nil
+}

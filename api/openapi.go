@@ -1,0 +1,91 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/access"
+)
+
+// openAPIConfig returns the huma configuration of the API.
+func openAPIConfig(version string) huma.Config {
+	config := huma.DefaultConfig("narwhal", version)
+	// The document is served by us, with the streams in it; huma's page about it
+	// would load scripts from elsewhere.
+	config.OpenAPIPath, config.DocsPath, config.SchemasPath = "", "", ""
+	config.CreateHooks = nil
+	config.Info.Description = "Every node answers. Writes at a node that does not lead are answered 307 to the leader's address, named in " + HeaderLeader + "."
+	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
+		"token": {Type: "http", Scheme: "bearer", Description: "An API token, nwa_…; each operation says in x-role what it has to be good for"},
+	}
+	config.Security = []map[string][]string{{"token": {}}}
+	return config
+}
+
+// noToken is how the document says that an operation needs none.
+var noToken = []map[string][]string{{}}
+
+// serveOpenAPI serves the OpenAPI document. It must be called after all other routes are added.
+// Each format is rendered on its first request, because that costs more than the rest of New.
+func (reg *registrar) serveOpenAPI() {
+	tellPaths(reg.openAPI)
+	tellRoles(reg.openAPI)
+	serve := func(format string, render func() ([]byte, error)) {
+		rendered := sync.OnceValues(render)
+		reg.public.HandleFunc("GET "+prefix+"/openapi."+format, func(w http.ResponseWriter, r *http.Request) {
+			body, err := rendered()
+			if err != nil {
+				reg.reject(w, r, reg.asProblem(fmt.Errorf("render the OpenAPI document: %w", err)))
+				return
+			}
+			w.Header().Set("Content-Type", "application/openapi+"+format)
+			_, _ = w.Write(body) // an error means that the client has disconnected
+		})
+	}
+	serve("json", func() ([]byte, error) { return json.MarshalIndent(reg.openAPI, "", " ") })
+	serve("yaml", reg.openAPI.YAML)
+}
+
+// documented is a pattern as the document has it, which has no word for the rest of a path.
+func documented(pattern string) string { return strings.Replace(pattern, "...}", "}", 1) }
+
+// tellPaths has the document name its paths as it can.
+func tellPaths(doc *huma.OpenAPI) {
+	for path, item := range maps.Clone(doc.Paths) {
+		delete(doc.Paths, path)
+		doc.Paths[documented(path)] = item
+	}
+}
+
+// tellRoles has the document say what each operation takes.
+func tellRoles(doc *huma.OpenAPI) {
+	of := make(map[string]access.Need, len(needs))
+	for pattern, need := range needs {
+		of[documented(pattern)] = need
+	}
+	for path, item := range doc.Paths {
+		for method, op := range map[string]*huma.Operation{
+			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put, http.MethodDelete: item.Delete, http.MethodPatch: item.Patch,
+		} {
+			if op == nil {
+				continue
+			}
+			if op.Extensions == nil {
+				op.Extensions = make(map[string]any)
+			}
+			op.Extensions["x-role"] = of[method+" "+path].String()
+		}
+	}
+}
+
+// textResponse documents a 200 response whose body is text of the given media type.
+func textResponse(mediaType, description string) map[string]*huma.Response {
+	content := map[string]*huma.MediaType{mediaType: {Schema: &huma.Schema{Type: "string"}}}
+	return map[string]*huma.Response{"200": {Description: description, Content: content}}
+}

@@ -1,0 +1,119 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// peerClient looks up other nodes and sends requests to their NodeHandler.
+type peerClient struct {
+	cluster   Cluster
+	transport Transport
+	timeout   time.Duration // for each request of gather
+}
+
+func (c *peerClient) roundTrip(to fsm.NodeID, req *http.Request) (*http.Response, error) {
+	return c.transport.Node(to).RoundTrip(req)
+}
+
+// maxPeerAnswer limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
+const maxPeerAnswer = 40 << 20
+
+// call asks another node and reads its answer into out. The error is a *Problem where
+// that is what it answered.
+func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path string, out any) error {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+string(to)+path, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := c.roundTrip(to, req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		p := &Problem{}
+		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(p) != nil || p.Detail == "" {
+			return fmt.Errorf("it answers %s", resp.Status)
+		}
+		p.Status = resp.StatusCode
+		return p
+	}
+	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerAnswer)).Decode(out)
+}
+
+// gather asks all other nodes at once. What is missing says who could not be asked.
+func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []Unasked) {
+	found, missing = make(map[fsm.NodeID]T), []Unasked{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	miss := func(m Member, reason string) {
+		missing = append(missing, Unasked{Node: m.ID, NodeName: m.Name, Reason: reason})
+	}
+	for _, m := range c.cluster.Members() {
+		if m.ID == c.cluster.Self() {
+			continue
+		}
+		asking.Go(func() {
+			if !m.Alive {
+				mu.Lock()
+				defer mu.Unlock()
+				miss(m, "it is away")
+				return
+			}
+			ctx, cancel := context.WithTimeout(ctx, c.timeout)
+			defer cancel()
+			v, err := ask(ctx, m.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				miss(m, err.Error())
+				return
+			}
+			found[m.ID] = v
+		})
+	}
+	asking.Wait()
+	slices.SortFunc(missing, func(a, b Unasked) int { return strings.Compare(string(a.Node), string(b.Node)) })
+	return found, missing
+}
+
+// names are the nodes' names, by ID.
+func (c *peerClient) names() map[fsm.NodeID]string {
+	names := make(map[fsm.NodeID]string)
+	for _, m := range c.cluster.Members() {
+		names[m.ID] = m.Name
+	}
+	return names
+}
+
+// nodeName is a node's name for people, with its ID.
+func (c *peerClient) nodeName(id fsm.NodeID) string {
+	for _, m := range c.cluster.Members() {
+		if m.ID == id && m.Name != "" {
+			return m.Name + " (" + string(id) + ")"
+		}
+	}
+	return string(id)
+}
+
+// rankedPeers are the other live nodes, in an order of the digest's own, so that copies
+// are spread.
+func (c *peerClient) rankedPeers(digest string) []fsm.NodeID {
+	var ids []fsm.NodeID
+	for _, m := range c.cluster.Members() {
+		if m.Alive && m.ID != c.cluster.Self() {
+			ids = append(ids, m.ID)
+		}
+	}
+	return fsm.Rank(digest, ids)
+}

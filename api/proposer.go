@@ -1,0 +1,26 @@
+package api
+
+import (
+	"context"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// proposer submits commands to the Raft log on behalf of handlers.
+type proposer struct {
+	Proposer
+	*responder
+}
+
+type empty struct {
+	Index uint64 `header:"X-Narwhal-Index"`
+}
+
+// change proposes a command whose answer is its index.
+func (p *proposer) change(ctx context.Context, c fsm.Command) (*empty, error) {
+	result, err := p.Propose(ctx, c)
+	if err != nil {
+		return nil, p.asProblem(err)
+	}
+	return &empty{Index: result.Index}, nil
+}

@@ -1,0 +1,77 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"runtime/debug"
+	"strings"
+
+	"github.com/codepr/narwhal/fsm"
+)
+
+// responder writes error responses and logs the errors that clients must not see. Handlers embed it.
+type responder struct {
+	log   *slog.Logger
+	pages Pages // replaced by Server.Show before the server runs
+}
+
+// lookOrRepeat is the way out for who does not know whether a write was done.
+const lookOrRepeat = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
+
+// asProblem says what a failed proposal means to who asked for it.
+func (rs *responder) asProblem(err error) *Problem {
+	var p *Problem
+	switch {
+	case errors.As(err, &p):
+		return p
+	case errors.Is(err, ErrNotLeader):
+		return problem(http.StatusServiceUnavailable, CodeNotLeader, "leadership has just moved to another node: try again")
+	case errors.Is(err, ErrUncertain):
+		return problem(http.StatusServiceUnavailable, CodeUncertain,
+			"leadership was lost while it was written, so it may be done or not: %s", lookOrRepeat)
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return problem(http.StatusServiceUnavailable, CodeUncertain, "no majority confirmed it in time, so it may be done or not: %s", lookOrRepeat)
+	case errors.Is(err, ErrBucket):
+		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
+	case errors.Is(err, fsm.ErrHeldBack):
+		return problem(http.StatusConflict, CodeConflict, "%s", err)
+	case errors.Is(err, fsm.ErrUnknownNode):
+		return problem(http.StatusNotFound, CodeNotFound, "%s", err)
+	case errors.Is(err, fsm.ErrInvalid):
+		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
+	default:
+		rs.log.Error("answer request", "err", err)
+		return problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it")
+	}
+}
+
+func (rs *responder) writeError(w http.ResponseWriter, err error) { rs.asProblem(err).write(w) }
+
+// reject says why a request is not answered: to people on a page, to programs as JSON.
+func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) {
+	if fromPerson(r) {
+		w.Header().Set("Retry-After", p.retryAfter)
+		rs.pages.Problem(w, r, p)
+		return
+	}
+	p.write(w)
+}
+
+// fromPerson reports whether a browser asks for a page.
+func fromPerson(r *http.Request) bool {
+	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
+}
+
+func (rs *responder) recoverPanic(w http.ResponseWriter, r *http.Request) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
+		panic(p) // net/http's own word for "cut the connection"
+	}
+	rs.log.Error("answer request", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+	problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it").write(w)
+}

@@ -1,0 +1,158 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/codepr/narwhal/access"
+)
+
+// addRoutes creates the handlers and registers every route. access.go lists the public routes with
+// the role that each requires.
+func (s *Server) addRoutes() {
+	s.addBuildRoutes()
+	s.addOutputRoutes()
+	s.addSettingsRoutes()
+	s.addClusterRoutes()
+	s.borrowedRoutes()
+	s.reg.servePipelineSchema()
+	s.reg.public.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		s.responder.reject(w, r, problem(http.StatusNotFound, CodeNotFound, "there is nothing at %s %s; the URLs are in %s/openapi.json", r.Method, r.URL.Path, prefix))
+	})
+	s.reg.serveOpenAPI()
+}
+
+// addBuildRoutes registers the routes for builds, jobs, and the events that start builds.
+func (s *Server) addBuildRoutes() {
+	config, deps := s.config, s.deps
+	builds := &buildHandler{
+		responder: s.responder, state: deps.State, proposer: s.proposals, checkCommit: config.Check,
+	}
+	builds.register(s.reg)
+	pushes := &pushHandler{
+		responder: s.responder, cluster: deps.Cluster, state: deps.State, builds: builds, bundles: deps.Bundles,
+		peers: s.peers, checkCommit: config.Check, bundleLimit: config.BundleLimit,
+	}
+	pushes.register(s.reg)
+	jobs := &jobHandler{
+		responder: s.responder, explainer: deps.Explainer, proposer: s.proposals, state: deps.State,
+		now: config.Now,
+	}
+	jobs.register(s.reg)
+	repos := &repoHandler{address: s.address}
+	repos.register(s.reg)
+	badges := &badgeHandler{responder: s.responder, url: config.URL}
+	badges.register(s.reg)
+	schedules := &scheduleHandler{proposer: s.proposals}
+	schedules.register(s.reg)
+	deliveries := &deliveryHandler{
+		responder: s.responder, deliveries: deps.Deliveries, peers: s.peers, cluster: deps.Cluster,
+		state: deps.State,
+	}
+	deliveries.register(s.reg)
+	s.inputs.register(s.reg)
+	registerTests(s.reg)
+	registerTimeline(s.reg)
+}
+
+// addOutputRoutes registers the routes for logs, streams, artifacts and shells.
+func (s *Server) addOutputRoutes() {
+	config, deps := s.config, s.deps
+	logs := &logHandler{
+		responder: s.responder, indexes: s.indexes, reader: s.reader, logs: deps.Logs,
+		pingInterval: config.StreamPing, searches: make(chan struct{}, searchesAtATime),
+	}
+	logs.register(s.reg)
+	streams := &streamHandler{
+		state: deps.State, cluster: deps.Cluster, authn: s.authn, reader: s.reader, tails: &tails{reader: s.reader},
+		pingInterval: config.StreamPing, logTimeout: config.HoldForLog,
+	}
+	streams.register(s.reg)
+	artifacts := &artifactHandler{responder: s.responder, blobs: deps.Blobs}
+	artifacts.register(s.reg)
+	shells := &shellHandler{
+		responder: s.responder, state: deps.State, cluster: deps.Cluster, peers: s.peers, shells: deps.Rooms,
+		authn: s.authn, router: s.router, proposer: s.proposals, indexTimeout: config.HoldForIndex,
+		idleTimeout: config.ShellIdle,
+	}
+	shells.register(s.reg)
+}
+
+// addSettingsRoutes registers the routes for secrets, notifications, tokens and sessions.
+func (s *Server) addSettingsRoutes() {
+	config, deps := s.config, s.deps
+	secrets := &secretHandler{responder: s.responder, sealer: deps.Sealer, proposer: s.proposals}
+	secrets.register(s.reg)
+	notifications := &notificationHandler{
+		sealer: deps.Sealer, proposer: s.proposals, sendTest: deps.TestWebhook, now: config.Now,
+	}
+	notifications.registerForges(s.reg)
+	notifications.registerWebhooks(s.reg)
+	tokens := &tokenHandler{
+		responder: s.responder, auth: deps.Auth, proposer: s.proposals, state: deps.State, now: config.Now,
+	}
+	tokens.register(s.reg)
+	sessions := &sessionHandler{
+		responder: s.responder, auth: deps.Auth, tokens: s.tokens, proxies: config.TrustedProxies,
+		tries: access.NewLimiter(triesAMinute, time.Minute, config.Now),
+	}
+	sessions.register(s.reg)
+}
+
+// addClusterRoutes registers the routes that manage nodes and the routes that nodes call on each other.
+func (s *Server) addClusterRoutes() {
+	config, deps := s.config, s.deps
+	nodes := &nodeHandler{
+		responder: s.responder, cluster: deps.Cluster, proposer: s.proposals, state: deps.State, now: config.Now,
+	}
+	nodes.register(s.reg)
+	crashes := &crashHandler{
+		responder: s.responder, cluster: deps.Cluster, router: s.router, crash: deps.Crash, peers: s.peers,
+	}
+	crashes.register(s.reg)
+	cluster := &clusterHandler{
+		responder: s.responder, cluster: deps.Cluster, allowDrill: deps.Crash != nil, version: config.Version,
+		now: config.Now, jobSettings: config.Jobs,
+	}
+	cluster.register(s.reg)
+	cluster.registerSnapshot(s.reg)
+	peers := &peerHandler{
+		responder: s.responder, proposer: s.proposals, cluster: deps.Cluster, state: deps.State,
+		replicator: deps.Giver, heads: deps.Heads, barrier: s.barrier, blobs: deps.Blobs, sealed: deps.Sealed,
+		copies: deps.Copies, commits: deps.Commits, tokens: s.tokens, bundles: deps.Bundles,
+		bundleLimit: config.BundleLimit, blobLimit: config.BlobLimit,
+	}
+	peers.register(s.reg)
+}
+
+// borrowedRoutes are those that others answer.
+func (s *Server) borrowedRoutes() {
+	if s.deps.Hooks != nil {
+		for path, summary := range map[string]string{
+			"/hooks/github": "Take a webhook of GitHub's", "/hooks/gitlab": "Take a webhook of GitLab's", "/hooks/gitea": "Take a webhook of Gitea's or Forgejo's",
+			"/commit": "Take a commit from a script, or a webhook of GitHub's",
+		} {
+			s.reg.handle(&huma.Operation{
+				OperationID: strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "-"), Method: http.MethodPost, Path: path, Tags: []string{"webhooks"},
+				Summary: summary, Description: "Signed by X-Hub-Signature-256, or as the forge does, instead of a token. Any node takes it, keeps it, and hands its commit to the leader.",
+				Security: noToken, Responses: map[string]*huma.Response{"202": {Description: "Accepted: it is built"}, "200": {Description: "There is nothing to build"}},
+			}, here, s.deps.Hooks.ServeHTTP)
+		}
+	}
+	if s.deps.Metrics != nil {
+		s.reg.handle(&huma.Operation{
+			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"}, Summary: "Prometheus metrics",
+			Responses: map[string]*huma.Response{"200": {Description: "Prometheus' text format"}},
+		}, here, s.deps.Metrics.ServeHTTP)
+	}
+	if s.deps.Debug != nil {
+		s.reg.handle(&huma.Operation{
+			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"}, Summary: "Say what each loop of this node does now",
+			Responses: map[string]*huma.Response{"200": {Description: "The loops, by the stage that they are started with"}},
+		}, here, s.deps.Debug.ServeHTTP)
+		s.reg.public.HandleFunc("GET /debug/pprof/", s.reg.routedFunc(here, s.deps.Debug.ServeHTTP)) // for `go tool pprof`
+	}
+}

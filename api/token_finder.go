@@ -1,0 +1,169 @@
+package api
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/codepr/narwhal/access"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// tokenFinder looks up API tokens, in the local state or on another node.
+type tokenFinder struct {
+	state   State
+	cluster Cluster
+	barrier *readBarrier
+	peers   *peerClient
+
+	now         func() time.Time
+	peerTimeout time.Duration
+	proxies     trustedProxies
+
+	doubts *access.Limiter // unknown tokens, by client address
+	asked  askedGrants
+}
+
+// lookupFor looks up the grant of a request's token. Lookups of unknown tokens are rate
+// limited by address, because each can cost a request to the leader.
+func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
+	from := f.proxies.clientAddr(r)
+	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
+		g, err := f.find(ctx, digest, func() *Problem { return tooMany(f.doubts.Wait(from)) })
+		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
+		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
+			f.doubts.Take(from)
+		}
+		return g, err
+	}
+}
+
+// find reads a grant like any other state: behind the read barrier, or from another node.
+// It returns nil if there is none.
+func (f *tokenFinder) find(ctx context.Context, digest []byte, mayAsk func() *Problem) (*fsm.Grant, error) {
+	g, known := f.state.State().Grant(digest)
+	known = known && f.cluster.HasLog()
+	isRead := sharedBarrier(ctx) != nil
+	if known && !isRead {
+		return g, nil
+	}
+	leader, _ := f.cluster.Leader()
+	leads := leader.ID == f.cluster.Self()
+	if !known && !leads {
+		if p := mayAsk(); p != nil {
+			return nil, p
+		}
+	}
+	if f.cluster.HasLog() {
+		if fresh := f.barrier.wait(ctx); fresh != lagging || leads && known {
+			return f.findLocal(digest, fresh)
+		}
+	}
+	lookup := grantLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
+	return f.asked.ask(lookup, f.now(), func() (*fsm.Grant, error) { return f.findRemote(ctx, lookup) })
+}
+
+// findLocal reads the local state. Only an up-to-date state proves that a grant does not exist.
+func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, error) {
+	if g, ok := f.state.State().Grant(digest); ok {
+		return g, nil
+	}
+	if fresh != upToDate {
+		return nil, errors.New("no leader responds")
+	}
+	return nil, nil
+}
+
+// findRemote asks the leader or a voter for a grant.
+func (f *tokenFinder) findRemote(ctx context.Context, lookup grantLookup) (*fsm.Grant, error) {
+	fresh := f.barrier.wait(ctx)
+	leader, _ := f.cluster.Leader()
+	from := leader.ID
+	if fresh == unconfirmed && lookup.anyVoter {
+		from, _ = f.barrier.reachableVoter(ctx)
+	}
+	switch from {
+	case "":
+		return nil, errNoLeader
+	case f.cluster.Self():
+		return nil, errLeaderBacklog
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.peerTimeout)
+	defer cancel()
+	g := &fsm.Grant{}
+	err := f.peers.call(ctx, from, http.MethodGet, grantPath(lookup.digest), g)
+	var p *Problem
+	if errors.As(err, &p) && p.Status == http.StatusNotFound {
+		return nil, nil
+	}
+	return g, err
+}
+
+// serveLookup serves grantPath.
+func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
+	var g *fsm.Grant
+	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
+		if g, err = f.findLocal(digest, f.barrier.wait(r.Context())); err != nil {
+			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
+			return
+		}
+	}
+	if g == nil {
+		problem(http.StatusNotFound, CodeNotFound, "there is no such token").write(w)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(g) // the node has gone: it asks again
+}
+
+// grantPath is where a node asks another one for a grant, on NodeHandler.
+func grantPath(digest string) string { return nodePrefix + "/grants/" + digest }
+
+// grantLookup is a request for a grant to another node.
+type grantLookup struct {
+	digest string // hexadecimal
+	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
+	// may have missed the token's revocation.
+	anyVoter bool
+}
+
+// askedGrants are what the leader has said of tokens a moment ago.
+type askedGrants struct {
+	mu    sync.Mutex
+	known map[grantLookup]askedGrant
+}
+
+type askedGrant struct {
+	grant *fsm.Grant // nil: there is none
+	until time.Time
+}
+
+const (
+	// grantKept is how long a node without the log may let a token in that was revoked.
+	grantKept = 2 * time.Second
+	maxAsked  = 1000
+)
+
+func (a *askedGrants) ask(key grantLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
+	a.mu.Lock()
+	was, ok := a.known[key]
+	a.mu.Unlock()
+	if ok && now.Before(was.until) {
+		return was.grant, nil
+	}
+	g, err := ask()
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.known == nil || len(a.known) >= maxAsked {
+		a.known = make(map[grantLookup]askedGrant)
+	}
+	a.known[key] = askedGrant{g, now.Add(grantKept)}
+	return g, nil
+}

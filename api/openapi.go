@@ -20,6 +20,7 @@ func openAPIConfig(version string) huma.Config {
 	// would load scripts from elsewhere.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath = "", "", ""
 	config.CreateHooks = nil
+	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
 	config.Info.Description = "Every node answers. Writes at a node that does not lead are answered 307 to the leader's address, named in " + HeaderLeader + "."
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token": {Type: "http", Scheme: "bearer", Description: "An API token, nwa_…; each operation says in x-role what it has to be good for"},

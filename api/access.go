@@ -8,14 +8,14 @@ import (
 // What routes take. Where a need has Repos, the handler answers with what is of the
 // caller's repositories alone; builds and jobs that a path names are looked at before it.
 var (
-	free      = access.Need{Free: true}
-	feed      = access.Need{Repos: true, Password: true} // open, for what shows images and feeds
-	open      = access.Need{Repos: true}                 // what --public-read opens to anybody, else a reader's
-	watched   = access.Need{Repos: true, Ticket: true}   // the same, and a page that another node has served
-	reader    = access.Need{Role: fsm.RoleReader, Repos: true}
-	explained = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // the same, for a page that another node has served: it asks the leader
-	developer = access.Need{Role: fsm.RoleDeveloper, Repos: true}
-	admin     = access.Need{Role: fsm.RoleAdmin, Repos: true}
+	noAuth           = access.Need{Free: true}
+	publicFeed       = access.Need{Repos: true, Password: true} // open, for what shows images and feeds
+	publicRead       = access.Need{Repos: true}                 // what --public-read opens to anybody, else a reader's
+	publicWithTicket = access.Need{Repos: true, Ticket: true}   // the same, and a page that another node has served
+	reader           = access.Need{Role: fsm.RoleReader, Repos: true}
+	readerWithTicket = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // the same, for a page that another node has served: it asks the leader
+	developer        = access.Need{Role: fsm.RoleDeveloper, Repos: true}
+	admin            = access.Need{Role: fsm.RoleAdmin, Repos: true}
 
 	// Of the cluster as a whole: not for a token that is for some repositories.
 	clusterReader = access.Need{Role: fsm.RoleReader}
@@ -24,44 +24,44 @@ var (
 
 // needs says who may ask for what: every route that people and programs reach, by its
 // method and path. One that is not here is answered to nobody, and a test fails for it.
-var needs = map[string]access.Need{
+var routeAccess = map[string]access.Need{
 	// Signs of life, the way in, and what is signed instead.
-	"GET /healthz":              free,
-	"GET /readyz":               free,
-	"GET " + prefix + "/health": free,
-	"GET /login":                free,
-	"POST /login":               free,
-	"POST /ticket":              free, // a page shows its pass
-	"GET " + AssetPrefix:        free, // they say nothing that is not in the source
-	"GET " + SchemaPath:         free,
-	"POST /hooks/github":        free,
-	"POST /hooks/gitlab":        free,
-	"POST /hooks/gitea":         free,
-	"POST /commit":              free,
+	"GET /healthz":              noAuth,
+	"GET /readyz":               noAuth,
+	"GET " + prefix + "/health": noAuth,
+	"GET /login":                noAuth,
+	"POST /login":               noAuth,
+	"POST /ticket":              noAuth, // a page shows its pass
+	"GET " + AssetPrefix:        noAuth, // they say nothing that is not in the source
+	"GET " + SchemaPath:         noAuth,
+	"POST /hooks/github":        noAuth,
+	"POST /hooks/gitlab":        noAuth,
+	"POST /hooks/gitea":         noAuth,
+	"POST /commit":              noAuth,
 
 	// Builds, and what they print and leave.
-	"GET " + prefix + "/builds":                      open,
-	"GET " + prefix + "/builds/events":               watched,
-	"GET " + prefix + "/builds/{id}":                 open,
-	"GET " + prefix + "/builds/{id}/events":          watched,
-	"GET " + prefix + "/builds/{id}/inputs":          open,
-	"GET " + prefix + "/builds/{id}/tests":           open,
-	"GET " + prefix + "/builds/{id}/timeline":        open,
-	"GET " + prefix + "/jobs":                        open,
-	"GET " + prefix + "/jobs/{id}":                   open,
-	"GET " + prefix + "/jobs/{id}/logs":              open,
-	"GET " + prefix + "/jobs/{id}/logs/search":       watched,
-	"GET " + prefix + "/jobs/{id}/logs/stream":       watched,
-	"GET " + prefix + "/jobs/{id}/artifacts":         open, // their names
+	"GET " + prefix + "/builds":                      publicRead,
+	"GET " + prefix + "/builds/events":               publicWithTicket,
+	"GET " + prefix + "/builds/{id}":                 publicRead,
+	"GET " + prefix + "/builds/{id}/events":          publicWithTicket,
+	"GET " + prefix + "/builds/{id}/inputs":          publicRead,
+	"GET " + prefix + "/builds/{id}/tests":           publicRead,
+	"GET " + prefix + "/builds/{id}/timeline":        publicRead,
+	"GET " + prefix + "/jobs":                        publicRead,
+	"GET " + prefix + "/jobs/{id}":                   publicRead,
+	"GET " + prefix + "/jobs/{id}/logs":              publicRead,
+	"GET " + prefix + "/jobs/{id}/logs/search":       publicWithTicket,
+	"GET " + prefix + "/jobs/{id}/logs/stream":       publicWithTicket,
+	"GET " + prefix + "/jobs/{id}/artifacts":         publicRead, // their names
 	"GET " + prefix + "/jobs/{id}/artifacts/archive": reader,
 	"GET " + prefix + "/jobs/{id}/artifacts/file":    reader,
 	"GET " + prefix + "/jobs/{id}/why":               reader,
-	"GET " + prefix + "/repos":                       open,
-	"GET " + prefix + "/repos/{repo...}":             open,
-	"GET " + prefix + "/jobs/why":                    explained,
+	"GET " + prefix + "/repos":                       publicRead,
+	"GET " + prefix + "/repos/{repo...}":             publicRead,
+	"GET " + prefix + "/jobs/why":                    readerWithTicket,
 	"GET " + prefix + "/schedules":                   reader,
-	"GET /badges/{repo...}":                          feed,
-	"GET /cc.xml":                                    feed,
+	"GET /badges/{repo...}":                          publicFeed,
+	"GET /cc.xml":                                    publicFeed,
 
 	"POST " + prefix + "/builds":             developer,
 	"POST " + prefix + "/builds/{id}/cancel": developer,
@@ -113,14 +113,14 @@ var needs = map[string]access.Need{
 	"/":                               reader, // what is not there: strangers are not told so
 
 	// The web pages, and their buttons. What they show and do goes through the routes above.
-	"GET /{$}":                     watched,
-	"GET /builds/{id}":             watched,
-	"GET /jobs/{id}/log":           open,
-	"GET /jobs/{id}/log/heads":     watched,
-	"GET /jobs/{id}/log/lines":     watched,
-	"GET /jobs/{id}/artifacts":     open,
-	"GET /repos":                   watched,
-	"GET /repos/{repo...}":         watched,
+	"GET /{$}":                     publicWithTicket,
+	"GET /builds/{id}":             publicWithTicket,
+	"GET /jobs/{id}/log":           publicRead,
+	"GET /jobs/{id}/log/heads":     publicWithTicket,
+	"GET /jobs/{id}/log/lines":     publicWithTicket,
+	"GET /jobs/{id}/artifacts":     publicRead,
+	"GET /repos":                   publicWithTicket,
+	"GET /repos/{repo...}":         publicWithTicket,
 	"GET /nodes":                   clusterReader,
 	"GET /events":                  clusterAdmin,
 	"GET /api":                     reader,

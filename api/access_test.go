@@ -18,7 +18,7 @@ import (
 // closed to everybody. The document tells the same.
 func TestEveryRouteSaysWhoMayAsk(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
-	if list := n.Server.Unlisted(); len(list) > 0 {
+	if list := n.Server.UnlistedRoutes(); len(list) > 0 {
 		t.Errorf("api/access.go does not say who may ask for %s", strings.Join(list, ", "))
 	}
 	for path, methods := range readDocument(t, n).Paths {
@@ -28,9 +28,9 @@ func TestEveryRouteSaysWhoMayAsk(t *testing.T) {
 			}
 		}
 	}
-	n.Server.Page("GET /new", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
+	n.Server.HandlePage("GET /new", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	n.Call("GET", "/new", "").WantProblem(403, api.CodeForbidden)
-	if list := n.Server.Unlisted(); len(list) != 1 {
+	if list := n.Server.UnlistedRoutes(); len(list) != 1 {
 		t.Errorf("a route that nobody has listed is not told: %q", list)
 	}
 }
@@ -203,7 +203,7 @@ func TestTokensOverTheAPI(t *testing.T) {
 	w.Nodes["c"].Follows = false
 	n := w.Nodes["a"]
 	body := `{"name": "ci", "role": "reader", "repos": ["acme/*"], "expires_in": "1h"}`
-	var made, again api.MadeToken
+	var made, again api.CreatedToken
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&made)
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&again)
 	if made.Secret != again.Secret || made.ID != again.ID || !strings.HasPrefix(made.Secret, access.TokenPrefix) || made.By != "admin" || made.Expires.IsZero() {

@@ -30,13 +30,13 @@ type publicAddress struct {
 // forOrigin is what the operator has said, else the address that a request came to: who asks
 // at this machine's own, which nobody else can reach, gets the one that the node has told others.
 func (a publicAddress) forOrigin(origin string) string {
-	if a.detected && !ofThisMachine(origin) {
+	if a.detected && !isLoopback(origin) {
 		return origin
 	}
 	return strings.TrimRight(a.url, "/")
 }
 
-func ofThisMachine(address string) bool {
+func isLoopback(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {
 		return false
@@ -46,10 +46,10 @@ func ofThisMachine(address string) bool {
 }
 
 // AskedAt has an operation know the address that it was asked at.
-type AskedAt struct{ origin string }
+type OriginInput struct{ origin string }
 
 // Resolve implements huma.Resolver.
-func (a *AskedAt) Resolve(ctx huma.Context) []error {
+func (a *OriginInput) Resolve(ctx huma.Context) []error {
 	r, _ := humago.Unwrap(ctx)
 	a.origin = Origin(r)
 	return nil
@@ -62,17 +62,17 @@ type ForgeHook struct {
 }
 
 // forges are those whose webhooks are taken.
-var forges = []string{"GitHub", "GitLab", "Gitea"}
+var forgeNames = []string{"GitHub", "GitLab", "Gitea"}
 
 // HooksAt are the addresses for webhooks at a cluster's address.
-func HooksAt(base string) (list []ForgeHook) {
-	for _, forge := range forges {
+func ForgeHookURLs(base string) (list []ForgeHook) {
+	for _, forge := range forgeNames {
 		list = append(list, ForgeHook{forge, base + "/hooks/" + strings.ToLower(forge)})
 	}
 	return list
 }
 
 // BadgeAt is the address of a repository's badge.
-func BadgeAt(base, repo string) string {
+func BadgeURL(base, repo string) string {
 	return base + (&url.URL{Path: "/badges/" + repo + ".svg"}).String()
 }

@@ -42,7 +42,7 @@ type artifactHandler struct {
 func (h *artifactHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-artifacts", Method: http.MethodGet, Path: prefix + "/jobs/{id}/artifacts", Tags: []string{"artifacts"},
-		Summary: "List the files that a job left", Middlewares: reg.withETag(ofMore),
+		Summary: "List the files that a job left", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listArtifacts)
 	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive", "Download all that a job left, as tar under zstd", h.sendArchive)
 	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one file that a job left", h.sendArtifact,
@@ -60,7 +60,7 @@ func registerDownload(reg *registrar, id, path, summary string, handle http.Hand
 		Responses: map[string]*huma.Response{"200": {Description: "The bytes", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
-	}, withState, handle)
+	}, onReplica, handle)
 }
 
 // artifactsOf finds what an attempt of a job left; n of 0 is the newest that left
@@ -85,7 +85,7 @@ func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 	return found, nil
 }
 
-func (h *artifactHandler) listArtifacts(ctx context.Context, in *jobArtifacts) (*struct{ Body ArtifactList }, error) {
+func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput) (*struct{ Body ArtifactList }, error) {
 	list, err := artifactsOf(stateOf(ctx), in.ID, in.Attempt)
 	if err != nil {
 		return nil, err
@@ -100,22 +100,22 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *jobArtifacts) (
 		if e.Mode.IsDir() {
 			return nil
 		}
-		if len(list.Files) == maxListed {
-			return errListed
+		if len(list.Files) == maxListedFiles {
+			return errListFull
 		}
 		list.Files = append(list.Files, Artifact{Path: e.Path, Size: e.Size, Mode: e.Mode.String()})
 		return nil
 	})
-	if list.More = errors.Is(err, errListed); err != nil && !list.More {
+	if list.More = errors.Is(err, errListFull); err != nil && !list.More {
 		return nil, h.asProblem(fmt.Errorf("list artifacts of job %s: %w", list.Job, err))
 	}
 	return &struct{ Body ArtifactList }{*list}, nil
 }
 
 // maxListed is how many files a list has at most.
-const maxListed = 10_000
+const maxListedFiles = 10_000
 
-var errListed = errors.New("there are more")
+var errListFull = errors.New("there are more")
 
 // archiveLimits bound what is read of an archive, which a job has made.
 var archiveLimits = archive.Limits{}
@@ -159,7 +159,7 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = f.Close() }()
-	asFile(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
+	setDownloadHeaders(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
 	if _, err := io.Copy(w, f); err != nil {
 		h.log.Debug("send artifacts", "job", list.Job, "err", err)
 	}
@@ -182,7 +182,7 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = file.Close() }()
-	asFile(w, path.Base(entry.Path), entry.Size)
+	setDownloadHeaders(w, path.Base(entry.Path), entry.Size)
 	if _, err := io.Copy(w, file); err != nil {
 		h.log.Debug("send artifact", "job", list.Job, "err", err)
 		panic(http.ErrAbortHandler) // what merely ends would pass for whole
@@ -195,7 +195,7 @@ func attachment(name string) string {
 }
 
 // asFile keeps a browser from showing what a job wrote as a page of ours.
-func asFile(w http.ResponseWriter, name string, size int64) {
+func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Length", strconv.FormatInt(size, 10))
@@ -205,7 +205,7 @@ func asFile(w http.ResponseWriter, name string, size int64) {
 }
 
 // jobArtifacts says whose artifacts.
-type jobArtifacts struct {
+type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
 	Attempt int    `query:"attempt" minimum:"0" doc:"By default the newest one that left something"`

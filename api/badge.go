@@ -33,7 +33,7 @@ func (h *badgeHandler) register(reg *registrar) {
 			"image/svg+xml": {Schema: text},
 		}}},
 	})
-	reg.public.HandleFunc("GET /badges/{repo...}", reg.routedFunc(withState, h.badge))
+	reg.public.HandleFunc("GET /badges/{repo...}", reg.routedFunc(onReplica, h.badge))
 	reg.handle(&huma.Operation{
 		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"}, Summary: "Show how repositories stand, as CCTray reads it",
 		Description: "For CCMenu, CCTray and the like. The token may be the password of HTTP's Basic.",
@@ -41,14 +41,14 @@ func (h *badgeHandler) register(reg *registrar) {
 		Responses: map[string]*huma.Response{"200": {Description: "The feed", Content: map[string]*huma.MediaType{
 			"application/xml": {Schema: text},
 		}}},
-	}, withState, h.ccTray)
+	}, onReplica, h.ccTray)
 }
 
 // standing is how a branch stands: its newest build that has ended, and whether another
 // one is on its way.
-type standing struct {
-	ended *fsm.Build
-	live  bool
+type branchStatus struct {
+	ended   *fsm.Build
+	running bool
 }
 
 // countsForBadge reports whether a build says anything about the state of its branch.
@@ -65,8 +65,8 @@ func countsForBadge(b *fsm.Build) bool {
 
 // standings returns the state of the given branch, or the main branch, of each repository. Builds
 // from "narwhal push" and builds of older commits count only if there are no others.
-func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[string]standing {
-	type found struct{ at [2 * weights]standing } // by how much the branch speaks; what was pushed from a machine comes first
+func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
+	type found struct{ at [2 * numRanks]branchStatus } // by how much the branch speaks; what was pushed from a machine comes first
 	all := make(map[string]*found)
 	for b := range s.Builds(0) {
 		c := &b.Commit
@@ -78,9 +78,9 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 			f = &found{}
 			all[c.Repo] = f
 		}
-		for _, weight := range speaks(c.Branch(), branch) {
+		for _, weight := range branchRank(c.Branch(), branch) {
 			if c.Bundle == "" && b.RefState != fsm.RefBehind {
-				weight += weights
+				weight += numRanks
 			}
 			st := &f.at[weight]
 			switch {
@@ -88,15 +88,15 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 			case b.Status.Terminal():
 				st.ended = b
 			default:
-				st.live = true
+				st.running = true
 			}
 		}
 	}
-	out := make(map[string]standing, len(all))
+	out := make(map[string]branchStatus, len(all))
 	for repo, f := range all {
-		out[repo] = standing{}
+		out[repo] = branchStatus{}
 		for _, st := range slices.Backward(f.at[:]) {
-			if st != (standing{}) {
+			if st != (branchStatus{}) {
 				out[repo] = st
 				break
 			}
@@ -105,11 +105,11 @@ func standings(s *fsm.State, wanted func(repo string) bool, branch string) map[s
 	return out
 }
 
-const weights = 4 // that speaks gives, from 0
+const numRanks = 4 // that speaks gives, from 0
 
 // speaks says how much a build of a branch speaks for its repository: one that was asked
 // for alone, else main before master before all.
-func speaks(branch, asked string) []int {
+func branchRank(branch, asked string) []int {
 	switch {
 	case asked != "" && branch != asked:
 		return nil
@@ -124,9 +124,9 @@ func speaks(branch, asked string) []int {
 }
 
 // word is how a branch stands, in one word and its colour.
-func (s standing) word() (word, colour string) {
+func (s branchStatus) badgeText() (word, color string) {
 	switch {
-	case s.ended == nil && s.live:
+	case s.ended == nil && s.running:
 		return "running", "#4c6a92"
 	case s.ended == nil:
 		return "unknown", "#6a6a6a"
@@ -145,21 +145,21 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	caller := callerOf(r.Context())
-	found := standings(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) }, r.URL.Query().Get("branch"))
-	word, colour := found[repo].word()
+	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) }, r.URL.Query().Get("branch"))
+	word, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // proxies of images would show last week's
-	_, _ = w.Write(drawBadge("narwhal", word, colour))
+	_, _ = w.Write(drawBadge("narwhal", word, color))
 }
 
 // drawBadge makes two fields side by side. Letters are taken for 7 wide, which is enough
 // for each font that may come to be used; what is written is narwhal's own.
-func drawBadge(label, word, colour string) []byte {
+func drawBadge(label, word, color string) []byte {
 	const letter, margin = 7, 12
 	left, right := len(label)*letter+margin, len(word)*letter+margin
 	var b bytes.Buffer
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, word)
-	fmt.Fprintf(&b, `<rect width="%d" height="20" rx="3" fill="#3a3a3a"/><path d="M%d 0h%dq3 0 3 3v14q0 3-3 3h-%[3]dz" fill="%s"/>`, left+right, left, right-3, colour)
+	fmt.Fprintf(&b, `<rect width="%d" height="20" rx="3" fill="#3a3a3a"/><path d="M%d 0h%dq3 0 3 3v14q0 3-3 3h-%[3]dz" fill="%s"/>`, left+right, left, right-3, color)
 	fmt.Fprintf(&b, `<g fill="#fff" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" text-anchor="middle"><text x="%d" y="14">%s</text><text x="%d" y="14">%s</text></g></svg>`,
 		left/2, label, left+right/2, word)
 	return b.Bytes()
@@ -180,9 +180,9 @@ func (h *badgeHandler) ccTray(w http.ResponseWriter, r *http.Request) {
 		XMLName  xml.Name    `xml:"Projects"`
 		Projects []ccProject `xml:"Project"`
 	}{}
-	for repo, st := range standings(stateOf(r.Context()), callerOf(r.Context()).Sees, r.URL.Query().Get("branch")) {
+	for repo, st := range branchStatuses(stateOf(r.Context()), callerOf(r.Context()).Sees, r.URL.Query().Get("branch")) {
 		p := ccProject{Name: repo, Activity: "Sleeping", Status: "Unknown", URL: h.url + "/"}
-		if st.live {
+		if st.running {
 			p.Activity = "Building"
 		}
 		if b := st.ended; b != nil {

@@ -64,7 +64,7 @@ func newReadBarrier(config Config, deps Deps) *readBarrier {
 func (b *readBarrier) attach(r *http.Request) *http.Request {
 	ctx := r.Context()
 	stale, _ := boolOption(r.URL.Query(), "stale") // route rejects an invalid value
-	if stale || !safe(r.Method) || sharedBarrier(ctx) != nil {
+	if stale || !safeMethod(r.Method) || sharedBarrier(ctx) != nil {
 		return r
 	}
 	once := sync.OnceValue(func() freshness { return b.run(ctx) })
@@ -139,15 +139,15 @@ func (b *readBarrier) ownLeaderIndex() (uint64, error) {
 
 // asLeader is the query of IndexPath that only a leader without a backlog responds to with
 // an index. Its value is the caller's own index. Older versions ignore it.
-const asLeader = "leader"
+const leaderParam = "leader"
 
 // serveIndex serves IndexPath.
 func (b *readBarrier) serveIndex(w http.ResponseWriter, r *http.Request) {
 	index := b.state.State().Index()
 	var err error
-	if r.URL.Query().Has(asLeader) {
+	if r.URL.Query().Has(leaderParam) {
 		if index, err = b.ownLeaderIndex(); err == nil {
-			b.announce(index, r.URL.Query().Get(asLeader))
+			b.announce(index, r.URL.Query().Get(leaderParam))
 		}
 	}
 	switch {
@@ -175,7 +175,7 @@ func (b *readBarrier) requestLeaderIndex(ctx context.Context, leader fsm.NodeID)
 	if leader == b.cluster.Self() {
 		return b.ownLeaderIndex()
 	}
-	path := IndexPath + "?" + asLeader
+	path := IndexPath + "?" + leaderParam
 	if b.cluster.HasLog() {
 		path += "=" + strconv.FormatUint(b.state.State().Index(), 10)
 	}
@@ -216,13 +216,13 @@ func (b *readBarrier) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
 	voters := slices.DeleteFunc(b.voters(), func(id fsm.NodeID) bool {
 		return id == leader.ID || id == b.cluster.Self()
 	})
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var requests sync.WaitGroup
+	defer requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responded := make(chan fsm.NodeID, len(voters)) // the empty ID for a failure
 	for i, id := range voters {
-		asking.Go(func() {
+		requests.Go(func() {
 			select {
 			case <-time.After(time.Duration(i) * hedgeAfter):
 			case <-ctx.Done():

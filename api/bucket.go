@@ -26,7 +26,7 @@ type BucketHealth struct {
 
 // disagreement says in words which nodes that are there have which bucket, where it is
 // not the same one; empty where it is.
-func disagreement(members []Member) string {
+func bucketMismatch(members []Member) string {
 	with := make(map[string][]string)
 	for _, m := range members {
 		if !m.Alive {

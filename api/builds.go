@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	maxBody    = 1 << 20 // of JSON, bytes
-	bodyWithin = 30 * time.Second
-	maxList    = 200
+	maxBody     = 1 << 20 // of JSON, bytes
+	bodyTimeout = 30 * time.Second
+	maxList     = 200
 )
 
 // buildHandler lists, creates, cancels and retries builds.
@@ -33,23 +33,23 @@ type buildHandler struct {
 func (h *buildHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-builds", Method: http.MethodGet, Path: prefix + "/builds", Tags: []string{"builds"},
-		Summary: "List builds, the newest first", Middlewares: reg.withETag(ofState),
+		Summary: "List builds, the newest first", Middlewares: reg.withETag(fromState),
 	}, h.listBuilds)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-build", Method: http.MethodGet, Path: prefix + "/builds/{id}", Tags: []string{"builds"},
-		Summary: "Show a build with its jobs", Middlewares: reg.withETag(ofState),
+		Summary: "Show a build with its jobs", Middlewares: reg.withETag(fromState),
 	}, h.showBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build a commit", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Summary: "Build a commit", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel", Tags: []string{"builds"},
-		Summary: "Cancel a build", Description: "What waits ends at once; what runs is told to stop. Sent again, it changes nothing.", Middlewares: reg.routed(redirect),
+		Summary: "Cancel a build", Description: "What waits ends at once; what runs is told to stop. Sent again, it changes nothing.", Middlewares: reg.routed(leaderWrite),
 	}, h.cancelBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "retry-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/retry", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build the same commit again", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Summary: "Build the same commit again", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.retryBuild)
 }
 
@@ -81,7 +81,7 @@ func (h *buildHandler) listBuilds(ctx context.Context, in *struct {
 	out := &buildList{}
 	out.Body.Builds = []Build{}
 	for b := range BuildsOf(ctx, fsm.BuildID(before)) {
-		if !in.Takes(b) {
+		if !in.Matches(b) {
 			continue
 		}
 		if n := len(out.Body.Builds); n == in.Limit {
@@ -107,12 +107,12 @@ func (h *buildHandler) showBuild(ctx context.Context, in *buildInput) (*buildOut
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {
-		return nil, noBuild(in.ID)
+		return nil, buildNotFound(in.ID)
 	}
 	return &buildOutput{Index: state.Index(), Body: buildWithJobs(state, b)}, nil
 }
 
-func noBuild(id fsm.BuildID) *Problem {
+func buildNotFound(id fsm.BuildID) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
 }
 
@@ -135,7 +135,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 },
 ) (*buildOutput, error) {
 	b := in.Body
-	return h.addBuild(ctx, fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Commit: byHand(fsm.Commit{
+	return h.addBuild(ctx, fsm.AddBuild{Key: buildKey(ctx, h.state, in.Idempotency), Commit: manualCommit(fsm.Commit{
 		Repo: b.Repo, CloneURL: b.CloneURL, SHA: b.SHA, Ref: b.Ref, Message: b.Message, Author: b.Author, Before: b.Before,
 	}), Inputs: b.Inputs})
 }
@@ -146,7 +146,7 @@ var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 // byHand sets the event of a commit that a request names, and marks its ref as unverified.
 // A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a
 // pull request from a fork.
-func byHand(c fsm.Commit) fsm.Commit {
+func manualCommit(c fsm.Commit) fsm.Commit {
 	c.Event, c.Unverified = fsm.EventManual, true
 	if c.Branch() == "" && c.Tag() == "" {
 		c.Event, c.Fork = fsm.EventPullRequest, true
@@ -171,7 +171,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 ) (*buildOutput, error) {
 	b, ok := stateOf(ctx).Build(in.ID)
 	if !ok {
-		return nil, noBuild(in.ID)
+		return nil, buildNotFound(in.ID)
 	}
 	commit := b.Commit
 	commit.ReceivedAt = time.Time{} // no webhook asks for this one
@@ -195,7 +195,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 // addBuild proposes a build and shows what came of it.
 func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if !callerOf(ctx).Sees(c.Commit.Repo) {
-		return nil, notYours(ctx, c.Commit.Repo)
+		return nil, outOfScope(ctx, c.Commit.Repo)
 	}
 	c.By = startedBy(ctx, h.state.State())
 	if c.RetryOf == 0 {
@@ -210,7 +210,7 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	result, err := h.proposer.Propose(ctx, fsm.Command{AddBuild: &c})
 	switch {
 	case errors.Is(err, fsm.ErrUnknownBuild):
-		return nil, noBuild(c.RetryOf)
+		return nil, buildNotFound(c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
 		return nil, problem(http.StatusConflict, CodeConflict, "build %d has not ended: what failed of it is known then", c.RetryOf)
 	case errors.Is(err, fsm.ErrNoneFailed):
@@ -221,9 +221,9 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	state := h.state.State()
 	b, ok := state.Build(result.Build)
 	if !ok {
-		return nil, noBuild(result.Build)
+		return nil, buildNotFound(result.Build)
 	}
-	if result.Known && !asked(state, b, &c) {
+	if result.Known && !matchesRequest(state, b, &c) {
 		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was used for build %d, of another commit or with other inputs: use a new one", b.ID)
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
@@ -248,7 +248,7 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 }
 
 // asked reports whether a build is what a command asks for.
-func asked(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
+func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref || b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
@@ -295,7 +295,7 @@ func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	state := h.state.State()
 	b, ok := state.Build(in.ID)
 	if !ok {
-		return nil, noBuild(in.ID)
+		return nil, buildNotFound(in.ID)
 	}
 	// Who was not told that a build is canceled asks once more, and it may have ended by then.
 	if err != nil && b.CanceledBy == "" {

@@ -12,7 +12,7 @@ import (
 const CachePath = nodePrefix + "/caches"
 
 // CacheCall is what a node wants of the caches; exactly one field is set.
-type CacheCall struct {
+type CacheRequest struct {
 	Find *FindCache     `json:"find,omitempty"`
 	Save *fsm.SaveCache `json:"save,omitempty"`
 	Use  *fsm.UseCache  `json:"use,omitempty"`
@@ -29,7 +29,7 @@ type FindCache struct {
 }
 
 func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
-	var call CacheCall
+	var call CacheRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return

@@ -13,7 +13,7 @@ import (
 
 // callerOf is who the guard has let in.
 func callerOf(ctx context.Context) access.Caller {
-	c, _ := ctx.Value(letIn).(access.Caller)
+	c, _ := ctx.Value(callerKey).(access.Caller)
 	return c
 }
 
@@ -41,7 +41,7 @@ func startedBy(ctx context.Context, s *fsm.State) string {
 // outside says that a build, or the build of a job, which a path names, is none of the
 // caller's business: as if it were not there. It is nil where it is. One that is not there
 // yet is nobody's: it may turn out to be another's while the handler waits for it.
-func outside(r *http.Request, state *fsm.State) *Problem {
+func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
 	caller := callerOf(r.Context())
 	if caller.Whole() {
 		return nil
@@ -51,7 +51,7 @@ func outside(r *http.Request, state *fsm.State) *Problem {
 		return nil
 	}
 	if b, there := state.Build(id); !there || !caller.Sees(b.Commit.Repo) {
-		return noBuild(id)
+		return buildNotFound(id)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 }
 
 // notYours refuses what is about a repository that the caller's token is not for.
-func notYours(ctx context.Context, repo string) *Problem {
+func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
 	of := "the repository " + repo
 	if repo == "" {

@@ -10,7 +10,7 @@ import (
 )
 
 // MaxDown is the longest that a node stays away after a crash that was asked for.
-const MaxDown = 5 * time.Minute
+const MaxCrashDowntime = 5 * time.Minute
 
 // crashHandler crashes nodes for drills.
 type crashHandler struct {
@@ -32,7 +32,7 @@ func (h *crashHandler) register(reg *registrar) {
 			{Name: "down", In: "query", Description: "How long the node stays away, at least, however soon its process is started again; at most 5m", Schema: &huma.Schema{Type: "string", Default: "0s"}},
 		},
 		Responses: map[string]*huma.Response{"202": {Description: "The process ends"}},
-	}, here, h.crashNode)
+	}, onThisNode, h.crashNode)
 }
 
 func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
@@ -50,8 +50,8 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 		down, err = 0, nil
 	}
 	switch {
-	case err != nil || down < 0 || down > MaxDown:
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: want a time such as 20s, at most %s", r.URL.Query().Get("down"), MaxDown).write(w)
+	case err != nil || down < 0 || down > MaxCrashDowntime:
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: want a time such as 20s, at most %s", r.URL.Query().Get("down"), MaxCrashDowntime).write(w)
 		return
 	case h.crash == nil:
 		problem(http.StatusForbidden, CodeForbidden, "node %s takes no part in drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)

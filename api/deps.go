@@ -87,7 +87,7 @@ type Member struct {
 	Protocol     uint32 `json:"protocol" doc:"Of the messages between nodes, the newest that it speaks"`
 	StateVersion uint32 `json:"state_version" doc:"Of the log's entries, the newest that it can apply"`
 	// Used is nil until a node has told.
-	Used *NodeUse `json:"used,omitempty"`
+	Used *NodeUsage `json:"used,omitempty"`
 	// Bucket is nil on a node that has none.
 	Bucket *NodeBucket `json:"bucket,omitempty"`
 	// Engine is nil unless the node's container engine has warnings.
@@ -159,7 +159,7 @@ type SealedLogs interface {
 }
 
 // Giver gives blobs of this node to others, at the leader's word.
-type Giver interface {
+type BlobReplicator interface {
 	// Give is ErrNoBlob where it is not here.
 	Give(ctx context.Context, kind fsm.BlobKind, digest string, to fsm.NodeID) error
 }
@@ -193,7 +193,7 @@ type Deps struct {
 	Bundles   Bundles
 	Blobs     Blobs
 	Sealed    SealedLogs
-	Giver     Giver
+	Giver     BlobReplicator
 	// Copies takes what other nodes send of their logs, at CopiesPath.
 	Copies http.Handler
 	Sealer Sealer
@@ -215,7 +215,7 @@ type Deps struct {
 	// Metrics answers /metrics.
 	Metrics http.Handler
 	// Rooms are the jobs here that people can look into; nil on a node that runs none.
-	Rooms Rooms
+	Rooms ShellOpener
 	// Measure stands around all that the API answers, refusals too; nil for nothing. The
 	// request's Pattern is set when it has been answered.
 	Measure func(http.Handler) http.Handler

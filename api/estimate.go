@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	estimateLooks = 500 // builds of any repository that are looked at for those of one
-	estimateOf    = 10  // builds whose jobs are measured
+	maxEstimateScan   = 500 // builds of any repository that are looked at for those of one
+	maxEstimateBuilds = 10  // builds whose jobs are measured
 )
 
 // Estimate is what history says of a job that has not ended. What it does not know is
@@ -22,7 +22,7 @@ type Estimate struct {
 }
 
 // Words say it to people, with times as span writes them.
-func (e Estimate) Words(span func(time.Duration) string) string {
+func (e Estimate) Describe(span func(time.Duration) string) string {
 	switch {
 	case e.BeginsIn > 0:
 		return "begins in about " + span(e.BeginsIn)
@@ -45,24 +45,24 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 		return nil
 	}
 	state := stateOf(ctx)
-	f := forecast{jobs: make(map[string]*fsm.Job), usual: usual(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: now(), known: make(map[fsm.JobID]forecastEnd)}
+	f := forecast{jobs: make(map[string]*fsm.Job), medians: medianDurations(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: now(), memo: make(map[fsm.JobID]forecastEnd)}
 	for j := range state.Jobs(b.ID) {
 		f.jobs[j.Name] = j
 	}
 	out := make(map[fsm.JobID]Estimate, len(f.jobs))
 	for _, j := range f.jobs {
-		out[j.ID] = f.of(j)
+		out[j.ID] = f.estimate(j)
 	}
 	return out
 }
 
 // usual is how long the jobs of a repository usually take, by their names: the middle of
 // their newest runs that passed.
-func usual(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]time.Duration {
+func medianDurations(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]time.Duration {
 	took := make(map[string][]time.Duration)
-	looked, measured := 0, 0
+	scanned, measured := 0, 0
 	for b := range builds {
-		if looked++; looked > estimateLooks || measured == estimateOf {
+		if scanned++; scanned > maxEstimateScan || measured == maxEstimateBuilds {
 			break
 		}
 		if b.Commit.Repo != repo || !b.Status.Terminal() {
@@ -84,10 +84,10 @@ func usual(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]ti
 
 // forecast says when a build's jobs can begin and end, if there is a node for each at once.
 type forecast struct {
-	jobs  map[string]*fsm.Job
-	usual map[string]time.Duration
-	now   time.Time
-	known map[fsm.JobID]forecastEnd // many ways may lead to a job
+	jobs    map[string]*fsm.Job
+	medians map[string]time.Duration
+	now     time.Time
+	memo    map[fsm.JobID]forecastEnd // many ways may lead to a job
 }
 
 // forecastEnd is in how long a job will have ended.
@@ -96,23 +96,23 @@ type forecastEnd struct {
 	ok bool // it can be known
 }
 
-func (f *forecast) of(j *fsm.Job) (e Estimate) {
+func (f *forecast) estimate(j *fsm.Job) (e Estimate) {
 	if j.Status.Terminal() {
 		return e
 	}
-	e.Usual = f.usual[j.Name]
+	e.Usual = f.medians[j.Name]
 	switch j.Status {
 	case fsm.Blocked:
-		e.BeginsIn, _ = f.begins(j)
+		e.BeginsIn, _ = f.startsIn(j)
 	case fsm.Running:
-		e.Left, _ = f.ends(j)
+		e.Left, _ = f.endsIn(j)
 	}
 	return e
 }
 
 // begins is how long it takes until all that a job needs has ended. It is not ok where
 // that can't be known: a person has to decide, or there is no history.
-func (f *forecast) begins(j *fsm.Job) (in time.Duration, ok bool) {
+func (f *forecast) startsIn(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Spec == nil {
 		return 0, true
 	}
@@ -121,7 +121,7 @@ func (f *forecast) begins(j *fsm.Job) (in time.Duration, ok bool) {
 		if need == nil {
 			return 0, false
 		}
-		end, known := f.ends(need)
+		end, known := f.endsIn(need)
 		if !known {
 			return 0, false
 		}
@@ -130,26 +130,26 @@ func (f *forecast) begins(j *fsm.Job) (in time.Duration, ok bool) {
 	return in, true
 }
 
-func (f *forecast) ends(j *fsm.Job) (in time.Duration, ok bool) {
-	end, known := f.known[j.ID]
+func (f *forecast) endsIn(j *fsm.Job) (in time.Duration, ok bool) {
+	end, known := f.memo[j.ID]
 	if !known {
-		end.in, end.ok = f.reckon(j)
-		f.known[j.ID] = end
+		end.in, end.ok = f.computeEnd(j)
+		f.memo[j.ID] = end
 	}
 	return end.in, end.ok
 }
 
-func (f *forecast) reckon(j *fsm.Job) (in time.Duration, ok bool) {
+func (f *forecast) computeEnd(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Status.Terminal() {
 		return 0, true
 	}
-	takes, known := f.usual[j.Name]
+	takes, known := f.medians[j.Name]
 	if !known || j.Status == fsm.Held {
 		return 0, false
 	}
 	if j.Status == fsm.Running {
 		return max(0, takes-f.now.Sub(j.StartedAt)), true
 	}
-	begins, known := f.begins(j)
+	begins, known := f.startsIn(j)
 	return begins + takes, known
 }

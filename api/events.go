@@ -21,10 +21,10 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	}
 	id := fsm.BuildID(number)
 	if _, ok := stateOf(r.Context()).Build(id); !ok {
-		noBuild(id).write(w)
+		buildNotFound(id).write(w)
 		return
 	}
-	out, ctx := h.newEvents(w, r)
+	out, ctx := h.startEvents(w, r)
 	defer out.close()
 	var build *fsm.Build
 	var jobs []*fsm.Job
@@ -54,18 +54,18 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 }
 
 const (
-	buildsEvents   = "/builds/events"
-	followedBuilds = 200
+	buildsEventsPath  = "/builds/events"
+	maxFollowedBuilds = 200
 	// followEvery is the least pause between two looks: a busy cluster's state changes
 	// far more often than a list of builds can be read.
-	followEvery = 50 * time.Millisecond
+	followInterval = 50 * time.Millisecond
 )
 
 // newest are the newest builds, by their numbers.
-func newest(s *fsm.State) map[fsm.BuildID]*fsm.Build {
-	out := make(map[fsm.BuildID]*fsm.Build, followedBuilds)
+func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
+	out := make(map[fsm.BuildID]*fsm.Build, maxFollowedBuilds)
 	for b := range s.Builds(0) {
-		if len(out) == followedBuilds {
+		if len(out) == maxFollowedBuilds {
 			break
 		}
 		out[b.ID] = b
@@ -77,14 +77,14 @@ func newest(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 // among the newest. Like followBuild it may leave out steps between.
 func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 	sees := callerOf(r.Context()).Sees
-	last := newest(stateOf(r.Context()))
-	out, ctx := h.newEvents(w, r)
+	last := newestBuilds(stateOf(r.Context()))
+	out, ctx := h.startEvents(w, r)
 	defer out.close()
-	pause := time.NewTicker(followEvery)
+	pause := time.NewTicker(followInterval)
 	defer pause.Stop()
 	for {
 		state, changed := h.state.Watch()
-		now := newest(state)
+		now := newestBuilds(state)
 		for _, id := range slices.Sorted(maps.Keys(now)) {
 			if now[id] == last[id] || !sees(now[id].Commit.Repo) { // a build that changed is another pointer
 				continue

@@ -24,15 +24,15 @@ var (
 )
 
 // Takes reports whether a build is listed.
-func (f BuildFilter) Takes(b *fsm.Build) bool {
+func (f BuildFilter) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {
 	case f.Repo != "" && c.Repo != f.Repo, f.Branch != "" && c.Branch() != f.Branch, f.Status != "" && b.Status != f.Status, f.Event != "" && c.Event != f.Event:
 		return false
 	}
-	return has(c.Author, f.Author) && (has(c.Message, f.Text) || has(c.Author, f.Text) || strings.HasPrefix(c.SHA, strings.ToLower(f.Text)))
+	return containsFold(c.Author, f.Author) && (containsFold(c.Message, f.Text) || containsFold(c.Author, f.Text) || strings.HasPrefix(c.SHA, strings.ToLower(f.Text)))
 }
 
-func has(text, part string) bool {
+func containsFold(text, part string) bool {
 	return strings.Contains(strings.ToLower(text), strings.ToLower(part))
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // Told is how it stands with a forge, or with a webhook.
-type Told struct {
+type DeliveryStats struct {
 	By        string      `json:"by"`
 	At        time.Time   `json:"at"`
 	Waiting   int         `json:"waiting" doc:"What it has not taken yet, or has refused"`
@@ -25,8 +25,8 @@ type Told struct {
 	Last      *fsm.Answer `json:"last,omitempty" doc:"To what it was told last"`
 }
 
-func toldOf(l *fsm.Listener) Told {
-	t := Told{By: l.By, At: l.At, Waiting: l.Waiting, Dropped: l.Dropped, Fails: l.Fails, Last: l.Last}
+func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
+	t := DeliveryStats{By: l.By, At: l.At, Waiting: l.Waiting, Dropped: l.Dropped, Fails: l.Fails, Last: l.Last}
 	if !l.RestUntil.IsZero() {
 		t.RestUntil = &l.RestUntil
 	}
@@ -59,16 +59,16 @@ type notificationHandler struct {
 func (h *notificationHandler) registerForges(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-forges", Method: http.MethodGet, Path: prefix + "/forges", Tags: []string{"forges"},
-		Summary: "List the forges that show the status of commits", Middlewares: reg.withETag(ofState),
+		Summary: "List the forges that show the status of commits", Middlewares: reg.withETag(fromState),
 	}, h.listForges)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-forge", Method: http.MethodPut, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Have a forge show the status of commits", Description: "What it refused so far is told once more. No answer ever holds the token.",
-		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setForge)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-forge", Method: http.MethodDelete, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a forge nothing more, and forget its token", Middlewares: reg.routed(redirect),
+		Summary: "Tell a forge nothing more, and forget its token", Middlewares: reg.routed(leaderWrite),
 	}, h.removeForge)
 }
 
@@ -87,7 +87,7 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 	var all []Forge
 	for l := range stateOf(ctx).Listeners() {
 		if l.Kind != fsm.KindWebhook {
-			all = append(all, Forge{Address: l.Short(), Kind: l.Kind, URL: l.URL, Told: toldOf(l)})
+			all = append(all, Forge{Address: l.Short(), Kind: l.Kind, URL: l.URL, Told: deliveryStatsOf(l)})
 		}
 	}
 	out = &forgeList{}
@@ -108,7 +108,7 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255" example:"git.example.com"`
 	Body    NewForge
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	address := strings.TrimSuffix(strings.ToLower(in.Address), "/**") // an address includes its subgroups
 	if !forgeAddress.MatchString(address) || strings.Contains(address, "..") {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "address %.80q: want what a clone URL has behind its https://, such as git.example.com or git.example.com/acme", in.Address)
@@ -129,8 +129,8 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 }
 
 // setTarget keeps a listener with its secret, which opens for its URL only.
-func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, secret string) (*empty, error) {
-	if err := checkListenerURL(l.URL); err != nil {
+func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, secret string) (*indexOutput, error) {
+	if err := checkTargetURL(l.URL); err != nil {
 		return nil, err
 	}
 	var err error
@@ -140,7 +140,7 @@ func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, sec
 	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
 }
 
-func checkListenerURL(text string) error {
+func checkTargetURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" {
 		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: want one such as https://git.example.com/hook")
@@ -154,12 +154,12 @@ func checkListenerURL(text string) error {
 func (h *notificationHandler) removeForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255"`
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	name := fsm.ForgeListener(strings.TrimSuffix(in.Address, "/**"))
 	return h.removeTarget(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
 }
 
-func (h *notificationHandler) removeTarget(ctx context.Context, name, missing string) (*empty, error) {
+func (h *notificationHandler) removeTarget(ctx context.Context, name, missing string) (*indexOutput, error) {
 	if _, ok := stateOf(ctx).Listener(name); !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", missing)
 	}

@@ -10,10 +10,10 @@ import (
 
 // GivePath is where the leader has a node give a blob to another one, by POST with a
 // GiveCall. The answer is 204, or 404 where the node does not have it.
-const GivePath = nodePrefix + "/give"
+const ReplicatePath = nodePrefix + "/give"
 
 // GiveCall asks for a copy.
-type GiveCall struct {
+type ReplicateRequest struct {
 	Kind   fsm.BlobKind `json:"kind"`
 	Digest string       `json:"digest"`
 	To     fsm.NodeID   `json:"to"`
@@ -24,7 +24,7 @@ type GiveCall struct {
 func HoldersPath(kind, digest string) string { return nodePrefix + "/holders/" + kind + "/" + digest }
 
 func (h *peerHandler) replicateBlob(w http.ResponseWriter, r *http.Request) {
-	var call GiveCall
+	var call ReplicateRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return

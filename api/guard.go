@@ -15,17 +15,17 @@ import (
 type contextKey int
 
 const (
-	letIn      contextKey = iota // an access.Caller: who it is from
-	stateRead                    // a *fsm.State: what a read goes by
-	fromPage                     // a bool: an internal request of a page, which cannot follow a redirect
-	fromNode                     // a bool: another node has passed it on
-	barrierKey                   // a func() freshness: the barrier of a read request
+	callerKey   contextKey = iota // an access.Caller: who it is from
+	stateKey                      // a *fsm.State: what a read goes by
+	fromPageKey                   // a bool: an internal request of a page, which cannot follow a redirect
+	fromNodeKey                   // a bool: another node has passed it on
+	barrierKey                    // a func() freshness: the barrier of a read request
 )
 
 // authenticator identifies the caller of each request and checks it against the route's entry in access.go.
 type authenticator struct {
 	*responder
-	mux     *routes
+	mux     *recordingMux
 	barrier *readBarrier
 	auth    *access.Auth
 	tokens  *tokenFinder
@@ -33,7 +33,7 @@ type authenticator struct {
 	publicRead []string
 	proxies    trustedProxies
 
-	rate *access.Limiter // requests, by token, or by client address if there is no token
+	rateLimiter *access.Limiter // requests, by token, or by client address if there is no token
 }
 
 // guard stands before all routes, of both ports: it finds out who asks, and whether they
@@ -48,16 +48,16 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 	bySite := csrf.Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer a.recoverPanic(w, r)
-		secure(w.Header())
+		setSecurityHeaders(w.Header())
 		_, r.Pattern = a.mux.mux.Handler(r) // for who measures, too: the mux sees a copy of the request, or none
-		need := a.needOf(r.Pattern)
+		need := a.accessFor(r.Pattern)
 		if need.Free {
 			next.ServeHTTP(w, r)
 			return
 		}
 		r = a.barrier.attach(r)
 		caller, refused := a.authorize(r, need)
-		r = r.WithContext(context.WithValue(r.Context(), letIn, caller))
+		r = r.WithContext(context.WithValue(r.Context(), callerKey, caller))
 		if refused != nil {
 			a.deny(w, r, need, refused)
 			return
@@ -71,7 +71,7 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		// Go's protection lets requests pass that no browser made; a session is a
 		// browser's, so here the headers that browsers send have to be there.
-		case !safe(r.Method) && r.Header.Get("Origin") == "" && r.Header.Get("Sec-Fetch-Site") == "":
+		case !safeMethod(r.Method) && r.Header.Get("Origin") == "" && r.Header.Get("Sec-Fetch-Site") == "":
 			deny(w, r)
 		default:
 			bySite.ServeHTTP(w, r)
@@ -79,13 +79,13 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 	})
 }
 
-func safe(method string) bool {
+func safeMethod(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
 // needOf is what a route takes; one that access.go does not have is closed.
-func (a *authenticator) needOf(pattern string) access.Need {
-	if need, ok := needs[pattern]; ok {
+func (a *authenticator) accessFor(pattern string) access.Need {
+	if need, ok := routeAccess[pattern]; ok {
 		return need
 	}
 	a.log.Error("a route is in no list of who may ask: it is closed", "route", pattern)
@@ -107,20 +107,20 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 		}
 		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", why)
 	}
-	if r.Context().Value(fromPage) != nil || r.Context().Value(fromNode) != nil {
+	if r.Context().Value(fromPageKey) != nil || r.Context().Value(fromNodeKey) != nil {
 		return caller, nil // it is a part of one that was counted
 	}
 	key := caller.Name
 	if !caller.Known() {
 		key = a.proxies.clientAddr(r)
 	}
-	return caller, tooMany(a.rate.Take(key))
+	return caller, tooManyRequests(a.rateLimiter.Take(key))
 }
 
 // identify says who sent a request. What a page reads is for who was let in to the page,
 // however they were: a ticket is in the page's own address alone.
 func (a *authenticator) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
-	if r.Method == http.MethodGet && r.Context().Value(fromPage) != nil {
+	if r.Method == http.MethodGet && r.Context().Value(fromPageKey) != nil {
 		return callerOf(r.Context()), nil
 	}
 	caller, err := a.auth.Caller(r, need, a.tokens.lookupFor(r))
@@ -146,7 +146,7 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 }
 
 // tooMany is nil where there is nothing to wait for.
-func tooMany(wait time.Duration) *Problem {
+func tooManyRequests(wait time.Duration) *Problem {
 	if wait <= 0 {
 		return nil
 	}
@@ -157,13 +157,13 @@ func tooMany(wait time.Duration) *Problem {
 
 // deny answers who is not let in: programs with a problem, people with a page.
 func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
-	people := fromPerson(r)
+	people := wantsHTML(r)
 	switch {
 	case need.Password && p.Status == http.StatusUnauthorized:
 		w.Header().Add("WWW-Authenticate", `Basic realm="narwhal: the password is an API token"`)
 		p.write(w)
 	case people && p.Status == http.StatusUnauthorized:
-		a.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: Back(r)})
+		a.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: ReturnPath(r)})
 	case people:
 		a.pages.Problem(w, r, p)
 	default:
@@ -175,7 +175,7 @@ func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access
 const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-func secure(h http.Header) {
+func setSecurityHeaders(h http.Header) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 	// Stricter than this, and browsers would keep the origin of narwhal's own forms to
@@ -188,12 +188,12 @@ func secure(h http.Header) {
 }
 
 // rightsEvery is how often it is looked whether somebody may still be there.
-const rightsEvery = 5 * time.Second
+const reauthInterval = 5 * time.Second
 
 // stillAuthorized reports whether who was let in still would be, and as the same. Where that can't be
 // known now, they are not thrown out.
 func (a *authenticator) stillAuthorized(r *http.Request) bool {
-	need := a.needOf(r.Pattern)
+	need := a.accessFor(r.Pattern)
 	caller, refused := a.identify(withoutBarrier(r), need)
 	if refused != nil {
 		return refused.Status == http.StatusServiceUnavailable

@@ -10,7 +10,7 @@ import (
 const HeadsPath = nodePrefix + "/heads"
 
 // HeadsCall names a remote.
-type HeadsCall struct {
+type HeadsRequest struct {
 	CloneURL string `json:"clone_url"`
 }
 
@@ -21,7 +21,7 @@ type RemoteHead struct {
 }
 
 func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
-	var call HeadsCall
+	var call HeadsRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return

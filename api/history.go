@@ -16,7 +16,7 @@ const (
 )
 
 // past is what is known of a repository's builds.
-type past struct {
+type repoHistory struct {
 	newest *fsm.Build
 	builds int
 	ended  []*fsm.Build // the newest that passed or did not, from the newest on
@@ -24,22 +24,22 @@ type past struct {
 
 // pasts are all repositories' builds, the one that was built last first. keep bounds
 // how many of a repository's are remembered.
-func pasts(builds iter.Seq[*fsm.Build], keep int) []*past {
-	of := make(map[string]*past)
-	var all []*past
-	looked := 0
+func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
+	of := make(map[string]*repoHistory)
+	var all []*repoHistory
+	scanned := 0
 	for b := range builds {
-		if looked++; looked > maxHistory {
+		if scanned++; scanned > maxHistory {
 			break
 		}
 		p := of[b.Commit.Repo]
 		if p == nil {
-			p = &past{newest: b}
+			p = &repoHistory{newest: b}
 			of[b.Commit.Repo] = p
 			all = append(all, p)
 		}
 		p.builds++
-		if len(p.ended) < keep && judged(b) {
+		if len(p.ended) < keep && hasVerdict(b) {
 			p.ended = append(p.ended, b)
 		}
 	}
@@ -47,11 +47,11 @@ func pasts(builds iter.Seq[*fsm.Build], keep int) []*past {
 }
 
 // judged reports whether a build says something of its commit.
-func judged(b *fsm.Build) bool {
+func hasVerdict(b *fsm.Build) bool {
 	return b.Status == fsm.Passed || b.Status == fsm.Failed || b.Status == fsm.Errored
 }
 
-func lasted(b *fsm.Build) time.Duration {
+func buildDuration(b *fsm.Build) time.Duration {
 	if b.StartedAt.IsZero() || b.EndedAt.Before(b.StartedAt) {
 		return 0
 	}
@@ -66,7 +66,7 @@ func median(all []time.Duration) time.Duration {
 
 // testsOf are the slowest and the flakiest tests of builds: those that failed and passed
 // at the same commit.
-func testsOf(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
+func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	type key struct{ suite, name string }
 	slowest, flakiest := make(map[key]*RepoTest), make(map[key]*RepoTest)
 	note := func(in map[key]*RepoTest, c *fsm.TestCase, b fsm.BuildID) {
@@ -98,12 +98,12 @@ func testsOf(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 			}
 		}
 	}
-	slow = most(slowest, func(a, b *RepoTest) int { return cmp.Compare(b.Time, a.Time) })
-	return slow, most(flakiest, func(a, b *RepoTest) int { return cmp.Compare(b.Times, a.Times) })
+	slow = topTests(slowest, func(a, b *RepoTest) int { return cmp.Compare(b.Time, a.Time) })
+	return slow, topTests(flakiest, func(a, b *RepoTest) int { return cmp.Compare(b.Times, a.Times) })
 }
 
 // most are the first of them in an order; equal ones are ordered by name.
-func most[K comparable](of map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
+func topTests[K comparable](of map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
 	var all []RepoTest
 	for _, t := range of {
 		all = append(all, *t)

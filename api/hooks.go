@@ -27,7 +27,7 @@ type DeliveryBody struct {
 }
 
 // Unasked is a node that could not be asked, so that what it holds is missing.
-type Unasked struct {
+type UnreachableNode struct {
 	Node     fsm.NodeID `json:"node"`
 	NodeName string     `json:"node_name"`
 	Reason   string     `json:"reason"`
@@ -35,9 +35,9 @@ type Unasked struct {
 
 // DeliveryList is a list of deliveries, the newest first.
 type DeliveryList struct {
-	Deliveries []Delivery `json:"deliveries"`
-	Next       string     `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
-	Missing    []Unasked  `json:"missing" doc:"Nodes that could not be asked: what they took is not in the list"`
+	Deliveries []Delivery        `json:"deliveries"`
+	Next       string            `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
+	Missing    []UnreachableNode `json:"missing" doc:"Nodes that could not be asked: what they took is not in the list"`
 }
 
 // deliveryHandler lists, shows and replays the incoming webhooks that the nodes have stored.
@@ -53,16 +53,16 @@ func (h *deliveryHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-hooks", Method: http.MethodGet, Path: prefix + "/hooks", Tags: []string{"webhooks"},
 		Summary: "List the webhooks that came in, the newest first", Description: "Those of all nodes. What could not be asked for is named in missing.",
-		Middlewares: reg.withETag(ofNodes),
+		Middlewares: reg.withETag(fromAllNodes),
 	}, h.listHooks)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-hook", Method: http.MethodGet, Path: prefix + "/hooks/{id}", Tags: []string{"webhooks"},
-		Summary: "Show a webhook that came in, with its body", Middlewares: reg.routed(here),
+		Summary: "Show a webhook that came in, with its body", Middlewares: reg.routed(onThisNode),
 	}, h.showHook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "replay-hook", Method: http.MethodPost, Path: prefix + "/hooks/{id}/replay", Tags: []string{"webhooks"},
 		Summary: "Hand a webhook in once more", Description: "A commit that was built answers with the build that it has. With force it is built anew.",
-		Middlewares: reg.routed(here),
+		Middlewares: reg.routed(onThisNode),
 	}, h.replayHook)
 	h.registerPeerRoutes(reg)
 }
@@ -71,7 +71,7 @@ func (h *deliveryHandler) register(reg *registrar) {
 const peerBodyTimeout = time.Minute
 
 // replayWithin is how long another node has to replay: it looks for a leader meanwhile.
-const replayWithin = 15 * time.Second
+const replayTimeout = 15 * time.Second
 
 func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	ReadInput
@@ -132,7 +132,7 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 	if d.Node != h.cluster.Self() {
 		ctx, cancel := context.WithTimeout(ctx, peerBodyTimeout)
 		defer cancel()
-		var held heldDelivery
+		var held storedDelivery
 		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {
 			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 				"could not read the webhook's body from %s (%s): try again", d.NodeName, err)
@@ -142,7 +142,7 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 	return &struct{ Body DeliveryBody }{*d}, nil
 }
 
-func noHook(id string) *Problem {
+func hookNotFound(id string) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "there is no webhook %s: it never was, or it is older than those that are kept", id)
 }
 
@@ -150,7 +150,7 @@ func noHook(id string) *Problem {
 func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	d, err := h.findAnyHook(ctx, id)
 	if c := callerOf(ctx); err == nil && !c.Whole() && (d.Repo == "" || !c.Sees(d.Repo)) {
-		return nil, noHook(id)
+		return nil, hookNotFound(id)
 	}
 	return d, err
 }
@@ -169,8 +169,8 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 	if !errors.Is(err, inbox.ErrNotFound) {
 		return nil, h.asProblem(err)
 	}
-	found, missing := gather(ctx, h.peers, func(ctx context.Context, node fsm.NodeID) (*heldDelivery, error) {
-		var held heldDelivery
+	found, missing := gather(ctx, h.peers, func(ctx context.Context, node fsm.NodeID) (*storedDelivery, error) {
+		var held storedDelivery
 		err := h.peers.call(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &held)
 		var p *Problem
 		if errors.As(err, &p) && p.Status == http.StatusNotFound {
@@ -187,7 +187,7 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 			"no node that can be reached has webhook %s, and %s can't be asked (%s): try again when it can", id, missing[0].NodeName, missing[0].Reason)
 	}
-	return nil, noHook(id)
+	return nil, hookNotFound(id)
 }
 
 func deliveryBody(d inbox.Delivery, body []byte, node fsm.NodeID, names map[fsm.NodeID]string) *DeliveryBody {
@@ -216,7 +216,7 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	if d.Node == h.cluster.Self() {
 		out.Body.Delivery, err = h.deliveries.Replay(ctx, in.ID, again)
 	} else {
-		ctx, cancel := context.WithTimeout(ctx, replayWithin)
+		ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 		defer cancel()
 		err = h.peers.call(ctx, d.Node, http.MethodPost, replayPath(in.ID, again), &out.Body.Delivery)
 	}
@@ -225,7 +225,7 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	case errors.As(err, &p):
 		return nil, p
 	case errors.Is(err, inbox.ErrUnverified):
-		return nil, unverified(err)
+		return nil, unverifiedProblem(err)
 	case err != nil && d.Node != h.cluster.Self():
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s, which has the webhook, does not answer (%s): try again", d.NodeName, err)
 	case err != nil:
@@ -238,6 +238,6 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	return out, nil
 }
 
-func unverified(err error) *Problem {
+func unverifiedProblem(err error) *Problem {
 	return problem(http.StatusConflict, CodeConflict, "%s", err)
 }

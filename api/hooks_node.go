@@ -25,7 +25,7 @@ func replayPath(id, again string) string {
 }
 
 // heldDelivery is a delivery as its node gives it to another one.
-type heldDelivery struct {
+type storedDelivery struct {
 	Delivery inbox.Delivery `json:"delivery"`
 	Body     []byte         `json:"body"`
 }
@@ -48,7 +48,7 @@ func (h *deliveryHandler) registerPeerRoutes(reg *registrar) {
 		if r.URL.Query().Get("body") == "false" {
 			body = nil
 		}
-		h.respondToPeer(w, heldDelivery{d, body}, err)
+		h.respondToPeer(w, storedDelivery{d, body}, err)
 	})
 	reg.peer.HandleFunc("POST "+hookPath("{id}")+"/replay", func(w http.ResponseWriter, r *http.Request) {
 		d, err := h.deliveries.Replay(r.Context(), r.PathValue("id"), r.URL.Query().Get("again"))
@@ -61,7 +61,7 @@ func (h *deliveryHandler) respondToPeer(w http.ResponseWriter, v any, err error)
 	case errors.Is(err, inbox.ErrNotFound):
 		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
 	case errors.Is(err, inbox.ErrUnverified):
-		unverified(err).write(w)
+		unverifiedProblem(err).write(w)
 	case err != nil:
 		h.writeError(w, err)
 	default:

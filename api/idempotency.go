@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	maxIdemKey   = 255
-	keyNamespace = "api:"
+	maxIdempotencyKey = 255
+	keyNamespace      = "api:"
 )
 
 // Idempotency lets a client repeat a request that got no response.

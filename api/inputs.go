@@ -24,22 +24,22 @@ type DeclaredInputs struct {
 }
 
 const (
-	declaredPath   = nodePrefix + "/inputs"
-	declaredWithin = 10 * time.Second
-	declaredAgain  = time.Minute // until it is tried again to read a file that could not be read
-	maxDeclared    = 1000        // files of which this is remembered
+	inputsPath      = nodePrefix + "/inputs"
+	inputsTimeout   = 10 * time.Second
+	inputsErrorTTL  = time.Minute // until it is tried again to read a file that could not be read
+	maxCachedInputs = 1000        // files of which this is remembered
 )
 
 // declared remembers what files declare: that of a commit never changes.
-type declared struct {
-	mu    sync.Mutex
-	known map[fsm.BuildID]declaration
+type inputCache struct {
+	mu      sync.Mutex
+	entries map[fsm.BuildID]cachedInputs
 }
 
-type declaration struct {
-	inputs []pipeline.Input
-	err    error
-	until  time.Time // zero for ever
+type cachedInputs struct {
+	inputs  []pipeline.Input
+	err     error
+	expires time.Time // zero for ever
 }
 
 // inputHandler finds the inputs that the pipeline file of a build declares.
@@ -51,17 +51,17 @@ type inputHandler struct {
 
 	now func() time.Time
 
-	declared declared
+	cache inputCache
 }
 
 func (h *inputHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-inputs", Method: http.MethodGet, Path: prefix + "/builds/{id}/inputs", Tags: []string{"builds"},
-		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: reg.routed(withState),
+		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: reg.routed(onReplica),
 	}, func(ctx context.Context, in *buildInput) (*struct{ Body DeclaredInputs }, error) {
 		b, ok := stateOf(ctx).Build(in.ID)
 		if !ok {
-			return nil, noBuild(in.ID)
+			return nil, buildNotFound(in.ID)
 		}
 		inputs, err := h.inputsOf(ctx, b)
 		if err != nil {
@@ -69,7 +69,7 @@ func (h *inputHandler) register(reg *registrar) {
 		}
 		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
 	})
-	reg.peer.HandleFunc("POST "+declaredPath, func(w http.ResponseWriter, r *http.Request) {
+	reg.peer.HandleFunc("POST "+inputsPath, func(w http.ResponseWriter, r *http.Request) {
 		var c fsm.Commit // one that runs jobs need not follow the log, and know the build
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
 			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
@@ -101,7 +101,7 @@ func inputsProblem(b *fsm.Build, err error) *Problem {
 	}
 	p := problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "cannot read the inputs of build %d: %s", b.ID, err)
 	if _, ok := errors.AsType[cachedError](err); ok {
-		p.retryAfter = strconv.Itoa(int(declaredAgain.Seconds()))
+		p.retryAfter = strconv.Itoa(int(inputsErrorTTL.Seconds()))
 	}
 	return p
 }
@@ -122,15 +122,15 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 		return nil, problem(http.StatusConflict, CodeConflict, "build %d ended before its pipeline file was read", b.ID)
 	}
 	now := h.now()
-	h.declared.mu.Lock()
-	d, ok := h.declared.known[b.ID]
-	h.declared.mu.Unlock()
-	if ok && (d.until.IsZero() || now.Before(d.until)) {
+	h.cache.mu.Lock()
+	d, ok := h.cache.entries[b.ID]
+	h.cache.mu.Unlock()
+	if ok && (d.expires.IsZero() || now.Before(d.expires)) {
 		return d.inputs, d.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, declaredWithin)
+	ctx, cancel := context.WithTimeout(ctx, inputsTimeout)
 	defer cancel()
-	_, a := written(h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
+	_, a := logOrigin(h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
 	if slices.ContainsFunc(h.cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
 		return nil, fmt.Errorf("node %s, which has planned the build, is away", h.peers.nodeName(a.Node))
 	}
@@ -139,18 +139,18 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	} else {
 		d.inputs, d.err = h.requestInputs(ctx, a.Node, b.Commit)
 	}
-	if d.until = (time.Time{}); d.err != nil {
-		d.until, d.err = now.Add(declaredAgain), cachedError{d.err}
+	if d.expires = (time.Time{}); d.err != nil {
+		d.expires, d.err = now.Add(inputsErrorTTL), cachedError{d.err}
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // by who asked; another may have longer
 	}
-	h.declared.mu.Lock()
-	defer h.declared.mu.Unlock()
-	if h.declared.known == nil || len(h.declared.known) >= maxDeclared {
-		h.declared.known = make(map[fsm.BuildID]declaration)
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
+	if h.cache.entries == nil || len(h.cache.entries) >= maxCachedInputs {
+		h.cache.entries = make(map[fsm.BuildID]cachedInputs)
 	}
-	h.declared.known[b.ID] = d
+	h.cache.entries[b.ID] = d
 	return d.inputs, d.err
 }
 
@@ -170,7 +170,7 @@ func (h *inputHandler) requestInputs(ctx context.Context, node fsm.NodeID, c fsm
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+declaredPath, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(node)+inputsPath, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

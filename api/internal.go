@@ -22,7 +22,7 @@ const CopiesPath = nodePrefix + "/copies"
 func SealedPath(digest string) string { return nodePrefix + "/sealed/" + digest }
 
 // NodePath is the path of a bundle on another node's NodeHandler, for GET.
-func NodePath(digest string) string { return nodePrefix + "/bundles/" + digest }
+func BundlePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 
 // IndexPath answers with the index of the node's state, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
@@ -33,7 +33,7 @@ type peerHandler struct {
 	proposer   *proposer
 	cluster    Cluster
 	state      State
-	replicator Giver
+	replicator BlobReplicator
 	heads      func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
 	barrier    *readBarrier
 	blobs      Blobs
@@ -59,9 +59,9 @@ func (h *peerHandler) register(reg *registrar) {
 	reg.peer.Handle("POST "+CommitsPath, h.commits)
 	reg.peer.HandleFunc("POST "+HeadsPath, h.serveHeads)
 	reg.peer.HandleFunc("POST "+SealsPath, h.recordSeals)
-	reg.peer.HandleFunc("POST "+GivePath, h.replicateBlob)
+	reg.peer.HandleFunc("POST "+ReplicatePath, h.replicateBlob)
 	reg.peer.HandleFunc("GET "+HoldersPath("{kind}", "{digest}"), h.blobHolders)
-	reg.peer.HandleFunc("GET "+grantPath("{digest}"), h.tokens.serveLookup)
+	reg.peer.HandleFunc("GET "+tokenPath("{digest}"), h.tokens.serveLookup)
 	reg.peer.HandleFunc("POST "+CachePath, h.serveCaches)
 }
 

@@ -24,29 +24,29 @@ type jobHandler struct {
 func (h *jobHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-jobs", Method: http.MethodGet, Path: prefix + "/jobs", Tags: []string{"jobs"},
-		Summary: "List jobs, the newest build's first", Middlewares: reg.withETag(ofState),
+		Summary: "List jobs, the newest build's first", Middlewares: reg.withETag(fromState),
 	}, h.listJobs)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}", Tags: []string{"jobs"},
-		Summary: "Show a job with its attempts", Middlewares: reg.withETag(ofState),
+		Summary: "Show a job with its attempts", Middlewares: reg.withETag(fromState),
 	}, h.showJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}/why", Tags: []string{"jobs"},
 		Summary: "Say, per node, why a job does not run", Description: "The leader answers; other nodes pass the request on.",
-		Middlewares: reg.routed(atLeader),
+		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-jobs", Method: http.MethodGet, Path: prefix + "/jobs/why", Tags: []string{"jobs"},
 		Summary: "Say why several jobs do not run", Description: "As for one. Jobs that are not there are left out.",
-		Middlewares: reg.routed(atLeader),
+		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJobs)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "approve-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/approve", Tags: []string{"jobs"},
-		Summary: "Let a job, or a step of it, go on that waits for a person", Middlewares: reg.routed(redirect),
+		Summary: "Let a job, or a step of it, go on that waits for a person", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, true) })
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "reject-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/reject", Tags: []string{"jobs"},
-		Summary: "End a job that waits for a person, or fail its step", Middlewares: reg.routed(redirect),
+		Summary: "End a job that waits for a person, or fail its step", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, false) })
 }
 
@@ -239,7 +239,7 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 	}
 	result, err := h.proposer.Propose(ctx, decide)
 	late := errors.Is(err, fsm.ErrJobEnded) || errors.Is(err, fsm.ErrStale)
-	if err != nil && !(late && heard(j, decide.DecideStep)) {
+	if err != nil && !(late && decisionRecorded(j, decide.DecideStep)) {
 		return nil, h.decisionProblem(err, j, in.Step)
 	}
 	state := h.state.State()
@@ -251,7 +251,7 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 
 // heard reports whether a decision on a step has counted. Who was not told so sends it
 // again, and its attempt may have ended by then.
-func heard(j *fsm.Job, c *fsm.DecideStep) bool {
+func decisionRecorded(j *fsm.Job, c *fsm.DecideStep) bool {
 	for _, a := range j.Attempts {
 		for _, d := range a.Decisions {
 			if a.N == c.N && d.Step == c.Step && d.Approve == c.Approve && d.By == c.By {

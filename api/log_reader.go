@@ -40,7 +40,7 @@ type logReader struct {
 // follow it waits for more, until ctx ends or the attempt has ended on its node. It
 // ends with errNoLog, errOnlyCopy, a Problem that names the node, or ctx's error.
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
-	job, a = written(lr.state.State(), job, a)
+	job, a = logOrigin(lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
 		var failed error
 		for _, from := range lr.sources(job, a) {
@@ -65,7 +65,7 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 			if err == nil {
 				err = errOnlyCopy
 			}
-			failed = worse(failed, err)
+			failed = preferredError(failed, err)
 			if ctx.Err() != nil {
 				break
 			}
@@ -79,7 +79,7 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 
 // written is the job and the attempt as which a log was written: of a job that was taken
 // over, those of the build where it ran, as long as that is kept.
-func written(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
+func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
 	j, ok := s.Job(job)
 	if !ok || j.TakenFrom == nil {
 		return job, a
@@ -92,7 +92,7 @@ func written(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt
 
 // worse is the error that says more: that there is no log anywhere is only known
 // where all could be asked, and where there was a copy nobody had more.
-func worse(a, b error) error {
+func preferredError(a, b error) error {
 	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
 		return a
 	}
@@ -100,17 +100,17 @@ func worse(a, b error) error {
 }
 
 // source is where an attempt's log may be had: sealed, or from a node.
-type source struct {
+type logSource struct {
 	sealed *fsm.Blob
 	node   fsm.NodeID
 }
 
 // sources are where the log may be, the best first, and any node may have a copy, or a newer
 // one than another. A node that gossip does not see is asked last.
-func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []source {
-	var list []source
+func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
+	var list []logSource
 	if a.Log != nil {
-		list = append(list, source{sealed: a.Log})
+		list = append(list, logSource{sealed: a.Log})
 	}
 	var others []fsm.NodeID
 	away := true
@@ -124,18 +124,18 @@ func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []source {
 		}
 	}
 	if !away {
-		list = append(list, source{node: a.Node})
+		list = append(list, logSource{node: a.Node})
 	}
 	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
-		list = append(list, source{node: id})
+		list = append(list, logSource{node: id})
 	}
 	if away {
-		list = append(list, source{node: a.Node})
+		list = append(list, logSource{node: a.Node})
 	}
 	return list
 }
 
-func (lr *logReader) read(ctx context.Context, from source, ref logRef) iter.Seq2[joblog.Line, error] {
+func (lr *logReader) read(ctx context.Context, from logSource, ref logRef) iter.Seq2[joblog.Line, error] {
 	switch {
 	case from.sealed != nil:
 		return lr.sealedLines(ctx, *from.sealed, ref.offset)
@@ -158,12 +158,12 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
 			return
 		}
-		drain(ctx, reader, yield)
+		yieldAll(ctx, reader, yield)
 	}
 }
 
 // drain yields all that a reader has, and closes it.
-func drain(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
+func yieldAll(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
 	defer func() { _ = reader.Close() }()
 	for ctx.Err() == nil {
 		line, err := reader.Next()
@@ -201,7 +201,7 @@ func (lr *logReader) localLines(ctx context.Context, ref logRef) iter.Seq2[joblo
 			yield(joblog.Line{}, fmt.Errorf("%w: %w", errNoLog, err))
 			return
 		}
-		drain(ctx, reader, yield)
+		yieldAll(ctx, reader, yield)
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 )
 
 // searchesAtATime leaves a node something to do its work with.
-const searchesAtATime = 2
+const maxSearches = 2
 
 // maxFound is how many lines an answer names.
-const maxFound = 10_000
+const maxSearchResults = 10_000
 
 // FoundLines are those of a log in which a text was found.
 type FoundLines struct {
@@ -25,7 +25,7 @@ type FoundLines struct {
 	Missing string `json:"missing,omitempty" doc:"Why a part of the log could not be searched"`
 }
 
-type findInput struct {
+type searchInput struct {
 	ID      string `path:"id" example:"42.1"`
 	Text    string `query:"q" required:"true" minLength:"1" maxLength:"1000" doc:"What to look for, in whatever case; colours are not in its way"`
 	Attempt int    `query:"attempt" minimum:"1" doc:"The current one where left out"`
@@ -34,11 +34,11 @@ type findInput struct {
 func (h *logHandler) registerSearch(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "search-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/search", Tags: []string{"logs"},
-		Summary: "Find the lines of a job's log that have a text", Middlewares: reg.routed(withState),
+		Summary: "Find the lines of a job's log that have a text", Middlewares: reg.routed(onReplica),
 	}, h.searchLog)
 }
 
-func (h *logHandler) searchLog(ctx context.Context, in *findInput) (*struct{ Body FoundLines }, error) {
+func (h *logHandler) searchLog(ctx context.Context, in *searchInput) (*struct{ Body FoundLines }, error) {
 	id, err := fsm.ParseJobID(in.ID)
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
@@ -67,7 +67,7 @@ func (h *logHandler) searchLog(ctx context.Context, in *findInput) (*struct{ Bod
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	found, total, err := log.Find(ctx, in.Text, maxFound)
+	found, total, err := log.Find(ctx, in.Text, maxSearchResults)
 	if err != nil {
 		return nil, err // who asked has gone
 	}

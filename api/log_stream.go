@@ -15,7 +15,7 @@ import (
 
 // retryLog is the pause before a log that can't be had is asked for again. No event
 // tells when another node's file comes about or the node comes back.
-const retryLog = 250 * time.Millisecond
+const logRetryInterval = 250 * time.Millisecond
 
 // LogStatus is how a job or attempt stands, on a log's stream.
 type LogStatus struct {
@@ -45,14 +45,14 @@ type LogLine struct {
 
 // logStream is one client that follows a job.
 type logStream struct {
-	h      *streamHandler
-	out    *live
-	job    fsm.JobID
-	pinned bool // only this attempt
-	n      int  // the attempt that is followed, or awaited
-	offset int64
-	told   LogStatus // the last one sent
-	says   wording
+	h          *streamHandler
+	out        *streamWriter
+	job        fsm.JobID
+	pinned     bool // only this attempt
+	n          int  // the attempt that is followed, or awaited
+	offset     int64
+	lastStatus LogStatus // the last one sent
+	encoder    lineEncoder
 }
 
 // resume reads the ID of the last event that the client saw: ATTEMPT/OFFSET, or
@@ -81,9 +81,9 @@ func (f *logStream) resume(id string) error {
 
 // attempt follows one attempt to its end. It reports whether the next one is to be
 // followed.
-func (f *logStream) attempt(ctx context.Context) (more bool) {
+func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
 	j, ok := f.await(ctx, func(j *fsm.Job) bool {
-		return j.Status.Terminal() || len(j.Attempts) >= f.n && f.of(j).Status != fsm.Assigned
+		return j.Status.Terminal() || len(j.Attempts) >= f.n && f.current(j).Status != fsm.Assigned
 	})
 	if !ok {
 		return false
@@ -94,11 +94,11 @@ func (f *logStream) attempt(ctx context.Context) (more bool) {
 	if f.follow(ctx) != nil || ctx.Err() != nil {
 		return false
 	}
-	j, ok = f.await(ctx, func(j *fsm.Job) bool { return f.of(j).Status.Terminal() })
+	j, ok = f.await(ctx, func(j *fsm.Job) bool { return f.current(j).Status.Terminal() })
 	if !ok {
 		return false
 	}
-	if err := f.drain(ctx, f.of(j)); err != nil {
+	if err := f.sendRemaining(ctx, f.current(j)); err != nil {
 		return false
 	}
 	if f.pinned || j.Status.Terminal() && len(j.Attempts) == f.n {
@@ -108,7 +108,7 @@ func (f *logStream) attempt(ctx context.Context) (more bool) {
 }
 
 // of is the attempt that is followed; the zero one while it is not there.
-func (f *logStream) of(j *fsm.Job) fsm.Attempt {
+func (f *logStream) current(j *fsm.Job) fsm.Attempt {
 	if len(j.Attempts) < f.n {
 		return fsm.Attempt{}
 	}
@@ -123,7 +123,7 @@ func (f *logStream) follow(ctx context.Context) error {
 	defer ended()
 	watch.Go(func() {
 		defer ended()
-		f.h.awaitJob(running, f.job, func(j *fsm.Job) bool { return f.of(j).Status.Terminal() })
+		f.h.awaitJob(running, f.job, func(j *fsm.Job) bool { return f.current(j).Status.Terminal() })
 	})
 	j, ok := f.h.state.State().Job(f.job)
 	if !ok {
@@ -131,7 +131,7 @@ func (f *logStream) follow(ctx context.Context) error {
 	}
 	complained := false
 	for running.Err() == nil {
-		err := f.listen(running, f.of(j))
+		err := f.sendAndTail(running, f.current(j))
 		var p *Problem
 		switch {
 		case err == nil || running.Err() != nil:
@@ -146,7 +146,7 @@ func (f *logStream) follow(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-time.After(retryLog):
+		case <-time.After(logRetryInterval):
 		case <-running.Done():
 		}
 	}
@@ -156,13 +156,13 @@ func (f *logStream) follow(ctx context.Context) error {
 // listen sends what is there for this client alone, and what comes with all others that
 // follow the attempt here. It ends as the tail does, with no error where the attempt has
 // ended.
-func (f *logStream) listen(ctx context.Context, a fsm.Attempt) error {
+func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 	for {
-		if err := f.send(ctx, a); err != nil {
+		if err := f.sendStored(ctx, a); err != nil {
 			return err
 		}
-		from, leave := f.h.tails.join(ctx, a, f.offset, tailOf{f.job, f.n, f.says.html}, f.says.colour)
-		err := f.share(ctx, from)
+		from, leave := f.h.tails.join(ctx, a, f.offset, tailKey{f.job, f.n, f.encoder.html}, f.encoder.colours)
+		err := f.sendFromTail(ctx, from)
 		leave()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -174,7 +174,7 @@ func (f *logStream) listen(ctx context.Context, a fsm.Attempt) error {
 }
 
 // share sends what a tail has, and gets.
-func (f *logStream) share(ctx context.Context, from *tail) error {
+func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 	for {
 		events, next, changed, err := from.after(f.offset)
 		if err != nil {
@@ -193,7 +193,7 @@ func (f *logStream) share(ctx context.Context, from *tail) error {
 		}
 		f.offset = next
 		select {
-		case <-time.After(gatherFor):
+		case <-time.After(batchDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -201,12 +201,12 @@ func (f *logStream) share(ctx context.Context, from *tail) error {
 }
 
 // send writes the lines that are there, from where the stream stands.
-func (f *logStream) send(ctx context.Context, a fsm.Attempt) error {
+func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
 	for line, err := range f.h.reader.lines(ctx, f.job, a, f.offset, false) {
 		if err != nil {
 			return err
 		}
-		event, err := f.says.event(f.n, line)
+		event, err := f.encoder.event(f.n, line)
 		if err != nil {
 			return err
 		}
@@ -219,23 +219,23 @@ func (f *logStream) send(ctx context.Context, a fsm.Attempt) error {
 }
 
 // place is where the stream stands, as an event's ID.
-func (f *logStream) place() string { return eventID(f.n, f.offset) }
+func (f *logStream) position() string { return eventID(f.n, f.offset) }
 
 // drain sends what was written before the attempt ended and has not been sent. Where only a
 // copy can be had, which lacks the end, it waits for the node for a while.
-func (f *logStream) drain(ctx context.Context, a fsm.Attempt) error {
+func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	waiting, enough := context.WithTimeout(ctx, f.h.logTimeout)
 	defer enough()
-	err := f.send(ctx, a)
+	err := f.sendStored(ctx, a)
 	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
 		select {
-		case <-time.After(retryLog):
+		case <-time.After(logRetryInterval):
 		case <-waiting.Done():
 		}
 		if j, ok := f.h.state.State().Job(f.job); ok {
-			a = f.of(j) // by now it may be sealed
+			a = f.current(j) // by now it may be sealed
 		}
-		err = f.send(ctx, a)
+		err = f.sendStored(ctx, a)
 	}
 	var p *Problem
 	switch {
@@ -256,9 +256,9 @@ func (f *logStream) drain(ctx context.Context, a fsm.Attempt) error {
 // ok when the client has gone or the build has been forgotten.
 func (f *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.Job, bool) {
 	return f.h.awaitJob(ctx, f.job, func(j *fsm.Job) bool {
-		if now := f.status(j); now != f.told {
-			f.told = now
-			if f.out.event("status", f.place(), now) != nil {
+		if now := f.status(j); now != f.lastStatus {
+			f.lastStatus = now
+			if f.out.event("status", f.position(), now) != nil {
 				return true // the next write fails too, and ends the stream
 			}
 		}
@@ -267,7 +267,7 @@ func (f *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.
 }
 
 func (f *logStream) status(j *fsm.Job) LogStatus {
-	if a := f.of(j); a.N > 0 {
+	if a := f.current(j); a.N > 0 {
 		return LogStatus{Status: a.Status, Cause: a.Cause, Reason: a.Message, Attempt: a.N, Node: a.Node}
 	}
 	return LogStatus{Status: j.Status, Cause: j.Cause, Reason: j.Message}
@@ -278,6 +278,6 @@ func (f *logStream) end(j *fsm.Job) (more bool) {
 	if f.pinned {
 		v = f.status(j)
 	}
-	_ = f.out.event("end", f.place(), v) // it is the last one in any case
+	_ = f.out.event("end", f.position(), v) // it is the last one in any case
 	return false
 }

@@ -23,7 +23,7 @@ const HeaderNextOffset = "X-Narwhal-Next-Offset"
 // header or a trailer, as HeaderNextOffset is.
 const HeaderMissing = "X-Narwhal-Missing"
 
-const headFits = 1 << 20 // bytes
+const maxBufferedLog = 1 << 20 // bytes
 
 // logHandler serves and searches job logs.
 type logHandler struct {
@@ -44,7 +44,7 @@ func (h *logHandler) register(reg *registrar) {
 		Summary: "Read what there is of a job's log", Parameters: append(logParams(), format),
 		Description: "Text, or a JSON object {time, step, text, offset} a line. " + HeaderNextOffset + " says where to go on, and " + HeaderMissing + " why the end is not in it where it can't be had now: headers, or trailers where the log is longer than 1 MiB.",
 		Responses:   textResponse("text/plain", "The log"),
-	}, withState, h.readLog)
+	}, onReplica, h.readLog)
 	h.registerSearch(reg)
 	reg.peer.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", h.sendLog)
 }
@@ -140,7 +140,7 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 				out.missing = h.reader.logIncomplete(q.job, a, out.next).Detail
 				break
 			}
-			if err != nil && !(errors.Is(err, errNoLog) && wroteNone(a)) {
+			if err != nil && !(errors.Is(err, errNoLog) && mayLackLog(a)) {
 				out.fail(h, q, a, err)
 				return
 			}
@@ -151,15 +151,15 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 
 // wroteNone tells an attempt whose log need not be there: it has not begun, or has
 // ended before it wrote anything.
-func wroteNone(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes == 0 }
+func mayLackLog(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes == 0 }
 
 // logWriter holds an answer's head back until it is known whether all fits in it.
 type logWriter struct {
 	w          http.ResponseWriter
 	ndjson     bool
 	next       int64
-	head       bytes.Buffer
-	sent       bool // the head is out
+	buf        bytes.Buffer
+	headerSent bool // the head is out
 	running    bool // the attempt has not ended
 	unfinished bool // the last line was written without a line end
 	// missing is why the log's end can't be had now.
@@ -169,23 +169,23 @@ type logWriter struct {
 func (o *logWriter) line(l joblog.Line) error {
 	o.next = l.Offset
 	if o.ndjson {
-		if err := json.NewEncoder(&o.head).Encode(l); err != nil {
+		if err := json.NewEncoder(&o.buf).Encode(l); err != nil {
 			return err
 		}
 	} else {
 		if o.unfinished {
-			o.head.WriteByte('\n')
+			o.buf.WriteByte('\n')
 		}
-		o.head.WriteString(l.Text)
+		o.buf.WriteString(l.Text)
 		// The response for the next offset continues a partial line, unless the attempt has ended.
 		if o.unfinished = l.Partial && o.running; !o.unfinished {
-			o.head.WriteByte('\n')
+			o.buf.WriteByte('\n')
 		}
 	}
-	if o.head.Len() < headFits {
+	if o.buf.Len() < maxBufferedLog {
 		return nil
 	}
-	if !o.sent {
+	if !o.headerSent {
 		o.w.Header().Set("Trailer", HeaderNextOffset+", "+HeaderMissing)
 		o.begin()
 	}
@@ -199,12 +199,12 @@ func (o *logWriter) begin() {
 	}
 	o.w.Header().Set("Content-Type", kind)
 	o.w.WriteHeader(http.StatusOK)
-	o.sent = true
+	o.headerSent = true
 }
 
 func (o *logWriter) flush() error {
-	_, err := o.w.Write(o.head.Bytes())
-	o.head.Reset()
+	_, err := o.w.Write(o.buf.Bytes())
+	o.buf.Reset()
 	return err
 }
 
@@ -213,7 +213,7 @@ func (o *logWriter) end() {
 	if o.missing != "" {
 		o.w.Header().Set(HeaderMissing, o.missing)
 	}
-	if !o.sent {
+	if !o.headerSent {
 		o.begin()
 	}
 	_ = o.flush() // the client has gone: there is nobody to tell
@@ -222,7 +222,7 @@ func (o *logWriter) end() {
 // fail answers with the problem, or, where part of the log is out, cuts the
 // connection: a log that merely ends would pass for a whole one.
 func (o *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) {
-	if o.sent {
+	if o.headerSent {
 		panic(http.ErrAbortHandler)
 	}
 	if errors.Is(err, errNoLog) {
@@ -251,7 +251,7 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 	}
 	_ = probe.Close()
 	w.Header().Set("Content-Type", "application/x-ndjson")
-	out := newLive(w, func() string { return "\n" }, h.pingInterval)
+	out := newStreamWriter(w, func() string { return "\n" }, h.pingInterval)
 	defer out.close()
 	for line, err := range h.reader.localLines(r.Context(), logRef{job, attempt, offset, follow}) {
 		if err != nil {

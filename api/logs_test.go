@@ -149,7 +149,7 @@ func TestLogCutShort(t *testing.T) {
 				}
 			} else if n, err := resp.Body.Read(make([]byte, 16)); err != nil || n == 0 {
 				t.Errorf("answered %s with nothing: %v", resp.Status, err)
-			} else if err := drain(resp); err == nil {
+			} else if err := yieldAll(resp); err == nil {
 				t.Error("it ended as if it were whole")
 			}
 		})

@@ -22,26 +22,26 @@ type nodeHandler struct {
 func (h *nodeHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-nodes", Method: http.MethodGet, Path: prefix + "/nodes", Tags: []string{"nodes"},
-		Summary: "List nodes", Middlewares: reg.withETag(ofMore),
+		Summary: "List nodes", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listNodes)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-node", Method: http.MethodGet, Path: prefix + "/nodes/{id}", Tags: []string{"nodes"},
-		Summary: "Show a node", Description: "By its ID or its name.", Middlewares: reg.withETag(ofMore),
+		Summary: "Show a node", Description: "By its ID or its name.", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showNode)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "drain-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/drain", Tags: []string{"nodes"},
 		Summary: "Give a node no new jobs", Description: "What runs on it runs on, until the deadline, if there is one. The last word counts, also on that.",
-		Middlewares: reg.routed(redirect),
+		Middlewares: reg.routed(leaderWrite),
 	}, h.drainNode)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "resume-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/resume", Tags: []string{"nodes"},
-		Summary: "Give a drained node jobs again", Middlewares: reg.routed(redirect),
+		Summary: "Give a drained node jobs again", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *NodeInput) (*nodeOutput, error) {
 		return h.setDrain(ctx, in.ID, fsm.DrainNode{})
 	})
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "leave", Method: http.MethodPost, Path: prefix + "/leave", Tags: []string{"nodes"},
-		Summary: "Take the node that is asked out of the cluster for good", Middlewares: reg.routed(here),
+		Summary: "Take the node that is asked out of the cluster for good", Middlewares: reg.routed(onThisNode),
 	}, h.leave)
 }
 
@@ -77,10 +77,10 @@ func (h *nodeHandler) showNode(ctx context.Context, in *struct {
 	NodeInput
 },
 ) (*nodeOutput, error) {
-	return h.nodeIn(stateOf(ctx), in.ID)
+	return h.findNode(stateOf(ctx), in.ID)
 }
 
-func (h *nodeHandler) nodeIn(state *fsm.State, text string) (*nodeOutput, error) {
+func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, error) {
 	var found *Node
 	for _, n := range nodeViews(state, h.cluster.Members()) {
 		if string(n.ID) == text {
@@ -116,7 +116,7 @@ func (h *nodeHandler) drainNode(ctx context.Context, in *struct {
 }
 
 func (h *nodeHandler) setDrain(ctx context.Context, text string, c fsm.DrainNode) (*nodeOutput, error) {
-	n, err := h.nodeIn(stateOf(ctx), text)
+	n, err := h.findNode(stateOf(ctx), text)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (h *nodeHandler) setDrain(ctx context.Context, text string, c fsm.DrainNode
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
-	if n, err = h.nodeIn(h.state.State(), string(n.Body.ID)); err != nil {
+	if n, err = h.findNode(h.state.State(), string(n.Body.ID)); err != nil {
 		return nil, err
 	}
 	n.Index = result.Index

@@ -35,8 +35,8 @@ var noToken = []map[string][]string{{}}
 // serveOpenAPI serves the OpenAPI document. It must be called after all other routes are added.
 // Each format is rendered on its first request, because that costs more than the rest of New.
 func (reg *registrar) serveOpenAPI() {
-	tellPaths(reg.openAPI)
-	tellRoles(reg.openAPI)
+	normalizePaths(reg.openAPI)
+	annotateRoles(reg.openAPI)
 	serve := func(format string, render func() ([]byte, error)) {
 		rendered := sync.OnceValues(render)
 		reg.public.HandleFunc("GET "+prefix+"/openapi."+format, func(w http.ResponseWriter, r *http.Request) {
@@ -54,21 +54,21 @@ func (reg *registrar) serveOpenAPI() {
 }
 
 // documented is a pattern as the document has it, which has no word for the rest of a path.
-func documented(pattern string) string { return strings.Replace(pattern, "...}", "}", 1) }
+func documentedPattern(pattern string) string { return strings.Replace(pattern, "...}", "}", 1) }
 
 // tellPaths has the document name its paths as it can.
-func tellPaths(doc *huma.OpenAPI) {
+func normalizePaths(doc *huma.OpenAPI) {
 	for path, item := range maps.Clone(doc.Paths) {
 		delete(doc.Paths, path)
-		doc.Paths[documented(path)] = item
+		doc.Paths[documentedPattern(path)] = item
 	}
 }
 
 // tellRoles has the document say what each operation takes.
-func tellRoles(doc *huma.OpenAPI) {
-	of := make(map[string]access.Need, len(needs))
-	for pattern, need := range needs {
-		of[documented(pattern)] = need
+func annotateRoles(doc *huma.OpenAPI) {
+	of := make(map[string]access.Need, len(routeAccess))
+	for pattern, need := range routeAccess {
+		of[documentedPattern(pattern)] = need
 	}
 	for path, item := range doc.Paths {
 		for method, op := range map[string]*huma.Operation{

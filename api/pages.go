@@ -29,24 +29,24 @@ type SignIn struct {
 }
 
 // Back is the path of the page that a request asks for, to come back to after signing in.
-func Back(r *http.Request) string {
+func ReturnPath(r *http.Request) string {
 	if r.Method != http.MethodGet {
 		return "/"
 	}
-	return backTo(r.URL.RequestURI())
+	return safeReturnPath(r.URL.RequestURI())
 }
 
 // backTo is a path that a form or a link has brought. What leads elsewhere is the first
 // page: a link to sign in is not to take anybody to another site.
-func backTo(path string) string {
+func safeReturnPath(path string) string {
 	u, err := url.Parse(path)
-	if err != nil || len(path) > maxBack || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") || strings.Contains(u.Path, `\`) {
+	if err != nil || len(path) > maxReturnPath || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") || strings.Contains(u.Path, `\`) {
 		return "/"
 	}
 	return (&url.URL{Path: u.Path, RawPath: u.RawPath, RawQuery: u.RawQuery}).String()
 }
 
-const maxBack = 2 << 10 // bytes
+const maxReturnPath = 2 << 10 // bytes
 
 // noPages answers people as it does programs.
 type noPages struct{}
@@ -62,15 +62,15 @@ func (noPages) Problem(w http.ResponseWriter, _ *http.Request, p *Problem) { p.w
 const AssetPrefix = "/assets/"
 
 // Show has people be shown pages. It is called before the server runs.
-func (s *Server) Show(pages Pages, assets http.Handler) {
+func (s *Server) SetPages(pages Pages, assets http.Handler) {
 	s.responder.pages = pages
 	s.reg.public.Handle("GET "+AssetPrefix, assets)
 }
 
 // Page adds a page or a form of one. Any node that follows the log answers it, from the
 // state that StateOf gives.
-func (s *Server) Page(pattern string, handle http.HandlerFunc) {
-	s.reg.public.HandleFunc(pattern, s.reg.routedFunc(withState, handle))
+func (s *Server) HandlePage(pattern string, handle http.HandlerFunc) {
+	s.reg.public.HandleFunc(pattern, s.reg.routedFunc(onReplica, handle))
 }
 
 // StateOf is the state that a request is to be answered from.
@@ -78,8 +78,8 @@ func StateOf(ctx context.Context) *fsm.State { return stateOf(ctx) }
 
 // May reports whether the sender of a request may ask for what a route does, such as
 // "POST /api/v1/nodes/{id}/drain".
-func May(ctx context.Context, route string) bool {
-	need, ok := needs[route]
+func Allowed(ctx context.Context, route string) bool {
+	need, ok := routeAccess[route]
 	return ok && need.Refuses(callerOf(ctx)) == ""
 }
 
@@ -90,10 +90,10 @@ func ViewBuild(b *fsm.Build) Build { return buildWithWarnings(b) }
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }
 
 // maxOnward is how many other nodes a page knows.
-const maxOnward = 4
+const maxFailoverNodes = 4
 
 // Onward is where a page reads on when the node that served it is away.
-type Onward struct {
+type PageFailover struct {
 	Nodes  []string // URLs
 	Ticket string   // opens them, for a while
 	Pass   string   // gets new tickets
@@ -101,13 +101,13 @@ type Onward struct {
 
 // Onward is for who has signed in: addresses of nodes are not open to others. A page that came over TLS gets none: it could not reach
 // nodes that have none.
-func (s *Server) Onward(r *http.Request) Onward {
+func (s *Server) PageFailover(r *http.Request) PageFailover {
 	caller, origin := callerOf(r.Context()), Origin(r)
 	if !caller.Session || !strings.HasPrefix(origin, "http:") {
-		return Onward{}
+		return PageFailover{}
 	}
 	server := s.deps.Cluster.Self()
-	if from := r.Header.Get(headerPassed); from != "" {
+	if from := r.Header.Get(headerForwardedBy); from != "" {
 		server = fsm.NodeID(from)
 	}
 	var nodes []string
@@ -116,11 +116,11 @@ func (s *Server) Onward(r *http.Request) Onward {
 		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == server {
 			continue
 		}
-		if nodes = append(nodes, "http://"+m.APIAddr); len(nodes) == maxOnward {
+		if nodes = append(nodes, "http://"+m.APIAddr); len(nodes) == maxFailoverNodes {
 			break
 		}
 	}
-	return Onward{nodes, s.deps.Auth.NewTicket(caller, origin), s.deps.Auth.NewPass(caller, origin)}
+	return PageFailover{nodes, s.deps.Auth.NewTicket(caller, origin), s.deps.Auth.NewPass(caller, origin)}
 }
 
 // Call is a request that a page makes to the API in the name of who looks at it.
@@ -134,7 +134,7 @@ type Call struct {
 // out. r is the page's own request: what its sender may not do is refused here too. The
 // index is that of the state which the call has made; the error is a *Problem.
 func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) {
-	ctx := context.WithValue(r.Context(), fromPage, true)
+	ctx := context.WithValue(r.Context(), fromPageKey, true)
 	ctx = context.WithValue(ctx, http.ServerContextKey, nil) // a broken answer is an error, and not the page's end
 	var body bytes.Buffer
 	if c.Body != nil {
@@ -160,7 +160,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	if c.Key != "" {
 		req.Header.Set("Idempotency-Key", c.Key)
 	}
-	a := &inside{header: http.Header{}}
+	a := &responseRecorder{header: http.Header{}}
 	s.authn.guard(s.reg.public).ServeHTTP(a, req) // it is a part of the page's request, which is measured
 	if a.status >= http.StatusMultipleChoices {
 		p := &Problem{}
@@ -177,21 +177,21 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 }
 
 // inside is an answer that does not leave the process.
-type inside struct {
+type responseRecorder struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 }
 
-func (a *inside) Header() http.Header { return a.header }
+func (a *responseRecorder) Header() http.Header { return a.header }
 
-func (a *inside) WriteHeader(status int) {
+func (a *responseRecorder) WriteHeader(status int) {
 	if a.status == 0 && status >= http.StatusOK {
 		a.status = status
 	}
 }
 
-func (a *inside) Write(data []byte) (int, error) {
+func (a *responseRecorder) Write(data []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	return a.body.Write(data)
 }

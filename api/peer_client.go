@@ -26,7 +26,7 @@ func (c *peerClient) roundTrip(to fsm.NodeID, req *http.Request) (*http.Response
 }
 
 // maxPeerAnswer limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
-const maxPeerAnswer = 40 << 20
+const maxPeerResponse = 40 << 20
 
 // call asks another node and reads its answer into out. The error is a *Problem where
 // that is what it answered.
@@ -48,22 +48,22 @@ func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path strin
 		p.Status = resp.StatusCode
 		return p
 	}
-	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerAnswer)).Decode(out)
+	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerResponse)).Decode(out)
 }
 
 // gather asks all other nodes at once. What is missing says who could not be asked.
-func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []Unasked) {
-	found, missing = make(map[fsm.NodeID]T), []Unasked{}
+func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
+	found, missing = make(map[fsm.NodeID]T), []UnreachableNode{}
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	miss := func(m Member, reason string) {
-		missing = append(missing, Unasked{Node: m.ID, NodeName: m.Name, Reason: reason})
+		missing = append(missing, UnreachableNode{Node: m.ID, NodeName: m.Name, Reason: reason})
 	}
 	for _, m := range c.cluster.Members() {
 		if m.ID == c.cluster.Self() {
 			continue
 		}
-		asking.Go(func() {
+		requests.Go(func() {
 			if !m.Alive {
 				mu.Lock()
 				defer mu.Unlock()
@@ -82,8 +82,8 @@ func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context,
 			found[m.ID] = v
 		})
 	}
-	asking.Wait()
-	slices.SortFunc(missing, func(a, b Unasked) int { return strings.Compare(string(a.Node), string(b.Node)) })
+	requests.Wait()
+	slices.SortFunc(missing, func(a, b UnreachableNode) int { return strings.Compare(string(a.Node), string(b.Node)) })
 	return found, missing
 }
 

@@ -142,10 +142,10 @@ func (p *prober) take() (*probe, time.Duration) {
 
 // run sends probes until none is scheduled.
 func (p *prober) run(ctx context.Context) {
-	for current, patience := p.take(); current != nil; current, patience = p.take() {
+	for current, timeout := p.take(); current != nil; current, timeout = p.take() {
 		var leader fsm.NodeID
 		for range probeLeaders {
-			if leader, current.index, current.err = p.try(ctx, patience); !errors.Is(current.err, errLeaderChanged) {
+			if leader, current.index, current.err = p.try(ctx, timeout); !errors.Is(current.err, errLeaderChanged) {
 				break
 			}
 		}
@@ -175,16 +175,16 @@ func (p *prober) record(leader fsm.NodeID, err error) {
 }
 
 // try gets the current leader's index. It stops early if the leader changes.
-func (p *prober) try(ctx context.Context, patience time.Duration) (fsm.NodeID, uint64, error) {
+func (p *prober) try(ctx context.Context, timeout time.Duration) (fsm.NodeID, uint64, error) {
 	leader, changed := p.cluster.Leader()
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var requests sync.WaitGroup
+	defer requests.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	result := probe{done: make(chan struct{})}
-	asking.Go(func() {
+	requests.Go(func() {
 		defer close(result.done)
-		result.index, result.err = p.retry(ctx, leader.ID, patience)
+		result.index, result.err = p.retry(ctx, leader.ID, timeout)
 	})
 	for {
 		select {
@@ -201,8 +201,8 @@ func (p *prober) try(ctx context.Context, patience time.Duration) (fsm.NodeID, u
 
 // retry asks a leader until it returns its index or patience has passed. Without a leader
 // it only waits.
-func (p *prober) retry(ctx context.Context, leader fsm.NodeID, patience time.Duration) (uint64, error) {
-	deadline := time.Now().Add(patience)
+func (p *prober) retry(ctx context.Context, leader fsm.NodeID, timeout time.Duration) (uint64, error) {
+	deadline := time.Now().Add(timeout)
 	for {
 		index, err := uint64(0), errNoLeader
 		if leader != "" {

@@ -12,15 +12,15 @@ type proposer struct {
 	*responder
 }
 
-type empty struct {
+type indexOutput struct {
 	Index uint64 `header:"X-Narwhal-Index"`
 }
 
 // change proposes a command whose answer is its index.
-func (p *proposer) change(ctx context.Context, c fsm.Command) (*empty, error) {
+func (p *proposer) change(ctx context.Context, c fsm.Command) (*indexOutput, error) {
 	result, err := p.Propose(ctx, c)
 	if err != nil {
 		return nil, p.asProblem(err)
 	}
-	return &empty{Index: result.Index}, nil
+	return &indexOutput{Index: result.Index}, nil
 }

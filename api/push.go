@@ -19,7 +19,7 @@ import (
 )
 
 // Pushed is the answer to a push.
-type Pushed struct {
+type PushResult struct {
 	Build  Build        `json:"build"`
 	Bundle string       `json:"bundle" doc:"The SHA-256 of what was pushed"`
 	Size   int64        `json:"size" doc:"Its bytes"`
@@ -57,9 +57,9 @@ func (h *pushHandler) register(reg *registrar) {
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}},
 		Responses: map[string]*huma.Response{"201": {Description: "Accepted", Content: map[string]*huma.MediaType{
-			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[Pushed](), true, "Pushed")},
+			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[PushResult](), true, "Pushed")},
 		}}},
-	}, atLeader, h.push)
+	}, proxyToLeader, h.push)
 }
 
 func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {
@@ -74,11 +74,11 @@ func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(pushed) // the client has gone: its key finds the build
 }
 
-func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*Pushed, uint64, error) {
+func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResult, uint64, error) {
 	q := r.URL.Query()
 	key := r.Header.Get("Idempotency-Key")
-	if len(key) > maxIdemKey {
-		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "Idempotency-Key: want at most %d bytes", maxIdemKey)
+	if len(key) > maxIdempotencyKey {
+		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "Idempotency-Key: want at most %d bytes", maxIdempotencyKey)
 	}
 	commit := fsm.Commit{
 		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"), Author: q.Get("author"),
@@ -88,12 +88,12 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*Pushed, u
 		commit.Ref = "refs/heads/main"
 	}
 	if !callerOf(r.Context()).Sees(commit.Repo) {
-		return nil, 0, notYours(r.Context(), commit.Repo)
+		return nil, 0, outOfScope(r.Context(), commit.Repo)
 	}
 	if err := h.checkCommit(withShortText(commit)); err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	inputs, err := readInputs(q["input"])
+	inputs, err := parseInputs(q["input"])
 	if err != nil {
 		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
@@ -111,7 +111,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*Pushed, u
 	if err != nil {
 		return nil, 0, err
 	}
-	return &Pushed{Build: built.Body, Bundle: digest, Size: size, Copies: len(holders), Nodes: holders}, built.Index, nil
+	return &PushResult{Build: built.Body, Bundle: digest, Size: size, Copies: len(holders), Nodes: holders}, built.Index, nil
 }
 
 // withShortText shortens a commit's message and author as for a webhook, so that a request can pass
@@ -122,7 +122,7 @@ func withShortText(c fsm.Commit) fsm.Commit {
 }
 
 // readInputs reads name=value pairs.
-func readInputs(pairs []string) (map[string]string, error) {
+func parseInputs(pairs []string) (map[string]string, error) {
 	inputs := make(map[string]string, len(pairs))
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
@@ -183,7 +183,7 @@ func (h *pushHandler) sendBundleTo(ctx context.Context, node fsm.NodeID, digest 
 		return err
 	}
 	defer func() { _ = f.Close() }()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+string(node)+NodePath(digest), f)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+string(node)+BundlePath(digest), f)
 	if err != nil {
 		return err
 	}

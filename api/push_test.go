@@ -32,7 +32,7 @@ func TestPush(t *testing.T) {
 		t.Run(asked, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
 			a := push(w.Nodes[fsm.NodeID(asked)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
-			var p api.Pushed
+			var p api.PushResult
 			a.Into(&p)
 			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 || p.Nodes[0] != "a" || p.Nodes[1] == "a" {
 				t.Fatalf("pushed %+v", p)
@@ -49,7 +49,7 @@ func TestPush(t *testing.T) {
 			if a.Header.Get(api.HeaderIndex) == "" {
 				t.Error("the answer names no index")
 			}
-			var again api.Pushed
+			var again api.PushResult
 			push(w.Nodes[fsm.NodeID(asked)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Into(&again)
 			if again.Build.ID != p.Build.ID {
 				t.Errorf("pushed again with the same key it is build %d, was %d", again.Build.ID, p.Build.ID)
@@ -89,7 +89,7 @@ func TestPushWantsTwoCopies(t *testing.T) {
 	t.Run("one that does not answer is passed over", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b", "c")
 		w.Nodes["b"].Deaf = true // gossip has not noticed yet
-		var p api.Pushed
+		var p api.PushResult
 		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
 		if !slices.Equal(p.Nodes, []fsm.NodeID{"a", "c"}) {
 			t.Errorf("it lies on %v", p.Nodes)
@@ -105,7 +105,7 @@ func TestPushWantsTwoCopies(t *testing.T) {
 	})
 	t.Run("one copy in a cluster of one", func(t *testing.T) {
 		w := newWorld(t, nil, "a")
-		var p api.Pushed
+		var p api.PushResult
 		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
 		if p.Copies != 1 || !slices.Equal(p.Nodes, []fsm.NodeID{"a"}) {
 			t.Errorf("pushed %+v", p)
@@ -121,7 +121,7 @@ func TestBundlesBetweenNodes(t *testing.T) {
 	digest := hex.EncodeToString(sum[:])
 	send := func(method, digest, body string) (int, string) {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), method, n.Private.URL+api.NodePath(digest), strings.NewReader(body))
+		req, err := http.NewRequestWithContext(t.Context(), method, n.Private.URL+api.BundlePath(digest), strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,14 +140,14 @@ func TestBundlesBetweenNodes(t *testing.T) {
 		t.Errorf("get: %d %q", status, text)
 	}
 	// The public port knows nothing of it, token or not.
-	n.Call("GET", api.NodePath(digest), "").WantProblem(404, api.CodeNotFound)
+	n.Call("GET", api.BundlePath(digest), "").WantProblem(404, api.CodeNotFound)
 }
 
 func TestRequestsAcceptAnyCommitMessage(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	q := pushQuery()
 	q.Set("message", "fix:\t"+strings.Repeat("x", 500)+"\n\nbody")
-	var pushed api.Pushed
+	var pushed api.PushResult
 	push(n, q, bundle).Want(201).Into(&pushed)
 	var built api.Build
 	n.Call("POST", "/api/v1/builds", `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"`+sha+

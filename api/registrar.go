@@ -13,73 +13,73 @@ type registrar struct {
 	*responder
 	api     huma.API // adds to public
 	openAPI *huma.OpenAPI
-	public  *routes        // for users and programs, behind the authenticator
+	public  *recordingMux  // for users and programs, behind the authenticator
 	peer    *http.ServeMux // for other nodes only
 	router  *router
 	version string
-	kept    answers
+	cache   responseCache
 }
 
 func newRegistrar(rs *responder, rt *router, version string) *registrar {
-	reg := &registrar{responder: rs, public: newRoutes(), peer: http.NewServeMux(), router: rt, version: version}
+	reg := &registrar{responder: rs, public: newRecordingMux(), peer: http.NewServeMux(), router: rt, version: version}
 	reg.api = humago.New(reg.public, openAPIConfig(version))
 	reg.openAPI = reg.api.OpenAPI()
 	return reg
 }
 
 // routed is huma's form of route.
-func (reg *registrar) routed(where place) huma.Middlewares {
+func (reg *registrar) routed(policy routePolicy) huma.Middlewares {
 	return huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
-		if r, ok := reg.router.route(where, w, r); ok {
+		if r, ok := reg.router.route(policy, w, r); ok {
 			next(humago.NewContext(ctx.Operation(), r, w))
 		}
 	}}
 }
 
 // routedFunc makes a plain handler of the same kind.
-func (reg *registrar) routedFunc(where place, handle http.HandlerFunc) http.HandlerFunc {
+func (reg *registrar) routedFunc(policy routePolicy, handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r, ok := reg.router.route(where, w, r); ok {
+		if r, ok := reg.router.route(policy, w, r); ok {
 			handle(w, r)
 		}
 	}
 }
 
 // handle adds a route that huma does not serve to the OpenAPI document.
-func (reg *registrar) handle(op *huma.Operation, where place, handle http.HandlerFunc) {
+func (reg *registrar) handle(op *huma.Operation, policy routePolicy, handle http.HandlerFunc) {
 	reg.openAPI.AddOperation(op)
-	reg.public.HandleFunc(op.Method+" "+op.Path, reg.routedFunc(where, handle))
+	reg.public.HandleFunc(op.Method+" "+op.Path, reg.routedFunc(policy, handle))
 }
 
 // routes is the mux of all that people and programs reach. It knows which patterns it has
 // been given, so that tests find those that access.go says nothing of.
-type routes struct {
+type recordingMux struct {
 	mux      *http.ServeMux
 	patterns []string
 }
 
-func newRoutes() *routes { return &routes{mux: http.NewServeMux()} }
+func newRecordingMux() *recordingMux { return &recordingMux{mux: http.NewServeMux()} }
 
 // HandleFunc is http.ServeMux's.
-func (m *routes) HandleFunc(pattern string, handle func(http.ResponseWriter, *http.Request)) {
+func (m *recordingMux) HandleFunc(pattern string, handle func(http.ResponseWriter, *http.Request)) {
 	m.Handle(pattern, http.HandlerFunc(handle))
 }
 
 // Handle is http.ServeMux's.
-func (m *routes) Handle(pattern string, handle http.Handler) {
+func (m *recordingMux) Handle(pattern string, handle http.Handler) {
 	m.patterns = append(m.patterns, pattern)
 	m.mux.Handle(pattern, handle)
 }
 
 // ServeHTTP implements http.Handler.
-func (m *routes) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.mux.ServeHTTP(w, r) }
+func (m *recordingMux) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.mux.ServeHTTP(w, r) }
 
 // Unlisted are the routes that access.go says nothing of. They are closed to everybody.
-func (s *Server) Unlisted() []string {
+func (s *Server) UnlistedRoutes() []string {
 	var out []string
 	for _, pattern := range s.reg.public.patterns {
-		if _, ok := needs[pattern]; !ok {
+		if _, ok := routeAccess[pattern]; !ok {
 			out = append(out, pattern)
 		}
 	}

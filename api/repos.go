@@ -46,8 +46,8 @@ type RepoTest struct {
 }
 
 const (
-	listTrend = 30  // builds of a repository that a list tells of
-	repoTrend = 120 // that are told of a single one
+	listTrendLen = 30  // builds of a repository that a list tells of
+	repoTrendLen = 120 // that are told of a single one
 )
 
 // Passed is how many in a hundred have passed; 0 where there are none.
@@ -62,7 +62,7 @@ func (t Trend) Passed() int {
 }
 
 // usual is the middle of those that passed.
-func (t Trend) usual() time.Duration {
+func (t Trend) medianDuration() time.Duration {
 	var all []time.Duration
 	for _, b := range t {
 		if b.Status == fsm.Passed {
@@ -75,12 +75,12 @@ func (t Trend) usual() time.Duration {
 	return median(all)
 }
 
-func repoView(p *past) Repo {
+func repoView(p *repoHistory) Repo {
 	v := Repo{Name: p.newest.Commit.Repo, Newest: buildView(p.newest), Builds: p.builds, Trend: Trend{}}
 	for _, b := range p.ended {
-		v.Trend = append(v.Trend, TrendBuild{Build: b.ID, Status: b.Status, Took: lasted(b), EndedAt: b.EndedAt})
+		v.Trend = append(v.Trend, TrendBuild{Build: b.ID, Status: b.Status, Took: buildDuration(b), EndedAt: b.EndedAt})
 	}
-	v.Passed, v.Usual = v.Trend.Passed(), v.Trend.usual()
+	v.Passed, v.Usual = v.Trend.Passed(), v.Trend.medianDuration()
 	return v
 }
 
@@ -88,7 +88,7 @@ func repoView(p *past) Repo {
 // built last first.
 func ReposOf(ctx context.Context) []Repo {
 	var all []Repo
-	for _, p := range pasts(BuildsOf(ctx, 0), listTrend) {
+	for _, p := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
 		all = append(all, repoView(p))
 	}
 	return all
@@ -103,12 +103,12 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 			}
 		}
 	}
-	found := pasts(own, repoTrend)
+	found := repoHistories(own, repoTrendLen)
 	if len(found) == 0 {
 		return Repo{}, problem(http.StatusNotFound, CodeNotFound, "no build of a repository %.100q is known: its first one brings it; the page /repos has the address for its webhook", name)
 	}
 	v := repoView(found[0])
-	v.Slow, v.Flaky = testsOf(stateOf(ctx), found[0].ended)
+	v.Slow, v.Flaky = notableTests(stateOf(ctx), found[0].ended)
 	return v, nil
 }
 
@@ -120,11 +120,11 @@ type repoHandler struct {
 func (h *repoHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-repos", Method: http.MethodGet, Path: prefix + "/repos", Tags: []string{"repositories"},
-		Summary: "List repositories by name, with how their builds went", Middlewares: reg.withETag(ofState),
+		Summary: "List repositories by name, with how their builds went", Middlewares: reg.withETag(fromState),
 	}, h.listRepos)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}", Tags: []string{"repositories"},
-		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: reg.withETag(ofMore),
+		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showRepo)
 }
 
@@ -156,6 +156,6 @@ func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 		return nil, none
 	}
 	base := h.address.forOrigin(in.origin)
-	v.Webhooks, v.Badge = HooksAt(base), BadgeAt(base, v.Name)
+	v.Webhooks, v.Badge = ForgeHookURLs(base), BadgeURL(base, v.Name)
 	return &struct{ Body Repo }{v}, nil
 }

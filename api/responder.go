@@ -18,7 +18,7 @@ type responder struct {
 }
 
 // lookOrRepeat is the way out for who does not know whether a write was done.
-const lookOrRepeat = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
+const uncertainAdvice = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
 
 // asProblem says what a failed proposal means to who asked for it.
 func (rs *responder) asProblem(err error) *Problem {
@@ -30,9 +30,9 @@ func (rs *responder) asProblem(err error) *Problem {
 		return problem(http.StatusServiceUnavailable, CodeNotLeader, "leadership has just moved to another node: try again")
 	case errors.Is(err, ErrUncertain):
 		return problem(http.StatusServiceUnavailable, CodeUncertain,
-			"leadership was lost while it was written, so it may be done or not: %s", lookOrRepeat)
+			"leadership was lost while it was written, so it may be done or not: %s", uncertainAdvice)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return problem(http.StatusServiceUnavailable, CodeUncertain, "no majority confirmed it in time, so it may be done or not: %s", lookOrRepeat)
+		return problem(http.StatusServiceUnavailable, CodeUncertain, "no majority confirmed it in time, so it may be done or not: %s", uncertainAdvice)
 	case errors.Is(err, ErrBucket):
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
 	case errors.Is(err, fsm.ErrHeldBack):
@@ -51,7 +51,7 @@ func (rs *responder) writeError(w http.ResponseWriter, err error) { rs.asProblem
 
 // reject says why a request is not answered: to people on a page, to programs as JSON.
 func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) {
-	if fromPerson(r) {
+	if wantsHTML(r) {
 		w.Header().Set("Retry-After", p.retryAfter)
 		rs.pages.Problem(w, r, p)
 		return
@@ -60,7 +60,7 @@ func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) 
 }
 
 // fromPerson reports whether a browser asks for a page.
-func fromPerson(r *http.Request) bool {
+func wantsHTML(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 

@@ -15,19 +15,19 @@ import (
 
 // Headers of our own.
 const (
-	HeaderIndex  = "X-Narwhal-Index"  // of the state that was answered from, or that the write made
-	HeaderLeader = "X-Narwhal-Leader" // host:port of the leader's API, with a 307
-	headerPassed = "X-Narwhal-Passed" // the name of the node that has passed the request on
+	HeaderIndex       = "X-Narwhal-Index"  // of the state that was answered from, or that the write made
+	HeaderLeader      = "X-Narwhal-Leader" // host:port of the leader's API, with a 307
+	headerForwardedBy = "X-Narwhal-Passed" // the name of the node that has passed the request on
 )
 
 // place says which node answers a request.
-type place int
+type routePolicy int
 
 const (
-	here      place = iota // the node that was asked
-	withState              // a node with the log, after the read barrier; others forward it
-	atLeader               // the leader; others pass it on
-	redirect               // the leader; others answer 307, unless they forward or can't
+	onThisNode    routePolicy = iota // the node that was asked
+	onReplica                        // a node with the log, after the read barrier; others forward it
+	proxyToLeader                    // the leader; others pass it on
+	leaderWrite                      // the leader; others answer 307, unless they forward or can't
 )
 
 // router decides which node serves a request, and forwards or redirects the request if that is
@@ -48,34 +48,34 @@ type router struct {
 
 // route reports whether this node is to answer a request of the kind; the request
 // it returns carries the state to read. Otherwise it has answered.
-func (rt *router) route(where place, w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
+func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
 	opts, err := parseReadOptions(r)
 	if err != nil {
 		rt.reject(w, r, err)
 		return nil, false
 	}
-	if where == here { // whatever is asked for, it is not the state
+	if policy == onThisNode { // whatever is asked for, it is not the state
 		return rt.attachState(w, r, 0)
 	}
-	if where == withState && !opts.Consistent {
+	if policy == onReplica && !opts.Consistent {
 		if opts.Stale && rt.cluster.HasLog() {
 			return rt.attachState(w, r, opts.Index)
 		}
 		switch fresh, hasLog := rt.barrier.wait(r.Context()), rt.cluster.HasLog(); {
 		case hasLog && fresh != lagging:
 			return rt.attachState(w, r, opts.Index)
-		case fresh == unconfirmed && r.Header.Get(headerPassed) == "":
+		case fresh == unconfirmed && r.Header.Get(headerForwardedBy) == "":
 			if voter, ok := rt.barrier.reachableVoter(r.Context()); ok {
 				rt.proxy(w, r, voter, "a voter, ")
 				return nil, false
 			}
 		}
 	}
-	return rt.routeToLeader(where, w, r, opts)
+	return rt.routeToLeader(policy, w, r, opts)
 }
 
 // routeToLeader is route for requests that only the leader can serve.
-func (rt *router) routeToLeader(where place, w http.ResponseWriter, r *http.Request, opts ReadInput) (*http.Request, bool) {
+func (rt *router) routeToLeader(policy routePolicy, w http.ResponseWriter, r *http.Request, opts ReadInput) (*http.Request, bool) {
 	leader, ok := rt.awaitLeader(r.Context())
 	switch {
 	case !ok:
@@ -91,7 +91,7 @@ func (rt *router) routeToLeader(where place, w http.ResponseWriter, r *http.Requ
 			}
 		}
 		return rt.attachState(w, r, opts.Index)
-	case where == redirect && rt.mayRedirect(r, leader):
+	case policy == leaderWrite && rt.mayRedirect(r, leader):
 		rt.redirectToLeader(w, r, leader)
 	default:
 		rt.proxy(w, r, leader.ID, "the leader, ")
@@ -102,7 +102,7 @@ func (rt *router) routeToLeader(where place, w http.ResponseWriter, r *http.Requ
 // mayRedirect reports whether the client can follow a redirect to the leader. A session's cookie
 // is not sent to another host, and the client of a proxy or of another node may reach only that.
 func (rt *router) mayRedirect(r *http.Request, leader Leader) bool {
-	indirect := r.Context().Value(fromPage) != nil || r.Header.Get(headerPassed) != "" || rt.viaProxy(r)
+	indirect := r.Context().Value(fromPageKey) != nil || r.Header.Get(headerForwardedBy) != "" || rt.viaProxy(r)
 	return !rt.forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && !indirect
 }
 
@@ -157,17 +157,17 @@ func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint
 			return nil, false
 		}
 	}
-	if p := outside(r, state); p != nil {
+	if p := checkBuildScope(r, state); p != nil {
 		rt.reject(w, r, p)
 		return nil, false
 	}
 	w.Header().Set(HeaderIndex, strconv.FormatUint(state.Index(), 10))
-	return r.WithContext(context.WithValue(r.Context(), stateRead, state)), true
+	return r.WithContext(context.WithValue(r.Context(), stateKey, state)), true
 }
 
 // stateOf is the state that route chose.
 func stateOf(ctx context.Context) *fsm.State {
-	state, _ := ctx.Value(stateRead).(*fsm.State)
+	state, _ := ctx.Value(stateKey).(*fsm.State)
 	return state
 }
 
@@ -204,7 +204,7 @@ func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leade
 // other node looks at its token or session again. It does so once: nodes that
 // disagree about who leads would send a request around between them.
 func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, who string) {
-	if from := r.Header.Get(headerPassed); from != "" {
+	if from := r.Header.Get(headerForwardedBy); from != "" {
 		problem(http.StatusServiceUnavailable, CodeLoop,
 			"node %q forwarded the request, but this node cannot serve it either: leadership is changing, try again", from).write(w)
 		return
@@ -217,7 +217,7 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, w
 			pr.Out.Host = pr.In.Host // what the other node compares the origin with
 			scheme, _, _ := strings.Cut(Origin(pr.In), ":")
 			pr.Out.Header.Set("X-Forwarded-Proto", scheme)
-			pr.Out.Header.Set(headerPassed, string(rt.cluster.Self()))
+			pr.Out.Header.Set(headerForwardedBy, string(rt.cluster.Self()))
 		},
 		ModifyResponse: func(resp *http.Response) error {
 			for key := range resp.Header {
@@ -237,4 +237,4 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, w
 }
 
 // writeWithin bounds how long a client may take to read what is written next.
-const writeWithin = 30 * time.Second
+const writeTimeout = 30 * time.Second

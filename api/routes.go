@@ -17,7 +17,7 @@ func (s *Server) addRoutes() {
 	s.addOutputRoutes()
 	s.addSettingsRoutes()
 	s.addClusterRoutes()
-	s.borrowedRoutes()
+	s.addDelegatedRoutes()
 	s.reg.servePipelineSchema()
 	s.reg.public.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.responder.reject(w, r, problem(http.StatusNotFound, CodeNotFound, "there is nothing at %s %s; the URLs are in %s/openapi.json", r.Method, r.URL.Path, prefix))
@@ -63,11 +63,11 @@ func (s *Server) addOutputRoutes() {
 	config, deps := s.config, s.deps
 	logs := &logHandler{
 		responder: s.responder, indexes: s.indexes, reader: s.reader, logs: deps.Logs,
-		pingInterval: config.StreamPing, searches: make(chan struct{}, searchesAtATime),
+		pingInterval: config.StreamPing, searches: make(chan struct{}, maxSearches),
 	}
 	logs.register(s.reg)
 	streams := &streamHandler{
-		state: deps.State, cluster: deps.Cluster, authn: s.authn, reader: s.reader, tails: &tails{reader: s.reader},
+		state: deps.State, cluster: deps.Cluster, authn: s.authn, reader: s.reader, tails: &tailSet{reader: s.reader},
 		pingInterval: config.StreamPing, logTimeout: config.HoldForLog,
 	}
 	streams.register(s.reg)
@@ -97,7 +97,7 @@ func (s *Server) addSettingsRoutes() {
 	tokens.register(s.reg)
 	sessions := &sessionHandler{
 		responder: s.responder, auth: deps.Auth, tokens: s.tokens, proxies: config.TrustedProxies,
-		tries: access.NewLimiter(triesAMinute, time.Minute, config.Now),
+		signInLimiter: access.NewLimiter(signInFailuresPerMinute, time.Minute, config.Now),
 	}
 	sessions.register(s.reg)
 }
@@ -129,7 +129,7 @@ func (s *Server) addClusterRoutes() {
 }
 
 // borrowedRoutes are those that others answer.
-func (s *Server) borrowedRoutes() {
+func (s *Server) addDelegatedRoutes() {
 	if s.deps.Hooks != nil {
 		for path, summary := range map[string]string{
 			"/hooks/github": "Take a webhook of GitHub's", "/hooks/gitlab": "Take a webhook of GitLab's", "/hooks/gitea": "Take a webhook of Gitea's or Forgejo's",
@@ -139,20 +139,20 @@ func (s *Server) borrowedRoutes() {
 				OperationID: strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "-"), Method: http.MethodPost, Path: path, Tags: []string{"webhooks"},
 				Summary: summary, Description: "Signed by X-Hub-Signature-256, or as the forge does, instead of a token. Any node takes it, keeps it, and hands its commit to the leader.",
 				Security: noToken, Responses: map[string]*huma.Response{"202": {Description: "Accepted: it is built"}, "200": {Description: "There is nothing to build"}},
-			}, here, s.deps.Hooks.ServeHTTP)
+			}, onThisNode, s.deps.Hooks.ServeHTTP)
 		}
 	}
 	if s.deps.Metrics != nil {
 		s.reg.handle(&huma.Operation{
 			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"}, Summary: "Prometheus metrics",
 			Responses: map[string]*huma.Response{"200": {Description: "Prometheus' text format"}},
-		}, here, s.deps.Metrics.ServeHTTP)
+		}, onThisNode, s.deps.Metrics.ServeHTTP)
 	}
 	if s.deps.Debug != nil {
 		s.reg.handle(&huma.Operation{
 			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"}, Summary: "Say what each loop of this node does now",
 			Responses: map[string]*huma.Response{"200": {Description: "The loops, by the stage that they are started with"}},
-		}, here, s.deps.Debug.ServeHTTP)
-		s.reg.public.HandleFunc("GET /debug/pprof/", s.reg.routedFunc(here, s.deps.Debug.ServeHTTP)) // for `go tool pprof`
+		}, onThisNode, s.deps.Debug.ServeHTTP)
+		s.reg.public.HandleFunc("GET /debug/pprof/", s.reg.routedFunc(onThisNode, s.deps.Debug.ServeHTTP)) // for `go tool pprof`
 	}
 }

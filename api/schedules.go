@@ -35,11 +35,11 @@ type scheduleHandler struct {
 func (h *scheduleHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-schedules", Method: http.MethodGet, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "List what the clock starts, and when", Middlewares: reg.withETag(ofMore),
+		Summary: "List what the clock starts, and when", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listSchedules)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "Forget a branch's schedules, until its next commit brings some", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(redirect),
+		Summary: "Forget a branch's schedules, until its next commit brings some", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(leaderWrite),
 	}, h.removeSchedules)
 }
 
@@ -47,9 +47,9 @@ func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 	Repo   string `query:"repo" required:"true" minLength:"1" maxLength:"1024"`
 	Branch string `query:"branch" required:"true" minLength:"1" maxLength:"1024"`
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	if !callerOf(ctx).Sees(in.Repo) {
-		return nil, notYours(ctx, in.Repo)
+		return nil, outOfScope(ctx, in.Repo)
 	}
 	for line := range stateOf(ctx).Schedules() {
 		if line.Repo == in.Repo && line.Branch == in.Branch {

@@ -21,7 +21,7 @@ func (reg *registrar) servePipelineSchema() {
 		Responses: map[string]*huma.Response{"200": {Description: "The schema", Content: map[string]*huma.MediaType{
 			"application/schema+json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[map[string]any](), true, "Schema")},
 		}}},
-	}, here, func(w http.ResponseWriter, _ *http.Request) {
+	}, onThisNode, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/schema+json")
 		w.Header().Set("Access-Control-Allow-Origin", "*") // editors in browsers fetch it too
 		_, _ = w.Write(schema)                             // the client has gone: there is nobody to tell

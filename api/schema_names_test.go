@@ -9,12 +9,12 @@ func TestSchemaNameKeepsReleasedNames(t *testing.T) {
 	type AuditEvent struct{}
 	type AuditEventFilter struct{}
 	for typ, want := range map[reflect.Type]string{
-		reflect.TypeFor[AuditEvent]():             "Deed",
-		reflect.TypeFor[*AuditEvent]():            "Deed",
-		reflect.TypeFor[AuditEventFilter]():       "AuditEventFilter",
-		reflect.TypeFor[Build]():                  "Build",
-		reflect.TypeFor[genericPage[MadeToken]](): "GenericPageMadeToken",
-		reflect.TypeFor[struct{ ID int }]():       "BuildListBody",
+		reflect.TypeFor[AuditEvent]():                "Deed",
+		reflect.TypeFor[*AuditEvent]():               "Deed",
+		reflect.TypeFor[AuditEventFilter]():          "AuditEventFilter",
+		reflect.TypeFor[Build]():                     "Build",
+		reflect.TypeFor[genericPage[CreatedToken]](): "GenericPageMadeToken",
+		reflect.TypeFor[struct{ ID int }]():          "BuildListBody",
 	} {
 		if got := schemaName(typ, "buildListBody"); got != want {
 			t.Errorf("schemaName(%v) = %q, want %q", typ, got, want)

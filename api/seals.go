@@ -13,21 +13,21 @@ import (
 const SealsPath = nodePrefix + "/seals"
 
 // maxSeals bounds one call, in bytes.
-const maxSeals = 16 << 20
+const maxSealsBody = 16 << 20
 
 // SealAnswer says what became of one seal.
-type SealAnswer string
+type SealResult string
 
 // The answers.
 const (
-	SealEntered SealAnswer = "entered"
-	SealEarly   SealAnswer = "early"   // the attempt has not ended yet
-	SealRefused SealAnswer = "refused" // the attempt is not known any more
+	SealRecorded SealResult = "entered"
+	SealEarly    SealResult = "early"   // the attempt has not ended yet
+	SealRejected SealResult = "refused" // the attempt is not known any more
 )
 
 func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
 	var seals []fsm.SealLog
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSeals)).Decode(&seals); err != nil {
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSealsBody)).Decode(&seals); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
@@ -40,15 +40,15 @@ func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, err)
 		return
 	}
-	answers := make([]SealAnswer, len(results))
+	answers := make([]SealResult, len(results))
 	for i, result := range results {
 		switch {
 		case result.Err == nil:
-			answers[i] = SealEntered
+			answers[i] = SealRecorded
 		case errors.Is(result.Err, fsm.ErrNotEnded):
 			answers[i] = SealEarly
 		default:
-			answers[i] = SealRefused
+			answers[i] = SealRejected
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -33,24 +33,24 @@ type secretHandler struct {
 func (h *secretHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-secrets", Method: http.MethodGet, Path: prefix + "/secrets", Tags: []string{"secrets"},
-		Summary: "List secrets, without their values", Middlewares: reg.withETag(ofState),
+		Summary: "List secrets, without their values", Middlewares: reg.withETag(fromState),
 	}, h.listSecrets)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Keep a secret, encrypted", Description: "No answer ever holds its value.",
-		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setSecret)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-secret", Method: http.MethodDelete, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget a secret", Middlewares: reg.routed(redirect),
+		Summary: "Forget a secret", Middlewares: reg.routed(leaderWrite),
 	}, h.removeSecret)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-registry", Method: http.MethodPut, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Keep the credentials of an image registry, encrypted", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Summary: "Keep the credentials of an image registry, encrypted", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setRegistry)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-registry", Method: http.MethodDelete, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget the credentials of an image registry", Middlewares: reg.routed(redirect),
+		Summary: "Forget the credentials of an image registry", Middlewares: reg.routed(leaderWrite),
 	}, h.removeRegistry)
 }
 
@@ -86,7 +86,7 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 }
 
 // OfRepo is what a secret is for.
-type OfRepo struct {
+type RepoInput struct {
 	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
 }
 
@@ -97,7 +97,7 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 		Value string `json:"value" minLength:"1"`
 	}
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	if err := checkSecretName(in.Name); err != nil {
 		return nil, err
 	}
@@ -107,14 +107,14 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
 
 // reserved begin the names of variables that narwhal itself sets.
-var reserved = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
+var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
 
 func checkSecretName(name string) error {
 	if !envName.MatchString(name) {
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"name %.60q: a secret is given as an environment variable: use letters, digits and _, the first no digit", name)
 	}
-	for _, prefix := range reserved {
+	for _, prefix := range reservedPrefixes {
 		if strings.HasPrefix(name, prefix) {
 			return problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.60q: what begins with %s is narwhal's own: choose another", name, prefix)
 		}
@@ -122,9 +122,9 @@ func checkSecretName(name string) error {
 	return nil
 }
 
-func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value string) (*empty, error) {
+func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value string) (*indexOutput, error) {
 	if !callerOf(ctx).Sees(repo) {
-		return nil, notYours(ctx, repo)
+		return nil, outOfScope(ctx, repo)
 	}
 	if err := stateOf(ctx).CheckSecretScope(repo); err != nil {
 		return nil, h.asProblem(err)
@@ -142,13 +142,13 @@ func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
 	OfRepo
 	Name string `path:"name"`
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	return h.deleteSecret(ctx, in.Repo, in.Name, "secret "+in.Name)
 }
 
-func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, what string) (*empty, error) {
+func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, what string) (*indexOutput, error) {
 	if !callerOf(ctx).Sees(repo) {
-		return nil, notYours(ctx, repo)
+		return nil, outOfScope(ctx, repo)
 	}
 	if kept, ok := stateOf(ctx).Secret(repo, name); !ok || kept.Repo != repo {
 		where := "for all repositories"
@@ -174,7 +174,7 @@ func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 	Host string `path:"host" maxLength:"255" example:"registry.example.com:5000"`
 	Body Credentials
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	if !registryHost.MatchString(in.Host) {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "host %.60q: want it as it stands before an image's name, such as registry.example.com:5000, or docker.io", in.Host)
 	}
@@ -189,6 +189,6 @@ func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {
 	OfRepo
 	Host string `path:"host" maxLength:"255"`
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	return h.deleteSecret(ctx, in.Repo, fsm.RegistrySecret(in.Host), "registry "+in.Host)
 }

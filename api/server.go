@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	prefix        = "/api/v1"
-	headerTimeout = 10 * time.Second
-	idleTimeout   = 2 * time.Minute
-	stopWithin    = 5 * time.Second
-	maxHeader     = 64 << 10 // bytes
+	prefix          = "/api/v1"
+	headerTimeout   = 10 * time.Second
+	idleTimeout     = 2 * time.Minute
+	shutdownTimeout = 5 * time.Second
+	maxHeader       = 64 << 10 // bytes
 )
 
 // Server is the HTTP API of a node. It holds the components that handlers share; the handlers
@@ -44,8 +44,8 @@ type Server struct {
 
 // What an address may be wrong about in a minute, until it is told to wait.
 const (
-	triesAMinute  = 10
-	doubtsAMinute = 600
+	signInFailuresPerMinute = 10
+	badTokensPerMinute      = 600
 )
 
 // New creates the API of a node. It starts no goroutines.
@@ -69,12 +69,12 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 	s.tokens = &tokenFinder{
 		state: deps.State, cluster: deps.Cluster, barrier: s.barrier, peers: s.peers, now: config.Now,
 		peerTimeout: config.AskWithin, proxies: config.TrustedProxies,
-		doubts: access.NewLimiter(doubtsAMinute, time.Minute, config.Now),
+		badTokenLimiter: access.NewLimiter(badTokensPerMinute, time.Minute, config.Now),
 	}
 	s.authn = &authenticator{
 		responder: s.responder, mux: s.reg.public, barrier: s.barrier, auth: deps.Auth, tokens: s.tokens,
 		publicRead: config.PublicRead, proxies: config.TrustedProxies,
-		rate: access.NewLimiter(config.RateLimit, time.Second, config.Now),
+		rateLimiter: access.NewLimiter(config.RateLimit, time.Second, config.Now),
 	}
 	s.reader = &logReader{
 		responder: s.responder, state: deps.State, cluster: deps.Cluster, sealed: deps.Sealed, logs: deps.Logs,
@@ -107,7 +107,7 @@ func (s *Server) NodeHandler() http.Handler {
 			s.reg.peer.ServeHTTP(w, r)
 			return
 		}
-		r = r.WithContext(context.WithValue(r.Context(), fromNode, true))
+		r = r.WithContext(context.WithValue(r.Context(), fromNodeKey, true))
 		r.TLS = nil // it is the nodes': how the client came is in a header
 		public.ServeHTTP(w, r)
 	})
@@ -139,9 +139,9 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, handler http.Handle
 		case <-served:
 			return nil
 		}
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWithin)
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
-		stop := time.AfterFunc(stopWithin/10, endStreams) // short requests are let finish first
+		stop := time.AfterFunc(shutdownTimeout/10, endStreams) // short requests are let finish first
 		defer stop.Stop()
 		if err := srv.Shutdown(grace); err != nil {
 			return srv.Close()

@@ -75,7 +75,7 @@ func TestRunEnds(t *testing.T) {
 	<-slow
 	start := time.Now()
 	cancel()
-	if err := drain(stream); err != nil {
+	if err := yieldAll(stream); err != nil {
 		t.Errorf("the stream breaks instead of ending: %v", err)
 	}
 	close(release)

@@ -12,16 +12,16 @@ import (
 // sessionHandler serves sign-in, sign-out and ticket renewal for browsers.
 type sessionHandler struct {
 	*responder
-	auth    *access.Auth
-	tokens  *tokenFinder
-	proxies trustedProxies
-	tries   *access.Limiter // failed sign-ins, by client address
+	auth          *access.Auth
+	tokens        *tokenFinder
+	proxies       trustedProxies
+	signInLimiter *access.Limiter // failed sign-ins, by client address
 }
 
 func (h *sessionHandler) register(reg *registrar) {
 	reg.public.HandleFunc("GET /login", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("code") == "" {
-			h.pages.SignIn(w, http.StatusOK, SignIn{Back: backTo(r.URL.Query().Get("back"))})
+			h.pages.SignIn(w, http.StatusOK, SignIn{Back: safeReturnPath(r.URL.Query().Get("back"))})
 			return
 		}
 		h.signIn(w, r, h.byCode)
@@ -34,24 +34,24 @@ func (h *sessionHandler) register(reg *registrar) {
 // door is a way to sign in: it says who the person at the browser is, or what is wrong, in
 // words for them. A forge's sign-in is one more: it finds the grant that the person has,
 // and their session is as good as that.
-type door func(*http.Request) (caller access.Caller, wrong string)
+type loginMethod func(*http.Request) (caller access.Caller, failure string)
 
-const maxSignIn = 16 << 10 // bytes of a form
+const maxSignInBody = 16 << 10 // bytes of a form
 
 // signIn opens a session for who comes through a door, and shows the page that they came
 // for. How often an address may be wrong is bounded.
-func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, through door) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxSignIn)
-	from, back := h.proxies.clientAddr(r), backTo(r.FormValue("back"))
-	if p := tooMany(h.tries.Wait(from)); p != nil {
+func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method loginMethod) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBody)
+	from, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
+	if p := tooManyRequests(h.signInLimiter.Wait(from)); p != nil {
 		w.Header().Set("Retry-After", p.retryAfter)
 		h.pages.SignIn(w, p.Status, SignIn{Wrong: "That was wrong too often. Wait a minute.", Back: back})
 		return
 	}
-	caller, wrong := through(r)
-	if wrong != "" {
-		h.tries.Take(from)
-		h.pages.SignIn(w, http.StatusForbidden, SignIn{Wrong: wrong, Back: back})
+	caller, failure := method(r)
+	if failure != "" {
+		h.signInLimiter.Take(from)
+		h.pages.SignIn(w, http.StatusForbidden, SignIn{Wrong: failure, Back: back})
 		return
 	}
 	http.SetCookie(w, h.auth.NewSession(caller, strings.HasPrefix(Origin(r), "https:")))
@@ -85,7 +85,7 @@ func (h *sessionHandler) byToken(r *http.Request) (access.Caller, string) {
 
 // renewTicket gives a page that is watched a new ticket, at whatever node it has come to.
 func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxSignIn)
+	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBody)
 	origin := r.Header.Get("Origin")
 	caller, err := h.auth.ByPass(r.Context(), r.PostFormValue("pass"), origin, h.tokens.lookupFor(r))
 	if err != nil {

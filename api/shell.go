@@ -24,7 +24,7 @@ import (
 const ShellProtocol = "narwhal-shell"
 
 // Rooms lets people in among the steps of the jobs that run on this node.
-type Rooms interface {
+type ShellOpener interface {
 	// Enter opens a way in, which ends with the attempt. It fails where that does not run
 	// here.
 	Enter(ctx context.Context, job fsm.JobID, attempt int) (io.ReadWriteCloser, error)
@@ -36,7 +36,7 @@ type shellHandler struct {
 	state    State
 	cluster  Cluster
 	peers    *peerClient
-	shells   Rooms
+	shells   ShellOpener
 	authn    *authenticator
 	router   *router
 	proposer *proposer
@@ -54,9 +54,9 @@ func (h *shellHandler) register(reg *registrar) {
 			"The shell ends with the job, with the right to be there, and when nothing was typed for a while.",
 		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Description: "The job's ID", Schema: &huma.Schema{Type: "string"}, Example: "42.1"}},
 		Responses:  map[string]*huma.Response{"101": {Description: "The connection is the shell's"}},
-	}, withState, h.enterJob)
+	}, onReplica, h.enterJob)
 	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
-	reg.peer.HandleFunc("POST "+VisitsPath, h.serveRecordSession)
+	reg.peer.HandleFunc("POST "+ShellSessionsPath, h.serveRecordSession)
 }
 
 // enterJob lets a person into a job, on whichever node that is.
@@ -71,29 +71,29 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a, _ := j.Current()
-	visit := fsm.NoteVisit{ID: rand.Text(), Job: j.ID, N: a.N, By: callerOf(r.Context()).Name}
+	session := fsm.NoteVisit{ID: rand.Text(), Job: j.ID, N: a.N, By: callerOf(r.Context()).Name}
 	if !a.Enterable() || j.TakenFrom != nil {
-		h.writeError(w, shut(j.ID, j.Status))
+		h.writeError(w, shellUnavailable(j.ID, j.Status))
 		return
 	}
-	room, err := h.openShell(r.Context(), j.ID, a)
+	shell, err := h.openShell(r.Context(), j.ID, a)
 	if err != nil {
 		h.writeError(w, err)
 		return
 	}
-	defer func() { _ = room.Close() }()
-	if err := h.recordSession(r.Context(), visit); err != nil { // nobody is in there unseen
+	defer func() { _ = shell.Close() }()
+	if err := h.recordSession(r.Context(), session); err != nil { // nobody is in there unseen
 		if errors.Is(err, fsm.ErrNotRunning) || errors.Is(err, fsm.ErrStale) {
-			err = shut(j.ID, "not running any more")
+			err = shellUnavailable(j.ID, "not running any more")
 		}
 		h.writeError(w, err)
 		return
 	}
 	began := time.Now()
-	h.runSession(w, r, room)
-	visit.Left, visit.Stayed = true, time.Since(began).Round(time.Second)
-	if err := h.recordSession(context.WithoutCancel(r.Context()), visit); err != nil {
-		h.log.Warn("note that somebody has left a job", "job", j.ID, "by", visit.By, "stayed", visit.Stayed, "err", err)
+	h.runSession(w, r, shell)
+	session.Left, session.Stayed = true, time.Since(began).Round(time.Second)
+	if err := h.recordSession(context.WithoutCancel(r.Context()), session); err != nil {
+		h.log.Warn("note that somebody has left a job", "job", j.ID, "by", session.By, "stayed", session.Stayed, "err", err)
 	}
 }
 
@@ -116,7 +116,7 @@ func (h *shellHandler) awaitStart(ctx context.Context, id string) (*fsm.Job, err
 	}
 }
 
-func shut(id fsm.JobID, status fsm.Status) *Problem {
+func shellUnavailable(id fsm.JobID, status fsm.Status) *Problem {
 	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell opens only in one that runs, or has just failed; `narwhal logs %s` has what it printed", id, status, id)
 }
 
@@ -137,8 +137,8 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 		h.log.Debug("enter job at another node", "node", a.Node, "err", err)
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which does not answer", h.peers.nodeName(a.Node))
 	}
-	if room, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		return room, nil
+	if shell, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
+		return shell, nil
 	}
 	defer func() { _ = resp.Body.Close() }()
 	p := &Problem{}
@@ -153,11 +153,11 @@ func (h *shellHandler) openLocalShell(ctx context.Context, job fsm.JobID, attemp
 	if h.shells == nil {
 		return nil, problem(http.StatusConflict, CodeConflict, "this node runs no jobs")
 	}
-	room, err := h.shells.Enter(ctx, job, attempt)
+	shell, err := h.shells.Enter(ctx, job, attempt)
 	if err != nil {
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	}
-	return room, nil
+	return shell, nil
 }
 
 // servePeerShell is the way into a job on this node for another one, which has looked at who
@@ -169,29 +169,29 @@ func (h *shellHandler) servePeerShell(w http.ResponseWriter, r *http.Request) {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	room, err := h.openLocalShell(r.Context(), job, attempt)
+	shell, err := h.openLocalShell(r.Context(), job, attempt)
 	if err != nil {
 		h.writeError(w, err)
 		return
 	}
-	defer func() { _ = room.Close() }()
-	h.relay(w, r, room, func(<-chan struct{}, func()) {})
+	defer func() { _ = shell.Close() }()
+	h.relay(w, r, shell, func(<-chan struct{}, func()) {})
 }
 
 // runSession carries a conversation for as long as its person may hold it.
-func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser) {
+func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser) {
 	var typed atomic.Int64 // when, in nanoseconds
 	typed.Store(time.Now().UnixNano())
 	watched := struct {
 		io.Reader
 		io.Writer
 		io.Closer
-	}{room, writer(func(p []byte) (int, error) {
+	}{shell, writerFunc(func(p []byte) (int, error) {
 		typed.Store(time.Now().UnixNano())
-		return room.Write(p)
-	}), room}
+		return shell.Write(p)
+	}), shell}
 	h.relay(w, r, watched, func(over <-chan struct{}, cut func()) {
-		look := time.NewTicker(min(rightsEvery, h.idleTimeout))
+		look := time.NewTicker(min(reauthInterval, h.idleTimeout))
 		defer look.Stop()
 		for {
 			select {
@@ -210,14 +210,14 @@ func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, room i
 	})
 }
 
-type writer func(p []byte) (int, error)
+type writerFunc func(p []byte) (int, error)
 
 // Write implements io.Writer.
-func (w writer) Write(p []byte) (int, error) { return w(p) }
+func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 
 // relay takes over the request's connection and carries what comes from either end to the
 // other, until one has gone. Beside it watch runs, which may cut it.
-func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, room io.ReadWriteCloser, watch func(over <-chan struct{}, cut func())) {
+func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(over <-chan struct{}, cut func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		h.writeError(w, fmt.Errorf("take over connection: %w", err))
@@ -233,22 +233,22 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, room io.Rea
 	ends.Go(func() {
 		watch(over, func() {
 			_ = conn.Close()
-			_ = room.Close()
+			_ = shell.Close()
 		})
 	})
 	ends.Go(func() {
-		_, _ = io.Copy(room, buffered) // the person has gone, or the job
-		_ = room.Close()
+		_, _ = io.Copy(shell, buffered) // the person has gone, or the job
+		_ = shell.Close()
 		_, _ = io.Copy(io.Discard, buffered) // what is not read would take the last words with it
 	})
-	_, _ = io.Copy(conn, room)
+	_, _ = io.Copy(conn, shell)
 	close(over)
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(hearWithin))
+	_ = conn.SetReadDeadline(time.Now().Add(lingerTimeout))
 	ends.Wait()
 }
 
 // hearWithin is how long the other end has to take the last words.
-const hearWithin = 2 * time.Second
+const lingerTimeout = 2 * time.Second

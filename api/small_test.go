@@ -46,7 +46,7 @@ func serveMethod(h http.Handler, method, path, cookie string) *http.Response {
 }
 
 // drain reads the rest of an answer. It is an error where the connection was cut.
-func drain(resp *http.Response) error {
+func yieldAll(resp *http.Response) error {
 	_, err := io.Copy(io.Discard, resp.Body)
 	return err
 }

@@ -15,7 +15,7 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 		Responses: map[string]*huma.Response{"200": {Description: "The state", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
-	}, withState, h.sendSnapshot)
+	}, onReplica, h.sendSnapshot)
 }
 
 func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {

@@ -29,24 +29,24 @@ type clusterHandler struct {
 func (h *clusterHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-leader", Method: http.MethodGet, Path: prefix + "/leader", Tags: []string{"cluster"},
-		Summary: "Say which node leads", Middlewares: reg.routed(here),
+		Summary: "Say which node leads", Middlewares: reg.routed(onThisNode),
 	}, h.showLeader)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-status", Method: http.MethodGet, Path: prefix + "/status", Tags: []string{"cluster"},
-		Summary: "Say how the cluster stands", Middlewares: reg.routed(withState),
+		Summary: "Say how the cluster stands", Middlewares: reg.routed(onReplica),
 	}, h.showStatus)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "health", Method: http.MethodGet, Path: prefix + "/health", Tags: []string{"cluster"},
-		Summary: "Say whether this node can serve", Description: "Needs no token. 503 while it knows no leader.", Security: noToken, Middlewares: reg.routed(here),
+		Summary: "Say whether this node can serve", Description: "Needs no token. 503 while it knows no leader.", Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "readyz", Method: http.MethodGet, Path: "/readyz", Tags: []string{"cluster"},
-		Summary: "The same as /api/v1/health, for load balancers", Security: noToken, Middlewares: reg.routed(here),
+		Summary: "The same as /api/v1/health, for load balancers", Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "healthz", Method: http.MethodGet, Path: "/healthz", Tags: []string{"cluster"},
 		Summary: "Say that the process lives", Description: "Needs no token. It is no reason to start a node again that the cluster has no leader.",
-		Security: noToken, Middlewares: reg.routed(here),
+		Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, func(context.Context, *struct{}) (*healthOutput, error) { return healthy(), nil })
 }
 
@@ -120,7 +120,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 		view := h.leaderView(leader)
 		v.Leader = &view
 	}
-	v.Disagreement, v.Mixed = disagreement(v.Members), mixed(v.Members)
+	v.Disagreement, v.Mixed = bucketMismatch(v.Members), versionMismatch(v.Members)
 	v.Builds.Kept, v.Builds.Live = state.BuildCount(), state.LiveBuilds()
 	v.Jobs.Queued, v.Jobs.Placed = state.QueuedCount(), state.PlacedCount()
 	v.Events.Waiting, v.Events.Dropped = state.OutboxLen()
@@ -151,7 +151,7 @@ func healthy() *healthOutput {
 
 // mixed says in words which nodes that are there have which version; empty where they
 // all have the same.
-func mixed(members []Member) string {
+func versionMismatch(members []Member) string {
 	with := make(map[string][]string)
 	for _, m := range members {
 		if m.Alive {

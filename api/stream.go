@@ -18,7 +18,7 @@ type streamHandler struct {
 	cluster Cluster
 	authn   *authenticator
 	reader  *logReader
-	tails   *tails
+	tails   *tailSet
 
 	pingInterval time.Duration
 	logTimeout   time.Duration
@@ -34,18 +34,18 @@ func (h *streamHandler) register(reg *registrar) {
 		Description: "Events: `line` with {attempt, time, step, text, offset}, `status` with {status, attempt, node} " +
 			"whenever it changes, both with the ID ATTEMPT/OFFSET to resume at, on any node, `problem` where part of the log can't be had now, and `end` with the outcome. " +
 			"With ?attempt it follows that one, otherwise the current one and all that come after it.",
-	}, withState, h.followLog)
+	}, onReplica, h.followLog)
 	reg.handle(&huma.Operation{
-		OperationID: "follow-builds", Method: http.MethodGet, Path: prefix + buildsEvents, Tags: []string{"builds"},
+		OperationID: "follow-builds", Method: http.MethodGet, Path: prefix + buildsEventsPath, Tags: []string{"builds"},
 		Summary: "Follow the newest builds", Responses: textResponse("text/event-stream", "Server-sent events"),
 		Description: "Events: `build` with a build, without its jobs, whenever one of the newest 200 is new or stands differently (steps between may be left out). What is there when the stream begins is in the list of builds.",
-	}, withState, h.followBuilds)
+	}, onReplica, h.followBuilds)
 	reg.handle(&huma.Operation{
 		OperationID: "follow-build", Method: http.MethodGet, Path: prefix + "/builds/{id}/events", Tags: []string{"builds"},
 		Summary: "Follow a build", Responses: textResponse("text/event-stream", "Server-sent events"),
 		Parameters:  []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "integer"}}},
 		Description: "Events: `build` with the build and its jobs as they are now, whenever that changed (steps between may be left out), and `end` with the same when it has ended.",
-	}, withState, h.followBuild)
+	}, onReplica, h.followBuild)
 }
 
 func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
@@ -66,7 +66,7 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	j, _ := state.Job(q.job)
-	f := &logStream{h: h, job: q.job, pinned: q.attempt > 0, n: max(q.attempt, 1), offset: q.offset, says: wording{html: q.html}}
+	f := &logStream{h: h, job: q.job, pinned: q.attempt > 0, n: max(q.attempt, 1), offset: q.offset, encoder: lineEncoder{html: q.html}}
 	if !f.pinned {
 		f.n = max(len(j.Attempts), 1)
 	}
@@ -75,21 +75,21 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var ctx context.Context
-	f.out, ctx = h.newEvents(w, r)
+	f.out, ctx = h.startEvents(w, r)
 	defer f.out.close()
-	for f.attempt(ctx) {
-		f.n, f.offset, f.says.colour = f.n+1, 0, ansi.Colours{}
+	for f.streamAttempt(ctx) {
+		f.n, f.offset, f.encoder.colours = f.n+1, 0, ansi.Colours{}
 	}
 }
 
 // planWithin is how long a stream waits for its build's plan before it has the client
 // ask again: what is between them may not wait longer for an answer.
-const planWithin = 20 * time.Second
+const planTimeout = 20 * time.Second
 
 // awaitPlan waits until the job's build is planned, where that is still to come: who
 // has just started a build knows the names of its jobs, and narwhal does not yet.
 func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.State, *Problem) {
-	timer := time.NewTimer(planWithin)
+	timer := time.NewTimer(planTimeout)
 	defer timer.Stop()
 	state := stateOf(ctx)
 	for {

@@ -16,51 +16,51 @@ import (
 )
 
 // basis is what an answer is made of.
-type basis int
+type dataSource int
 
 const (
 	// ofState is made of the replicated state and the request alone: as long as the state
 	// has the same index it is the same answer, and need not be made to know that.
-	ofState basis = iota
+	fromState dataSource = iota
 	// ofMore is made of gossip, files, the clock or the address of the request too: it has to be made.
-	ofMore
+	fromStateAndNode
 	// ofNodes is made of what each node holds, by any that is asked, also without a leader.
-	ofNodes
+	fromAllNodes
 )
 
 // withETag is placed(withState) for answers that the client may have already. Their ETag is
 // INDEX-REQUEST-ANSWER: the index of the state that it was first made from, and digests of
 // who asked for what, and of the answer. The tag of an answer that is the same at a later
 // index stays as it was.
-func (reg *registrar) withETag(from basis) huma.Middlewares {
-	where := withState
-	if from == ofNodes {
-		where = here
+func (reg *registrar) withETag(from dataSource) huma.Middlewares {
+	policy := onReplica
+	if from == fromAllNodes {
+		policy = onThisNode
 	}
 	return huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
-		r, ok := reg.router.route(where, w, r)
+		r, ok := reg.router.route(policy, w, r)
 		if !ok {
 			return
 		}
 		w.Header().Set("Cache-Control", "private, no-cache")
 		w.Header().Set("Vary", "Authorization, Cookie")
 		q := reg.cacheKey(r)
-		known := knownTags(r, q.short())
-		if tag, ok := known.at(q.index); ok && from == ofState {
+		known := clientETags(r, q.short())
+		if tag, ok := known.byIndex(q.index); ok && from == fromState {
 			notModified(w, tag)
 			return
 		}
-		a, ok := reg.kept.find(q)
+		a, ok := reg.cache.get(q)
 		if !ok {
-			a = &made{header: w.Header(), status: http.StatusOK}
+			a = &bufferedResponse{header: w.Header(), status: http.StatusOK}
 			next(humago.NewContext(ctx.Operation(), r, a))
-			a.kind, a.digest = w.Header().Get("Content-Type"), digest(a.body.Bytes())
-			if from == ofState {
-				reg.kept.keep(q, a)
+			a.contentType, a.digest = w.Header().Get("Content-Type"), shortDigest(a.body.Bytes())
+			if from == fromState {
+				reg.cache.put(q, a)
 			}
 		}
-		if tag, ok := known.of(a.digest); ok && a.status == http.StatusOK {
+		if tag, ok := known.byDigest(a.digest); ok && a.status == http.StatusOK {
 			notModified(w, tag)
 			return
 		}
@@ -71,24 +71,24 @@ func (reg *registrar) withETag(from basis) huma.Middlewares {
 // question is what an answer depends on: the state, by its index, and a digest of all
 // else: what is asked, whose repositories may be told of, this version's way to tell, and
 // the history that the index counts in.
-type question struct {
-	index uint64
-	about [sha256.Size]byte
+type cacheKey struct {
+	index   uint64
+	request [sha256.Size]byte
 }
 
-func (q question) short() string { return hex.EncodeToString(q.about[:8]) }
+func (q cacheKey) short() string { return hex.EncodeToString(q.request[:8]) }
 
-func (reg *registrar) cacheKey(r *http.Request) question {
+func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params := r.URL.Query()
 	params.Del("index") // these say how new the state has to be, and not what is asked
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
 	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
-	return question{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
+	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
 }
 
-func digest(body []byte) string {
+func shortDigest(body []byte) string {
 	sum := sha256.Sum256(body)
 	return hex.EncodeToString(sum[:8])
 }
@@ -99,10 +99,10 @@ func notModified(w http.ResponseWriter, tag string) {
 }
 
 // tags are those of If-None-Match that are about this request.
-type tags []string
+type etags []string
 
-func knownTags(r *http.Request, about string) tags {
-	var out tags
+func clientETags(r *http.Request, about string) etags {
+	var out etags
 	for _, text := range strings.Split(r.Header.Get("If-None-Match"), ",") {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "W/") // a proxy that compresses makes it weak
 		if strings.Contains(text, "-"+about+"-") {
@@ -113,16 +113,16 @@ func knownTags(r *http.Request, about string) tags {
 }
 
 // at finds the tag of an answer that was made from the state of an index.
-func (t tags) at(index uint64) (string, bool) {
+func (t etags) byIndex(index uint64) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasPrefix(tag, `"`+strconv.FormatUint(index, 10)+"-") })
 }
 
 // of finds the tag of an answer by its digest.
-func (t tags) of(digest string) (string, bool) {
+func (t etags) byDigest(digest string) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasSuffix(tag, "-"+digest+`"`) })
 }
 
-func (t tags) find(is func(string) bool) (string, bool) {
+func (t etags) find(is func(string) bool) (string, bool) {
 	for _, tag := range t {
 		if is(tag) {
 			return tag, true
@@ -132,28 +132,28 @@ func (t tags) find(is func(string) bool) (string, bool) {
 }
 
 // made is an answer that is held back until it is whole.
-type made struct {
+type bufferedResponse struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 
-	kind   string // its Content-Type
-	digest string // of the body
+	contentType string // its Content-Type
+	digest      string // of the body
 }
 
-func (m *made) Header() http.Header         { return m.header }
-func (m *made) WriteHeader(status int)      { m.status = status }
-func (m *made) Write(p []byte) (int, error) { return m.body.Write(p) }
+func (m *bufferedResponse) Header() http.Header         { return m.header }
+func (m *bufferedResponse) WriteHeader(status int)      { m.status = status }
+func (m *bufferedResponse) Write(p []byte) (int, error) { return m.body.Write(p) }
 
 // send sends it, with its tag where it is one that can be had again.
-func (m *made) send(w http.ResponseWriter, tag string) {
+func (m *bufferedResponse) send(w http.ResponseWriter, tag string) {
 	h := w.Header()
 	if m.status == http.StatusOK {
 		h.Set("ETag", tag)
 	} else {
 		h.Set("Cache-Control", "no-store")
 	}
-	h.Set("Content-Type", m.kind)
+	h.Set("Content-Type", m.contentType)
 	h.Set("Content-Length", strconv.Itoa(m.body.Len()))
 	w.WriteHeader(m.status)
 	_, _ = w.Write(m.body.Bytes()) // the client has gone: there is nobody to tell
@@ -161,32 +161,32 @@ func (m *made) send(w http.ResponseWriter, tag string) {
 
 // answers are those that were made last: a thousand clients that ask the same are told the
 // same, as long as nothing happens.
-type answers struct {
-	mu   sync.Mutex
-	last map[question]*made
+type responseCache struct {
+	mu      sync.Mutex
+	entries map[cacheKey]*bufferedResponse
 }
 
 // What is kept of answers at most: 4 MiB in all.
 const (
-	maxKept      = 32
-	maxKeptBytes = 128 << 10
+	maxCachedResponses = 32
+	maxCachedBody      = 128 << 10
 )
 
-func (a *answers) find(q question) (*made, bool) {
+func (a *responseCache) get(q cacheKey) (*bufferedResponse, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m, ok := a.last[q]
+	m, ok := a.entries[q]
 	return m, ok
 }
 
-func (a *answers) keep(q question, m *made) {
-	if m.status != http.StatusOK || m.body.Len() > maxKeptBytes {
+func (a *responseCache) put(q cacheKey, m *bufferedResponse) {
+	if m.status != http.StatusOK || m.body.Len() > maxCachedBody {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.last == nil || len(a.last) >= maxKept {
-		a.last = make(map[question]*made, maxKept)
+	if a.entries == nil || len(a.entries) >= maxCachedResponses {
+		a.entries = make(map[cacheKey]*bufferedResponse, maxCachedResponses)
 	}
-	a.last[q] = m
+	a.entries[q] = m
 }

@@ -24,19 +24,19 @@ const (
 	maxTail = 1 << 20
 	// gatherFor is how long a follower lets lines gather after it has sent some: two hundred
 	// that send each line by itself keep a node busy with that alone.
-	gatherFor = 25 * time.Millisecond
+	batchDelay = 25 * time.Millisecond
 )
 
 // tails are those of the logs that are followed at this node, while somebody does.
-type tails struct {
+type tailSet struct {
 	reader *logReader
 
 	mu   sync.Mutex
-	open map[tailOf]*tail
+	open map[tailKey]*tail
 }
 
 // tailOf is what followers of one tail have in common.
-type tailOf struct {
+type tailKey struct {
 	job     fsm.JobID
 	attempt int
 	html    bool
@@ -50,34 +50,34 @@ type tail struct {
 	users int // under the mutex of tails
 
 	mu      sync.Mutex
-	begin   int64       // where in the log the events begin
-	events  []byte      // what is there stays as it is while followers send it: more is only appended
-	ends    []eventsEnd // of each
+	begin   int64      // where in the log the events begin
+	events  []byte     // what is there stays as it is while followers send it: more is only appended
+	ends    []eventEnd // of each
 	changed chan struct{}
 	err     error // why there are no more; io.EOF where the attempt has ended
 }
 
 // eventsEnd is where an event ends, in the log and among the events.
-type eventsEnd struct {
+type eventEnd struct {
 	offset int64
 	at     int
 }
 
 // join gives the tail of an attempt's log, which begins at offset where there is none yet.
 // Who joins has to leave; the last one ends it.
-func (all *tails) join(ctx context.Context, a fsm.Attempt, offset int64, of tailOf, colour ansi.Colours) (f *tail, leave func()) {
+func (all *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, of tailKey, color ansi.Colours) (f *tail, leave func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f = all.open[of]
-	if f == nil || f.over() {
+	if f == nil || f.ended() {
 		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // it outlives who came first
 		f = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
 		f.loop.Go(func() {
-			said := wording{html: of.html, colour: colour}
+			said := lineEncoder{html: of.html, colours: color}
 			f.run(all.reader.lines(ctx, of.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return said.event(of.attempt, l) })
 		})
 		if all.open == nil {
-			all.open = make(map[tailOf]*tail)
+			all.open = make(map[tailKey]*tail)
 		}
 		all.open[of] = f
 	}
@@ -85,7 +85,7 @@ func (all *tails) join(ctx context.Context, a fsm.Attempt, offset int64, of tail
 	return f, func() { all.leave(of, f) }
 }
 
-func (all *tails) leave(of tailOf, f *tail) {
+func (all *tailSet) leave(of tailKey, f *tail) {
 	all.mu.Lock()
 	f.users--
 	last := f.users == 0
@@ -99,7 +99,7 @@ func (all *tails) leave(of tailOf, f *tail) {
 	}
 }
 
-func (f *tail) over() bool {
+func (f *tail) ended() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.err != nil
@@ -129,16 +129,16 @@ func (f *tail) add(event []byte, offset int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.events) > maxTail {
-		f.drop()
+		f.dropOlderHalf()
 	}
 	f.events = append(f.events, event...)
-	f.ends = append(f.ends, eventsEnd{offset, len(f.events)})
+	f.ends = append(f.ends, eventEnd{offset, len(f.events)})
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
 
 // drop forgets the older half. Followers may be sending it: the newer one is copied.
-func (f *tail) drop() {
+func (f *tail) dropOlderHalf() {
 	n := len(f.ends) / 2
 	gone := f.ends[n]
 	f.begin = gone.offset
@@ -158,7 +158,7 @@ func (f *tail) after(offset int64) (events []byte, next int64, changed <-chan st
 	if offset < f.begin {
 		return nil, 0, nil, errBehind
 	}
-	i, _ := slices.BinarySearchFunc(f.ends, offset+1, func(e eventsEnd, want int64) int { return int(e.offset - want) })
+	i, _ := slices.BinarySearchFunc(f.ends, offset+1, func(e eventEnd, want int64) int { return int(e.offset - want) })
 	if i == len(f.ends) {
 		return nil, 0, f.changed, f.err
 	}
@@ -171,24 +171,24 @@ func (f *tail) after(offset int64) (events []byte, next int64, changed <-chan st
 }
 
 // wording makes events of an attempt's lines.
-type wording struct {
-	html   bool
-	colour ansi.Colours
+type lineEncoder struct {
+	html    bool
+	colours ansi.Colours
 }
 
-func (w *wording) event(attempt int, l joblog.Line) ([]byte, error) {
+func (w *lineEncoder) event(attempt int, l joblog.Line) ([]byte, error) {
 	out := LogLine{
 		Attempt: attempt, Time: l.Time, Step: l.Step, Text: l.Text, Offset: l.Offset,
 		Partial: l.Partial, Command: l.Command, CommandStep: l.CommandStep,
 	}
 	if w.html {
-		render := w.colour.Line
+		render := w.colours.Line
 		if l.Partial {
-			render = w.colour.Partial
+			render = w.colours.Partial
 		}
 		out.Text, out.HTML, out.Overwrite = "", render(l.Text), strings.Contains(l.Text, "\r")
 	}
-	return eventOf("line", eventID(attempt, l.Offset), out)
+	return encodeEvent("line", eventID(attempt, l.Offset), out)
 }
 
 // eventID is where a stream stands.

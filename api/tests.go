@@ -32,7 +32,7 @@ type JobTests struct {
 func registerTests(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-tests", Method: http.MethodGet, Path: prefix + "/builds/{id}/tests", Tags: []string{"builds"},
-		Summary: "Show what a build's JUnit reports say", Middlewares: reg.withETag(ofState),
+		Summary: "Show what a build's JUnit reports say", Middlewares: reg.withETag(fromState),
 	}, buildTests)
 }
 
@@ -40,7 +40,7 @@ func buildTests(ctx context.Context, in *buildInput) (*struct{ Body BuildTests }
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {
-		return nil, noBuild(in.ID)
+		return nil, buildNotFound(in.ID)
 	}
 	out := BuildTests{Build: b.ID, Jobs: []JobTests{}}
 	runs := junit.RunsOf(state, b)

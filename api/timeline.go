@@ -12,13 +12,13 @@ import (
 
 // Timeline is what happened to a build and its jobs, in the order of the log.
 type Timeline struct {
-	Build   fsm.BuildID `json:"build"`
-	LeftOut int         `json:"left_out,omitempty" doc:"How many moments of the middle are left out, after the first 256: a timeline is bounded"`
-	Moments []Moment    `json:"moments" doc:"What came before narwhal kept timelines is missing"`
+	Build   fsm.BuildID     `json:"build"`
+	LeftOut int             `json:"left_out,omitempty" doc:"How many moments of the middle are left out, after the first 256: a timeline is bounded"`
+	Moments []TimelineEvent `json:"moments" doc:"What came before narwhal kept timelines is missing"`
 }
 
 // Moment is one transition of a build or of a job.
-type Moment struct {
+type TimelineEvent struct {
 	Index      uint64      `json:"index" doc:"Of the log entry that brought it"`
 	Term       uint64      `json:"term" doc:"Of that entry: each leader has another"`
 	At         time.Time   `json:"at"`
@@ -38,11 +38,11 @@ type Moment struct {
 func registerTimeline(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-timeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/timeline", Tags: []string{"builds"},
-		Summary: "Show what happened to a build, when, where and why", Middlewares: reg.withETag(ofState),
+		Summary: "Show what happened to a build, when, where and why", Middlewares: reg.withETag(fromState),
 	}, buildTimeline)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-audit", Method: http.MethodGet, Path: prefix + "/audit", Tags: []string{"nodes"},
-		Summary: "List who did what, the newest first", Description: "The newest 10,000 are kept.", Middlewares: reg.withETag(ofState),
+		Summary: "List who did what, the newest first", Description: "The newest 10,000 are kept.", Middlewares: reg.withETag(fromState),
 	}, listAudit)
 }
 
@@ -50,12 +50,12 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 	state := stateOf(ctx)
 	b, ok := state.Build(in.ID)
 	if !ok {
-		return nil, noBuild(in.ID)
+		return nil, buildNotFound(in.ID)
 	}
 	left, moments := state.Timeline(b)
-	out := Timeline{Build: b.ID, LeftOut: left, Moments: []Moment{}}
+	out := Timeline{Build: b.ID, LeftOut: left, Moments: []TimelineEvent{}}
 	for m := range moments {
-		v := Moment{
+		v := TimelineEvent{
 			Index: m.Index, Term: m.Term, At: m.At, What: m.Turn.String(), Attempt: m.N, Node: m.Node,
 			Status: m.Status, Cause: m.Cause, Reason: m.Message, By: m.By, ReplacedBy: m.ReplacedBy,
 		}
@@ -67,7 +67,7 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 		}
 		out.Moments = append(out.Moments, v)
 	}
-	out.Moments = withVisits(state, b, out.Moments)
+	out.Moments = withShellSessions(state, b, out.Moments)
 	return &struct{ Body Timeline }{out}, nil
 }
 

@@ -24,8 +24,8 @@ type tokenFinder struct {
 	peerTimeout time.Duration
 	proxies     trustedProxies
 
-	doubts *access.Limiter // unknown tokens, by client address
-	asked  askedGrants
+	badTokenLimiter *access.Limiter // unknown tokens, by client address
+	cache           tokenCache
 }
 
 // lookupFor looks up the grant of a request's token. Lookups of unknown tokens are rate
@@ -33,10 +33,10 @@ type tokenFinder struct {
 func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 	from := f.proxies.clientAddr(r)
 	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
-		g, err := f.find(ctx, digest, func() *Problem { return tooMany(f.doubts.Wait(from)) })
+		g, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(from)) })
 		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
 		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
-			f.doubts.Take(from)
+			f.badTokenLimiter.Take(from)
 		}
 		return g, err
 	}
@@ -44,7 +44,7 @@ func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 
 // find reads a grant like any other state: behind the read barrier, or from another node.
 // It returns nil if there is none.
-func (f *tokenFinder) find(ctx context.Context, digest []byte, mayAsk func() *Problem) (*fsm.Grant, error) {
+func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.Grant, error) {
 	g, known := f.state.State().Grant(digest)
 	known = known && f.cluster.HasLog()
 	isRead := sharedBarrier(ctx) != nil
@@ -54,7 +54,7 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, mayAsk func() *Pr
 	leader, _ := f.cluster.Leader()
 	leads := leader.ID == f.cluster.Self()
 	if !known && !leads {
-		if p := mayAsk(); p != nil {
+		if p := checkLimit(); p != nil {
 			return nil, p
 		}
 	}
@@ -63,8 +63,8 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, mayAsk func() *Pr
 			return f.findLocal(digest, fresh)
 		}
 	}
-	lookup := grantLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
-	return f.asked.ask(lookup, f.now(), func() (*fsm.Grant, error) { return f.findRemote(ctx, lookup) })
+	lookup := tokenLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
+	return f.cache.get(lookup, f.now(), func() (*fsm.Grant, error) { return f.findRemote(ctx, lookup) })
 }
 
 // findLocal reads the local state. Only an up-to-date state proves that a grant does not exist.
@@ -79,7 +79,7 @@ func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, err
 }
 
 // findRemote asks the leader or a voter for a grant.
-func (f *tokenFinder) findRemote(ctx context.Context, lookup grantLookup) (*fsm.Grant, error) {
+func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.Grant, error) {
 	fresh := f.barrier.wait(ctx)
 	leader, _ := f.cluster.Leader()
 	from := leader.ID
@@ -95,7 +95,7 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup grantLookup) (*fsm.
 	ctx, cancel := context.WithTimeout(ctx, f.peerTimeout)
 	defer cancel()
 	g := &fsm.Grant{}
-	err := f.peers.call(ctx, from, http.MethodGet, grantPath(lookup.digest), g)
+	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), g)
 	var p *Problem
 	if errors.As(err, &p) && p.Status == http.StatusNotFound {
 		return nil, nil
@@ -121,10 +121,10 @@ func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
 }
 
 // grantPath is where a node asks another one for a grant, on NodeHandler.
-func grantPath(digest string) string { return nodePrefix + "/grants/" + digest }
+func tokenPath(digest string) string { return nodePrefix + "/grants/" + digest }
 
 // grantLookup is a request for a grant to another node.
-type grantLookup struct {
+type tokenLookup struct {
 	digest string // hexadecimal
 	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
 	// may have missed the token's revocation.
@@ -132,28 +132,28 @@ type grantLookup struct {
 }
 
 // askedGrants are what the leader has said of tokens a moment ago.
-type askedGrants struct {
-	mu    sync.Mutex
-	known map[grantLookup]askedGrant
+type tokenCache struct {
+	mu      sync.Mutex
+	entries map[tokenLookup]cachedToken
 }
 
-type askedGrant struct {
-	grant *fsm.Grant // nil: there is none
-	until time.Time
+type cachedToken struct {
+	token   *fsm.Grant // nil: there is none
+	expires time.Time
 }
 
 const (
 	// grantKept is how long a node without the log may let a token in that was revoked.
-	grantKept = 2 * time.Second
-	maxAsked  = 1000
+	tokenCacheTTL   = 2 * time.Second
+	maxCachedTokens = 1000
 )
 
-func (a *askedGrants) ask(key grantLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
+func (a *tokenCache) get(key tokenLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
 	a.mu.Lock()
-	was, ok := a.known[key]
+	was, ok := a.entries[key]
 	a.mu.Unlock()
-	if ok && now.Before(was.until) {
-		return was.grant, nil
+	if ok && now.Before(was.expires) {
+		return was.token, nil
 	}
 	g, err := ask()
 	if err != nil {
@@ -161,9 +161,9 @@ func (a *askedGrants) ask(key grantLookup, now time.Time, ask func() (*fsm.Grant
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.known == nil || len(a.known) >= maxAsked {
-		a.known = make(map[grantLookup]askedGrant)
+	if a.entries == nil || len(a.entries) >= maxCachedTokens {
+		a.entries = make(map[tokenLookup]cachedToken)
 	}
-	a.known[key] = askedGrant{g, now.Add(grantKept)}
+	a.entries[key] = cachedToken{g, now.Add(tokenCacheTTL)}
 	return g, nil
 }

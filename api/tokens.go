@@ -43,17 +43,17 @@ func (h *tokenHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-tokens", Method: http.MethodGet, Path: prefix + "/tokens", Tags: []string{"tokens"},
 		Summary: "List API tokens, by name", Description: "The cluster's own, which is in each node's data directory, is not among them.",
-		Middlewares: reg.withETag(ofState),
+		Middlewares: reg.withETag(fromState),
 	}, h.listTokens)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-token", Method: http.MethodPost, Path: prefix + "/tokens", Tags: []string{"tokens"}, DefaultStatus: http.StatusCreated,
 		Summary: "Make an API token", Description: "The answer alone has it: the cluster keeps no more than its SHA-256.",
-		Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createToken)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "revoke-token", Method: http.MethodDelete, Path: prefix + "/tokens/{name}", Tags: []string{"tokens"}, DefaultStatus: http.StatusNoContent,
 		Summary: "Make a token good for nothing", Description: "By its name or ID. The sessions that were opened with it end too, on every node.",
-		Middlewares: reg.routed(redirect),
+		Middlewares: reg.routed(leaderWrite),
 	}, h.revokeToken)
 }
 
@@ -87,21 +87,21 @@ type NewToken struct {
 }
 
 // MadeToken is a token with its text.
-type MadeToken struct {
+type CreatedToken struct {
 	Token
 	Secret string `json:"token" doc:"What is sent as Authorization: Bearer. It can't be had again"`
 }
 
-type madeToken struct {
+type createdTokenOutput struct {
 	Index uint64 `header:"X-Narwhal-Index"`
-	Body  MadeToken
+	Body  CreatedToken
 }
 
 func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	Idempotency
 	Body NewToken
 },
-) (*madeToken, error) {
+) (*createdTokenOutput, error) {
 	caller := callerOf(ctx)
 	text, digest := h.auth.NewToken(caller, in.Key)
 	grant := fsm.Grant{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
@@ -126,13 +126,13 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	if g.Role != grant.Role || !slices.Equal(g.Repos, grant.Repos) {
 		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was used for the token %s, with another role or scope: use a new one", g.Name)
 	}
-	return &madeToken{Index: result.Index, Body: MadeToken{tokenView(g), text}}, nil
+	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(g), text}}, nil
 }
 
 func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
 	Name string `path:"name" maxLength:"63" doc:"Its name or ID"`
 },
-) (*empty, error) {
+) (*indexOutput, error) {
 	g, ok := stateOf(ctx).GrantNamed(in.Name)
 	if id, err := hex.DecodeString(in.Name); !ok && err == nil {
 		g, ok = stateOf(ctx).Grant(id)

@@ -117,14 +117,14 @@ type Node struct {
 	DrainUntil   time.Time           `json:"drain_until,omitzero" doc:"What still runs there then is stopped and runs elsewhere; absent: never"`
 	Capacity     *pipeline.Resources `json:"capacity,omitempty"`
 	Reserved     *pipeline.Resources `json:"reserved,omitempty"`
-	Used         *NodeUse            `json:"used,omitempty" doc:"How busy its machine is; absent where it runs no jobs"`
+	Used         *NodeUsage          `json:"used,omitempty" doc:"How busy its machine is; absent where it runs no jobs"`
 	Jobs         int                 `json:"jobs" doc:"How many are placed on it"`
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 }
 
 // NodeUse is how busy a node's machine is, with jobs and with all else, as it told some
 // seconds ago. Jobs are placed by what is reserved.
-type NodeUse struct {
+type NodeUsage struct {
 	CPU      int64 `json:"cpu" doc:"Milli-CPUs"`
 	Memory   int64 `json:"memory" doc:"Bytes"`
 	DiskFree int64 `json:"disk_free" doc:"Bytes that are free below its data directory"`
@@ -198,7 +198,7 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 			Protocol: m.Protocol, StateVersion: m.StateVersion,
 		}
 		if n, ok := s.Node(m.ID); ok {
-			v.offer(n)
+			v.fillFromState(n)
 		}
 		seen[m.ID] = true
 		out = append(out, v)
@@ -206,14 +206,14 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 	for n := range s.Nodes() {
 		if !seen[n.ID] { // its gossip is silent, its books are not closed
 			v := Node{ID: n.ID, Role: "none"}
-			v.offer(n)
+			v.fillFromState(n)
 			out = append(out, v)
 		}
 	}
 	return out
 }
 
-func (v *Node) offer(n *fsm.Node) {
+func (v *Node) fillFromState(n *fsm.Node) {
 	capacity, reserved := n.Capacity, n.Reserved
 	v.Name, v.Executor, v.Version, v.Labels = n.Name, n.Executor, n.Version, n.Labels
 	v.Drained, v.DrainedBy, v.DrainUntil = n.Drained, n.DrainedBy, n.DrainUntil

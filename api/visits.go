@@ -17,14 +17,14 @@ import (
 
 // VisitsPath is where the leader writes down who enters jobs and leaves them, on
 // NodeHandler, by POST.
-const VisitsPath = nodePrefix + "/visits"
+const ShellSessionsPath = nodePrefix + "/visits"
 
 // noteWithin is how long it may take to write a visit down: an election may be on.
-const noteWithin = 15 * time.Second
+const recordTimeout = 15 * time.Second
 
 // recordSession has the leader write a visit down.
 func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error {
-	ctx, cancel := context.WithTimeout(ctx, noteWithin)
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	for {
 		leader, ok := h.router.awaitLeader(ctx)
@@ -53,7 +53,7 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+VisitsPath, bytes.NewReader(data))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+ShellSessionsPath, bytes.NewReader(data))
 	if err != nil {
 		return err
 	}
@@ -91,9 +91,9 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 }
 
 // withVisits puts who entered a build's jobs and left them into its timeline.
-func withVisits(s *fsm.State, b *fsm.Build, moments []Moment) []Moment {
+func withShellSessions(s *fsm.State, b *fsm.Build, moments []TimelineEvent) []TimelineEvent {
 	for _, d := range s.Visits(b) {
-		v := Moment{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}
+		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}
 		if d.Did == fsm.DidLeave {
 			v.What, v.Reason = "left", "after "+d.Stayed.String()
 		}
@@ -105,6 +105,6 @@ func withVisits(s *fsm.State, b *fsm.Build, moments []Moment) []Moment {
 		}
 		moments = append(moments, v)
 	}
-	slices.SortStableFunc(moments, func(a, b Moment) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortStableFunc(moments, func(a, b TimelineEvent) int { return cmp.Compare(a.Index, b.Index) })
 	return moments
 }

@@ -40,19 +40,19 @@ type WebhookSecret struct {
 func (h *notificationHandler) registerWebhooks(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-webhooks", Method: http.MethodGet, Path: prefix + "/webhooks", Tags: []string{"webhooks"},
-		Summary: "List the URLs that are told of builds", Middlewares: reg.withETag(ofState),
+		Summary: "List the URLs that are told of builds", Middlewares: reg.withETag(fromState),
 	}, h.listWebhooks)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-webhook", Method: http.MethodPut, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"},
-		Summary: "Have a URL be told of builds", Middlewares: reg.routed(redirect), MaxBodyBytes: maxBody, BodyReadTimeout: bodyWithin,
+		Summary: "Have a URL be told of builds", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setWebhook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-webhook", Method: http.MethodDelete, Path: prefix + "/webhooks/{name}", Tags: []string{"webhooks"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a URL nothing more", Middlewares: reg.routed(redirect),
+		Summary: "Tell a URL nothing more", Middlewares: reg.routed(leaderWrite),
 	}, h.removeWebhook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "test-webhook", Method: http.MethodPost, Path: prefix + "/webhooks/{name}/test", Tags: []string{"webhooks"},
-		Summary: "Send a test to a URL, once, and say what it answered", Middlewares: reg.routed(redirect),
+		Summary: "Send a test to a URL, once, and say what it answered", Middlewares: reg.routed(leaderWrite),
 	}, h.testWebhook)
 }
 
@@ -71,7 +71,7 @@ func (h *notificationHandler) listWebhooks(ctx context.Context, in *struct {
 	var all []Webhook
 	for l := range stateOf(ctx).Listeners() {
 		if l.Kind == fsm.KindWebhook {
-			all = append(all, Webhook{Name: l.Short(), URL: l.URL, Repos: l.Repos, On: l.On, Told: toldOf(l)})
+			all = append(all, Webhook{Name: l.Short(), URL: l.URL, Repos: l.Repos, On: l.On, Told: deliveryStatsOf(l)})
 		}
 	}
 	out = &webhookList{}
@@ -84,7 +84,7 @@ type WebhookInput struct {
 	Name string `path:"name" maxLength:"64" example:"chat"`
 }
 
-type madeWebhook struct {
+type webhookOutput struct {
 	Index uint64 `header:"X-Narwhal-Index"`
 	Body  WebhookSecret
 }
@@ -95,7 +95,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	WebhookInput
 	Body NewWebhook
 },
-) (*madeWebhook, error) {
+) (*webhookOutput, error) {
 	if !webhookName.MatchString(in.Name) {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.80q: want small letters, digits, dots and dashes", in.Name)
 	}
@@ -108,7 +108,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	if secret != "" && in.Body.Anew {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "secret and new_secret exclude each other")
 	}
-	var done *empty
+	var done *indexOutput
 	var err error
 	if secret == "" && known && was.URL == l.URL && !in.Body.Anew {
 		l.Sealed = was.Sealed
@@ -122,7 +122,7 @@ func (h *notificationHandler) setWebhook(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return &madeWebhook{done.Index, WebhookSecret{made}}, nil
+	return &webhookOutput{done.Index, WebhookSecret{made}}, nil
 }
 
 // newWebhookSecret is in the form of Standard Webhooks, which its libraries take.
@@ -132,18 +132,18 @@ func newWebhookSecret() string {
 	return "whsec_" + base64.StdEncoding.EncodeToString(key)
 }
 
-func (h *notificationHandler) removeWebhook(ctx context.Context, in *WebhookInput) (*empty, error) {
-	return h.removeTarget(ctx, fsm.WebhookListener(in.Name), noWebhook(in.Name))
+func (h *notificationHandler) removeWebhook(ctx context.Context, in *WebhookInput) (*indexOutput, error) {
+	return h.removeTarget(ctx, fsm.WebhookListener(in.Name), webhookNotFound(in.Name))
 }
 
-func noWebhook(name string) string {
+func webhookNotFound(name string) string {
 	return "there is no webhook " + name + ": see `narwhal webhook list`"
 }
 
 func (h *notificationHandler) testWebhook(ctx context.Context, in *WebhookInput) (*struct{ Body fsm.Answer }, error) {
 	l, ok := stateOf(ctx).Listener(fsm.WebhookListener(in.Name))
 	if !ok {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", noWebhook(in.Name))
+		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", webhookNotFound(in.Name))
 	}
 	answer := h.sendTest(ctx, l)
 	answer.At = h.now()

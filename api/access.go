@@ -9,7 +9,7 @@ import (
 // caller's repositories alone; builds and jobs that a path names are looked at before it.
 var (
 	noAuth           = access.Need{Free: true}
-	publicFeed       = access.Need{Repos: true, Password: true} // open, for what shows images and feeds
+	publicFeed       = access.Need{Repos: true, Password: true} // publicRead, for what shows images and feeds
 	publicRead       = access.Need{Repos: true}                 // what --public-read opens to anybody, else a reader's
 	publicWithTicket = access.Need{Repos: true, Ticket: true}   // the same, and a page that another node has served
 	reader           = access.Need{Role: fsm.RoleReader, Repos: true}
@@ -22,7 +22,7 @@ var (
 	clusterAdmin  = access.Need{Role: fsm.RoleAdmin}
 )
 
-// needs says who may ask for what: every route that people and programs reach, by its
+// routeAccess says who may ask for what: every route that people and programs reach, by its
 // method and path. One that is not here is answered to nobody, and a test fails for it.
 var routeAccess = map[string]access.Need{
 	// Signs of life, the way in, and what is signed instead.

@@ -45,7 +45,7 @@ func isLoopback(address string) bool {
 	return ip.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost")
 }
 
-// AskedAt has an operation know the address that it was asked at.
+// OriginInput has an operation know the address that it was asked at.
 type OriginInput struct{ origin string }
 
 // Resolve implements huma.Resolver.
@@ -61,10 +61,10 @@ type ForgeHook struct {
 	URL   string `json:"url"`
 }
 
-// forges are those whose webhooks are taken.
+// forgeNames are those whose webhooks are taken.
 var forgeNames = []string{"GitHub", "GitLab", "Gitea"}
 
-// HooksAt are the addresses for webhooks at a cluster's address.
+// ForgeHookURLs are the addresses for webhooks at a cluster's address.
 func ForgeHookURLs(base string) (list []ForgeHook) {
 	for _, forge := range forgeNames {
 		list = append(list, ForgeHook{forge, base + "/hooks/" + strings.ToLower(forge)})
@@ -72,7 +72,7 @@ func ForgeHookURLs(base string) (list []ForgeHook) {
 	return list
 }
 
-// BadgeAt is the address of a repository's badge.
+// BadgeURL is the address of a repository's badge.
 func BadgeURL(base, repo string) string {
 	return base + (&url.URL{Path: "/badges/" + repo + ".svg"}).String()
 }

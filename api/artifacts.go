@@ -112,7 +112,7 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 	return &struct{ Body ArtifactList }{*list}, nil
 }
 
-// maxListed is how many files a list has at most.
+// maxListedFiles is how many files a list has at most.
 const maxListedFiles = 10_000
 
 var errListFull = errors.New("there are more")
@@ -194,7 +194,7 @@ func attachment(name string) string {
 	return mime.FormatMediaType("attachment", map[string]string{"filename": name})
 }
 
-// asFile keeps a browser from showing what a job wrote as a page of ours.
+// setDownloadHeaders keeps a browser from showing what a job wrote as a page of ours.
 func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
@@ -204,7 +204,7 @@ func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 	h.Set("Content-Security-Policy", "sandbox")
 }
 
-// jobArtifacts says whose artifacts.
+// artifactsInput says whose artifacts.
 type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`

@@ -44,7 +44,7 @@ func (h *badgeHandler) register(reg *registrar) {
 	}, onReplica, h.ccTray)
 }
 
-// standing is how a branch stands: its newest build that has ended, and whether another
+// branchStatus is how a branch stands: its newest build that has ended, and whether another
 // one is on its way.
 type branchStatus struct {
 	ended   *fsm.Build
@@ -63,7 +63,7 @@ func countsForBadge(b *fsm.Build) bool {
 	}
 }
 
-// standings returns the state of the given branch, or the main branch, of each repository. Builds
+// branchStatuses returns the state of the given branch, or the main branch, of each repository. Builds
 // from "narwhal push" and builds of older commits count only if there are no others.
 func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
 	type found struct{ at [2 * numRanks]branchStatus } // by how much the branch speaks; what was pushed from a machine comes first
@@ -107,7 +107,7 @@ func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) 
 
 const numRanks = 4 // that speaks gives, from 0
 
-// speaks says how much a build of a branch speaks for its repository: one that was asked
+// branchRank says how much a build of a branch speaks for its repository: one that was asked
 // for alone, else main before master before all.
 func branchRank(branch, asked string) []int {
 	switch {
@@ -123,7 +123,7 @@ func branchRank(branch, asked string) []int {
 	return []int{0}
 }
 
-// word is how a branch stands, in one word and its colour.
+// badgeText is how a branch stands, in one word and its colour.
 func (s branchStatus) badgeText() (word, color string) {
 	switch {
 	case s.ended == nil && s.running:

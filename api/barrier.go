@@ -137,7 +137,7 @@ func (b *readBarrier) ownLeaderIndex() (uint64, error) {
 	return b.state.State().Index(), nil
 }
 
-// asLeader is the query of IndexPath that only a leader without a backlog responds to with
+// leaderParam is the query of IndexPath that only a leader without a backlog responds to with
 // an index. Its value is the caller's own index. Older versions ignore it.
 const leaderParam = "leader"
 

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/joblog/book"
 )
 
-// keptBooks bounds, in bytes, the logs that a node keeps at hand for who looks at them.
+// maxIndexCacheBytes bounds, in bytes, the logs that a node keeps at hand for who looks at them.
 const maxIndexCacheBytes = 24 << 20
 
 // logIndexCache are the logs that were looked at here last: who scrolls or searches asks for the
@@ -25,14 +25,14 @@ type logIndexCache struct {
 	entries []*cachedIndex // the last one was asked for last
 }
 
-// bookOf names a log. One that was sealed is read anew: until then it may have been cut.
+// logKey names a log. One that was sealed is read anew: until then it may have been cut.
 type logKey struct {
 	job     fsm.JobID
 	attempt int
 	sealed  string
 }
 
-// reading is a book, as far as it has been read.
+// cachedIndex is a book, as far as it has been read.
 type cachedIndex struct {
 	key  logKey
 	size int // under the mutex of books
@@ -57,7 +57,7 @@ func (c *logIndexCache) entry(of logKey) *cachedIndex {
 	return r
 }
 
-// weigh drops the books that there is no room for beside a newer one.
+// setSize drops the books that there is no room for beside a newer one.
 func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +71,7 @@ func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 	}
 }
 
-// Book is an attempt's log with all that there is of it now, wherever that is; where it
+// LogIndex is an attempt's log with all that there is of it now, wherever that is; where it
 // has upTo lines, and upTo is not 0, what came after them may be missing. The error says
 // to people what can't be had: the book has what can.
 func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {

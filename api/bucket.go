@@ -24,7 +24,7 @@ type BucketHealth struct {
 	Since time.Time `json:"since,omitzero" doc:"When that began"`
 }
 
-// disagreement says in words which nodes that are there have which bucket, where it is
+// bucketMismatch says in words which nodes that are there have which bucket, where it is
 // not the same one; empty where it is.
 func bucketMismatch(members []Member) string {
 	with := make(map[string][]string)

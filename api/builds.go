@@ -143,7 +143,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 // pullRef is where forges keep a pull request's commits.
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
-// byHand sets the event of a commit that a request names, and marks its ref as unverified.
+// manualCommit sets the event of a commit that a request names, and marks its ref as unverified.
 // A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a
 // pull request from a fork.
 func manualCommit(c fsm.Commit) fsm.Commit {
@@ -247,7 +247,7 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 	return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 }
 
-// asked reports whether a build is what a command asks for.
+// matchesRequest reports whether a build is what a command asks for.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref || b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
 		return false

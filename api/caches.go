@@ -11,7 +11,7 @@ import (
 // POST with a CacheCall.
 const CachePath = nodePrefix + "/caches"
 
-// CacheCall is what a node wants of the caches; exactly one field is set.
+// CacheRequest is what a node wants of the caches; exactly one field is set.
 type CacheRequest struct {
 	Find *FindCache     `json:"find,omitempty"`
 	Save *fsm.SaveCache `json:"save,omitempty"`

@@ -38,7 +38,7 @@ func startedBy(ctx context.Context, s *fsm.State) string {
 	return callerOf(ctx).Name
 }
 
-// outside says that a build, or the build of a job, which a path names, is none of the
+// checkBuildScope says that a build, or the build of a job, which a path names, is none of the
 // caller's business: as if it were not there. It is nil where it is. One that is not there
 // yet is nobody's: it may turn out to be another's while the handler waits for it.
 func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
@@ -64,7 +64,7 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 	return fsm.BuildID(id), err == nil && (strings.HasPrefix(path, "/builds/") || strings.HasPrefix(path, "/jobs/"))
 }
 
-// notYours refuses what is about a repository that the caller's token is not for.
+// outOfScope refuses what is about a repository that the caller's token is not for.
 func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
 	of := "the repository " + repo

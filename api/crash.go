@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// MaxDown is the longest that a node stays away after a crash that was asked for.
+// MaxCrashDowntime is the longest that a node stays away after a crash that was asked for.
 const MaxCrashDowntime = 5 * time.Minute
 
 // crashHandler crashes nodes for drills.

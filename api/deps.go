@@ -158,7 +158,7 @@ type SealedLogs interface {
 	Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Reader, error)
 }
 
-// Giver gives blobs of this node to others, at the leader's word.
+// BlobReplicator gives blobs of this node to others, at the leader's word.
 type BlobReplicator interface {
 	// Give is ErrNoBlob where it is not here.
 	Give(ctx context.Context, kind fsm.BlobKind, digest string, to fsm.NodeID) error

@@ -21,7 +21,7 @@ type Estimate struct {
 	Left     time.Duration `json:"left,omitempty" doc:"How long a job that runs will still take, in nanoseconds"`
 }
 
-// Words say it to people, with times as span writes them.
+// Describe say it to people, with times as span writes them.
 func (e Estimate) Describe(span func(time.Duration) string) string {
 	switch {
 	case e.BeginsIn > 0:
@@ -56,7 +56,7 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 	return out
 }
 
-// usual is how long the jobs of a repository usually take, by their names: the middle of
+// medianDurations is how long the jobs of a repository usually take, by their names: the middle of
 // their newest runs that passed.
 func medianDurations(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]time.Duration {
 	took := make(map[string][]time.Duration)
@@ -110,7 +110,7 @@ func (f *forecast) estimate(j *fsm.Job) (e Estimate) {
 	return e
 }
 
-// begins is how long it takes until all that a job needs has ended. It is not ok where
+// startsIn is how long it takes until all that a job needs has ended. It is not ok where
 // that can't be known: a person has to decide, or there is no history.
 func (f *forecast) startsIn(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Spec == nil {

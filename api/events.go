@@ -56,12 +56,12 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 const (
 	buildsEventsPath  = "/builds/events"
 	maxFollowedBuilds = 200
-	// followEvery is the least pause between two looks: a busy cluster's state changes
+	// followInterval is the least pause between two looks: a busy cluster's state changes
 	// far more often than a list of builds can be read.
 	followInterval = 50 * time.Millisecond
 )
 
-// newest are the newest builds, by their numbers.
+// newestBuilds are the newest builds, by their numbers.
 func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 	out := make(map[fsm.BuildID]*fsm.Build, maxFollowedBuilds)
 	for b := range s.Builds(0) {

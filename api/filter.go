@@ -23,7 +23,7 @@ var (
 	BuildEvents   = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
 )
 
-// Takes reports whether a build is listed.
+// Matches reports whether a build is listed.
 func (f BuildFilter) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Told is how it stands with a forge, or with a webhook.
+// DeliveryStats is how it stands with a forge, or with a webhook.
 type DeliveryStats struct {
 	By        string      `json:"by"`
 	At        time.Time   `json:"at"`

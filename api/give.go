@@ -8,11 +8,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// GivePath is where the leader has a node give a blob to another one, by POST with a
+// ReplicatePath is where the leader has a node give a blob to another one, by POST with a
 // GiveCall. The answer is 204, or 404 where the node does not have it.
 const ReplicatePath = nodePrefix + "/give"
 
-// GiveCall asks for a copy.
+// ReplicateRequest asks for a copy.
 type ReplicateRequest struct {
 	Kind   fsm.BlobKind `json:"kind"`
 	Digest string       `json:"digest"`

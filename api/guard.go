@@ -83,7 +83,7 @@ func safeMethod(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
-// needOf is what a route takes; one that access.go does not have is closed.
+// accessFor is what a route takes; one that access.go does not have is closed.
 func (a *authenticator) accessFor(pattern string) access.Need {
 	if need, ok := routeAccess[pattern]; ok {
 		return need
@@ -145,7 +145,7 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 	return caller, problem(http.StatusServiceUnavailable, CodeNoLeader, "whether the token is good can't be known now (%s): try again", err)
 }
 
-// tooMany is nil where there is nothing to wait for.
+// tooManyRequests is nil where there is nothing to wait for.
 func tooManyRequests(wait time.Duration) *Problem {
 	if wait <= 0 {
 		return nil
@@ -187,7 +187,7 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// rightsEvery is how often it is looked whether somebody may still be there.
+// reauthInterval is how often it is looked whether somebody may still be there.
 const reauthInterval = 5 * time.Second
 
 // stillAuthorized reports whether who was let in still would be, and as the same. Where that can't be

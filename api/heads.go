@@ -9,7 +9,7 @@ import (
 // it can't itself, by POST with a HeadsCall. The answer is a list of RemoteHead.
 const HeadsPath = nodePrefix + "/heads"
 
-// HeadsCall names a remote.
+// HeadsRequest names a remote.
 type HeadsRequest struct {
 	CloneURL string `json:"clone_url"`
 }

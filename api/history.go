@@ -15,14 +15,14 @@ const (
 	maxTests   = 10     // slowest and flaky ones that are listed, of each
 )
 
-// past is what is known of a repository's builds.
+// repoHistory is what is known of a repository's builds.
 type repoHistory struct {
 	newest *fsm.Build
 	builds int
 	ended  []*fsm.Build // the newest that passed or did not, from the newest on
 }
 
-// pasts are all repositories' builds, the one that was built last first. keep bounds
+// repoHistories are all repositories' builds, the one that was built last first. keep bounds
 // how many of a repository's are remembered.
 func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
 	of := make(map[string]*repoHistory)
@@ -46,7 +46,7 @@ func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
 	return all
 }
 
-// judged reports whether a build says something of its commit.
+// hasVerdict reports whether a build says something of its commit.
 func hasVerdict(b *fsm.Build) bool {
 	return b.Status == fsm.Passed || b.Status == fsm.Failed || b.Status == fsm.Errored
 }
@@ -64,7 +64,7 @@ func median(all []time.Duration) time.Duration {
 	return all[len(all)/2]
 }
 
-// testsOf are the slowest and the flakiest tests of builds: those that failed and passed
+// notableTests are the slowest and the flakiest tests of builds: those that failed and passed
 // at the same commit.
 func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	type key struct{ suite, name string }
@@ -102,7 +102,7 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	return slow, topTests(flakiest, func(a, b *RepoTest) int { return cmp.Compare(b.Times, a.Times) })
 }
 
-// most are the first of them in an order; equal ones are ordered by name.
+// topTests are the first of them in an order; equal ones are ordered by name.
 func topTests[K comparable](of map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
 	var all []RepoTest
 	for _, t := range of {

@@ -26,7 +26,7 @@ type DeliveryBody struct {
 	Body string `json:"body,omitempty" doc:"What was sent; absent where it was not signed, or is no text"`
 }
 
-// Unasked is a node that could not be asked, so that what it holds is missing.
+// UnreachableNode is a node that could not be asked, so that what it holds is missing.
 type UnreachableNode struct {
 	Node     fsm.NodeID `json:"node"`
 	NodeName string     `json:"node_name"`
@@ -70,7 +70,7 @@ func (h *deliveryHandler) register(reg *registrar) {
 // peerBodyTimeout is how long another node has to send a webhook's body, which can have 25 MiB.
 const peerBodyTimeout = time.Minute
 
-// replayWithin is how long another node has to replay: it looks for a leader meanwhile.
+// replayTimeout is how long another node has to replay: it looks for a leader meanwhile.
 const replayTimeout = 15 * time.Second
 
 func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {

@@ -24,7 +24,7 @@ func replayPath(id, again string) string {
 	return hookPath(id) + "/replay?" + url.Values{"again": {again}}.Encode()
 }
 
-// heldDelivery is a delivery as its node gives it to another one.
+// storedDelivery is a delivery as its node gives it to another one.
 type storedDelivery struct {
 	Delivery inbox.Delivery `json:"delivery"`
 	Body     []byte         `json:"body"`

@@ -30,7 +30,7 @@ const (
 	maxCachedInputs = 1000        // files of which this is remembered
 )
 
-// declared remembers what files declare: that of a commit never changes.
+// inputCache remembers what files declare: that of a commit never changes.
 type inputCache struct {
 	mu      sync.Mutex
 	entries map[fsm.BuildID]cachedInputs
@@ -89,7 +89,7 @@ func (h *inputHandler) register(reg *registrar) {
 	})
 }
 
-// cachedError is a failure to read a file, which is returned again for declaredAgain.
+// cachedError is a failure to read a file, which is returned again for inputsErrorTTL.
 type cachedError struct{ error }
 
 func (e cachedError) Unwrap() error { return e.error }

@@ -21,7 +21,7 @@ const CopiesPath = nodePrefix + "/copies"
 // SealedPath is the path of a sealed log on another node's NodeHandler, for GET and PUT.
 func SealedPath(digest string) string { return nodePrefix + "/sealed/" + digest }
 
-// NodePath is the path of a bundle on another node's NodeHandler, for GET.
+// BundlePath is the path of a bundle on another node's NodeHandler, for GET.
 func BundlePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 
 // IndexPath answers with the index of the node's state, in HeaderIndex.

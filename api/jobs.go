@@ -249,7 +249,7 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 	return &jobOutput{Index: result.Index, Body: jobView(state, j)}, nil
 }
 
-// heard reports whether a decision on a step has counted. Who was not told so sends it
+// decisionRecorded reports whether a decision on a step has counted. Who was not told so sends it
 // again, and its attempt may have ended by then.
 func decisionRecorded(j *fsm.Job, c *fsm.DecideStep) bool {
 	for _, a := range j.Attempts {

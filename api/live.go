@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// live is an answer that is written while it comes about. What is written in quick
+// streamWriter is an answer that is written while it comes about. What is written in quick
 // succession is flushed together, so that a long log costs few packets, and a
-// client that does not read for writeWithin is given up.
+// client that does not read for writeTimeout is given up.
 type streamWriter struct {
 	control *http.ResponseController
 	w       http.ResponseWriter
@@ -23,7 +23,7 @@ type streamWriter struct {
 	err error
 }
 
-// newLive sends the headers. While nothing comes, what ping gives is written at each
+// newStreamWriter sends the headers. While nothing comes, what ping gives is written at each
 // pause. close must be called before the handler returns.
 func newStreamWriter(w http.ResponseWriter, ping func() string, pause time.Duration) *streamWriter {
 	l := &streamWriter{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
@@ -103,7 +103,7 @@ func (l *streamWriter) send(events []byte) error {
 	return l.write(events)
 }
 
-// eventOf is a server-sent event as it is sent.
+// encodeEvent is a server-sent event as it is sent.
 func encodeEvent(name, id string, v any) ([]byte, error) {
 	data, err := json.Marshal(v) // one line: JSON escapes line feeds
 	if err != nil {
@@ -124,7 +124,7 @@ func (l *streamWriter) close() {
 	l.loop.Wait()
 }
 
-// newEvents begins a stream of server-sent events, which is to end with the context. That
+// startEvents begins a stream of server-sent events, which is to end with the context. That
 // ends with the request, with the rights of who follows, and where this node follows the log no
 // more: its state would never change again. Clients connect anew by themselves, and are passed on
 // to the leader.

@@ -77,7 +77,7 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 	}
 }
 
-// written is the job and the attempt as which a log was written: of a job that was taken
+// logOrigin is the job and the attempt as which a log was written: of a job that was taken
 // over, those of the build where it ran, as long as that is kept.
 func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
 	j, ok := s.Job(job)
@@ -90,7 +90,7 @@ func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attem
 	return *j.TakenFrom, a
 }
 
-// worse is the error that says more: that there is no log anywhere is only known
+// preferredError is the error that says more: that there is no log anywhere is only known
 // where all could be asked, and where there was a copy nobody had more.
 func preferredError(a, b error) error {
 	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
@@ -99,7 +99,7 @@ func preferredError(a, b error) error {
 	return b
 }
 
-// source is where an attempt's log may be had: sealed, or from a node.
+// logSource is where an attempt's log may be had: sealed, or from a node.
 type logSource struct {
 	sealed *fsm.Blob
 	node   fsm.NodeID
@@ -162,7 +162,7 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 	}
 }
 
-// drain yields all that a reader has, and closes it.
+// yieldAll yields all that a reader has, and closes it.
 func yieldAll(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
 	defer func() { _ = reader.Close() }()
 	for ctx.Err() == nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// searchesAtATime leaves a node something to do its work with.
+// maxSearches leaves a node something to do its work with.
 const maxSearches = 2
 
-// maxFound is how many lines an answer names.
+// maxSearchResults is how many lines an answer names.
 const maxSearchResults = 10_000
 
 // FoundLines are those of a log in which a text was found.

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// retryLog is the pause before a log that can't be had is asked for again. No event
+// logRetryInterval is the pause before a log that can't be had is asked for again. No event
 // tells when another node's file comes about or the node comes back.
 const logRetryInterval = 250 * time.Millisecond
 
@@ -79,7 +79,7 @@ func (f *logStream) resume(id string) error {
 	return nil
 }
 
-// attempt follows one attempt to its end. It reports whether the next one is to be
+// streamAttempt follows one attempt to its end. It reports whether the next one is to be
 // followed.
 func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
 	j, ok := f.await(ctx, func(j *fsm.Job) bool {
@@ -107,7 +107,7 @@ func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
 	return true
 }
 
-// of is the attempt that is followed; the zero one while it is not there.
+// current is the attempt that is followed; the zero one while it is not there.
 func (f *logStream) current(j *fsm.Job) fsm.Attempt {
 	if len(j.Attempts) < f.n {
 		return fsm.Attempt{}
@@ -153,7 +153,7 @@ func (f *logStream) follow(ctx context.Context) error {
 	return nil
 }
 
-// listen sends what is there for this client alone, and what comes with all others that
+// sendAndTail sends what is there for this client alone, and what comes with all others that
 // follow the attempt here. It ends as the tail does, with no error where the attempt has
 // ended.
 func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
@@ -173,7 +173,7 @@ func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 	}
 }
 
-// share sends what a tail has, and gets.
+// sendFromTail sends what a tail has, and gets.
 func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 	for {
 		events, next, changed, err := from.after(f.offset)
@@ -200,7 +200,7 @@ func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 	}
 }
 
-// send writes the lines that are there, from where the stream stands.
+// sendStored writes the lines that are there, from where the stream stands.
 func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
 	for line, err := range f.h.reader.lines(ctx, f.job, a, f.offset, false) {
 		if err != nil {
@@ -218,10 +218,10 @@ func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
 	return nil
 }
 
-// place is where the stream stands, as an event's ID.
+// position is where the stream stands, as an event's ID.
 func (f *logStream) position() string { return eventID(f.n, f.offset) }
 
-// drain sends what was written before the attempt ended and has not been sent. Where only a
+// sendRemaining sends what was written before the attempt ended and has not been sent. Where only a
 // copy can be had, which lacks the end, it waits for the node for a while.
 func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	waiting, enough := context.WithTimeout(ctx, f.h.logTimeout)

@@ -16,7 +16,7 @@ import (
 )
 
 // HeaderNextOffset says where to go on reading a log. It is a header, or a trailer
-// where the answer is longer than headFits.
+// where the answer is longer than maxBufferedLog.
 const HeaderNextOffset = "X-Narwhal-Next-Offset"
 
 // HeaderMissing says why the end of a log is not in the answer, where it is not. It is a
@@ -149,7 +149,7 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 	out.end()
 }
 
-// wroteNone tells an attempt whose log need not be there: it has not begun, or has
+// mayLackLog tells an attempt whose log need not be there: it has not begun, or has
 // ended before it wrote anything.
 func mayLackLog(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes == 0 }
 

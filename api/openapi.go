@@ -53,10 +53,10 @@ func (reg *registrar) serveOpenAPI() {
 	serve("yaml", reg.openAPI.YAML)
 }
 
-// documented is a pattern as the document has it, which has no word for the rest of a path.
+// documentedPattern is a pattern as the document has it, which has no word for the rest of a path.
 func documentedPattern(pattern string) string { return strings.Replace(pattern, "...}", "}", 1) }
 
-// tellPaths has the document name its paths as it can.
+// normalizePaths has the document name its paths as it can.
 func normalizePaths(doc *huma.OpenAPI) {
 	for path, item := range maps.Clone(doc.Paths) {
 		delete(doc.Paths, path)
@@ -64,7 +64,7 @@ func normalizePaths(doc *huma.OpenAPI) {
 	}
 }
 
-// tellRoles has the document say what each operation takes.
+// annotateRoles has the document say what each operation takes.
 func annotateRoles(doc *huma.OpenAPI) {
 	of := make(map[string]access.Need, len(routeAccess))
 	for pattern, need := range routeAccess {

@@ -28,7 +28,7 @@ type SignIn struct {
 	Back  string // the page that comes after it: a path of narwhal's
 }
 
-// Back is the path of the page that a request asks for, to come back to after signing in.
+// ReturnPath is the path of the page that a request asks for, to come back to after signing in.
 func ReturnPath(r *http.Request) string {
 	if r.Method != http.MethodGet {
 		return "/"
@@ -36,7 +36,7 @@ func ReturnPath(r *http.Request) string {
 	return safeReturnPath(r.URL.RequestURI())
 }
 
-// backTo is a path that a form or a link has brought. What leads elsewhere is the first
+// safeReturnPath is a path that a form or a link has brought. What leads elsewhere is the first
 // page: a link to sign in is not to take anybody to another site.
 func safeReturnPath(path string) string {
 	u, err := url.Parse(path)
@@ -61,13 +61,13 @@ func (noPages) Problem(w http.ResponseWriter, _ *http.Request, p *Problem) { p.w
 // is not in the source, and the page to sign in needs them: nobody has to be signed in.
 const AssetPrefix = "/assets/"
 
-// Show has people be shown pages. It is called before the server runs.
+// SetPages has people be shown pages. It is called before the server runs.
 func (s *Server) SetPages(pages Pages, assets http.Handler) {
 	s.responder.pages = pages
 	s.reg.public.Handle("GET "+AssetPrefix, assets)
 }
 
-// Page adds a page or a form of one. Any node that follows the log answers it, from the
+// HandlePage adds a page or a form of one. Any node that follows the log answers it, from the
 // state that StateOf gives.
 func (s *Server) HandlePage(pattern string, handle http.HandlerFunc) {
 	s.reg.public.HandleFunc(pattern, s.reg.routedFunc(onReplica, handle))
@@ -76,7 +76,7 @@ func (s *Server) HandlePage(pattern string, handle http.HandlerFunc) {
 // StateOf is the state that a request is to be answered from.
 func StateOf(ctx context.Context) *fsm.State { return stateOf(ctx) }
 
-// May reports whether the sender of a request may ask for what a route does, such as
+// Allowed reports whether the sender of a request may ask for what a route does, such as
 // "POST /api/v1/nodes/{id}/drain".
 func Allowed(ctx context.Context, route string) bool {
 	need, ok := routeAccess[route]
@@ -89,17 +89,17 @@ func ViewBuild(b *fsm.Build) Build { return buildWithWarnings(b) }
 // ViewJob is a job as the API shows it.
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }
 
-// maxOnward is how many other nodes a page knows.
+// maxFailoverNodes is how many other nodes a page knows.
 const maxFailoverNodes = 4
 
-// Onward is where a page reads on when the node that served it is away.
+// PageFailover is where a page reads on when the node that served it is away.
 type PageFailover struct {
 	Nodes  []string // URLs
 	Ticket string   // opens them, for a while
 	Pass   string   // gets new tickets
 }
 
-// Onward is for who has signed in: addresses of nodes are not open to others. A page that came over TLS gets none: it could not reach
+// PageFailover is for who has signed in: addresses of nodes are not open to others. A page that came over TLS gets none: it could not reach
 // nodes that have none.
 func (s *Server) PageFailover(r *http.Request) PageFailover {
 	caller, origin := callerOf(r.Context()), Origin(r)
@@ -176,7 +176,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	return index, nil
 }
 
-// inside is an answer that does not leave the process.
+// responseRecorder is an answer that does not leave the process.
 type responseRecorder struct {
 	header http.Header
 	status int

@@ -25,7 +25,7 @@ func (c *peerClient) roundTrip(to fsm.NodeID, req *http.Request) (*http.Response
 	return c.transport.Node(to).RoundTrip(req)
 }
 
-// maxPeerAnswer limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
+// maxPeerResponse limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
 const maxPeerResponse = 40 << 20
 
 // call asks another node and reads its answer into out. The error is a *Problem where

@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/oneline"
 )
 
-// Pushed is the answer to a push.
+// PushResult is the answer to a push.
 type PushResult struct {
 	Build  Build        `json:"build"`
 	Bundle string       `json:"bundle" doc:"The SHA-256 of what was pushed"`
@@ -121,7 +121,7 @@ func withShortText(c fsm.Commit) fsm.Commit {
 	return c
 }
 
-// readInputs reads name=value pairs.
+// parseInputs reads name=value pairs.
 func parseInputs(pairs []string) (map[string]string, error) {
 	inputs := make(map[string]string, len(pairs))
 	for _, pair := range pairs {

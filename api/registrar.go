@@ -52,7 +52,7 @@ func (reg *registrar) handle(op *huma.Operation, policy routePolicy, handle http
 	reg.public.HandleFunc(op.Method+" "+op.Path, reg.routedFunc(policy, handle))
 }
 
-// routes is the mux of all that people and programs reach. It knows which patterns it has
+// recordingMux is the mux of all that people and programs reach. It knows which patterns it has
 // been given, so that tests find those that access.go says nothing of.
 type recordingMux struct {
 	mux      *http.ServeMux
@@ -75,7 +75,7 @@ func (m *recordingMux) Handle(pattern string, handle http.Handler) {
 // ServeHTTP implements http.Handler.
 func (m *recordingMux) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.mux.ServeHTTP(w, r) }
 
-// Unlisted are the routes that access.go says nothing of. They are closed to everybody.
+// UnlistedRoutes are the routes that access.go says nothing of. They are closed to everybody.
 func (s *Server) UnlistedRoutes() []string {
 	var out []string
 	for _, pattern := range s.reg.public.patterns {

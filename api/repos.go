@@ -61,7 +61,7 @@ func (t Trend) Passed() int {
 	return 100 * passed / max(1, len(t))
 }
 
-// usual is the middle of those that passed.
+// medianDuration is the middle of those that passed.
 func (t Trend) medianDuration() time.Duration {
 	var all []time.Duration
 	for _, b := range t {

@@ -17,7 +17,7 @@ type responder struct {
 	pages Pages // replaced by Server.Show before the server runs
 }
 
-// lookOrRepeat is the way out for who does not know whether a write was done.
+// uncertainAdvice is the way out for who does not know whether a write was done.
 const uncertainAdvice = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
 
 // asProblem says what a failed proposal means to who asked for it.
@@ -59,7 +59,7 @@ func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) 
 	p.write(w)
 }
 
-// fromPerson reports whether a browser asks for a page.
+// wantsHTML reports whether a browser asks for a page.
 func wantsHTML(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }

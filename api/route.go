@@ -20,7 +20,7 @@ const (
 	headerForwardedBy = "X-Narwhal-Passed" // the name of the node that has passed the request on
 )
 
-// place says which node answers a request.
+// routePolicy says which node answers a request.
 type routePolicy int
 
 const (
@@ -236,5 +236,5 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, w
 	p.ServeHTTP(w, r)
 }
 
-// writeWithin bounds how long a client may take to read what is written next.
+// writeTimeout bounds how long a client may take to read what is written next.
 const writeTimeout = 30 * time.Second

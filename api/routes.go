@@ -128,7 +128,7 @@ func (s *Server) addClusterRoutes() {
 	peers.register(s.reg)
 }
 
-// borrowedRoutes are those that others answer.
+// addDelegatedRoutes are those that others answer.
 func (s *Server) addDelegatedRoutes() {
 	if s.deps.Hooks != nil {
 		for path, summary := range map[string]string{

@@ -12,10 +12,10 @@ import (
 // list of fsm.SealLog. The answer is a list of SealAnswer.
 const SealsPath = nodePrefix + "/seals"
 
-// maxSeals bounds one call, in bytes.
+// maxSealsBody bounds one call, in bytes.
 const maxSealsBody = 16 << 20
 
-// SealAnswer says what became of one seal.
+// SealResult says what became of one seal.
 type SealResult string
 
 // The answers.

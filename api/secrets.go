@@ -85,7 +85,7 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 	return out, err
 }
 
-// OfRepo is what a secret is for.
+// RepoInput is what a secret is for.
 type RepoInput struct {
 	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
 }
@@ -106,7 +106,7 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
 
-// reserved begin the names of variables that narwhal itself sets.
+// reservedPrefixes begin the names of variables that narwhal itself sets.
 var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
 
 func checkSecretName(name string) error {

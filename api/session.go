@@ -31,7 +31,7 @@ func (h *sessionHandler) register(reg *registrar) {
 	reg.public.HandleFunc("POST /ticket", h.renewTicket)
 }
 
-// door is a way to sign in: it says who the person at the browser is, or what is wrong, in
+// loginMethod is a way to sign in: it says who the person at the browser is, or what is wrong, in
 // words for them. A forge's sign-in is one more: it finds the grant that the person has,
 // and their session is as good as that.
 type loginMethod func(*http.Request) (caller access.Caller, failure string)

@@ -23,7 +23,7 @@ import (
 // Visit speaks with the job, which nodes between them only carry.
 const ShellProtocol = "narwhal-shell"
 
-// Rooms lets people in among the steps of the jobs that run on this node.
+// ShellOpener lets people in among the steps of the jobs that run on this node.
 type ShellOpener interface {
 	// Enter opens a way in, which ends with the attempt. It fails where that does not run
 	// here.
@@ -250,5 +250,5 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 	ends.Wait()
 }
 
-// hearWithin is how long the other end has to take the last words.
+// lingerTimeout is how long the other end has to take the last words.
 const lingerTimeout = 2 * time.Second

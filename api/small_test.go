@@ -45,7 +45,7 @@ func serveMethod(h http.Handler, method, path, cookie string) *http.Response {
 	return rec.Result()
 }
 
-// drain reads the rest of an answer. It is an error where the connection was cut.
+// yieldAll reads the rest of an answer. It is an error where the connection was cut.
 func yieldAll(resp *http.Response) error {
 	_, err := io.Copy(io.Discard, resp.Body)
 	return err

@@ -149,7 +149,7 @@ func healthy() *healthOutput {
 	return out
 }
 
-// mixed says in words which nodes that are there have which version; empty where they
+// versionMismatch says in words which nodes that are there have which version; empty where they
 // all have the same.
 func versionMismatch(members []Member) string {
 	with := make(map[string][]string)

@@ -82,7 +82,7 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// planWithin is how long a stream waits for its build's plan before it has the client
+// planTimeout is how long a stream waits for its build's plan before it has the client
 // ask again: what is between them may not wait longer for an answer.
 const planTimeout = 20 * time.Second
 

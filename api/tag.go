@@ -15,20 +15,20 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// basis is what an answer is made of.
+// dataSource is what an answer is made of.
 type dataSource int
 
 const (
-	// ofState is made of the replicated state and the request alone: as long as the state
+	// fromState is made of the replicated state and the request alone: as long as the state
 	// has the same index it is the same answer, and need not be made to know that.
 	fromState dataSource = iota
-	// ofMore is made of gossip, files, the clock or the address of the request too: it has to be made.
+	// fromStateAndNode is made of gossip, files, the clock or the address of the request too: it has to be made.
 	fromStateAndNode
-	// ofNodes is made of what each node holds, by any that is asked, also without a leader.
+	// fromAllNodes is made of what each node holds, by any that is asked, also without a leader.
 	fromAllNodes
 )
 
-// withETag is placed(withState) for answers that the client may have already. Their ETag is
+// withETag is placed(onReplica) for answers that the client may have already. Their ETag is
 // INDEX-REQUEST-ANSWER: the index of the state that it was first made from, and digests of
 // who asked for what, and of the answer. The tag of an answer that is the same at a later
 // index stays as it was.
@@ -68,7 +68,7 @@ func (reg *registrar) withETag(from dataSource) huma.Middlewares {
 	}}
 }
 
-// question is what an answer depends on: the state, by its index, and a digest of all
+// cacheKey is what an answer depends on: the state, by its index, and a digest of all
 // else: what is asked, whose repositories may be told of, this version's way to tell, and
 // the history that the index counts in.
 type cacheKey struct {
@@ -98,7 +98,7 @@ func notModified(w http.ResponseWriter, tag string) {
 	w.WriteHeader(http.StatusNotModified)
 }
 
-// tags are those of If-None-Match that are about this request.
+// etags are those of If-None-Match that are about this request.
 type etags []string
 
 func clientETags(r *http.Request, about string) etags {
@@ -112,12 +112,12 @@ func clientETags(r *http.Request, about string) etags {
 	return out
 }
 
-// at finds the tag of an answer that was made from the state of an index.
+// byIndex finds the tag of an answer that was made from the state of an index.
 func (t etags) byIndex(index uint64) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasPrefix(tag, `"`+strconv.FormatUint(index, 10)+"-") })
 }
 
-// of finds the tag of an answer by its digest.
+// byDigest finds the tag of an answer by its digest.
 func (t etags) byDigest(digest string) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasSuffix(tag, "-"+digest+`"`) })
 }
@@ -131,7 +131,7 @@ func (t etags) find(is func(string) bool) (string, bool) {
 	return "", false
 }
 
-// made is an answer that is held back until it is whole.
+// bufferedResponse is an answer that is held back until it is whole.
 type bufferedResponse struct {
 	header http.Header
 	status int
@@ -159,7 +159,7 @@ func (m *bufferedResponse) send(w http.ResponseWriter, tag string) {
 	_, _ = w.Write(m.body.Bytes()) // the client has gone: there is nobody to tell
 }
 
-// answers are those that were made last: a thousand clients that ask the same are told the
+// responseCache are those that were made last: a thousand clients that ask the same are told the
 // same, as long as nothing happens.
 type responseCache struct {
 	mu      sync.Mutex

@@ -22,12 +22,12 @@ const (
 	// maxTail is how much of events a tail keeps, in bytes, for followers that are slower
 	// than the log.
 	maxTail = 1 << 20
-	// gatherFor is how long a follower lets lines gather after it has sent some: two hundred
+	// batchDelay is how long a follower lets lines gather after it has sent some: two hundred
 	// that send each line by itself keep a node busy with that alone.
 	batchDelay = 25 * time.Millisecond
 )
 
-// tails are those of the logs that are followed at this node, while somebody does.
+// tailSet are those of the logs that are followed at this node, while somebody does.
 type tailSet struct {
 	reader *logReader
 
@@ -35,7 +35,7 @@ type tailSet struct {
 	open map[tailKey]*tail
 }
 
-// tailOf is what followers of one tail have in common.
+// tailKey is what followers of one tail have in common.
 type tailKey struct {
 	job     fsm.JobID
 	attempt int
@@ -57,7 +57,7 @@ type tail struct {
 	err     error // why there are no more; io.EOF where the attempt has ended
 }
 
-// eventsEnd is where an event ends, in the log and among the events.
+// eventEnd is where an event ends, in the log and among the events.
 type eventEnd struct {
 	offset int64
 	at     int
@@ -137,7 +137,7 @@ func (f *tail) add(event []byte, offset int64) {
 	f.changed = make(chan struct{})
 }
 
-// drop forgets the older half. Followers may be sending it: the newer one is copied.
+// dropOlderHalf forgets the older half. Followers may be sending it: the newer one is copied.
 func (f *tail) dropOlderHalf() {
 	n := len(f.ends) / 2
 	gone := f.ends[n]
@@ -170,7 +170,7 @@ func (f *tail) after(offset int64) (events []byte, next int64, changed <-chan st
 	return f.events[from:last.at:last.at], last.offset, nil, nil
 }
 
-// wording makes events of an attempt's lines.
+// lineEncoder makes events of an attempt's lines.
 type lineEncoder struct {
 	html    bool
 	colours ansi.Colours

@@ -17,7 +17,7 @@ type Timeline struct {
 	Moments []TimelineEvent `json:"moments" doc:"What came before narwhal kept timelines is missing"`
 }
 
-// Moment is one transition of a build or of a job.
+// TimelineEvent is one transition of a build or of a job.
 type TimelineEvent struct {
 	Index      uint64      `json:"index" doc:"Of the log entry that brought it"`
 	Term       uint64      `json:"term" doc:"Of that entry: each leader has another"`

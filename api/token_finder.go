@@ -103,7 +103,7 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 	return g, err
 }
 
-// serveLookup serves grantPath.
+// serveLookup serves tokenPath.
 func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
 	var g *fsm.Grant
 	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
@@ -120,10 +120,10 @@ func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(g) // the node has gone: it asks again
 }
 
-// grantPath is where a node asks another one for a grant, on NodeHandler.
+// tokenPath is where a node asks another one for a grant, on NodeHandler.
 func tokenPath(digest string) string { return nodePrefix + "/grants/" + digest }
 
-// grantLookup is a request for a grant to another node.
+// tokenLookup is a request for a grant to another node.
 type tokenLookup struct {
 	digest string // hexadecimal
 	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
@@ -131,7 +131,7 @@ type tokenLookup struct {
 	anyVoter bool
 }
 
-// askedGrants are what the leader has said of tokens a moment ago.
+// tokenCache are what the leader has said of tokens a moment ago.
 type tokenCache struct {
 	mu      sync.Mutex
 	entries map[tokenLookup]cachedToken
@@ -143,7 +143,7 @@ type cachedToken struct {
 }
 
 const (
-	// grantKept is how long a node without the log may let a token in that was revoked.
+	// tokenCacheTTL is how long a node without the log may let a token in that was revoked.
 	tokenCacheTTL   = 2 * time.Second
 	maxCachedTokens = 1000
 )

@@ -86,7 +86,7 @@ type NewToken struct {
 	ExpiresIn string   `json:"expires_in,omitempty" example:"720h" doc:"How long it is good; absent: until it is revoked"`
 }
 
-// MadeToken is a token with its text.
+// CreatedToken is a token with its text.
 type CreatedToken struct {
 	Token
 	Secret string `json:"token" doc:"What is sent as Authorization: Bearer. It can't be had again"`

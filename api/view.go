@@ -122,7 +122,7 @@ type Node struct {
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 }
 
-// NodeUse is how busy a node's machine is, with jobs and with all else, as it told some
+// NodeUsage is how busy a node's machine is, with jobs and with all else, as it told some
 // seconds ago. Jobs are placed by what is reserved.
 type NodeUsage struct {
 	CPU      int64 `json:"cpu" doc:"Milli-CPUs"`

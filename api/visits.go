@@ -15,11 +15,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// VisitsPath is where the leader writes down who enters jobs and leaves them, on
+// ShellSessionsPath is where the leader writes down who enters jobs and leaves them, on
 // NodeHandler, by POST.
 const ShellSessionsPath = nodePrefix + "/visits"
 
-// noteWithin is how long it may take to write a visit down: an election may be on.
+// recordTimeout is how long it may take to write a visit down: an election may be on.
 const recordTimeout = 15 * time.Second
 
 // recordSession has the leader write a visit down.
@@ -90,7 +90,7 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 	}
 }
 
-// withVisits puts who entered a build's jobs and left them into its timeline.
+// withShellSessions puts who entered a build's jobs and left them into its timeline.
 func withShellSessions(s *fsm.State, b *fsm.Build, moments []TimelineEvent) []TimelineEvent {
 	for _, d := range s.Visits(b) {
 		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}

@@ -29,9 +29,9 @@ const GivePath = ReplicatePath
 //go:fix inline
 type Rooms = ShellOpener
 
-// Deprecated: Use [DeliveryStats].
+// Told is the field name under which [Forge] and [Webhook] embed DeliveryStats.
 //
-//go:fix inline
+// Deprecated: Use [DeliveryStats].
 type Told = DeliveryStats
 
 // Deprecated: Use [UnreachableNode].

@@ -57,7 +57,7 @@ func (h *pushHandler) register(reg *registrar) {
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}},
 		Responses: map[string]*huma.Response{"201": {Description: "Accepted", Content: map[string]*huma.MediaType{
-			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[PushResult](), true, "Pushed")},
+			"application/json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[PushResult](), true, "")},
 		}}},
 	}, proxyToLeader, h.push)
 }

@@ -147,7 +147,7 @@ func (h *repoHandler) listRepos(ctx context.Context, in *struct {
 
 func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 	ReadInput
-	AskedAt
+	OriginInput
 	Repo string `path:"repo" example:"acme/api" doc:"Its name; a slash in it may be written as it is, or as %2F"`
 },
 ) (*struct{ Body Repo }, error) {

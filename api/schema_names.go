@@ -14,6 +14,8 @@ var releasedSchemaNames = map[string]string{
 	"AuditEvent":      "Deed",
 	"CreatedToken":    "MadeToken",
 	"DeliveryResult":  "Answer",
+	"NodeUsage":       "NodeUse",
+	"PushResult":      "Pushed",
 	"TimelineEvent":   "Moment",
 	"UnreachableNode": "Unasked",
 }

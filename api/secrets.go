@@ -91,7 +91,7 @@ type RepoInput struct {
 }
 
 func (h *secretHandler) setSecret(ctx context.Context, in *struct {
-	OfRepo
+	RepoInput
 	Name string `path:"name"`
 	Body struct {
 		Value string `json:"value" minLength:"1"`
@@ -139,7 +139,7 @@ func (h *secretHandler) storeSecret(ctx context.Context, repo, name, value strin
 }
 
 func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
-	OfRepo
+	RepoInput
 	Name string `path:"name"`
 },
 ) (*indexOutput, error) {
@@ -170,7 +170,7 @@ type Credentials struct {
 var registryHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
 func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
-	OfRepo
+	RepoInput
 	Host string `path:"host" maxLength:"255" example:"registry.example.com:5000"`
 	Body Credentials
 },
@@ -186,7 +186,7 @@ func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 }
 
 func (h *secretHandler) removeRegistry(ctx context.Context, in *struct {
-	OfRepo
+	RepoInput
 	Host string `path:"host" maxLength:"255"`
 },
 ) (*indexOutput, error) {

@@ -1,240 +1,122 @@
-// Package s3test is so much of S3's protocol as gocloud.dev's driver speaks, on loopback, for
-// tests: objects of one bucket, in one request or several parts, and lists of them in
-// pages. Requests must be signed with its key.
+// Package s3test serves an in-memory S3 bucket on loopback for tests. The protocol is implemented by gofakes3; this
+// package adds a credential check and fault injection.
 package s3test
 
 import (
-	"bufio"
-	"cmp"
-	"encoding/xml"
-	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/http/httptest"
-	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// Server is a bucket. What it has and how it behaves is set by Set.
-type Server struct {
-	URL string // as --blob-bucket takes it
-
-	t      *testing.T
-	bucket string
-	mu     sync.Mutex
-	parts  map[string]map[int][]byte // of uploads in several parts
-	State
-}
-
-// State is what a server has, and how it behaves.
-type State struct {
-	Have   map[string]Object
-	Refuse bool          // answer 503 to everything
-	Hang   chan struct{} // answers wait for it; nil for no wait
-	Lie    []byte        // is answered in the place of every object
-}
-
-// Object is one of them.
-type Object struct {
-	Data []byte
-	At   time.Time
-}
-
-// The credentials.
+// The credentials that the server expects.
 const (
 	Key    = "AKIDEXAMPLE"
 	Secret = "verysecretkey"
 )
 
-// Environment has the credentials as the provider's tools take them.
+const region = "eu-test-1"
+
+// Environment returns the environment variables that configure the AWS SDK for the server, as KEY=VALUE.
 func Environment() []string {
-	return []string{"AWS_ACCESS_KEY_ID=" + Key, "AWS_SECRET_ACCESS_KEY=" + Secret, "AWS_EC2_METADATA_DISABLED=true", "AWS_MAX_ATTEMPTS=1"}
+	return []string{
+		"AWS_ACCESS_KEY_ID=" + Key, "AWS_SECRET_ACCESS_KEY=" + Secret,
+		"AWS_EC2_METADATA_DISABLED=true", "AWS_MAX_ATTEMPTS=1",
+	}
 }
 
-// New serves a bucket of that name until the test ends.
+// Server serves one bucket. Use Set to inspect or change its contents and faults.
+type Server struct {
+	URL string // the value for --blob-bucket
+
+	t       *testing.T
+	bucket  string
+	store   *s3mem.Backend
+	handler http.Handler
+
+	mu    sync.Mutex
+	state State // the faults; its objects are filled in only during Set
+}
+
+// State holds the objects and faults of a Server.
+type State struct {
+	Have   map[string]Object // the objects, by key
+	Refuse bool              // respond to every request with 503
+	Hang   chan struct{}     // if not nil, requests block until it is closed
+	Lie    []byte            // if not nil, replaces the content of every downloaded object
+}
+
+// Object is an object in the bucket.
+type Object struct {
+	Data []byte
+	At   time.Time // modification time, stored in whole seconds
+}
+
+// New serves an empty bucket until the test ends.
 func New(t *testing.T, bucket string) *Server {
 	t.Helper()
-	s := &Server{t: t, bucket: bucket, parts: map[string]map[int][]byte{}, State: State{Have: map[string]Object{}}}
+	s := &Server{t: t, bucket: bucket, store: s3mem.New()}
+	if err := s.store.CreateBucket(bucket); err != nil {
+		t.Fatal(err)
+	}
+	s.handler = gofakes3.New(backend{s.store, s}, gofakes3.WithTimeSkewLimit(0)).Server()
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
-	s.URL = "s3://" + bucket + "?region=eu-test-1&use_path_style=true&endpoint=" + server.URL
+	s.URL = "s3://" + bucket + "?region=" + region + "&use_path_style=true&endpoint=" + server.URL
 	return s
 }
 
-// Set changes the server.
+// Set calls change with the current objects and faults, and applies its changes.
 func (s *Server) Set(change func(*State)) {
+	s.t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	change(&s.State)
+	if err := s.editObjects(func(objects map[string]Object) map[string]Object {
+		s.state.Have = objects
+		change(&s.state)
+		objects, s.state.Have = s.state.Have, nil
+		return objects
+	}); err != nil {
+		s.t.Errorf("edit the objects of bucket %s: %v", s.bucket, err)
+	}
 }
 
-// ServeHTTP answers a request.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Server) faults() State {
 	s.mu.Lock()
-	hang := s.Hang
-	s.mu.Unlock()
-	if hang != nil {
+	defer s.mu.Unlock()
+	return s.state
+}
+
+// ServeHTTP implements http.Handler. It checks the access key and region in a request's signature, but does not
+// recompute the signature.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if hang := s.faults().Hang; hang != nil {
 		select {
 		case <-hang:
 		case <-r.Context().Done():
 			return
 		}
 	}
-	data, err := body(r)
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	auth := r.Header.Get("Authorization")
-	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	switch {
-	case err != nil:
-		fail(w, http.StatusBadRequest, "IncompleteBody")
-	case !strings.HasPrefix(auth, "AWS4-HMAC-SHA256 Credential="+Key+"/") || !strings.Contains(auth, "/eu-test-1/s3/"):
-		fail(w, http.StatusForbidden, "AccessDenied")
-	case s.Refuse:
-		fail(w, http.StatusServiceUnavailable, "ServiceUnavailable")
-	case bucket != s.bucket:
-		fail(w, http.StatusNotFound, "NoSuchBucket")
-	case key == "" && r.Method == http.MethodGet && r.URL.Query().Get("list-type") == "2":
-		s.list(w, r)
-	case r.URL.Query().Has("uploads") || r.URL.Query().Has("uploadId"):
-		s.multipart(w, r, key, data)
+	case !strings.HasPrefix(auth, "AWS4-HMAC-SHA256 Credential="+Key+"/") || !strings.Contains(auth, "/"+region+"/s3/"):
+		writeError(w, r, http.StatusForbidden, "AccessDenied")
+	case s.faults().Refuse:
+		writeError(w, r, http.StatusServiceUnavailable, "ServiceUnavailable")
 	default:
-		s.object(w, r, key, data)
+		s.handler.ServeHTTP(w, r)
 	}
 }
 
-func (s *Server) object(w http.ResponseWriter, r *http.Request, key string, data []byte) {
-	o, ok := s.Have[key]
-	switch r.Method {
-	case http.MethodPut:
-		if ok && r.Header.Get("If-None-Match") == "*" {
-			fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
-			return
-		}
-		s.Have[key] = Object{data, time.Now()}
-		w.Header().Set("ETag", `"x"`)
-	case http.MethodDelete:
-		delete(s.Have, key)
-		w.WriteHeader(http.StatusNoContent)
-	case http.MethodGet, http.MethodHead:
-		if !ok {
-			fail(w, http.StatusNotFound, "NoSuchKey")
-			return
-		}
-		if s.Lie != nil {
-			o.Data = s.Lie
-		}
-		w.Header().Set("Last-Modified", o.At.UTC().Format(http.TimeFormat))
-		w.Header().Set("Content-Length", strconv.Itoa(len(o.Data)))
-		w.Header().Set("ETag", `"x"`)
-		if r.Method == http.MethodGet {
-			_, _ = w.Write(o.Data)
-		}
-	default:
-		fail(w, http.StatusMethodNotAllowed, "MethodNotAllowed")
-	}
-}
-
-func (s *Server) multipart(w http.ResponseWriter, r *http.Request, key string, data []byte) {
-	id := r.URL.Query().Get("uploadId")
-	switch {
-	case r.URL.Query().Has("uploads"):
-		id = strconv.Itoa(len(s.parts) + 1)
-		s.parts[id] = map[int][]byte{}
-		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
-	case r.Method == http.MethodPut:
-		n, err := strconv.Atoi(r.URL.Query().Get("partNumber"))
-		if err != nil || s.parts[id] == nil {
-			fail(w, http.StatusNotFound, "NoSuchUpload")
-			return
-		}
-		s.parts[id][n] = data
-		w.Header().Set("ETag", `"x"`)
-	case r.Method == http.MethodPost:
-		var whole []byte
-		for _, n := range slices.Sorted(maps.Keys(s.parts[id])) {
-			whole = append(whole, s.parts[id][n]...)
-		}
-		s.Have[key] = Object{whole, time.Now()}
-		fmt.Fprint(w, `<CompleteMultipartUploadResult><ETag>"x"</ETag></CompleteMultipartUploadResult>`)
-	}
-}
-
-func (s *Server) list(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	limit, err := strconv.Atoi(cmp.Or(q.Get("max-keys"), "1000"))
-	if err != nil {
-		fail(w, http.StatusBadRequest, "InvalidArgument")
-		return
-	}
-	limit = min(limit, 3) // so that there are pages
-	type content struct {
-		Key          string
-		LastModified string
-		Size         int
-		ETag         string
-	}
-	out := struct {
-		XMLName               xml.Name `xml:"ListBucketResult"`
-		IsTruncated           bool
-		NextContinuationToken string `xml:",omitempty"`
-		Contents              []content
-	}{}
-	for _, key := range slices.Sorted(maps.Keys(s.Have)) {
-		if !strings.HasPrefix(key, q.Get("prefix")) || key <= q.Get("continuation-token") {
-			continue
-		}
-		if len(out.Contents) == limit {
-			out.IsTruncated, out.NextContinuationToken = true, out.Contents[limit-1].Key
-			break
-		}
-		o := s.Have[key]
-		out.Contents = append(out.Contents, content{key, o.At.UTC().Format(time.RFC3339), len(o.Data), `"x"`})
-	}
-	if err := xml.NewEncoder(w).Encode(out); err != nil {
-		s.t.Error(err)
-	}
-}
-
-func fail(w http.ResponseWriter, status int, code string) {
+func writeError(w http.ResponseWriter, r *http.Request, status int, code string) {
+	_, _ = io.Copy(io.Discard, r.Body) // otherwise an uploading client may see a broken connection instead
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, code)
-}
-
-// body takes the chunks apart in which the SDK sends what it has a checksum of.
-func body(r *http.Request) ([]byte, error) {
-	if !strings.Contains(r.Header.Get("Content-Encoding"), "aws-chunked") {
-		return io.ReadAll(r.Body)
-	}
-	var out []byte
-	in := bufio.NewReader(r.Body)
-	for {
-		line, err := in.ReadString('\n')
-		if err != nil {
-			return nil, err
-		}
-		size, _, _ := strings.Cut(strings.TrimSpace(line), ";")
-		n, err := strconv.ParseInt(size, 16, 64)
-		if err != nil {
-			return nil, err
-		}
-		if n == 0 {
-			_, err := io.Copy(io.Discard, in) // trailers
-			return out, err
-		}
-		chunk := make([]byte, n+2)
-		if _, err := io.ReadFull(in, chunk); err != nil {
-			return nil, err
-		}
-		if string(chunk[n:]) != "\r\n" {
-			return nil, errors.New("a chunk without an end")
-		}
-		out = append(out, chunk[:n]...)
-	}
 }

@@ -15,95 +15,95 @@ import (
 )
 
 // crew is the cluster at full strength.
-type crew struct {
-	hands  []hand
-	leader fsm.NodeID
+type clusterView struct {
+	members []member
+	leader  fsm.NodeID
 }
 
 // hand is one of its nodes.
-type hand struct {
+type member struct {
 	api.Node
-	client *client.Client // of this node alone, and without patience: whoever asks, asks again
-	ahead  time.Duration  // how far its clock is ahead of this process's
-	drills bool
+	client      *client.Client // of this node alone, and without patience: whoever asks, asks again
+	clockOffset time.Duration  // how far its clock is ahead of this process's
+	allowsDrill bool
 }
 
 // settled waits until every node is there, one leads, as many vote as should, and
 // nothing of the drill is under way.
-func (d *drill) settled(ctx context.Context) (*crew, error) {
-	ctx, cancel := context.WithTimeout(ctx, settlesWithin)
+func (d *drill) waitHealthy(ctx context.Context) (*clusterView, error) {
+	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
-	var found *crew
+	var view *clusterView
 	err := localcluster.Await(ctx, "the cluster to be at full strength", func(ctx context.Context) (bool, error) {
 		nodes, err := d.Client.Nodes(ctx)
 		if err != nil {
 			return false, err
 		}
-		if found, err = d.muster(ctx, nodes); err != nil {
+		if view, err = d.inspect(ctx, nodes); err != nil {
 			return false, err
 		}
 		return true, nil
 	})
-	return found, err
+	return view, err
 }
 
 // muster asks each node for how it stands.
-func (d *drill) muster(ctx context.Context, nodes []api.Node) (*crew, error) {
-	w := &crew{}
+func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, error) {
+	v := &clusterView{}
 	voters := 0
 	for _, n := range nodes {
 		if !n.Alive {
 			return nil, fmt.Errorf("node %s is not there: a drill begins with all nodes alive", n.Name)
 		}
-		h := hand{Node: n}
+		m := member{Node: n}
 		var err error
-		if h.client, err = client.New(client.Config{Addrs: []string{n.APIAddr}, Token: d.Token, Patience: time.Nanosecond}); err != nil {
+		if m.client, err = client.New(client.Config{Addrs: []string{n.APIAddr}, Token: d.Token, Patience: time.Nanosecond}); err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}
-		asked := time.Now()
-		s, err := h.client.StaleStatus(ctx) // a wait at the node would distort the clock offset
+		sent := time.Now()
+		s, err := m.client.StaleStatus(ctx) // a wait at the node would distort the clock offset
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}
-		h.ahead = s.Time.Sub(asked.Add(time.Since(asked) / 2)) // half of the way there and back
-		h.drills = s.Drill
+		m.clockOffset = s.Time.Sub(sent.Add(time.Since(sent) / 2)) // half of the way there and back
+		m.allowsDrill = s.Drill
 		if n.Leader {
-			w.leader = n.ID
+			v.leader = n.ID
 		}
 		if n.Role == "voter" {
 			voters++
 		}
-		w.hands = append(w.hands, h)
+		v.members = append(v.members, m)
 	}
 	switch {
-	case w.leader == "":
+	case v.leader == "":
 		return nil, errors.New("no node leads")
-	case voters < localcluster.Voters(len(w.hands)):
-		return nil, fmt.Errorf("%d nodes vote, and %d should", voters, localcluster.Voters(len(w.hands)))
+	case voters < localcluster.Voters(len(v.members)):
+		return nil, fmt.Errorf("%d nodes vote, and %d should", voters, localcluster.Voters(len(v.members)))
 	}
-	return w, nil
+	return v, nil
 }
 
 // fit says why this cluster can't be drilled.
-func (w *crew) fit(crash bool) error {
-	if w.voters() < 3 {
-		return fmt.Errorf("%d of %d nodes vote: a cluster stands the death of its leader from three nodes on", w.voters(), len(w.hands))
+func (v *clusterView) checkDrillable(crash bool) error {
+	if v.voters() < 3 {
+		return fmt.Errorf("%d of %d nodes vote: a cluster stands the death of its leader from three nodes on", v.voters(), len(v.members))
 	}
-	var shy []string
-	for _, h := range w.hands {
-		if !h.drills {
-			shy = append(shy, h.Name)
+	var disabled []string
+	for _, m := range v.members {
+		if !m.allowsDrill {
+			disabled = append(disabled, m.Name)
 		}
 	}
-	if crash && len(shy) > 0 {
-		return fmt.Errorf("%s do not take part: start every node with --allow-drill", strings.Join(shy, ", "))
+	if crash && len(disabled) > 0 {
+		return fmt.Errorf("%s do not take part: start every node with --allow-drill", strings.Join(disabled, ", "))
 	}
 	return nil
 }
 
-func (w *crew) voters() (n int) {
-	for _, h := range w.hands {
-		if h.Role == "voter" {
+func (v *clusterView) voters() (n int) {
+	for _, m := range v.members {
+		if m.Role == "voter" {
 			n++
 		}
 	}
@@ -111,59 +111,59 @@ func (w *crew) voters() (n int) {
 }
 
 // executors are how the nodes run jobs.
-func (w *crew) executors() []string {
+func (v *clusterView) executors() []string {
 	var all []string
-	for _, h := range w.hands {
-		if h.Executor != "" && !slices.Contains(all, h.Executor) {
-			all = append(all, h.Executor)
+	for _, m := range v.members {
+		if m.Executor != "" && !slices.Contains(all, m.Executor) {
+			all = append(all, m.Executor)
 		}
 	}
 	return all
 }
 
-func (w *crew) hand(id fsm.NodeID) hand {
-	for _, h := range w.hands {
-		if h.ID == id {
-			return h
+func (v *clusterView) member(id fsm.NodeID) member {
+	for _, m := range v.members {
+		if m.ID == id {
+			return m
 		}
 	}
-	return hand{Node: api.Node{ID: id}}
+	return member{Node: api.Node{ID: id}}
 }
 
 // busiest is the node with the most running jobs that does not lead.
-func (w *crew) busiest(ctx context.Context, c *client.Client) (hand, error) {
+func (v *clusterView) busiestFollower(ctx context.Context, c *client.Client) (member, error) {
 	page, err := c.Jobs(ctx, client.Filter{Status: fsm.Running, Limit: 200})
 	if err != nil {
-		return hand{}, err
+		return member{}, err
 	}
 	jobs := make(map[fsm.NodeID]int)
 	for _, j := range page.Jobs {
 		jobs[j.Node]++
 	}
-	var most hand
-	for _, h := range w.hands {
-		if h.ID != w.leader && jobs[h.ID] > jobs[most.ID] {
-			most = h
+	var busiest member
+	for _, m := range v.members {
+		if m.ID != v.leader && jobs[m.ID] > jobs[busiest.ID] {
+			busiest = m
 		}
 	}
-	if most.ID == "" {
-		return hand{}, errors.New("no node but the leader runs a job")
+	if busiest.ID == "" {
+		return member{}, errors.New("no node but the leader runs a job")
 	}
-	return most, nil
+	return busiest, nil
 }
 
 // successor waits until the nodes but old say that another leads, and tells when the first
 // one said so.
-func (w *crew) successor(ctx context.Context, old fsm.NodeID) (next hand, at time.Time, err error) {
+func (v *clusterView) waitNewLeader(ctx context.Context, old fsm.NodeID) (next member, at time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	err = localcluster.Await(ctx, "another leader", func(ctx context.Context) (bool, error) {
-		for _, h := range w.hands {
-			if h.ID == old {
+		for _, m := range v.members {
+			if m.ID == old {
 				continue
 			}
-			if l, err := h.client.Leader(ctx); err == nil && l.ID != old {
-				next, at = w.hand(l.ID), time.Now()
+			if l, err := m.client.Leader(ctx); err == nil && l.ID != old {
+				next, at = v.member(l.ID), time.Now()
 				return true, nil
 			}
 		}
@@ -173,14 +173,14 @@ func (w *crew) successor(ctx context.Context, old fsm.NodeID) (next hand, at tim
 }
 
 // diverged counts the voters whose state differs from the leader's.
-func (w *crew) diverged(ctx context.Context) (int, error) {
+func (v *clusterView) diverged(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var others []*client.Client
-	for _, h := range w.hands {
-		if h.Role == "voter" && h.ID != w.leader {
-			others = append(others, h.client)
+	for _, m := range v.members {
+		if m.Role == "voter" && m.ID != v.leader {
+			others = append(others, m.client)
 		}
 	}
-	return localcluster.Diverged(ctx, w.hand(w.leader).client, others)
+	return localcluster.Diverged(ctx, v.member(v.leader).client, others)
 }

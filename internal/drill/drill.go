@@ -25,10 +25,10 @@ type Config struct {
 	Client *client.Client // of the cluster, by any of its nodes
 	Token  string         // of the API, for the nodes one by one
 
-	Leaders    int // how often the leader is killed
-	Runners    int // how often a node that runs jobs and does not lead
-	Partitions int // how often the leader is cut off; takes a Network
-	Network    Network
+	LeaderKills int // how often the leader is killed
+	RunnerKills int // how often a node that runs jobs and does not lead
+	Partitions  int // how often the leader is cut off; takes a Network
+	Network     Network
 
 	Running int    // jobs at a time while a node goes
 	Queued  int    // builds beside them that wait
@@ -39,7 +39,7 @@ type Config struct {
 	LeaderDown, RunnerDown time.Duration
 
 	// Say tells what goes on.
-	Say func(format string, args ...any)
+	Logf func(format string, args ...any)
 }
 
 // Network cuts roads between nodes.
@@ -53,14 +53,14 @@ type Network interface {
 // Validate says what is wrong with the configuration.
 func (c Config) Validate() error {
 	switch {
-	case c.Leaders < 0 || c.Runners < 0 || c.Partitions < 0 || c.Leaders+c.Runners+c.Partitions == 0:
+	case c.LeaderKills < 0 || c.RunnerKills < 0 || c.Partitions < 0 || c.LeaderKills+c.RunnerKills+c.Partitions == 0:
 		return errors.New("nothing is to be killed")
 	case c.Partitions > 0 && c.Network == nil:
 		return errors.New("the roads of this cluster can't be cut from here")
 	case c.Running < 1 || c.Running > maxLoad || c.Queued < 0 || c.Queued > maxLoad:
 		return fmt.Errorf("%d jobs running and %d queued: want 1 to %d, and at most as many", c.Running, c.Queued, maxLoad)
-	case (c.Leaders+c.Runners+c.Partitions)*(c.Running+c.Queued) > maxBuilds:
-		return fmt.Errorf("%d rounds of %d builds: want %d builds in all, at most, or the first are forgotten before the last end", c.Leaders+c.Runners+c.Partitions, c.Running+c.Queued, maxBuilds)
+	case (c.LeaderKills+c.RunnerKills+c.Partitions)*(c.Running+c.Queued) > maxBuilds:
+		return fmt.Errorf("%d rounds of %d builds: want %d builds in all, at most, or the first are forgotten before the last end", c.LeaderKills+c.RunnerKills+c.Partitions, c.Running+c.Queued, maxBuilds)
 	case c.LeaderDown < 0 || c.LeaderDown > api.MaxDown || c.RunnerDown < 0 || c.RunnerDown > api.MaxDown:
 		return fmt.Errorf("a node stays away for %s at most", api.MaxDown)
 	}
@@ -72,7 +72,7 @@ const (
 	// maxBuilds of all rounds together are fewer than those that a cluster remembers.
 	maxBuilds = 9000
 	// settlesWithin is how long a cluster may take to come back to full strength.
-	settlesWithin = 3 * time.Minute
+	healthyTimeout = 3 * time.Minute
 )
 
 // drill is one under way.
@@ -96,34 +96,34 @@ func Run(ctx context.Context, config Config) (*Report, error) {
 }
 
 func (d *drill) run(ctx context.Context) error {
-	w, err := d.settled(ctx)
+	view, err := d.waitHealthy(ctx)
 	if err != nil {
 		return err
 	}
-	if err := w.fit(d.Leaders+d.Runners > 0); err != nil {
+	if err := view.checkDrillable(d.LeaderKills+d.RunnerKills > 0); err != nil {
 		return err
 	}
-	d.report.Nodes, d.report.Voters, d.report.Executors = len(w.hands), w.voters(), w.executors()
+	d.report.Nodes, d.report.Voters, d.report.Executors = len(view.members), view.voters(), view.executors()
 	if d.load, err = d.newLoad(ctx); err != nil {
 		return err
 	}
-	for _, part := range []struct {
+	for _, phase := range []struct {
 		times int
 		what  string
-		round func(context.Context, *crew, []fsm.BuildID) (Round, error)
+		round func(context.Context, *clusterView, []fsm.BuildID) (Round, error)
 	}{
-		{d.Leaders, "leader", d.killLeader},
-		{d.Runners, "runner", d.killRunner},
-		{d.Partitions, "partition", d.cutLeader},
+		{d.LeaderKills, "leader", d.killLeader},
+		{d.RunnerKills, "runner", d.killRunner},
+		{d.Partitions, "partition", d.partitionLeader},
 	} {
-		for n := range part.times {
-			d.Say("%s, round %d of %d: %d jobs run, %d wait", part.what, n+1, part.times, d.Running, d.Queued)
-			r, err := d.round(ctx, part.round)
+		for n := range phase.times {
+			d.Logf("%s, round %d of %d: %d jobs run, %d wait", phase.what, n+1, phase.times, d.Running, d.Queued)
+			r, err := d.round(ctx, phase.round)
 			if err != nil {
-				return fmt.Errorf("%s, round %d: %w", part.what, n+1, err)
+				return fmt.Errorf("%s, round %d: %w", phase.what, n+1, err)
 			}
-			r.Kind = part.what
-			d.Say("%s", r)
+			r.Kind = phase.what
+			d.Logf("%s", r)
 			d.report.add(r)
 		}
 	}
@@ -131,8 +131,8 @@ func (d *drill) run(ctx context.Context) error {
 }
 
 // round loads the cluster, has something happen to it, and judges what came of it.
-func (d *drill) round(ctx context.Context, happen func(context.Context, *crew, []fsm.BuildID) (Round, error)) (Round, error) {
-	w, err := d.settled(ctx)
+func (d *drill) round(ctx context.Context, inject func(context.Context, *clusterView, []fsm.BuildID) (Round, error)) (Round, error) {
+	view, err := d.waitHealthy(ctx)
 	if err != nil {
 		return Round{}, err
 	}
@@ -141,7 +141,7 @@ func (d *drill) round(ctx context.Context, happen func(context.Context, *crew, [
 	if err != nil {
 		return Round{}, err
 	}
-	if err := d.load.full(ctx, d.Running); err != nil {
+	if err := d.load.waitRunning(ctx, d.Running); err != nil {
 		return Round{}, err
 	}
 	// The load may have cost an election. The last build is accepted by who leads now: it tells
@@ -154,21 +154,21 @@ func (d *drill) round(ctx context.Context, happen func(context.Context, *crew, [
 	if err != nil {
 		return Round{}, err
 	}
-	w.leader = leader.ID
-	return happen(ctx, w, append(builds, more...))
+	view.leader = leader.ID
+	return inject(ctx, view, append(builds, more...))
 }
 
 // finish holds the cluster as a whole to its promises, once nothing runs.
 func (d *drill) finish(ctx context.Context) error {
-	w, err := d.settled(ctx)
+	view, err := d.waitHealthy(ctx)
 	if err != nil {
 		return err
 	}
-	extra, err := d.load.extra(ctx)
+	extra, err := d.load.countExtra(ctx)
 	if err != nil {
 		return err
 	}
 	d.report.Doubled += extra
-	d.report.Diverged, err = w.diverged(ctx)
+	d.report.Diverged, err = view.diverged(ctx)
 	return err
 }

@@ -10,18 +10,18 @@ import (
 // fault is what a round did to the cluster.
 type fault struct {
 	victim    fsm.NodeID
-	takesJobs bool      // what ran on the victim goes with it
+	losesJobs bool      // what ran on the victim goes with it
 	term      uint64    // the last one that the victim led, 0 where it did not
 	at        time.Time // by the leader's clock
 }
 
 // term is Raft's when the builds were accepted: the load comes before the fault.
-func term(builds []history) uint64 {
+func acceptedTerm(builds []history) uint64 {
 	newest := uint64(0)
 	for _, b := range builds {
-		for _, m := range b.moments {
-			if m.What == fsm.TurnAccepted.String() {
-				newest = max(newest, m.Term)
+		for _, event := range b.events {
+			if event.What == fsm.TurnAccepted.String() {
+				newest = max(newest, event.Term)
 			}
 		}
 	}
@@ -29,11 +29,11 @@ func term(builds []history) uint64 {
 }
 
 // dispatched is when a leader of a later term first placed a job, by that leader's clock.
-func dispatched(builds []history, after uint64) (first time.Time, ok bool) {
+func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
 	for _, b := range builds {
-		for _, m := range b.moments {
-			if m.What == fsm.TurnAssigned.String() && m.Term > after && (!ok || m.At.Before(first)) {
-				first, ok = m.At, true
+		for _, event := range b.events {
+			if event.What == fsm.TurnAssigned.String() && event.Term > after && (!ok || event.At.Before(first)) {
+				first, ok = event.At, true
 			}
 		}
 	}
@@ -41,7 +41,7 @@ func dispatched(builds []history, after uint64) (first time.Time, ok bool) {
 }
 
 // judge counts what went wrong with a build of the round.
-func (r *Round) judge(b history, f fault) {
+func (r *Round) check(b history, f fault) {
 	r.Builds++
 	if b.Status != fsm.Passed {
 		r.Lost++
@@ -52,8 +52,8 @@ func (r *Round) judge(b history, f fault) {
 			if a.Status == fsm.Passed {
 				passed++
 			}
-			elsewhere := a.Node != f.victim || !f.takesJobs
-			if a.Status != fsm.Passed && elsewhere && f.hit(b, j.ID, a.N) {
+			elsewhere := a.Node != f.victim || !f.losesJobs
+			if a.Status != fsm.Passed && elsewhere && f.interrupted(b, j.ID, a.N) {
 				r.Disturbed++
 			}
 		}
@@ -62,17 +62,17 @@ func (r *Round) judge(b history, f fault) {
 }
 
 // hit reports whether an attempt had started before the fault, and ended after it.
-func (f fault) hit(b history, job fsm.JobID, n int) bool {
+func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
 	started, ended := false, false
-	for _, m := range b.moments {
-		if m.Job == nil || *m.Job != job || m.Attempt != n {
+	for _, event := range b.events {
+		if event.Job == nil || *event.Job != job || event.Attempt != n {
 			continue
 		}
-		switch m.What {
+		switch event.What {
 		case fsm.TurnStarted.String():
-			started = f.follows(m)
+			started = f.isAfter(event)
 		case fsm.TurnFinished.String(), fsm.TurnLost.String(), fsm.TurnReturned.String(), fsm.TurnExpired.String():
-			ended = f.follows(m)
+			ended = f.isAfter(event)
 		}
 	}
 	return started && !ended
@@ -80,11 +80,11 @@ func (f fault) hit(b history, job fsm.JobID, n int) bool {
 
 // follows reports whether the fault follows a moment: by terms where there was an
 // election, else by the leader's clock.
-func (f fault) follows(m api.Moment) bool {
+func (f fault) isAfter(event api.Moment) bool {
 	if f.term > 0 {
-		return m.Term <= f.term
+		return event.Term <= f.term
 	}
-	return m.At.Before(f.at)
+	return event.At.Before(f.at)
 }
 
 // rerun is a job that was lost with its node, by the leader's clock.

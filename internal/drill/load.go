@@ -23,23 +23,23 @@ import (
 const Repo = "narwhal/drill"
 
 // senders is how many requests are under way at a time.
-const senders = 16
+const maxConcurrentRequests = 16
 
 // load makes the builds of a drill, all of one commit.
 type load struct {
-	client *client.Client
-	seed   fsm.BuildID // the first, which the others repeat
-	made   int         // how many were asked for since
+	client    *client.Client
+	seed      fsm.BuildID // the first, which the others repeat
+	requested int         // how many were asked for since
 }
 
 // newLoad pushes the commit, and waits until its first build has passed.
 func (d *drill) newLoad(ctx context.Context) (*load, error) {
-	d.Say("a first build")
+	d.Logf("a first build")
 	seed, err := d.push(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b, err := ended(ctx, d.Client, seed)
+	b, err := waitBuild(ctx, d.Client, seed)
 	if err != nil {
 		return nil, err
 	}
@@ -59,20 +59,20 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := repo.Commit("A job that waits for a moment.", map[string]string{"narwhal.yml": d.file()}); err != nil {
+	if _, err := repo.Commit("A job that waits for a moment.", map[string]string{"narwhal.yml": d.pipelineFile()}); err != nil {
 		return 0, err
 	}
 	out := filepath.Join(scratch, "bundle")
 	if err := os.Mkdir(out, 0o700); err != nil {
 		return 0, err
 	}
-	made, err := bundle.Create(ctx, repo.Dir, "HEAD", out)
+	created, err := bundle.Create(ctx, repo.Dir, "HEAD", out)
 	if err != nil {
 		return 0, err
 	}
 	pushed, err := d.Client.Push(ctx, client.Push{
-		Repo: Repo, SHA: made.SHA, Ref: made.Ref, Message: made.Message, Author: made.Author, Key: client.NewKey(), Size: made.Size,
-		Open: func() (io.ReadCloser, error) { return os.Open(made.Path) },
+		Repo: Repo, SHA: created.SHA, Ref: created.Ref, Message: created.Message, Author: created.Author, Key: client.NewKey(), Size: created.Size,
+		Open: func() (io.ReadCloser, error) { return os.Open(created.Path) },
 	})
 	return pushed.Build.ID, err
 }
@@ -80,7 +80,7 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 // file is the narwhal.yml of the load. The group keeps the jobs that run at a time to what
 // was asked for, whatever the nodes could take. They last for 0.2 to 4.0 seconds, so that one
 // ends after the other, and there is always another to place.
-func (d *drill) file() string {
+func (d *drill) pipelineFile() string {
 	image := ""
 	if d.Image != "" {
 		image = "image: " + strconv.Quote(d.Image) + "\n"
@@ -98,7 +98,7 @@ steps:
 func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 	ids := make([]fsm.BuildID, n)
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(senders)
+	group.SetLimit(maxConcurrentRequests)
 	for i := range ids {
 		group.Go(func() error {
 			b, err := l.client.RetryBuild(ctx, l.seed, client.NewKey())
@@ -106,12 +106,12 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 			return err
 		})
 	}
-	l.made += n
+	l.requested += n
 	return ids, group.Wait()
 }
 
 // full waits until as many jobs run as shall, and none is left to plan.
-func (l *load) full(ctx context.Context, running int) error {
+func (l *load) waitRunning(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	return localcluster.Await(ctx, fmt.Sprintf("%d jobs to run at a time, which the nodes may not have room for", running), func(ctx context.Context) (bool, error) {
@@ -135,8 +135,8 @@ func (l *load) full(ctx context.Context, running int) error {
 }
 
 // extra counts the builds that nobody asked for.
-func (l *load) extra(ctx context.Context) (int, error) {
-	there := 0
+func (l *load) countExtra(ctx context.Context) (int, error) {
+	found := 0
 	filter := client.Filter{Repo: Repo, Limit: 200}
 	for {
 		page, err := l.client.Builds(ctx, filter)
@@ -145,9 +145,9 @@ func (l *load) extra(ctx context.Context) (int, error) {
 		}
 		for _, b := range page.Builds {
 			if b.ID == l.seed {
-				return max(0, there-l.made), nil
+				return max(0, found-l.requested), nil
 			}
-			there++
+			found++
 		}
 		if page.Next == 0 {
 			return 0, fmt.Errorf("build %d, the first of the drill, is not there any more", l.seed)
@@ -157,7 +157,7 @@ func (l *load) extra(ctx context.Context) (int, error) {
 }
 
 // ended waits for a build's end.
-func ended(ctx context.Context, c *client.Client, id fsm.BuildID) (last api.Build, err error) {
+func waitBuild(ctx context.Context, c *client.Client, id fsm.BuildID) (last api.Build, err error) {
 	err = c.FollowBuild(ctx, id, func(b api.Build) error { last = b; return nil })
 	if err != nil {
 		err = fmt.Errorf("follow build %d: %w", id, err)

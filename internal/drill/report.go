@@ -33,19 +33,19 @@ type Round struct {
 
 // String is the round in a line.
 func (r Round) String() string {
-	var said []string
+	var parts []string
 	switch r.Kind {
 	case "runner":
-		said = append(said, fmt.Sprintf("%s killed, lost after %s", r.Node, seconds(r.Detected)))
+		parts = append(parts, fmt.Sprintf("%s killed, lost after %s", r.Node, seconds(r.Detected)))
 		if len(r.Reruns) > 0 {
-			said = append(said, fmt.Sprintf("its %d jobs ran elsewhere after %s", len(r.Reruns), seconds(slices.Max(r.Reruns))))
+			parts = append(parts, fmt.Sprintf("its %d jobs ran elsewhere after %s", len(r.Reruns), seconds(slices.Max(r.Reruns))))
 		}
 	case "partition":
-		said = append(said, fmt.Sprintf("%s cut off, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s cut off, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	default:
-		said = append(said, fmt.Sprintf("%s killed, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s killed, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	}
-	return strings.Join(append(said, fmt.Sprintf("builds %d, lost %d, doubled %d, disturbed %d", r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
+	return strings.Join(append(parts, fmt.Sprintf("builds %d, lost %d, doubled %d, disturbed %d", r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
@@ -64,7 +64,7 @@ type Report struct {
 func (r *Report) add(round Round) { r.Rounds = append(r.Rounds, round) }
 
 // Sums are a report's totals, all to be 0 but Builds.
-type Sums struct {
+type Totals struct {
 	Builds    int `json:"builds"`
 	Lost      int `json:"lost"`
 	Doubled   int `json:"doubled"`
@@ -73,8 +73,8 @@ type Sums struct {
 }
 
 // Sums adds all rounds up.
-func (r *Report) Sums() Sums {
-	s := Sums{Doubled: r.Doubled, Diverged: r.Diverged}
+func (r *Report) Totals() Totals {
+	s := Totals{Doubled: r.Doubled, Diverged: r.Diverged}
 	for _, round := range r.Rounds {
 		s.Builds += round.Builds
 		s.Lost += round.Lost
@@ -85,13 +85,13 @@ func (r *Report) Sums() Sums {
 }
 
 // Kept reports whether every promise was kept.
-func (r *Report) Kept() bool {
-	s := r.Sums()
+func (r *Report) Passed() bool {
+	s := r.Totals()
 	return s.Lost == 0 && s.Doubled == 0 && s.Disturbed == 0 && s.Diverged == 0
 }
 
 // spread is how a figure is distributed, in seconds.
-type spread struct {
+type percentiles struct {
 	N   int     `json:"n"`
 	P50 float64 `json:"p50_s"`
 	P95 float64 `json:"p95_s"`
@@ -99,7 +99,7 @@ type spread struct {
 }
 
 // newSpread takes nearest-rank percentiles; none of an empty set.
-func newSpread(values []time.Duration) *spread {
+func newPercentiles(values []time.Duration) *percentiles {
 	if len(values) == 0 {
 		return nil
 	}
@@ -107,17 +107,17 @@ func newSpread(values []time.Duration) *spread {
 	at := func(p float64) float64 {
 		return math.Round(sorted[int(math.Ceil(p*float64(len(sorted))))-1].Seconds()*1000) / 1000
 	}
-	return &spread{N: len(sorted), P50: at(0.5), P95: at(0.95), Max: at(1)}
+	return &percentiles{N: len(sorted), P50: at(0.5), P95: at(0.95), Max: at(1)}
 }
 
 // part is what the rounds of one kind came to.
-type part struct {
-	Detected *spread `json:"detected,omitempty"`
-	Dispatch *spread `json:"dispatch,omitempty"`
-	Rerun    *spread `json:"rerun,omitempty"`
+type summary struct {
+	Detected *percentiles `json:"detected,omitempty"`
+	Dispatch *percentiles `json:"dispatch,omitempty"`
+	Rerun    *percentiles `json:"rerun,omitempty"`
 }
 
-func (r *Report) part(kind string) *part {
+func (r *Report) summarize(kind string) *summary {
 	var detected, dispatch, rerun []time.Duration
 	for _, round := range r.Rounds {
 		if round.Kind != kind {
@@ -132,7 +132,7 @@ func (r *Report) part(kind string) *part {
 	if detected == nil {
 		return nil
 	}
-	return &part{newSpread(detected), newSpread(dispatch), newSpread(rerun)}
+	return &summary{newPercentiles(detected), newPercentiles(dispatch), newPercentiles(rerun)}
 }
 
 // MarshalJSON gives the report to programs: times in seconds.
@@ -141,11 +141,11 @@ func (r *Report) MarshalJSON() ([]byte, error) {
 		Nodes     int      `json:"nodes"`
 		Voters    int      `json:"voters"`
 		Executors []string `json:"executors"`
-		Leader    *part    `json:"leader,omitempty"`
-		Runner    *part    `json:"runner,omitempty"`
-		Partition *part    `json:"partition,omitempty"`
-		Sums
-	}{r.Nodes, r.Voters, r.Executors, r.part("leader"), r.part("runner"), r.part("partition"), r.Sums()})
+		Leader    *summary `json:"leader,omitempty"`
+		Runner    *summary `json:"runner,omitempty"`
+		Partition *summary `json:"partition,omitempty"`
+		Totals
+	}{r.Nodes, r.Voters, r.Executors, r.summarize("leader"), r.summarize("runner"), r.summarize("partition"), r.Totals()})
 }
 
 // Write gives the report to people, as a table.
@@ -155,24 +155,24 @@ func (r *Report) Write(w io.Writer) error {
 	for _, kind := range []struct{ name, detected string }{
 		{"leader", "leader killed: another leads"}, {"runner", "runner killed: it counts as lost"}, {"partition", "leader cut off: another leads"},
 	} {
-		p := r.part(kind.name)
+		p := r.summarize(kind.name)
 		if p == nil {
 			continue
 		}
-		line(t, kind.detected, p.Detected)
-		line(t, "  jobs are placed again", p.Dispatch)
-		line(t, "  its jobs run elsewhere", p.Rerun)
+		writeRow(t, kind.detected, p.Detected)
+		writeRow(t, "  jobs are placed again", p.Dispatch)
+		writeRow(t, "  its jobs run elsewhere", p.Rerun)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	s := r.Sums()
+	s := r.Totals()
 	_, err := fmt.Fprintf(w, "builds %d, lost %d, doubled %d, disturbed %d, diverged voters %d\n", s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
 	return err
 }
 
-func line(w io.Writer, what string, s *spread) {
+func writeRow(w io.Writer, label string, s *percentiles) {
 	if s != nil {
-		fmt.Fprintf(w, "%s\t%d\t%.2fs\t%.2fs\t%.2fs\n", what, s.N, s.P50, s.P95, s.Max)
+		fmt.Fprintf(w, "%s\t%d\t%.2fs\t%.2fs\t%.2fs\n", label, s.N, s.P50, s.P95, s.Max)
 	}
 }

@@ -26,7 +26,7 @@ builds 15, lost 1, doubled 0, disturbed 0, diverged voters 1
 	if got.String() != want {
 		t.Errorf("the table is\n%swant\n%s", got.String(), want)
 	}
-	if r.Kept() {
+	if r.Passed() {
 		t.Error("every promise is said to be kept")
 	}
 }

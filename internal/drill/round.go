@@ -10,39 +10,39 @@ import (
 )
 
 // killLeader has another node lead.
-func (d *drill) killLeader(ctx context.Context, w *crew, builds []fsm.BuildID) (Round, error) {
-	victim := w.hand(w.leader)
+func (d *drill) killLeader(ctx context.Context, view *clusterView, builds []fsm.BuildID) (Round, error) {
+	victim := view.member(view.leader)
 	if err := victim.client.Crash(ctx, string(victim.ID), d.LeaderDown); err != nil {
 		return Round{}, err
 	}
 	// The steps of the process executor are its node's own processes.
-	return d.failover(ctx, w, fault{victim: victim.ID, takesJobs: victim.Executor != "docker", at: time.Now()}, builds)
+	return d.failover(ctx, view, fault{victim: victim.ID, losesJobs: victim.Executor != "docker", at: time.Now()}, builds)
 }
 
 // cutLeader has the others elect while the leader lives on, alone.
-func (d *drill) cutLeader(ctx context.Context, w *crew, builds []fsm.BuildID) (r Round, err error) {
-	victim := w.hand(w.leader)
-	f := fault{victim: victim.ID, takesJobs: true, at: time.Now()} // it is cut off until it counts as lost
+func (d *drill) partitionLeader(ctx context.Context, view *clusterView, builds []fsm.BuildID) (r Round, err error) {
+	victim := view.member(view.leader)
+	f := fault{victim: victim.ID, losesJobs: true, at: time.Now()} // it is cut off until it counts as lost
 	if err := d.Network.Isolate(ctx, victim.ID); err != nil {
 		return Round{}, err
 	}
 	heal := time.AfterFunc(d.RunnerDown, func() {
 		if err := d.Network.Heal(context.WithoutCancel(ctx)); err != nil {
-			d.Say("%s", err)
+			d.Logf("%s", err)
 		}
 	})
 	defer heal.Stop()
-	r, err = d.failover(ctx, w, f, builds)
-	if healed := d.Network.Heal(context.WithoutCancel(ctx)); err == nil {
-		err = healed
+	r, err = d.failover(ctx, view, f, builds)
+	if healErr := d.Network.Heal(context.WithoutCancel(ctx)); err == nil {
+		err = healErr
 	}
 	return r, err
 }
 
 // failover measures how dispatching goes on without its leader.
-func (d *drill) failover(ctx context.Context, w *crew, f fault, builds []fsm.BuildID) (Round, error) {
-	r := Round{Node: w.hand(f.victim).Name, At: f.at.UTC()}
-	next, elected, err := w.successor(ctx, f.victim)
+func (d *drill) failover(ctx context.Context, view *clusterView, f fault, builds []fsm.BuildID) (Round, error) {
+	r := Round{Node: view.member(f.victim).Name, At: f.at.UTC()}
+	next, elected, err := view.waitNewLeader(ctx, f.victim)
 	if err != nil {
 		return r, err
 	}
@@ -51,21 +51,21 @@ func (d *drill) failover(ctx context.Context, w *crew, f fault, builds []fsm.Bui
 	if err != nil {
 		return r, err
 	}
-	f.term = term(ended)
+	f.term = acceptedTerm(ended)
 	for _, b := range ended {
-		r.judge(b, f)
+		r.check(b, f)
 	}
-	first, ok := dispatched(ended, f.term)
+	first, ok := firstDispatch(ended, f.term)
 	if !ok {
 		return r, fmt.Errorf("nothing was placed by %s, who leads after %s: the queue was empty by then", next.Name, r.Node)
 	}
-	r.Dispatch = first.Add(-next.ahead).Sub(f.at)
+	r.Dispatch = first.Add(-next.clockOffset).Sub(f.at)
 	return r, nil
 }
 
 // killRunner has the jobs of a node run elsewhere.
-func (d *drill) killRunner(ctx context.Context, w *crew, builds []fsm.BuildID) (Round, error) {
-	victim, err := w.busiest(ctx, d.Client)
+func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.BuildID) (Round, error) {
+	victim, err := view.busiestFollower(ctx, d.Client)
 	if err != nil {
 		return Round{}, err
 	}
@@ -78,13 +78,13 @@ func (d *drill) killRunner(ctx context.Context, w *crew, builds []fsm.BuildID) (
 	if err != nil {
 		return r, err
 	}
-	ahead := w.hand(w.leader).ahead
-	f := fault{victim: victim.ID, takesJobs: true, at: at.Add(ahead)}
+	offset := view.member(view.leader).clockOffset
+	f := fault{victim: victim.ID, losesJobs: true, at: at.Add(offset)}
 	for _, b := range ended {
-		r.judge(b, f)
-		for _, again := range reruns(b, victim.ID) {
-			r.Detected = max(r.Detected, again.lost.Add(-ahead).Sub(at))
-			r.Reruns = append(r.Reruns, again.started.Add(-ahead).Sub(at))
+		r.check(b, f)
+		for _, job := range reruns(b, victim.ID) {
+			r.Detected = max(r.Detected, job.lost.Add(-offset).Sub(at))
+			r.Reruns = append(r.Reruns, job.started.Add(-offset).Sub(at))
 		}
 	}
 	if r.Reruns == nil {
@@ -96,22 +96,22 @@ func (d *drill) killRunner(ctx context.Context, w *crew, builds []fsm.BuildID) (
 // history is a build and what the log says of it.
 type history struct {
 	api.Build
-	moments []api.Moment
+	events []api.Moment
 }
 
 // collect waits for the end of all builds, and reads their histories.
 func (d *drill) collect(ctx context.Context, builds []fsm.BuildID) ([]history, error) {
 	var all []history
 	for _, id := range builds {
-		b, err := ended(ctx, d.Client, id)
+		b, err := waitBuild(ctx, d.Client, id)
 		if err != nil {
 			return nil, err
 		}
-		line, err := d.Client.Timeline(ctx, id)
+		timeline, err := d.Client.Timeline(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, history{b, line.Moments})
+		all = append(all, history{b, timeline.Moments})
 	}
 	return all, nil
 }

@@ -14,22 +14,21 @@ import (
 	"github.com/codepr/narwhal/internal/localcluster"
 )
 
-// crew is the cluster at full strength.
+// clusterView describes the cluster at a time when all of its nodes were healthy.
 type clusterView struct {
 	members []member
 	leader  fsm.NodeID
 }
 
-// hand is one of its nodes.
+// member is one node of the cluster.
 type member struct {
 	api.Node
-	client      *client.Client // of this node alone, and without patience: whoever asks, asks again
-	clockOffset time.Duration  // how far its clock is ahead of this process's
+	client      *client.Client // uses only this node, and does not retry
+	clockOffset time.Duration  // how far its clock is ahead of ours
 	allowsDrill bool
 }
 
-// settled waits until every node is there, one leads, as many vote as should, and
-// nothing of the drill is under way.
+// waitHealthy waits until every node is alive and the cluster has a leader and the expected number of voters.
 func (d *drill) waitHealthy(ctx context.Context) (*clusterView, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
@@ -47,7 +46,7 @@ func (d *drill) waitHealthy(ctx context.Context) (*clusterView, error) {
 	return view, err
 }
 
-// muster asks each node for how it stands.
+// inspect reads the status of each node. It returns an error if the cluster is not healthy.
 func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, error) {
 	v := &clusterView{}
 	voters := 0
@@ -65,7 +64,7 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}
-		m.clockOffset = s.Time.Sub(sent.Add(time.Since(sent) / 2)) // half of the way there and back
+		m.clockOffset = s.Time.Sub(sent.Add(time.Since(sent) / 2)) // assume half of the round trip
 		m.allowsDrill = s.Drill
 		if n.Leader {
 			v.leader = n.ID
@@ -84,7 +83,7 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 	return v, nil
 }
 
-// fit says why this cluster can't be drilled.
+// checkDrillable returns an error if the cluster cannot run the drill. If crash is set, the drill kills nodes.
 func (v *clusterView) checkDrillable(crash bool) error {
 	if v.voters() < 3 {
 		return fmt.Errorf("%d of %d nodes vote: a cluster stands the death of its leader from three nodes on", v.voters(), len(v.members))
@@ -110,7 +109,7 @@ func (v *clusterView) voters() (n int) {
 	return n
 }
 
-// executors are how the nodes run jobs.
+// executors returns the distinct executors that the nodes use.
 func (v *clusterView) executors() []string {
 	var all []string
 	for _, m := range v.members {
@@ -130,7 +129,7 @@ func (v *clusterView) member(id fsm.NodeID) member {
 	return member{Node: api.Node{ID: id}}
 }
 
-// busiest is the node with the most running jobs that does not lead.
+// busiestFollower returns the node with the most running jobs, other than the leader.
 func (v *clusterView) busiestFollower(ctx context.Context, c *client.Client) (member, error) {
 	page, err := c.Jobs(ctx, client.Filter{Status: fsm.Running, Limit: 200})
 	if err != nil {
@@ -152,8 +151,8 @@ func (v *clusterView) busiestFollower(ctx context.Context, c *client.Client) (me
 	return busiest, nil
 }
 
-// successor waits until the nodes but old say that another leads, and tells when the first
-// one said so.
+// waitNewLeader waits until one of the other nodes reports a leader other than old. It returns that leader and the
+// time of the report.
 func (v *clusterView) waitNewLeader(ctx context.Context, old fsm.NodeID) (next member, at time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

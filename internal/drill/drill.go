@@ -1,10 +1,9 @@
-// Package drill runs a load of small builds on a cluster, takes nodes away from it, and
-// tells what came of it: how long dispatching paused, how soon the jobs of a dead node
-// ran elsewhere, and whether anything was lost, doubled or disturbed. It knows a
-// cluster by its API alone.
+// Package drill tests failover on a running cluster. It starts many small builds, kills or partitions nodes, and
+// reports how long scheduling paused, how soon the jobs of a dead node restarted elsewhere, and whether any build
+// was lost, duplicated or interrupted. It uses only the cluster's API.
 //
-// Invariant: it judges by what the replicated state says of each build afterwards, not
-// by what it saw on the way.
+// Invariant: builds are checked against the replicated state after they have finished, not against observations made
+// during the fault.
 //
 // Start reading at Run.
 package drill
@@ -20,37 +19,37 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config says which drill to run, on which cluster.
+// Config describes a drill and the cluster to run it on.
 type Config struct {
-	Client *client.Client // of the cluster, by any of its nodes
-	Token  string         // of the API, for the nodes one by one
+	Client *client.Client // may use any node
+	Token  string         // API token, for requests to individual nodes
 
-	LeaderKills int // how often the leader is killed
-	RunnerKills int // how often a node that runs jobs and does not lead
-	Partitions  int // how often the leader is cut off; takes a Network
+	LeaderKills int // number of rounds that kill the leader
+	RunnerKills int // number of rounds that kill another node with running jobs
+	Partitions  int // number of rounds that partition the leader; requires Network
 	Network     Network
 
-	Running int    // jobs at a time while a node goes
-	Queued  int    // builds beside them that wait
-	Image   string // of the jobs; empty for the nodes' default
+	Running int    // number of jobs running during a fault
+	Queued  int    // number of builds queued during a fault
+	Image   string // image of the jobs; empty for the nodes' default
 
-	// LeaderDown and RunnerDown are how long a killed node stays away, at least. A
-	// runner has to be away for longer than the nodes' --lost-after.
+	// LeaderDown and RunnerDown are the minimum times that a killed node stays down. RunnerDown must be longer than
+	// the nodes' --lost-after.
 	LeaderDown, RunnerDown time.Duration
 
-	// Say tells what goes on.
+	// Logf reports progress.
 	Logf func(format string, args ...any)
 }
 
-// Network cuts roads between nodes.
+// Network creates network partitions between nodes.
 type Network interface {
-	// Isolate cuts a node off from all other nodes, but not from the drill.
+	// Isolate partitions a node from all other nodes. The drill can still reach it.
 	Isolate(ctx context.Context, node fsm.NodeID) error
-	// Heal takes all cuts back.
+	// Heal removes all partitions.
 	Heal(ctx context.Context) error
 }
 
-// Validate says what is wrong with the configuration.
+// Validate returns an error if the configuration is invalid.
 func (c Config) Validate() error {
 	switch {
 	case c.LeaderKills < 0 || c.RunnerKills < 0 || c.Partitions < 0 || c.LeaderKills+c.RunnerKills+c.Partitions == 0:
@@ -68,22 +67,21 @@ func (c Config) Validate() error {
 }
 
 const (
-	maxLoad = 200 // a page of the API's lists
-	// maxBuilds of all rounds together are fewer than those that a cluster remembers.
+	maxLoad = 200 // the largest page of a list in the API
+	// maxBuilds limits the builds of all rounds together. It is below the number of builds that a cluster retains.
 	maxBuilds = 9000
-	// settlesWithin is how long a cluster may take to come back to full strength.
+	// healthyTimeout is how long the cluster may take to recover after a round.
 	healthyTimeout = 3 * time.Minute
 )
 
-// drill is one under way.
+// drill is the state of a running drill.
 type drill struct {
 	Config
 	load   *load
 	report Report
 }
 
-// Run runs a drill. Its error says that it could not be run to its end; what it found is
-// in the report.
+// Run runs a drill. It returns an error only if the drill could not be completed; failed checks are in the report.
 func Run(ctx context.Context, config Config) (*Report, error) {
 	if err := config.Validate(); err != nil {
 		return nil, fmt.Errorf("drill: %w", err)
@@ -130,7 +128,7 @@ func (d *drill) run(ctx context.Context) error {
 	return d.finish(ctx)
 }
 
-// round loads the cluster, has something happen to it, and judges what came of it.
+// round starts the load and calls inject, which injects a fault and checks the builds.
 func (d *drill) round(ctx context.Context, inject func(context.Context, *clusterView, []fsm.BuildID) (Round, error)) (Round, error) {
 	view, err := d.waitHealthy(ctx)
 	if err != nil {
@@ -144,8 +142,8 @@ func (d *drill) round(ctx context.Context, inject func(context.Context, *cluster
 	if err := d.load.waitRunning(ctx, d.Running); err != nil {
 		return Round{}, err
 	}
-	// The load may have cost an election. The last build is accepted by who leads now: it tells
-	// the term.
+	// The load may have caused an election. Start the last build now, so that its timeline records the term of the
+	// current leader.
 	more, err := d.load.start(ctx, last)
 	if err != nil {
 		return Round{}, err
@@ -158,7 +156,7 @@ func (d *drill) round(ctx context.Context, inject func(context.Context, *cluster
 	return inject(ctx, view, append(builds, more...))
 }
 
-// finish holds the cluster as a whole to its promises, once nothing runs.
+// finish runs the cluster-wide checks, after all builds have finished.
 func (d *drill) finish(ctx context.Context) error {
 	view, err := d.waitHealthy(ctx)
 	if err != nil {

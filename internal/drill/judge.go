@@ -7,15 +7,16 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// fault is what a round did to the cluster.
+// fault describes the fault that a round injected.
 type fault struct {
 	victim    fsm.NodeID
-	losesJobs bool      // what ran on the victim goes with it
-	term      uint64    // the last one that the victim led, 0 where it did not
-	at        time.Time // by the leader's clock
+	losesJobs bool      // the victim's jobs are expected to be lost
+	term      uint64    // the victim's last term as leader; 0 if it was not the leader
+	at        time.Time // on the leader's clock
 }
 
-// term is Raft's when the builds were accepted: the load comes before the fault.
+// acceptedTerm returns the latest Raft term in which one of the builds was accepted. All builds are accepted before
+// the fault.
 func acceptedTerm(builds []history) uint64 {
 	newest := uint64(0)
 	for _, b := range builds {
@@ -28,7 +29,8 @@ func acceptedTerm(builds []history) uint64 {
 	return newest
 }
 
-// dispatched is when a leader of a later term first placed a job, by that leader's clock.
+// firstDispatch returns the time at which a leader of a term later than after first assigned a job. The time is on
+// that leader's clock.
 func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
 	for _, b := range builds {
 		for _, event := range b.events {
@@ -40,7 +42,7 @@ func firstDispatch(builds []history, after uint64) (first time.Time, ok bool) {
 	return first, ok
 }
 
-// judge counts what went wrong with a build of the round.
+// check adds a finished build to the round's counts.
 func (r *Round) check(b history, f fault) {
 	r.Builds++
 	if b.Status != fsm.Passed {
@@ -61,7 +63,7 @@ func (r *Round) check(b history, f fault) {
 	}
 }
 
-// hit reports whether an attempt had started before the fault, and ended after it.
+// interrupted reports whether attempt n of a job started before the fault and had not ended by then.
 func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
 	started, ended := false, false
 	for _, event := range b.events {
@@ -78,8 +80,8 @@ func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
 	return started && !ended
 }
 
-// follows reports whether the fault follows a moment: by terms where there was an
-// election, else by the leader's clock.
+// isAfter reports whether the fault happened after a timeline event. It compares terms if the fault caused an
+// election, and otherwise times on the leader's clock.
 func (f fault) isAfter(event api.Moment) bool {
 	if f.term > 0 {
 		return event.Term <= f.term
@@ -87,10 +89,10 @@ func (f fault) isAfter(event api.Moment) bool {
 	return event.At.Before(f.at)
 }
 
-// rerun is a job that was lost with its node, by the leader's clock.
+// rerun holds the times, on the leader's clock, at which a job was lost with its node and started again.
 type rerun struct{ lost, started time.Time }
 
-// reruns are the jobs of a build that were lost with a node and started elsewhere.
+// reruns returns the jobs of a build that were lost with the node and then started again.
 func reruns(b history, node fsm.NodeID) (all []rerun) {
 	for _, j := range b.Jobs {
 		for i, a := range j.Attempts {

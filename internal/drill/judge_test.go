@@ -13,12 +13,12 @@ var (
 	job  = fsm.JobID{Build: 7, Seq: 1}
 )
 
-// happened is a moment of the job's first attempt, seconds after noon.
+// eventAt returns a timeline event of the job's first attempt, the given number of seconds after noon.
 func eventAt(kind fsm.Turn, term uint64, seconds float64) api.Moment {
 	return api.Moment{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))), Job: &job, Attempt: 1}
 }
 
-// tried is a build whose job had attempts that ended so, on the nodes named.
+// buildWith returns a build with one job that has the given attempts.
 func buildWith(status fsm.Status, events []api.Moment, attempts ...api.Attempt) history {
 	return history{api.Build{ID: 7, Status: status, Jobs: []api.Job{{ID: job, Attempts: attempts}}}, events}
 }

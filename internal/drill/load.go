@@ -19,17 +19,17 @@ import (
 	"github.com/codepr/narwhal/internal/localcluster"
 )
 
-// Repo is the repository that a drill's builds are of.
+// Repo is the name of the repository that a drill builds.
 const Repo = "narwhal/drill"
 
-// senders is how many requests are under way at a time.
+// maxConcurrentRequests limits the requests that create builds.
 const maxConcurrentRequests = 16
 
-// load makes the builds of a drill, all of one commit.
+// load creates the builds of a drill. They all build the same commit.
 type load struct {
 	client    *client.Client
-	seed      fsm.BuildID // the first, which the others repeat
-	requested int         // how many were asked for since
+	seed      fsm.BuildID // the first build; the others are retries of it
+	requested int         // number of builds requested after the seed
 }
 
 // newLoad pushes the commit, and waits until its first build has passed.
@@ -77,9 +77,9 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 	return pushed.Build.ID, err
 }
 
-// file is the narwhal.yml of the load. The group keeps the jobs that run at a time to what
-// was asked for, whatever the nodes could take. They last for 0.2 to 4.0 seconds, so that one
-// ends after the other, and there is always another to place.
+// pipelineFile returns the narwhal.yml of the load. Its concurrency group limits the running jobs to Config.Running,
+// regardless of the nodes' capacity. The jobs take between 0.2 and 4.0 seconds, so they finish at different times
+// and the scheduler always has a job to assign.
 func (d *drill) pipelineFile() string {
 	image := ""
 	if d.Image != "" {
@@ -94,7 +94,7 @@ steps:
 `, image, d.Running)
 }
 
-// start asks for n builds, and returns once all are accepted.
+// start requests n builds and returns when all have been accepted.
 func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 	ids := make([]fsm.BuildID, n)
 	group, ctx := errgroup.WithContext(ctx)
@@ -110,7 +110,7 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 	return ids, group.Wait()
 }
 
-// full waits until as many jobs run as shall, and none is left to plan.
+// waitRunning waits until the given number of jobs is running and all builds have been planned.
 func (l *load) waitRunning(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -134,7 +134,7 @@ func (l *load) waitRunning(ctx context.Context, running int) error {
 	})
 }
 
-// extra counts the builds that nobody asked for.
+// countExtra returns the number of builds beyond those that were requested.
 func (l *load) countExtra(ctx context.Context) (int, error) {
 	found := 0
 	filter := client.Filter{Repo: Repo, Limit: 200}
@@ -156,7 +156,7 @@ func (l *load) countExtra(ctx context.Context) (int, error) {
 	}
 }
 
-// ended waits for a build's end.
+// waitBuild waits until a build has finished.
 func waitBuild(ctx context.Context, c *client.Client, id fsm.BuildID) (last api.Build, err error) {
 	err = c.FollowBuild(ctx, id, func(b api.Build) error { last = b; return nil })
 	if err != nil {

@@ -11,27 +11,26 @@ import (
 	"time"
 )
 
-// Round is one fault, and what came of it.
+// Round holds the measurements for one fault.
 type Round struct {
 	Kind string    // leader, runner or partition
-	Node string    // whom it befell
-	At   time.Time // by the clock of the drill
+	Node string    // the node that was killed or partitioned
+	At   time.Time // on the drill's clock
 
-	// Detected is how long until the others had another leader, or, of a runner, until
-	// it counted as lost.
+	// Detected is the time until a new leader was elected or, in a runner round, until the node was declared lost.
 	Detected time.Duration
-	// Dispatch is how long until a new leader placed a job; 0 of a runner.
+	// Dispatch is the time until the new leader assigned a job. It is 0 in a runner round.
 	Dispatch time.Duration
-	// Reruns are how long it took until each job of a dead runner ran elsewhere.
+	// Reruns holds, for each job of a killed runner, the time until it started on another node.
 	Reruns []time.Duration
 
 	Builds    int
 	Lost      int // builds that did not pass
-	Doubled   int // jobs with more than one result that counted
-	Disturbed int // attempts that ran elsewhere, and did not pass
+	Doubled   int // extra passed attempts of a job
+	Disturbed int // attempts that should have survived the fault but did not pass
 }
 
-// String is the round in a line.
+// String returns a one-line summary of the round.
 func (r Round) String() string {
 	var parts []string
 	switch r.Kind {
@@ -50,20 +49,20 @@ func (r Round) String() string {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
 
-// Report is what a drill found.
+// Report is the result of a drill.
 type Report struct {
 	Nodes     int
 	Voters    int
 	Executors []string
 	Rounds    []Round
 
-	Doubled  int // builds that nobody asked for
-	Diverged int // voters whose state is another than the leader's
+	Doubled  int // builds that were not requested
+	Diverged int // voters whose state differs from the leader's
 }
 
 func (r *Report) add(round Round) { r.Rounds = append(r.Rounds, round) }
 
-// Sums are a report's totals, all to be 0 but Builds.
+// Totals holds the counts of a whole drill. All but Builds must be 0.
 type Totals struct {
 	Builds    int `json:"builds"`
 	Lost      int `json:"lost"`
@@ -72,7 +71,7 @@ type Totals struct {
 	Diverged  int `json:"diverged"`
 }
 
-// Sums adds all rounds up.
+// Totals sums the counts of all rounds.
 func (r *Report) Totals() Totals {
 	s := Totals{Doubled: r.Doubled, Diverged: r.Diverged}
 	for _, round := range r.Rounds {
@@ -84,13 +83,13 @@ func (r *Report) Totals() Totals {
 	return s
 }
 
-// Kept reports whether every promise was kept.
+// Passed reports whether all checks passed.
 func (r *Report) Passed() bool {
 	s := r.Totals()
 	return s.Lost == 0 && s.Doubled == 0 && s.Disturbed == 0 && s.Diverged == 0
 }
 
-// spread is how a figure is distributed, in seconds.
+// percentiles summarizes a set of durations, in seconds.
 type percentiles struct {
 	N   int     `json:"n"`
 	P50 float64 `json:"p50_s"`
@@ -98,7 +97,7 @@ type percentiles struct {
 	Max float64 `json:"max_s"`
 }
 
-// newSpread takes nearest-rank percentiles; none of an empty set.
+// newPercentiles computes nearest-rank percentiles. It returns nil if values is empty.
 func newPercentiles(values []time.Duration) *percentiles {
 	if len(values) == 0 {
 		return nil
@@ -110,7 +109,7 @@ func newPercentiles(values []time.Duration) *percentiles {
 	return &percentiles{N: len(sorted), P50: at(0.5), P95: at(0.95), Max: at(1)}
 }
 
-// part is what the rounds of one kind came to.
+// summary holds the timings of all rounds of one kind.
 type summary struct {
 	Detected *percentiles `json:"detected,omitempty"`
 	Dispatch *percentiles `json:"dispatch,omitempty"`
@@ -135,7 +134,7 @@ func (r *Report) summarize(kind string) *summary {
 	return &summary{newPercentiles(detected), newPercentiles(dispatch), newPercentiles(rerun)}
 }
 
-// MarshalJSON gives the report to programs: times in seconds.
+// MarshalJSON implements json.Marshaler. Times are in seconds.
 func (r *Report) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Nodes     int      `json:"nodes"`
@@ -148,7 +147,7 @@ func (r *Report) MarshalJSON() ([]byte, error) {
 	}{r.Nodes, r.Voters, r.Executors, r.summarize("leader"), r.summarize("runner"), r.summarize("partition"), r.Totals()})
 }
 
-// Write gives the report to people, as a table.
+// Write writes the report as a table.
 func (r *Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "WHAT\tTIMES\tP50\tP95\tMAX")

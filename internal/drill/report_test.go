@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestTable is what people read after a drill: every figure, and what was not kept.
+// TestTable checks that the table shows all timings and all failed checks.
 func TestTable(t *testing.T) {
 	r := Report{Diverged: 1}
 	r.add(Round{Kind: "leader", Node: "n1", Detected: 400 * time.Millisecond, Dispatch: 500 * time.Millisecond, Builds: 5})

@@ -9,20 +9,20 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// killLeader has another node lead.
+// killLeader kills the leader and measures the failover.
 func (d *drill) killLeader(ctx context.Context, view *clusterView, builds []fsm.BuildID) (Round, error) {
 	victim := view.member(view.leader)
 	if err := victim.client.Crash(ctx, string(victim.ID), d.LeaderDown); err != nil {
 		return Round{}, err
 	}
-	// The steps of the process executor are its node's own processes.
+	// With the process executor, the steps do not survive their node. Containers do.
 	return d.failover(ctx, view, fault{victim: victim.ID, losesJobs: victim.Executor != "docker", at: time.Now()}, builds)
 }
 
-// cutLeader has the others elect while the leader lives on, alone.
+// partitionLeader isolates the leader, which keeps running, and measures the failover.
 func (d *drill) partitionLeader(ctx context.Context, view *clusterView, builds []fsm.BuildID) (r Round, err error) {
 	victim := view.member(view.leader)
-	f := fault{victim: victim.ID, losesJobs: true, at: time.Now()} // it is cut off until it counts as lost
+	f := fault{victim: victim.ID, losesJobs: true, at: time.Now()} // it stays isolated until it is declared lost
 	if err := d.Network.Isolate(ctx, victim.ID); err != nil {
 		return Round{}, err
 	}
@@ -39,7 +39,7 @@ func (d *drill) partitionLeader(ctx context.Context, view *clusterView, builds [
 	return r, err
 }
 
-// failover measures how dispatching goes on without its leader.
+// failover measures the time until a new leader is elected and assigns a job, and checks the builds.
 func (d *drill) failover(ctx context.Context, view *clusterView, f fault, builds []fsm.BuildID) (Round, error) {
 	r := Round{Node: view.member(f.victim).Name, At: f.at.UTC()}
 	next, elected, err := view.waitNewLeader(ctx, f.victim)
@@ -63,7 +63,7 @@ func (d *drill) failover(ctx context.Context, view *clusterView, f fault, builds
 	return r, nil
 }
 
-// killRunner has the jobs of a node run elsewhere.
+// killRunner kills the busiest node other than the leader, and measures the time until its jobs restart elsewhere.
 func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.BuildID) (Round, error) {
 	victim, err := view.busiestFollower(ctx, d.Client)
 	if err != nil {
@@ -93,13 +93,13 @@ func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.
 	return r, nil
 }
 
-// history is a build and what the log says of it.
+// history is a finished build with its timeline.
 type history struct {
 	api.Build
 	events []api.Moment
 }
 
-// collect waits for the end of all builds, and reads their histories.
+// collect waits until all builds have finished and reads their timelines.
 func (d *drill) collect(ctx context.Context, builds []fsm.BuildID) ([]history, error) {
 	var all []history
 	for _, id := range builds {

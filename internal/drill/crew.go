@@ -33,7 +33,7 @@ func (d *drill) waitHealthy(ctx context.Context) (*clusterView, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
 	var view *clusterView
-	err := localcluster.Await(ctx, "the cluster to be at full strength", func(ctx context.Context) (bool, error) {
+	err := localcluster.Await(ctx, "the cluster to be healthy", func(ctx context.Context) (bool, error) {
 		nodes, err := d.Client.Nodes(ctx)
 		if err != nil {
 			return false, err
@@ -52,7 +52,7 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 	voters := 0
 	for _, n := range nodes {
 		if !n.Alive {
-			return nil, fmt.Errorf("node %s is not there: a drill begins with all nodes alive", n.Name)
+			return nil, fmt.Errorf("node %s is down; a drill needs all nodes to be alive", n.Name)
 		}
 		m := member{Node: n}
 		var err error
@@ -76,9 +76,9 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 	}
 	switch {
 	case v.leader == "":
-		return nil, errors.New("no node leads")
+		return nil, errors.New("the cluster has no leader")
 	case voters < localcluster.Voters(len(v.members)):
-		return nil, fmt.Errorf("%d nodes vote, and %d should", voters, localcluster.Voters(len(v.members)))
+		return nil, fmt.Errorf("the cluster has %d voters, want %d", voters, localcluster.Voters(len(v.members)))
 	}
 	return v, nil
 }
@@ -86,7 +86,7 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 // checkDrillable returns an error if the cluster cannot run the drill. If crash is set, the drill kills nodes.
 func (v *clusterView) checkDrillable(crash bool) error {
 	if v.voters() < 3 {
-		return fmt.Errorf("%d of %d nodes vote: a cluster stands the death of its leader from three nodes on", v.voters(), len(v.members))
+		return fmt.Errorf("only %d of %d nodes are voters; a drill needs at least three, to tolerate the loss of the leader", v.voters(), len(v.members))
 	}
 	var disabled []string
 	for _, m := range v.members {
@@ -95,7 +95,7 @@ func (v *clusterView) checkDrillable(crash bool) error {
 		}
 	}
 	if crash && len(disabled) > 0 {
-		return fmt.Errorf("%s do not take part: start every node with --allow-drill", strings.Join(disabled, ", "))
+		return fmt.Errorf("drills are not enabled on %s: start every node with --allow-drill", strings.Join(disabled, ", "))
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (v *clusterView) busiestFollower(ctx context.Context, c *client.Client) (me
 		}
 	}
 	if busiest.ID == "" {
-		return member{}, errors.New("no node but the leader runs a job")
+		return member{}, errors.New("only the leader is running jobs")
 	}
 	return busiest, nil
 }
@@ -156,7 +156,7 @@ func (v *clusterView) busiestFollower(ctx context.Context, c *client.Client) (me
 func (v *clusterView) waitNewLeader(ctx context.Context, old fsm.NodeID) (next member, at time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	err = localcluster.Await(ctx, "another leader", func(ctx context.Context) (bool, error) {
+	err = localcluster.Await(ctx, "a new leader", func(ctx context.Context) (bool, error) {
 		for _, m := range v.members {
 			if m.ID == old {
 				continue

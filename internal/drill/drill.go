@@ -53,15 +53,15 @@ type Network interface {
 func (c Config) Validate() error {
 	switch {
 	case c.LeaderKills < 0 || c.RunnerKills < 0 || c.Partitions < 0 || c.LeaderKills+c.RunnerKills+c.Partitions == 0:
-		return errors.New("nothing is to be killed")
+		return errors.New("invalid number of rounds: want at least one kill or partition, and no negative counts")
 	case c.Partitions > 0 && c.Network == nil:
-		return errors.New("the roads of this cluster can't be cut from here")
+		return errors.New("partitions need a local cluster")
 	case c.Running < 1 || c.Running > maxLoad || c.Queued < 0 || c.Queued > maxLoad:
-		return fmt.Errorf("%d jobs running and %d queued: want 1 to %d, and at most as many", c.Running, c.Queued, maxLoad)
+		return fmt.Errorf("%d running jobs and %d queued builds: want 1 to %[3]d running and 0 to %[3]d queued", c.Running, c.Queued, maxLoad)
 	case (c.LeaderKills+c.RunnerKills+c.Partitions)*(c.Running+c.Queued) > maxBuilds:
-		return fmt.Errorf("%d rounds of %d builds: want %d builds in all, at most, or the first are forgotten before the last end", c.LeaderKills+c.RunnerKills+c.Partitions, c.Running+c.Queued, maxBuilds)
+		return fmt.Errorf("%d rounds of %d builds: want at most %d builds in total, because the cluster deletes older builds", c.LeaderKills+c.RunnerKills+c.Partitions, c.Running+c.Queued, maxBuilds)
 	case c.LeaderDown < 0 || c.LeaderDown > api.MaxDown || c.RunnerDown < 0 || c.RunnerDown > api.MaxDown:
-		return fmt.Errorf("a node stays away for %s at most", api.MaxDown)
+		return fmt.Errorf("the time that a node stays down must be between 0 and %s", api.MaxDown)
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (d *drill) run(ctx context.Context) error {
 		{d.Partitions, "partition", d.partitionLeader},
 	} {
 		for n := range phase.times {
-			d.Logf("%s, round %d of %d: %d jobs run, %d wait", phase.what, n+1, phase.times, d.Running, d.Queued)
+			d.Logf("%s, round %d of %d: %d jobs running, %d builds queued", phase.what, n+1, phase.times, d.Running, d.Queued)
 			r, err := d.round(ctx, phase.round)
 			if err != nil {
 				return fmt.Errorf("%s, round %d: %w", phase.what, n+1, err)

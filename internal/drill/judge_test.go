@@ -37,19 +37,19 @@ func TestRoundCheck(t *testing.T) {
 
 		lost, doubled, disturbed int
 	}{
-		{name: "a job that noticed nothing", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
-		{name: "a build that is lost", build: buildWith(fsm.Errored, nil), lost: 1},
-		{name: "two results", build: buildWith(fsm.Passed, nil, passed, retry), doubled: 1},
-		{name: "a job elsewhere that had to run again", build: buildWith(fsm.Passed, lostAfterFault, lost, retry), disturbed: 1},
-		{name: "the victim's, which runs on without it", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), disturbed: 1},
-		{name: "the victim's, which goes with it", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), takesJobs: true},
-		{name: "one that was over before", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
-		{name: "one that started after", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
+		{name: "unaffected job", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
+		{name: "lost build", build: buildWith(fsm.Errored, nil), lost: 1},
+		{name: "job passed twice", build: buildWith(fsm.Passed, nil, passed, retry), doubled: 1},
+		{name: "job on another node was retried", build: buildWith(fsm.Passed, lostAfterFault, lost, retry), disturbed: 1},
+		{name: "victim's job should have survived", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), disturbed: 1},
+		{name: "victim's job is expected to be lost", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), takesJobs: true},
+		{name: "attempt ended before the fault", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
+		{name: "attempt started after the fault", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for name, f := range map[string]fault{
-				"by terms":     {victim: "victim", losesJobs: tt.takesJobs, term: 3, at: noon.Add(time.Hour)},
-				"by the clock": {victim: "victim", losesJobs: tt.takesJobs, at: noon},
+				"by term": {victim: "victim", losesJobs: tt.takesJobs, term: 3, at: noon.Add(time.Hour)},
+				"by time": {victim: "victim", losesJobs: tt.takesJobs, at: noon},
 			} {
 				var r Round
 				r.check(tt.build, f)
@@ -67,13 +67,13 @@ func TestFirstDispatch(t *testing.T) {
 		eventAt(fsm.TurnAssigned, 4, 4), eventAt(fsm.TurnAssigned, 4, 3),
 	}}
 	if got := acceptedTerm([]history{b}); got != 3 {
-		t.Errorf("accepted in term %d", got)
+		t.Errorf("acceptedTerm = %d, want 3", got)
 	}
 	if at, ok := firstDispatch([]history{b}, 3); !ok || at.Sub(noon) != 3*time.Second {
-		t.Errorf("dispatched at %s, %v", at, ok)
+		t.Errorf("firstDispatch after term 3 = %s, %v; want 3s after noon", at, ok)
 	}
 	if at, ok := firstDispatch([]history{b}, 4); ok {
-		t.Errorf("dispatched at %s, by nobody", at)
+		t.Errorf("firstDispatch after term 4 = %s, want none", at)
 	}
 }
 
@@ -82,10 +82,10 @@ func TestReruns(t *testing.T) {
 		api.Attempt{N: 1, Node: "victim", Status: fsm.Errored, Cause: fsm.CauseNodeLost, EndedAt: noon},
 		api.Attempt{N: 2, Node: "other", Status: fsm.Passed, StartedAt: noon.Add(time.Second)})
 	if got := reruns(b, "victim"); len(got) != 1 || !got[0].lost.Equal(noon) || got[0].started.Sub(noon) != time.Second {
-		t.Errorf("%+v", got)
+		t.Errorf("reruns of the victim = %+v, want one that was lost at noon and started 1s later", got)
 	}
 	if got := reruns(b, "other"); got != nil {
-		t.Errorf("of a node that lost nothing: %+v", got)
+		t.Errorf("reruns of a node that lost no jobs = %+v, want none", got)
 	}
 }
 
@@ -95,9 +95,9 @@ func TestPercentiles(t *testing.T) {
 		values = append(values, time.Duration(n)*time.Second)
 	}
 	if got := *newPercentiles(values); got != (percentiles{N: 40, P50: 20, P95: 38, Max: 40}) {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want p50 20, p95 38 and max 40", got)
 	}
 	if newPercentiles(nil) != nil {
-		t.Error("a spread of nothing")
+		t.Error("newPercentiles(nil) is not nil")
 	}
 }

@@ -34,7 +34,7 @@ type load struct {
 
 // newLoad pushes the commit, and waits until its first build has passed.
 func (d *drill) newLoad(ctx context.Context) (*load, error) {
-	d.Logf("a first build")
+	d.Logf("running a first build")
 	seed, err := d.push(ctx)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (d *drill) newLoad(ctx context.Context) (*load, error) {
 		return nil, err
 	}
 	if b.Status != fsm.Passed {
-		return nil, fmt.Errorf("the first build %s (%s), before anything was killed: see `narwhal build %d`: %s", b.Status, b.Cause, b.ID, b.Reason)
+		return nil, fmt.Errorf("the first build %s (%s) before any fault was injected; see `narwhal build %d`: %s", b.Status, b.Cause, b.ID, b.Reason)
 	}
 	return &load{client: d.Client, seed: seed}, nil
 }
@@ -59,7 +59,7 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := repo.Commit("A job that waits for a moment.", map[string]string{"narwhal.yml": d.pipelineFile()}); err != nil {
+	if _, err := repo.Commit("Add a job that sleeps briefly", map[string]string{"narwhal.yml": d.pipelineFile()}); err != nil {
 		return 0, err
 	}
 	out := filepath.Join(scratch, "bundle")
@@ -114,7 +114,7 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 func (l *load) waitRunning(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return localcluster.Await(ctx, fmt.Sprintf("%d jobs to run at a time, which the nodes may not have room for", running), func(ctx context.Context) (bool, error) {
+	return localcluster.Await(ctx, fmt.Sprintf("%d jobs to run concurrently (the nodes may lack the capacity)", running), func(ctx context.Context) (bool, error) {
 		live := 0
 		for _, status := range []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running} {
 			page, err := l.client.Jobs(ctx, client.Filter{Status: status, Limit: 200})
@@ -130,7 +130,7 @@ func (l *load) waitRunning(ctx context.Context, running int) error {
 				}
 			}
 		}
-		return live >= running, fmt.Errorf("%d run", live)
+		return live >= running, fmt.Errorf("%d jobs are running", live)
 	})
 }
 
@@ -150,7 +150,7 @@ func (l *load) countExtra(ctx context.Context) (int, error) {
 			found++
 		}
 		if page.Next == 0 {
-			return 0, fmt.Errorf("build %d, the first of the drill, is not there any more", l.seed)
+			return 0, fmt.Errorf("build %d, the first build of the drill, no longer exists", l.seed)
 		}
 		filter.Before = page.Next
 	}

@@ -35,16 +35,16 @@ func (r Round) String() string {
 	var parts []string
 	switch r.Kind {
 	case "runner":
-		parts = append(parts, fmt.Sprintf("%s killed, lost after %s", r.Node, seconds(r.Detected)))
+		parts = append(parts, fmt.Sprintf("%s killed, declared lost after %s", r.Node, seconds(r.Detected)))
 		if len(r.Reruns) > 0 {
-			parts = append(parts, fmt.Sprintf("its %d jobs ran elsewhere after %s", len(r.Reruns), seconds(slices.Max(r.Reruns))))
+			parts = append(parts, fmt.Sprintf("its %d jobs restarted after %s", len(r.Reruns), seconds(slices.Max(r.Reruns))))
 		}
 	case "partition":
-		parts = append(parts, fmt.Sprintf("%s cut off, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s partitioned, new leader after %s, scheduling resumed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	default:
-		parts = append(parts, fmt.Sprintf("%s killed, another led after %s, jobs placed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s killed, new leader after %s, scheduling resumed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	}
-	return strings.Join(append(parts, fmt.Sprintf("builds %d, lost %d, doubled %d, disturbed %d", r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
+	return strings.Join(append(parts, fmt.Sprintf("builds %d, lost %d, duplicated %d, interrupted %d", r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
@@ -152,21 +152,21 @@ func (r *Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "WHAT\tTIMES\tP50\tP95\tMAX")
 	for _, kind := range []struct{ name, detected string }{
-		{"leader", "leader killed: another leads"}, {"runner", "runner killed: it counts as lost"}, {"partition", "leader cut off: another leads"},
+		{"leader", "leader killed: new leader elected"}, {"runner", "runner killed: declared lost"}, {"partition", "leader partitioned: new leader elected"},
 	} {
 		p := r.summarize(kind.name)
 		if p == nil {
 			continue
 		}
 		writeRow(t, kind.detected, p.Detected)
-		writeRow(t, "  jobs are placed again", p.Dispatch)
-		writeRow(t, "  its jobs run elsewhere", p.Rerun)
+		writeRow(t, "  scheduling resumed", p.Dispatch)
+		writeRow(t, "  jobs restarted on other nodes", p.Rerun)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	s := r.Totals()
-	_, err := fmt.Fprintf(w, "builds %d, lost %d, doubled %d, disturbed %d, diverged voters %d\n", s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
+	_, err := fmt.Fprintf(w, "builds %d, lost %d, duplicated %d, interrupted %d, diverged voters %d\n", s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
 	return err
 }
 

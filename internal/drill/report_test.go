@@ -24,9 +24,9 @@ runner killed: it counts as lost  1      15.00s  15.00s  15.00s
 builds 15, lost 1, doubled 0, disturbed 0, diverged voters 1
 `
 	if got.String() != want {
-		t.Errorf("the table is\n%swant\n%s", got.String(), want)
+		t.Errorf("got table\n%swant\n%s", got.String(), want)
 	}
 	if r.Passed() {
-		t.Error("every promise is said to be kept")
+		t.Error("Passed() = true for a report with a lost build and a diverged voter")
 	}
 }

@@ -57,7 +57,7 @@ func (d *drill) failover(ctx context.Context, view *clusterView, f fault, builds
 	}
 	first, ok := firstDispatch(ended, f.term)
 	if !ok {
-		return r, fmt.Errorf("nothing was placed by %s, who leads after %s: the queue was empty by then", next.Name, r.Node)
+		return r, fmt.Errorf("the new leader %s assigned no job after the loss of %s, because the queue was already empty", next.Name, r.Node)
 	}
 	r.Dispatch = first.Add(-next.clockOffset).Sub(f.at)
 	return r, nil
@@ -88,7 +88,7 @@ func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.
 		}
 	}
 	if r.Reruns == nil {
-		return r, fmt.Errorf("no job of %s was lost with it: it has to stay away for longer than the nodes' --lost-after", victim.Name)
+		return r, fmt.Errorf("no job was lost with %s; it must stay down for longer than the nodes' --lost-after", victim.Name)
 	}
 	return r, nil
 }

@@ -62,7 +62,8 @@ type Report struct {
 
 func (r *Report) add(round Round) { r.Rounds = append(r.Rounds, round) }
 
-// Totals holds the counts of a whole drill. All but Builds must be 0.
+// Totals holds the counts of a whole drill. All but Builds must be 0. The table labels Doubled as
+// "duplicated" and Disturbed as "interrupted".
 type Totals struct {
 	Builds    int `json:"builds"`
 	Lost      int `json:"lost"`
@@ -150,7 +151,7 @@ func (r *Report) MarshalJSON() ([]byte, error) {
 // Write writes the report as a table.
 func (r *Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "WHAT\tTIMES\tP50\tP95\tMAX")
+	fmt.Fprintln(t, "EVENT\tCOUNT\tP50\tP95\tMAX")
 	for _, kind := range []struct{ name, detected string }{
 		{"leader", "leader killed: new leader elected"}, {"runner", "runner killed: declared lost"}, {"partition", "leader partitioned: new leader elected"},
 	} {

@@ -16,12 +16,12 @@ func TestTable(t *testing.T) {
 	if err := r.Write(&got); err != nil {
 		t.Fatal(err)
 	}
-	const want = `WHAT                              TIMES  P50     P95     MAX
-leader killed: another leads      2      0.40s   0.60s   0.60s
-  jobs are placed again           2      0.50s   0.70s   0.70s
-runner killed: it counts as lost  1      15.00s  15.00s  15.00s
-  its jobs run elsewhere          1      16.00s  16.00s  16.00s
-builds 15, lost 1, doubled 0, disturbed 0, diverged voters 1
+	const want = `EVENT                              COUNT  P50     P95     MAX
+leader killed: new leader elected  2      0.40s   0.60s   0.60s
+  scheduling resumed               2      0.50s   0.70s   0.70s
+runner killed: declared lost       1      15.00s  15.00s  15.00s
+  jobs restarted on other nodes    1      16.00s  16.00s  16.00s
+builds 15, lost 1, duplicated 0, interrupted 0, diverged voters 1
 `
 	if got.String() != want {
 		t.Errorf("got table\n%swant\n%s", got.String(), want)

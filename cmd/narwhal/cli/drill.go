@@ -35,8 +35,8 @@ func drillCommand() *cobra.Command {
 	fs.IntVar(&f.local.nodes, "local", 0, "start a cluster of so many `nodes` on this machine, 3 to 9")
 	fs.StringVar(&f.local.executor, "executor", "process", "with --local: how steps run, `docker` or process")
 	fs.BoolVar(&f.yes, "yes", false, "kill nodes of the cluster that runs")
-	fs.IntVar(&f.drill.Leaders, "kills", 1, "how often the leader is killed")
-	fs.IntVar(&f.drill.Runners, "runner-kills", 1, "how often a node that runs jobs is killed, and stays away until they run elsewhere")
+	fs.IntVar(&f.drill.LeaderKills, "kills", 1, "how often the leader is killed")
+	fs.IntVar(&f.drill.RunnerKills, "runner-kills", 1, "how often a node that runs jobs is killed, and stays away until they run elsewhere")
 	fs.BoolVar(&f.partition, "partition", false, "cut the leader off from the others, too; with --local, as root")
 	fs.IntVar(&f.drill.Running, "running", 20, "how many jobs run while a node is killed")
 	fs.IntVar(&f.drill.Queued, "queued", 100, "how many builds wait meanwhile")
@@ -72,7 +72,7 @@ func drillCommand() *cobra.Command {
 
 // drill runs one and prints what it found.
 func (r *remote) drill(ctx context.Context, config drill.Config) error {
-	config.Say = r.say
+	config.Logf = r.say
 	report, err := drill.Run(ctx, config)
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func (r *remote) drill(ctx context.Context, config drill.Config) error {
 	} else {
 		err = report.Write(r.out)
 	}
-	if err == nil && !report.Kept() {
+	if err == nil && !report.Passed() {
 		err = exit.Error{Code: exit.Failed} // the table says what
 	}
 	return err

@@ -65,7 +65,7 @@ func drillCommand() *cobra.Command {
 		if err := r.look(cmd); err != nil {
 			return err
 		}
-		return r.drillHere(cmd.Context(), f)
+		return r.drillLocal(cmd.Context(), f)
 	}
 	return cmd
 }

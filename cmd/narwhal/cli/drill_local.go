@@ -33,7 +33,7 @@ func (l localDrill) validate() error {
 
 // drillHere starts a cluster of this binary, drills it, and takes it down again. Where a
 // promise was not kept it leaves what the nodes logged.
-func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
+func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 	if err := f.local.validate(); err != nil {
 		return err
 	}
@@ -46,62 +46,62 @@ func (r *remote) drillHere(ctx context.Context, f drillFlags) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	options := localcluster.Config{
+	config := localcluster.Config{
 		Binary: binary, Dir: filepath.Join(dir, "nodes"), Nodes: f.local.nodes, Executor: f.local.executor, Args: []string{"--allow-drill"},
 	}
 	if f.partition {
 		if os.Geteuid() != 0 {
 			return exit.Misuse("--partition takes root: each node gets a network namespace of its own")
 		}
-		if options.Network, err = localcluster.NewNetwork(ctx, f.local.nodes); err != nil {
+		if config.Network, err = localcluster.NewNetwork(ctx, f.local.nodes); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, options.Network.Close()) }()
+		defer func() { err = errors.Join(err, config.Network.Close()) }()
 		f.drill.Partitions = 1
 	}
 	r.say("starting %d nodes on this machine", f.local.nodes)
-	l := localcluster.New(options)
-	if err := l.Start(ctx); err != nil {
-		return errors.Join(err, l.Close())
+	c := localcluster.New(config)
+	if err := c.Start(ctx); err != nil {
+		return errors.Join(err, c.Close())
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, r.leaveLogs(l))
+			err = errors.Join(err, r.saveNodeLogs(c))
 		}
-		err = errors.Join(err, l.Close())
+		err = errors.Join(err, c.Close())
 	}()
-	tending, stop := context.WithCancel(context.WithoutCancel(ctx))
-	var tender errgroup.Group
-	tender.Go(func() error { return l.Supervise(tending) })
-	defer func() { stop(); err = errors.Join(err, tender.Wait()) }()
+	superviseCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var supervisor errgroup.Group
+	supervisor.Go(func() error { return c.Supervise(superviseCtx) })
+	defer func() { stop(); err = errors.Join(err, supervisor.Wait()) }()
 
-	if f.drill.Client, err = l.Client(); err != nil {
+	if f.drill.Client, err = c.Client(); err != nil {
 		return err
 	}
-	f.drill.Token, f.drill.Network = l.Nodes[0].Token, roads{l}
+	f.drill.Token, f.drill.Network = c.Nodes[0].Token, localNetwork{c}
 	return r.drill(ctx, f.drill)
 }
 
-func (r *remote) leaveLogs(l *localcluster.Cluster) error {
+func (r *remote) saveNodeLogs(c *localcluster.Cluster) error {
 	file, err := os.CreateTemp("", "narwhal-drill-*.log")
 	if err != nil {
 		return err
 	}
-	l.WriteLogs(file)
+	c.WriteLogs(file)
 	r.say("what the nodes logged is in %s", file.Name())
 	return file.Close()
 }
 
 // roads are the network of a cluster that runs here.
-type roads struct{ lab *localcluster.Cluster }
+type localNetwork struct{ cluster *localcluster.Cluster }
 
-func (r roads) Isolate(ctx context.Context, id fsm.NodeID) error {
-	for _, n := range r.lab.Nodes {
+func (r localNetwork) Isolate(ctx context.Context, id fsm.NodeID) error {
+	for _, n := range r.cluster.Nodes {
 		if n.ID == id {
-			return r.lab.Isolate(ctx, n)
+			return r.cluster.Isolate(ctx, n)
 		}
 	}
 	return fmt.Errorf("cut node %s off: it is not here", id)
 }
 
-func (r roads) Heal(ctx context.Context) error { return r.lab.Heal(ctx) }
+func (r localNetwork) Heal(ctx context.Context) error { return r.cluster.Heal(ctx) }

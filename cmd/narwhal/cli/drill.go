@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/drill"
 )
 
-// drillFlags are what `narwhal drill` was asked for.
+// drillFlags holds the flags of `narwhal drill`.
 type drillFlags struct {
 	yes       bool
 	partition bool
@@ -70,7 +70,7 @@ func drillCommand() *cobra.Command {
 	return cmd
 }
 
-// drill runs one and prints what it found.
+// drill runs a drill and prints its report.
 func (r *remote) drill(ctx context.Context, config drill.Config) error {
 	config.Logf = r.say
 	report, err := drill.Run(ctx, config)
@@ -83,7 +83,7 @@ func (r *remote) drill(ctx context.Context, config drill.Config) error {
 		err = report.Write(r.out)
 	}
 	if err == nil && !report.Passed() {
-		err = exit.Error{Code: exit.Failed} // the table says what
+		err = exit.Error{Code: exit.Failed} // the report shows the failed checks
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/localcluster"
 )
 
-// localDrill is a cluster that is there for a drill alone.
+// localDrill describes the temporary cluster of `narwhal drill --local`.
 type localDrill struct {
 	nodes    int
 	executor string
@@ -31,8 +31,8 @@ func (l localDrill) validate() error {
 	return nil
 }
 
-// drillHere starts a cluster of this binary, drills it, and takes it down again. Where a
-// promise was not kept it leaves what the nodes logged.
+// drillLocal starts a temporary cluster with this binary, runs the drill and removes the cluster. If the drill
+// fails, it saves the nodes' logs.
 func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 	if err := f.local.validate(); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (r *remote) saveNodeLogs(c *localcluster.Cluster) error {
 	return file.Close()
 }
 
-// roads are the network of a cluster that runs here.
+// localNetwork implements drill.Network for a local cluster.
 type localNetwork struct{ cluster *localcluster.Cluster }
 
 func (r localNetwork) Isolate(ctx context.Context, id fsm.NodeID) error {

@@ -22,33 +22,34 @@ func drillCommand() *cobra.Command {
 	var r remote
 	var f drillFlags
 	cmd := &cobra.Command{
-		Use: "drill", Short: "Kill nodes under load, and show that nothing is lost", Args: cobra.NoArgs,
-		Long: "Run small builds, kill the leader while they run, then another node that runs jobs, and tell how\n" +
-			"long that held things up and whether a build was lost, built twice or disturbed. Every node of\n" +
-			"the cluster has to be started with --allow-drill, and by something that starts it again, such as\n" +
-			"its systemd unit. With --local it starts a cluster of its own on this machine and takes it down\n" +
-			"again. The exit status is 0 if every promise was kept.",
-		Example: "  narwhal drill --local 5              five nodes on this machine\n" +
-			"  narwhal drill --local 5 --partition  and the leader is cut off (as root)\n  narwhal drill --yes                  the cluster that runs here",
+		Use: "drill", Short: "Test failover by killing nodes under load", Args: cobra.NoArgs,
+		Long: "Start many small builds, kill the leader, and then kill another node that is running jobs. Report\n" +
+			"the recovery times and whether any build was lost, duplicated or interrupted.\n\n" +
+			"With --local, the drill starts a temporary cluster on this host. Otherwise it runs on an existing\n" +
+			"cluster, where every node must run with --allow-drill and be restarted by a service manager such\n" +
+			"as systemd.\n\nThe exit status is 0 if all checks pass.",
+		Example: "  # Run on a temporary cluster of five nodes\n  narwhal drill --local 5\n\n" +
+			"  # Also partition the leader (requires root)\n  narwhal drill --local 5 --partition\n\n" +
+			"  # Run on an existing cluster\n  narwhal drill --yes",
 	}
 	fs := cmd.Flags()
-	fs.IntVar(&f.local.nodes, "local", 0, "start a cluster of so many `nodes` on this machine, 3 to 9")
-	fs.StringVar(&f.local.executor, "executor", "process", "with --local: how steps run, `docker` or process")
-	fs.BoolVar(&f.yes, "yes", false, "kill nodes of the cluster that runs")
-	fs.IntVar(&f.drill.LeaderKills, "kills", 1, "how often the leader is killed")
-	fs.IntVar(&f.drill.RunnerKills, "runner-kills", 1, "how often a node that runs jobs is killed, and stays away until they run elsewhere")
-	fs.BoolVar(&f.partition, "partition", false, "cut the leader off from the others, too; with --local, as root")
-	fs.IntVar(&f.drill.Running, "running", 20, "how many jobs run while a node is killed")
-	fs.IntVar(&f.drill.Queued, "queued", 100, "how many builds wait meanwhile")
-	fs.StringVar(&f.drill.Image, "image", "", "the `image` of the jobs (default: the nodes' default image)")
-	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second, "how long a killed leader stays away: less than the nodes' --lost-after")
-	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second, "how long another node stays away: more than the nodes' --lost-after")
+	fs.IntVar(&f.local.nodes, "local", 0, "start a temporary cluster with this many nodes (3 to 9) on this host")
+	fs.StringVar(&f.local.executor, "executor", "process", "executor for --local: docker or process")
+	fs.BoolVar(&f.yes, "yes", false, "confirm that nodes of the existing cluster may be killed")
+	fs.IntVar(&f.drill.LeaderKills, "kills", 1, "number of times to kill the leader")
+	fs.IntVar(&f.drill.RunnerKills, "runner-kills", 1, "number of times to kill another node that is running jobs")
+	fs.BoolVar(&f.partition, "partition", false, "also partition the leader from the other nodes (requires --local and root)")
+	fs.IntVar(&f.drill.Running, "running", 20, "number of jobs running when a node is killed")
+	fs.IntVar(&f.drill.Queued, "queued", 100, "number of builds queued when a node is killed")
+	fs.StringVar(&f.drill.Image, "image", "", "container image for the jobs (default: the nodes' default image)")
+	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second, "how long a killed leader stays down; must be less than the nodes' --lost-after")
+	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second, "how long another killed node stays down; must be more than the nodes' --lost-after")
 	r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if f.partition {
-			return exit.Misuse("--partition needs --local: the network of a cluster that runs is not narwhal's to cut")
+			return exit.Misuse("--partition requires --local: narwhal does not change the network of an existing cluster")
 		}
 		if !f.yes {
-			return exit.Misuse("nodes of this cluster are killed, with their containers running on: give --yes, or try --local 5 first")
+			return exit.Misuse("this kills nodes of the cluster (their containers keep running); pass --yes to confirm, or try --local 5 first")
 		}
 		var err error
 		if f.drill.Token, err = r.findToken(); err != nil {

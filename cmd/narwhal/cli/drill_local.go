@@ -23,7 +23,7 @@ type localDrill struct {
 
 func (l localDrill) validate() error {
 	if l.nodes < 3 || l.nodes > 9 {
-		return exit.Misuse("--local %d: want 3 to 9 nodes; fewer don't stand the death of their leader", l.nodes)
+		return exit.Misuse("--local %d: want 3 to 9 nodes; a smaller cluster cannot tolerate the loss of its leader", l.nodes)
 	}
 	if !slices.Contains([]string{"docker", "process"}, l.executor) {
 		return exit.Misuse("--executor %q: want docker or process", l.executor)
@@ -39,7 +39,7 @@ func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 	}
 	binary, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find narwhal's own binary: %w", err)
+		return fmt.Errorf("find the narwhal binary: %w", err)
 	}
 	dir, err := os.MkdirTemp("", "narwhal-drill-")
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 	}
 	if f.partition {
 		if os.Geteuid() != 0 {
-			return exit.Misuse("--partition takes root: each node gets a network namespace of its own")
+			return exit.Misuse("--partition requires root, to create a network namespace for each node")
 		}
 		if config.Network, err = localcluster.NewNetwork(ctx, f.local.nodes); err != nil {
 			return err
@@ -59,7 +59,7 @@ func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 		defer func() { err = errors.Join(err, config.Network.Close()) }()
 		f.drill.Partitions = 1
 	}
-	r.say("starting %d nodes on this machine", f.local.nodes)
+	r.say("starting %d nodes on this host", f.local.nodes)
 	c := localcluster.New(config)
 	if err := c.Start(ctx); err != nil {
 		return errors.Join(err, c.Close())
@@ -88,7 +88,7 @@ func (r *remote) saveNodeLogs(c *localcluster.Cluster) error {
 		return err
 	}
 	c.WriteLogs(file)
-	r.say("what the nodes logged is in %s", file.Name())
+	r.say("saved the node logs to %s", file.Name())
 	return file.Close()
 }
 
@@ -101,7 +101,7 @@ func (r localNetwork) Isolate(ctx context.Context, id fsm.NodeID) error {
 			return r.cluster.Isolate(ctx, n)
 		}
 	}
-	return fmt.Errorf("cut node %s off: it is not here", id)
+	return fmt.Errorf("isolate node %s: not a node of the local cluster", id)
 }
 
 func (r localNetwork) Heal(ctx context.Context) error { return r.cluster.Heal(ctx) }

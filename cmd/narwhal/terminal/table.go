@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/codepr/narwhal/fsm"
 )
@@ -127,7 +126,7 @@ func (t *Table) block(w *bufio.Writer, rows []line) {
 			}
 			pad := ""
 			if !last {
-				pad = strings.Repeat(" ", wide[i]-utf8.RuneCountInString(c.text)+gap)
+				pad = strings.Repeat(" ", wide[i]-displayWidth(c.text)+gap)
 				room -= wide[i] + gap
 			}
 			_, _ = w.WriteString(t.out.Paint(c.code, c.text) + pad)
@@ -145,7 +144,7 @@ func widths(rows []line) []int {
 				wide = append(wide, 0)
 			}
 			if i < len(r.cells)-1 {
-				wide[i] = max(wide[i], utf8.RuneCountInString(c.text))
+				wide[i] = max(wide[i], displayWidth(c.text))
 			}
 		}
 	}
@@ -160,7 +159,7 @@ func fit(wide []int, rows []line, width int) {
 	want := append([]int(nil), wide...)
 	for _, r := range rows {
 		if i := len(r.cells) - 1; i == len(want)-1 {
-			want[i] = max(want[i], utf8.RuneCountInString(r.cells[i].text))
+			want[i] = max(want[i], displayWidth(r.cells[i].text))
 		}
 	}
 	over := gap*(len(want)-1) - width
@@ -182,11 +181,4 @@ func fit(wide []int, rows []line, width int) {
 	for i := range wide {
 		wide[i] = min(wide[i], want[i])
 	}
-}
-
-func shorten(text string, width int) string {
-	if utf8.RuneCountInString(text) <= width {
-		return text
-	}
-	return string([]rune(text)[:width-1]) + "…"
 }

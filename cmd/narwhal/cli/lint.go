@@ -31,7 +31,7 @@ func lintCommand() *cobra.Command {
 		if err != nil {
 			return exit.Error{Code: exit.Usage, Err: err}
 		}
-		return lint(cmd.OutOrStdout(), name, data, asJSON)
+		return lint(cmd.OutOrStdout(), cmd.ErrOrStderr(), name, data, asJSON)
 	}
 	return cmd
 }
@@ -66,7 +66,9 @@ func ReadSome(path string, most int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, most))
 }
 
-func lint(out io.Writer, name string, data []byte, asJSON bool) error {
+// lint prints the file's errors and warnings to out. It confirms a valid file on stderr, so that out holds only
+// problems.
+func lint(out, stderr io.Writer, name string, data []byte, asJSON bool) error {
 	file, err := pipeline.Read(name, data, pipeline.Options{})
 	var found struct {
 		Errors   pipeline.Errors `json:"errors"`
@@ -97,6 +99,14 @@ func lint(out io.Writer, name string, data []byte, asJSON bool) error {
 	if len(found.Errors) > 0 {
 		return exit.Error{Code: exit.Usage}
 	}
+	if asJSON {
+		return nil
+	}
+	note := ""
+	if n := len(found.Warnings); n > 0 {
+		note = " (" + plural(n, "warning") + ")"
+	}
+	fmt.Fprintf(stderr, "narwhal: %s is valid%s\n", name, note)
 	return nil
 }
 

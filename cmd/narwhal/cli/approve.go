@@ -13,21 +13,36 @@ import (
 
 func approveCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "approve JOB", Short: "Let a job, or a step of it, go on that waits for a person", Args: cobra.ExactArgs(1),
-		Long: "Let a job go on that waits for a person, since its `when` says manual, or with --step a step of a job that runs.\n" +
-			"`narwhal jobs --status held` lists the jobs, `narwhal build` shows the steps.",
+		Use:   "approve JOB",
+		Short: "Approve a manual job or step",
+		Long: `Approve a job that is awaiting approval because it has "when: manual". With
+--step, approve a manual step of a running job instead.
+
+"narwhal jobs --status held" lists the jobs that await approval, and "narwhal
+build BUILD" shows the steps.`,
+		Example: `narwhal approve 42.3
+narwhal approve 42.3 --step deploy`,
+		Args: cobra.ExactArgs(1),
 	}
 	return decideCommand(cmd, true)
 }
 
 func rejectCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "reject JOB", Short: "End a job that waits for a person, or fail its step", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "reject JOB",
+		Short: "Reject a manual job or step",
+		Long: `Reject a job that is awaiting approval, which ends the job. With --step, reject
+a manual step of a running job, which fails that step.`,
+		Example: `narwhal reject 42.3
+narwhal reject 42.3 --step deploy`,
+		Args: cobra.ExactArgs(1),
+	}
 	return decideCommand(cmd, false)
 }
 
 func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 	var r remote
-	step := cmd.Flags().String("step", "", "decide on this step of the job, instead of on the job")
+	step := cmd.Flags().String("step", "", "`name` of the manual step (default: the job itself)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		switch {

@@ -19,8 +19,10 @@ import (
 
 func artifactsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "artifacts", Short: "List and download the files that jobs left", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "artifacts",
+		Short: "List and download job artifacts",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(artifactsList(), artifactsGet())
 	return cmd
@@ -29,8 +31,14 @@ func artifactsCommand() *cobra.Command {
 func artifactsList() *cobra.Command {
 	var r remote
 	var attempt int
-	cmd := &cobra.Command{Use: "list JOB", Short: "List the files that a job left", Args: cobra.ExactArgs(1)}
-	cmd.Flags().IntVar(&attempt, "attempt", 0, "of this `attempt` of the job, from 1 (default: the newest that left something)")
+	cmd := &cobra.Command{
+		Use:     "list JOB",
+		Short:   "List the artifacts of a job",
+		Example: `narwhal artifacts list 42.1`,
+		Args:    cobra.ExactArgs(1),
+	}
+	cmd.Flags().IntVar(&attempt, "attempt", 0,
+		"attempt number, starting at 1 (default: the latest attempt with artifacts)")
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
@@ -57,14 +65,25 @@ func artifactsGet() *cobra.Command {
 	var attempt int
 	var out string
 	cmd := &cobra.Command{
-		Use: "get JOB [PATH]", Short: "Download one file that a job left, or all of them", Args: cobra.RangeArgs(1, 2),
-		Long: "Download one file that a job left, or, without a PATH, all of them into a folder. What is there under\nthe same names is replaced.",
-		Example: "  narwhal artifacts get 42.1 -o build          all of them, into the folder build\n" +
-			"  narwhal artifacts get 42.1 dist/app          one, as ./app\n" +
-			"  narwhal artifacts get 42.1 report.xml -o -   one, to standard output",
+		Use:   "get JOB [PATH]",
+		Short: "Download the artifacts of a job",
+		Long: `Download one artifact of a job. Without PATH, download all of them into a
+directory. Existing files with the same names are overwritten.`,
+		Example: `# Download all artifacts into ./build
+narwhal artifacts get 42.1 -o build
+
+# Download one file as ./app
+narwhal artifacts get 42.1 dist/app
+
+# Write one file to standard output
+narwhal artifacts get 42.1 report.xml -o -`,
+		Args: cobra.RangeArgs(1, 2),
 	}
-	cmd.Flags().IntVar(&attempt, "attempt", 0, "of this `attempt` of the job, from 1 (default: the newest that left something)")
-	cmd.Flags().StringVarP(&out, "output", "o", "", "the `file`, or for all of them the folder, to write to; - is standard output")
+	cmd.Flags().IntVar(&attempt, "attempt", 0,
+		"attempt number, starting at 1 (default: the latest attempt with artifacts)")
+	cmd.Flags().StringVarP(&out, "output", "o", "",
+		"`path` of the file or directory to write; \"-\" writes one file to standard output (default: the file's "+
+			"base name, or artifacts-JOB for all files)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {

@@ -20,10 +20,23 @@ func buildCommand() *cobra.Command {
 	var r remote
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "build BUILD", Short: "Show a build: its jobs, attempts, steps, times and causes", Args: cobra.ExactArgs(1),
-		Long: "Show a build: its jobs, attempts, steps, times and causes. With --wait, wait until it has\nended first; then the exit status is 0 if it passed, else 1.",
+		Use:   "build BUILD",
+		Short: "Show a build with its jobs and steps",
+		Long: `Show a build with its jobs, attempts and steps, their durations, and the cause
+of any failure.
+
+With --wait, first wait for the build to finish, and print why any job stays
+queued. The exit status is then 0 if the build passed and 1 otherwise.`,
+		Example: `narwhal build 42
+
+# Deploy only if the build passes
+narwhal build 42 --wait && ./deploy.sh
+
+# Print only the status
+narwhal build 42 --template '{{.status}}'`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait until it has ended, and exit with its status")
+	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait for the build to finish, and exit with 1 unless it passed")
 	cmd.AddCommand(testsCommand(), timelineCommand())
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])

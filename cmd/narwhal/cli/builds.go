@@ -26,15 +26,23 @@ func buildsCommand() *cobra.Command {
 	var f client.Filter
 	var status, event string
 	var before uint64
-	cmd := &cobra.Command{Use: "builds", Short: "List builds, the newest first", Args: cobra.NoArgs}
-	cmd.Flags().StringVar(&f.Repo, "repo", "", "only of this `repository`")
-	cmd.Flags().StringVar(&f.Branch, "branch", "", "only of this `branch`")
-	cmd.Flags().StringVar(&status, "status", "", "only with this `status`: "+oneOf(buildStatuses))
-	cmd.Flags().StringVar(&event, "event", "", "only of commits that this `event` brought: "+oneOf(buildEvents))
-	cmd.Flags().StringVar(&f.Author, "author", "", "only of authors with this `text` in their names")
-	cmd.Flags().StringVar(&f.Text, "text", "", "only of commits with this `text` in their message or author, or whose SHA begins so")
-	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 20, "at most so `many`, 200 or fewer")
-	cmd.Flags().Uint64Var(&before, "before", 0, "only older than the `build` of this number")
+	cmd := &cobra.Command{
+		Use:   "builds",
+		Short: "List builds, newest first",
+		Example: `narwhal builds --repo acme/api --branch main
+
+# Print the numbers of the last five failed builds
+narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}'`,
+		Args: cobra.NoArgs,
+	}
+	cmd.Flags().StringVar(&f.Repo, "repo", "", "filter by `repository`")
+	cmd.Flags().StringVar(&f.Branch, "branch", "", "filter by branch")
+	cmd.Flags().StringVar(&status, "status", "", "filter by status: "+oneOf(buildStatuses))
+	cmd.Flags().StringVar(&event, "event", "", "filter by triggering event: "+oneOf(buildEvents))
+	cmd.Flags().StringVar(&f.Author, "author", "", "filter by part of the commit author's name")
+	cmd.Flags().StringVar(&f.Text, "text", "", "filter by part of the commit message or author, or by SHA prefix")
+	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 20, "maximum number of builds to list, 1 to 200")
+	cmd.Flags().Uint64Var(&before, "before", 0, "list only builds older than this build number")
 	oneOfThese(cmd, "status", buildStatuses)
 	oneOfThese(cmd, "event", buildEvents)
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {

@@ -8,7 +8,14 @@ import (
 
 func cancelCommand() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "cancel BUILD", Short: "Cancel a build", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "cancel BUILD",
+		Short: "Cancel a build",
+		Long: `Cancel a build. The command does not wait for running jobs to stop; use "narwhal
+build --wait BUILD" for that.`,
+		Example: `narwhal cancel 42`,
+		Args:    cobra.ExactArgs(1),
+	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {

@@ -14,13 +14,23 @@ func drainCommand() *cobra.Command {
 	var resume bool
 	var deadline time.Duration
 	cmd := &cobra.Command{
-		Use: "drain NODE", Short: "Give a node no new jobs; what runs on it runs on", Args: cobra.ExactArgs(1),
-		Long: "Give a node no new jobs. What runs on it runs on: for as long as it takes, or until --deadline is over;\n" +
-			"then it is stopped, and runs again on other nodes. A job with on_node_loss: fail ends there instead.",
-		Example: "  narwhal drain rack-2 --deadline 30m\n  narwhal drain --resume rack-2",
+		Use:   "drain NODE",
+		Short: "Stop scheduling new jobs on a node",
+		Long: `Stop scheduling new jobs on a node. NODE is a node name or ID.
+
+Jobs that are already running continue until they finish. With --deadline, jobs
+that are still running at the deadline are stopped and run again on other nodes.
+A job with "on_node_loss: fail" is not run again.`,
+		Example: `# Give running jobs 30 minutes to finish
+narwhal drain rack-2 --deadline 30m
+
+# Schedule jobs on the node again
+narwhal drain rack-2 --resume`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&resume, "resume", false, "give it jobs again")
-	cmd.Flags().DurationVar(&deadline, "deadline", 0, "how long what runs there may go on, such as 30m; 0s is not at all (default: for ever)")
+	cmd.Flags().BoolVar(&resume, "resume", false, "undo the drain and schedule jobs on the node again")
+	cmd.Flags().DurationVar(&deadline, "deadline", 0,
+		"how long running jobs may continue; 0s stops them at once (default: no limit)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if resume && cmd.Flags().Changed("deadline") {
 			return exit.Misuse("--resume and --deadline exclude each other")

@@ -15,8 +15,10 @@ import (
 
 func forgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "forge", Short: "Have forges show the status of commits", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "forge",
+		Short: "Report commit statuses to GitHub, GitLab or Gitea",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(forgeSet(), forgeList(), forgeRemove())
 	return cmd
@@ -27,16 +29,25 @@ func forgeSet() *cobra.Command {
 	var f api.NewForge
 	var file, kind string
 	cmd := &cobra.Command{
-		Use: "set ADDRESS", Short: "Have a forge show what became of its commits", Args: cobra.ExactArgs(1),
-		Long: "Have a forge show what became of its commits. ADDRESS is what clone URLs begin with, behind https://:\n" +
-			"a host, or with a part of the path for the repositories below it; the longest counts. A token that may\n" +
-			"set the status of commits is read from standard input or a file.",
-		Example: "  narwhal forge set github.com < token\n" +
-			"  narwhal forge set git.example.com/acme --kind gitea --file token",
+		Use:   "set ADDRESS",
+		Short: "Add or update a forge that receives commit statuses",
+		Long: `Report build results to a forge as commit statuses.
+
+ADDRESS is the start of the repositories' clone URLs, without "https://". It is
+a host, optionally followed by a path. If several addresses match a repository,
+the longest one is used.
+
+The forge's access token is read from standard input or --file. It needs
+permission to set commit statuses.`,
+		Example: `narwhal forge set github.com < token
+narwhal forge set git.example.com/acme --kind gitea --file token`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().StringVar(&kind, "kind", "", "`github`, gitlab or gitea, which is Forgejo too; known of github.com, gitlab.com and codeberg.org")
-	cmd.Flags().StringVar(&f.URL, "url", "", "the `URL` of its API (default: where the kind has it on that host)")
-	cmd.Flags().StringVar(&file, "file", "", "the `file` with the token (default: standard input)")
+	cmd.Flags().StringVar(&kind, "kind", "",
+		"type of forge: github, gitlab or gitea (also for Forgejo); optional for github.com, gitlab.com and "+
+			"codeberg.org")
+	cmd.Flags().StringVar(&f.URL, "url", "", "`URL` of the forge's API (default: the standard location on that host)")
+	cmd.Flags().StringVar(&file, "file", "", "read the token from this `file` (default: standard input)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		token, err := (&valueFlags{file: file}).readToken(cmd)
 		if err != nil {
@@ -53,7 +64,11 @@ func forgeSet() *cobra.Command {
 
 func forgeList() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "list", Short: "List the forges that are told, and what they answered last", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List forges and their latest delivery results",
+		Args:  cobra.NoArgs,
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Forges(ctx)
 		if err != nil {
@@ -92,7 +107,11 @@ func outcomeOf(a *fsm.Answer) string {
 
 func forgeRemove() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "rm ADDRESS", Short: "Tell a forge nothing more, and forget its token", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "rm ADDRESS",
+		Short: "Stop reporting to a forge and delete its token",
+		Args:  cobra.ExactArgs(1),
+	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		return r.client.RemoveForge(ctx, args[0])
 	})

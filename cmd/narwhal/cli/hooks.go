@@ -18,7 +18,11 @@ import (
 
 func hooksCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "hooks", Short: "Show the webhooks that came in, and replay them", Args: cobra.NoArgs,
+		Use:   "hooks",
+		Short: "Inspect and replay incoming webhooks",
+		Long: `Inspect and replay the webhooks that forges sent to the cluster. For webhooks
+that narwhal sends, see "narwhal webhook".`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(hooksList(), hooksShow(), hooksReplay())
@@ -30,11 +34,22 @@ func hooksList() *cobra.Command {
 	var f client.HookFilter
 	var outcome string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the webhooks that came in to any node, the newest first, with what became of them", Args: cobra.NoArgs,
+		Use:   "list",
+		Short: "List incoming webhooks, newest first",
+		Long: `List the webhooks that all nodes received, newest first, with the outcome of
+each.
+
+The outcome is "waiting" (not yet submitted to the leader), "accepted", "known"
+(the commit already had a build), "ignored" (nothing to build), "refused"
+(unsigned or invalid) or "failed" (waited too long; replay it).`,
+		Example: `narwhal hooks list --repo acme/api
+narwhal hooks list --outcome refused`,
+		Args: cobra.NoArgs,
 	}
-	cmd.Flags().StringVar(&f.Repo, "repo", "", "only of this `repository`")
-	cmd.Flags().StringVar(&outcome, "outcome", "", "only with this `outcome`: waiting, accepted, known, ignored, refused or failed")
-	cmd.Flags().IntVar(&f.Limit, "limit", 50, "how many, 200 at most")
+	cmd.Flags().StringVar(&f.Repo, "repo", "", "filter by `repository`")
+	cmd.Flags().StringVar(&outcome, "outcome", "",
+		"filter by outcome: waiting, accepted, known, ignored, refused or failed")
+	cmd.Flags().IntVar(&f.Limit, "limit", 50, "maximum number of webhooks to list, 1 to 200")
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		f.Outcome = inbox.Status(outcome)
 		if outcome != "" && !slices.Contains(inbox.Statuses(), f.Outcome) {
@@ -76,8 +91,11 @@ func buildOf(d *api.Delivery) string {
 func hooksShow() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "show ID", Short: "Show a webhook that came in, with its body", Args: cobra.ExactArgs(1),
-		Long: "Show a webhook that came in, with its body. What was not signed has none: it is not kept.",
+		Use:   "show ID",
+		Short: "Show an incoming webhook and its body",
+		Long: `Show an incoming webhook and its body. The body of a webhook without a valid
+signature is not stored.`,
+		Args: cobra.ExactArgs(1),
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		d, err := r.client.Hook(ctx, args[0])
@@ -109,10 +127,13 @@ func hooksReplay() *cobra.Command {
 	var r remote
 	var force bool
 	cmd := &cobra.Command{
-		Use: "replay ID", Short: "Hand a webhook in once more", Args: cobra.ExactArgs(1),
-		Long: "Hand a webhook in once more. A commit that was built already stays with the build that it has; with\n--force it is built anew.",
+		Use:   "replay ID",
+		Short: "Process an incoming webhook again",
+		Long: `Process an incoming webhook again. If its commit already has a build, no new
+build starts unless you pass --force.`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "build the commit anew, though it was built")
+	cmd.Flags().BoolVar(&force, "force", false, "start a new build even if the commit already has one")
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		d, err := r.client.ReplayHook(ctx, args[0], force, client.NewKey())
 		if err != nil {

@@ -17,12 +17,22 @@ func jobsCommand() *cobra.Command {
 	var f client.Filter
 	var status string
 	var build, before uint64
-	cmd := &cobra.Command{Use: "jobs", Short: "List jobs, the newest build's first", Args: cobra.NoArgs}
-	cmd.Flags().StringVar(&status, "status", "", "only with this `status`: "+oneOf(jobStatuses))
-	cmd.Flags().StringVar(&f.Node, "node", "", "only on this `node`, by its ID or name")
-	cmd.Flags().Uint64Var(&build, "build", 0, "only of this `build`")
-	cmd.Flags().Uint64Var(&before, "before", 0, "only of builds older than the `build` of this number")
-	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 50, "about so `many`, 200 or fewer; the last build's are all there")
+	cmd := &cobra.Command{
+		Use:   "jobs",
+		Short: "List jobs, newest build first",
+		Example: `# List the jobs that await approval
+narwhal jobs --status held
+
+# List the jobs that are running on one node
+narwhal jobs --status running --node rack-2`,
+		Args: cobra.NoArgs,
+	}
+	cmd.Flags().StringVar(&status, "status", "", "filter by status: "+oneOf(jobStatuses))
+	cmd.Flags().StringVar(&f.Node, "node", "", "filter by node name or ID")
+	cmd.Flags().Uint64Var(&build, "build", 0, "filter by build number")
+	cmd.Flags().Uint64Var(&before, "before", 0, "list only jobs of builds older than this build number")
+	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 50,
+		"number of jobs to list, 1 to 200; exceeded if needed to list all jobs of the last build")
 	oneOfThese(cmd, "status", jobStatuses)
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if err := checkFilter(status, jobStatuses, f.Limit); err != nil {

@@ -9,8 +9,17 @@ import (
 func leaveCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "leave", Short: "Take this host's node out of the cluster for good", Args: cobra.NoArgs,
-		Long: "Take the node at --addr, by default this host's, out of the cluster for good: another takes\nits place as voter and leader, then its process ends. To stop a node for a while, end its\nprocess instead; to empty it first, drain it.",
+		Use:   "leave",
+		Short: "Remove a node from the cluster permanently",
+		Long: `Remove the node at --addr from the cluster permanently. By default this is the
+node on this host. Other nodes take over its roles as voter and leader, and then
+its process exits.
+
+To let its jobs finish first, run "narwhal drain NODE". To take a node offline
+temporarily, stop its process instead.`,
+		Example: `narwhal leave
+narwhal leave --addr http://rack-2:9797`,
+		Args: cobra.NoArgs,
 	}
 	return r.command(cmd, func(ctx context.Context, _ []string) error {
 		left, err := r.client.Leave(ctx)

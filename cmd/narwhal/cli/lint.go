@@ -22,10 +22,19 @@ var FileNames = pipeline.FileNames()
 func lintCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "lint [FILE]", Short: "Check a narwhal.yml: all that is wrong with it, at once", Args: cobra.MaximumNArgs(1),
-		Long: "Check a narwhal.yml, without a node: all that is wrong with it at once, as FILE:LINE:COLUMN. The exit\nstatus is 0 if it is right, else 2; warnings don't count. - is standard input.",
+		Use:   "lint [FILE]",
+		Short: "Check a pipeline file for errors",
+		Long: `Check a pipeline file and print all errors and warnings as FILE:LINE:COLUMN.
+This command does not need a node.
+
+FILE defaults to the narwhal.yml in the current directory; "-" reads standard
+input. The exit status is 0 if the file is valid, even with warnings, and 2 if
+it is invalid or cannot be read.`,
+		Example: `narwhal lint
+git show main:narwhal.yml | narwhal lint -`,
+		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the errors and warnings as JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name, data, err := readPipeline(cmd.InOrStdin(), args)
 		if err != nil {
@@ -112,7 +121,12 @@ func lint(out, stderr io.Writer, name string, data []byte, asJSON bool) error {
 
 func schemaCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "schema", Short: "Print the JSON Schema of narwhal.yml, for editors", Args: cobra.NoArgs,
+		Use:   "schema",
+		Short: "Print the JSON Schema of narwhal.yml",
+		Long: `Print the JSON Schema of narwhal.yml. Editors use it for completion and
+validation.`,
+		Example: `narwhal schema > narwhal.schema.json`,
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := cmd.OutOrStdout().Write(pipeline.Schema())
 			return err
@@ -124,11 +138,16 @@ func initCommand() *cobra.Command {
 	var force bool
 	var dir string
 	cmd := &cobra.Command{
-		Use: "init", Short: "Write a first narwhal.yml that fits this repository", Args: cobra.NoArgs,
-		Long: "Write a first narwhal.yml that fits what lies in this folder: Go, Node, Python, Rust, C or Make, else\nshell. It is a beginning: read it, and try it by `narwhal run`.",
+		Use:   "init",
+		Short: "Create a starter narwhal.yml",
+		Long: `Create a starter narwhal.yml for the project in the current directory. It
+detects Go, Node, Python, Rust, C and Make projects, and otherwise writes a
+plain shell job. Review the file, then try it with "narwhal run".`,
+		Example: `narwhal init`,
+		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "write over a file that is there")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "the `folder` of the repository")
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite an existing pipeline file")
+	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "root `directory` of the repository")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		root, err := os.OpenRoot(dir)
 		if err != nil {

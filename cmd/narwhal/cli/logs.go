@@ -22,14 +22,25 @@ func logsCommand() *cobra.Command {
 	var follow bool
 	var attempt int
 	cmd := &cobra.Command{
-		Use: "logs JOB | BUILD…", Short: "Print the logs of jobs, or of all jobs of a build", Args: cobra.MinimumNArgs(1),
-		Long: "Print the logs of jobs, or of all jobs of a build. With --follow they are printed as they come, of several\n" +
-			"jobs each line behind its job's name, until all have ended; the death of the node that is asked does not end it.",
-		Example: "  narwhal logs 42.1             what job 42.1 has printed so far\n  narwhal logs -f 42            all jobs of build 42, as they print it\n" +
-			"  narwhal logs -f 42.1 43.2     two jobs, side by side",
+		Use:   "logs JOB | BUILD…",
+		Short: "Print the logs of jobs or builds",
+		Long: `Print the logs of jobs, or of all jobs in a build.
+
+With --follow, stream the logs until all jobs have finished. When there are
+several jobs, each line starts with the job's name. If the node that serves the
+stream fails, another node continues with the next line.`,
+		Example: `# Print what job 42.1 has logged so far
+narwhal logs 42.1
+
+# Stream all jobs of build 42
+narwhal logs -f 42
+
+# Stream two jobs together
+narwhal logs -f 42.1 43.2`,
+		Args: cobra.MinimumNArgs(1),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for more, until it has ended")
-	cmd.Flags().IntVar(&attempt, "attempt", 0, "of this `attempt` of the job, from 1 (default: the newest)")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new output until the jobs finish")
+	cmd.Flags().IntVar(&attempt, "attempt", 0, "attempt number of a single job, starting at 1 (default: the latest)")
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		asked, err := parseLogged(args)
 		switch {

@@ -14,7 +14,18 @@ import (
 
 func nodesCommand() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "nodes", Short: "List the nodes: who is there, who leads, and what they have", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "nodes",
+		Short: "List nodes with their state and resources",
+		Long: `List the nodes with their state, role and resources. CPU and MEMORY show the
+amount that jobs have reserved and the node's capacity. USED is the host's
+current usage.`,
+		Example: `narwhal nodes
+
+# Print the names of drained nodes
+narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
+		Args: cobra.NoArgs,
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		nodes, err := r.client.Nodes(ctx)
 		if err != nil {

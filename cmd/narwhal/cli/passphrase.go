@@ -24,7 +24,9 @@ import (
 type passphrase struct{ file string }
 
 func (p *passphrase) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.file, "passphrase-file", "", "the `file` with the passphrase (default: asked for on the terminal, else the first line of standard input)")
+	cmd.Flags().StringVar(&p.file, "passphrase-file", "",
+		"read the passphrase from this `file` (default: prompt on a terminal, otherwise the first line of "+
+			"standard input)")
 }
 
 // phrase is a passphrase in the two forms that a snapshot may be encrypted with.

@@ -21,15 +21,31 @@ func pushCommand() *cobra.Command {
 	var dir, repo string
 	var inputs []string
 	cmd := &cobra.Command{
-		Use: "push [REVISION]", Short: "Build this checkout, or a commit of it", Args: cobra.MaximumNArgs(1),
-		Long: "Build this git checkout as it lies here, with what is not committed, or a commit of it. No\nforge is needed: what is built travels along, and lies on two nodes before it is accepted.\nThe logs are printed as they come; the exit status is 0 if the build passed, else 1.",
-		Example: "  narwhal push               what lies here, changes and new files included\n" +
-			"  narwhal push HEAD          the last commit only\n  narwhal push --detach      don't wait: print the build's number",
+		Use:   "push [REVISION]",
+		Short: "Build the working tree or a commit on the cluster",
+		Long: `Send the git working tree to the cluster and build it, including uncommitted
+changes and new files. With REVISION, build that commit instead. No forge is
+needed: the source is uploaded, and stored on two nodes before the build is
+accepted.
+
+The command streams the logs and prints why any job stays queued. The exit
+status is 0 if the build passed and 1 otherwise.`,
+		Example: `# Build the working tree
+narwhal push
+
+# Build the last commit, with an input
+narwhal push HEAD --input target=staging
+
+# Print the build number and do not wait
+narwhal push --detach`,
+		Args: cobra.MaximumNArgs(1),
 	}
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "don't wait for the build: print its number")
-	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "the `folder` of the checkout")
-	cmd.Flags().StringVar(&repo, "repo", "", "the repository's `name` (default: from the remote origin, else the folder's)")
-	cmd.Flags().StringArrayVar(&inputs, "input", nil, "an input that its narwhal.yml asks for, as `name=value`; may be given more than once")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "print the build number and do not wait for the build")
+	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "`directory` of the git checkout")
+	cmd.Flags().StringVar(&repo, "repo", "",
+		"`repository` name to record the build under (default: taken from the origin remote, or the directory "+
+			"name)")
+	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err

@@ -11,7 +11,11 @@ import (
 
 func registryCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "registry", Short: "Keep credentials of image registries, encrypted", Args: cobra.NoArgs,
+		Use:   "registry",
+		Short: "Manage container registry credentials",
+		Long: `Manage the credentials that nodes use to pull images. They are stored encrypted.
+"narwhal secret list" lists them.`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(registrySet(), registryRemove())
@@ -23,12 +27,16 @@ func registrySet() *cobra.Command {
 	var v valueFlags
 	var user string
 	cmd := &cobra.Command{
-		Use: "set HOST", Short: "Keep the credentials with which images are pulled from a registry", Args: cobra.ExactArgs(1),
-		Long:    "Keep the credentials with which images are pulled from a registry. HOST is what stands before an\nimage's name, or docker.io. The password, or a token, is read from standard input or a file.",
-		Example: "  narwhal registry set registry.example.com:5000 --username ci < password",
+		Use:   "set HOST",
+		Short: "Store the credentials for a registry",
+		Long: `Store the credentials for pulling images from a registry. HOST is the registry
+part of an image name, or docker.io for Docker Hub. The password or token is
+read from standard input or --file.`,
+		Example: `narwhal registry set registry.example.com:5000 --username ci < password`,
+		Args:    cobra.ExactArgs(1),
 	}
 	v.register(cmd)
-	cmd.Flags().StringVar(&user, "username", "", "the `name` to sign in with")
+	cmd.Flags().StringVar(&user, "username", "", "user `name` to log in with (required)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if user == "" {
 			return exit.Misuse("--username is missing")
@@ -52,8 +60,13 @@ func registrySet() *cobra.Command {
 func registryRemove() *cobra.Command {
 	var r remote
 	var repo string
-	cmd := &cobra.Command{Use: "rm HOST", Short: "Forget the credentials of a registry", Args: cobra.ExactArgs(1)}
-	cmd.Flags().StringVar(&repo, "repo", "", "those of this `repository` (default: those for all)")
+	cmd := &cobra.Command{
+		Use:   "rm HOST",
+		Short: "Delete the credentials for a registry",
+		Args:  cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&repo, "repo", "",
+		"delete the credentials of this `repository` (default: those shared by all repositories)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		return r.client.RemoveRegistry(ctx, repo, args[0])
 	})

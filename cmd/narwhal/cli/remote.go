@@ -10,12 +10,14 @@ import (
 	"text/template"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/help"
 	"github.com/codepr/narwhal/internal/textfile"
 )
 
@@ -45,12 +47,19 @@ var connectionFlags = []string{"addr", "token", "token-file", "data-dir"}
 // command makes a command that talks to a node: run gets a client that is ready.
 // Its flags are added to what the caller has set.
 func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args []string) error) *cobra.Command {
-	f := cmd.Flags()
-	f.StringSliceVar(&r.addrs, "addr", []string{"http://127.0.0.1:9797"}, "the `URL` of a node, or several to try in turn (NARWHAL_ADDR)")
-	f.StringVar(&r.token, "token", "", "the API `token`; better by NARWHAL_TOKEN or --token-file")
-	f.StringVar(&r.tokenFile, "token-file", "", "a `file` with the API token (default: api-token in --data-dir)")
-	f.StringVar(&r.dataDir, "data-dir", "/var/lib/narwhal", "the data directory of this host's node (NARWHAL_DATA_DIR)")
 	r.looks(cmd)
+	help.AddSection(cmd.Flags(), "Connection flags", func(f *pflag.FlagSet) {
+		f.StringSliceVar(&r.addrs, "addr", []string{"http://127.0.0.1:9797"},
+			"`URL` of a node; repeat it to try several in turn")
+		f.StringVar(&r.token, "token", "",
+			"API token; prefer the variable or --token-file, which keep it out of the process list")
+		f.StringVar(&r.tokenFile, "token-file", "",
+			"read the API token from this `file` (default: api-token in --data-dir)")
+		f.StringVar(&r.dataDir, "data-dir", "/var/lib/narwhal", "data `directory` of the node on this host")
+		for _, name := range connectionFlags {
+			f.Lookup(name).Usage += " [$" + flags.Variable(name) + "]"
+		}
+	})
 	r.completes(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := r.look(cmd); err != nil {

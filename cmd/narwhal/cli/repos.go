@@ -19,7 +19,13 @@ const (
 
 func reposCommand() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "repos", Short: "List the repositories, with how their builds went", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "repos",
+		Short: "List repositories with their recent results",
+		Long: `List the repositories with their latest build, the pass rate of their recent
+builds, and the median duration of the builds that passed.`,
+		Args: cobra.NoArgs,
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Repos(ctx)
 		if err != nil {
@@ -34,9 +40,16 @@ func reposCommand() *cobra.Command {
 func repoCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "repo REPO", Short: "Show how a repository's builds went, its slowest and flaky tests, and the addresses of its webhook and badge", Args: cobra.ExactArgs(1),
-		Long:    "Show how a repository's newest builds went: how long each took, and how many of the ten up to it have\npassed; then its slowest tests, and those that failed and passed at the same commit; and the\naddresses that its forge's webhook and a README want.",
-		Example: "  narwhal repo acme/api",
+		Use:   "repo REPO",
+		Short: "Show a repository's build history and test statistics",
+		Long: `Show the recent builds of a repository, each with its duration and the pass rate
+of the last 10 builds at that point.
+
+The output also lists the slowest tests, the flaky tests (those that both failed
+and passed at the same commit), and the URLs for the forge's webhook and the
+status badge.`,
+		Example: `narwhal repo acme/api`,
+		Args:    cobra.ExactArgs(1),
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		repo, err := r.client.Repo(ctx, args[0])

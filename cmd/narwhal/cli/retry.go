@@ -20,12 +20,24 @@ func retryCommand() *cobra.Command {
 	var failed, anew bool
 	var inputs []string
 	cmd := &cobra.Command{
-		Use: "retry BUILD", Short: "Build the same commit again, or what failed of it", Args: cobra.ExactArgs(1),
-		Long: "Build the same commit again, as a new build, whose number is printed.",
+		Use:   "retry BUILD",
+		Short: "Run a build again, or only its failed jobs",
+		Long: `Start a new build of the same commit and print its number. The new build has the
+same inputs unless you change them.`,
+		Example: `narwhal retry 42
+
+# Run only the jobs that did not pass
+narwhal retry 42 --failed
+
+# Change one input
+narwhal retry 42 --input level=debug`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().BoolVar(&failed, "failed", false, "run only what did not pass: the new build takes over the other jobs, with what they left")
-	cmd.Flags().StringArrayVar(&inputs, "input", nil, "another value for an input, as `name=value`; may be given more than once, and the others stay")
-	cmd.Flags().BoolVar(&anew, "no-inputs", false, "leave out the inputs that it had: only those of --input are given")
+	cmd.Flags().BoolVar(&failed, "failed", false,
+		"run only the jobs that did not pass, and reuse the results and artifacts of the others")
+	cmd.Flags().StringArrayVar(&inputs, "input", nil, "override a pipeline input as `name=value`; repeatable")
+	cmd.Flags().BoolVar(&anew, "no-inputs", false,
+		"discard the original build's inputs and use only those from --input")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {

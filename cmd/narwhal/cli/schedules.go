@@ -15,10 +15,15 @@ func schedulesCommand() *cobra.Command {
 	var r remote
 	var repo string
 	cmd := &cobra.Command{
-		Use: "schedules", Short: "List what the clock starts, and when", Args: cobra.NoArgs,
-		Long: "List what the clock starts: the schedules in the files of the branches' newest commits, with their next\ntimes, in this machine's zone, and the builds that they have started last.",
+		Use:   "schedules",
+		Short: "List scheduled builds",
+		Long: `List the schedules that are defined in the pipeline file at the head of each
+branch, with the next run and the last build of each. Times are in the local
+time zone.`,
+		Example: `narwhal schedules --repo acme/api`,
+		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().StringVar(&repo, "repo", "", "only of this `repository`")
+	cmd.Flags().StringVar(&repo, "repo", "", "filter by `repository`")
 	cmd.AddCommand(schedulesRemove())
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Schedules(ctx, repo)
@@ -43,8 +48,12 @@ func schedulesCommand() *cobra.Command {
 func schedulesRemove() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "rm REPO BRANCH", Short: "Forget a branch's schedules, until its next commit brings some", Args: cobra.ExactArgs(2),
-		Example: "  narwhal schedules rm acme/api old-release",
+		Use:   "rm REPO BRANCH",
+		Short: "Delete the schedules of a branch",
+		Long: `Delete the schedules of a branch. They are created again if a later commit on
+the branch defines them.`,
+		Example: `narwhal schedules rm acme/api old-release`,
+		Args:    cobra.ExactArgs(2),
 	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		return r.client.RemoveSchedules(ctx, args[0], args[1])

@@ -18,8 +18,11 @@ import (
 
 func secretCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "secret", Short: "Keep what jobs may name as secrets, encrypted", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "secret",
+		Short: "Manage secrets",
+		Long:  `Manage the secrets that jobs can use. They are stored encrypted.`,
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(secretSet(), secretList(), secretRemove())
 	return cmd
@@ -29,8 +32,9 @@ func secretCommand() *cobra.Command {
 type valueFlags struct{ repo, file string }
 
 func (v *valueFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&v.repo, "repo", "", "for the jobs of this `repository` only, or of a group such as acme/** (default: of all)")
-	cmd.Flags().StringVar(&v.file, "file", "", "the `file` with the value (default: standard input)")
+	cmd.Flags().StringVar(&v.repo, "repo", "",
+		"restrict to this `repository`, or to a pattern such as acme/** (default: all repositories)")
+	cmd.Flags().StringVar(&v.file, "file", "", "read the value from this `file` (default: standard input)")
 }
 
 // read returns a secret or a password without a byte order mark and the final line end. Other whitespace may be part
@@ -83,10 +87,14 @@ func secretSet() *cobra.Command {
 	var r remote
 	var v valueFlags
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Keep a secret under a name, in the place of what was there", Args: cobra.ExactArgs(1),
-		Long: "Keep a secret under a name. Its value is read from standard input or a file, so that it stands\nin no argument list. Jobs get it as an environment variable where they name it.",
-		Example: "  narwhal secret set DEPLOY_TOKEN --repo acme/api < token\n" +
-			"  pass show ci/chat | narwhal secret set CHAT_URL",
+		Use:   "set NAME",
+		Short: "Create or replace a secret",
+		Long: `Create or replace a secret. The value is read from standard input or --file, so
+that it does not appear in the process list. A job that lists the secret in its
+pipeline file receives it as an environment variable.`,
+		Example: `narwhal secret set DEPLOY_TOKEN --repo acme/api < token
+pass show ci/chat | narwhal secret set CHAT_URL`,
+		Args: cobra.ExactArgs(1),
 	}
 	v.register(cmd)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
@@ -115,8 +123,12 @@ func jobsOf(repo string) string {
 func secretList() *cobra.Command {
 	var r remote
 	var repo string
-	cmd := &cobra.Command{Use: "list", Short: "List secrets, without their values", Args: cobra.NoArgs}
-	cmd.Flags().StringVar(&repo, "repo", "", "only what this `repository`'s jobs can name")
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List secrets and registry credentials, without their values",
+		Args:  cobra.NoArgs,
+	}
+	cmd.Flags().StringVar(&repo, "repo", "", "list only the secrets available to this `repository`")
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Secrets(ctx, repo)
 		if err != nil {
@@ -143,8 +155,13 @@ func secretList() *cobra.Command {
 func secretRemove() *cobra.Command {
 	var r remote
 	var repo string
-	cmd := &cobra.Command{Use: "rm NAME", Short: "Forget a secret", Args: cobra.ExactArgs(1)}
-	cmd.Flags().StringVar(&repo, "repo", "", "that of this `repository` (default: the one for all)")
+	cmd := &cobra.Command{
+		Use:   "rm NAME",
+		Short: "Delete a secret",
+		Args:  cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&repo, "repo", "",
+		"delete the secret of this `repository` (default: the one shared by all repositories)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		return r.client.RemoveSecret(ctx, repo, args[0])
 	})

@@ -21,13 +21,27 @@ import (
 func shellCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "shell JOB [-- COMMAND…]", Short: "Open a shell in a job that runs, or has just failed", Args: cobra.MinimumNArgs(1),
-		Long: "Open a shell in a job that runs, in its container and workspace, as its user and with the environment of\n" +
-			"its steps, but none of their secrets; or run a command there. Any node takes you to it. The exit status\n" +
-			"is the shell's. Who was there, and for how long, is in the build's timeline. It ends with the job, and\n" +
-			"after half an hour without a key pressed. A job that has failed can be entered for as long as its node\n" +
-			"keeps it (--keep-failed).",
-		Example: "  narwhal shell 42.1\n  narwhal shell 42.1 -- ps aux\n  narwhal shell 42.1 -- tar c build > build.tar",
+		Use:   "shell JOB [-- COMMAND…]",
+		Short: "Open a shell in a running or failed job",
+		Long: `Open a shell in a running job, or run one command there. It runs in the job's
+container and workspace, with the job's user, limits and environment, but
+without its secrets. You can connect through any node. The exit status is that
+of the shell or command.
+
+The session ends when the job ends, when the token is no longer valid, or after
+30 minutes without input. It requires the developer or admin role, and is
+recorded in the build's timeline and the audit log.
+
+You can also open a shell in a failed job while its node keeps the container;
+see "narwhal node --keep-failed".`,
+		Example: `narwhal shell 42.1
+
+# Run one command
+narwhal shell 42.1 -- ps aux
+
+# Copy a directory out of the job
+narwhal shell 42.1 -- tar c build > build.tar`,
+		Args: cobra.MinimumNArgs(1),
 	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])

@@ -11,20 +11,30 @@ import (
 	"text/template"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
+	"github.com/codepr/narwhal/internal/help"
 )
+
+// outputSection is the title of the output flags in help.
+const outputSection = "Output flags"
 
 // looks adds --color, which every command has that talks to a node.
 func (r *remote) looks(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.color, "color", "auto", "colour what is printed: `auto` does at a terminal, always or never")
+	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
+		f.StringVar(&r.color, "color", "auto",
+			"when to use color: auto (on a terminal, unless NO_COLOR is set), always or never")
+	})
 }
 
 // reads adds --json and --template, for commands that show something.
 func (r *remote) reads(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&r.json, "json", false, "print JSON")
-	cmd.Flags().StringVar(&r.template, "template", "", "print what this Go `template` makes of the JSON, such as '{{.id}}'")
+	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
+		f.BoolVar(&r.json, "json", false, "print JSON")
+		f.StringVar(&r.template, "template", "", "format the JSON output with a Go template, such as '{{.id}}'")
+	})
 	return cmd
 }
 

@@ -22,8 +22,10 @@ import (
 
 func snapshotCommand(version string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "snapshot", Short: "Save the cluster into a file, and bring it back", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "snapshot",
+		Short: "Back up and restore the cluster state",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(snapshotSave(version), snapshotInspect(), snapshotRestore())
 	return cmd
@@ -33,11 +35,16 @@ func snapshotSave(version string) *cobra.Command {
 	var r remote
 	var p passphrase
 	cmd := &cobra.Command{
-		Use: "save FILE", Short: "Save the cluster's state and keys, encrypted by a passphrase", Args: cobra.ExactArgs(1),
-		Long: "Save what the cluster knows (builds, secrets, schedules, the audit log) and its keys into a file,\n" +
-			"encrypted by a passphrase. Run it on a node's host: the keys come from its data directory. Logs,\n" +
-			"artifacts and caches are not in it. What was in FILE is replaced once the new one is whole.",
-		Example: "  narwhal snapshot save /backup/narwhal.snapshot --passphrase-file /root/passphrase",
+		Use:   "save FILE",
+		Short: "Save the cluster state and keys to an encrypted file",
+		Long: `Save the cluster state (builds, secrets, schedules and the audit log) and the
+cluster's keys to a file that is encrypted with a passphrase. Job logs,
+artifacts and caches are not included.
+
+Run this command on a node's host, because it reads the keys from the data
+directory. An existing FILE is replaced only after the new snapshot is complete.`,
+		Example: `narwhal snapshot save /backup/narwhal.snapshot --passphrase-file /root/passphrase`,
+		Args:    cobra.ExactArgs(1),
 	}
 	p.register(cmd)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
@@ -146,8 +153,12 @@ func snapshotInspect() *cobra.Command {
 	var p passphrase
 	r := remote{} // for its way to print
 	cmd := &cobra.Command{
-		Use: "inspect FILE", Short: "Read a snapshot to its end, and say what is in it", Args: cobra.ExactArgs(1),
-		Long: "Read a snapshot to its end, and say what is in it: that it says anything shows that it can be\nrestored. It needs no node.",
+		Use:   "inspect FILE",
+		Short: "Verify a snapshot and summarize its contents",
+		Long: `Read a whole snapshot and summarize its contents. If this succeeds, the snapshot
+can be restored. This command does not need a node.`,
+		Example: `narwhal snapshot inspect /backup/narwhal.snapshot`,
+		Args:    cobra.ExactArgs(1),
 	}
 	p.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -206,16 +217,22 @@ func snapshotRestore() *cobra.Command {
 	var yes bool
 	cfg := flags.Log{Level: "info", Format: "text"}
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Make this host the first node of a saved cluster", Args: cobra.ExactArgs(1),
-		Long: "Make this host the first node of a new generation of the saved cluster, while no node of it runs.\n" +
-			"With an empty data directory it is a new node; a node of that cluster keeps who it is, its logs\n" +
-			"and its artifacts, and its old log of the state is set aside. What happened after the snapshot was\n" +
-			"saved is lost. Others join with the same token as before, with empty data directories.",
-		Example: "  narwhal snapshot restore narwhal.snapshot --data-dir /var/lib/narwhal --yes",
+		Use:   "restore FILE",
+		Short: "Restore a cluster from a snapshot",
+		Long: `Restore a cluster from a snapshot. This host becomes the first node of a new
+generation of the cluster. Stop all nodes first. All changes since the snapshot
+was saved are lost.
+
+If the data directory is empty, a new node is created. If it belongs to a node
+of the saved cluster, that node keeps its identity, job logs and artifacts, and
+its old Raft log is moved aside. The other nodes then join with empty data
+directories and the same join token as before.`,
+		Example: `narwhal snapshot restore narwhal.snapshot --data-dir /var/lib/narwhal --yes`,
+		Args:    cobra.ExactArgs(1),
 	}
 	p.register(cmd)
-	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "the node's data directory")
-	cmd.Flags().BoolVar(&yes, "yes", false, "the cluster does not run any more")
+	cmd.Flags().StringVar(&dir, "data-dir", "/var/lib/narwhal", "data `directory` of the node to restore into")
+	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that no node of the cluster is running (required)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes {
 			return exit.Misuse("what happened after the snapshot was saved is lost, and a cluster that still runs would be there twice: give --yes if it does not")

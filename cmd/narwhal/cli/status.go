@@ -15,7 +15,15 @@ import (
 
 func statusCommand() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "status", Short: "Say how the cluster stands", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show the health of the cluster",
+		Long: `Show the leader, the number of live nodes and voters, how many failures the
+cluster tolerates, the build and job counts, and any warnings.`,
+		Example: `narwhal status
+narwhal status --addr https://ci.example.com --token-file token`,
+		Args: cobra.NoArgs,
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		s, err := r.client.Status(ctx)
 		if err != nil {

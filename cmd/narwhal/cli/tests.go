@@ -16,8 +16,14 @@ import (
 func testsCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "tests BUILD", Short: "Show what a build's tests did, by its JUnit reports", Args: cobra.ExactArgs(1),
-		Long: "Show what a build's tests did, by the JUnit reports that its jobs name: how many passed, failed and were\nskipped, what the failures say, the slowest, and those that are flaky: that failed in one run of the\njob at the same commit, and passed in another.",
+		Use:   "tests BUILD",
+		Short: "Show the test results of a build",
+		Long: `Show the results from a build's JUnit reports: the numbers of passed, failed and
+skipped tests, the failure messages, the slowest tests and the flaky tests. A
+test is flaky if it failed in one run of a job and passed in another at the same
+commit.`,
+		Example: `narwhal build tests 42`,
+		Args:    cobra.ExactArgs(1),
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])

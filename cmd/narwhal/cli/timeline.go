@@ -16,8 +16,13 @@ import (
 func timelineCommand() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "timeline BUILD", Short: "Show what happened to a build, when, where and why", Args: cobra.ExactArgs(1),
-		Long: "Show what happened to a build and its jobs, in the order of the replicated log: the index of the entry\nthat brought it, its term (each leader has another), node, cause, and who asked for it.",
+		Use:   "timeline BUILD",
+		Short: "Show the event history of a build",
+		Long: `Show the events of a build and its jobs in Raft log order. Each row has the
+index and term of the log entry, the node, the cause, and who requested the
+change. The term changes with each new leader.`,
+		Example: `narwhal build timeline 42`,
+		Args:    cobra.ExactArgs(1),
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
@@ -58,9 +63,14 @@ func auditCommand() *cobra.Command {
 	var r remote
 	var before uint64
 	var limit int
-	cmd := &cobra.Command{Use: "audit", Short: "List who did what, the newest first", Args: cobra.NoArgs}
-	cmd.Flags().IntVarP(&limit, "limit", "n", 20, "at most so `many`, 200 or fewer")
-	cmd.Flags().Uint64Var(&before, "before", 0, "only what is older than the line of this `number`")
+	cmd := &cobra.Command{
+		Use:     "audit",
+		Short:   "List audit log entries, newest first",
+		Example: `narwhal audit -n 100`,
+		Args:    cobra.NoArgs,
+	}
+	cmd.Flags().IntVarP(&limit, "limit", "n", 20, "maximum number of entries to list, 1 to 200")
+	cmd.Flags().Uint64Var(&before, "before", 0, "list only entries older than this sequence number")
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if err := checkFilter("", nil, limit); err != nil {
 			return err

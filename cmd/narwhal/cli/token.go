@@ -18,8 +18,11 @@ import (
 
 func tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "token", Short: "Give others access to the API and the web pages", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "token",
+		Short: "Manage API tokens",
+		Long:  `Manage the tokens that give access to the API and the web UI.`,
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(tokenCreate(), tokenList(), tokenRevoke())
 	return cmd
@@ -31,16 +34,25 @@ func tokenCreate() *cobra.Command {
 	var expires time.Duration
 	t := api.NewToken{}
 	cmd := &cobra.Command{
-		Use: "create NAME", Short: "Make an API token, and print it: it can't be had again", Args: cobra.ExactArgs(1),
-		Long: "Make an API token, and print it: the cluster keeps no more than its hash. NAME is what timelines\n" +
-			"and the audit log tell of who holds it. A reader sees builds, logs and nodes; a developer also\n" +
-			"starts, stops and approves builds; an admin also keeps secrets, tokens and nodes.",
-		Example: "  narwhal token create dashboard --role reader\n" +
-			"  narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token",
+		Use:   "create NAME",
+		Short: "Create an API token",
+		Long: `Create an API token and print it. The cluster stores only its hash, so it cannot
+be shown again. NAME identifies the token's holder in timelines and the audit
+log.
+
+A reader can view builds, logs and nodes. A developer can also start, cancel and
+approve builds. An admin can also manage secrets, tokens and nodes.`,
+		Example: `narwhal token create dashboard --role reader
+
+# Create a token for one owner's repositories that expires in 30 days
+narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`,
+		Args: cobra.ExactArgs(1),
 	}
-	cmd.Flags().StringVar(&role, "role", string(fsm.RoleReader), "what it lets its holder do: reader, `developer` or admin")
-	cmd.Flags().StringSliceVar(&t.Repos, "repo", nil, "only for this `repository`, or for all of an owner's, as acme/*; may be given more than once")
-	cmd.Flags().DurationVar(&expires, "expires", 0, "how long it is good (default: until it is revoked)")
+	cmd.Flags().StringVar(&role, "role", string(fsm.RoleReader), "role of the token: reader, developer or admin")
+	cmd.Flags().StringSliceVar(&t.Repos, "repo", nil,
+		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no "+
+			"restriction)")
+	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
 		switch {
@@ -63,8 +75,11 @@ func tokenCreate() *cobra.Command {
 func tokenList() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "list", Short: "List API tokens, without their texts", Args: cobra.NoArgs,
-		Long: "List API tokens, without their texts. The cluster's own, in each node's data directory, is not among them.",
+		Use:   "list",
+		Short: "List API tokens, without their values",
+		Long: `List API tokens, without their values. The list omits the cluster's own admin
+token, which is the file api-token in each node's data directory.`,
+		Args: cobra.NoArgs,
 	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Tokens(ctx)
@@ -85,8 +100,12 @@ func tokenList() *cobra.Command {
 func tokenRevoke() *cobra.Command {
 	var r remote
 	cmd := &cobra.Command{
-		Use: "revoke NAME", Short: "Make a token good for nothing, and end the sessions that were opened with it", Args: cobra.ExactArgs(1),
-		Long: "Make a token good for nothing, by its name or ID. The browsers' sessions that were opened with it end\ntoo, on every node.",
+		Use:   "revoke NAME",
+		Short: "Revoke an API token",
+		Long: `Revoke an API token by name or ID. Web UI sessions that were opened with it end
+on all nodes.`,
+		Example: `narwhal token revoke dashboard`,
+		Args:    cobra.ExactArgs(1),
 	}
 	return r.command(cmd, func(ctx context.Context, args []string) error { return r.client.RevokeToken(ctx, args[0]) })
 }

@@ -25,11 +25,16 @@ func topCommand() *cobra.Command {
 	var r remote
 	var every time.Duration
 	cmd := &cobra.Command{
-		Use: "top", Short: "Watch the cluster: its nodes, and the jobs that run and wait", Args: cobra.NoArgs,
-		Long: "Watch the cluster: its nodes, and the jobs that run and wait. Keys: q leaves, p holds the picture, the arrows\n" +
-			"or j and k go through the jobs. Where it does not print to a terminal, it prints once how things stand.",
+		Use:   "top",
+		Short: "Show a live view of nodes and jobs",
+		Long: `Show a live view of the nodes and of the running and queued jobs.
+
+Press "q" to quit, "p" to pause, and the arrow keys or "j" and "k" to scroll. If
+the output is not a terminal, the view is printed once.`,
+		Example: `narwhal top --every 5s`,
+		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().DurationVar(&every, "every", time.Second, "how often it looks, from 100ms")
+	cmd.Flags().DurationVar(&every, "every", time.Second, "refresh interval, at least 100ms")
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		every = max(every, 100*time.Millisecond)
 		in, ok := cmd.InOrStdin().(*os.File)

@@ -11,7 +11,9 @@ import (
 func versionCommand(version string) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "version", Short: "Print this binary's version", Args: cobra.NoArgs,
+		Use:   "version",
+		Short: "Print the version of this binary",
+		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
 			if asJSON {

@@ -17,8 +17,11 @@ import (
 
 func webhookCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "webhook", Short: "Have URLs be told of builds", Args: cobra.NoArgs,
-		Long: "Have URLs be told of builds. Those that forges send here are under `narwhal hooks`.",
+		Use:   "webhook",
+		Short: "Manage outgoing webhooks",
+		Long: `Manage the webhooks that narwhal sends when the status of a build changes. For
+webhooks that forges send to narwhal, see "narwhal hooks".`,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(webhookSet(), webhookList(), webhookTest(), webhookRemove())
@@ -31,15 +34,23 @@ func webhookSet() *cobra.Command {
 	var file string
 	var on []string
 	cmd := &cobra.Command{
-		Use: "set NAME URL", Short: "Have a URL be told of builds, under a name", Args: cobra.ExactArgs(2),
-		Long: "Have a URL be told of builds, under a name, in the place of what was there. What it is told is signed:\n" +
-			"the secret is printed where one was made, this once.",
-		Example: "  narwhal webhook set chat https://chat.example.com/narwhal --repo 'acme/*' --on failed,errored",
+		Use:   "set NAME URL",
+		Short: "Create or replace an outgoing webhook",
+		Long: `Create or replace an outgoing webhook that sends build events to URL.
+
+Each request is signed with a secret. If narwhal generates the secret, it prints
+it once and cannot show it again.`,
+		Example: `narwhal webhook set chat https://chat.example.com/narwhal --repo 'acme/*' --on failed,errored`,
+		Args:    cobra.ExactArgs(2),
 	}
-	cmd.Flags().StringVar(&h.Repos, "repo", "", "only of this `repository`, or of those that match, such as acme/*, or acme/** with subgroups")
-	cmd.Flags().StringSliceVar(&on, "on", nil, "only of builds that are `queued`, running, passed, failed, errored or canceled by now (default: all)")
-	cmd.Flags().StringVar(&file, "secret-file", "", "a `file` with the secret that signs (default: the one that there is, or a new one)")
-	cmd.Flags().BoolVar(&h.Anew, "new-secret", false, "make a new secret in the place of the one that there is, and print it")
+	cmd.Flags().StringVar(&h.Repos, "repo", "",
+		"send only builds of this `repository`, or of a pattern such as acme/* or acme/** (includes subgroups)")
+	cmd.Flags().StringSliceVar(&on, "on", nil,
+		"send only these build statuses: queued, running, passed, failed, errored or canceled; repeatable "+
+			"(default: all)")
+	cmd.Flags().StringVar(&file, "secret-file", "",
+		"read the signing secret from this `file` (default: keep the current secret, or generate one)")
+	cmd.Flags().BoolVar(&h.Anew, "new-secret", false, "generate a new signing secret and print it")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if h.Anew && file != "" {
 			return exit.Misuse("--new-secret makes a secret, --secret-file has one: leave one of them out")
@@ -72,7 +83,11 @@ func webhookSet() *cobra.Command {
 
 func webhookList() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "list", Short: "List the URLs that are told, and what they answered last", Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List outgoing webhooks and their latest delivery results",
+		Args:  cobra.NoArgs,
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Webhooks(ctx)
 		if err != nil {
@@ -95,7 +110,11 @@ func webhookList() *cobra.Command {
 
 func webhookTest() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test, once, and show what was answered", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "test NAME",
+		Short: "Send one test event and show the response",
+		Args:  cobra.ExactArgs(1),
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		a, err := r.client.TestWebhook(ctx, args[0])
 		if err != nil {
@@ -110,7 +129,11 @@ func webhookTest() *cobra.Command {
 
 func webhookRemove() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "rm NAME", Short: "Tell a URL nothing more", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "rm NAME",
+		Short: "Delete an outgoing webhook",
+		Args:  cobra.ExactArgs(1),
+	}
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		return r.client.RemoveWebhook(ctx, args[0])
 	})

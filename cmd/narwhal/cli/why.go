@@ -14,7 +14,14 @@ import (
 
 func whyCommand() *cobra.Command {
 	var r remote
-	cmd := &cobra.Command{Use: "why JOB", Short: "Say what keeps a job from running, node by node", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{
+		Use:   "why JOB",
+		Short: "Explain why a job is not running",
+		Long: `Explain why a job is not running, with the reason for each node. If earlier
+builds allow an estimate, also show when the job is likely to start.`,
+		Example: `narwhal why 42.1`,
+		Args:    cobra.ExactArgs(1),
+	}
 	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {

@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/spf13/pflag"
+
+	"github.com/codepr/narwhal/internal/help"
 )
 
 // Log is how the process itself logs.
@@ -15,8 +17,11 @@ type Log struct {
 }
 
 func (c *Log) Register(f *pflag.FlagSet) {
-	f.StringVar(&c.Level, "log-level", "info", "what to log of narwhal itself: `debug`, info, warn or error")
-	f.StringVar(&c.Format, "log-format", "text", "how: `text` or json")
+	help.AddSection(f, "Logging flags", func(f *pflag.FlagSet) {
+		f.StringVar(&c.Level, "log-level", "info",
+			"minimum level of narwhal's own log on standard error: debug, info, warn or error")
+		f.StringVar(&c.Format, "log-format", "text", "log format: text or json")
+	})
 }
 
 func (c *Log) New(to *os.File) *slog.Logger {

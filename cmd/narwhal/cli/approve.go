@@ -61,7 +61,7 @@ func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r.say("job %s, %s, is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+		r.infof("job %s, %s, is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
 		return nil
 	})
 }
@@ -80,10 +80,10 @@ func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, appr
 	if err != nil {
 		return err
 	}
-	said := "rejected"
+	decision := "rejected"
 	if approve {
-		said = "approved"
+		decision = "approved"
 	}
-	r.say("step %s of job %s, %s, is %s", step, j.ID, j.Name, said)
+	r.infof("step %s of job %s, %s, is %s", step, j.ID, j.Name, decision)
 	return nil
 }

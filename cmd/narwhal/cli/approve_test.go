@@ -42,7 +42,7 @@ func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sen
 
 // TestDecideOnTheAttemptSeen: a decision carries the attempt that the job had, so that
 // it reaches no other one that has come meanwhile.
-func TestDecideOnTheAttemptSeen(t *testing.T) {
+func TestStepDecisionIncludesAttempt(t *testing.T) {
 	for verb, cmd := range map[string]*cobra.Command{"approve": approveCommand(), "reject": rejectCommand()} {
 		sent, err := decide(t, cmd, 2, "4.2", "--step", "roll out")
 		if want := []string{"/api/v1/jobs/4.2/" + verb + "?attempt=2&step=roll+out"}; err != nil || !slices.Equal(sent, want) {

@@ -39,7 +39,7 @@ func artifactsList() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&attempt, "attempt", 0,
 		"attempt number, starting at 1 (default: the latest attempt with artifacts)")
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
 			return exit.Misuse("%w", err)
@@ -90,18 +90,18 @@ narwhal artifacts get 42.1 report.xml -o -`,
 			return exit.Misuse("%w", err)
 		}
 		if len(args) == 2 {
-			return r.getFile(ctx, id, attempt, args[1], out)
+			return r.downloadFile(ctx, id, attempt, args[1], out)
 		}
-		return r.getAll(ctx, id, attempt, out)
+		return r.downloadAll(ctx, id, attempt, out)
 	})
 }
 
-func (r *remote) getAll(ctx context.Context, id fsm.JobID, attempt int, dir string) (err error) {
+func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir string) (err error) {
 	all, err := r.client.Archive(ctx, id, attempt)
 	if err != nil {
 		return err
 	}
-	body := &passing{ReadCloser: all, live: r.live, what: "received", size: all.Size}
+	body := &progress{ReadCloser: all, live: r.live, verb: "received", size: all.Size}
 	defer func() { err = errors.Join(err, body.Close()) }()
 	switch dir {
 	case "-":
@@ -116,11 +116,11 @@ func (r *remote) getAll(ctx context.Context, id fsm.JobID, attempt int, dir stri
 	if err != nil {
 		return err
 	}
-	r.say("%d files in %s", sum.Files, dir)
+	r.infof("%d files in %s", sum.Files, dir)
 	return nil
 }
 
-func (r *remote) getFile(ctx context.Context, id fsm.JobID, attempt int, name, out string) (err error) {
+func (r *remote) downloadFile(ctx context.Context, id fsm.JobID, attempt int, name, out string) (err error) {
 	body, err := r.client.Artifact(ctx, id, attempt, name)
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (r *remote) getFile(ctx context.Context, id fsm.JobID, attempt int, name, o
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	_, err = io.Copy(f, &passing{ReadCloser: body, live: r.live, what: "received", size: body.Size})
+	_, err = io.Copy(f, &progress{ReadCloser: body, live: r.live, verb: "received", size: body.Size})
 	if err := errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", out, err)
 	}

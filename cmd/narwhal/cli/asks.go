@@ -28,7 +28,7 @@ func jobStatus(j *api.Job) string {
 }
 
 // asks says what of a job waits for a person, a line each, with what to type.
-func asks(j *api.Job) []string {
+func approvalHints(j *api.Job) []string {
 	var lines []string
 	if j.Status == fsm.Held {
 		lines = append(lines, fmt.Sprintf("job %s, %s, waits for a person: %s", j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
@@ -41,26 +41,26 @@ func asks(j *api.Job) []string {
 }
 
 // asker tells whoever follows a build what waits for a person, once an attempt.
-type asker struct {
-	say  func(format string, args ...any)
-	told map[askOf]bool
+type approvalReporter struct {
+	infof   func(format string, args ...any)
+	printed map[hintKey]bool
 }
 
-type askOf struct {
+type hintKey struct {
 	attempt int // the job's newest one
 	line    string
 }
 
-func (a *asker) tell(b api.Build) {
-	if a.told == nil {
-		a.told = make(map[askOf]bool)
+func (a *approvalReporter) report(b api.Build) {
+	if a.printed == nil {
+		a.printed = make(map[hintKey]bool)
 	}
 	for i := range b.Jobs {
 		j := &b.Jobs[i]
-		for _, line := range asks(j) {
-			if of := (askOf{len(j.Attempts), line}); !a.told[of] {
-				a.told[of] = true
-				a.say("%s", line)
+		for _, line := range approvalHints(j) {
+			if key := (hintKey{len(j.Attempts), line}); !a.printed[key] {
+				a.printed[key] = true
+				a.infof("%s", line)
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // waits is a build of which one job is held and another one has two steps that wait.
-func waits(attempts int) api.Build {
+func buildAwaitingApproval(attempts int) api.Build {
 	b := api.Build{ID: 4, Status: fsm.Running, Jobs: []api.Job{
 		{ID: fsm.JobID{Build: 4, Seq: 1}, Name: "ship", Kind: fsm.KindRun, Status: fsm.Held},
 		{ID: fsm.JobID{Build: 4, Seq: 2}, Name: "test", Kind: fsm.KindRun, Status: fsm.Running, Waiting: []string{"deploy", "it's on"}},
@@ -23,20 +23,20 @@ func waits(attempts int) api.Build {
 	return b
 }
 
-var askLines = []string{
+var wantHints = []string{
 	`job 4.1, ship, waits for a person: narwhal approve 4.1`,
 	`step deploy of job 4.2, test, waits for a person: narwhal approve 4.2 --step deploy`,
 	`step it's on of job 4.2, test, waits for a person: narwhal approve 4.2 --step 'it'\''s on'`,
 }
 
-func TestShowBuildSaysWhatWaits(t *testing.T) {
+func TestShowBuildListsPendingApprovals(t *testing.T) {
 	var out bytes.Buffer
 	table := terminal.NewTable(terminal.Stream{Writer: &out})
-	showBuild(table, waits(1))
+	showBuild(table, buildAwaitingApproval(1))
 	if err := table.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range append(askLines, "running, steps deploy, it's on wait for a person") {
+	for _, want := range append(wantHints, "running, steps deploy, it's on wait for a person") {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("it has no line %q:\n%s", want, out.String())
 		}
@@ -44,14 +44,14 @@ func TestShowBuildSaysWhatWaits(t *testing.T) {
 }
 
 // TestAskOnce: what waits is told once, and again where another attempt asks anew.
-func TestAskOnce(t *testing.T) {
-	var said []string
-	a := asker{say: func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }}
+func TestApprovalHintsPrintOncePerAttempt(t *testing.T) {
+	var printed []string
+	a := approvalReporter{infof: func(format string, args ...any) { printed = append(printed, fmt.Sprintf(format, args...)) }}
 	for _, attempts := range []int{1, 1, 2} {
-		a.tell(waits(attempts))
+		a.report(buildAwaitingApproval(attempts))
 	}
-	want := append(append([]string{}, askLines...), askLines[1:]...)
-	if got := strings.Join(said, "\n"); got != strings.Join(want, "\n") {
+	want := append(append([]string{}, wantHints...), wantHints[1:]...)
+	if got := strings.Join(printed, "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("it said\n%s", got)
 	}
 }

@@ -38,16 +38,16 @@ narwhal build 42 --template '{{.status}}'`,
 	}
 	cmd.Flags().BoolVarP(&wait, "wait", "w", false, "wait for the build to finish, and exit with 1 unless it passed")
 	cmd.AddCommand(testsCommand(), timelineCommand())
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {
 			return err
 		}
 		b, err := r.client.Build(ctx, id)
 		if err == nil && wait && !b.Status.Terminal() {
-			err = r.followBuild(ctx, id, func(now api.Build) {
-				b = now
-				r.waiting(b)
+			err = r.followBuild(ctx, id, func(latest api.Build) {
+				b = latest
+				r.showBuildProgress(b)
 			})
 		}
 		if err != nil {
@@ -60,7 +60,7 @@ narwhal build 42 --template '{{.status}}'`,
 			return err
 		}
 		if wait {
-			return verdict(b)
+			return buildExitError(b)
 		}
 		return nil
 	}))
@@ -81,7 +81,7 @@ func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredIn
 }
 
 // verdict makes the exit status of a build's.
-func verdict(b api.Build) error {
+func buildExitError(b api.Build) error {
 	if b.Status == fsm.Passed {
 		return nil
 	}
@@ -119,9 +119,9 @@ func showBuild(w io.Writer, b api.Build) {
 			if node == "" {
 				node = string(a.Node)
 			}
-			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N), terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt), exitCode(a.Status, a.ExitCode), cpuTime(a.CPUTime), memory(a.PeakMemory))
+			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N), terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt), formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), formatMemory(a.PeakMemory))
 			for _, step := range a.Steps {
-				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "", terminal.Took(step.StartedAt, step.EndedAt), exitCode(step.Status, step.ExitCode), cpuTime(step.CPUTime), memory(step.PeakMemory))
+				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "", terminal.Took(step.StartedAt, step.EndedAt), formatExitCode(step.Status, step.ExitCode), formatCPUTime(step.CPUTime), formatMemory(step.PeakMemory))
 			}
 		}
 	}
@@ -129,28 +129,28 @@ func showBuild(w io.Writer, b api.Build) {
 		if j.Reason != "" && j.Reason != b.Reason {
 			showReason(w, j.Name+": "+j.Reason)
 		}
-		for _, line := range asks(&j) {
+		for _, line := range approvalHints(&j) {
 			terminal.Row(w, "decide", line)
 		}
 	}
 }
 
 // showInputs says what the build can be started with.
-func showInputs(w io.Writer, takes api.DeclaredInputs) {
-	if len(takes.Inputs) == 0 {
+func showInputs(w io.Writer, declared api.DeclaredInputs) {
+	if len(declared.Inputs) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
 	terminal.Row(w, "INPUT", "TYPE", "DEFAULT", "DESCRIPTION")
-	for _, in := range takes.Inputs {
-		what, usual := in.Type, in.Default
+	for _, in := range declared.Inputs {
+		kind, fallback := in.Type, in.Default
 		if len(in.Options) > 0 {
-			what = strings.Join(in.Options, "|")
+			kind = strings.Join(in.Options, "|")
 		}
 		if in.Required {
-			usual = "required"
+			fallback = "required"
 		}
-		terminal.Row(w, in.Name, what, usual, in.Description)
+		terminal.Row(w, in.Name, kind, fallback, in.Description)
 	}
 }
 
@@ -177,7 +177,7 @@ func stepStatus(s fsm.StepResult) string {
 	return text
 }
 
-func cpuTime(d time.Duration) string {
+func formatCPUTime(d time.Duration) string {
 	if d == 0 {
 		return ""
 	}
@@ -187,7 +187,7 @@ func cpuTime(d time.Duration) string {
 	return d.Round(10 * time.Millisecond).String()
 }
 
-func memory(bytes int64) string {
+func formatMemory(bytes int64) string {
 	if bytes == 0 {
 		return ""
 	}
@@ -197,7 +197,7 @@ func memory(bytes int64) string {
 	return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20))
 }
 
-func exitCode(status fsm.Status, code int) string {
+func formatExitCode(status fsm.Status, code int) string {
 	if status != fsm.Failed {
 		return ""
 	}

@@ -43,9 +43,9 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 	cmd.Flags().StringVar(&f.Text, "text", "", "filter by part of the commit message or author, or by SHA prefix")
 	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 20, "maximum number of builds to list, 1 to 200")
 	cmd.Flags().Uint64Var(&before, "before", 0, "list only builds older than this build number")
-	oneOfThese(cmd, "status", buildStatuses)
-	oneOfThese(cmd, "event", buildEvents)
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	completeFlagValues(cmd, "status", buildStatuses)
+	completeFlagValues(cmd, "event", buildEvents)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if err := checkFilter(status, buildStatuses, f.Limit); err != nil {
 			return err
 		}
@@ -57,8 +57,8 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 		if err != nil {
 			return err
 		}
-		if list.Next != 0 && !r.data() {
-			defer r.say("there are older ones: --before %d", list.Next)
+		if list.Next != 0 && !r.machineReadable() {
+			defer r.infof("there are older ones: --before %d", list.Next)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "TOOK", "MESSAGE")
@@ -72,17 +72,17 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 
 // checkFilter refuses what no node would list.
 func checkFilter(status string, statuses []string, limit int) error {
-	const most = 200
+	const maxLimit = 200
 	switch {
 	case status != "" && !slices.Contains(statuses, status):
 		return exit.Misuse("--status %q: want %s", status, oneOf(statuses))
-	case limit < 1 || limit > most:
-		return exit.Misuse("--limit %d: want 1 to %d", limit, most)
+	case limit < 1 || limit > maxLimit:
+		return exit.Misuse("--limit %d: want 1 to %d", limit, maxLimit)
 	}
 	return nil
 }
 
-func oneOf(words []string) string {
-	last := len(words) - 1
-	return strings.Join(words[:last], ", ") + " or " + words[last]
+func oneOf(values []string) string {
+	last := len(values) - 1
+	return strings.Join(values[:last], ", ") + " or " + values[last]
 }

@@ -26,9 +26,9 @@ build --wait BUILD" for that.`,
 			return err
 		}
 		if b.Status.Terminal() {
-			r.say("build %d is %s", b.ID, b.Status)
+			r.infof("build %d is %s", b.ID, b.Status)
 		} else {
-			r.say("build %d is told to stop; `narwhal build --wait %d` waits for its end", b.ID, b.ID)
+			r.infof("build %d is told to stop; `narwhal build --wait %d` waits for its end", b.ID, b.ID)
 		}
 		return nil
 	})

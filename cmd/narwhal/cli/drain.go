@@ -38,7 +38,7 @@ narwhal drain rack-2 --resume`,
 		if resume {
 			n, err := r.client.Resume(ctx, args[0])
 			if err == nil {
-				r.say("node %s (%s) gets jobs again", n.Name, n.ID)
+				r.infof("node %s (%s) gets jobs again", n.Name, n.ID)
 			}
 			return err
 		}
@@ -48,14 +48,14 @@ narwhal drain rack-2 --resume`,
 			}
 			n, err := r.client.DrainWithin(ctx, args[0], deadline)
 			if err == nil {
-				r.say("node %s (%s) gets no new jobs; %d are on it, and move at %s. `narwhal drain --resume %s` takes it back",
+				r.infof("node %s (%s) gets no new jobs; %d are on it, and move at %s. `narwhal drain --resume %s` takes it back",
 					n.Name, n.ID, n.Jobs, n.DrainUntil.Local().Format(time.TimeOnly), n.Name)
 			}
 			return err
 		}
 		n, err := r.client.Drain(ctx, args[0])
 		if err == nil {
-			r.say("node %s (%s) gets no new jobs; %d are on it. `narwhal drain --resume %s` takes it back", n.Name, n.ID, n.Jobs, n.Name)
+			r.infof("node %s (%s) gets no new jobs; %d are on it. `narwhal drain --resume %s` takes it back", n.Name, n.ID, n.Jobs, n.Name)
 		}
 		return err
 	})

@@ -44,7 +44,7 @@ func drillCommand() *cobra.Command {
 	fs.StringVar(&f.drill.Image, "image", "", "container image for the jobs (default: the nodes' default image)")
 	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second, "how long a killed leader stays down; must be less than the nodes' --lost-after")
 	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second, "how long another killed node stays down; must be more than the nodes' --lost-after")
-	r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if f.partition {
 			return exit.Misuse("--partition requires --local: narwhal does not change the network of an existing cluster")
 		}
@@ -63,7 +63,7 @@ func drillCommand() *cobra.Command {
 		if !cmd.Flags().Changed("local") {
 			return onCluster(cmd, args)
 		}
-		if err := r.look(cmd); err != nil {
+		if err := r.initOutput(cmd); err != nil {
 			return err
 		}
 		return r.drillLocal(cmd.Context(), f)
@@ -73,12 +73,12 @@ func drillCommand() *cobra.Command {
 
 // drill runs a drill and prints its report.
 func (r *remote) drill(ctx context.Context, config drill.Config) error {
-	config.Logf = r.say
+	config.Logf = r.infof
 	report, err := drill.Run(ctx, config)
 	if err != nil {
 		return err
 	}
-	if r.data() {
+	if r.machineReadable() {
 		err = r.print(report, nil)
 	} else {
 		err = report.Write(r.out)

@@ -59,7 +59,7 @@ func (r *remote) drillLocal(ctx context.Context, f drillFlags) (err error) {
 		defer func() { err = errors.Join(err, config.Network.Close()) }()
 		f.drill.Partitions = 1
 	}
-	r.say("starting %d nodes on this host", f.local.nodes)
+	r.infof("starting %d nodes on this host", f.local.nodes)
 	c := localcluster.New(config)
 	if err := c.Start(ctx); err != nil {
 		return errors.Join(err, c.Close())
@@ -88,7 +88,7 @@ func (r *remote) saveNodeLogs(c *localcluster.Cluster) error {
 		return err
 	}
 	c.WriteLogs(file)
-	r.say("saved the node logs to %s", file.Name())
+	r.infof("saved the node logs to %s", file.Name())
 	return file.Close()
 }
 

@@ -57,7 +57,7 @@ narwhal forge set git.example.com/acme --kind gitea --file token`,
 		if err := r.client.SetForge(ctx, args[0], f); err != nil {
 			return err
 		}
-		r.say("%s is told what becomes of builds from here on; `narwhal forge list` shows what it answers", args[0])
+		r.infof("%s is told what becomes of builds from here on; `narwhal forge list` shows what it answers", args[0])
 		return nil
 	})
 }
@@ -69,7 +69,7 @@ func forgeList() *cobra.Command {
 		Short: "List forges and their latest delivery results",
 		Args:  cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Forges(ctx)
 		if err != nil {
 			return err
@@ -79,26 +79,26 @@ func forgeList() *cobra.Command {
 		}{all}, func(w io.Writer) {
 			terminal.Row(w, "ADDRESS", "KIND", "URL", "WAITING", "DROPPED", "LAST", "AGE", "REASON")
 			for _, f := range all {
-				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL}, toldCells(f.Told)...)...)
+				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL}, deliveryCells(f.Told)...)...)
 			}
 		})
 	}))
 }
 
 // toldCells are how it stands with who is told: waiting, dropped, last, age and reason.
-func toldCells(t api.Told) []any {
-	if t.Last == nil {
-		return []any{t.Waiting, t.Dropped, "", "", ""}
+func deliveryCells(stats api.Told) []any {
+	if stats.Last == nil {
+		return []any{stats.Waiting, stats.Dropped, "", "", ""}
 	}
-	why := t.Last.Text
-	if t.RestUntil != nil && t.Waiting > 0 {
-		why += fmt.Sprintf("; tried again in %s", max(time.Until(*t.RestUntil), 0).Round(time.Second))
+	reason := stats.Last.Text
+	if stats.RestUntil != nil && stats.Waiting > 0 {
+		reason += fmt.Sprintf("; tried again in %s", max(time.Until(*stats.RestUntil), 0).Round(time.Second))
 	}
-	return []any{t.Waiting, t.Dropped, outcomeOf(t.Last), terminal.Age(t.Last.At), why}
+	return []any{stats.Waiting, stats.Dropped, deliveryOutcome(stats.Last), terminal.Age(stats.Last.At), reason}
 }
 
 // outcomeOf is what became of a notice, with HTTP's status where there was one.
-func outcomeOf(a *fsm.Answer) string {
+func deliveryOutcome(a *fsm.Answer) string {
 	if a.Code == 0 {
 		return string(a.Fate)
 	}

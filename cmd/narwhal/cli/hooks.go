@@ -50,7 +50,7 @@ narwhal hooks list --outcome refused`,
 	cmd.Flags().StringVar(&outcome, "outcome", "",
 		"filter by outcome: waiting, accepted, known, ignored, refused or failed")
 	cmd.Flags().IntVar(&f.Limit, "limit", 50, "maximum number of webhooks to list, 1 to 200")
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		f.Outcome = inbox.Status(outcome)
 		if outcome != "" && !slices.Contains(inbox.Statuses(), f.Outcome) {
 			return exit.Misuse("--outcome %q: want one of %v", outcome, inbox.Statuses())
@@ -63,7 +63,7 @@ narwhal hooks list --outcome refused`,
 			return err
 		}
 		for _, m := range list.Missing {
-			r.say("what came to %s is not in the list: it can't be asked (%s)", m.NodeName, m.Reason)
+			r.infof("what came to %s is not in the list: it can't be asked (%s)", m.NodeName, m.Reason)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "ID", "AGE", "REPO", "EVENT", "OUTCOME", "BUILD", "NODE", "REASON")
@@ -97,7 +97,7 @@ func hooksShow() *cobra.Command {
 signature is not stored.`,
 		Args: cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		d, err := r.client.Hook(ctx, args[0])
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ signature is not stored.`,
 			terminal.Row(w, "build", buildOf(&d.Delivery))
 			terminal.Row(w, "reason", d.Reason)
 			terminal.Row(w, "replayed", d.Replays)
-		}); err != nil || r.data() || d.Body == "" {
+		}); err != nil || r.machineReadable() || d.Body == "" {
 			return err
 		}
 		fmt.Fprintln(r.out)
@@ -134,7 +134,7 @@ build starts unless you pass --force.`,
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "start a new build even if the commit already has one")
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		d, err := r.client.ReplayHook(ctx, args[0], force, client.NewKey())
 		if err != nil {
 			return err

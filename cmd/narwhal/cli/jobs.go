@@ -33,8 +33,8 @@ narwhal jobs --status running --node rack-2`,
 	cmd.Flags().Uint64Var(&before, "before", 0, "list only jobs of builds older than this build number")
 	cmd.Flags().IntVarP(&f.Limit, "limit", "n", 50,
 		"number of jobs to list, 1 to 200; exceeded if needed to list all jobs of the last build")
-	oneOfThese(cmd, "status", jobStatuses)
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	completeFlagValues(cmd, "status", jobStatuses)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if err := checkFilter(status, jobStatuses, f.Limit); err != nil {
 			return err
 		}
@@ -43,8 +43,8 @@ narwhal jobs --status running --node rack-2`,
 		if err != nil {
 			return err
 		}
-		if list.Next != 0 && !r.data() {
-			defer r.say("there are older ones: --before %d", list.Next)
+		if list.Next != 0 && !r.machineReadable() {
+			defer r.infof("there are older ones: --before %d", list.Next)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "ATTEMPTS", "AGE", "TOOK")

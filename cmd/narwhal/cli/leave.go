@@ -24,7 +24,7 @@ narwhal leave --addr http://rack-2:9797`,
 	return r.command(cmd, func(ctx context.Context, _ []string) error {
 		left, err := r.client.Leave(ctx)
 		if err == nil {
-			r.say("node %s has left the cluster", left.Node)
+			r.infof("node %s has left the cluster", left.Node)
 		}
 		return err
 	})

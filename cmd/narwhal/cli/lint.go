@@ -47,17 +47,17 @@ git show main:narwhal.yml | narwhal lint -`,
 
 // readPipeline reads the file that was named, or the one of this folder.
 func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err error) {
-	const most = pipeline.MaxSize + 1 // Read says what is too large
+	const limit = pipeline.MaxSize + 1 // Read says what is too large
 	switch {
 	case len(args) > 0 && args[0] == "-":
-		data, err = io.ReadAll(io.LimitReader(stdin, most))
+		data, err = io.ReadAll(io.LimitReader(stdin, limit))
 		return "standard input", data, err
 	case len(args) > 0:
-		data, err = ReadSome(args[0], most)
+		data, err = ReadLimited(args[0], limit)
 		return args[0], data, err
 	}
 	for _, name := range FileNames {
-		data, err := ReadSome(name, most)
+		data, err := ReadLimited(name, limit)
 		if !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}
@@ -66,13 +66,13 @@ func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err
 		strings.Join(FileNames, ", "))
 }
 
-func ReadSome(path string, most int64) ([]byte, error) {
+func ReadLimited(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, most))
+	return io.ReadAll(io.LimitReader(f, limit))
 }
 
 // lint prints the file's errors and warnings to out. It confirms a valid file on stderr, so that out holds only

@@ -41,20 +41,20 @@ narwhal logs -f 42.1 43.2`,
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new output until the jobs finish")
 	cmd.Flags().IntVar(&attempt, "attempt", 0, "attempt number of a single job, starting at 1 (default: the latest)")
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
-		asked, err := parseLogged(args)
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
+		targets, err := parseLogTargets(args)
 		switch {
 		case err != nil:
 			return err
 		case attempt < 0:
 			return exit.Misuse("--attempt %d: want a number from 1", attempt)
-		case attempt != 0 && (len(asked) > 1 || asked[0].job == fsm.JobID{}):
-			return exit.Misuse("--attempt is for one job, such as %d.1", asked[0].build)
+		case attempt != 0 && (len(targets) > 1 || targets[0].job == fsm.JobID{}):
+			return exit.Misuse("--attempt is for one job, such as %d.1", targets[0].build)
 		case follow:
-			return r.follow(ctx, asked, attempt)
+			return r.follow(ctx, targets, attempt)
 		}
-		for _, l := range asked {
-			if err := r.readLogs(ctx, l, attempt, len(asked) > 1); err != nil {
+		for _, target := range targets {
+			if err := r.readLogs(ctx, target, attempt, len(targets) > 1); err != nil {
 				return err
 			}
 		}
@@ -63,40 +63,40 @@ narwhal logs -f 42.1 43.2`,
 }
 
 // logged is whose logs are asked for: a job, or all jobs of a build.
-type logged struct {
+type logTarget struct {
 	build fsm.BuildID
 	job   fsm.JobID // zero for all
 }
 
-func parseLogged(args []string) ([]logged, error) {
-	var list []logged
+func parseLogTargets(args []string) ([]logTarget, error) {
+	var list []logTarget
 	for _, arg := range args {
 		if !strings.Contains(arg, ".") {
 			id, err := parseBuild(arg)
 			if err != nil {
 				return nil, err
 			}
-			list = append(list, logged{build: id})
+			list = append(list, logTarget{build: id})
 			continue
 		}
 		id, err := fsm.ParseJobID(arg)
 		if err != nil {
 			return nil, exit.Misuse("%w", err)
 		}
-		list = append(list, logged{id.Build, id})
+		list = append(list, logTarget{id.Build, id})
 	}
 	return list, nil
 }
 
 // readLogs prints what there is now, of a build's jobs one after the other.
-func (r *remote) readLogs(ctx context.Context, l logged, attempt int, several bool) error {
-	if l.job != (fsm.JobID{}) {
+func (r *remote) readLogs(ctx context.Context, target logTarget, attempt int, several bool) error {
+	if target.job != (fsm.JobID{}) {
 		if several {
-			r.say("job %s:", l.job)
+			r.infof("job %s:", target.job)
 		}
-		return r.readLog(ctx, l.job, attempt)
+		return r.readLog(ctx, target.job, attempt)
 	}
-	b, err := r.client.Build(ctx, l.build)
+	b, err := r.client.Build(ctx, target.build)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (r *remote) readLogs(ctx context.Context, l logged, attempt int, several bo
 		if j.Kind == fsm.KindPlan && len(b.Jobs) > 1 || len(j.Attempts) == 0 {
 			continue
 		}
-		r.say("job %s, %s: %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+		r.infof("job %s, %s: %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
 		if err := r.readLog(ctx, j.ID, 0); err != nil {
 			return err
 		}
@@ -116,18 +116,18 @@ func (r *remote) readLog(ctx context.Context, id fsm.JobID, attempt int) error {
 	switch {
 	case r.json:
 		return r.client.ReadLogLines(ctx, id, attempt, r.out)
-	case r.form != nil:
-		return r.client.ReadLogLines(ctx, id, attempt, &lines{take: func(line []byte) error {
+	case r.tmpl != nil:
+		return r.client.ReadLogLines(ctx, id, attempt, &lineSplitter{handle: func(line []byte) error {
 			var l api.LogLine
 			if err := json.Unmarshal(line, &l); err != nil {
 				return fmt.Errorf("read log of job %s: %w", id, err)
 			}
-			return r.jsonLine(id, &l)
+			return r.printLogLine(id, &l)
 		}})
 	}
 	out := &lastLine{to: r.out}
 	if r.out.Width > 0 {
-		out.to = &lines{take: func(line []byte) error {
+		out.to = &lineSplitter{handle: func(line []byte) error {
 			_, err := fmt.Fprintln(r.out, r.out.Text(string(line)))
 			return err
 		}}
@@ -154,48 +154,48 @@ func (l *lastLine) Write(p []byte) (int, error) {
 }
 
 // lines takes what is written apart into lines.
-type lines struct {
-	rest []byte
-	take func(line []byte) error
+type lineSplitter struct {
+	partial []byte
+	handle  func(line []byte) error
 }
 
 // Write implements io.Writer.
-func (l *lines) Write(p []byte) (int, error) {
-	l.rest = append(l.rest, p...)
+func (l *lineSplitter) Write(p []byte) (int, error) {
+	l.partial = append(l.partial, p...)
 	for {
-		line, rest, whole := bytes.Cut(l.rest, []byte("\n"))
-		if !whole {
+		line, rest, complete := bytes.Cut(l.partial, []byte("\n"))
+		if !complete {
 			return len(p), nil
 		}
-		if err := l.take(line); err != nil {
+		if err := l.handle(line); err != nil {
 			return 0, err
 		}
-		l.rest = rest
+		l.partial = rest
 	}
 }
 
 // followJob prints a job's log as it comes, each line behind tag, and then what it came to where
 // that is asked for.
-func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, outcome bool) error {
+func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, printOutcome bool) error {
 	return w.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
 		switch {
-		case e.Line != nil && w.data():
-			return w.jsonLine(id, e.Line)
+		case e.Line != nil && w.machineReadable():
+			return w.printLogLine(id, e.Line)
 		case e.Line != nil:
 			from := terminal.Source{Job: id.String(), Attempt: e.Line.Attempt, Step: e.Line.Step}
 			return w.log.Print(from, tag, e.Line.Text, e.Line.Partial)
 		case e.Problem != nil:
-			w.say("job %s: %s", id, e.Problem.Detail)
+			w.infof("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
-			w.say("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
-		case e.End != nil && outcome:
-			w.say("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
+			w.infof("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
+		case e.End != nil && printOutcome:
+			w.infof("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
 		}
 		return nil
 	})
 }
 
-func (r *remote) jsonLine(id fsm.JobID, line *api.LogLine) error {
+func (r *remote) printLogLine(id fsm.JobID, line *api.LogLine) error {
 	return r.printLine(struct {
 		Job fsm.JobID `json:"job"`
 		*api.LogLine

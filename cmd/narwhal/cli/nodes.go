@@ -26,7 +26,7 @@ current usage.`,
 narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 		Args: cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		nodes, err := r.client.Nodes(ctx)
 		if err != nil {
 			return err
@@ -39,8 +39,8 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 			}
 			terminal.Row(w, columns...)
 			for _, n := range nodes {
-				cpu, memory := offer(n)
-				columns = []any{n.Name, n.ID, stateCell(n), role(n), n.Jobs, cpu, memory, used(n.Used), n.Executor, n.Version, n.APIAddr}
+				cpu, memory := reservedAndCapacity(n)
+				columns = []any{n.Name, n.ID, stateCell(n), role(n), n.Jobs, cpu, memory, hostUsage(n.Used), n.Executor, n.Version, n.APIAddr}
 				if buckets {
 					columns = append(columns, bucketState(n.Bucket))
 				}
@@ -90,7 +90,7 @@ func role(n api.Node) string {
 }
 
 // offer is what is reserved of a node, and all that it has.
-func offer(n api.Node) (cpu, memory string) {
+func reservedAndCapacity(n api.Node) (cpu, memory string) {
 	if n.Capacity == nil || n.Reserved == nil {
 		return "", ""
 	}
@@ -99,7 +99,7 @@ func offer(n api.Node) (cpu, memory string) {
 }
 
 // used is how busy a node's machine is.
-func used(u *api.NodeUse) string {
+func hostUsage(u *api.NodeUse) string {
 	if u == nil {
 		return ""
 	}

@@ -41,7 +41,7 @@ func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if p.file != "" || keyboard(cmd) == nil {
+	if p.file != "" || terminalInput(cmd) == nil {
 		if len(first.trimmed) < snapshot.Shortest && !textfile.IsUTF16([]byte(first.verbatim)) {
 			return first.verbatim, nil // the whitespace may be what makes it long enough
 		}
@@ -87,14 +87,14 @@ func (r *recorder) Write(p []byte) (int, error) {
 }
 
 func (p *passphrase) read(cmd *cobra.Command, prompt string) (phrase, error) {
-	got, err := p.from(cmd, prompt)
+	got, err := p.readRaw(cmd, prompt)
 	if err == nil && got.verbatim == "" {
 		err = errors.New("the passphrase is empty: give --passphrase-file")
 	}
 	return got, err
 }
 
-func (p *passphrase) from(cmd *cobra.Command, prompt string) (phrase, error) {
+func (p *passphrase) readRaw(cmd *cobra.Command, prompt string) (phrase, error) {
 	if p.file != "" {
 		trimmed, verbatim, err := flags.ReadSharedSecret(p.file)
 		if err != nil {
@@ -102,7 +102,7 @@ func (p *passphrase) from(cmd *cobra.Command, prompt string) (phrase, error) {
 		}
 		return phrase{trimmed, verbatim}, nil
 	}
-	if f := keyboard(cmd); f != nil {
+	if f := terminalInput(cmd); f != nil {
 		fmt.Fprint(cmd.ErrOrStderr(), prompt)
 		typed, err := term.ReadPassword(int(f.Fd()))
 		fmt.Fprintln(cmd.ErrOrStderr())
@@ -111,9 +111,9 @@ func (p *passphrase) from(cmd *cobra.Command, prompt string) (phrase, error) {
 		}
 		return phrase{textfile.Token(typed), string(typed)}, nil
 	}
-	const most = 4096 // bytes
+	const maxLen = 4096 // bytes
 	in := bufio.NewScanner(cmd.InOrStdin())
-	in.Buffer(make([]byte, 0, most), most)
+	in.Buffer(make([]byte, 0, maxLen), maxLen)
 	in.Scan()
 	if err := in.Err(); err != nil {
 		return phrase{}, fmt.Errorf("read passphrase from standard input: %w", err)
@@ -126,7 +126,7 @@ func (p *passphrase) from(cmd *cobra.Command, prompt string) (phrase, error) {
 }
 
 // keyboard is standard input where that is one, else nil.
-func keyboard(cmd *cobra.Command) *os.File {
+func terminalInput(cmd *cobra.Command) *os.File {
 	if f, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return f
 	}

@@ -11,22 +11,22 @@ import (
 )
 
 // passing shows how much of something has come through.
-type passing struct {
+type progress struct {
 	io.ReadCloser
 	live *terminal.Live
-	what string // is done, such as "sent"
+	verb string // is done, such as "sent"
 	size int64  // 0 where that isn't known
 	done int64
 }
 
 // Read implements io.Reader.
-func (p *passing) Read(b []byte) (int, error) {
+func (p *progress) Read(b []byte) (int, error) {
 	n, err := p.ReadCloser.Read(b)
 	p.done += int64(n)
 	if p.size > 0 {
-		p.live.Set("%s %s %s of %s", p.what, terminal.Bar(p.done, p.size), mebibytes(p.done), mebibytes(p.size))
+		p.live.Set("%s %s %s of %s", p.verb, terminal.Bar(p.done, p.size), mebibytes(p.done), mebibytes(p.size))
 	} else {
-		p.live.Set("%s %s", p.what, mebibytes(p.done))
+		p.live.Set("%s %s", p.verb, mebibytes(p.done))
 	}
 	return n, err
 }
@@ -34,21 +34,21 @@ func (p *passing) Read(b []byte) (int, error) {
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
 // waiting shows how far a build is.
-func (r *remote) waiting(b api.Build) {
-	ended, all := 0, 0
-	var busy []string
+func (r *remote) showBuildProgress(b api.Build) {
+	finished, total := 0, 0
+	var running []string
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindPlan && len(b.Jobs) > 1 {
 			continue
 		}
-		all++
+		total++
 		switch {
 		case j.Status.Terminal():
-			ended++
+			finished++
 		case j.Status.Placed():
-			busy = append(busy, j.Name)
+			running = append(running, j.Name)
 		}
 	}
-	r.live.Set("build %d %s %s %d of %d jobs ended, %s: %s", b.ID, b.Status, terminal.Bar(int64(ended), int64(all)), ended, all,
-		terminal.Age(b.CreatedAt), strings.Join(busy, ", "))
+	r.live.Set("build %d %s %s %d of %d jobs ended, %s: %s", b.ID, b.Status, terminal.Bar(int64(finished), int64(total)), finished, total,
+		terminal.Age(b.CreatedAt), strings.Join(running, ", "))
 }

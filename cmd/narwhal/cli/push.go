@@ -46,7 +46,7 @@ narwhal push --detach`,
 		"`repository` name to record the build under (default: taken from the origin remote, or the directory "+
 			"name)")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err
 		}
@@ -54,61 +54,61 @@ narwhal push --detach`,
 		if len(args) > 0 {
 			revision = args[0]
 		}
-		return r.push(ctx, pushed{dir: dir, revision: revision, repo: repo, inputs: inputs, detach: detach})
+		return r.push(ctx, pushOptions{dir: dir, revision: revision, repo: repo, inputs: inputs, detach: detach})
 	}))
 }
 
 // pushed is what `narwhal push` was asked for.
-type pushed struct {
+type pushOptions struct {
 	dir, revision, repo string
 	inputs              []string
 	detach              bool
 }
 
-func (r *remote) push(ctx context.Context, p pushed) (err error) {
-	scratch, err := os.MkdirTemp("", "narwhal-push-")
+func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
+	tmp, err := os.MkdirTemp("", "narwhal-push-")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	made, err := bundle.Create(ctx, p.dir, p.revision, scratch)
+	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	packed, err := bundle.Create(ctx, p.dir, p.revision, tmp)
 	if err != nil {
 		return err
 	}
 	if p.repo != "" {
-		made.Repo = p.repo
+		packed.Repo = p.repo
 	}
-	taken, err := r.client.Push(ctx, client.Push{
-		Repo: made.Repo, SHA: made.SHA, Ref: made.Ref, Message: made.Message, Author: made.Author, Inputs: p.inputs,
-		Key: client.NewKey(), Size: made.Size, Open: func() (io.ReadCloser, error) {
-			file, err := os.Open(made.Path)
-			return &passing{ReadCloser: file, live: r.live, what: "sent", size: made.Size}, err
+	accepted, err := r.client.Push(ctx, client.Push{
+		Repo: packed.Repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author, Inputs: p.inputs,
+		Key: client.NewKey(), Size: packed.Size, Open: func() (io.ReadCloser, error) {
+			file, err := os.Open(packed.Path)
+			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err
 		},
 	})
 	if err != nil {
 		return err
 	}
-	what := "commit " + terminal.Short(made.SHA)
-	if made.Dirty {
-		what = "uncommitted changes"
+	source := "commit " + terminal.Short(packed.SHA)
+	if packed.Dirty {
+		source = "uncommitted changes"
 	}
-	r.say("build %d: %s of %s (%d KiB, on %d nodes)", taken.Build.ID, what, made.Repo, (made.Size+1023)>>10, taken.Copies)
+	r.infof("build %d: %s of %s (%d KiB, on %d nodes)", accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, accepted.Copies)
 	if p.detach {
-		if r.data() {
-			return r.print(taken, nil)
+		if r.machineReadable() {
+			return r.print(accepted, nil)
 		}
-		fmt.Fprintln(r.out, taken.Build.ID)
+		fmt.Fprintln(r.out, accepted.Build.ID)
 		return nil
 	}
-	b, err := r.watch(ctx, taken.Build.ID)
+	b, err := r.watch(ctx, accepted.Build.ID)
 	if err != nil {
 		return err
 	}
-	if r.data() {
+	if r.machineReadable() {
 		if err := r.print(b, nil); err != nil {
 			return err
 		}
 	}
-	r.sayEnd(b)
-	return verdict(b)
+	r.printResult(b)
+	return buildExitError(b)
 }

@@ -29,11 +29,11 @@ func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, update func(ap
 	defer explaining.Wait()
 	defer cancel()
 	latest := make(chan api.Build, 1)
-	queue := queueReporter{why: r.client.Why, say: r.say}
+	queue := queueReporter{why: r.client.Why, infof: r.infof}
 	explaining.Go(func() { queue.run(ctx, latest) })
-	approvals := asker{say: r.say}
+	approvals := approvalReporter{infof: r.infof}
 	return r.client.FollowBuild(ctx, id, func(b api.Build) error {
-		approvals.tell(b)
+		approvals.report(b)
 		update(b)
 		select {
 		case <-latest: // replace a state that the reporter has not read yet
@@ -47,15 +47,15 @@ func (r *remote) followBuild(ctx context.Context, id fsm.BuildID, update func(ap
 // queueReporter prints why a build's queued jobs are waiting: at once if no node can run them, otherwise after
 // explainAfter. It prints again only if the kind of reason changes.
 type queueReporter struct {
-	why  func(context.Context, fsm.JobID) (api.Explanation, error)
-	say  func(format string, args ...any)
-	jobs map[string]*queuedJobs // by requirements, so that a large matrix costs one request and one message
+	why   func(context.Context, fsm.JobID) (api.Explanation, error)
+	infof func(format string, args ...any)
+	jobs  map[string]*queuedJobs // by requirements, so that a large matrix costs one request and one message
 }
 
 // queuedJobs is the reporter's state for queued jobs that have the same requirements.
 type queuedJobs struct {
-	since, asked time.Time
-	printed      string // the reason codes of the last message
+	since, polled time.Time
+	printed       string // the reason codes of the last message
 }
 
 func (q *queueReporter) run(ctx context.Context, latest <-chan api.Build) {
@@ -84,10 +84,10 @@ func (q *queueReporter) check(ctx context.Context, b api.Build) {
 			continue
 		}
 		state := cmp.Or(previous[key], &queuedJobs{since: now})
-		if q.jobs[key] = state; now.Sub(state.asked) < explainAfter {
+		if q.jobs[key] = state; now.Sub(state.polled) < explainAfter {
 			continue
 		}
-		state.asked = now
+		state.polled = now
 		e, err := q.why(ctx, j.ID)
 		if err != nil || e.Status != fsm.Queued { // the build's stream reports connection errors
 			continue
@@ -95,7 +95,7 @@ func (q *queueReporter) check(ctx context.Context, b api.Build) {
 		codes := reasonCodes(e.Reasons)
 		if codes != state.printed && (unschedulable(e.Reasons) || now.Sub(state.since) >= explainAfter) {
 			state.printed = codes
-			q.say("%s", waitingMessage(j, e.Reasons))
+			q.infof("%s", waitingMessage(j, e.Reasons))
 		}
 	}
 }

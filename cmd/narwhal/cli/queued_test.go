@@ -17,7 +17,7 @@ func TestQueueReporter(t *testing.T) {
 		start := time.Now()
 		var printed []string
 		q := queueReporter{
-			say: func(format string, args ...any) {
+			infof: func(format string, args ...any) {
 				printed = append(printed, time.Since(start).String()+" "+fmt.Sprintf(format, args...))
 			},
 			why: func(_ context.Context, id fsm.JobID) (api.Explanation, error) {

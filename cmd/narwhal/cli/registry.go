@@ -48,11 +48,11 @@ read from standard input or --file.`,
 		if err := r.client.SetRegistry(ctx, v.repo, args[0], api.Credentials{Username: user, Password: password}); err != nil {
 			return err
 		}
-		whose := "the jobs of all repositories"
+		scope := "the jobs of all repositories"
 		if v.repo != "" {
-			whose = "the jobs of " + v.repo
+			scope = "the jobs of " + v.repo
 		}
-		r.say("credentials for %s are kept for %s", args[0], whose)
+		r.infof("credentials for %s are kept for %s", args[0], scope)
 		return nil
 	})
 }

@@ -34,7 +34,7 @@ type remote struct {
 	client *client.Client
 	out    terminal.Stream // data
 	err    terminal.Stream // everything else
-	form   *template.Template
+	tmpl   *template.Template
 	live   *terminal.Live // of err, which changes while something is waited for
 
 	emptyTokenFile bool // explains a 401 response
@@ -47,7 +47,7 @@ var connectionFlags = []string{"addr", "token", "token-file", "data-dir"}
 // command makes a command that talks to a node: run gets a client that is ready.
 // Its flags are added to what the caller has set.
 func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args []string) error) *cobra.Command {
-	r.looks(cmd)
+	r.addColorFlag(cmd)
 	help.AddSection(cmd.Flags(), "Connection flags", func(f *pflag.FlagSet) {
 		f.StringSliceVar(&r.addrs, "addr", []string{"http://127.0.0.1:9797"},
 			"`URL` of a node; repeat it to try several in turn")
@@ -60,21 +60,21 @@ func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args 
 			f.Lookup(name).Usage += " [$" + flags.Variable(name) + "]"
 		}
 	})
-	r.completes(cmd)
+	r.addCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := r.look(cmd); err != nil {
+		if err := r.initOutput(cmd); err != nil {
 			return err
 		}
-		if err := r.open(cmd); err != nil {
+		if err := r.connect(cmd); err != nil {
 			return err
 		}
 		defer r.live.Clear()
-		return r.explain(run(cmd.Context(), args))
+		return r.addHint(run(cmd.Context(), args))
 	}
 	return cmd
 }
 
-func (r *remote) open(cmd *cobra.Command) error {
+func (r *remote) connect(cmd *cobra.Command) error {
 	for _, name := range connectionFlags {
 		value, set := os.LookupEnv(flags.Variable(name))
 		if f := cmd.Flags().Lookup(name); set && value != "" && !f.Changed {
@@ -118,7 +118,7 @@ func (r *remote) findToken() (string, error) {
 }
 
 // explain says what to do about an error.
-func (r *remote) explain(err error) error {
+func (r *remote) addHint(err error) error {
 	var p *api.Problem
 	switch {
 	case err == nil:

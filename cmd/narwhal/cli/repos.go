@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	shownTrend = 20 // builds of a repository that people are shown; --json has all
-	rateOf     = 10 // builds that a row of them counts: it and those before
+	maxTrendRows   = 20 // builds of a repository that people are shown; --json has all
+	passRateWindow = 10 // builds that a row of them counts: it and those before
 )
 
 func reposCommand() *cobra.Command {
@@ -26,7 +26,7 @@ func reposCommand() *cobra.Command {
 builds, and the median duration of the builds that passed.`,
 		Args: cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Repos(ctx)
 		if err != nil {
 			return err
@@ -51,7 +51,7 @@ status badge.`,
 		Example: `narwhal repo acme/api`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		repo, err := r.client.Repo(ctx, args[0])
 		if err != nil {
 			return err
@@ -59,9 +59,9 @@ status badge.`,
 		return r.print(repo, func(w io.Writer) {
 			showRepos(w, repo)
 			showTrend(w, repo.Trend)
-			showStanding(w, "SLOWEST", repo.Slow)
-			showStanding(w, "FLAKY", repo.Flaky)
-			showAddresses(w, repo)
+			showRepoTests(w, "SLOWEST", repo.Slow)
+			showRepoTests(w, "FLAKY", repo.Flaky)
+			showRepoURLs(w, repo)
 		})
 	}))
 }
@@ -69,7 +69,7 @@ status badge.`,
 func showRepos(w io.Writer, repos ...api.Repo) {
 	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASSED", "USUALLY")
 	for _, r := range repos {
-		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds, passed(r.Trend), length(r.Usual))
+		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds, passRate(r.Trend), formatDuration(r.Usual))
 	}
 }
 
@@ -79,24 +79,24 @@ func showTrend(w io.Writer, trend api.Trend) {
 	}
 	fmt.Fprintln(w)
 	terminal.Row(w, "BUILD", "STATUS", "AGE", "TOOK", "PASSED")
-	for i, b := range trend[:min(len(trend), shownTrend)] {
-		terminal.Row(w, b.Build, b.Status, terminal.Age(b.EndedAt), length(b.Took), passed(trend[i:min(i+rateOf, len(trend))]))
+	for i, b := range trend[:min(len(trend), maxTrendRows)] {
+		terminal.Row(w, b.Build, b.Status, terminal.Age(b.EndedAt), formatDuration(b.Took), passRate(trend[i:min(i+passRateWindow, len(trend))]))
 	}
 }
 
-func showStanding(w io.Writer, which string, tests []api.RepoTest) {
+func showRepoTests(w io.Writer, heading string, tests []api.RepoTest) {
 	if len(tests) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	terminal.Row(w, which, "TIME", "TIMES", "BUILD")
+	terminal.Row(w, heading, "TIME", "TIMES", "BUILD")
 	for _, t := range tests {
-		terminal.Row(w, testName(t.Suite, t.Name), length(t.Time), t.Times, t.Build)
+		terminal.Row(w, testName(t.Suite, t.Name), formatDuration(t.Time), t.Times, t.Build)
 	}
 }
 
 // showAddresses has what a forge and a README are told, whole, to be copied.
-func showAddresses(w io.Writer, r api.Repo) {
+func showRepoURLs(w io.Writer, r api.Repo) {
 	if r.Badge == "" {
 		return // the node is of an older version
 	}
@@ -108,7 +108,7 @@ func showAddresses(w io.Writer, r api.Repo) {
 }
 
 // passed is empty where no build has ended.
-func passed(t api.Trend) string {
+func passRate(t api.Trend) string {
 	if len(t) == 0 {
 		return ""
 	}
@@ -116,7 +116,7 @@ func passed(t api.Trend) string {
 }
 
 // length is empty where it is not known.
-func length(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	if d == 0 {
 		return ""
 	}

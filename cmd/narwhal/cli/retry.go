@@ -17,7 +17,7 @@ import (
 
 func retryCommand() *cobra.Command {
 	var r remote
-	var failed, anew bool
+	var failed, noInputs bool
 	var inputs []string
 	cmd := &cobra.Command{
 		Use:   "retry BUILD",
@@ -36,7 +36,7 @@ narwhal retry 42 --input level=debug`,
 	cmd.Flags().BoolVar(&failed, "failed", false,
 		"run only the jobs that did not pass, and reuse the results and artifacts of the others")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "override a pipeline input as `name=value`; repeatable")
-	cmd.Flags().BoolVar(&anew, "no-inputs", false,
+	cmd.Flags().BoolVar(&noInputs, "no-inputs", false,
 		"discard the original build's inputs and use only those from --input")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
@@ -46,40 +46,40 @@ narwhal retry 42 --input level=debug`,
 		if err := flags.CheckInputs(inputs); err != nil {
 			return err
 		}
-		if failed && (anew || len(inputs) > 0) {
+		if failed && (noInputs || len(inputs) > 0) {
 			return exit.Misuse("--failed takes over what has passed with the inputs that it had: leave out --input and --no-inputs, or run all of it again")
 		}
-		what := "builds the commit"
+		scope := "builds the commit"
 		if failed {
-			what = "runs what failed"
+			scope = "runs what failed"
 		}
-		how := api.Retry{Failed: failed}
-		if anew || len(inputs) > 0 {
-			if how.Inputs, err = r.otherInputs(ctx, id, anew, inputs); err != nil {
+		opts := api.Retry{Failed: failed}
+		if noInputs || len(inputs) > 0 {
+			if opts.Inputs, err = r.retryInputs(ctx, id, noInputs, inputs); err != nil {
 				return err
 			}
 		}
-		b, err := r.client.RetryOtherwise(ctx, id, how, client.NewKey())
+		b, err := r.client.RetryOtherwise(ctx, id, opts, client.NewKey())
 		if err != nil {
 			return err
 		}
 		fmt.Fprintln(r.out, b.ID)
-		r.say("build %d %s of build %d again; `narwhal logs -f %d` follows it", b.ID, what, id, b.ID)
+		r.infof("build %d %s of build %d again; `narwhal logs -f %d` follows it", b.ID, scope, id, b.ID)
 		return nil
 	})
 }
 
 // otherInputs are those of a build, unless it is to begin anew, with some that are given.
-func (r *remote) otherInputs(ctx context.Context, id fsm.BuildID, anew bool, given []string) (map[string]string, error) {
+func (r *remote) retryInputs(ctx context.Context, id fsm.BuildID, noInputs bool, overrides []string) (map[string]string, error) {
 	inputs := make(map[string]string)
-	if !anew {
+	if !noInputs {
 		b, err := r.client.Build(ctx, id)
 		if err != nil {
 			return nil, err
 		}
 		maps.Copy(inputs, b.Inputs)
 	}
-	for _, text := range given {
+	for _, text := range overrides {
 		name, value, _ := strings.Cut(text, "=")
 		inputs[name] = value
 	}

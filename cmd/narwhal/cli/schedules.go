@@ -25,7 +25,7 @@ time zone.`,
 	}
 	cmd.Flags().StringVar(&repo, "repo", "", "filter by `repository`")
 	cmd.AddCommand(schedulesRemove())
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Schedules(ctx, repo)
 		if err != nil {
 			return err

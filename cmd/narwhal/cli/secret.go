@@ -71,8 +71,8 @@ func (v *valueFlags) decode(cmd *cobra.Command) (string, error) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "narwhal: type the value, then Ctrl-D on a line of its own")
 		}
 	}
-	const most = 1 << 20
-	data, err := io.ReadAll(io.LimitReader(in, most))
+	const maxSize = 1 << 20
+	data, err := io.ReadAll(io.LimitReader(in, maxSize))
 	if err != nil {
 		return "", fmt.Errorf("read value: %w", err)
 	}
@@ -105,15 +105,15 @@ pass show ci/chat | narwhal secret set CHAT_URL`,
 		if err := r.client.SetSecret(ctx, v.repo, args[0], value); err != nil {
 			return err
 		}
-		r.say("%s is kept for %s", args[0], jobsOf(v.repo))
+		r.infof("%s is kept for %s", args[0], secretScope(v.repo))
 		if len(value) < mask.Shortest {
-			r.say("it is so short that logs can't hide it: use %d bytes or more", mask.Shortest)
+			r.infof("it is so short that logs can't hide it: use %d bytes or more", mask.Shortest)
 		}
 		return nil
 	})
 }
 
-func jobsOf(repo string) string {
+func secretScope(repo string) string {
 	if repo == "" {
 		return "the jobs of all repositories that name it"
 	}
@@ -129,7 +129,7 @@ func secretList() *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	cmd.Flags().StringVar(&repo, "repo", "", "list only the secrets available to this `repository`")
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Secrets(ctx, repo)
 		if err != nil {
 			return err
@@ -139,14 +139,14 @@ func secretList() *cobra.Command {
 		}{all}, func(w io.Writer) {
 			terminal.Row(w, "NAME", "REPO", "SET BY", "AGE")
 			for _, s := range all {
-				name, of := s.Name, s.Repo
+				name, scope := s.Name, s.Repo
 				if s.Registry != "" {
 					name = "registry " + s.Registry
 				}
-				if of == "" {
-					of = "all"
+				if scope == "" {
+					scope = "all"
 				}
-				terminal.Row(w, name, of, s.By, terminal.Age(s.At))
+				terminal.Row(w, name, scope, s.By, terminal.Age(s.At))
 			}
 		})
 	}))

@@ -53,7 +53,7 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		status, err := r.visit(ctx, conn, supervise.Call{Command: args[1:]}, cmd.InOrStdin())
+		status, err := r.runShell(ctx, conn, supervise.Call{Command: args[1:]}, cmd.InOrStdin())
 		if errors.Is(err, supervise.ErrCut) && ctx.Err() == nil {
 			return fmt.Errorf("the shell was ended: the job is over, nothing was typed for too long, or a node has gone; `narwhal why %s` says how the job stands", id)
 		}
@@ -66,33 +66,33 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 
 // visit makes a call with what this process has for input and output. Where both are a
 // terminal, what runs there has one too, and this one is as it was afterwards.
-func (r *remote) visit(ctx context.Context, conn io.ReadWriteCloser, call supervise.Call, in io.Reader) (int, error) {
+func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call supervise.Call, in io.Reader) (int, error) {
 	p := supervise.Person{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
 	if !ok || r.out.Width == 0 || !term.IsTerminal(int(file.Fd())) {
 		return supervise.Visit(ctx, conn, call, p)
 	}
 	fd := int(file.Fd())
-	before, err := term.MakeRaw(fd)
+	saved, err := term.MakeRaw(fd)
 	if err != nil {
 		return 0, fmt.Errorf("prepare terminal: %w", err)
 	}
-	defer func() { _ = term.Restore(fd, before) }()
+	defer func() { _ = term.Restore(fd, saved) }()
 	if call.Terminal = os.Getenv("TERM"); call.Terminal == "" {
 		call.Terminal = "dumb"
 	}
-	call.Size = sizeOf(fd)
-	ctx, leave := context.WithCancel(ctx)
+	call.Size = terminalSize(fd)
+	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	defer leave()
+	defer cancel()
 	sizes := make(chan supervise.Size)
 	p.Sizes = sizes
 	watching.Go(func() { watchSize(ctx, fd, sizes) })
 	return supervise.Visit(ctx, conn, call, p)
 }
 
-func sizeOf(fd int) supervise.Size {
+func terminalSize(fd int) supervise.Size {
 	columns, rows, err := term.GetSize(fd)
 	if err != nil {
 		return supervise.Size{Rows: 24, Columns: 80}
@@ -112,7 +112,7 @@ func watchSize(ctx context.Context, fd int, sizes chan<- supervise.Size) {
 			return
 		}
 		select {
-		case sizes <- sizeOf(fd):
+		case sizes <- terminalSize(fd):
 		case <-ctx.Done():
 			return
 		}

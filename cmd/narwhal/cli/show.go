@@ -22,7 +22,7 @@ import (
 const outputSection = "Output flags"
 
 // looks adds --color, which every command has that talks to a node.
-func (r *remote) looks(cmd *cobra.Command) {
+func (r *remote) addColorFlag(cmd *cobra.Command) {
 	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
 		f.StringVar(&r.color, "color", "auto",
 			"when to use color: auto (on a terminal, unless NO_COLOR is set), always or never")
@@ -30,7 +30,7 @@ func (r *remote) looks(cmd *cobra.Command) {
 }
 
 // reads adds --json and --template, for commands that show something.
-func (r *remote) reads(cmd *cobra.Command) *cobra.Command {
+func (r *remote) withJSON(cmd *cobra.Command) *cobra.Command {
 	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
 		f.BoolVar(&r.json, "json", false, "print JSON")
 		f.StringVar(&r.template, "template", "", "format the JSON output with a Go template, such as '{{.id}}'")
@@ -39,7 +39,7 @@ func (r *remote) reads(cmd *cobra.Command) *cobra.Command {
 }
 
 // look finds out how to print.
-func (r *remote) look(cmd *cobra.Command) (err error) {
+func (r *remote) initOutput(cmd *cobra.Command) (err error) {
 	if r.out, err = terminal.Open(cmd.OutOrStdout(), r.color); err != nil {
 		return err
 	}
@@ -53,24 +53,24 @@ func (r *remote) look(cmd *cobra.Command) (err error) {
 	if r.json {
 		return exit.Misuse("--json and --template exclude each other")
 	}
-	if r.form, err = template.New("--template").Funcs(forms).Parse(r.template); err != nil {
+	if r.tmpl, err = template.New("--template").Funcs(templateFuncs).Parse(r.template); err != nil {
 		return exit.Misuse("%w; it is a Go template over what --json prints, such as '{{.id}}'", err)
 	}
 	return nil
 }
 
 // forms are what a template can call beside Go's own.
-var forms = template.FuncMap{
+var templateFuncs = template.FuncMap{
 	"json": func(v any) (string, error) {
 		text, err := marshal(v, "")
 		return strings.TrimSuffix(text, "\n"), err
 	},
 	"join": func(sep string, list []any) string {
-		words := make([]string, len(list))
+		items := make([]string, len(list))
 		for i, v := range list {
-			words[i] = fmt.Sprint(v)
+			items[i] = fmt.Sprint(v)
 		}
-		return strings.Join(words, sep)
+		return strings.Join(items, sep)
 	},
 }
 
@@ -78,8 +78,8 @@ var forms = template.FuncMap{
 func (r *remote) print(v any, text func(w io.Writer)) error {
 	r.live.Clear()
 	switch {
-	case r.form != nil:
-		return r.fill(v)
+	case r.tmpl != nil:
+		return r.printTemplate(v)
 	case r.json:
 		text, err := marshal(v, "  ")
 		if err == nil {
@@ -93,12 +93,12 @@ func (r *remote) print(v any, text func(w io.Writer)) error {
 }
 
 // data reports whether JSON is wanted, or what a template makes of it.
-func (r *remote) data() bool { return r.json || r.form != nil }
+func (r *remote) machineReadable() bool { return r.json || r.tmpl != nil }
 
 // printLine shows one of many values: a line of JSON, or what the template makes of it.
 func (r *remote) printLine(v any) error {
-	if r.form != nil {
-		return r.fill(v)
+	if r.tmpl != nil {
+		return r.printTemplate(v)
 	}
 	text, err := marshal(v, "")
 	if err == nil {
@@ -117,7 +117,7 @@ func marshal(v any, indent string) (string, error) {
 }
 
 // fill prints what the template makes of a value, as a line or more.
-func (r *remote) fill(v any) error {
+func (r *remote) printTemplate(v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *remote) fill(v any) error {
 		return err
 	}
 	var text bytes.Buffer
-	if err := r.form.Execute(&text, numbers(fields)); err != nil {
+	if err := r.tmpl.Execute(&text, convertNumbers(fields)); err != nil {
 		return exit.Misuse("%w; --json shows the fields that there are", errors.Unwrap(err))
 	}
 	out := strings.ReplaceAll(text.String(), "<no value>", "") // Go's word for a field that is left out
@@ -141,15 +141,15 @@ func (r *remote) fill(v any) error {
 }
 
 // numbers makes numbers of JSON's, so that templates can compare them.
-func numbers(v any) any {
+func convertNumbers(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
 		for key := range v {
-			v[key] = numbers(v[key])
+			v[key] = convertNumbers(v[key])
 		}
 	case []any:
 		for i := range v {
-			v[i] = numbers(v[i])
+			v[i] = convertNumbers(v[i])
 		}
 	case json.Number:
 		if n, err := v.Int64(); err == nil && n <= math.MaxInt {
@@ -164,7 +164,7 @@ func numbers(v any) any {
 }
 
 // say tells people what goes on.
-func (r *remote) say(format string, args ...any) {
+func (r *remote) infof(format string, args ...any) {
 	r.live.Clear()
 	fmt.Fprintf(r.err, "narwhal: "+format+"\n", args...)
 }

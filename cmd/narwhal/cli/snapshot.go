@@ -48,7 +48,7 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 	}
 	p.register(cmd)
 	return r.command(cmd, func(ctx context.Context, args []string) error {
-		header, err := headerHere(ctx, &r)
+		header, err := localHeader(ctx, &r)
 		if err != nil {
 			return err
 		}
@@ -57,9 +57,9 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 		if err != nil {
 			return err
 		}
-		header, size, err := save(ctx, &r, header, phrase, args[0])
+		header, size, err := saveSnapshot(ctx, &r, header, phrase, args[0])
 		if err == nil {
-			r.say("saved cluster %s at index %d, %d bytes: keep the passphrase, nobody can restore it without", header.ClusterID, header.Index, size)
+			r.infof("saved cluster %s at index %d, %d bytes: keep the passphrase, nobody can restore it without", header.ClusterID, header.Index, size)
 		}
 		return err
 	})
@@ -67,7 +67,7 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 
 // headerHere has the keys of this host's node, and makes sure that the node that
 // answers is of the same cluster: the two go into one file.
-func headerHere(ctx context.Context, r *remote) (header snapshot.Header, err error) {
+func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
 	keys, err := cluster.ReadKeys(r.dataDir)
 	switch {
 	case errors.Is(err, os.ErrPermission):
@@ -90,7 +90,7 @@ func headerHere(ctx context.Context, r *remote) (header snapshot.Header, err err
 }
 
 // save writes a snapshot, and gives it its name once it is whole and on the disk.
-func save(ctx context.Context, r *remote, header snapshot.Header, phrase, path string) (_ snapshot.Header, size int64, err error) {
+func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase, path string) (_ snapshot.Header, size int64, err error) {
 	index, state, err := r.client.Snapshot(ctx)
 	if err != nil {
 		return header, 0, err
@@ -101,7 +101,7 @@ func save(ctx context.Context, r *remote, header snapshot.Header, phrase, path s
 	if err != nil {
 		return header, 0, fmt.Errorf("save snapshot: %w", err)
 	}
-	err = snapshot.Write(f, phrase, header, &passing{ReadCloser: state, live: r.live, what: "received"})
+	err = snapshot.Write(f, phrase, header, &progress{ReadCloser: state, live: r.live, verb: "received"})
 	if err == nil {
 		size, err = f.Seek(0, io.SeekCurrent)
 	}
@@ -115,7 +115,7 @@ func save(ctx context.Context, r *remote, header snapshot.Header, phrase, path s
 	if err != nil {
 		return header, 0, errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(f.Name()))
 	}
-	if err := syncFolder(filepath.Dir(path)); err != nil {
+	if err := syncDirIfSupported(filepath.Dir(path)); err != nil {
 		return header, 0, fmt.Errorf("save snapshot: its name may not outlast a power cut: %w", err)
 	}
 	return header, size, nil
@@ -123,7 +123,7 @@ func save(ctx context.Context, r *remote, header snapshot.Header, phrase, path s
 
 // syncFolder puts the names in a folder on the disk, where its file system can: a network's
 // may not.
-func syncFolder(dir string) error {
+func syncDirIfSupported(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ can be restored. This command does not need a node.`,
 	}
 	p.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := r.look(cmd); err != nil {
+		if err := r.initOutput(cmd); err != nil {
 			return err
 		}
 		header, state, err := openSnapshot(cmd, &p, args[0])
@@ -170,7 +170,7 @@ can be restored. This command does not need a node.`,
 			return err
 		}
 		defer func() { _ = state.Close() }()
-		v, err := inspect(header, state)
+		v, err := inspectSnapshot(header, state)
 		if err != nil {
 			return err
 		}
@@ -185,11 +185,11 @@ can be restored. This command does not need a node.`,
 			terminal.Row(w, "hash", v.Hash)
 		})
 	}
-	r.looks(cmd)
-	return r.reads(cmd)
+	r.addColorFlag(cmd)
+	return r.withJSON(cmd)
 }
 
-func inspect(header snapshot.Header, from io.Reader) (v snapshotView, err error) {
+func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, err error) {
 	s, err := fsm.Restore(from)
 	if err != nil {
 		return v, err

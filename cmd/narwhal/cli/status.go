@@ -24,14 +24,14 @@ cluster tolerates, the build and job counts, and any warnings.`,
 narwhal status --addr https://ci.example.com --token-file token`,
 		Args: cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		s, err := r.client.Status(ctx)
 		if err != nil {
 			return err
 		}
 		return r.print(s, func(w io.Writer) {
 			alive := 0
-			var open, hanging []string
+			var unprotected, hanging []string
 			for _, m := range s.Members {
 				if m.Alive {
 					alive++
@@ -40,7 +40,7 @@ narwhal status --addr https://ci.example.com --token-file token`,
 					hanging = append(hanging, m.Name)
 				}
 				if m.Alive && m.Open {
-					open = append(open, m.Name)
+					unprotected = append(unprotected, m.Name)
 				}
 			}
 			terminal.Row(w, "cluster", s.ClusterID)
@@ -58,8 +58,8 @@ narwhal status --addr https://ci.example.com --token-file token`,
 			if s.Bucket != nil {
 				terminal.Row(w, "bucket", bucketLine(s))
 			}
-			if len(open) > 0 {
-				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs there reach the ports of other nodes", strings.Join(open, ", ")))
+			if len(unprotected) > 0 {
+				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs there reach the ports of other nodes", strings.Join(unprotected, ", ")))
 			}
 			if len(hanging) > 0 {
 				terminal.Row(w, "disk hangs", fmt.Sprintf("on %s: no job runs there until it answers", strings.Join(hanging, ", ")))

@@ -25,7 +25,7 @@ commit.`,
 		Example: `narwhal build tests 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {
 			return err
@@ -34,8 +34,8 @@ commit.`,
 		if err != nil {
 			return err
 		}
-		if len(tests.Jobs) == 0 && !r.data() {
-			r.say("build %d has no reports: its jobs name them under artifacts, reports, junit", id)
+		if len(tests.Jobs) == 0 && !r.machineReadable() {
+			r.infof("build %d has no reports: its jobs name them under artifacts, reports, junit", id)
 			return nil
 		}
 		return r.print(tests, func(w io.Writer) { showTests(w, tests) })

@@ -24,7 +24,7 @@ change. The term changes with each new leader.`,
 		Example: `narwhal build timeline 42`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := parseBuild(args[0])
 		if err != nil {
 			return err
@@ -33,8 +33,8 @@ change. The term changes with each new leader.`,
 		if err != nil {
 			return err
 		}
-		if t.LeftOut > 0 && !r.data() {
-			defer r.say("%d lines of the middle are left out, after the first %d", t.LeftOut, fsm.GapAt)
+		if t.LeftOut > 0 && !r.machineReadable() {
+			defer r.infof("%d lines of the middle are left out, after the first %d", t.LeftOut, fsm.GapAt)
 		}
 		return r.print(t, func(w io.Writer) { showTimeline(w, t) })
 	}))
@@ -53,11 +53,11 @@ func showTimeline(w io.Writer, t api.Timeline) {
 		if node == "" {
 			node = string(m.Node)
 		}
-		terminal.Row(w, m.Index, m.Term, m.At.Local().Format(toMillis), job, m.Name, m.What, attempt, node, m.Status, m.Cause, m.By, m.Reason)
+		terminal.Row(w, m.Index, m.Term, m.At.Local().Format(millisLayout), job, m.Name, m.What, attempt, node, m.Status, m.Cause, m.By, m.Reason)
 	}
 }
 
-const toMillis = time.DateOnly + " 15:04:05.000"
+const millisLayout = time.DateOnly + " 15:04:05.000"
 
 func auditCommand() *cobra.Command {
 	var r remote
@@ -71,7 +71,7 @@ func auditCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVarP(&limit, "limit", "n", 20, "maximum number of entries to list, 1 to 200")
 	cmd.Flags().Uint64Var(&before, "before", 0, "list only entries older than this sequence number")
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if err := checkFilter("", nil, limit); err != nil {
 			return err
 		}
@@ -79,8 +79,8 @@ func auditCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if log.Next != 0 && !r.data() {
-			defer r.say("there are older ones: --before %d", log.Next)
+		if log.Next != 0 && !r.machineReadable() {
+			defer r.infof("there are older ones: --before %d", log.Next)
 		}
 		return r.print(log, func(w io.Writer) {
 			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "DID", "ON", "REPO", "BUILD")

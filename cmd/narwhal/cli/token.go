@@ -53,7 +53,7 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no "+
 			"restriction)")
 	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
 		switch {
 		case !fsm.RoleAdmin.May(t.Role):
@@ -63,12 +63,12 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 		case expires > 0:
 			t.ExpiresIn = expires.String()
 		}
-		made, err := r.client.CreateToken(ctx, t, client.NewKey())
+		created, err := r.client.CreateToken(ctx, t, client.NewKey())
 		if err != nil {
 			return err
 		}
-		r.say("%s is a %s of %s, %s; `narwhal token revoke %s` ends that", made.Name, made.Role, scope(made.Repos), until(made.Expires), made.Name)
-		return r.print(made, func(w io.Writer) { fmt.Fprintln(w, made.Secret) })
+		r.infof("%s is a %s of %s, %s; `narwhal token revoke %s` ends that", created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
+		return r.print(created, func(w io.Writer) { fmt.Fprintln(w, created.Secret) })
 	}))
 }
 
@@ -81,7 +81,7 @@ func tokenList() *cobra.Command {
 token, which is the file api-token in each node's data directory.`,
 		Args: cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Tokens(ctx)
 		if err != nil {
 			return err
@@ -91,7 +91,7 @@ token, which is the file api-token in each node's data directory.`,
 		}{all}, func(w io.Writer) {
 			terminal.Row(w, "NAME", "ROLE", "FOR", "GOOD", "MADE BY", "AGE", "ID")
 			for _, t := range all {
-				terminal.Row(w, t.Name, t.Role, scope(t.Repos), until(t.Expires), t.By, terminal.Age(t.At), t.ID)
+				terminal.Row(w, t.Name, t.Role, tokenScope(t.Repos), validity(t.Expires), t.By, terminal.Age(t.At), t.ID)
 			}
 		})
 	}))
@@ -110,14 +110,14 @@ on all nodes.`,
 	return r.command(cmd, func(ctx context.Context, args []string) error { return r.client.RevokeToken(ctx, args[0]) })
 }
 
-func scope(repos []string) string {
+func tokenScope(repos []string) string {
 	if len(repos) == 0 {
 		return "everything"
 	}
 	return strings.Join(repos, ", ")
 }
 
-func until(t time.Time) string {
+func validity(t time.Time) string {
 	switch {
 	case t.IsZero():
 		return "until it is revoked"

@@ -23,7 +23,7 @@ import (
 
 func topCommand() *cobra.Command {
 	var r remote
-	var every time.Duration
+	var interval time.Duration
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Show a live view of nodes and jobs",
@@ -34,60 +34,60 @@ the output is not a terminal, the view is printed once.`,
 		Example: `narwhal top --every 5s`,
 		Args:    cobra.NoArgs,
 	}
-	cmd.Flags().DurationVar(&every, "every", time.Second, "refresh interval, at least 100ms")
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
-		every = max(every, 100*time.Millisecond)
+	cmd.Flags().DurationVar(&interval, "every", time.Second, "refresh interval, at least 100ms")
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
+		interval = max(interval, 100*time.Millisecond)
 		in, ok := cmd.InOrStdin().(*os.File)
-		if ok && term.IsTerminal(int(in.Fd())) && r.out.Width > 0 && !r.data() {
-			return r.watchTop(ctx, in, every)
+		if ok && term.IsTerminal(int(in.Fd())) && r.out.Width > 0 && !r.machineReadable() {
+			return r.watchTop(ctx, in, interval)
 		}
-		p, err := r.glance(ctx)
+		view, err := r.fetchTop(ctx)
 		if err != nil {
 			return err
 		}
-		return r.print(p, p.show)
+		return r.print(view, view.show)
 	}))
 }
 
 // picture is how the cluster stands.
-type picture struct {
+type topView struct {
 	Status api.Status `json:"status"`
 	Nodes  []api.Node `json:"nodes"`
 	Jobs   []api.Job  `json:"jobs"` // that run, then those that wait for a node
 }
 
-func (r *remote) glance(ctx context.Context) (p picture, err error) {
-	if p.Status, err = r.client.Status(ctx); err != nil {
-		return p, err
+func (r *remote) fetchTop(ctx context.Context) (view topView, err error) {
+	if view.Status, err = r.client.Status(ctx); err != nil {
+		return view, err
 	}
-	if p.Nodes, err = r.client.Nodes(ctx); err != nil {
-		return p, err
+	if view.Nodes, err = r.client.Nodes(ctx); err != nil {
+		return view, err
 	}
-	p.Jobs = []api.Job{}
+	view.Jobs = []api.Job{}
 	for _, status := range []fsm.Status{fsm.Running, fsm.Assigned, fsm.Queued} {
 		list, err := r.client.Jobs(ctx, client.Filter{Status: status, Limit: 200})
 		if err != nil {
-			return p, err
+			return view, err
 		}
-		p.Jobs = append(p.Jobs, list.Jobs...)
+		view.Jobs = append(view.Jobs, list.Jobs...)
 	}
-	return p, nil
+	return view, nil
 }
 
-func (p picture) show(w io.Writer) {
-	fmt.Fprintf(w, "%d jobs run, %d wait for a node; %s\n", p.Status.Jobs.Placed, p.Status.Jobs.Queued, p.Status.Tolerance)
+func (view topView) show(w io.Writer) {
+	fmt.Fprintf(w, "%d jobs run, %d wait for a node; %s\n", view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
 	fmt.Fprintln(w)
 	terminal.Row(w, "NODE", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED")
-	for _, n := range p.Nodes {
-		cpu, memory := offer(n)
-		terminal.Row(w, n.Name, stateCell(n), role(n), n.Jobs, cpu, memory, used(n.Used))
+	for _, n := range view.Nodes {
+		cpu, memory := reservedAndCapacity(n)
+		terminal.Row(w, n.Name, stateCell(n), role(n), n.Jobs, cpu, memory, hostUsage(n.Used))
 	}
 	fmt.Fprintln(w)
 	terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "AGE", "TOOK")
-	for _, j := range p.Jobs {
+	for _, j := range view.Jobs {
 		node := ""
 		if len(j.Attempts) > 0 && j.Status != fsm.Queued {
-			node = nodeOf(j)
+			node = nodeName(j)
 		}
 		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), j.Repo, node, terminal.Age(j.QueuedAt), terminal.Took(j.StartedAt, j.EndedAt))
 	}
@@ -96,42 +96,42 @@ func (p picture) show(w io.Writer) {
 // What is sent to a terminal: another page without a cursor and without lines that go on
 // in the next, and the way back.
 const (
-	enterPage = "\x1b[?1049h\x1b[?25l\x1b[?7l"
-	leavePage = "\x1b[?7h\x1b[?25h\x1b[?1049l"
+	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
+	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 )
 
 // watchTop draws the picture anew until it is left. The terminal is as it was then,
 // whatever has ended it.
-func (r *remote) watchTop(ctx context.Context, in *os.File, every time.Duration) error {
-	before, err := term.MakeRaw(int(in.Fd()))
+func (r *remote) watchTop(ctx context.Context, in *os.File, interval time.Duration) error {
+	saved, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
 		return fmt.Errorf("prepare terminal: %w", err)
 	}
-	defer func() { _ = term.Restore(int(in.Fd()), before) }()
-	fmt.Fprint(r.out, enterPage)
-	defer fmt.Fprint(r.out, leavePage)
+	defer func() { _ = term.Restore(int(in.Fd()), saved) }()
+	fmt.Fprint(r.out, enterScreen)
+	defer fmt.Fprint(r.out, leaveScreen)
 	keys := make(chan string)
-	ctx, leave := context.WithCancel(ctx)
-	defer leave()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var reading sync.WaitGroup // never waited for: a terminal is read until a key is pressed
 	reading.Go(func() { readKeys(ctx, in, keys) })
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var p picture
-	held, from := false, 0
+	var view topView
+	paused, scroll := false, 0
 	for {
-		if !held {
-			now, err := r.glance(ctx)
+		if !paused {
+			latest, err := r.fetchTop(ctx)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if refused(err) {
+			if isAuthError(err) {
 				return err
 			}
 			if err == nil {
-				p = now
+				view = latest
 			}
-			r.draw(p, from, err)
+			r.draw(view, scroll, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -143,20 +143,20 @@ func (r *remote) watchTop(ctx context.Context, in *os.File, every time.Duration)
 			case "q", "\x03", "\x1b", "": // Ctrl-C, Escape, and the terminal's end
 				return nil
 			case "p", " ":
-				held = !held
+				paused = !paused
 			case "j", "\x1b[B", "\x1bOB":
-				from = min(from+1, max(len(p.Jobs)-1, 0))
+				scroll = min(scroll+1, max(len(view.Jobs)-1, 0))
 			case "k", "\x1b[A", "\x1bOA":
-				from = max(from-1, 0)
+				scroll = max(scroll-1, 0)
 			}
-			r.draw(p, from, nil)
+			r.draw(view, scroll, nil)
 		}
 	}
 }
 
 // refused tells a token that is not good, or not for this, from a cluster that may answer
 // the next time.
-func refused(err error) bool {
+func isAuthError(err error) bool {
 	var p *api.Problem
 	return errors.As(err, &p) && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden)
 }
@@ -188,22 +188,22 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 }
 
 // draw fills the page, without its first jobs.
-func (r *remote) draw(p picture, from int, wrong error) {
+func (r *remote) draw(view topView, scroll int, fetchErr error) {
 	out, height := r.out, 24
 	if file, ok := r.out.Writer.(*os.File); ok {
 		if w, h, err := term.GetSize(int(file.Fd())); err == nil && w > 0 && h > 0 {
 			out.Width, height = w, h
 		}
 	}
-	p.Jobs = p.Jobs[min(from, len(p.Jobs)):]
+	view.Jobs = view.Jobs[min(scroll, len(view.Jobs)):]
 	var text bytes.Buffer
 	out.Writer = &text
 	t := terminal.NewTable(out)
 	fmt.Fprintf(t, "narwhal top   %s   q leaves, p holds, j and k scroll\n", time.Now().Format(time.TimeOnly))
-	if wrong != nil {
+	if fetchErr != nil {
 		terminal.Row(t, terminal.Warning("no node answers: this is how it stood"))
 	}
-	p.show(t)
+	view.show(t)
 	_ = t.Flush() // to memory
 	lines := strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 	_, _ = io.WriteString(r.out, "\x1b[H"+strings.Join(lines[:min(len(lines), height)], "\x1b[K\r\n")+"\x1b[K\x1b[J")

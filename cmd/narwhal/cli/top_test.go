@@ -10,7 +10,7 @@ import (
 )
 
 func TestTopAlignsWideCharacters(t *testing.T) {
-	var view picture
+	var view topView
 	for _, name := range []string{"テスト", "🚀", "lint"} {
 		view.Jobs = append(view.Jobs, api.Job{ID: fsm.JobID{Build: 1, Seq: 1}, Name: name, Status: fsm.Queued})
 	}

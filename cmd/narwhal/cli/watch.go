@@ -16,16 +16,16 @@ import (
 // watcher prints the logs of several jobs as they come, each line behind its job's
 // name.
 type watcher struct {
-	remote // whose streams take whole lines from several goroutines
-	log    *terminal.Log
-	group  *errgroup.Group
-	whose  bool // several builds are followed: their jobs' IDs stand before the names
+	remote  // whose streams take whole lines from several goroutines
+	log     *terminal.Log
+	group   *errgroup.Group
+	showIDs bool // several builds are followed: their jobs' IDs stand before the names
 
 	mu       sync.Mutex
 	followed map[fsm.JobID]bool
 }
 
-func (r *remote) watcher(ctx context.Context) (*watcher, context.Context) {
+func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
 	group, ctx := errgroup.WithContext(ctx)
 	w := &watcher{remote: *r, group: group, followed: make(map[fsm.JobID]bool)}
 	w.log = terminal.NewLog(r.out)
@@ -37,9 +37,9 @@ func (r *remote) watcher(ctx context.Context) (*watcher, context.Context) {
 // watch prints the logs of a build's jobs until the build has ended. What it came to is
 // for the caller to say.
 func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
-	w, ctx := r.watcher(ctx)
+	w, ctx := r.newWatcher(ctx)
 	var last api.Build
-	w.group.Go(func() error { return w.build(ctx, id, &last) })
+	w.group.Go(func() error { return w.streamBuild(ctx, id, &last) })
 	err := w.wait()
 	return last, err
 }
@@ -52,27 +52,27 @@ func (w *watcher) wait() error {
 
 // follow prints the logs of what is asked for until all of it has ended, and says what
 // whole builds came to.
-func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error {
-	w, ctx := r.watcher(ctx)
-	if len(asked) == 1 && asked[0].job != (fsm.JobID{}) {
-		w.group.Go(func() error { return w.followJob(ctx, asked[0].job, attempt, "", true) })
+func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) error {
+	w, ctx := r.newWatcher(ctx)
+	if len(targets) == 1 && targets[0].job != (fsm.JobID{}) {
+		w.group.Go(func() error { return w.followJob(ctx, targets[0].job, attempt, "", true) })
 		return w.wait()
 	}
-	for _, l := range asked {
-		w.whose = w.whose || l.build != asked[0].build
+	for _, target := range targets {
+		w.showIDs = w.showIDs || target.build != targets[0].build
 	}
-	ended := make([]api.Build, len(asked)) // of a job alone it stays empty
-	for i, l := range asked {
+	results := make([]api.Build, len(targets)) // of a job alone it stays empty
+	for i, target := range targets {
 		w.group.Go(func() error {
-			if l.job == (fsm.JobID{}) {
-				return w.build(ctx, l.build, &ended[i])
+			if target.job == (fsm.JobID{}) {
+				return w.streamBuild(ctx, target.build, &results[i])
 			}
-			j, err := r.client.Job(ctx, l.job)
+			j, err := r.client.Job(ctx, target.job)
 			if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeNotFound {
 				err = nil // its build may not be planned yet: whoever follows it is told
 			}
 			if err == nil {
-				w.job(ctx, l.job, j.Name, true)
+				w.startJob(ctx, target.job, j.Name, true)
 			}
 			return err
 		})
@@ -80,35 +80,35 @@ func (r *remote) follow(ctx context.Context, asked []logged, attempt int) error 
 	if err := w.wait(); err != nil {
 		return err
 	}
-	for _, b := range ended {
+	for _, b := range results {
 		if b.ID != 0 {
-			r.sayEnd(b)
+			r.printResult(b)
 		}
 	}
 	return nil
 }
 
 // sayEnd tells what a build came to, and why.
-func (r *remote) sayEnd(b api.Build) {
+func (r *remote) printResult(b api.Build) {
 	for _, w := range b.Warnings {
-		r.say("warning: %s", terminal.Plain(w.String()))
+		r.infof("warning: %s", terminal.Plain(w.String()))
 	}
-	r.say("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
+	r.infof("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
 	if b.Reason != "" { // it may have several lines, such as all that is wrong with a file
-		r.say("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
+		r.infof("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
 	}
 }
 
 // build follows each job of a build from when it begins.
-func (w *watcher) build(ctx context.Context, id fsm.BuildID, last *api.Build) error {
+func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Build) error {
 	if _, err := w.client.Build(ctx, id); err != nil {
 		return err
 	}
 	return w.followBuild(ctx, id, func(b api.Build) {
 		*last = b
 		for _, j := range b.Jobs {
-			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.job(ctx, j.ID, j.Name, false) {
-				w.say("job %s, %s, on %s", j.ID, j.Name, nodeOf(j))
+			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.startJob(ctx, j.ID, j.Name, false) {
+				w.infof("job %s, %s, on %s", j.ID, j.Name, nodeName(j))
 			}
 		}
 	})
@@ -116,22 +116,22 @@ func (w *watcher) build(ctx context.Context, id fsm.BuildID, last *api.Build) er
 
 // job follows a job, unless that is done already. What one came to that was asked for by itself
 // is said.
-func (w *watcher) job(ctx context.Context, id fsm.JobID, name string, asked bool) (begun bool) {
+func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, printOutcome bool) (started bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.followed[id] {
 		return false
 	}
-	if w.whose || name == "" {
+	if w.showIDs || name == "" {
 		name = strings.TrimSpace(id.String() + " " + name)
 	}
 	tag := w.out.Tag(len(w.followed), name)
 	w.followed[id] = true
-	w.group.Go(func() error { return w.followJob(ctx, id, 0, tag, asked) })
+	w.group.Go(func() error { return w.followJob(ctx, id, 0, tag, printOutcome) })
 	return true
 }
 
-func nodeOf(j api.Job) string {
+func nodeName(j api.Job) string {
 	a := j.Attempts[len(j.Attempts)-1]
 	if a.NodeName != "" {
 		return a.NodeName

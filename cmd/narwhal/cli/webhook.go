@@ -66,16 +66,16 @@ it once and cannot show it again.`,
 			}
 			h.Secret = secret
 		}
-		made, err := r.client.SetWebhook(ctx, args[0], h)
+		generated, err := r.client.SetWebhook(ctx, args[0], h)
 		if err != nil {
 			return err
 		}
 		switch {
-		case made != "":
-			r.say("%s signs with this secret, which is not shown again; `narwhal webhook test %s` tries it", args[0], args[0])
-			fmt.Fprintln(r.out, made)
+		case generated != "":
+			r.infof("%s signs with this secret, which is not shown again; `narwhal webhook test %s` tries it", args[0], args[0])
+			fmt.Fprintln(r.out, generated)
 		case file == "":
-			r.say("%s signs with the secret that it had; --new-secret makes another one", args[0])
+			r.infof("%s signs with the secret that it had; --new-secret makes another one", args[0])
 		}
 		return nil
 	})
@@ -88,7 +88,7 @@ func webhookList() *cobra.Command {
 		Short: "List outgoing webhooks and their latest delivery results",
 		Args:  cobra.NoArgs,
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, _ []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		all, err := r.client.Webhooks(ctx)
 		if err != nil {
 			return err
@@ -102,7 +102,7 @@ func webhookList() *cobra.Command {
 				for i, s := range h.On {
 					on[i] = string(s)
 				}
-				terminal.Row(w, append([]any{h.Name, h.URL, h.Repos, strings.Join(on, ",")}, toldCells(h.Told)...)...)
+				terminal.Row(w, append([]any{h.Name, h.URL, h.Repos, strings.Join(on, ",")}, deliveryCells(h.Told)...)...)
 			}
 		})
 	}))
@@ -115,12 +115,12 @@ func webhookTest() *cobra.Command {
 		Short: "Send one test event and show the response",
 		Args:  cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		a, err := r.client.TestWebhook(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		if err := r.print(a, func(w io.Writer) { terminal.Row(w, outcomeOf(&a), a.Text) }); err != nil || a.Fate == fsm.FateTaken {
+		if err := r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) }); err != nil || a.Fate == fsm.FateTaken {
 			return err
 		}
 		return fmt.Errorf("%s did not take the test", args[0])

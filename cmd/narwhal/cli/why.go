@@ -22,7 +22,7 @@ builds allow an estimate, also show when the job is likely to start.`,
 		Example: `narwhal why 42.1`,
 		Args:    cobra.ExactArgs(1),
 	}
-	return r.reads(r.command(cmd, func(ctx context.Context, args []string) error {
+	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
 			return exit.Misuse("%w", err)
@@ -47,7 +47,7 @@ builds allow an estimate, also show when the job is likely to start.`,
 				}
 				terminal.Row(w, name, text)
 			}
-			if text := e.Estimate.Words(length); text != "" {
+			if text := e.Estimate.Words(formatDuration); text != "" {
 				terminal.Row(w, "history", text)
 			}
 		})

@@ -66,8 +66,8 @@ func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 	})
 }
 
-// decideStep decides for the attempt that there is now: one that comes meanwhile asks
-// anew.
+// decideStep approves or rejects a step of the job's current attempt. If a new attempt starts in the meantime, it
+// needs its own approval.
 func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, approve bool) error {
 	j, err := r.client.Job(ctx, id)
 	if err != nil {

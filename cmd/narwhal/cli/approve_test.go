@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// decide runs a command against a node that shows the job with these attempts, and
-// gives the decisions that were sent.
+// decide runs cmd against a fake node whose job has the given number of attempts. It returns the URLs of the POST
+// requests.
 func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sent []string, err error) {
 	t.Helper()
 	j := api.Job{ID: fsm.JobID{Build: 4, Seq: 2}, Name: "ship", Status: fsm.Queued}
@@ -40,8 +40,7 @@ func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sen
 	return sent, err
 }
 
-// TestDecideOnTheAttemptSeen: a decision carries the attempt that the job had, so that
-// it reaches no other one that has come meanwhile.
+// A step decision names the attempt that the client saw, so that it cannot apply to an attempt that started later.
 func TestStepDecisionIncludesAttempt(t *testing.T) {
 	for verb, cmd := range map[string]*cobra.Command{"approve": approveCommand(), "reject": rejectCommand()} {
 		sent, err := decide(t, cmd, 2, "4.2", "--step", "roll out")

@@ -133,7 +133,7 @@ func (r *remote) downloadFile(ctx context.Context, id fsm.JobID, attempt int, na
 	if out == "" {
 		out = path.Base(name)
 	}
-	// Beside its place first: a download that breaks off leaves what was there.
+	// Write to a temporary file first, so that an interrupted download leaves the existing file intact.
 	f, err := os.CreateTemp(filepath.Dir(out), ".narwhal-*")
 	if err != nil {
 		return err

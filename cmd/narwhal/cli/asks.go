@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// jobStatus says how a job stands, and what it waits for.
+// jobStatus formats a job's status, including the steps that await approval.
 func jobStatus(j *api.Job) string {
 	text := terminal.WithCause(j.Status, j.Cause)
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
@@ -27,7 +27,8 @@ func jobStatus(j *api.Job) string {
 	return text
 }
 
-// asks says what of a job waits for a person, a line each, with what to type.
+// approvalHints returns one line for the job and for each of its steps that awaits approval. Each line includes the
+// command that approves it.
 func approvalHints(j *api.Job) []string {
 	var lines []string
 	if j.Status == fsm.Held {
@@ -40,14 +41,14 @@ func approvalHints(j *api.Job) []string {
 	return lines
 }
 
-// asker tells whoever follows a build what waits for a person, once an attempt.
+// approvalReporter prints the approval hints of a followed build, once per attempt.
 type approvalReporter struct {
 	infof   func(format string, args ...any)
 	printed map[hintKey]bool
 }
 
 type hintKey struct {
-	attempt int // the job's newest one
+	attempt int // the job's latest attempt
 	line    string
 }
 

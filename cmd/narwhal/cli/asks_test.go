@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// waits is a build of which one job is held and another one has two steps that wait.
+// buildAwaitingApproval returns a build with one held job, and one running job with two steps that await approval.
 func buildAwaitingApproval(attempts int) api.Build {
 	b := api.Build{ID: 4, Status: fsm.Running, Jobs: []api.Job{
 		{ID: fsm.JobID{Build: 4, Seq: 1}, Name: "ship", Kind: fsm.KindRun, Status: fsm.Held},
@@ -43,7 +43,6 @@ func TestShowBuildListsPendingApprovals(t *testing.T) {
 	}
 }
 
-// TestAskOnce: what waits is told once, and again where another attempt asks anew.
 func TestApprovalHintsPrintOncePerAttempt(t *testing.T) {
 	var printed []string
 	a := approvalReporter{infof: func(format string, args ...any) { printed = append(printed, fmt.Sprintf(format, args...)) }}

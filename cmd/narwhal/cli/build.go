@@ -80,7 +80,7 @@ func (r *remote) declaredInputs(ctx context.Context, b api.Build) api.DeclaredIn
 	return inputs
 }
 
-// verdict makes the exit status of a build's.
+// buildExitError returns nil if the build passed, and otherwise an error that only sets exit status 1.
 func buildExitError(b api.Build) error {
 	if b.Status == fsm.Passed {
 		return nil
@@ -135,7 +135,7 @@ func showBuild(w io.Writer, b api.Build) {
 	}
 }
 
-// showInputs says what the build can be started with.
+// showInputs prints the inputs that the build's pipeline declares.
 func showInputs(w io.Writer, declared api.DeclaredInputs) {
 	if len(declared.Inputs) == 0 {
 		return
@@ -154,8 +154,8 @@ func showInputs(w io.Writer, declared api.DeclaredInputs) {
 	}
 }
 
-// showReason writes a text that may have several lines, such as all that is wrong
-// with a file.
+// showReason prints a reason with one row per line. A reason has several lines if it lists the errors of a pipeline
+// file.
 func showReason(w io.Writer, text string) {
 	if text == "" {
 		return
@@ -165,7 +165,7 @@ func showReason(w io.Writer, text string) {
 	}
 }
 
-// stepStatus says how a step ended, and how often it was tried.
+// stepStatus formats a step's result and its number of tries.
 func stepStatus(s fsm.StepResult) string {
 	text := terminal.WithCause(s.Status, s.Cause)
 	if s.Allowed {

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What a build can be, and a job, and what can bring a commit.
+// Valid values of the --event and --status filters.
 var (
 	buildEvents   = []string{"push", "tag", "pull_request", "manual", "schedule"}
 	buildStatuses = []string{"queued", "running", "passed", "failed", "errored", "canceled"}
@@ -70,7 +70,7 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 	}))
 }
 
-// checkFilter refuses what no node would list.
+// checkFilter rejects a status or limit that the API does not accept.
 func checkFilter(status string, statuses []string, limit int) error {
 	const maxLimit = 200
 	switch {

@@ -1,13 +1,13 @@
-// Package cli are the commands of people and scripts: they ask a node by its API, and print
-// for a terminal, as JSON or by a template. What runs nodes and jobs is in cmd/narwhal itself.
+// Package cli implements the client commands. They call a node's API and print the result as a table, as JSON or
+// through a template. The commands that run nodes and jobs are in cmd/narwhal.
 //
-// Start reading at Commands, then at remote (remote.go), which each command is made with.
+// Start reading at Commands, then at remote (remote.go), which the commands share.
 package cli
 
 import "github.com/spf13/cobra"
 
-// Commands are those of a person or a script: most ask a node, some read this folder's narwhal.yml.
-// version is that of this binary.
+// Commands returns the client commands. Most call a node's API; a few work on local files. version is the version of
+// this binary.
 func Commands(version string) []*cobra.Command {
 	return []*cobra.Command{
 		lintCommand(), initCommand(), schemaCommand(),

@@ -13,27 +13,27 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// completeWithin is how long a shell waits for names, at most.
+// completionTimeout limits how long a shell waits for completions.
 const completionTimeout = time.Second
 
-// namer finds what a word of a command line can be: each a name, a tab, and a few words
-// about it.
+// completer returns the candidates for an argument or a flag value. Each is a name, optionally followed by a tab and
+// a description.
 type completer func(ctx context.Context, c *client.Client) ([]string, error)
 
-// byWord are the names that the words of a command's Use stand for.
+// argCompleters maps the placeholders in a command's Use to their completers.
 var argCompleters = map[string]completer{"BUILD": completeBuilds, "JOB": completeJobs, "NODE": completeNodes, "REPO": completeRepos}
 
-// byCommand are those that NAME stands for, which is of another kind with each.
+// nameCompleters maps commands to the completer for their NAME placeholder, whose meaning depends on the command.
 var nameCompleters = map[string]completer{
 	"secret set": completeSecrets, "secret rm": completeSecrets, "token revoke": completeTokens,
 	"webhook set": completeWebhooks, "webhook test": completeWebhooks, "webhook rm": completeWebhooks,
 }
 
-// byFlag are those of flags' values.
+// flagCompleters maps flag names to the completers for their values.
 var flagCompleters = map[string]completer{"repo": completeRepos, "node": completeNodes, "branch": completeBranches}
 
-// completes has shells complete a command's words by what the cluster has. They are told
-// nothing of what goes wrong.
+// addCompletion sets up shell completion of a command's arguments and flag values with data from the cluster.
+// Completion never prints errors.
 func (r *remote) addCompletion(cmd *cobra.Command) {
 	placeholders := strings.Fields(strings.NewReplacer("[", "", "]", "", "…", "", " | ", "|").Replace(cmd.Use))[1:]
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
@@ -56,19 +56,19 @@ func (r *remote) addCompletion(cmd *cobra.Command) {
 		if cmd.Flags().Lookup(flag) == nil {
 			continue
 		}
-		// It fails where a flag has one already: there is one remote for each command.
+		// Registration fails only if the flag already has a function. Each command has one remote, so it does not.
 		_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 			return r.candidates(cmd, complete, prefix), cobra.ShellCompDirectiveNoFileComp
 		})
 	}
 }
 
-// oneOfThese completes a flag that takes one of a few words.
+// completeFlagValues sets up shell completion for a flag with a fixed set of values.
 func completeFlagValues(cmd *cobra.Command, flag string, values []string) {
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// names are those that go on with what has begun.
+// candidates returns the distinct candidates that start with prefix, or nil after any error.
 func (r *remote) candidates(cmd *cobra.Command, complete completer, prefix string) []string {
 	if r.connect(cmd) != nil {
 		return nil
@@ -90,15 +90,15 @@ func (r *remote) candidates(cmd *cobra.Command, complete completer, prefix strin
 	return found
 }
 
-// about is a name with what is to be said of it, in one line.
+// candidate formats a name and its one-line description for the shell.
 func candidate(name any, details ...any) string {
 	text := strings.Join(strings.Fields(fmt.Sprintln(details...)), " ")
 	return fmt.Sprintf("%v\t%s", name, text)
 }
 
-const recentBuilds = 50 // builds whose names are offered
+const recentBuilds = 50 // number of builds that completion looks at
 
-// ofBuilds are the names that say finds in the newest builds.
+// fromRecentBuilds returns a completer that applies extract to each recent build.
 func fromRecentBuilds(extract func(b api.Build) string) completer {
 	return func(ctx context.Context, c *client.Client) ([]string, error) {
 		list, err := c.Builds(ctx, client.Filter{Limit: recentBuilds})

@@ -85,7 +85,7 @@ func forgeList() *cobra.Command {
 	}))
 }
 
-// toldCells are how it stands with who is told: waiting, dropped, last, age and reason.
+// deliveryCells returns the WAITING, DROPPED, LAST, AGE and REASON cells for a forge or an outgoing webhook.
 func deliveryCells(stats api.Told) []any {
 	if stats.Last == nil {
 		return []any{stats.Waiting, stats.Dropped, "", "", ""}
@@ -97,7 +97,7 @@ func deliveryCells(stats api.Told) []any {
 	return []any{stats.Waiting, stats.Dropped, deliveryOutcome(stats.Last), terminal.Age(stats.Last.At), reason}
 }
 
-// outcomeOf is what became of a notice, with HTTP's status where there was one.
+// deliveryOutcome formats the result of a delivery, with the HTTP status code if there was a response.
 func deliveryOutcome(a *fsm.Answer) string {
 	if a.Code == 0 {
 		return string(a.Fate)

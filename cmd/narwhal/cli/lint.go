@@ -45,9 +45,9 @@ git show main:narwhal.yml | narwhal lint -`,
 	return cmd
 }
 
-// readPipeline reads the file that was named, or the one of this folder.
+// readPipeline reads the file named in args, or else the pipeline file in the current directory.
 func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err error) {
-	const limit = pipeline.MaxSize + 1 // Read says what is too large
+	const limit = pipeline.MaxSize + 1 // the extra byte lets pipeline.Read reject an oversized file
 	switch {
 	case len(args) > 0 && args[0] == "-":
 		data, err = io.ReadAll(io.LimitReader(stdin, limit))

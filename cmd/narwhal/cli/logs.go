@@ -62,10 +62,10 @@ narwhal logs -f 42.1 43.2`,
 	}))
 }
 
-// logged is whose logs are asked for: a job, or all jobs of a build.
+// logTarget selects the logs of one job, or of all jobs of a build.
 type logTarget struct {
 	build fsm.BuildID
-	job   fsm.JobID // zero for all
+	job   fsm.JobID // zero for all jobs
 }
 
 func parseLogTargets(args []string) ([]logTarget, error) {
@@ -88,7 +88,7 @@ func parseLogTargets(args []string) ([]logTarget, error) {
 	return list, nil
 }
 
-// readLogs prints what there is now, of a build's jobs one after the other.
+// readLogs prints the existing logs of a target. The jobs of a build are printed one after another.
 func (r *remote) readLogs(ctx context.Context, target logTarget, attempt int, several bool) error {
 	if target.job != (fsm.JobID{}) {
 		if several {
@@ -153,7 +153,7 @@ func (l *lastLine) Write(p []byte) (int, error) {
 	return l.to.Write(p)
 }
 
-// lines takes what is written apart into lines.
+// lineSplitter is a writer that calls handle for each complete line.
 type lineSplitter struct {
 	partial []byte
 	handle  func(line []byte) error
@@ -174,8 +174,7 @@ func (l *lineSplitter) Write(p []byte) (int, error) {
 	}
 }
 
-// followJob prints a job's log as it comes, each line behind tag, and then what it came to where
-// that is asked for.
+// followJob streams a job's log, with tag before each line. If printOutcome is set, it then prints the job's result.
 func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag string, printOutcome bool) error {
 	return w.client.FollowLog(ctx, id, attempt, func(e client.LogEvent) error {
 		switch {

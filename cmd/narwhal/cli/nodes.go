@@ -50,7 +50,7 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 	}))
 }
 
-// stateCell is nodeState, in a colour where somebody should look.
+// stateCell returns the node's state as a table cell, highlighted unless the node is healthy.
 func stateCell(n api.Node) any {
 	if text := nodeState(n); text != "alive" {
 		return terminal.Warning(text)
@@ -89,7 +89,7 @@ func role(n api.Node) string {
 	return n.Role
 }
 
-// offer is what is reserved of a node, and all that it has.
+// reservedAndCapacity formats a node's CPU and memory as "reserved/capacity".
 func reservedAndCapacity(n api.Node) (cpu, memory string) {
 	if n.Capacity == nil || n.Reserved == nil {
 		return "", ""
@@ -98,7 +98,7 @@ func reservedAndCapacity(n api.Node) (cpu, memory string) {
 		fmt.Sprintf("%.1f/%.1fGi", float64(n.Reserved.Memory)/(1<<30), float64(n.Capacity.Memory)/(1<<30))
 }
 
-// used is how busy a node's machine is.
+// hostUsage formats the current CPU and memory usage of a node's host.
 func hostUsage(u *api.NodeUse) string {
 	if u == nil {
 		return ""

@@ -19,8 +19,8 @@ import (
 	"github.com/codepr/narwhal/snapshot"
 )
 
-// passphrase is where one comes from: a file, the terminal, which does not show it, or
-// the first line of standard input.
+// passphrase reads a passphrase from a file, from the terminal without echo, or from the first line of standard
+// input.
 type passphrase struct{ file string }
 
 func (p *passphrase) register(cmd *cobra.Command) {
@@ -125,7 +125,7 @@ func (p *passphrase) readRaw(cmd *cobra.Command, prompt string) (phrase, error) 
 	return phrase{textfile.Token(line), strings.TrimRight(in.Text(), "\r")}, nil
 }
 
-// keyboard is standard input where that is one, else nil.
+// terminalInput returns standard input if it is a terminal, and nil otherwise.
 func terminalInput(cmd *cobra.Command) *os.File {
 	if f, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return f

@@ -10,12 +10,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// passing shows how much of something has come through.
+// progress is a reader that shows the number of bytes transferred on the live line.
 type progress struct {
 	io.ReadCloser
 	live *terminal.Live
-	verb string // is done, such as "sent"
-	size int64  // 0 where that isn't known
+	verb string // "sent" or "received"
+	size int64  // 0 if unknown
 	done int64
 }
 
@@ -33,7 +33,7 @@ func (p *progress) Read(b []byte) (int, error) {
 
 func mebibytes(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
-// waiting shows how far a build is.
+// showBuildProgress shows the number of finished jobs and the names of the running ones on the live line.
 func (r *remote) showBuildProgress(b api.Build) {
 	finished, total := 0, 0
 	var running []string

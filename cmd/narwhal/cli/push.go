@@ -58,7 +58,7 @@ narwhal push --detach`,
 	}))
 }
 
-// pushed is what `narwhal push` was asked for.
+// pushOptions holds the arguments and flags of `narwhal push`.
 type pushOptions struct {
 	dir, revision, repo string
 	inputs              []string

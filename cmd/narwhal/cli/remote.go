@@ -21,7 +21,7 @@ import (
 	"github.com/codepr/narwhal/internal/textfile"
 )
 
-// remote is how a command reaches a node, and how it prints.
+// remote holds the API client and the output settings of one command.
 type remote struct {
 	addrs     []string
 	token     string
@@ -32,20 +32,20 @@ type remote struct {
 	template  string
 
 	client *client.Client
-	out    terminal.Stream // data
-	err    terminal.Stream // everything else
+	out    terminal.Stream // standard output, for data
+	err    terminal.Stream // standard error, for everything else
 	tmpl   *template.Template
-	live   *terminal.Live // of err, which changes while something is waited for
+	live   *terminal.Live // the progress line on err
 
 	emptyTokenFile bool // explains a 401 response
 }
 
-// connectionFlags can be given by the environment, for every command. Others can't:
-// inside a job NARWHAL_NODE and the like say where it runs.
+// connectionFlags are the only flags that client commands read from the environment. Others would collide with the
+// variables that narwhal sets inside a job, such as NARWHAL_NODE.
 var connectionFlags = []string{"addr", "token", "token-file", "data-dir"}
 
-// command makes a command that talks to a node: run gets a client that is ready.
-// Its flags are added to what the caller has set.
+// command turns cmd into a command that calls a node's API. It adds the connection flags and --color, and calls run
+// once r.client is ready.
 func (r *remote) command(cmd *cobra.Command, run func(ctx context.Context, args []string) error) *cobra.Command {
 	r.addColorFlag(cmd)
 	help.AddSection(cmd.Flags(), "Connection flags", func(f *pflag.FlagSet) {
@@ -117,7 +117,7 @@ func (r *remote) findToken() (string, error) {
 	}
 }
 
-// explain says what to do about an error.
+// addHint adds advice to connection and authentication errors.
 func (r *remote) addHint(err error) error {
 	var p *api.Problem
 	switch {

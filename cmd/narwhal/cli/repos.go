@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	maxTrendRows   = 20 // builds of a repository that people are shown; --json has all
-	passRateWindow = 10 // builds that a row of them counts: it and those before
+	maxTrendRows   = 20 // builds in the history table; --json has all of them
+	passRateWindow = 10 // builds in a row's pass rate: its own and the preceding ones
 )
 
 func reposCommand() *cobra.Command {
@@ -95,10 +95,11 @@ func showRepoTests(w io.Writer, heading string, tests []api.RepoTest) {
 	}
 }
 
-// showAddresses has what a forge and a README are told, whole, to be copied.
+// showRepoURLs prints the webhook and badge URLs. The rows have no heading, so they are never truncated and can be
+// copied.
 func showRepoURLs(w io.Writer, r api.Repo) {
 	if r.Badge == "" {
-		return // the node is of an older version
+		return // older nodes do not send the URLs
 	}
 	fmt.Fprintln(w)
 	for _, h := range r.Webhooks {
@@ -107,7 +108,7 @@ func showRepoURLs(w io.Writer, r api.Repo) {
 	terminal.Row(w, "badge", r.Badge)
 }
 
-// passed is empty where no build has ended.
+// passRate formats the percentage of builds that passed. It is empty if no build has finished.
 func passRate(t api.Trend) string {
 	if len(t) == 0 {
 		return ""
@@ -115,7 +116,7 @@ func passRate(t api.Trend) string {
 	return fmt.Sprintf("%d%%", t.Passed())
 }
 
-// length is empty where it is not known.
+// formatDuration formats d, or returns "" if it is unknown (zero).
 func formatDuration(d time.Duration) string {
 	if d == 0 {
 		return ""

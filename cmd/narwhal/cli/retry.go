@@ -69,7 +69,8 @@ narwhal retry 42 --input level=debug`,
 	})
 }
 
-// otherInputs are those of a build, unless it is to begin anew, with some that are given.
+// retryInputs returns the inputs of a build with the overrides applied. If noInputs is set, it returns only the
+// overrides.
 func (r *remote) retryInputs(ctx context.Context, id fsm.BuildID, noInputs bool, overrides []string) (map[string]string, error) {
 	inputs := make(map[string]string)
 	if !noInputs {

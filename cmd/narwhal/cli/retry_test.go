@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestRetryInputs: others, fewer or none, and such as have several lines.
+// TestRetryInputs checks that a retry can keep, override or drop inputs, including values with several lines.
 func TestRetryInputs(t *testing.T) {
 	w := apitest.New(t, nil, "a")
 	n := w.Nodes["a"]

@@ -28,7 +28,7 @@ func secretCommand() *cobra.Command {
 	return cmd
 }
 
-// valueFlags say where a value that must not stand on the command line comes from.
+// valueFlags select the scope and the source of a value that must not appear on the command line.
 type valueFlags struct{ repo, file string }
 
 func (v *valueFlags) register(cmd *cobra.Command) {

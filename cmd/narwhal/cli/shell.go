@@ -64,8 +64,8 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 	})
 }
 
-// visit makes a call with what this process has for input and output. Where both are a
-// terminal, what runs there has one too, and this one is as it was afterwards.
+// runShell runs the remote command with this process's standard streams. If input and output are terminals, the
+// command gets a terminal too, and the local terminal is restored afterwards.
 func (r *remote) runShell(ctx context.Context, conn io.ReadWriteCloser, call supervise.Call, in io.Reader) (int, error) {
 	p := supervise.Person{In: in, Out: r.out.Writer, Err: r.err.Writer}
 	file, ok := in.(*os.File)
@@ -100,7 +100,7 @@ func terminalSize(fd int) supervise.Size {
 	return supervise.Size{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// watchSize tells of each change of the terminal's size.
+// watchSize sends the terminal's size after each resize.
 func watchSize(ctx context.Context, fd int, sizes chan<- supervise.Size) {
 	changed := make(chan os.Signal, 1)
 	signal.Notify(changed, syscall.SIGWINCH)

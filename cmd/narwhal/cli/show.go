@@ -21,7 +21,7 @@ import (
 // outputSection is the title of the output flags in help.
 const outputSection = "Output flags"
 
-// looks adds --color, which every command has that talks to a node.
+// addColorFlag adds --color to cmd.
 func (r *remote) addColorFlag(cmd *cobra.Command) {
 	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
 		f.StringVar(&r.color, "color", "auto",
@@ -29,7 +29,7 @@ func (r *remote) addColorFlag(cmd *cobra.Command) {
 	})
 }
 
-// reads adds --json and --template, for commands that show something.
+// withJSON adds --json and --template to a command that prints data, and returns the command.
 func (r *remote) withJSON(cmd *cobra.Command) *cobra.Command {
 	help.AddSection(cmd.Flags(), outputSection, func(f *pflag.FlagSet) {
 		f.BoolVar(&r.json, "json", false, "print JSON")
@@ -38,7 +38,7 @@ func (r *remote) withJSON(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// look finds out how to print.
+// initOutput sets up the output streams and the template from the flags.
 func (r *remote) initOutput(cmd *cobra.Command) (err error) {
 	if r.out, err = terminal.Open(cmd.OutOrStdout(), r.color); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (r *remote) initOutput(cmd *cobra.Command) (err error) {
 	return nil
 }
 
-// forms are what a template can call beside Go's own.
+// templateFuncs are the functions that --template offers in addition to Go's built-in ones.
 var templateFuncs = template.FuncMap{
 	"json": func(v any) (string, error) {
 		text, err := marshal(v, "")
@@ -74,7 +74,8 @@ var templateFuncs = template.FuncMap{
 	},
 }
 
-// print shows v as JSON or by the template where that is wanted, else as rows.
+// print prints v as JSON or through the template if a flag asks for it. Otherwise it prints the table that text
+// writes.
 func (r *remote) print(v any, text func(w io.Writer)) error {
 	r.live.Clear()
 	switch {
@@ -92,10 +93,10 @@ func (r *remote) print(v any, text func(w io.Writer)) error {
 	return t.Flush()
 }
 
-// data reports whether JSON is wanted, or what a template makes of it.
+// machineReadable reports whether --json or --template is set.
 func (r *remote) machineReadable() bool { return r.json || r.tmpl != nil }
 
-// printLine shows one of many values: a line of JSON, or what the template makes of it.
+// printLine prints one value of a stream, as a line of JSON or through the template.
 func (r *remote) printLine(v any) error {
 	if r.tmpl != nil {
 		return r.printTemplate(v)
@@ -116,7 +117,7 @@ func marshal(v any, indent string) (string, error) {
 	return text.String(), err
 }
 
-// fill prints what the template makes of a value, as a line or more.
+// printTemplate applies the template to the JSON form of v. It ends non-empty output with a newline.
 func (r *remote) printTemplate(v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -132,7 +133,7 @@ func (r *remote) printTemplate(v any) error {
 	if err := r.tmpl.Execute(&text, convertNumbers(fields)); err != nil {
 		return exit.Misuse("%w; --json shows the fields that there are", errors.Unwrap(err))
 	}
-	out := strings.ReplaceAll(text.String(), "<no value>", "") // Go's word for a field that is left out
+	out := strings.ReplaceAll(text.String(), "<no value>", "") // text/template prints this for a missing field
 	if out != "" && !strings.HasSuffix(out, "\n") {
 		out += "\n"
 	}
@@ -140,7 +141,7 @@ func (r *remote) printTemplate(v any) error {
 	return err
 }
 
-// numbers makes numbers of JSON's, so that templates can compare them.
+// convertNumbers replaces each json.Number in v with an int or a float64, so that templates can compare them.
 func convertNumbers(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -163,7 +164,7 @@ func convertNumbers(v any) any {
 	return v
 }
 
-// say tells people what goes on.
+// infof prints a message on standard error.
 func (r *remote) infof(format string, args ...any) {
 	r.live.Clear()
 	fmt.Fprintf(r.err, "narwhal: "+format+"\n", args...)

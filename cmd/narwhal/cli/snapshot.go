@@ -65,8 +65,8 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 	})
 }
 
-// headerHere has the keys of this host's node, and makes sure that the node that
-// answers is of the same cluster: the two go into one file.
+// localHeader returns a snapshot header with the keys of this host's node. The keys and the state go into one file,
+// so it checks that the node at --addr belongs to the same cluster.
 func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err error) {
 	keys, err := cluster.ReadKeys(r.dataDir)
 	switch {
@@ -89,7 +89,7 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 	return header, err
 }
 
-// save writes a snapshot, and gives it its name once it is whole and on the disk.
+// saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is complete and synced.
 func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase, path string) (_ snapshot.Header, size int64, err error) {
 	index, state, err := r.client.Snapshot(ctx)
 	if err != nil {
@@ -121,8 +121,8 @@ func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase
 	return header, size, nil
 }
 
-// syncFolder puts the names in a folder on the disk, where its file system can: a network's
-// may not.
+// syncDirIfSupported syncs a directory. It ignores the errors of file systems that cannot do so, such as some
+// network file systems.
 func syncDirIfSupported(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -134,7 +134,7 @@ func syncDirIfSupported(dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-// snapshotView is what inspect tells of a file.
+// snapshotView is the output of `narwhal snapshot inspect`.
 type snapshotView struct {
 	ClusterID  string    `json:"cluster_id"`
 	Generation uint64    `json:"generation"`
@@ -151,7 +151,7 @@ type snapshotView struct {
 
 func snapshotInspect() *cobra.Command {
 	var p passphrase
-	r := remote{} // for its way to print
+	r := remote{} // used only for printing
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Verify a snapshot and summarize its contents",
@@ -267,7 +267,7 @@ directories and the same join token as before.`,
 	return cmd
 }
 
-// openSnapshot opens a file by its passphrase. The caller closes what it gives.
+// openSnapshot reads the passphrase and decrypts the file at path. The caller must close the returned reader.
 func openSnapshot(cmd *cobra.Command, p *passphrase, path string) (snapshot.Header, io.ReadCloser, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -285,7 +285,7 @@ func openSnapshot(cmd *cobra.Command, p *passphrase, path string) (snapshot.Head
 	return snapshot.Header{}, nil, errors.Join(err, f.Close())
 }
 
-// closeBoth closes the file with what is read from it.
+// closeBoth closes a reader and its underlying file.
 type closeBoth struct {
 	io.ReadCloser
 	file io.Closer

@@ -92,7 +92,7 @@ func printEngineWarnings(w io.Writer, members []api.Member) {
 	}
 }
 
-// bucketLine says how the bucket stands, and what waits for it on all nodes.
+// bucketLine formats the bucket's state and the number of uploads that are pending on all nodes.
 func bucketLine(s api.Status) string {
 	waiting := 0
 	for _, m := range s.Members {

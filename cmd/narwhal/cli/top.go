@@ -49,11 +49,11 @@ the output is not a terminal, the view is printed once.`,
 	}))
 }
 
-// picture is how the cluster stands.
+// topView is the data that `narwhal top` shows.
 type topView struct {
 	Status api.Status `json:"status"`
 	Nodes  []api.Node `json:"nodes"`
-	Jobs   []api.Job  `json:"jobs"` // that run, then those that wait for a node
+	Jobs   []api.Job  `json:"jobs"` // running jobs first, then queued jobs
 }
 
 func (r *remote) fetchTop(ctx context.Context) (view topView, err error) {
@@ -93,15 +93,13 @@ func (view topView) show(w io.Writer) {
 	}
 }
 
-// What is sent to a terminal: another page without a cursor and without lines that go on
-// in the next, and the way back.
+// Escape sequences that switch to the alternate screen, with the cursor hidden and line wrapping off, and back.
 const (
 	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l"
 	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
 )
 
-// watchTop draws the picture anew until it is left. The terminal is as it was then,
-// whatever has ended it.
+// watchTop redraws the view at each interval until the user quits. It always restores the terminal.
 func (r *remote) watchTop(ctx context.Context, in *os.File, interval time.Duration) error {
 	saved, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
@@ -113,7 +111,7 @@ func (r *remote) watchTop(ctx context.Context, in *os.File, interval time.Durati
 	keys := make(chan string)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var reading sync.WaitGroup // never waited for: a terminal is read until a key is pressed
+	var reading sync.WaitGroup // never waited for, because the read blocks until a key is pressed
 	reading.Go(func() { readKeys(ctx, in, keys) })
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -140,7 +138,7 @@ func (r *remote) watchTop(ctx context.Context, in *os.File, interval time.Durati
 			continue
 		case key := <-keys:
 			switch key {
-			case "q", "\x03", "\x1b", "": // Ctrl-C, Escape, and the terminal's end
+			case "q", "\x03", "\x1b", "": // Ctrl-C, Escape, or end of input
 				return nil
 			case "p", " ":
 				paused = !paused
@@ -154,14 +152,13 @@ func (r *remote) watchTop(ctx context.Context, in *os.File, interval time.Durati
 	}
 }
 
-// refused tells a token that is not good, or not for this, from a cluster that may answer
-// the next time.
+// isAuthError reports whether the token was rejected. Unlike other errors, this will not clear at the next refresh.
 func isAuthError(err error) bool {
 	var p *api.Problem
 	return errors.As(err, &p) && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden)
 }
 
-// readKeys hands on what is typed, a key each; an empty one is the end.
+// readKeys sends each key press to keys. It sends an empty string at the end of input.
 func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	buf := make([]byte, 16)
 	for {
@@ -169,7 +166,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 		typed := []string{""}
 		switch {
 		case err != nil || n == 0:
-		case buf[0] == '\x1b': // an arrow is several bytes
+		case buf[0] == '\x1b': // an arrow key is a sequence of several bytes
 			typed[0] = string(buf[:n])
 		default:
 			typed = strings.Split(string(buf[:n]), "")
@@ -187,7 +184,7 @@ func readKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	}
 }
 
-// draw fills the page, without its first jobs.
+// draw redraws the screen, skipping the first scroll jobs. If fetchErr is not nil, it marks the view as stale.
 func (r *remote) draw(view topView, scroll int, fetchErr error) {
 	out, height := r.out, 24
 	if file, ok := r.out.Writer.(*os.File); ok {
@@ -204,7 +201,7 @@ func (r *remote) draw(view topView, scroll int, fetchErr error) {
 		terminal.Row(t, terminal.Warning("no node answers: this is how it stood"))
 	}
 	view.show(t)
-	_ = t.Flush() // to memory
+	_ = t.Flush() // writing to a buffer cannot fail
 	lines := strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 	_, _ = io.WriteString(r.out, "\x1b[H"+strings.Join(lines[:min(len(lines), height)], "\x1b[K\r\n")+"\x1b[K\x1b[J")
 }

@@ -13,13 +13,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// watcher prints the logs of several jobs as they come, each line behind its job's
-// name.
+// watcher streams the logs of several jobs, with the job's name before each line.
 type watcher struct {
-	remote  // whose streams take whole lines from several goroutines
+	remote  // its streams accept whole lines from several goroutines
 	log     *terminal.Log
 	group   *errgroup.Group
-	showIDs bool // several builds are followed: their jobs' IDs stand before the names
+	showIDs bool // put the job ID before the name, because several builds are followed
 
 	mu       sync.Mutex
 	followed map[fsm.JobID]bool
@@ -34,8 +33,7 @@ func (r *remote) newWatcher(ctx context.Context) (*watcher, context.Context) {
 	return w, ctx
 }
 
-// watch prints the logs of a build's jobs until the build has ended. What it came to is
-// for the caller to say.
+// watch streams the logs of a build's jobs and returns the finished build. The caller prints the result.
 func (r *remote) watch(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	w, ctx := r.newWatcher(ctx)
 	var last api.Build
@@ -50,8 +48,8 @@ func (w *watcher) wait() error {
 	return w.group.Wait()
 }
 
-// follow prints the logs of what is asked for until all of it has ended, and says what
-// whole builds came to.
+// follow streams the logs of the targets until all have finished. It then prints the result of each target that is a
+// whole build.
 func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) error {
 	w, ctx := r.newWatcher(ctx)
 	if len(targets) == 1 && targets[0].job != (fsm.JobID{}) {
@@ -61,7 +59,7 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 	for _, target := range targets {
 		w.showIDs = w.showIDs || target.build != targets[0].build
 	}
-	results := make([]api.Build, len(targets)) // of a job alone it stays empty
+	results := make([]api.Build, len(targets)) // stays zero for a target that is a single job
 	for i, target := range targets {
 		w.group.Go(func() error {
 			if target.job == (fsm.JobID{}) {
@@ -69,7 +67,7 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 			}
 			j, err := r.client.Job(ctx, target.job)
 			if p, ok := errors.AsType[*api.Problem](err); ok && p.Code == api.CodeNotFound {
-				err = nil // its build may not be planned yet: whoever follows it is told
+				err = nil // the build may not be planned yet; the log stream reports a job that never appears
 			}
 			if err == nil {
 				w.startJob(ctx, target.job, j.Name, true)
@@ -88,18 +86,19 @@ func (r *remote) follow(ctx context.Context, targets []logTarget, attempt int) e
 	return nil
 }
 
-// sayEnd tells what a build came to, and why.
+// printResult prints a build's warnings, status and reason.
 func (r *remote) printResult(b api.Build) {
 	for _, w := range b.Warnings {
 		r.infof("warning: %s", terminal.Plain(w.String()))
 	}
 	r.infof("build %d %s", b.ID, terminal.WithCause(b.Status, b.Cause))
-	if b.Reason != "" { // it may have several lines, such as all that is wrong with a file
+	if b.Reason != "" { // may have several lines, such as the errors of a pipeline file
 		r.infof("%s", strings.ReplaceAll(b.Reason, "\n", "\nnarwhal: "))
 	}
 }
 
-// build follows each job of a build from when it begins.
+// streamBuild follows a build and streams each job's log once the job starts. It stores the build's latest state in
+// last.
 func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Build) error {
 	if _, err := w.client.Build(ctx, id); err != nil {
 		return err
@@ -114,8 +113,7 @@ func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Bui
 	})
 }
 
-// job follows a job, unless that is done already. What one came to that was asked for by itself
-// is said.
+// startJob starts streaming a job's log and reports whether it did. It returns false if the job is already followed.
 func (w *watcher) startJob(ctx context.Context, id fsm.JobID, name string, printOutcome bool) (started bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

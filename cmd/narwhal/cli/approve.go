@@ -49,7 +49,7 @@ func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 		case err != nil:
 			return exit.Misuse("%w", err)
 		case cmd.Flags().Changed("step") && *step == "":
-			return exit.Misuse("--step is empty: want the name of a step")
+			return exit.Misuse("--step is empty: want a step name")
 		case *step != "":
 			return r.decideStep(ctx, id, *step, approve)
 		}
@@ -61,7 +61,7 @@ func decideCommand(cmd *cobra.Command, approve bool) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r.infof("job %s, %s, is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+		r.infof("job %s (%s) is %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
 		return nil
 	})
 }
@@ -74,7 +74,7 @@ func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, appr
 		return err
 	}
 	if len(j.Attempts) == 0 {
-		return fmt.Errorf("decide on step %s: job %s is %s and has no attempt: narwhal why %s says what it waits for", step, id, j.Status, id)
+		return fmt.Errorf("cannot approve or reject step %s: job %s is %s and has not started; see `narwhal why %s`", step, id, j.Status, id)
 	}
 	j, err = r.client.DecideStep(ctx, id, j.Attempts[len(j.Attempts)-1].N, step, approve)
 	if err != nil {
@@ -84,6 +84,6 @@ func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, appr
 	if approve {
 		decision = "approved"
 	}
-	r.infof("step %s of job %s, %s, is %s", step, j.ID, j.Name, decision)
+	r.infof("step %s of job %s (%s) is %s", step, j.ID, j.Name, decision)
 	return nil
 }

@@ -50,6 +50,6 @@ func TestStepDecisionIncludesAttempt(t *testing.T) {
 	}
 	sent, err := decide(t, approveCommand(), 0, "4.2", "--step", "ship")
 	if err == nil || !strings.Contains(err.Error(), "narwhal why 4.2") || len(sent) > 0 {
-		t.Errorf("with no attempt it sent %q: %v", sent, err)
+		t.Errorf("job without attempts: sent %q, error %v; want no request and a hint", sent, err)
 	}
 }

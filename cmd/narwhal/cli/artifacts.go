@@ -54,7 +54,7 @@ func artifactsList() *cobra.Command {
 				terminal.Row(w, f.Size, f.Mode, f.Path)
 			}
 			if list.More {
-				terminal.Row(w, "…", "", fmt.Sprintf("%d files in all: narwhal artifacts get %s", list.Artifacts.Files, id))
+				terminal.Row(w, "…", "", fmt.Sprintf("%d files in total; download them with `narwhal artifacts get %s`", list.Artifacts.Files, id))
 			}
 		})
 	}))
@@ -105,7 +105,7 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir
 	defer func() { err = errors.Join(err, body.Close()) }()
 	switch dir {
 	case "-":
-		return exit.Misuse("--output -: all the files of a job go into a folder: give its name")
+		return exit.Misuse("--output -: only a single file can go to standard output; specify a PATH or an output directory")
 	case "":
 		dir = "artifacts-" + id.String()
 	}
@@ -116,7 +116,7 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir
 	if err != nil {
 		return err
 	}
-	r.infof("%d files in %s", sum.Files, dir)
+	r.infof("downloaded %d files to %s", sum.Files, dir)
 	return nil
 }
 

@@ -13,16 +13,16 @@ import (
 func jobStatus(j *api.Job) string {
 	text := terminal.WithCause(j.Status, j.Cause)
 	if j.Allowed && (j.Status == fsm.Failed || j.Status == fsm.Errored) {
-		text += ", allowed"
+		text += ", failure allowed"
 	}
 	if j.TakenFrom != nil {
-		text += ", as job " + j.TakenFrom.String()
+		text += ", reused from job " + j.TakenFrom.String()
 	}
 	switch n := len(j.Waiting); {
 	case n == 1:
-		text += ", step " + j.Waiting[0] + " waits for a person"
+		text += ", step " + j.Waiting[0] + " is awaiting approval"
 	case n > 1:
-		text += ", steps " + strings.Join(j.Waiting, ", ") + " wait for a person"
+		text += ", steps " + strings.Join(j.Waiting, ", ") + " are awaiting approval"
 	}
 	return text
 }
@@ -32,10 +32,10 @@ func jobStatus(j *api.Job) string {
 func approvalHints(j *api.Job) []string {
 	var lines []string
 	if j.Status == fsm.Held {
-		lines = append(lines, fmt.Sprintf("job %s, %s, waits for a person: %s", j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
+		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s", j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
 	}
 	for _, step := range j.Waiting {
-		lines = append(lines, fmt.Sprintf("step %s of job %s, %s, waits for a person: %s",
+		lines = append(lines, fmt.Sprintf("step %s of job %s (%s) is awaiting approval: %s",
 			terminal.Plain(step), j.ID, terminal.Plain(j.Name), terminal.Plain(fsm.Approval(j.ID.String(), step))))
 	}
 	return lines

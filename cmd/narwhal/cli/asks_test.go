@@ -24,9 +24,9 @@ func buildAwaitingApproval(attempts int) api.Build {
 }
 
 var wantHints = []string{
-	`job 4.1, ship, waits for a person: narwhal approve 4.1`,
-	`step deploy of job 4.2, test, waits for a person: narwhal approve 4.2 --step deploy`,
-	`step it's on of job 4.2, test, waits for a person: narwhal approve 4.2 --step 'it'\''s on'`,
+	`job 4.1 (ship) is awaiting approval: narwhal approve 4.1`,
+	`step deploy of job 4.2 (test) is awaiting approval: narwhal approve 4.2 --step deploy`,
+	`step it's on of job 4.2 (test) is awaiting approval: narwhal approve 4.2 --step 'it'\''s on'`,
 }
 
 func TestShowBuildListsPendingApprovals(t *testing.T) {
@@ -36,9 +36,9 @@ func TestShowBuildListsPendingApprovals(t *testing.T) {
 	if err := table.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range append(wantHints, "running, steps deploy, it's on wait for a person") {
+	for _, want := range append(wantHints, "running, steps deploy, it's on are awaiting approval") {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("it has no line %q:\n%s", want, out.String())
+			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}
 	}
 }
@@ -51,6 +51,6 @@ func TestApprovalHintsPrintOncePerAttempt(t *testing.T) {
 	}
 	want := append(append([]string{}, wantHints...), wantHints[1:]...)
 	if got := strings.Join(printed, "\n"); got != strings.Join(want, "\n") {
-		t.Errorf("it said\n%s", got)
+		t.Errorf("printed:\n%s", got)
 	}
 }

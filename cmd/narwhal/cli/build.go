@@ -169,7 +169,7 @@ func showReason(w io.Writer, text string) {
 func stepStatus(s fsm.StepResult) string {
 	text := terminal.WithCause(s.Status, s.Cause)
 	if s.Allowed {
-		text += ", allowed"
+		text += ", failure allowed"
 	}
 	if s.Tries > 1 {
 		text += fmt.Sprintf(", %d tries", s.Tries)

@@ -58,7 +58,7 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 			return err
 		}
 		if list.Next != 0 && !r.machineReadable() {
-			defer r.infof("there are older ones: --before %d", list.Next)
+			defer r.infof("more results are available with --before %d", list.Next)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "TOOK", "MESSAGE")

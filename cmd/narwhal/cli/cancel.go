@@ -28,7 +28,7 @@ build --wait BUILD" for that.`,
 		if b.Status.Terminal() {
 			r.infof("build %d is %s", b.ID, b.Status)
 		} else {
-			r.infof("build %d is told to stop; `narwhal build --wait %d` waits for its end", b.ID, b.ID)
+			r.infof("canceling build %d; wait for it to stop with `narwhal build --wait %d`", b.ID, b.ID)
 		}
 		return nil
 	})

@@ -33,12 +33,12 @@ narwhal drain rack-2 --resume`,
 		"how long running jobs may continue; 0s stops them at once (default: no limit)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if resume && cmd.Flags().Changed("deadline") {
-			return exit.Misuse("--resume and --deadline exclude each other")
+			return exit.Misuse("--resume and --deadline are mutually exclusive")
 		}
 		if resume {
 			n, err := r.client.Resume(ctx, args[0])
 			if err == nil {
-				r.infof("node %s (%s) gets jobs again", n.Name, n.ID)
+				r.infof("node %s (%s) accepts jobs again", n.Name, n.ID)
 			}
 			return err
 		}
@@ -48,14 +48,14 @@ narwhal drain rack-2 --resume`,
 			}
 			n, err := r.client.DrainWithin(ctx, args[0], deadline)
 			if err == nil {
-				r.infof("node %s (%s) gets no new jobs; %d are on it, and move at %s. `narwhal drain --resume %s` takes it back",
+				r.infof("draining node %s (%s); running jobs: %d, to be moved at %s; undo with `narwhal drain --resume %s`",
 					n.Name, n.ID, n.Jobs, n.DrainUntil.Local().Format(time.TimeOnly), n.Name)
 			}
 			return err
 		}
 		n, err := r.client.Drain(ctx, args[0])
 		if err == nil {
-			r.infof("node %s (%s) gets no new jobs; %d are on it. `narwhal drain --resume %s` takes it back", n.Name, n.ID, n.Jobs, n.Name)
+			r.infof("draining node %s (%s); running jobs: %d; undo with `narwhal drain --resume %s`", n.Name, n.ID, n.Jobs, n.Name)
 		}
 		return err
 	})

@@ -57,7 +57,7 @@ narwhal forge set git.example.com/acme --kind gitea --file token`,
 		if err := r.client.SetForge(ctx, args[0], f); err != nil {
 			return err
 		}
-		r.infof("%s is told what becomes of builds from here on; `narwhal forge list` shows what it answers", args[0])
+		r.infof("%s will receive the statuses of new builds; check the deliveries with `narwhal forge list`", args[0])
 		return nil
 	})
 }
@@ -92,7 +92,7 @@ func deliveryCells(stats api.Told) []any {
 	}
 	reason := stats.Last.Text
 	if stats.RestUntil != nil && stats.Waiting > 0 {
-		reason += fmt.Sprintf("; tried again in %s", max(time.Until(*stats.RestUntil), 0).Round(time.Second))
+		reason += fmt.Sprintf("; next retry in %s", max(time.Until(*stats.RestUntil), 0).Round(time.Second))
 	}
 	return []any{stats.Waiting, stats.Dropped, deliveryOutcome(stats.Last), terminal.Age(stats.Last.At), reason}
 }

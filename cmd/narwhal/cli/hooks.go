@@ -63,7 +63,7 @@ narwhal hooks list --outcome refused`,
 			return err
 		}
 		for _, m := range list.Missing {
-			r.infof("what came to %s is not in the list: it can't be asked (%s)", m.NodeName, m.Reason)
+			r.infof("the list omits the webhooks of node %s, which is unreachable (%s)", m.NodeName, m.Reason)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "ID", "AGE", "REPO", "EVENT", "OUTCOME", "BUILD", "NODE", "REASON")
@@ -104,10 +104,10 @@ signature is not stored.`,
 		}
 		if err := r.print(d, func(w io.Writer) {
 			terminal.Row(w, "webhook", d.ID)
-			terminal.Row(w, "came", d.At.Local().Format("2006-01-02 15:04:05")+" to "+d.NodeName+", "+d.Path)
+			terminal.Row(w, "came", d.At.Local().Format("2006-01-02 15:04:05")+" by "+d.NodeName+", "+d.Path)
 			terminal.Row(w, "repo", d.Repo)
 			terminal.Row(w, "event", d.Event)
-			terminal.Row(w, "forge's ID", d.ForgeID)
+			terminal.Row(w, "delivery ID", d.ForgeID)
 			terminal.Row(w, "outcome", d.Status)
 			terminal.Row(w, "build", buildOf(&d.Delivery))
 			terminal.Row(w, "reason", d.Reason)
@@ -142,7 +142,7 @@ build starts unless you pass --force.`,
 		return r.print(d, func(w io.Writer) {
 			switch {
 			case d.Status == inbox.Known:
-				terminal.Row(w, fmt.Sprintf("its commit has build %d already; --force builds it anew", d.Build))
+				terminal.Row(w, fmt.Sprintf("the commit already has build %d; use --force to build it again", d.Build))
 			case d.Build != 0:
 				terminal.Row(w, fmt.Sprintf("build %d", d.Build))
 			case d.Reason != "":

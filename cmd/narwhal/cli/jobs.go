@@ -44,7 +44,7 @@ narwhal jobs --status running --node rack-2`,
 			return err
 		}
 		if list.Next != 0 && !r.machineReadable() {
-			defer r.infof("there are older ones: --before %d", list.Next)
+			defer r.infof("more results are available with --before %d", list.Next)
 		}
 		return r.print(list, func(w io.Writer) {
 			terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "ATTEMPTS", "AGE", "TOOK")

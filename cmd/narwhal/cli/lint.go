@@ -156,13 +156,13 @@ plain shell job. Review the file, then try it with "narwhal run".`,
 		defer func() { err = errors.Join(err, root.Close()) }()
 		for _, name := range FileNames {
 			if _, err := root.Lstat(name); err == nil && !force {
-				return fmt.Errorf("%s is there already: --force writes over it", name)
+				return fmt.Errorf("%s already exists; use --force to overwrite it", name)
 			}
 		}
 		if err := root.WriteFile(FileNames[0], sketch.File(root.FS()), 0o644); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: wrote %s; check it by `narwhal lint`, try it by `narwhal run`\n", FileNames[0])
+		fmt.Fprintf(cmd.ErrOrStderr(), "narwhal: created %s; check it with `narwhal lint` and try it with `narwhal run`\n", FileNames[0])
 		return nil
 	}
 	return cmd

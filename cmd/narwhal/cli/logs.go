@@ -47,9 +47,9 @@ narwhal logs -f 42.1 43.2`,
 		case err != nil:
 			return err
 		case attempt < 0:
-			return exit.Misuse("--attempt %d: want a number from 1", attempt)
+			return exit.Misuse("--attempt %d: want 1 or more", attempt)
 		case attempt != 0 && (len(targets) > 1 || targets[0].job == fsm.JobID{}):
-			return exit.Misuse("--attempt is for one job, such as %d.1", targets[0].build)
+			return exit.Misuse("--attempt requires a single job, such as %d.1", targets[0].build)
 		case follow:
 			return r.follow(ctx, targets, attempt)
 		}
@@ -104,7 +104,7 @@ func (r *remote) readLogs(ctx context.Context, target logTarget, attempt int, se
 		if j.Kind == fsm.KindPlan && len(b.Jobs) > 1 || len(j.Attempts) == 0 {
 			continue
 		}
-		r.infof("job %s, %s: %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
+		r.infof("job %s (%s): %s", j.ID, j.Name, terminal.WithCause(j.Status, j.Cause))
 		if err := r.readLog(ctx, j.ID, 0); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (w *watcher) followJob(ctx context.Context, id fsm.JobID, attempt int, tag 
 		case e.Problem != nil:
 			w.infof("job %s: %s", id, e.Problem.Detail)
 		case e.Status != nil && e.Status.Cause == fsm.CauseNodeLost:
-			w.infof("job %s, attempt %d: its node was lost", id, e.Status.Attempt)
+			w.infof("job %s, attempt %d: the node was lost", id, e.Status.Attempt)
 		case e.End != nil && printOutcome:
 			w.infof("job %s %s", id, terminal.WithCause(e.End.Status, e.End.Cause))
 		}

@@ -75,9 +75,9 @@ func bucketState(b *api.NodeBucket) string {
 	case b == nil:
 		return "none"
 	case b.Down:
-		return fmt.Sprintf("%s (down, %d blobs wait)", b.ID, b.Waiting)
+		return fmt.Sprintf("%s (down, %d uploads pending)", b.ID, b.Waiting)
 	case b.Waiting > 0:
-		return fmt.Sprintf("%s (%d blobs wait)", b.ID, b.Waiting)
+		return fmt.Sprintf("%s (%d uploads pending)", b.ID, b.Waiting)
 	}
 	return b.ID
 }

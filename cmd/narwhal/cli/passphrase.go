@@ -47,9 +47,9 @@ func (p *passphrase) choose(cmd *cobra.Command) (string, error) {
 		}
 		return first.trimmed, nil
 	}
-	again, err := p.read(cmd, "once more: ")
+	again, err := p.read(cmd, "repeat the passphrase: ")
 	if err == nil && again != first {
-		err = errors.New("the two passphrases differ")
+		err = errors.New("the passphrases do not match")
 	}
 	return first.verbatim, err
 }
@@ -89,7 +89,7 @@ func (r *recorder) Write(p []byte) (int, error) {
 func (p *passphrase) read(cmd *cobra.Command, prompt string) (phrase, error) {
 	got, err := p.readRaw(cmd, prompt)
 	if err == nil && got.verbatim == "" {
-		err = errors.New("the passphrase is empty: give --passphrase-file")
+		err = errors.New("the passphrase is empty; enter one or use --passphrase-file")
 	}
 	return got, err
 }

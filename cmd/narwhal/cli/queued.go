@@ -122,7 +122,7 @@ func unschedulable(reasons []fsm.Reason) bool {
 }
 
 func waitingMessage(j api.Job, reasons []fsm.Reason) string {
-	text := fmt.Sprintf("job %s, %s, is waiting", j.ID, terminal.Plain(j.Name))
+	text := fmt.Sprintf("job %s (%s) is waiting", j.ID, terminal.Plain(j.Name))
 	var nodes []string
 	for _, r := range reasons {
 		if r.Node == "" {

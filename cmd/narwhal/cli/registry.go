@@ -39,7 +39,7 @@ read from standard input or --file.`,
 	cmd.Flags().StringVar(&user, "username", "", "user `name` to log in with (required)")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if user == "" {
-			return exit.Misuse("--username is missing")
+			return exit.Misuse("--username is required")
 		}
 		password, err := v.read(cmd)
 		if err != nil {
@@ -48,11 +48,11 @@ read from standard input or --file.`,
 		if err := r.client.SetRegistry(ctx, v.repo, args[0], api.Credentials{Username: user, Password: password}); err != nil {
 			return err
 		}
-		scope := "the jobs of all repositories"
+		scope := "all repositories"
 		if v.repo != "" {
 			scope = "the jobs of " + v.repo
 		}
-		r.infof("credentials for %s are kept for %s", args[0], scope)
+		r.infof("stored the credentials of %s for %s", args[0], scope)
 		return nil
 	})
 }

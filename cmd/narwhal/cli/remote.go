@@ -111,9 +111,9 @@ func (r *remote) findToken() (string, error) {
 	case err == nil:
 		return token, nil
 	case errors.Is(err, os.ErrPermission):
-		return "", fmt.Errorf("the API token in %s can't be read by this user: run it with sudo, or give --token-file", path)
+		return "", fmt.Errorf("no permission to read the API token in %s; run the command with sudo, or use --token-file", path)
 	default:
-		return "", fmt.Errorf("there is no API token in %s: on a node's host give its --data-dir, elsewhere give --token-file or NARWHAL_TOKEN", path)
+		return "", fmt.Errorf("no API token in %s; on a node's host, set --data-dir; on another host, use --token-file or NARWHAL_TOKEN", path)
 	}
 }
 
@@ -124,12 +124,12 @@ func (r *remote) addHint(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrUnreachable):
-		return fmt.Errorf("%w\nis `narwhal node` running there? Give another node's address by --addr or NARWHAL_ADDR", err)
+		return fmt.Errorf("%w\ncheck that `narwhal node` is running there, or select another node with --addr or NARWHAL_ADDR", err)
 	case errors.As(err, &p) && p.Status == http.StatusUnauthorized:
 		if r.emptyTokenFile {
 			return fmt.Errorf("--token-file %s is empty: %w", r.tokenFile, err)
 		}
-		return fmt.Errorf("%w; give it by --token-file or NARWHAL_TOKEN", err)
+		return fmt.Errorf("%w; set the token with --token-file or NARWHAL_TOKEN", err)
 	}
 	return err
 }

@@ -47,11 +47,12 @@ narwhal retry 42 --input level=debug`,
 			return err
 		}
 		if failed && (noInputs || len(inputs) > 0) {
-			return exit.Misuse("--failed takes over what has passed with the inputs that it had: leave out --input and --no-inputs, or run all of it again")
+			return exit.Misuse("--failed reuses results that depend on the original inputs; " +
+				"remove --input and --no-inputs, or retry the whole build")
 		}
-		scope := "builds the commit"
+		scope := "all jobs"
 		if failed {
-			scope = "runs what failed"
+			scope = "the failed jobs"
 		}
 		opts := api.Retry{Failed: failed}
 		if noInputs || len(inputs) > 0 {
@@ -64,7 +65,7 @@ narwhal retry 42 --input level=debug`,
 			return err
 		}
 		fmt.Fprintln(r.out, b.ID)
-		r.infof("build %d %s of build %d again; `narwhal logs -f %d` follows it", b.ID, scope, id, b.ID)
+		r.infof("build %d retries %s of build %d; follow it with `narwhal logs -f %d`", b.ID, scope, id, b.ID)
 		return nil
 	})
 }

@@ -30,7 +30,7 @@ func TestRetryInputs(t *testing.T) {
 		err := cmd.ExecuteContext(t.Context())
 		b, ok := n.State().Build(fsm.BuildID(i + 2))
 		if err != nil || !ok || !maps.Equal(b.Inputs, tt.want) {
-			t.Errorf("%q: %v; the build has %+v", tt.flags, err, b)
+			t.Errorf("flags %q: error %v, build %+v", tt.flags, err, b)
 		}
 	}
 }

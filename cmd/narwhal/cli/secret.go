@@ -68,7 +68,7 @@ func (v *valueFlags) decode(cmd *cobra.Command) (string, error) {
 		in = f
 	} else if f, ok := in.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			fmt.Fprintln(cmd.ErrOrStderr(), "narwhal: type the value, then Ctrl-D on a line of its own")
+			fmt.Fprintln(cmd.ErrOrStderr(), "narwhal: type the value, then press Ctrl-D on an empty line")
 		}
 	}
 	const maxSize = 1 << 20
@@ -105,9 +105,9 @@ pass show ci/chat | narwhal secret set CHAT_URL`,
 		if err := r.client.SetSecret(ctx, v.repo, args[0], value); err != nil {
 			return err
 		}
-		r.infof("%s is kept for %s", args[0], secretScope(v.repo))
+		r.infof("stored secret %s for %s", args[0], secretScope(v.repo))
 		if len(value) < mask.Shortest {
-			r.infof("it is so short that logs can't hide it: use %d bytes or more", mask.Shortest)
+			r.infof("warning: the value is too short to be masked in logs; use at least %d bytes", mask.Shortest)
 		}
 		return nil
 	})
@@ -115,7 +115,7 @@ pass show ci/chat | narwhal secret set CHAT_URL`,
 
 func secretScope(repo string) string {
 	if repo == "" {
-		return "the jobs of all repositories that name it"
+		return "all repositories"
 	}
 	return "the jobs of " + repo + " that name it"
 }

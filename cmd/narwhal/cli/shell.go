@@ -46,7 +46,7 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		id, err := fsm.ParseJobID(args[0])
 		if err != nil {
-			return exit.Misuse("%w; `narwhal jobs --status running` lists those that can be entered", err)
+			return exit.Misuse("%w; `narwhal jobs --status running` lists the running jobs", err)
 		}
 		conn, err := r.client.Enter(ctx, id)
 		if err != nil {
@@ -55,7 +55,8 @@ narwhal shell 42.1 -- tar c build > build.tar`,
 		defer func() { _ = conn.Close() }()
 		status, err := r.runShell(ctx, conn, supervise.Call{Command: args[1:]}, cmd.InOrStdin())
 		if errors.Is(err, supervise.ErrCut) && ctx.Err() == nil {
-			return fmt.Errorf("the shell was ended: the job is over, nothing was typed for too long, or a node has gone; `narwhal why %s` says how the job stands", id)
+			return fmt.Errorf("the shell was closed because the job ended, the session was idle for too long, "+
+				"or a node failed; check the job with `narwhal why %s`", id)
 		}
 		if err != nil || status != 0 {
 			return exit.Error{Code: max(status, exit.Failed), Err: err}

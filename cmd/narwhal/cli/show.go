@@ -51,10 +51,10 @@ func (r *remote) initOutput(cmd *cobra.Command) (err error) {
 		return nil
 	}
 	if r.json {
-		return exit.Misuse("--json and --template exclude each other")
+		return exit.Misuse("--json and --template are mutually exclusive")
 	}
 	if r.tmpl, err = template.New("--template").Funcs(templateFuncs).Parse(r.template); err != nil {
-		return exit.Misuse("%w; it is a Go template over what --json prints, such as '{{.id}}'", err)
+		return exit.Misuse("%w; want a Go template over the --json output, such as '{{.id}}'", err)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (r *remote) printTemplate(v any) error {
 	}
 	var text bytes.Buffer
 	if err := r.tmpl.Execute(&text, convertNumbers(fields)); err != nil {
-		return exit.Misuse("%w; --json shows the fields that there are", errors.Unwrap(err))
+		return exit.Misuse("%w; use --json to see the available fields", errors.Unwrap(err))
 	}
 	out := strings.ReplaceAll(text.String(), "<no value>", "") // text/template prints this for a missing field
 	if out != "" && !strings.HasSuffix(out, "\n") {

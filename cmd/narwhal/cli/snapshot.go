@@ -59,7 +59,7 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 		}
 		header, size, err := saveSnapshot(ctx, &r, header, phrase, args[0])
 		if err == nil {
-			r.infof("saved cluster %s at index %d, %d bytes: keep the passphrase, nobody can restore it without", header.ClusterID, header.Index, size)
+			r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it", header.ClusterID, header.Index, size)
 		}
 		return err
 	})
@@ -71,15 +71,16 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 	keys, err := cluster.ReadKeys(r.dataDir)
 	switch {
 	case errors.Is(err, os.ErrPermission):
-		return header, fmt.Errorf("the cluster's keys in %s can't be read by this user: run it with sudo", r.dataDir)
+		return header, fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
 	case errors.Is(err, cluster.ErrNotRunning), errors.Is(err, os.ErrNotExist):
-		return header, fmt.Errorf("there is no node in %s to read the cluster's keys from: run it on a node's host, or give its --data-dir", r.dataDir)
+		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir", r.dataDir)
 	case err != nil:
 		return header, err
 	}
 	status, err := r.client.Status(ctx)
 	if err == nil && status.ClusterID != keys.ClusterID {
-		err = fmt.Errorf("--data-dir %s is of cluster %s, and %s of cluster %s: give the address of a node of the same", r.dataDir, keys.ClusterID, r.addrs[0], status.ClusterID)
+		err = fmt.Errorf("--data-dir %s belongs to cluster %s, but %s belongs to cluster %s; "+
+			"set --addr to a node of the same cluster", r.dataDir, keys.ClusterID, r.addrs[0], status.ClusterID)
 	}
 	if err != nil {
 		return header, err
@@ -116,7 +117,7 @@ func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase
 		return header, 0, errors.Join(fmt.Errorf("save snapshot: %w", err), os.Remove(f.Name()))
 	}
 	if err := syncDirIfSupported(filepath.Dir(path)); err != nil {
-		return header, 0, fmt.Errorf("save snapshot: its name may not outlast a power cut: %w", err)
+		return header, 0, fmt.Errorf("save snapshot: the file may not survive a power loss: sync directory: %w", err)
 	}
 	return header, size, nil
 }
@@ -178,7 +179,7 @@ can be restored. This command does not need a node.`,
 			terminal.Row(w, "cluster", fmt.Sprintf("%s, generation %d", v.ClusterID, v.Generation))
 			terminal.Row(w, "saved", fmt.Sprintf("%s by narwhal %s", v.SavedAt.Local().Format(time.RFC3339), v.SavedBy))
 			terminal.Row(w, "index", v.Index)
-			terminal.Row(w, "builds", fmt.Sprintf("%d, %d of them not ended", v.Builds, v.Live))
+			terminal.Row(w, "builds", fmt.Sprintf("%d (%d unfinished)", v.Builds, v.Live))
 			terminal.Row(w, "nodes", v.Nodes)
 			terminal.Row(w, "secrets", v.Secrets)
 			terminal.Row(w, "schedules", v.Schedules)
@@ -235,7 +236,8 @@ directories and the same join token as before.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that no node of the cluster is running (required)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !yes {
-			return exit.Misuse("what happened after the snapshot was saved is lost, and a cluster that still runs would be there twice: give --yes if it does not")
+			return exit.Misuse("restoring loses all changes since the snapshot, and duplicates the cluster if it is " +
+				"still running; stop all nodes, then confirm with --yes")
 		}
 		header, state, err := openSnapshot(cmd, &p, args[0])
 		if err != nil {
@@ -261,7 +263,7 @@ directories and the same join token as before.`,
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d: start it\n", id.NodeID, id.ClusterID, id.Generation)
+		fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
 		return nil
 	}
 	return cmd

@@ -49,8 +49,8 @@ narwhal status --addr https://ci.example.com --token-file token`,
 				leader = fmt.Sprintf("%s (%s) at %s", s.Leader.Name, s.Leader.ID, s.Leader.APIAddr)
 			}
 			terminal.Row(w, "leader", leader)
-			terminal.Row(w, "nodes", fmt.Sprintf("%d, %d of them alive", len(s.Members), alive))
-			terminal.Row(w, "voters", fmt.Sprintf("%d, %d of them alive", s.Voters, s.AliveVoters))
+			terminal.Row(w, "nodes", fmt.Sprintf("%d (%d alive)", len(s.Members), alive))
+			terminal.Row(w, "voters", fmt.Sprintf("%d (%d alive)", s.Voters, s.AliveVoters))
 			terminal.Row(w, "tolerance", s.Tolerance)
 			if s.Mixed != "" {
 				terminal.Row(w, "versions", s.Mixed)
@@ -59,24 +59,24 @@ narwhal status --addr https://ci.example.com --token-file token`,
 				terminal.Row(w, "bucket", bucketLine(s))
 			}
 			if len(unprotected) > 0 {
-				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs there reach the ports of other nodes", strings.Join(unprotected, ", ")))
+				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs can reach the ports of other nodes", strings.Join(unprotected, ", ")))
 			}
 			if len(hanging) > 0 {
-				terminal.Row(w, "disk hangs", fmt.Sprintf("on %s: no job runs there until it answers", strings.Join(hanging, ", ")))
+				terminal.Row(w, "disk not responding", fmt.Sprintf("on %s: no jobs run there until the disk recovers", strings.Join(hanging, ", ")))
 			}
 			printEngineWarnings(w, s.Members)
 			if s.Disagreement != "" {
 				terminal.Row(w, "WARNING", s.Disagreement)
 			}
-			terminal.Row(w, "builds", fmt.Sprintf("%d kept, %d not ended", s.Builds.Kept, s.Builds.Live))
-			terminal.Row(w, "jobs", fmt.Sprintf("%d wait for a node, %d on one", s.Jobs.Queued, s.Jobs.Placed))
+			terminal.Row(w, "builds", fmt.Sprintf("%d retained, %d unfinished", s.Builds.Kept, s.Builds.Live))
+			terminal.Row(w, "jobs", fmt.Sprintf("%d queued, %d running", s.Jobs.Queued, s.Jobs.Placed))
 			terminal.Row(w, "default image", s.Settings.DefaultImage)
-			forks := "are not built"
+			forks := "not built"
 			if s.Settings.Forks {
-				forks = "are built, without secrets"
+				forks = "built without secrets"
 			}
 			terminal.Row(w, "pull requests from forks", forks)
-			terminal.Row(w, "answered by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
+			terminal.Row(w, "served by", fmt.Sprintf("%s, narwhal %s, index %d", s.Node, s.Version, s.Index))
 		})
 	}))
 }
@@ -105,7 +105,7 @@ func bucketLine(s api.Status) string {
 		line += fmt.Sprintf(", down since %s: %s", s.Bucket.Since.Format(time.RFC3339), s.Bucket.Error)
 	}
 	if waiting > 0 {
-		line += fmt.Sprintf("; %d blobs wait on their nodes for it", waiting)
+		line += fmt.Sprintf("; %d uploads pending", waiting)
 	}
 	return line
 }

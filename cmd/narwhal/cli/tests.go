@@ -35,7 +35,7 @@ commit.`,
 			return err
 		}
 		if len(tests.Jobs) == 0 && !r.machineReadable() {
-			r.infof("build %d has no reports: its jobs name them under artifacts, reports, junit", id)
+			r.infof("build %d has no test reports; list JUnit files under artifacts.reports.junit in narwhal.yml", id)
 			return nil
 		}
 		return r.print(tests, func(w io.Writer) { showTests(w, tests) })

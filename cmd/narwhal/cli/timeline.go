@@ -34,7 +34,7 @@ change. The term changes with each new leader.`,
 			return err
 		}
 		if t.LeftOut > 0 && !r.machineReadable() {
-			defer r.infof("%d lines of the middle are left out, after the first %d", t.LeftOut, fsm.GapAt)
+			defer r.infof("%d events are omitted after the first %d", t.LeftOut, fsm.GapAt)
 		}
 		return r.print(t, func(w io.Writer) { showTimeline(w, t) })
 	}))
@@ -80,7 +80,7 @@ func auditCommand() *cobra.Command {
 			return err
 		}
 		if log.Next != 0 && !r.machineReadable() {
-			defer r.infof("there are older ones: --before %d", log.Next)
+			defer r.infof("more results are available with --before %d", log.Next)
 		}
 		return r.print(log, func(w io.Writer) {
 			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "DID", "ON", "REPO", "BUILD")

@@ -67,7 +67,7 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 		if err != nil {
 			return err
 		}
-		r.infof("%s is a %s of %s, %s; `narwhal token revoke %s` ends that", created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
+		r.infof("created token %s with role %s for %s, valid %s; revoke it with `narwhal token revoke %s`", created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
 		return r.print(created, func(w io.Writer) { fmt.Fprintln(w, created.Secret) })
 	}))
 }
@@ -89,7 +89,7 @@ token, which is the file api-token in each node's data directory.`,
 		return r.print(struct {
 			Tokens []api.Token `json:"tokens"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "NAME", "ROLE", "FOR", "GOOD", "MADE BY", "AGE", "ID")
+			terminal.Row(w, "NAME", "ROLE", "FOR", "GOOD", "CREATED BY", "AGE", "ID")
 			for _, t := range all {
 				terminal.Row(w, t.Name, t.Role, tokenScope(t.Repos), validity(t.Expires), t.By, terminal.Age(t.At), t.ID)
 			}
@@ -120,9 +120,9 @@ func tokenScope(repos []string) string {
 func validity(t time.Time) string {
 	switch {
 	case t.IsZero():
-		return "until it is revoked"
+		return "until revoked"
 	case !time.Now().Before(t):
-		return "no more"
+		return "expired"
 	}
 	return "until " + t.Local().Format(time.DateTime)
 }

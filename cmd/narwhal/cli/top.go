@@ -75,7 +75,7 @@ func (r *remote) fetchTop(ctx context.Context) (view topView, err error) {
 }
 
 func (view topView) show(w io.Writer) {
-	fmt.Fprintf(w, "%d jobs run, %d wait for a node; %s\n", view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
+	fmt.Fprintf(w, "jobs: %d running, %d queued; %s\n", view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
 	fmt.Fprintln(w)
 	terminal.Row(w, "NODE", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED")
 	for _, n := range view.Nodes {
@@ -196,9 +196,9 @@ func (r *remote) draw(view topView, scroll int, fetchErr error) {
 	var text bytes.Buffer
 	out.Writer = &text
 	t := terminal.NewTable(out)
-	fmt.Fprintf(t, "narwhal top   %s   q leaves, p holds, j and k scroll\n", time.Now().Format(time.TimeOnly))
+	fmt.Fprintf(t, "narwhal top   %s   q: quit  p: pause  j/k: scroll\n", time.Now().Format(time.TimeOnly))
 	if fetchErr != nil {
-		terminal.Row(t, terminal.Warning("no node answers: this is how it stood"))
+		terminal.Row(t, terminal.Warning("no node is responding; showing the last known state"))
 	}
 	view.show(t)
 	_ = t.Flush() // writing to a buffer cannot fail

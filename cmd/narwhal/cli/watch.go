@@ -107,7 +107,7 @@ func (w *watcher) streamBuild(ctx context.Context, id fsm.BuildID, last *api.Bui
 		*last = b
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.TakenFrom == nil && w.startJob(ctx, j.ID, j.Name, false) {
-				w.infof("job %s, %s, on %s", j.ID, j.Name, nodeName(j))
+				w.infof("job %s (%s) on %s", j.ID, j.Name, nodeName(j))
 			}
 		}
 	})

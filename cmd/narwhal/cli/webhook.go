@@ -53,7 +53,7 @@ it once and cannot show it again.`,
 	cmd.Flags().BoolVar(&h.Anew, "new-secret", false, "generate a new signing secret and print it")
 	return r.command(cmd, func(ctx context.Context, args []string) error {
 		if h.Anew && file != "" {
-			return exit.Misuse("--new-secret makes a secret, --secret-file has one: leave one of them out")
+			return exit.Misuse("--new-secret and --secret-file are mutually exclusive")
 		}
 		h.URL = args[1]
 		for _, status := range on {
@@ -72,10 +72,10 @@ it once and cannot show it again.`,
 		}
 		switch {
 		case generated != "":
-			r.infof("%s signs with this secret, which is not shown again; `narwhal webhook test %s` tries it", args[0], args[0])
+			r.infof("webhook %s signs with this secret, which is not shown again; test it with `narwhal webhook test %s`", args[0], args[0])
 			fmt.Fprintln(r.out, generated)
 		case file == "":
-			r.infof("%s signs with the secret that it had; --new-secret makes another one", args[0])
+			r.infof("webhook %s keeps its signing secret; use --new-secret to generate a new one", args[0])
 		}
 		return nil
 	})
@@ -123,7 +123,7 @@ func webhookTest() *cobra.Command {
 		if err := r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) }); err != nil || a.Fate == fsm.FateTaken {
 			return err
 		}
-		return fmt.Errorf("%s did not take the test", args[0])
+		return fmt.Errorf("webhook %s did not accept the test event", args[0])
 	}))
 }
 

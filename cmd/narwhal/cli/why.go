@@ -43,7 +43,7 @@ builds allow an estimate, also show when the job is likely to start.`,
 				}
 				text := reason.Message
 				if reason.Never {
-					text += " (waiting won't help)"
+					text += " (waiting will not help)"
 				}
 				terminal.Row(w, name, text)
 			}

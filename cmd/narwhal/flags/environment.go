@@ -18,17 +18,17 @@ import (
 // FromEnvironment sets every flag that was not given from its variable:
 // --data-dir from NARWHAL_DATA_DIR. Lists are separated by commas.
 func FromEnvironment(cmd *cobra.Command) error {
-	var failed error
+	var firstErr error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		value, set := os.LookupEnv(Variable(f.Name))
-		if !set || f.Changed || failed != nil || f.Name == "help" {
+		if !set || f.Changed || firstErr != nil || f.Name == "help" {
 			return
 		}
 		if err := cmd.Flags().Set(f.Name, value); err != nil {
-			failed = exit.Misuse("%s: %w", Variable(f.Name), err)
+			firstErr = exit.Misuse("%s: %w", Variable(f.Name), err)
 		}
 	})
-	return failed
+	return firstErr
 }
 
 // Variable is the environment variable of a flag.

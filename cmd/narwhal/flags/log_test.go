@@ -28,9 +28,9 @@ func TestLogAsJSON(t *testing.T) {
 }
 
 func TestLogFlags(t *testing.T) {
-	for _, wrong := range []Log{{Level: "loud", Format: "text"}, {Level: "info", Format: "xml"}} {
-		if wrong.Complete() == nil {
-			t.Errorf("%+v is taken", wrong)
+	for _, invalid := range []Log{{Level: "loud", Format: "text"}, {Level: "info", Format: "xml"}} {
+		if invalid.Complete() == nil {
+			t.Errorf("%+v is taken", invalid)
 		}
 	}
 	if err := (&Log{Level: "debug", Format: "json"}).Complete(); err != nil {

@@ -1,6 +1,5 @@
-// Package flags has what flags of several commands have in common: the environment
-// variables that stand in for them, the files that secrets come from, and how the
-// process logs.
+// Package flags has the flag handling that several commands share: environment variables, secret files, pipeline
+// inputs and logging.
 package flags
 
 import (
@@ -15,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/textfile"
 )
 
-// FromEnvironment sets every flag that was not given from its variable:
-// --data-dir from NARWHAL_DATA_DIR. Lists are separated by commas.
+// FromEnvironment sets each flag that is not on the command line from its environment variable, such as --data-dir
+// from NARWHAL_DATA_DIR. List values are separated by commas.
 func FromEnvironment(cmd *cobra.Command) error {
 	var firstErr error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -31,7 +30,7 @@ func FromEnvironment(cmd *cobra.Command) error {
 	return firstErr
 }
 
-// Variable is the environment variable of a flag.
+// Variable returns the name of a flag's environment variable.
 func Variable(flag string) string {
 	return "NARWHAL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

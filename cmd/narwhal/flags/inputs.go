@@ -6,7 +6,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 )
 
-// CheckInputs checks what was given as inputs.
+// CheckInputs returns a usage error if an --input value is not name=value or repeats a name.
 func CheckInputs(inputs []string) error {
 	seen := make(map[string]bool, len(inputs))
 	for _, pair := range inputs {

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/internal/help"
 )
 
-// Log is how the process itself logs.
+// Log holds the flags that configure narwhal's own log.
 type Log struct {
 	Level  string
 	Format string

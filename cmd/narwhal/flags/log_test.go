@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestLogAsJSON: what machines read has a value a line, with what was said as fields.
+// The JSON log has one object per line, with the message and the attributes as fields.
 func TestLogAsJSON(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {

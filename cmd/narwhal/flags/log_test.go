@@ -15,7 +15,7 @@ func TestLogAsJSON(t *testing.T) {
 	}
 	defer func() { _ = file.Close() }()
 	log := (&Log{Level: "warn", Format: "json"}).New(file)
-	log.Info("not this")
+	log.Info("below the level")
 	log.Warn("a disk is full", "node", "n1")
 	data, err := os.ReadFile(file.Name())
 	if err != nil {
@@ -30,7 +30,7 @@ func TestLogAsJSON(t *testing.T) {
 func TestLogFlags(t *testing.T) {
 	for _, invalid := range []Log{{Level: "loud", Format: "text"}, {Level: "info", Format: "xml"}} {
 		if invalid.Complete() == nil {
-			t.Errorf("%+v is taken", invalid)
+			t.Errorf("%+v was accepted, want an error", invalid)
 		}
 	}
 	if err := (&Log{Level: "debug", Format: "json"}).Complete(); err != nil {

@@ -10,17 +10,17 @@ import (
 type Live struct {
 	out Stream
 
-	mu    sync.Mutex
-	text  string // as it was set last
-	shown bool
-	last  time.Time   // when it was drawn
-	due   *time.Timer // draws what came too soon after that
+	mu       sync.Mutex
+	text     string // as it was set last
+	shown    bool
+	lastDraw time.Time   // when it was drawn
+	timer    *time.Timer // draws what came too soon after that
 }
 
 // NewLive makes one, with nothing in it.
 func NewLive(out Stream) *Live { return &Live{out: out} }
 
-const redraw = 100 * time.Millisecond
+const redrawInterval = 100 * time.Millisecond
 
 // Set shows a text in the line, soon.
 func (l *Live) Set(format string, args ...any) {
@@ -30,16 +30,16 @@ func (l *Live) Set(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text = fmt.Sprintf(format, args...)
-	switch wait := redraw - time.Since(l.last); {
-	case l.due != nil:
+	switch wait := redrawInterval - time.Since(l.lastDraw); {
+	case l.timer != nil:
 	case wait <= 0:
 		l.draw()
 	default:
-		l.due = time.AfterFunc(wait, func() {
+		l.timer = time.AfterFunc(wait, func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			if l.due != nil { // else it was cleared
-				l.due = nil
+			if l.timer != nil { // else it was cleared
+				l.timer = nil
 				l.draw()
 			}
 		})
@@ -47,8 +47,8 @@ func (l *Live) Set(format string, args ...any) {
 }
 
 func (l *Live) draw() {
-	l.shown, l.last = true, time.Now()
-	fmt.Fprintf(l.out, "\r\x1b[K%s", shorten(Plain(l.text), max(l.out.Width-1, narrowest)))
+	l.shown, l.lastDraw = true, time.Now()
+	fmt.Fprintf(l.out, "\r\x1b[K%s", shorten(Plain(l.text), max(l.out.Width-1, minColumnWidth)))
 }
 
 // Clear takes the line away, for what is printed next.
@@ -58,29 +58,29 @@ func (l *Live) Clear() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.due != nil {
-		l.due.Stop()
-		l.due = nil
+	if l.timer != nil {
+		l.timer.Stop()
+		l.timer = nil
 	}
 	if l.shown {
 		fmt.Fprint(l.out, "\r\x1b[K")
-		l.shown, l.last = false, time.Time{}
+		l.shown, l.lastDraw = false, time.Time{}
 	}
 }
 
 // Bar draws how much of something is done.
-func Bar(done, all int64) string {
-	const wide = 20
-	full := int64(0)
-	if all > 0 {
-		full = min(done, all) * wide / all
+func Bar(done, total int64) string {
+	const width = 20
+	filled := int64(0)
+	if total > 0 {
+		filled = min(done, total) * width / total
 	}
-	drawn := make([]rune, wide)
-	for i := range drawn {
-		drawn[i] = '·'
-		if int64(i) < full {
-			drawn[i] = '█'
+	bar := make([]rune, width)
+	for i := range bar {
+		bar[i] = '·'
+		if int64(i) < filled {
+			bar[i] = '█'
 		}
 	}
-	return string(drawn)
+	return string(bar)
 }

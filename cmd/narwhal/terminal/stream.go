@@ -73,15 +73,15 @@ func (s Stream) Tag(n int, name string) string {
 // Text is a line of a program's. At a terminal it keeps its colours, where there are any,
 // and nothing else that would steer it; elsewhere all of it stays.
 func (s Stream) Text(line string) string {
-	if s.Width == 0 && !s.Color || !strings.ContainsFunc(line, steers) {
+	if s.Width == 0 && !s.Color || !strings.ContainsFunc(line, isControl) {
 		return line
 	}
 	if !s.Color {
-		return Plain(colors.ReplaceAllString(line, ""))
+		return Plain(colorSequence.ReplaceAllString(line, ""))
 	}
 	var b strings.Builder
 	from := 0
-	for _, at := range colors.FindAllStringIndex(line, -1) {
+	for _, at := range colorSequence.FindAllStringIndex(line, -1) {
 		b.WriteString(Plain(line[from:at[0]]) + line[at[0]:at[1]])
 		from = at[1]
 	}
@@ -89,7 +89,7 @@ func (s Stream) Text(line string) string {
 }
 
 // colors are escape sequences that only choose how text looks.
-var colors = regexp.MustCompile("\x1b\\[[0-9;:]*m")
+var colorSequence = regexp.MustCompile("\x1b\\[[0-9;:]*m")
 
 func StatusColor(s fsm.Status) string {
 	switch s {

@@ -18,9 +18,9 @@ type Table struct {
 
 // line has cells, or is a text of its own.
 type line struct {
-	cells []Cell
-	head  bool
-	text  bool
+	cells    []Cell
+	heading  bool
+	freeText bool
 }
 
 // Cell is a text with a colour.
@@ -38,23 +38,23 @@ func NewTable(out Stream) *Table { return &Table{out: out} }
 // Row adds a line to what print gives: a table, whose first line of names in capitals is
 // its heading. What people wrote is kept from making columns and lines of its own.
 func Row(w io.Writer, cells ...any) {
-	t, r := w.(*Table), line{head: true}
+	t, r := w.(*Table), line{heading: true}
 	for _, value := range cells {
 		c, ok := value.(Cell)
-		if status, is := value.(fsm.Status); is {
+		if status, isStatus := value.(fsm.Status); isStatus {
 			c, ok = Marked(status, string(status)), true
 		}
 		if !ok {
 			c.text = fmt.Sprint(value)
 		}
-		if c.text = flat(c.text); c.text == "" {
+		if c.text = singleLine(c.text); c.text == "" {
 			c = Cell{"-", Dim}
 		}
-		name, word := value.(string)
-		r.head = r.head && word && name != "" && name == strings.ToUpper(name) && len(cells) > 1
+		name, isString := value.(string)
+		r.heading = r.heading && isString && name != "" && name == strings.ToUpper(name) && len(cells) > 1
 		r.cells = append(r.cells, c)
 	}
-	if r.head = r.head && (len(t.lines) == 0 || t.lines[len(t.lines)-1].text); r.head {
+	if r.heading = r.heading && (len(t.lines) == 0 || t.lines[len(t.lines)-1].freeText); r.heading {
 		for i := range r.cells {
 			r.cells[i].code = Bold
 		}
@@ -65,13 +65,13 @@ func Row(w io.Writer, cells ...any) {
 // Write adds lines that have no columns. An empty one sets apart what follows.
 func (t *Table) Write(p []byte) (int, error) {
 	for text := range strings.Lines(string(p)) {
-		t.lines = append(t.lines, line{cells: []Cell{{text: Plain(strings.TrimSuffix(text, "\n"))}}, text: true})
+		t.lines = append(t.lines, line{cells: []Cell{{text: Plain(strings.TrimSuffix(text, "\n"))}}, freeText: true})
 	}
 	return len(p), nil
 }
 
 // flat is a text in one line.
-func flat(text string) string {
+func singleLine(text string) string {
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c >= 0x7f && c < 0xa0 {
 			return ' '
@@ -85,10 +85,10 @@ func (t *Table) Flush() error {
 	w := bufio.NewWriter(t.out)
 	for from := 0; from < len(t.lines); {
 		to := from
-		for to < len(t.lines) && !t.lines[to].text {
+		for to < len(t.lines) && !t.lines[to].freeText {
 			to++
 		}
-		t.block(w, t.lines[from:to])
+		t.writeBlock(w, t.lines[from:to])
 		if to < len(t.lines) {
 			_, _ = w.WriteString(t.lines[to].cells[0].text + "\n") // flush says what went wrong
 			to++
@@ -103,31 +103,31 @@ const gap = 2 // characters between two columns
 
 // block lines rows up. Under a heading they are cut to fit the terminal; one that is no
 // row of that table stands free in its last cell.
-func (t *Table) block(w *bufio.Writer, rows []line) {
-	wide, columns := widths(rows), 0
+func (t *Table) writeBlock(w *bufio.Writer, rows []line) {
+	widths, columns := columnWidths(rows), 0
 	for _, r := range rows {
-		if r.head {
+		if r.heading {
 			columns = len(r.cells)
 		}
 	}
-	cut := columns > 0 && t.out.Width > 0
-	if cut {
-		fit(wide, rows, t.out.Width)
+	truncate := columns > 0 && t.out.Width > 0
+	if truncate {
+		fit(widths, rows, t.out.Width)
 	}
 	for _, r := range rows {
-		room := t.out.Width
+		remaining := t.out.Width
 		for i, c := range r.cells {
 			last := i == len(r.cells)-1
 			switch {
-			case cut && last && len(r.cells) == columns:
-				c.text = shorten(c.text, max(room, narrowest))
-			case cut && !last:
-				c.text = shorten(c.text, wide[i])
+			case truncate && last && len(r.cells) == columns:
+				c.text = shorten(c.text, max(remaining, minColumnWidth))
+			case truncate && !last:
+				c.text = shorten(c.text, widths[i])
 			}
 			pad := ""
 			if !last {
-				pad = strings.Repeat(" ", wide[i]-displayWidth(c.text)+gap)
-				room -= wide[i] + gap
+				pad = strings.Repeat(" ", widths[i]-displayWidth(c.text)+gap)
+				remaining -= widths[i] + gap
 			}
 			_, _ = w.WriteString(t.out.Paint(c.code, c.text) + pad)
 		}
@@ -136,49 +136,49 @@ func (t *Table) block(w *bufio.Writer, rows []line) {
 }
 
 // widths are those of the columns; the last cell of a row needs none.
-func widths(rows []line) []int {
-	var wide []int
+func columnWidths(rows []line) []int {
+	var widths []int
 	for _, r := range rows {
 		for i, c := range r.cells {
-			if i == len(wide) {
-				wide = append(wide, 0)
+			if i == len(widths) {
+				widths = append(widths, 0)
 			}
 			if i < len(r.cells)-1 {
-				wide[i] = max(wide[i], displayWidth(c.text))
+				widths[i] = max(widths[i], displayWidth(c.text))
 			}
 		}
 	}
-	return wide
+	return widths
 }
 
 // narrowest is what a column keeps of its width, in characters.
-const narrowest = 8
+const minColumnWidth = 8
 
 // fit takes from the widest columns what a row has too much.
-func fit(wide []int, rows []line, width int) {
-	want := append([]int(nil), wide...)
+func fit(widths []int, rows []line, width int) {
+	want := append([]int(nil), widths...)
 	for _, r := range rows {
 		if i := len(r.cells) - 1; i == len(want)-1 {
 			want[i] = max(want[i], displayWidth(r.cells[i].text))
 		}
 	}
-	over := gap*(len(want)-1) - width
+	excess := gap*(len(want)-1) - width
 	for _, n := range want {
-		over += n
+		excess += n
 	}
-	for ; over > 0; over-- {
+	for ; excess > 0; excess-- {
 		widest := 0
 		for i, n := range want {
 			if n > want[widest] {
 				widest = i
 			}
 		}
-		if want[widest] <= narrowest {
+		if want[widest] <= minColumnWidth {
 			break
 		}
 		want[widest]--
 	}
-	for i := range wide {
-		wide[i] = min(wide[i], want[i])
+	for i := range widths {
+		widths[i] = min(widths[i], want[i])
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-func drawn(t *testing.T, out Stream, fill func(io.Writer)) string {
+func render(t *testing.T, out Stream, fill func(io.Writer)) string {
 	t.Helper()
 	var text bytes.Buffer
 	out.Writer = &text
@@ -33,7 +33,7 @@ func twoBuilds(w io.Writer) {
 }
 
 // TestTableInAFile: nothing is cut or coloured, and nobody else's bytes steer anything.
-func TestTableInAFile(t *testing.T) {
+func TestTableInFile(t *testing.T) {
 	want := `two builds
 BUILD  STATUS  MESSAGE
 42     passed  a message that is much longer than the screen is wide ]0;x  ` + `
@@ -41,13 +41,13 @@ BUILD  STATUS  MESSAGE
 
 reason  it stands in one piece, however long it is, since nothing else tells it
 `
-	if got := drawn(t, Stream{}, twoBuilds); got != want {
+	if got := render(t, Stream{}, twoBuilds); got != want {
 		t.Errorf("it printed\n%s, want\n%s", got, want)
 	}
 }
 
-func TestTableFitsTheTerminal(t *testing.T) {
-	got := drawn(t, Stream{Width: 40}, twoBuilds)
+func TestTableFitsTerminal(t *testing.T) {
+	got := render(t, Stream{Width: 40}, twoBuilds)
 	head, rest, _ := strings.Cut(got, "\n\n")
 	for line := range strings.Lines(head) {
 		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 40 {
@@ -57,13 +57,13 @@ func TestTableFitsTheTerminal(t *testing.T) {
 	if !strings.Contains(head, "42     passed  a message that is much l…") || !strings.Contains(rest, "nothing else tells it") {
 		t.Errorf("it printed\n%s", got)
 	}
-	got = drawn(t, Stream{Width: 40, Color: true}, twoBuilds)
+	got = render(t, Stream{Width: 40, Color: true}, twoBuilds)
 	if !strings.Contains(got, "\x1b[32mpassed\x1b[0m") || strings.Contains(got, "\x1b]") {
 		t.Errorf("it printed %q", got)
 	}
 }
 
-func TestTextOfAProgram(t *testing.T) {
+func TestTextRemovesControlSequences(t *testing.T) {
 	const line = "\x1b[35mred\x1b[0m \x1b]0;title\x07\x1b[2J done"
 	for _, c := range []struct {
 		to   Stream

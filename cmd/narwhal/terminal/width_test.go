@@ -17,7 +17,7 @@ func TestTableAlignsWideCharacters(t *testing.T) {
 		{"cafe\u0301", "        "},
 	}
 	var want strings.Builder
-	got := drawn(t, Stream{}, func(w io.Writer) {
+	got := render(t, Stream{}, func(w io.Writer) {
 		for _, r := range rows {
 			Row(w, r.name, "X")
 			want.WriteString(r.name + r.padding + "X\n")
@@ -29,7 +29,7 @@ func TestTableAlignsWideCharacters(t *testing.T) {
 }
 
 func TestTableTruncatesWideCharacters(t *testing.T) {
-	got := drawn(t, Stream{Width: 22}, func(w io.Writer) {
+	got := render(t, Stream{Width: 22}, func(w io.Writer) {
 		Row(w, "NAME", "MESSAGE")
 		Row(w, "とても長いジョブの名前", "🎉🎉🎉🎉🎉🎉🎉🎉")
 	})

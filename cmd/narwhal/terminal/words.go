@@ -50,11 +50,11 @@ func WithCause(status fsm.Status, cause fsm.Cause) string {
 // Plain keeps what a file or a program says from steering the terminal.
 func Plain(text string) string {
 	return strings.Map(func(c rune) rune {
-		if steers(c) {
+		if isControl(c) {
 			return -1
 		}
 		return c
 	}, text)
 }
 
-func steers(c rune) bool { return c < ' ' && c != '\t' || c >= 0x7f && c < 0xa0 }
+func isControl(c rune) bool { return c < ' ' && c != '\t' || c >= 0x7f && c < 0xa0 }

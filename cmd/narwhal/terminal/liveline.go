@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Live is a line that changes while something is waited for: at a terminal only.
+// Live is a progress line that is redrawn in place. It prints nothing unless the stream is a terminal.
 type Live struct {
 	out Stream
 
 	mu       sync.Mutex
-	text     string // as it was set last
+	text     string // the latest text
 	shown    bool
-	lastDraw time.Time   // when it was drawn
-	timer    *time.Timer // draws what came too soon after that
+	lastDraw time.Time   // time of the latest draw
+	timer    *time.Timer // draws a text that was set too soon after lastDraw
 }
 
-// NewLive makes one, with nothing in it.
+// NewLive returns an empty progress line on out.
 func NewLive(out Stream) *Live { return &Live{out: out} }
 
 const redrawInterval = 100 * time.Millisecond
 
-// Set shows a text in the line, soon.
+// Set changes the text of the line. The line is redrawn at most once per redrawInterval.
 func (l *Live) Set(format string, args ...any) {
 	if l.out.Width == 0 {
 		return
@@ -38,7 +38,7 @@ func (l *Live) Set(format string, args ...any) {
 		l.timer = time.AfterFunc(wait, func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			if l.timer != nil { // else it was cleared
+			if l.timer != nil { // nil if Clear was called in the meantime
 				l.timer = nil
 				l.draw()
 			}
@@ -51,7 +51,7 @@ func (l *Live) draw() {
 	fmt.Fprintf(l.out, "\r\x1b[K%s", shorten(Plain(l.text), max(l.out.Width-1, minColumnWidth)))
 }
 
-// Clear takes the line away, for what is printed next.
+// Clear erases the line, so that other output can follow. It does nothing if l is nil.
 func (l *Live) Clear() {
 	if l == nil {
 		return
@@ -68,7 +68,7 @@ func (l *Live) Clear() {
 	}
 }
 
-// Bar draws how much of something is done.
+// Bar returns a progress bar for done out of total.
 func Bar(done, total int64) string {
 	const width = 20
 	filled := int64(0)

@@ -1,6 +1,10 @@
-// Package terminal is how narwhal looks to a person: tables that fit, colours where there
-// are any, a line that changes, and the words for times and statuses. What other people
-// or programs wrote steers no terminal.
+// Package terminal formats output for people: tables, colors, a progress line, interleaved job logs, and times and
+// statuses.
+//
+// Invariant: text from users and jobs cannot control the terminal. Its control characters are removed, except for
+// the colors in job logs.
+//
+// Start reading at Stream and Table.
 package terminal
 
 import (
@@ -15,15 +19,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Stream is a stream that has colours or none: one may go to a file, and another to a
-// terminal.
+// Stream is an output stream with its own color setting and width, because standard output may be a file while
+// standard error is a terminal.
 type Stream struct {
 	io.Writer
 	Color bool
-	Width int // in characters; 0 where it is no terminal
+	Width int // in columns; 0 if the stream is not a terminal
 }
 
-// Open looks at where a stream goes. It takes colours as color says: auto, always or
+// Open returns a Stream for w and detects whether it is a terminal. color is the value of --color: auto, always or
 // never.
 func Open(w io.Writer, color string) (Stream, error) {
 	s := Stream{Writer: w}
@@ -46,7 +50,7 @@ func Open(w io.Writer, color string) (Stream, error) {
 	return s, nil
 }
 
-// Colours of ECMA-48 (select graphic rendition).
+// Color and style codes of ECMA-48 (select graphic rendition).
 const (
 	Dim    = "2"
 	Bold   = "1"
@@ -55,7 +59,7 @@ const (
 	yellow = "33"
 )
 
-// JobColors tell jobs apart: neither red nor green, which say how they ended.
+// JobColors distinguish the jobs in an interleaved log. They exclude red and green, which indicate results.
 var JobColors = []string{"36", "35", "33", "34", "96", "95", "93", "94"}
 
 func (s Stream) Paint(code, text string) string {
@@ -65,13 +69,13 @@ func (s Stream) Paint(code, text string) string {
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
-// Tag is what stands before the lines of the n-th of several jobs.
+// Tag returns the prefix for the log lines of the n-th job.
 func (s Stream) Tag(n int, name string) string {
 	return s.Paint(JobColors[n%len(JobColors)], Plain(name)+" |") + " "
 }
 
-// Text is a line of a program's. At a terminal it keeps its colours, where there are any,
-// and nothing else that would steer it; elsewhere all of it stays.
+// Text sanitizes a line of a job's output. On a terminal, or if Color is set, it removes control characters, but
+// keeps color sequences if Color is set. Otherwise it returns the line unchanged.
 func (s Stream) Text(line string) string {
 	if s.Width == 0 && !s.Color || !strings.ContainsFunc(line, isControl) {
 		return line
@@ -88,7 +92,7 @@ func (s Stream) Text(line string) string {
 	return b.String() + Plain(line[from:]) + "\x1b[0m"
 }
 
-// colors are escape sequences that only choose how text looks.
+// colorSequence matches the escape sequences that change only the color or style of text.
 var colorSequence = regexp.MustCompile("\x1b\\[[0-9;:]*m")
 
 func StatusColor(s fsm.Status) string {

@@ -9,34 +9,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Table lines its rows up, and makes those under a heading fit the terminal. It prints
-// with Flush.
+// Table buffers rows and prints them with aligned columns on Flush. Rows under a heading are truncated to fit the
+// terminal.
 type Table struct {
 	out   Stream
 	lines []line
 }
 
-// line has cells, or is a text of its own.
+// line is a row of cells, or a line of free text.
 type line struct {
 	cells    []Cell
 	heading  bool
 	freeText bool
 }
 
-// Cell is a text with a colour.
+// Cell is a table cell with a color.
 type Cell struct{ text, code string }
 
-// Marked is a text in the colour of a status.
+// Marked returns a cell in the color of a status.
 func Marked(s fsm.Status, text string) Cell { return Cell{Plain(text), StatusColor(s)} }
 
-// Warning is a text that should not be overlooked.
+// Warning returns a red cell.
 func Warning(text string) Cell { return Cell{Plain(text), Red} }
 
-// NewTable makes one that prints to out.
+// NewTable returns a table that prints to out.
 func NewTable(out Stream) *Table { return &Table{out: out} }
 
-// Row adds a line to what print gives: a table, whose first line of names in capitals is
-// its heading. What people wrote is kept from making columns and lines of its own.
+// Row adds a row to w, which must be a *Table. The first row of a block is its heading if it consists of two or more
+// upper-case strings. Control characters become spaces, so that user text cannot add rows or columns.
 func Row(w io.Writer, cells ...any) {
 	t, r := w.(*Table), line{heading: true}
 	for _, value := range cells {
@@ -62,7 +62,7 @@ func Row(w io.Writer, cells ...any) {
 	t.lines = append(t.lines, r)
 }
 
-// Write adds lines that have no columns. An empty one sets apart what follows.
+// Write adds lines of free text. They end the current block of aligned rows.
 func (t *Table) Write(p []byte) (int, error) {
 	for text := range strings.Lines(string(p)) {
 		t.lines = append(t.lines, line{cells: []Cell{{text: Plain(strings.TrimSuffix(text, "\n"))}}, freeText: true})
@@ -70,7 +70,7 @@ func (t *Table) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// flat is a text in one line.
+// singleLine replaces control characters with spaces.
 func singleLine(text string) string {
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c >= 0x7f && c < 0xa0 {
@@ -80,7 +80,7 @@ func singleLine(text string) string {
 	}, text)
 }
 
-// Flush prints the rows. Those between two texts are lined up with each other.
+// Flush prints the table. Each block of rows between lines of free text is aligned separately.
 func (t *Table) Flush() error {
 	w := bufio.NewWriter(t.out)
 	for from := 0; from < len(t.lines); {
@@ -90,7 +90,7 @@ func (t *Table) Flush() error {
 		}
 		t.writeBlock(w, t.lines[from:to])
 		if to < len(t.lines) {
-			_, _ = w.WriteString(t.lines[to].cells[0].text + "\n") // flush says what went wrong
+			_, _ = w.WriteString(t.lines[to].cells[0].text + "\n") // w.Flush returns any error
 			to++
 		}
 		from = to
@@ -99,10 +99,10 @@ func (t *Table) Flush() error {
 	return w.Flush()
 }
 
-const gap = 2 // characters between two columns
+const gap = 2 // spaces between columns
 
-// block lines rows up. Under a heading they are cut to fit the terminal; one that is no
-// row of that table stands free in its last cell.
+// writeBlock prints aligned rows. If the block has a heading, cells are truncated to fit the terminal. The exception
+// is the last cell of a row whose number of cells differs from the heading's.
 func (t *Table) writeBlock(w *bufio.Writer, rows []line) {
 	widths, columns := columnWidths(rows), 0
 	for _, r := range rows {
@@ -135,7 +135,7 @@ func (t *Table) writeBlock(w *bufio.Writer, rows []line) {
 	}
 }
 
-// widths are those of the columns; the last cell of a row needs none.
+// columnWidths returns the width of each column. It ignores the last cell of each row, which needs no padding.
 func columnWidths(rows []line) []int {
 	var widths []int
 	for _, r := range rows {
@@ -151,10 +151,10 @@ func columnWidths(rows []line) []int {
 	return widths
 }
 
-// narrowest is what a column keeps of its width, in characters.
+// minColumnWidth is the width below which a column is never truncated.
 const minColumnWidth = 8
 
-// fit takes from the widest columns what a row has too much.
+// fit narrows the widest columns until the rows fit in width.
 func fit(widths []int, rows []line, width int) {
 	want := append([]int(nil), widths...)
 	for _, r := range rows {

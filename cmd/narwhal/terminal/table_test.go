@@ -32,7 +32,7 @@ func twoBuilds(w io.Writer) {
 	Row(w, "reason", "it stands in one piece, however long it is, since nothing else tells it")
 }
 
-// TestTableInAFile: nothing is cut or coloured, and nobody else's bytes steer anything.
+// In a file, cells are not truncated or colored, but control characters are still removed.
 func TestTableInFile(t *testing.T) {
 	want := `two builds
 BUILD  STATUS  MESSAGE

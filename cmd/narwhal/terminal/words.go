@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Age is how long ago something was, in its largest unit.
+// Age formats the time since t in its largest unit, such as "3h". It returns "" for the zero time.
 func Age(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -25,7 +25,8 @@ func Age(t time.Time) string {
 	}
 }
 
-// Took is how long something ran, or has run.
+// Took formats the duration between two times. If to is zero, it formats the time elapsed so far, followed by an
+// ellipsis.
 func Took(from, to time.Time) string {
 	if from.IsZero() {
 		return ""
@@ -36,10 +37,10 @@ func Took(from, to time.Time) string {
 	return to.Sub(from).Round(10 * time.Millisecond).String()
 }
 
-// Short is a commit as people read it.
+// Short abbreviates a commit SHA.
 func Short(sha string) string { return sha[:min(len(sha), 10)] }
 
-// WithCause says how something stands, and why it failed.
+// WithCause formats a status, followed by its cause if that adds information.
 func WithCause(status fsm.Status, cause fsm.Cause) string {
 	if cause == "" || string(cause) == string(status) {
 		return string(status)
@@ -47,7 +48,7 @@ func WithCause(status fsm.Status, cause fsm.Cause) string {
 	return fmt.Sprintf("%s (%s)", status, cause)
 }
 
-// Plain keeps what a file or a program says from steering the terminal.
+// Plain removes control characters other than tabs, so that untrusted text cannot control the terminal.
 func Plain(text string) string {
 	return strings.Map(func(c rune) rune {
 		if isControl(c) {

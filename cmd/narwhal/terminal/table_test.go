@@ -42,7 +42,7 @@ BUILD  STATUS  MESSAGE
 reason  it stands in one piece, however long it is, since nothing else tells it
 `
 	if got := render(t, Stream{}, twoBuilds); got != want {
-		t.Errorf("it printed\n%s, want\n%s", got, want)
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 
@@ -51,15 +51,15 @@ func TestTableFitsTerminal(t *testing.T) {
 	head, rest, _ := strings.Cut(got, "\n\n")
 	for line := range strings.Lines(head) {
 		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 40 {
-			t.Errorf("%q has %d characters", line, n)
+			t.Errorf("%q has %d characters, want at most 40", line, n)
 		}
 	}
 	if !strings.Contains(head, "42     passed  a message that is much l…") || !strings.Contains(rest, "nothing else tells it") {
-		t.Errorf("it printed\n%s", got)
+		t.Errorf("wrong truncation:\n%s", got)
 	}
 	got = render(t, Stream{Width: 40, Color: true}, twoBuilds)
 	if !strings.Contains(got, "\x1b[32mpassed\x1b[0m") || strings.Contains(got, "\x1b]") {
-		t.Errorf("it printed %q", got)
+		t.Errorf("got %q, want a green status and no title sequence", got)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestTextRemovesControlSequences(t *testing.T) {
 		{Stream{Width: 80, Color: true}, "\x1b[35mred\x1b[0m ]0;title[2J done\x1b[0m"},
 	} {
 		if got := c.to.Text(line); got != c.want {
-			t.Errorf("width %d, colours %v: %q, want %q", c.to.Width, c.to.Color, got, c.want)
+			t.Errorf("width %d, color %v: got %q, want %q", c.to.Width, c.to.Color, got, c.want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import "fmt"
 const (
 	Failed      = 1
 	Usage       = 2
-	Foreign     = 78  // EX_CONFIG: another cluster's node
+	NoRestart   = 78  // EX_CONFIG: another cluster's node
 	Interrupted = 130 // as the shells say it: 128 and SIGINT
 )
 

@@ -1,0 +1,6 @@
+package exit
+
+// Deprecated: Use [NoRestart].
+//
+//go:fix inline
+const Foreign = NoRestart

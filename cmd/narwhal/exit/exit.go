@@ -1,19 +1,17 @@
-// Package exit has the statuses that narwhal ends with, and the error that carries one.
+// Package exit defines narwhal's exit statuses and the error type that carries one.
 package exit
 
 import "fmt"
 
-// Exit statuses: 0 passed, 1 failed, 2 usage, and those that a supervisor such
-// as systemd must not answer with a restart.
+// Exit statuses. A supervisor such as systemd must not restart a node that exits with NoRestart.
 const (
 	Failed      = 1
 	Usage       = 2
-	NoRestart   = 78  // EX_CONFIG: another cluster's node
-	Interrupted = 130 // as the shells say it: 128 and SIGINT
+	NoRestart   = 78  // EX_CONFIG: for example, the node belongs to another cluster
+	Interrupted = 130 // 128 + SIGINT, as in shells
 )
 
-// Error says which status the process ends with. With a nil Err all has been said
-// already.
+// Error sets the exit status of the process. If Err is nil, the command has already printed its message.
 type Error struct {
 	Code int
 	Err  error
@@ -27,10 +25,10 @@ func (e Error) Error() string {
 	return e.Err.Error()
 }
 
-// Unwrap is for errors.Is and errors.As.
+// Unwrap returns the underlying error.
 func (e Error) Unwrap() error { return e.Err }
 
-// Misuse is the error of a command that was given something wrong.
+// Misuse returns a usage error, for an invalid flag, variable or argument.
 func Misuse(format string, args ...any) error {
 	return Error{Code: Usage, Err: fmt.Errorf(format, args...)}
 }

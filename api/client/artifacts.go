@@ -14,13 +14,13 @@ import (
 
 // Tests is what a build's JUnit reports say.
 func (c *Client) Tests(ctx context.Context, id fsm.BuildID) (api.BuildTests, error) {
-	return get[api.BuildTests](ctx, c, "/builds/"+number(id)+"/tests", nil)
+	return get[api.BuildTests](ctx, c, "/builds/"+formatID(id)+"/tests", nil)
 }
 
 // Artifacts lists the files that a job left; attempt 0 is the newest that left
 // something.
 func (c *Client) Artifacts(ctx context.Context, job fsm.JobID, attempt int) (api.ArtifactList, error) {
-	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", ofAttempt(attempt))
+	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", attemptQuery(attempt))
 }
 
 // Download is bytes that come. One that ends early is an error, since its length is known.
@@ -31,18 +31,18 @@ type Download struct {
 
 // Archive opens all that a job left, as tar under zstd. The caller closes it.
 func (c *Client) Archive(ctx context.Context, job fsm.JobID, attempt int) (Download, error) {
-	return c.open(ctx, "/jobs/"+job.String()+"/artifacts/archive", ofAttempt(attempt))
+	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/archive", attemptQuery(attempt))
 }
 
 // Artifact opens one file that a job left, by its path in the list. The caller
 // closes it.
 func (c *Client) Artifact(ctx context.Context, job fsm.JobID, attempt int, path string) (Download, error) {
-	q := ofAttempt(attempt)
+	q := attemptQuery(attempt)
 	q.Set("path", path)
-	return c.open(ctx, "/jobs/"+job.String()+"/artifacts/file", q)
+	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/file", q)
 }
 
-func ofAttempt(n int) url.Values {
+func attemptQuery(n int) url.Values {
 	q := url.Values{}
 	if n > 0 {
 		q.Set("attempt", strconv.Itoa(n))
@@ -51,7 +51,7 @@ func ofAttempt(n int) url.Values {
 }
 
 // open sends a request whose answer is bytes.
-func (c *Client) open(ctx context.Context, path string, query url.Values) (Download, error) {
+func (c *Client) download(ctx context.Context, path string, query url.Values) (Download, error) {
 	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0) //nolint:bodyclose // Download has it
 	if err != nil {
 		return Download{}, fmt.Errorf("download: %w", err)

@@ -39,7 +39,7 @@ func (f Filter) query() url.Values {
 			q.Set(key, value)
 		}
 	}
-	set("cursor", number(f.Before))
+	set("cursor", formatID(f.Before))
 	set("limit", strconv.Itoa(f.Limit))
 	set("status", string(f.Status))
 	set("repo", f.Repo)
@@ -48,11 +48,11 @@ func (f Filter) query() url.Values {
 	set("author", f.Author)
 	set("q", f.Text)
 	set("node", f.Node)
-	set("build", number(f.Build))
+	set("build", formatID(f.Build))
 	return q
 }
 
-func number(id fsm.BuildID) string { return strconv.FormatUint(uint64(id), 10) }
+func formatID(id fsm.BuildID) string { return strconv.FormatUint(uint64(id), 10) }
 
 func get[T any](ctx context.Context, c *Client, path string, query url.Values) (T, error) {
 	var out T
@@ -67,13 +67,13 @@ func post[T any](ctx context.Context, c *Client, path, key string) (T, error) {
 }
 
 // send is post with a body.
-func send[T any](ctx context.Context, c *Client, path, key string, what any) (T, error) {
+func postJSON[T any](ctx context.Context, c *Client, path, key string, payload any) (T, error) {
 	var out T
-	body, size, err := jsonBody(what)
+	body, size, err := jsonBody(payload)
 	if err != nil {
 		return out, err
 	}
-	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + path, key: key, kind: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + path, key: key, contentType: "application/json", body: body, size: size}, &out)
 	return out, err
 }
 
@@ -96,40 +96,40 @@ func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs
 // TryInputs is like Inputs, but does not retry if the inputs are temporarily unavailable.
 func (c *Client) TryInputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
 	var out api.DeclaredInputs
-	err := c.call(ctx, &request{method: http.MethodGet, path: prefix + "/builds/" + number(id) + "/inputs", once: true}, &out)
+	err := c.call(ctx, &request{method: http.MethodGet, path: prefix + "/builds/" + formatID(id) + "/inputs", noRetry: true}, &out)
 	return out, err
 }
 
 // Build shows a build with its jobs.
 func (c *Client) Build(ctx context.Context, id fsm.BuildID) (api.Build, error) {
-	return get[api.Build](ctx, c, "/builds/"+number(id), nil)
+	return get[api.Build](ctx, c, "/builds/"+formatID(id), nil)
 }
 
 // BuildNow gives a build as the leader has it, once a majority has confirmed that it still
 // leads: a read is no older than what anybody has seen before.
-func (c *Client) BuildNow(ctx context.Context, id fsm.BuildID) (api.Build, error) {
-	return get[api.Build](ctx, c, "/builds/"+number(id), url.Values{"consistent": {"true"}})
+func (c *Client) BuildConsistent(ctx context.Context, id fsm.BuildID) (api.Build, error) {
+	return get[api.Build](ctx, c, "/builds/"+formatID(id), url.Values{"consistent": {"true"}})
 }
 
 // CreateBuild builds a commit; key is one of NewKey.
 func (c *Client) CreateBuild(ctx context.Context, b api.NewBuild, key string) (api.Build, error) {
-	return send[api.Build](ctx, c, "/builds", key, b)
+	return postJSON[api.Build](ctx, c, "/builds", key, b)
 }
 
 // CancelBuild ends a build.
 func (c *Client) CancelBuild(ctx context.Context, id fsm.BuildID) (api.Build, error) {
-	return post[api.Build](ctx, c, "/builds/"+number(id)+"/cancel", NewKey())
+	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/cancel", NewKey())
 }
 
 // RetryBuild builds the same commit again; key is one of NewKey.
 func (c *Client) RetryBuild(ctx context.Context, id fsm.BuildID, key string) (api.Build, error) {
-	return post[api.Build](ctx, c, "/builds/"+number(id)+"/retry", key)
+	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key)
 }
 
 // RetryOtherwise runs a build again with other inputs, or what failed of it; key is one of
 // NewKey.
-func (c *Client) RetryOtherwise(ctx context.Context, id fsm.BuildID, how api.Retry, key string) (api.Build, error) {
-	return send[api.Build](ctx, c, "/builds/"+number(id)+"/retry", key, how)
+func (c *Client) RetryBuildWith(ctx context.Context, id fsm.BuildID, opts api.Retry, key string) (api.Build, error) {
+	return postJSON[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key, opts)
 }
 
 // JobList is a page of jobs.
@@ -155,7 +155,7 @@ func (c *Client) Why(ctx context.Context, id fsm.JobID) (api.Explanation, error)
 
 // Timeline shows what happened to a build.
 func (c *Client) Timeline(ctx context.Context, id fsm.BuildID) (api.Timeline, error) {
-	return get[api.Timeline](ctx, c, "/builds/"+number(id)+"/timeline", nil)
+	return get[api.Timeline](ctx, c, "/builds/"+formatID(id)+"/timeline", nil)
 }
 
 // Audit lists who did what below before, or the newest where it is 0.
@@ -169,7 +169,7 @@ func (c *Client) Audit(ctx context.Context, before uint64, limit int) (api.Audit
 
 // Schedules lists what the clock starts: of a repository, or all where it is empty.
 func (c *Client) Schedules(ctx context.Context, repo string) ([]api.Schedule, error) {
-	return all(ctx, c, "/schedules", ofRepo(repo), func(page schedulePage) ([]api.Schedule, string) { return page.Schedules, page.Next })
+	return listAll(ctx, c, "/schedules", repoQuery(repo), func(page schedulePage) ([]api.Schedule, string) { return page.Schedules, page.Next })
 }
 
 type schedulePage struct {
@@ -218,7 +218,7 @@ func (c *Client) ReplayHook(ctx context.Context, id string, force bool, key stri
 
 // Nodes lists the nodes.
 func (c *Client) Nodes(ctx context.Context) ([]api.Node, error) {
-	return all(ctx, c, "/nodes", nil, func(page nodePage) ([]api.Node, string) { return page.Nodes, page.Next })
+	return listAll(ctx, c, "/nodes", nil, func(page nodePage) ([]api.Node, string) { return page.Nodes, page.Next })
 }
 
 type nodePage struct {
@@ -330,7 +330,7 @@ func (c *Client) Push(ctx context.Context, p Push) (api.Pushed, error) {
 	var out api.Pushed
 	err := c.call(ctx, &request{
 		method: http.MethodPost, path: prefix + "/push", query: q, key: p.Key,
-		kind: "application/octet-stream", body: p.Open, size: p.Size,
+		contentType: "application/octet-stream", body: p.Open, size: p.Size,
 	}, &out)
 	return out, err
 }

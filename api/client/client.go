@@ -34,17 +34,17 @@ var ErrUnreachable = errors.New("no node answers")
 
 // errLeaderAway says that a node named a leader which does not answer: it may have
 // died, and the others have not elected another yet.
-var errLeaderAway = errors.New("the leader does not answer")
+var errLeaderUnreachable = errors.New("the leader does not answer")
 
 // errInsecureRedirect is returned instead of following a redirect that would expose the token.
 var errInsecureRedirect = errors.New("refusing a redirect from https to http")
 
 const (
-	maxRedirects   = 3
-	maxAnswer      = 64 << 20 // bytes of JSON
-	maxProblem     = 64 << 10
-	defaultPatient = 15 * time.Second
-	pause          = 500 * time.Millisecond
+	maxRedirects        = 3
+	maxResponseSize     = 64 << 20 // bytes of JSON
+	maxProblemSize      = 64 << 10
+	defaultRetryTimeout = 15 * time.Second
+	retryInterval       = 500 * time.Millisecond
 )
 
 // Config is how a cluster is reached.
@@ -62,20 +62,20 @@ type Config struct {
 
 // Client talks to one cluster. Its methods may be called from any goroutine.
 type Client struct {
-	addrs    []*url.URL
-	token    string
-	patience time.Duration
-	http     *http.Client
-	seen     atomic.Uint64              // the newest index of an answer: reads wait for it
-	wrote    atomic.Bool                // something was changed
-	others   atomic.Pointer[[]*url.URL] // nodes that were learned of; nil for none
+	addrs        []*url.URL
+	token        string
+	retryTimeout time.Duration
+	http         *http.Client
+	lastIndex    atomic.Uint64              // the newest index of an answer: reads wait for it
+	wrote        atomic.Bool                // something was changed
+	discovered   atomic.Pointer[[]*url.URL] // nodes that were learned of; nil for none
 }
 
 // New makes a client. It connects to nothing.
 func New(config Config) (*Client, error) {
-	c := &Client{token: config.Token, patience: config.Patience}
-	if c.patience == 0 {
-		c.patience = defaultPatient
+	c := &Client{token: config.Token, retryTimeout: config.Patience}
+	if c.retryTimeout == 0 {
+		c.retryTimeout = defaultRetryTimeout
 	}
 	for _, addr := range config.Addrs {
 		if !strings.Contains(addr, "://") {
@@ -110,24 +110,24 @@ func NewKey() string {
 
 // request is one that may be sent several times.
 type request struct {
-	method string
-	path   string
-	query  url.Values
-	key    string // Idempotency-Key
-	header http.Header
-	kind   string                        // Content-Type
-	body   func() (io.ReadCloser, error) // nil for none
-	size   int64
-	once   bool // do not retry after a temporary error
+	method      string
+	path        string
+	query       url.Values
+	key         string // Idempotency-Key
+	header      http.Header
+	contentType string                        // Content-Type
+	body        func() (io.ReadCloser, error) // nil for none
+	size        int64
+	noRetry     bool // do not retry after a temporary error
 }
 
 // again reports whether sending it twice does no harm.
-func (r *request) again() bool { return r.method == http.MethodGet || r.key != "" }
+func (r *request) idempotent() bool { return r.method == http.MethodGet || r.key != "" }
 
 // call sends a request until it is answered, and decodes the answer. The error is an
 // *api.Problem where a node refused it.
 func (c *Client) call(ctx context.Context, r *request, out any) error {
-	deadline := time.Now().Add(c.patience)
+	deadline := time.Now().Add(c.retryTimeout)
 	for try := 0; ; try++ {
 		resp, err := c.send(ctx, r, try) //nolint:bodyclose // decode closes it
 		if err == nil {
@@ -137,12 +137,12 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 			return decode(resp, out)
 		}
 		var p *api.Problem
-		temporary := errors.As(err, &p) && p.Status == http.StatusServiceUnavailable && r.again() ||
-			errors.Is(err, errLeaderAway) && (r.again() || refused(err))
-		if !temporary || r.once || permanent(err) || time.Now().After(deadline) {
+		temporary := errors.As(err, &p) && p.Status == http.StatusServiceUnavailable && r.idempotent() ||
+			errors.Is(err, errLeaderUnreachable) && (r.idempotent() || dialFailed(err))
+		if !temporary || r.noRetry || permanent(err) || time.Now().After(deadline) {
 			return err
 		}
-		if !wait(ctx, pause) {
+		if !wait(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -154,15 +154,15 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response, error) {
 	var failed []error
 	addrs := c.addrs
-	if more := c.others.Load(); more != nil {
+	if more := c.discovered.Load(); more != nil {
 		addrs = slices.Concat(addrs, *more)
 	}
 	for i := range addrs {
 		addr := addrs[(try+i)%len(addrs)]
 		resp, err := c.sendTo(ctx, addr, r)
 		if err == nil {
-			c.note(resp.Header.Get(api.HeaderIndex))
-			return check(resp)
+			c.observeIndex(resp.Header.Get(api.HeaderIndex))
+			return checkStatus(resp)
 		}
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -171,7 +171,7 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 			return nil, err
 		}
 		failed = append(failed, err)
-		if !r.again() && !refused(err) {
+		if !r.idempotent() && !dialFailed(err) {
 			break // it may have arrived
 		}
 	}
@@ -187,13 +187,13 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 	target := *addr.JoinPath(r.path)
 	target.RawQuery = c.withIndex(r).Encode()
 	for hop := range maxRedirects {
-		req, err := c.build(ctx, &target, r)
+		req, err := c.newRequest(ctx, &target, r)
 		if err != nil {
 			return nil, err
 		}
 		resp, err := c.do(req, r)
 		if err != nil && hop > 0 {
-			return nil, fmt.Errorf("%w: %w", errLeaderAway, err)
+			return nil, fmt.Errorf("%w: %w", errLeaderUnreachable, err)
 		}
 		if err != nil {
 			return nil, err
@@ -212,13 +212,13 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 		}
 		target = *next
 	}
-	return nil, fmt.Errorf("%w: the nodes send from one to another", errLeaderAway)
+	return nil, fmt.Errorf("%w: the nodes send from one to another", errLeaderUnreachable)
 }
 
 // withIndex makes a read wait for the highest index that this client has seen. Unlike the
 // server's read barrier, this also works without a leader and on older nodes.
 func (c *Client) withIndex(r *request) url.Values {
-	seen := c.seen.Load()
+	seen := c.lastIndex.Load()
 	if r.method != http.MethodGet || seen == 0 {
 		return r.query
 	}
@@ -232,11 +232,11 @@ func (c *Client) withIndex(r *request) url.Values {
 // Settle waits until the client's first node has applied the client's writes, so that
 // other clients can read them there. It ignores errors. Only nodes without a read barrier
 // (older versions) need it.
-func (c *Client) Settle(ctx context.Context) {
+func (c *Client) WaitForIndex(ctx context.Context) {
 	if !c.wrote.Load() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+	ctx, cancel := context.WithTimeout(ctx, waitForIndexTimeout)
 	defer cancel()
 	// This is answered from the state, and to whoever may write.
 	r := &request{method: http.MethodGet, path: prefix + "/builds", query: url.Values{"limit": {"1"}}}
@@ -246,14 +246,14 @@ func (c *Client) Settle(ctx context.Context) {
 }
 
 // settleWithin is far above what a node is behind in a cluster that works.
-const settleWithin = 3 * time.Second
+const waitForIndexTimeout = 3 * time.Second
 
 // note remembers the index of an answer or an event, where it has one.
-func (c *Client) note(text string) {
+func (c *Client) observeIndex(text string) {
 	index, err := strconv.ParseUint(text, 10, 64)
 	for err == nil {
-		seen := c.seen.Load()
-		if index <= seen || c.seen.CompareAndSwap(seen, index) {
+		seen := c.lastIndex.Load()
+		if index <= seen || c.lastIndex.CompareAndSwap(seen, index) {
 			return
 		}
 	}
@@ -261,43 +261,43 @@ func (c *Client) note(text string) {
 
 // frozen is how long a node may take to begin an answer, before another is asked. A
 // process that hangs accepts connections all the same.
-const frozen = 20 * time.Second
+const responseTimeout = 20 * time.Second
 
 // errFrozen is why a request to such a node was given up.
-var errFrozen = fmt.Errorf("no answer within %s", frozen)
+var errResponseTimeout = fmt.Errorf("no answer within %s", responseTimeout)
 
 // do sends one request. Those that may not be sent twice, or carry much, have all the
 // time that their context gives.
 func (c *Client) do(req *http.Request, r *request) (*http.Response, error) {
-	if !r.again() || r.size > 1<<20 {
+	if !r.idempotent() || r.size > 1<<20 {
 		return c.http.Do(req)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
-	timer := time.AfterFunc(frozen, func() { cancel(errFrozen) })
+	timer := time.AfterFunc(responseTimeout, func() { cancel(errResponseTimeout) })
 	resp, err := c.http.Do(req.WithContext(ctx))
 	if !timer.Stop() && err != nil && req.Context().Err() == nil {
-		return nil, fmt.Errorf("%s: %w", req.URL.Host, errFrozen)
+		return nil, fmt.Errorf("%s: %w", req.URL.Host, errResponseTimeout)
 	}
 	if err != nil {
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = &body{resp.Body, cancel}
+	resp.Body = &cancelOnClose{resp.Body, cancel}
 	return resp, nil
 }
 
 // body lets go of its request's context once it is closed.
-type body struct {
+type cancelOnClose struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc
 }
 
-func (b *body) Close() error {
+func (b *cancelOnClose) Close() error {
 	defer b.cancel(nil)
 	return b.ReadCloser.Close()
 }
 
-func (c *Client) build(ctx context.Context, target *url.URL, r *request) (*http.Request, error) {
+func (c *Client) newRequest(ctx context.Context, target *url.URL, r *request) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, target.String(), nil)
 	if err != nil {
 		return nil, err
@@ -307,7 +307,7 @@ func (c *Client) build(ctx context.Context, target *url.URL, r *request) (*http.
 			return nil, err
 		}
 		req.GetBody, req.ContentLength = r.body, r.size
-		req.Header.Set("Content-Type", r.kind)
+		req.Header.Set("Content-Type", r.contentType)
 		// A node that answers 307 says so before all is sent.
 		req.Header.Set("Expect", "100-continue")
 	}
@@ -324,12 +324,12 @@ func (c *Client) build(ctx context.Context, target *url.URL, r *request) (*http.
 }
 
 // check makes an error of an answer that is not 2xx.
-func check(resp *http.Response) (*http.Response, error) {
+func checkStatus(resp *http.Response) (*http.Response, error) {
 	if resp.StatusCode/100 == 2 || resp.StatusCode == http.StatusSwitchingProtocols {
 		return resp, nil
 	}
 	defer func() { _ = resp.Body.Close() }()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblemSize))
 	p := &api.Problem{}
 	if json.Unmarshal(text, p) != nil || p.Detail == "" {
 		err := fmt.Errorf("%s answers %s: is that a narwhal node?", resp.Request.URL.Host, resp.Status)
@@ -350,7 +350,7 @@ func decode(resp *http.Response, out any) error {
 	if out == nil {
 		return nil
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(out); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseSize)).Decode(out); err != nil {
 		return fmt.Errorf("read the answer of %s: %w", resp.Request.URL.Host, err)
 	}
 	return nil

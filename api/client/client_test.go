@@ -26,7 +26,7 @@ import (
 const token = "nwa_secret"
 
 // fake is a node that answers what a test wants.
-func fake(t *testing.T, h http.HandlerFunc) string {
+func fakeNode(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
@@ -42,7 +42,7 @@ func newClient(t *testing.T, addrs ...string) *client.Client {
 	return c
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func writeProblem(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(api.Problem{Title: "t", Status: status, Code: code, Detail: "said so"})
@@ -64,17 +64,17 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestTokenGoesToTheLeader(t *testing.T) {
+func TestRedirectToLeaderKeepsToken(t *testing.T) {
 	var got http.Header
 	var body string
-	leader := fake(t, func(w http.ResponseWriter, r *http.Request) {
+	leader := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		got, body = r.Header, string(text)
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprint(w, `{"id":7}`)
 	})
 	host := strings.TrimPrefix(leader, "http://")
-	follower := fake(t, func(w http.ResponseWriter, r *http.Request) {
+	follower := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(api.HeaderLeader, host)
 		w.Header().Set("Location", leader+r.URL.Path)
 		w.WriteHeader(http.StatusTemporaryRedirect)
@@ -89,17 +89,17 @@ func TestTokenGoesToTheLeader(t *testing.T) {
 }
 
 // TestTokenGoesNowhereElse answers with redirects that no leader's name stands behind.
-func TestTokenGoesNowhereElse(t *testing.T) {
-	var asked atomic.Int32
-	thief := fake(t, func(http.ResponseWriter, *http.Request) { asked.Add(1) })
+func TestOtherRedirectsAreNotFollowed(t *testing.T) {
+	var requests atomic.Int32
+	otherHost := fakeNode(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
 	for name, header := range map[string]map[string]string{
 		"no leader named":    {},
 		"another one named":  {api.HeaderLeader: "127.0.0.1:1"},
-		"a user in the host": {api.HeaderLeader: "host", "Location": strings.Replace(thief, "http://", "http://host@", 1)},
+		"a user in the host": {api.HeaderLeader: "host", "Location": strings.Replace(otherHost, "http://", "http://host@", 1)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			node := fake(t, func(w http.ResponseWriter, _ *http.Request) {
-				w.Header().Set("Location", thief)
+			node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Location", otherHost)
 				for key, value := range header {
 					w.Header().Set(key, value)
 				}
@@ -111,50 +111,50 @@ func TestTokenGoesNowhereElse(t *testing.T) {
 		})
 	}
 	for _, status := range []int{301, 302, 303, 308} {
-		node := fake(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, thief, status) })
+		node := fakeNode(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, otherHost, status) })
 		if _, err := newClient(t, node).Status(t.Context()); err == nil {
 			t.Errorf("%d is followed", status)
 		}
 	}
-	if asked.Load() != 0 {
-		t.Errorf("another host was asked %d times", asked.Load())
+	if requests.Load() != 0 {
+		t.Errorf("another host was asked %d times", requests.Load())
 	}
 }
 
-func TestNextAddress(t *testing.T) {
-	node := fake(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"node":"b"}`) })
-	gone := httptest.NewServer(nil)
-	gone.Close()
-	s, err := newClient(t, gone.URL, node).Status(t.Context())
+func TestFailoverToNextAddress(t *testing.T) {
+	node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"node":"b"}`) })
+	closed := httptest.NewServer(nil)
+	closed.Close()
+	s, err := newClient(t, closed.URL, node).Status(t.Context())
 	if err != nil || s.Node != "b" {
 		t.Errorf("status %+v, %v", s, err)
 	}
-	if _, err := newClient(t, gone.URL).Status(t.Context()); !errors.Is(err, client.ErrUnreachable) {
+	if _, err := newClient(t, closed.URL).Status(t.Context()); !errors.Is(err, client.ErrUnreachable) {
 		t.Errorf("none that answers: %v", err)
 	}
 	// A connection that breaks may have carried the request: leaving twice would take
 	// two nodes out.
-	var asked atomic.Int32
-	breaks := fake(t, func(http.ResponseWriter, *http.Request) {
-		asked.Add(1)
+	var requests atomic.Int32
+	breaks := fakeNode(t, func(http.ResponseWriter, *http.Request) {
+		requests.Add(1)
 		panic(http.ErrAbortHandler)
 	})
-	other := fake(t, func(w http.ResponseWriter, _ *http.Request) {
-		asked.Add(1)
+	other := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
 		fmt.Fprint(w, `{"left":true}`)
 	})
-	if _, err := newClient(t, breaks, other).Leave(t.Context()); err == nil || asked.Load() != 1 {
-		t.Errorf("asked %d nodes to leave: %v", asked.Load(), err)
+	if _, err := newClient(t, breaks, other).Leave(t.Context()); err == nil || requests.Load() != 1 {
+		t.Errorf("asked %d nodes to leave: %v", requests.Load(), err)
 	}
-	asked.Store(0)
-	if _, err := newClient(t, gone.URL, other).Leave(t.Context()); err != nil || asked.Load() != 1 {
+	requests.Store(0)
+	if _, err := newClient(t, closed.URL, other).Leave(t.Context()); err != nil || requests.Load() != 1 {
 		t.Errorf("one that was never reached counts: %v", err)
 	}
-	asked.Store(0)
-	if _, err := newClient(t, breaks, other).RetryBuild(t.Context(), 1, "key"); err != nil || asked.Load() != 2 {
+	requests.Store(0)
+	if _, err := newClient(t, breaks, other).RetryBuild(t.Context(), 1, "key"); err != nil || requests.Load() != 2 {
 		t.Errorf("a request with a key is not sent again: %v", err)
 	}
-	cutOff := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+	cutOff := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, `{"status":503,"code":"no_leader","detail":"no leader"}`)
 	})
@@ -164,16 +164,16 @@ func TestNextAddress(t *testing.T) {
 }
 
 // TestFrozenNode has a node that accepts connections and says nothing.
-func TestFrozenNode(t *testing.T) {
+func TestUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answers := func(req *http.Request) (*http.Response, error) {
+		respond := func(req *http.Request) (*http.Response, error) {
 			if req.URL.Host == "frozen" {
 				<-req.Context().Done()
 				return nil, context.Cause(req.Context())
 			}
 			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"node":"b"}`)), Request: req}, nil
 		}
-		c, err := client.New(client.Config{Addrs: []string{"frozen", "other"}, Transport: roundTrip(answers)})
+		c, err := client.New(client.Config{Addrs: []string{"frozen", "other"}, Transport: roundTrip(respond)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -189,8 +189,8 @@ func TestFrozenNode(t *testing.T) {
 	})
 }
 
-func TestProblemsAndStrangers(t *testing.T) {
-	node := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+func TestErrorResponses(t *testing.T) {
+	node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusUnprocessableEntity)
 		fmt.Fprint(w, `{"status":422,"code":"invalid","detail":"it is wrong","errors":[{"location":"body.sha","message":"too short"}]}`)
 	})
@@ -203,7 +203,7 @@ func TestProblemsAndStrangers(t *testing.T) {
 		"another server's page": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>nginx", http.StatusBadGateway) },
 		"no JSON":               func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
 	} {
-		if _, err := newClient(t, fake(t, h)).Build(t.Context(), 1); err == nil || errors.As(err, &p) && p.Status == 0 {
+		if _, err := newClient(t, fakeNode(t, h)).Build(t.Context(), 1); err == nil || errors.As(err, &p) && p.Status == 0 {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -214,7 +214,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-func recorded(r *http.Request, h http.HandlerFunc) *http.Response {
+func serve(r *http.Request, h http.HandlerFunc) *http.Response {
 	w := httptest.NewRecorder()
 	h(w, r)
 	resp := w.Result()
@@ -223,7 +223,7 @@ func recorded(r *http.Request, h http.HandlerFunc) *http.Response {
 }
 
 // TestPatience has a cluster without a leader for five seconds, and for ever.
-func TestPatience(t *testing.T) {
+func TestRetryTimeout(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		without time.Duration
@@ -240,9 +240,9 @@ func TestPatience(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
 				c, err := client.New(client.Config{Addrs: []string{"http://a"}, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-					return recorded(r, func(w http.ResponseWriter, _ *http.Request) {
+					return serve(r, func(w http.ResponseWriter, _ *http.Request) {
 						if time.Since(start) < tt.without {
-							refuse(w, http.StatusServiceUnavailable, api.CodeNoLeader)
+							writeProblem(w, http.StatusServiceUnavailable, api.CodeNoLeader)
 						} else {
 							fmt.Fprint(w, `{}`)
 						}
@@ -266,7 +266,7 @@ func TestFollowResumes(t *testing.T) {
 		return fmt.Sprintf("id: 1/%d\nevent: line\ndata: {\"attempt\":1,\"text\":\"line %d\",\"offset\":%d}\n\n", n, n, n)
 	}
 	var resumed []string
-	node := fake(t, alone(func(w http.ResponseWriter, r *http.Request) {
+	node := fakeNode(t, withoutPeers(func(w http.ResponseWriter, r *http.Request) {
 		resumed = append(resumed, r.Header.Get("Last-Event-ID"))
 		w.Header().Set("Content-Type", "text/event-stream")
 		switch len(resumed) {
@@ -277,7 +277,7 @@ func TestFollowResumes(t *testing.T) {
 		case 2: // in order, but not at the end
 			fmt.Fprint(w, ": still here\n\n", event(3), "event: of_next_year\ndata: {}\n\n")
 		case 3:
-			refuse(w, http.StatusServiceUnavailable, api.CodeNodeUnreachable)
+			writeProblem(w, http.StatusServiceUnavailable, api.CodeNodeUnreachable)
 		default:
 			fmt.Fprint(w, event(4), "event: end\ndata: {\"status\":\"passed\",\"attempt\":1}\n\n", event(5))
 		}
@@ -302,10 +302,10 @@ func TestFollowResumes(t *testing.T) {
 }
 
 // alone is a node that knows of no other.
-func alone(next http.HandlerFunc) http.HandlerFunc { return among(next) }
+func withoutPeers(next http.HandlerFunc) http.HandlerFunc { return withPeers(next) }
 
 // among is a node that knows of others, by their addresses.
-func among(next http.HandlerFunc, others ...string) http.HandlerFunc {
+func withPeers(next http.HandlerFunc, others ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/v1/leader" {
 			next(w, r)
@@ -318,9 +318,9 @@ func among(next http.HandlerFunc, others ...string) http.HandlerFunc {
 }
 
 // TestFollowGoesOnElsewhere has the only node die that the client was told of.
-func TestFollowGoesOnElsewhere(t *testing.T) {
+func TestFollowResumesOnDiscoveredNode(t *testing.T) {
 	var resumed string
-	other := fake(t, func(w http.ResponseWriter, r *http.Request) {
+	other := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		resumed = r.Header.Get("Last-Event-ID")
 		fmt.Fprint(w, "id: 1/2\nevent: line\ndata: {\"attempt\":1,\"text\":\"two\",\"offset\":2}\n\n", "event: end\ndata: {\"status\":\"passed\"}\n\n")
 	})
@@ -329,7 +329,7 @@ func TestFollowGoesOnElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	var first *httptest.Server
-	first = httptest.NewServer(among(func(w http.ResponseWriter, _ *http.Request) {
+	first = httptest.NewServer(withPeers(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "id: 1/1\nevent: line\ndata: {\"attempt\":1,\"text\":\"one\",\"offset\":1}\n\n")
 		_ = http.NewResponseController(w).Flush()
 		go first.Listener.Close()
@@ -350,7 +350,7 @@ func TestFollowGoesOnElsewhere(t *testing.T) {
 
 // TestFollowLeavesSilentNode has a node freeze in the middle of a stream: its connection
 // stays open, and brings not even signs of life.
-func TestFollowLeavesSilentNode(t *testing.T) {
+func TestFollowAbandonsIdleStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var node sync.WaitGroup
 		defer node.Wait()
@@ -365,14 +365,14 @@ func TestFollowLeavesSilentNode(t *testing.T) {
 			})
 			return &http.Response{StatusCode: http.StatusOK, Body: body, Request: r}
 		}
-		goesOn := alone(func(w http.ResponseWriter, r *http.Request) {
+		resumes := withoutPeers(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(w, "event: line\ndata: {\"text\":\"after %s\"}\n\nevent: end\ndata: {}\n\n", r.Header.Get("Last-Event-ID"))
 		})
 		c, err := client.New(client.Config{Addrs: []string{"a", "b"}, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Host == "a" && strings.HasSuffix(r.URL.Path, "/stream") {
 				return freezes(r), nil
 			}
-			return recorded(r, goesOn), nil
+			return serve(r, resumes), nil
 		})})
 		if err != nil {
 			t.Fatal(err)
@@ -391,30 +391,30 @@ func TestFollowLeavesSilentNode(t *testing.T) {
 	})
 }
 
-func TestFollowEnds(t *testing.T) {
-	asked := 0
-	node := fake(t, alone(func(w http.ResponseWriter, _ *http.Request) {
-		asked++
+func TestFollowStopsOnFinalErrors(t *testing.T) {
+	requests := 0
+	node := fakeNode(t, withoutPeers(func(w http.ResponseWriter, _ *http.Request) {
+		requests++
 		fmt.Fprint(w, "event: build\ndata: {\"id\":1,\"status\":\"running\"}\n\n")
 	}))
-	enough := errors.New("enough")
-	if err := newClient(t, node).FollowBuild(t.Context(), 1, func(api.Build) error { return enough }); !errors.Is(err, enough) || asked != 1 {
-		t.Errorf("the consumer's own error: %v after %d connections", err, asked)
+	errStop := errors.New("enough")
+	if err := newClient(t, node).FollowBuild(t.Context(), 1, func(api.Build) error { return errStop }); !errors.Is(err, errStop) || requests != 1 {
+		t.Errorf("the consumer's own error: %v after %d connections", err, requests)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	if err := newClient(t, node).FollowBuild(ctx, 1, func(api.Build) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled: %v", err)
 	}
-	none := fake(t, func(w http.ResponseWriter, _ *http.Request) { refuse(w, http.StatusNotFound, api.CodeNotFound) })
+	notFound := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) { writeProblem(w, http.StatusNotFound, api.CodeNotFound) })
 	var p *api.Problem
-	if err := newClient(t, none).FollowBuild(t.Context(), 1, func(api.Build) error { return nil }); !errors.As(err, &p) || p.Code != api.CodeNotFound {
+	if err := newClient(t, notFound).FollowBuild(t.Context(), 1, func(api.Build) error { return nil }); !errors.As(err, &p) || p.Code != api.CodeNotFound {
 		t.Errorf("no such build: %v", err)
 	}
 }
 
 // TestReadLogCut has the connection break in the middle: half a log is an error.
-func TestReadLogCut(t *testing.T) {
-	node := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+func TestReadLogTruncated(t *testing.T) {
+	node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "one\n")
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
@@ -427,7 +427,7 @@ func TestReadLogCut(t *testing.T) {
 
 // TestDownload tells how much will come, where the node has said so, and that some is missing.
 func TestDownload(t *testing.T) {
-	c := newClient(t, fake(t, func(w http.ResponseWriter, r *http.Request) {
+	c := newClient(t, fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/archive") {
 			w.Header().Set("Content-Length", "9")
 		}

@@ -11,7 +11,7 @@ import (
 
 // Forges lists the forges that show the status of commits.
 func (c *Client) Forges(ctx context.Context) ([]api.Forge, error) {
-	return all(ctx, c, "/forges", nil, func(page forgePage) ([]api.Forge, string) { return page.Forges, page.Next })
+	return listAll(ctx, c, "/forges", nil, func(page forgePage) ([]api.Forge, string) { return page.Forges, page.Next })
 }
 
 type forgePage struct {
@@ -31,7 +31,7 @@ func (c *Client) RemoveForge(ctx context.Context, address string) error {
 
 // Webhooks lists the URLs that are told of builds.
 func (c *Client) Webhooks(ctx context.Context) ([]api.Webhook, error) {
-	return all(ctx, c, "/webhooks", nil, func(page webhookPage) ([]api.Webhook, string) { return page.Webhooks, page.Next })
+	return listAll(ctx, c, "/webhooks", nil, func(page webhookPage) ([]api.Webhook, string) { return page.Webhooks, page.Next })
 }
 
 type webhookPage struct {
@@ -47,7 +47,7 @@ func (c *Client) SetWebhook(ctx context.Context, name string, h api.NewWebhook) 
 		return "", err
 	}
 	var out api.WebhookSecret
-	err = c.call(ctx, &request{method: http.MethodPut, path: prefix + "/webhooks/" + url.PathEscape(name), kind: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{method: http.MethodPut, path: prefix + "/webhooks/" + url.PathEscape(name), contentType: "application/json", body: body, size: size}, &out)
 	return out.Secret, err
 }
 

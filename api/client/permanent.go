@@ -30,7 +30,7 @@ func transient(err error) bool {
 		return false
 	}
 	_, network := errors.AsType[*url.Error](err)
-	return network || errors.Is(err, errFrozen) || errors.Is(err, errLeaderAway)
+	return network || errors.Is(err, errResponseTimeout) || errors.Is(err, errLeaderUnreachable)
 }
 
 // classify marks the error for a response as permanent if the status is not a server error or a request to slow down,
@@ -39,7 +39,7 @@ func classify(resp *http.Response, err error) error {
 	code := resp.StatusCode
 	retryable := code >= 500 || code == http.StatusRequestTimeout || code == http.StatusTooManyRequests
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After"))
-	if !retryable || time.Duration(seconds)*time.Second > defaultPatient {
+	if !retryable || time.Duration(seconds)*time.Second > defaultRetryTimeout {
 		return permanentError{err}
 	}
 	return err

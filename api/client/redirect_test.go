@@ -12,7 +12,7 @@ import (
 )
 
 func TestNoRedirectFromHTTPSToHTTP(t *testing.T) {
-	leader := fake(t, func(http.ResponseWriter, *http.Request) { t.Error("the client sent its token over http") })
+	leader := fakeNode(t, func(http.ResponseWriter, *http.Request) { t.Error("the client sent its token over http") })
 	var requests atomic.Int32
 	proxy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)

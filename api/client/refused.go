@@ -7,7 +7,7 @@ import (
 
 // refused reports whether a request surely did not arrive: the connection was never
 // made.
-func refused(err error) bool {
+func dialFailed(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }

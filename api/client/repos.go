@@ -9,7 +9,7 @@ import (
 
 // Repos lists the repositories by name, with how their builds went.
 func (c *Client) Repos(ctx context.Context) ([]api.Repo, error) {
-	return all(ctx, c, "/repos", nil, func(page repoPage) ([]api.Repo, string) { return page.Repos, page.Next })
+	return listAll(ctx, c, "/repos", nil, func(page repoPage) ([]api.Repo, string) { return page.Repos, page.Next })
 }
 
 type repoPage struct {

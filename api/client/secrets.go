@@ -13,7 +13,7 @@ import (
 // Secrets lists secrets, without their values: those that the repository's jobs can
 // name, or all where it is empty.
 func (c *Client) Secrets(ctx context.Context, repo string) ([]api.Secret, error) {
-	return all(ctx, c, "/secrets", ofRepo(repo), func(page secretPage) ([]api.Secret, string) { return page.Secrets, page.Next })
+	return listAll(ctx, c, "/secrets", repoQuery(repo), func(page secretPage) ([]api.Secret, string) { return page.Secrets, page.Next })
 }
 
 type secretPage struct {
@@ -28,7 +28,7 @@ func (c *Client) SetSecret(ctx context.Context, repo, name, value string) error 
 
 // RemoveSecret forgets a secret.
 func (c *Client) RemoveSecret(ctx context.Context, repo, name string) error {
-	return c.remove(ctx, "/secrets/"+url.PathEscape(name), ofRepo(repo))
+	return c.remove(ctx, "/secrets/"+url.PathEscape(name), repoQuery(repo))
 }
 
 // SetRegistry keeps the credentials of an image registry.
@@ -38,7 +38,7 @@ func (c *Client) SetRegistry(ctx context.Context, repo, host string, credentials
 
 // RemoveRegistry forgets the credentials of an image registry.
 func (c *Client) RemoveRegistry(ctx context.Context, repo, host string) error {
-	return c.remove(ctx, "/registries/"+url.PathEscape(host), ofRepo(repo))
+	return c.remove(ctx, "/registries/"+url.PathEscape(host), repoQuery(repo))
 }
 
 // Approve lets a job go on that waits for a person; Reject ends it.
@@ -65,7 +65,7 @@ func (c *Client) DecideStep(ctx context.Context, job fsm.JobID, attempt int, ste
 	return out, err
 }
 
-func ofRepo(repo string) url.Values {
+func repoQuery(repo string) url.Values {
 	if repo == "" {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (c *Client) put(ctx context.Context, path, repo string, v any) error {
 		return err
 	}
 	return c.call(ctx, &request{
-		method: http.MethodPut, path: prefix + path, query: ofRepo(repo), key: NewKey(), kind: "application/json", body: body, size: size,
+		method: http.MethodPut, path: prefix + path, query: repoQuery(repo), key: NewKey(), contentType: "application/json", body: body, size: size,
 	}, nil)
 }
 

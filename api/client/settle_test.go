@@ -15,15 +15,15 @@ import (
 
 // TestSettle has a write go to the leader, and then the node that the client was
 // given waited for; after reads alone there is nothing to wait for.
-func TestSettle(t *testing.T) {
-	leader := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+func TestWaitForIndex(t *testing.T) {
+	leader := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(api.HeaderIndex, "42")
 		fmt.Fprint(w, `{"id":7}`)
 	})
-	var asked []string
-	follower := fake(t, func(w http.ResponseWriter, r *http.Request) {
+	var reads []string
+	follower := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
-			asked = append(asked, r.URL.Path+"?"+r.URL.RawQuery)
+			reads = append(reads, r.URL.Path+"?"+r.URL.RawQuery)
 			fmt.Fprint(w, `{"id":7}`)
 			return
 		}
@@ -35,26 +35,26 @@ func TestSettle(t *testing.T) {
 	if _, err := c.Build(t.Context(), 7); err != nil {
 		t.Fatal(err)
 	}
-	asked = nil
-	c.Settle(t.Context())
-	if asked != nil {
-		t.Errorf("after a read it asked for %v", asked)
+	reads = nil
+	c.WaitForIndex(t.Context())
+	if reads != nil {
+		t.Errorf("after a read it asked for %v", reads)
 	}
 	if _, err := c.CancelBuild(t.Context(), fsm.BuildID(7)); err != nil {
 		t.Fatal(err)
 	}
-	c.Settle(t.Context())
-	if len(asked) != 1 || asked[0] != "/api/v1/builds?index=42&limit=1" {
-		t.Errorf("after a write it asked for %v", asked)
+	c.WaitForIndex(t.Context())
+	if len(reads) != 1 || reads[0] != "/api/v1/builds?index=42&limit=1" {
+		t.Errorf("after a write it asked for %v", reads)
 	}
 	// Whoever can't be asked keeps nobody: the write is done.
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	c.Settle(ended)
+	c.WaitForIndex(canceled)
 }
 
 // TestReadAfterAnEvent: what is read after a build's end is no older than that.
-func TestReadAfterAnEvent(t *testing.T) {
+func TestReadAfterEvent(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(api.HeaderIndex, "3")
 		if r.URL.Path == "/api/v1/builds/1/events" {

@@ -11,7 +11,7 @@ import (
 )
 
 // Enter opens a way in among the steps of a job that runs, for package supervise's Visit.
-func (c *Client) Enter(ctx context.Context, job fsm.JobID) (io.ReadWriteCloser, error) {
+func (c *Client) OpenShell(ctx context.Context, job fsm.JobID) (io.ReadWriteCloser, error) {
 	r := &request{method: http.MethodPost, path: prefix + "/jobs/" + job.String() + "/shell", header: http.Header{
 		"Connection": {"Upgrade"}, "Upgrade": {api.ShellProtocol},
 	}}

@@ -29,29 +29,29 @@ type event struct {
 
 // follow reads a stream until its event "end", and goes on where it broke off, at
 // whichever address answers. It gives up when none has for the client's patience.
-func (c *Client) follow(ctx context.Context, path string, query url.Values, take func(event) error) error {
-	c.learn(ctx)
-	last := ""
-	deadline := time.Now().Add(c.patience)
+func (c *Client) follow(ctx context.Context, path string, query url.Values, handle func(event) error) error {
+	c.discoverNodes(ctx)
+	lastID := ""
+	deadline := time.Now().Add(c.retryTimeout)
 	for try := 0; ; try++ {
 		r := &request{method: http.MethodGet, path: path, query: query, header: http.Header{}}
-		if last != "" {
-			r.header.Set("Last-Event-ID", last)
+		if lastID != "" {
+			r.header.Set("Last-Event-ID", lastID)
 		}
 		ended := false
 		resp, err := c.send(ctx, r, try) //nolint:bodyclose // readEvents closes it
 		if err == nil {
 			err = readEvents(resp, func(e event) error {
 				if e.id != "" {
-					last = e.id
+					lastID = e.id
 				}
 				ended = e.name == "end"
-				return take(e)
+				return handle(e)
 			})
-			deadline = time.Now().Add(c.patience) // it is counted from when it broke off
+			deadline = time.Now().Add(c.retryTimeout) // it is counted from when it broke off
 		}
 		var p *api.Problem
-		var stop stopped
+		var stop handlerError
 		switch {
 		case ended && err == nil:
 			return nil
@@ -64,7 +64,7 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, take
 		case time.Now().After(deadline):
 			return fmt.Errorf("follow %s: the stream broke off: %w", path, err)
 		}
-		if !wait(ctx, pause) {
+		if !wait(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -73,8 +73,8 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, take
 // learn finds out where else the cluster can be reached, before the node that is asked
 // dies. A proxy's address stays the only one: behind it the way is another, and may be
 // open to all.
-func (c *Client) learn(ctx context.Context) {
-	if c.addrs[0].Scheme != "http" || c.addrs[0].Path != "" || c.others.Load() != nil {
+func (c *Client) discoverNodes(ctx context.Context) {
+	if c.addrs[0].Scheme != "http" || c.addrs[0].Path != "" || c.discovered.Load() != nil {
 		return
 	}
 	leader, err := c.Leader(ctx)
@@ -85,41 +85,41 @@ func (c *Client) learn(ctx context.Context) {
 	for _, addr := range leader.Others {
 		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == addr })
 		host, _, err := net.SplitHostPort(addr)
-		elsewhere := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // it is this host's own loopback here
-		if err == nil && !known && !elsewhere {
+		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // it is this host's own loopback here
+		if err == nil && !known && !remoteLoopback {
 			others = append(others, &url.URL{Scheme: "http", Host: addr})
 		}
 	}
-	c.others.Store(&others)
+	c.discovered.Store(&others)
 }
 
 // stopped is the consumer's own error: it is no reason to connect again.
-type stopped struct{ error }
+type handlerError struct{ error }
 
 // silentFor is how long a stream may bring nothing before it is taken for dead: a node that
 // is frozen or has lost its power closes no connection. Nodes send a sign of life every 15
 // seconds, so three of them are missing by then.
-const silentFor = 45 * time.Second
+const idleTimeout = 45 * time.Second
 
 // errSilent is why such a stream was given up.
-var errSilent = fmt.Errorf("no sign of life within %s", silentFor)
+var errIdleTimeout = fmt.Errorf("no sign of life within %s", idleTimeout)
 
 // awaited is a stream's body, which is closed when a read has waited for silentFor. What its
 // reader does in between may take longer.
-type awaited struct{ io.ReadCloser }
+type idleTimeoutReader struct{ io.ReadCloser }
 
-func (a awaited) Read(p []byte) (int, error) {
-	alarm := time.AfterFunc(silentFor, func() { _ = a.Close() })
-	n, err := a.ReadCloser.Read(p)
-	if !alarm.Stop() && err != nil {
-		err = errSilent
+func (r idleTimeoutReader) Read(p []byte) (int, error) {
+	timer := time.AfterFunc(idleTimeout, func() { _ = r.Close() })
+	n, err := r.ReadCloser.Read(p)
+	if !timer.Stop() && err != nil {
+		err = errIdleTimeout
 	}
 	return n, err
 }
 
-func readEvents(resp *http.Response, take func(event) error) error {
+func readEvents(resp *http.Response, handle func(event) error) error {
 	defer func() { _ = resp.Body.Close() }()
-	scan := bufio.NewScanner(awaited{resp.Body})
+	scan := bufio.NewScanner(idleTimeoutReader{resp.Body})
 	scan.Buffer(nil, maxEvent)
 	var e event
 	for scan.Scan() {
@@ -128,8 +128,8 @@ func readEvents(resp *http.Response, take func(event) error) error {
 		switch {
 		case scan.Text() == "":
 			if e.data != nil {
-				if err := take(e); err != nil {
-					return stopped{err}
+				if err := handle(e); err != nil {
+					return handlerError{err}
 				}
 				if e.name == "end" {
 					return nil
@@ -160,7 +160,7 @@ type LogEvent struct {
 
 // FollowLog hands on a job's log as it is written, until the job has ended; with an
 // attempt, until that has. Lines come once and in order, also when the stream breaks.
-func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, take func(LogEvent) error) error {
+func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, handle func(LogEvent) error) error {
 	q := url.Values{}
 	if attempt > 0 {
 		q.Set("attempt", strconv.Itoa(attempt))
@@ -187,14 +187,14 @@ func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, take
 		if err := json.Unmarshal(e.data, into); err != nil {
 			return fmt.Errorf("read event %s: %w", e.name, err)
 		}
-		return take(out)
+		return handle(out)
 	})
 }
 
 // FollowBuild hands on a build with its jobs as it stands, each time that it stands
 // differently, until it has ended.
-func (c *Client) FollowBuild(ctx context.Context, id fsm.BuildID, take func(api.Build) error) error {
-	return c.follow(ctx, prefix+"/builds/"+number(id)+"/events", nil, func(e event) error {
+func (c *Client) FollowBuild(ctx context.Context, id fsm.BuildID, handle func(api.Build) error) error {
+	return c.follow(ctx, prefix+"/builds/"+formatID(id)+"/events", nil, func(e event) error {
 		if e.name != "build" && e.name != "end" {
 			return nil // of a later version
 		}
@@ -202,7 +202,7 @@ func (c *Client) FollowBuild(ctx context.Context, id fsm.BuildID, take func(api.
 		if err := json.Unmarshal(e.data, &b); err != nil {
 			return fmt.Errorf("read event %s: %w", e.name, err)
 		}
-		c.note(e.id) // later reads must not be older than the event
-		return take(b)
+		c.observeIndex(e.id) // later reads must not be older than the event
+		return handle(b)
 	})
 }

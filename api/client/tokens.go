@@ -11,7 +11,7 @@ import (
 
 // Tokens lists API tokens, without their texts.
 func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
-	return all(ctx, c, "/tokens", nil, func(page tokenPage) ([]api.Token, string) { return page.Tokens, page.Next })
+	return listAll(ctx, c, "/tokens", nil, func(page tokenPage) ([]api.Token, string) { return page.Tokens, page.Next })
 }
 
 type tokenPage struct {
@@ -26,7 +26,7 @@ func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (a
 	if err != nil {
 		return out, err
 	}
-	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + "/tokens", key: key, kind: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + "/tokens", key: key, contentType: "application/json", body: body, size: size}, &out)
 	return out, err
 }
 
@@ -36,11 +36,11 @@ func (c *Client) RevokeToken(ctx context.Context, name string) error {
 }
 
 // most is how many items a page has at most.
-const most = "200"
+const maxPageSize = "200"
 
 // all reads a list to its end, page by page.
-func all[P, T any](ctx context.Context, c *Client, path string, query url.Values, read func(P) (items []T, next string)) ([]T, error) {
-	q := url.Values{"limit": {most}}
+func listAll[P, T any](ctx context.Context, c *Client, path string, query url.Values, read func(P) (items []T, next string)) ([]T, error) {
+	q := url.Values{"limit": {maxPageSize}}
 	maps.Copy(q, query)
 	out := []T{} // in JSON an empty list, not null
 	for {

@@ -12,30 +12,28 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Tests is what a build's JUnit reports say.
+// Tests returns the results from a build's JUnit reports.
 func (c *Client) Tests(ctx context.Context, id fsm.BuildID) (api.BuildTests, error) {
 	return get[api.BuildTests](ctx, c, "/builds/"+formatID(id)+"/tests", nil)
 }
 
-// Artifacts lists the files that a job left; attempt 0 is the newest that left
-// something.
+// Artifacts lists a job's artifacts. Attempt 0 selects the latest attempt that has artifacts.
 func (c *Client) Artifacts(ctx context.Context, job fsm.JobID, attempt int) (api.ArtifactList, error) {
 	return get[api.ArtifactList](ctx, c, "/jobs/"+job.String()+"/artifacts", attemptQuery(attempt))
 }
 
-// Download is bytes that come. One that ends early is an error, since its length is known.
+// Download is a response body. Reading returns an error if the body is truncated.
 type Download struct {
 	io.ReadCloser
-	Size int64 // in all; 0 where the node has not said
+	Size int64 // total bytes; 0 if the node sent no length
 }
 
-// Archive opens all that a job left, as tar under zstd. The caller closes it.
+// Archive downloads all artifacts of a job as a zstd-compressed tar archive. The caller must close it.
 func (c *Client) Archive(ctx context.Context, job fsm.JobID, attempt int) (Download, error) {
 	return c.download(ctx, "/jobs/"+job.String()+"/artifacts/archive", attemptQuery(attempt))
 }
 
-// Artifact opens one file that a job left, by its path in the list. The caller
-// closes it.
+// Artifact downloads one artifact of a job, by the path that Artifacts lists. The caller must close it.
 func (c *Client) Artifact(ctx context.Context, job fsm.JobID, attempt int, path string) (Download, error) {
 	q := attemptQuery(attempt)
 	q.Set("path", path)
@@ -50,9 +48,9 @@ func attemptQuery(n int) url.Values {
 	return q
 }
 
-// open sends a request whose answer is bytes.
+// download sends a GET request and returns the response body.
 func (c *Client) download(ctx context.Context, path string, query url.Values) (Download, error) {
-	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0) //nolint:bodyclose // Download has it
+	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0) // the caller closes the Download
 	if err != nil {
 		return Download{}, fmt.Errorf("download: %w", err)
 	}

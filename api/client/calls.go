@@ -18,7 +18,7 @@ import (
 
 const prefix = "/api/v1"
 
-// Filter says which builds or jobs to list. Zero fields say nothing.
+// Filter selects the builds or jobs to list. Zero fields are ignored.
 type Filter struct {
 	Before fsm.BuildID
 	Limit  int // 1 to 200, 50 by default
@@ -26,8 +26,8 @@ type Filter struct {
 	Repo   string      // builds
 	Branch string      // builds
 	Event  fsm.Event   // builds
-	Author string      // builds: a part of the name
-	Text   string      // builds: a part of the commit's message or author, or the beginning of its SHA
+	Author string      // builds: part of the author's name
+	Text   string      // builds: part of the commit message or author, or a SHA prefix
 	Node   string      // jobs: ID or name
 	Build  fsm.BuildID // jobs
 }
@@ -66,7 +66,7 @@ func post[T any](ctx context.Context, c *Client, path, key string) (T, error) {
 	return out, err
 }
 
-// send is post with a body.
+// postJSON is like post, with a JSON body.
 func postJSON[T any](ctx context.Context, c *Client, path, key string, payload any) (T, error) {
 	var out T
 	body, size, err := jsonBody(payload)
@@ -83,12 +83,12 @@ type BuildList struct {
 	Next   fsm.BuildID `json:"next,omitempty,string"` // Before of the next page, 0 on the last
 }
 
-// Builds lists builds, the newest first.
+// Builds lists builds, newest first.
 func (c *Client) Builds(ctx context.Context, f Filter) (BuildList, error) {
 	return get[BuildList](ctx, c, "/builds", f.query())
 }
 
-// Inputs are those that the file of a build declares.
+// Inputs returns the inputs that a build's pipeline file declares.
 func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
 	return get[api.DeclaredInputs](ctx, c, fmt.Sprintf("/builds/%d/inputs", id), nil)
 }
@@ -100,34 +100,33 @@ func (c *Client) TryInputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInp
 	return out, err
 }
 
-// Build shows a build with its jobs.
+// Build returns a build with its jobs.
 func (c *Client) Build(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return get[api.Build](ctx, c, "/builds/"+formatID(id), nil)
 }
 
-// BuildNow gives a build as the leader has it, once a majority has confirmed that it still
-// leads: a read is no older than what anybody has seen before.
+// BuildConsistent is like Build, but linearizable: the leader serves it after a majority has confirmed its
+// leadership. The result is at least as new as any earlier read by any client.
 func (c *Client) BuildConsistent(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return get[api.Build](ctx, c, "/builds/"+formatID(id), url.Values{"consistent": {"true"}})
 }
 
-// CreateBuild builds a commit; key is one of NewKey.
+// CreateBuild starts a build of a commit. key is an idempotency key from NewKey.
 func (c *Client) CreateBuild(ctx context.Context, b api.NewBuild, key string) (api.Build, error) {
 	return postJSON[api.Build](ctx, c, "/builds", key, b)
 }
 
-// CancelBuild ends a build.
+// CancelBuild cancels a build.
 func (c *Client) CancelBuild(ctx context.Context, id fsm.BuildID) (api.Build, error) {
 	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/cancel", NewKey())
 }
 
-// RetryBuild builds the same commit again; key is one of NewKey.
+// RetryBuild starts a new build of the same commit. key is an idempotency key from NewKey.
 func (c *Client) RetryBuild(ctx context.Context, id fsm.BuildID, key string) (api.Build, error) {
 	return post[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key)
 }
 
-// RetryOtherwise runs a build again with other inputs, or what failed of it; key is one of
-// NewKey.
+// RetryBuildWith is like RetryBuild, but can change the inputs or run only the failed jobs.
 func (c *Client) RetryBuildWith(ctx context.Context, id fsm.BuildID, opts api.Retry, key string) (api.Build, error) {
 	return postJSON[api.Build](ctx, c, "/builds/"+formatID(id)+"/retry", key, opts)
 }
@@ -138,27 +137,27 @@ type JobList struct {
 	Next fsm.BuildID `json:"next,omitempty,string"` // Before of the next page, 0 on the last
 }
 
-// Jobs lists jobs, the newest build's first.
+// Jobs lists jobs, newest build first.
 func (c *Client) Jobs(ctx context.Context, f Filter) (JobList, error) {
 	return get[JobList](ctx, c, "/jobs", f.query())
 }
 
-// Job shows a job with its attempts.
+// Job returns a job with its attempts.
 func (c *Client) Job(ctx context.Context, id fsm.JobID) (api.Job, error) {
 	return get[api.Job](ctx, c, "/jobs/"+id.String(), nil)
 }
 
-// Why says what keeps a job from running.
+// Why returns the reasons why a job is not running.
 func (c *Client) Why(ctx context.Context, id fsm.JobID) (api.Explanation, error) {
 	return get[api.Explanation](ctx, c, "/jobs/"+id.String()+"/why", nil)
 }
 
-// Timeline shows what happened to a build.
+// Timeline returns the events of a build.
 func (c *Client) Timeline(ctx context.Context, id fsm.BuildID) (api.Timeline, error) {
 	return get[api.Timeline](ctx, c, "/builds/"+formatID(id)+"/timeline", nil)
 }
 
-// Audit lists who did what below before, or the newest where it is 0.
+// Audit lists the audit events whose sequence number is below before, or the newest events if before is 0.
 func (c *Client) Audit(ctx context.Context, before uint64, limit int) (api.AuditLog, error) {
 	q := url.Values{"limit": {strconv.Itoa(limit)}}
 	if before > 0 {
@@ -167,7 +166,7 @@ func (c *Client) Audit(ctx context.Context, before uint64, limit int) (api.Audit
 	return get[api.AuditLog](ctx, c, "/audit", q)
 }
 
-// Schedules lists what the clock starts: of a repository, or all where it is empty.
+// Schedules lists the schedules of a repository, or of all repositories if repo is empty.
 func (c *Client) Schedules(ctx context.Context, repo string) ([]api.Schedule, error) {
 	return listAll(ctx, c, "/schedules", repoQuery(repo), func(page schedulePage) ([]api.Schedule, string) { return page.Schedules, page.Next })
 }
@@ -177,19 +176,19 @@ type schedulePage struct {
 	Next      string         `json:"next"`
 }
 
-// RemoveSchedules forgets a branch's schedules.
+// RemoveSchedules deletes the schedules of a branch.
 func (c *Client) RemoveSchedules(ctx context.Context, repo, branch string) error {
 	return c.remove(ctx, "/schedules", url.Values{"repo": {repo}, "branch": {branch}})
 }
 
-// HookFilter says which webhooks to list. Zero fields say nothing.
+// HookFilter selects the incoming webhooks to list. Zero fields are ignored.
 type HookFilter struct {
 	Repo    string
 	Outcome inbox.Status
 	Limit   int // 1 to 200
 }
 
-// Hooks lists the webhooks that came to any node, the newest first.
+// Hooks lists the incoming webhooks of all nodes, newest first.
 func (c *Client) Hooks(ctx context.Context, f HookFilter) (api.DeliveryList, error) {
 	q := url.Values{"limit": {strconv.Itoa(f.Limit)}}
 	if f.Repo != "" {
@@ -201,13 +200,13 @@ func (c *Client) Hooks(ctx context.Context, f HookFilter) (api.DeliveryList, err
 	return get[api.DeliveryList](ctx, c, "/hooks", q)
 }
 
-// Hook shows a webhook that came in, with its body.
+// Hook returns an incoming webhook with its body.
 func (c *Client) Hook(ctx context.Context, id string) (api.DeliveryBody, error) {
 	return get[api.DeliveryBody](ctx, c, "/hooks/"+url.PathEscape(id), nil)
 }
 
-// ReplayHook hands a webhook in once more; with force its commit is built anew. key is
-// one of NewKey.
+// ReplayHook processes an incoming webhook again. If force is set, it starts a new build even if the commit has one.
+// key is an idempotency key from NewKey.
 func (c *Client) ReplayHook(ctx context.Context, id string, force bool, key string) (api.Delivery, error) {
 	var out api.Delivery
 	err := c.call(ctx, &request{
@@ -226,13 +225,12 @@ type nodePage struct {
 	Next  string     `json:"next"`
 }
 
-// Drain stops giving a node, by its ID or name, new jobs; Resume gives it jobs again.
+// Drain stops scheduling new jobs on a node, identified by ID or name. Resume undoes it.
 func (c *Client) Drain(ctx context.Context, node string) (api.Node, error) {
 	return post[api.Node](ctx, c, "/nodes/"+url.PathEscape(node)+"/drain", NewKey())
 }
 
-// DrainWithin is Drain, and has what still runs on the node after d stopped, to run
-// elsewhere.
+// DrainWithin is like Drain, but jobs that are still running after d are stopped and rescheduled.
 func (c *Client) DrainWithin(ctx context.Context, node string, d time.Duration) (api.Node, error) {
 	var out api.Node
 	err := c.call(ctx, &request{
@@ -241,13 +239,13 @@ func (c *Client) DrainWithin(ctx context.Context, node string, d time.Duration) 
 	return out, err
 }
 
-// Resume gives a drained node jobs again.
+// Resume schedules jobs on a drained node again.
 func (c *Client) Resume(ctx context.Context, node string) (api.Node, error) {
 	return post[api.Node](ctx, c, "/nodes/"+url.PathEscape(node)+"/resume", NewKey())
 }
 
-// Crash ends a node's process as a crash would, for a drill, and keeps it away for down,
-// at least. It is sent once.
+// Crash kills a node's process for a drill, and keeps the node offline for at least down. The request is not
+// retried.
 func (c *Client) Crash(ctx context.Context, node string, down time.Duration) error {
 	q := url.Values{"down": {down.String()}}
 	resp, err := c.send(ctx, &request{method: http.MethodPost, path: prefix + "/nodes/" + url.PathEscape(node) + "/crash", query: q}, 0)
@@ -257,12 +255,12 @@ func (c *Client) Crash(ctx context.Context, node string, down time.Duration) err
 	return resp.Body.Close()
 }
 
-// Leader is the node that leads, as the node that is asked knows it.
+// Leader returns the leader as known to the responding node.
 func (c *Client) Leader(ctx context.Context) (api.LeaderView, error) {
 	return get[api.LeaderView](ctx, c, "/leader", nil)
 }
 
-// Status says how the cluster stands.
+// Status returns the status of the cluster.
 func (c *Client) Status(ctx context.Context) (api.Status, error) {
 	return get[api.Status](ctx, c, "/status", nil)
 }
@@ -272,24 +270,24 @@ func (c *Client) StaleStatus(ctx context.Context) (api.Status, error) {
 	return get[api.Status](ctx, c, "/status", url.Values{"stale": {"true"}})
 }
 
-// Left is the answer of a node that has left.
+// Left is the response to Leave.
 type Left struct {
 	Node fsm.NodeID `json:"node"`
 	Left bool       `json:"left"`
 }
 
-// Leave takes the node that answers out of its cluster for good.
+// Leave permanently removes the responding node from its cluster.
 func (c *Client) Leave(ctx context.Context) (Left, error) {
 	return post[Left](ctx, c, "/leave", "")
 }
 
-// ReadLog copies what there is of a job's log to w, as text; attempt 0 is the current
-// one. It is an error, after all the rest, where the end can't be had now.
+// ReadLog copies a job's log so far to w as text. Attempt 0 selects the current attempt. If the end of the log is
+// unavailable, it copies the rest and then returns an error.
 func (c *Client) ReadLog(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error {
 	return c.readLog(ctx, job, attempt, "text", w)
 }
 
-// ReadLogLines copies a log to w as a JSON object a line.
+// ReadLogLines is like ReadLog, but writes one JSON object per line.
 func (c *Client) ReadLogLines(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error {
 	return c.readLog(ctx, job, attempt, "ndjson", w)
 }
@@ -313,18 +311,18 @@ func (c *Client) readLog(ctx context.Context, job fsm.JobID, attempt int, format
 	return nil
 }
 
-// Push is a commit that is brought along in a git bundle.
+// Push describes a commit that is uploaded in a git bundle.
 type Push struct {
 	Repo, SHA, Ref, Message, Author string
 	Inputs                          []string // name=value
-	Key                             string   // one of NewKey
-	Size                            int64    // of the bundle, bytes
-	// Open gives the bundle from its beginning; it may be called several times.
+	Key                             string   // idempotency key from NewKey
+	Size                            int64    // size of the bundle in bytes
+	// Open returns the bundle from its start. It may be called several times.
 	Open func() (io.ReadCloser, error)
 }
 
-// Push has the cluster build it. It returns once the bundle lies on two nodes, where
-// there are two.
+// Push uploads a bundle and starts a build of it. It returns once the bundle is stored on two nodes, or on the only
+// node.
 func (c *Client) Push(ctx context.Context, p Push) (api.Pushed, error) {
 	q := url.Values{"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs}
 	var out api.Pushed

@@ -1,10 +1,8 @@
-// Package client is the Go client of a cluster's REST API. It owns how nodes are
-// found and found again: addresses tried in turn, writes followed to the leader,
-// broken streams resumed. What travels is in package api.
+// Package client is the Go client for a cluster's REST API. It tries the node addresses in turn, follows redirects
+// to the leader and resumes broken streams. The request and response types are in package api.
 //
-// Invariant: the token goes to the addresses that the caller gave, and to the hosts
-// that one of them named as the leader or, for a stream, as the other nodes, and nowhere
-// else.
+// Invariant: the token is sent only to the configured addresses, and to hosts that one of them named as the leader
+// or, for streams, as another node of the cluster.
 //
 // Start reading at Client.send.
 package client
@@ -29,11 +27,11 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// ErrUnreachable is returned when none of the addresses takes connections.
+// ErrUnreachable is returned when no address responds.
 var ErrUnreachable = errors.New("no node answers")
 
-// errLeaderAway says that a node named a leader which does not answer: it may have
-// died, and the others have not elected another yet.
+// errLeaderUnreachable means that a node redirected to a leader that does not respond. The leader may have failed,
+// with no successor elected yet.
 var errLeaderUnreachable = errors.New("the leader does not answer")
 
 // errInsecureRedirect is returned instead of following a redirect that would expose the token.
@@ -47,31 +45,31 @@ const (
 	retryInterval       = 500 * time.Millisecond
 )
 
-// Config is how a cluster is reached.
+// Config configures a Client.
 type Config struct {
 	// Addrs are base URLs of nodes, such as "http://127.0.0.1:9797". One is enough.
 	Addrs []string
 	// Token is the API token, nwa_….
 	Token string
-	// Patience is how long requests that may be sent again are, while the cluster
-	// has no leader; default 15s.
+	// Patience is the retry timeout: how long idempotent requests are retried while the cluster has no leader. The
+	// default is 15s.
 	Patience time.Duration
-	// Transport is for tests; default http.DefaultTransport's like.
+	// Transport replaces the HTTP transport in tests. The default is a clone of http.DefaultTransport.
 	Transport http.RoundTripper
 }
 
-// Client talks to one cluster. Its methods may be called from any goroutine.
+// Client calls the API of one cluster. It is safe for concurrent use.
 type Client struct {
 	addrs        []*url.URL
 	token        string
 	retryTimeout time.Duration
 	http         *http.Client
-	lastIndex    atomic.Uint64              // the newest index of an answer: reads wait for it
-	wrote        atomic.Bool                // something was changed
-	discovered   atomic.Pointer[[]*url.URL] // nodes that were learned of; nil for none
+	lastIndex    atomic.Uint64              // highest Raft index in any response; reads wait for it
+	wrote        atomic.Bool                // a write has succeeded
+	discovered   atomic.Pointer[[]*url.URL] // nodes found by discoverNodes; nil before that
 }
 
-// New makes a client. It connects to nothing.
+// New returns a client. It does not open a connection.
 func New(config Config) (*Client, error) {
 	c := &Client{token: config.Token, retryTimeout: config.Patience}
 	if c.retryTimeout == 0 {
@@ -101,31 +99,31 @@ func New(config Config) (*Client, error) {
 	return c, nil
 }
 
-// NewKey makes an Idempotency-Key.
+// NewKey returns a random value for the Idempotency-Key header.
 func NewKey() string {
 	b := make([]byte, 16)
-	_, _ = rand.Read(b) // never fails: it ends the process instead
+	_, _ = rand.Read(b) // never returns an error; it crashes the process instead
 	return hex.EncodeToString(b)
 }
 
-// request is one that may be sent several times.
+// request describes an HTTP request so that it can be sent more than once.
 type request struct {
 	method      string
 	path        string
 	query       url.Values
 	key         string // Idempotency-Key
 	header      http.Header
-	contentType string                        // Content-Type
-	body        func() (io.ReadCloser, error) // nil for none
+	contentType string
+	body        func() (io.ReadCloser, error) // nil if there is no body
 	size        int64
 	noRetry     bool // do not retry after a temporary error
 }
 
-// again reports whether sending it twice does no harm.
+// idempotent reports whether the request is safe to send twice.
 func (r *request) idempotent() bool { return r.method == http.MethodGet || r.key != "" }
 
-// call sends a request until it is answered, and decodes the answer. The error is an
-// *api.Problem where a node refused it.
+// call sends a request, retries it after temporary errors, and decodes the response into out. If a node rejects the
+// request, the error is an *api.Problem.
 func (c *Client) call(ctx context.Context, r *request, out any) error {
 	deadline := time.Now().Add(c.retryTimeout)
 	for try := 0; ; try++ {
@@ -148,9 +146,8 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 	}
 }
 
-// send tries the addresses in turn. Each try begins with another one: a node that is
-// cut off from the majority answers, but can't help. An answer that is not 2xx is an
-// error, and its body closed.
+// send tries the addresses in turn. Each try starts at a different address, because a node that is cut off from the
+// majority responds but cannot serve the request. A response that is not 2xx is closed and returned as an error.
 func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response, error) {
 	var failed []error
 	addrs := c.addrs
@@ -172,7 +169,7 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 		}
 		failed = append(failed, err)
 		if !r.idempotent() && !dialFailed(err) {
-			break // it may have arrived
+			break // the node may have received the request
 		}
 	}
 	err := fmt.Errorf("%w: %w", ErrUnreachable, errors.Join(failed...))
@@ -182,7 +179,7 @@ func (c *Client) send(ctx context.Context, r *request, try int) (*http.Response,
 	return nil, err
 }
 
-// sendTo sends to one node, and on to the leader that it names.
+// sendTo sends a request to one node and follows its redirects to the leader.
 func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.Response, error) {
 	target := *addr.JoinPath(r.path)
 	target.RawQuery = c.withIndex(r).Encode()
@@ -229,26 +226,25 @@ func (c *Client) withIndex(r *request) url.Values {
 	return q
 }
 
-// Settle waits until the client's first node has applied the client's writes, so that
-// other clients can read them there. It ignores errors. Only nodes without a read barrier
-// (older versions) need it.
+// WaitForIndex waits until the client's first node has applied the client's writes, so that other clients can read
+// them there. It ignores errors. Only nodes without a read barrier (older versions) need it.
 func (c *Client) WaitForIndex(ctx context.Context) {
 	if !c.wrote.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitForIndexTimeout)
 	defer cancel()
-	// This is answered from the state, and to whoever may write.
+	// This route is served from the replicated state, and every token that may write may also read it.
 	r := &request{method: http.MethodGet, path: prefix + "/builds", query: url.Values{"limit": {"1"}}}
 	if resp, err := c.sendTo(ctx, c.addrs[0], r); err == nil {
 		_ = resp.Body.Close()
 	}
 }
 
-// settleWithin is far above what a node is behind in a cluster that works.
+// waitForIndexTimeout is far longer than the replication lag in a healthy cluster.
 const waitForIndexTimeout = 3 * time.Second
 
-// note remembers the index of an answer or an event, where it has one.
+// observeIndex records the Raft index of a response or an event. It ignores text that is not a number.
 func (c *Client) observeIndex(text string) {
 	index, err := strconv.ParseUint(text, 10, 64)
 	for err == nil {
@@ -259,15 +255,15 @@ func (c *Client) observeIndex(text string) {
 	}
 }
 
-// frozen is how long a node may take to begin an answer, before another is asked. A
-// process that hangs accepts connections all the same.
+// responseTimeout is how long to wait for a node's response headers before trying the next node. A hung process
+// still accepts connections.
 const responseTimeout = 20 * time.Second
 
-// errFrozen is why a request to such a node was given up.
+// errResponseTimeout is returned when a node exceeds responseTimeout.
 var errResponseTimeout = fmt.Errorf("no answer within %s", responseTimeout)
 
-// do sends one request. Those that may not be sent twice, or carry much, have all the
-// time that their context gives.
+// do sends one request. Requests that are not idempotent or have a large body are exempt from responseTimeout; only
+// their context limits them.
 func (c *Client) do(req *http.Request, r *request) (*http.Response, error) {
 	if !r.idempotent() || r.size > 1<<20 {
 		return c.http.Do(req)
@@ -286,7 +282,7 @@ func (c *Client) do(req *http.Request, r *request) (*http.Response, error) {
 	return resp, nil
 }
 
-// body lets go of its request's context once it is closed.
+// cancelOnClose is a response body that cancels its request's context when it is closed.
 type cancelOnClose struct {
 	io.ReadCloser
 	cancel context.CancelCauseFunc
@@ -308,7 +304,7 @@ func (c *Client) newRequest(ctx context.Context, target *url.URL, r *request) (*
 		}
 		req.GetBody, req.ContentLength = r.body, r.size
 		req.Header.Set("Content-Type", r.contentType)
-		// A node that answers 307 says so before all is sent.
+		// This lets a follower respond with 307 before the body is uploaded.
 		req.Header.Set("Expect", "100-continue")
 	}
 	if c.token != "" {
@@ -323,7 +319,7 @@ func (c *Client) newRequest(ctx context.Context, target *url.URL, r *request) (*
 	return req, nil
 }
 
-// check makes an error of an answer that is not 2xx.
+// checkStatus converts a response that is neither 2xx nor 101 into an error, and closes its body.
 func checkStatus(resp *http.Response) (*http.Response, error) {
 	if resp.StatusCode/100 == 2 || resp.StatusCode == http.StatusSwitchingProtocols {
 		return resp, nil

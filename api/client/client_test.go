@@ -25,7 +25,7 @@ import (
 
 const token = "nwa_secret"
 
-// fake is a node that answers what a test wants.
+// fakeNode starts a server with the given handler and returns its URL.
 func fakeNode(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -88,7 +88,7 @@ func TestRedirectToLeaderKeepsToken(t *testing.T) {
 	}
 }
 
-// TestTokenGoesNowhereElse answers with redirects that no leader's name stands behind.
+// The token must not follow a redirect whose target is not the leader named in the response.
 func TestOtherRedirectsAreNotFollowed(t *testing.T) {
 	var requests atomic.Int32
 	otherHost := fakeNode(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
@@ -132,8 +132,7 @@ func TestFailoverToNextAddress(t *testing.T) {
 	if _, err := newClient(t, closed.URL).Status(t.Context()); !errors.Is(err, client.ErrUnreachable) {
 		t.Errorf("none that answers: %v", err)
 	}
-	// A connection that breaks may have carried the request: leaving twice would take
-	// two nodes out.
+	// A broken connection may have delivered the request. Sending Leave again would remove a second node.
 	var requests atomic.Int32
 	breaks := fakeNode(t, func(http.ResponseWriter, *http.Request) {
 		requests.Add(1)
@@ -163,7 +162,7 @@ func TestFailoverToNextAddress(t *testing.T) {
 	}
 }
 
-// TestFrozenNode has a node that accepts connections and says nothing.
+// TestUnresponsiveNode uses a node that accepts connections but never responds.
 func TestUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		respond := func(req *http.Request) (*http.Response, error) {
@@ -180,7 +179,7 @@ func TestUnresponsiveNode(t *testing.T) {
 		if s, err := c.Status(t.Context()); err != nil || s.Node != "b" {
 			t.Errorf("status %+v, %v", s, err)
 		}
-		// A leave may take as long as the node's jobs, and must not take out another.
+		// Leave may take as long as the node's jobs, so it must not time out and remove another node.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		if _, err := c.Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -209,7 +208,7 @@ func TestErrorResponses(t *testing.T) {
 	}
 }
 
-// roundTrip is a network in virtual time.
+// roundTrip is a transport without a network, for tests in virtual time.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
@@ -222,7 +221,7 @@ func serve(r *http.Request, h http.HandlerFunc) *http.Response {
 	return resp
 }
 
-// TestPatience has a cluster without a leader for five seconds, and for ever.
+// TestRetryTimeout uses a cluster that has no leader, either for five seconds or for longer than the timeout.
 func TestRetryTimeout(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -260,7 +259,7 @@ func TestRetryTimeout(t *testing.T) {
 	}
 }
 
-// TestFollowResumes breaks a log's stream off in the middle, twice.
+// TestFollowResumes interrupts a log stream twice.
 func TestFollowResumes(t *testing.T) {
 	event := func(n int) string {
 		return fmt.Sprintf("id: 1/%d\nevent: line\ndata: {\"attempt\":1,\"text\":\"line %d\",\"offset\":%d}\n\n", n, n, n)
@@ -270,11 +269,11 @@ func TestFollowResumes(t *testing.T) {
 		resumed = append(resumed, r.Header.Get("Last-Event-ID"))
 		w.Header().Set("Content-Type", "text/event-stream")
 		switch len(resumed) {
-		case 1: // in the middle of an event
+		case 1: // breaks in the middle of an event
 			fmt.Fprint(w, event(1), event(2), event(3)[:20])
 			_ = http.NewResponseController(w).Flush()
 			panic(http.ErrAbortHandler)
-		case 2: // in order, but not at the end
+		case 2: // closes cleanly, but before the "end" event
 			fmt.Fprint(w, ": still here\n\n", event(3), "event: of_next_year\ndata: {}\n\n")
 		case 3:
 			writeProblem(w, http.StatusServiceUnavailable, api.CodeNodeUnreachable)
@@ -301,10 +300,10 @@ func TestFollowResumes(t *testing.T) {
 	}
 }
 
-// alone is a node that knows of no other.
+// withoutPeers wraps a handler as a node that knows no other nodes.
 func withoutPeers(next http.HandlerFunc) http.HandlerFunc { return withPeers(next) }
 
-// among is a node that knows of others, by their addresses.
+// withPeers wraps a handler as a node that reports the addresses of other nodes.
 func withPeers(next http.HandlerFunc, others ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/v1/leader" {
@@ -312,12 +311,12 @@ func withPeers(next http.HandlerFunc, others ...string) http.HandlerFunc {
 			return
 		}
 		if err := json.NewEncoder(w).Encode(api.LeaderView{ID: "x", Others: others}); err != nil {
-			panic(err) // the client has gone
+			panic(err) // the client disconnected
 		}
 	}
 }
 
-// TestFollowGoesOnElsewhere has the only node die that the client was told of.
+// TestFollowResumesOnDiscoveredNode stops the only node that the client was configured with.
 func TestFollowResumesOnDiscoveredNode(t *testing.T) {
 	var resumed string
 	other := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
@@ -348,8 +347,8 @@ func TestFollowResumesOnDiscoveredNode(t *testing.T) {
 	}
 }
 
-// TestFollowLeavesSilentNode has a node freeze in the middle of a stream: its connection
-// stays open, and brings not even signs of life.
+// TestFollowAbandonsIdleStream freezes a node in the middle of a stream. The connection stays open, but the
+// keep-alives stop.
 func TestFollowAbandonsIdleStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var node sync.WaitGroup
@@ -412,7 +411,7 @@ func TestFollowStopsOnFinalErrors(t *testing.T) {
 	}
 }
 
-// TestReadLogCut has the connection break in the middle: half a log is an error.
+// If the connection breaks in the middle of a log, ReadLog must return an error.
 func TestReadLogTruncated(t *testing.T) {
 	node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "one\n")
@@ -425,14 +424,14 @@ func TestReadLogTruncated(t *testing.T) {
 	}
 }
 
-// TestDownload tells how much will come, where the node has said so, and that some is missing.
+// A download reports its size if the node sent one, and fails if it is truncated.
 func TestDownload(t *testing.T) {
 	c := newClient(t, fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/archive") {
 			w.Header().Set("Content-Length", "9")
 		}
 		_, _ = io.WriteString(w, "six by")
-		_ = http.NewResponseController(w).Flush() // the length is not known by itself then
+		_ = http.NewResponseController(w).Flush() // flushing prevents an automatic Content-Length
 	}))
 	job := fsm.JobID{Build: 1, Seq: 1}
 	all, err := c.Archive(t.Context(), job, 0)

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Forges lists the forges that show the status of commits.
+// Forges lists the forges that receive commit statuses.
 func (c *Client) Forges(ctx context.Context) ([]api.Forge, error) {
 	return listAll(ctx, c, "/forges", nil, func(page forgePage) ([]api.Forge, string) { return page.Forges, page.Next })
 }
@@ -19,17 +19,17 @@ type forgePage struct {
 	Next   string      `json:"next"`
 }
 
-// SetForge has a forge show the status of the commits below an address.
+// SetForge configures the forge that receives commit statuses for the repositories under address.
 func (c *Client) SetForge(ctx context.Context, address string, f api.NewForge) error {
 	return c.put(ctx, "/forges/"+url.PathEscape(address), "", f)
 }
 
-// RemoveForge tells a forge nothing more.
+// RemoveForge stops sending commit statuses to a forge.
 func (c *Client) RemoveForge(ctx context.Context, address string) error {
 	return c.remove(ctx, "/forges/"+url.PathEscape(address), nil)
 }
 
-// Webhooks lists the URLs that are told of builds.
+// Webhooks lists the outgoing webhooks.
 func (c *Client) Webhooks(ctx context.Context) ([]api.Webhook, error) {
 	return listAll(ctx, c, "/webhooks", nil, func(page webhookPage) ([]api.Webhook, string) { return page.Webhooks, page.Next })
 }
@@ -39,8 +39,8 @@ type webhookPage struct {
 	Next     string        `json:"next"`
 }
 
-// SetWebhook has a URL be told of builds. What it returns is empty but where a secret was
-// made, which is shown this once.
+// SetWebhook creates or replaces an outgoing webhook. If the cluster generated a signing secret, SetWebhook returns
+// it, and it cannot be read again. Otherwise the secret is empty.
 func (c *Client) SetWebhook(ctx context.Context, name string, h api.NewWebhook) (secret string, err error) {
 	body, size, err := jsonBody(h)
 	if err != nil {
@@ -51,12 +51,12 @@ func (c *Client) SetWebhook(ctx context.Context, name string, h api.NewWebhook) 
 	return out.Secret, err
 }
 
-// RemoveWebhook tells a URL nothing more.
+// RemoveWebhook deletes an outgoing webhook.
 func (c *Client) RemoveWebhook(ctx context.Context, name string) error {
 	return c.remove(ctx, "/webhooks/"+url.PathEscape(name), nil)
 }
 
-// TestWebhook sends a test, once, and returns what was answered to it.
+// TestWebhook sends one test event to an outgoing webhook and returns the result.
 func (c *Client) TestWebhook(ctx context.Context, name string) (fsm.Answer, error) {
 	return post[fsm.Answer](ctx, c, "/webhooks/"+url.PathEscape(name)+"/test", "")
 }

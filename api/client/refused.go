@@ -5,8 +5,7 @@ import (
 	"net"
 )
 
-// refused reports whether a request surely did not arrive: the connection was never
-// made.
+// dialFailed reports whether the connection was never established, so that the request cannot have arrived.
 func dialFailed(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"

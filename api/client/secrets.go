@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Secrets lists secrets, without their values: those that the repository's jobs can
-// name, or all where it is empty.
+// Secrets lists the secrets available to a repository, or all secrets if repo is empty. It does not return their
+// values.
 func (c *Client) Secrets(ctx context.Context, repo string) ([]api.Secret, error) {
 	return listAll(ctx, c, "/secrets", repoQuery(repo), func(page secretPage) ([]api.Secret, string) { return page.Secrets, page.Next })
 }
@@ -21,38 +21,38 @@ type secretPage struct {
 	Next    string       `json:"next"`
 }
 
-// SetSecret keeps a secret for a repository, or for all where it is empty.
+// SetSecret stores a secret for a repository, or for all repositories if repo is empty.
 func (c *Client) SetSecret(ctx context.Context, repo, name, value string) error {
 	return c.put(ctx, "/secrets/"+url.PathEscape(name), repo, map[string]string{"value": value})
 }
 
-// RemoveSecret forgets a secret.
+// RemoveSecret deletes a secret.
 func (c *Client) RemoveSecret(ctx context.Context, repo, name string) error {
 	return c.remove(ctx, "/secrets/"+url.PathEscape(name), repoQuery(repo))
 }
 
-// SetRegistry keeps the credentials of an image registry.
+// SetRegistry stores the credentials for an image registry.
 func (c *Client) SetRegistry(ctx context.Context, repo, host string, credentials api.Credentials) error {
 	return c.put(ctx, "/registries/"+url.PathEscape(host), repo, credentials)
 }
 
-// RemoveRegistry forgets the credentials of an image registry.
+// RemoveRegistry deletes the credentials for an image registry.
 func (c *Client) RemoveRegistry(ctx context.Context, repo, host string) error {
 	return c.remove(ctx, "/registries/"+url.PathEscape(host), repoQuery(repo))
 }
 
-// Approve lets a job go on that waits for a person; Reject ends it.
+// Approve approves a job that is awaiting approval.
 func (c *Client) Approve(ctx context.Context, job fsm.JobID) (api.Job, error) {
 	return post[api.Job](ctx, c, "/jobs/"+job.String()+"/approve", NewKey())
 }
 
-// Reject ends a job that waits for a person.
+// Reject rejects a job that is awaiting approval, which ends the job.
 func (c *Client) Reject(ctx context.Context, job fsm.JobID) (api.Job, error) {
 	return post[api.Job](ctx, c, "/jobs/"+job.String()+"/reject", NewKey())
 }
 
-// DecideStep approves or rejects a manual step of a job's attempt. It is refused where
-// another attempt is on its way by then.
+// DecideStep approves or rejects a manual step of one attempt of a job. It fails if another attempt has started
+// since.
 func (c *Client) DecideStep(ctx context.Context, job fsm.JobID, attempt int, step string, approve bool) (api.Job, error) {
 	var out api.Job
 	verb := "/reject"
@@ -72,7 +72,7 @@ func repoQuery(repo string) url.Values {
 	return url.Values{"repo": {repo}}
 }
 
-// put and remove may be sent twice: the second time changes nothing.
+// put sends v as JSON. The request has an idempotency key, so it can be retried.
 func (c *Client) put(ctx context.Context, path, repo string, v any) error {
 	body, size, err := jsonBody(v)
 	if err != nil {

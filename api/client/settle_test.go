@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestSettle has a write go to the leader, and then the node that the client was
-// given waited for; after reads alone there is nothing to wait for.
+// After a write that went to the leader, WaitForIndex waits on the client's own node. After only reads, it sends
+// nothing.
 func TestWaitForIndex(t *testing.T) {
 	leader := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set(api.HeaderIndex, "42")
@@ -47,13 +47,13 @@ func TestWaitForIndex(t *testing.T) {
 	if len(reads) != 1 || reads[0] != "/api/v1/builds?index=42&limit=1" {
 		t.Errorf("after a write it asked for %v", reads)
 	}
-	// Whoever can't be asked keeps nobody: the write is done.
+	// A failed request must not block the caller, because the write has already succeeded.
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	c.WaitForIndex(canceled)
 }
 
-// TestReadAfterAnEvent: what is read after a build's end is no older than that.
+// A read that follows an event must wait for the event's index.
 func TestReadAfterEvent(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(api.HeaderIndex, "3")

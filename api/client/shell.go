@@ -10,12 +10,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Enter opens a way in among the steps of a job that runs, for package supervise's Visit.
+// OpenShell opens a connection for a shell session in a job. Package supervise implements the session's protocol.
 func (c *Client) OpenShell(ctx context.Context, job fsm.JobID) (io.ReadWriteCloser, error) {
 	r := &request{method: http.MethodPost, path: prefix + "/jobs/" + job.String() + "/shell", header: http.Header{
 		"Connection": {"Upgrade"}, "Upgrade": {api.ShellProtocol},
 	}}
-	resp, err := c.send(ctx, r, 0) //nolint:bodyclose // it is what is returned
+	resp, err := c.send(ctx, r, 0) // the body is the returned connection
 	if err != nil {
 		return nil, err
 	}

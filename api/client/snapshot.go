@@ -13,14 +13,14 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// Copy is a node's own copy of the replicated state.
+// Copy identifies a node's local copy of the replicated state.
 type Copy struct {
-	Index uint64 // of the last entry in it
-	Hash  string // SHA-256, equal wherever the index is
+	Index uint64 // index of the last applied entry
+	Hash  string // SHA-256; equal on all nodes at the same index
 }
 
-// Copy reads the state of the node that is asked, and gives its hash. A node that does
-// not follow the log answers with its leader's.
+// Copy reads the state of the responding node and returns its index and hash. A node that does not replicate the
+// Raft log returns the leader's state.
 func (c *Client) Copy(ctx context.Context) (Copy, error) {
 	index, state, err := c.snapshot(ctx, url.Values{"stale": {"true"}})
 	if err != nil {
@@ -34,8 +34,8 @@ func (c *Client) Copy(ctx context.Context) (Copy, error) {
 	return Copy{Index: index, Hash: hex.EncodeToString(h.Sum(nil))}, nil
 }
 
-// Snapshot opens the replicated state as the leader has it now, and tells the index of
-// the last entry in it. The caller closes it; a stream that breaks off is an error.
+// Snapshot downloads the leader's current state, and returns the index of its last applied entry. The caller must
+// close state. Reading returns an error if the stream is truncated.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, state io.ReadCloser, err error) {
 	return c.snapshot(ctx, url.Values{"consistent": {"true"}})
 }

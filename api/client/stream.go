@@ -27,8 +27,8 @@ type event struct {
 	data     []byte
 }
 
-// follow reads a stream until its event "end", and goes on where it broke off, at
-// whichever address answers. It gives up when none has for the client's patience.
+// follow reads a stream until its "end" event. If the stream breaks, it resumes after the last event at any address
+// that responds. It gives up if none does within the retry timeout.
 func (c *Client) follow(ctx context.Context, path string, query url.Values, handle func(event) error) error {
 	c.discoverNodes(ctx)
 	lastID := ""
@@ -48,7 +48,7 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, hand
 				ended = e.name == "end"
 				return handle(e)
 			})
-			deadline = time.Now().Add(c.retryTimeout) // it is counted from when it broke off
+			deadline = time.Now().Add(c.retryTimeout) // the timeout starts when the stream breaks
 		}
 		var p *api.Problem
 		var stop handlerError
@@ -70,22 +70,22 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, hand
 	}
 }
 
-// learn finds out where else the cluster can be reached, before the node that is asked
-// dies. A proxy's address stays the only one: behind it the way is another, and may be
-// open to all.
+// discoverNodes fetches the addresses of the other nodes, so that a stream can resume there if this node fails. It
+// does nothing if the first address is a proxy (HTTPS or a path prefix), because a direct connection would bypass
+// the proxy and might be insecure.
 func (c *Client) discoverNodes(ctx context.Context) {
 	if c.addrs[0].Scheme != "http" || c.addrs[0].Path != "" || c.discovered.Load() != nil {
 		return
 	}
 	leader, err := c.Leader(ctx)
 	if err != nil {
-		return // the stream says what is wrong
+		return // the stream request will report the error
 	}
 	var others []*url.URL
 	for _, addr := range leader.Others {
 		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == addr })
 		host, _, err := net.SplitHostPort(addr)
-		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // it is this host's own loopback here
+		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // another host's loopback address is unreachable
 		if err == nil && !known && !remoteLoopback {
 			others = append(others, &url.URL{Scheme: "http", Host: addr})
 		}
@@ -93,19 +93,18 @@ func (c *Client) discoverNodes(ctx context.Context) {
 	c.discovered.Store(&others)
 }
 
-// stopped is the consumer's own error: it is no reason to connect again.
+// handlerError wraps an error from the caller's event handler. It ends the stream without a reconnect.
 type handlerError struct{ error }
 
-// silentFor is how long a stream may bring nothing before it is taken for dead: a node that
-// is frozen or has lost its power closes no connection. Nodes send a sign of life every 15
-// seconds, so three of them are missing by then.
+// idleTimeout is how long a stream may be silent before it is considered dead. A node that hangs or loses power does
+// not close its connections. Nodes send a keep-alive every 15 seconds, so this is three missed keep-alives.
 const idleTimeout = 45 * time.Second
 
-// errSilent is why such a stream was given up.
+// errIdleTimeout is returned when a stream exceeds idleTimeout.
 var errIdleTimeout = fmt.Errorf("no sign of life within %s", idleTimeout)
 
-// awaited is a stream's body, which is closed when a read has waited for silentFor. What its
-// reader does in between may take longer.
+// idleTimeoutReader closes a stream's body if one read blocks for idleTimeout. The time between reads does not
+// count.
 type idleTimeoutReader struct{ io.ReadCloser }
 
 func (r idleTimeoutReader) Read(p []byte) (int, error) {
@@ -150,16 +149,16 @@ func readEvents(resp *http.Response, handle func(event) error) error {
 	return io.ErrUnexpectedEOF
 }
 
-// LogEvent is one of what a log's stream brings.
+// LogEvent is one event of a log stream. Exactly one field is set.
 type LogEvent struct {
 	Line    *api.LogLine
-	Status  *api.LogStatus // how the job or attempt stands now
-	Problem *api.Problem   // part of the log can't be had now
+	Status  *api.LogStatus // the current status of the job or attempt
+	Problem *api.Problem   // part of the log is unavailable
 	End     *api.LogStatus // the last event: the outcome
 }
 
-// FollowLog hands on a job's log as it is written, until the job has ended; with an
-// attempt, until that has. Lines come once and in order, also when the stream breaks.
+// FollowLog calls handle for each event of a job's log until the job ends, or until the given attempt ends if
+// attempt is not 0. Each line is delivered once and in order, even if the stream breaks.
 func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, handle func(LogEvent) error) error {
 	q := url.Values{}
 	if attempt > 0 {
@@ -182,7 +181,7 @@ func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, hand
 			out.End = &api.LogStatus{}
 			into = out.End
 		default:
-			return nil // of a later version
+			return nil // an event from a newer version
 		}
 		if err := json.Unmarshal(e.data, into); err != nil {
 			return fmt.Errorf("read event %s: %w", e.name, err)
@@ -191,12 +190,11 @@ func (c *Client) FollowLog(ctx context.Context, job fsm.JobID, attempt int, hand
 	})
 }
 
-// FollowBuild hands on a build with its jobs as it stands, each time that it stands
-// differently, until it has ended.
+// FollowBuild calls handle with a build and its jobs after each change, until the build ends.
 func (c *Client) FollowBuild(ctx context.Context, id fsm.BuildID, handle func(api.Build) error) error {
 	return c.follow(ctx, prefix+"/builds/"+formatID(id)+"/events", nil, func(e event) error {
 		if e.name != "build" && e.name != "end" {
-			return nil // of a later version
+			return nil // an event from a newer version
 		}
 		var b api.Build
 		if err := json.Unmarshal(e.data, &b); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// Tokens lists API tokens, without their texts.
+// Tokens lists the API tokens, without their values.
 func (c *Client) Tokens(ctx context.Context) ([]api.Token, error) {
 	return listAll(ctx, c, "/tokens", nil, func(page tokenPage) ([]api.Token, string) { return page.Tokens, page.Next })
 }
@@ -19,7 +19,7 @@ type tokenPage struct {
 	Next   string      `json:"next"`
 }
 
-// CreateToken makes an API token; key is one of NewKey.
+// CreateToken creates an API token. key is an idempotency key from NewKey.
 func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (api.MadeToken, error) {
 	var out api.MadeToken
 	body, size, err := jsonBody(t)
@@ -30,19 +30,19 @@ func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (a
 	return out, err
 }
 
-// RevokeToken makes a token good for nothing, by its name or ID.
+// RevokeToken revokes a token by name or ID.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.remove(ctx, "/tokens/"+url.PathEscape(name), nil)
 }
 
-// most is how many items a page has at most.
+// maxPageSize is the largest page that the API returns.
 const maxPageSize = "200"
 
-// all reads a list to its end, page by page.
+// listAll reads all pages of a list.
 func listAll[P, T any](ctx context.Context, c *Client, path string, query url.Values, read func(P) (items []T, next string)) ([]T, error) {
 	q := url.Values{"limit": {maxPageSize}}
 	maps.Copy(q, query)
-	out := []T{} // in JSON an empty list, not null
+	out := []T{} // encodes as [] rather than null
 	for {
 		page, err := get[P](ctx, c, path, q)
 		if err != nil {

@@ -28,11 +28,11 @@ import (
 )
 
 // ErrUnreachable is returned when no address responds.
-var ErrUnreachable = errors.New("no node answers")
+var ErrUnreachable = errors.New("no node is reachable")
 
 // errLeaderUnreachable means that a node redirected to a leader that does not respond. The leader may have failed,
 // with no successor elected yet.
-var errLeaderUnreachable = errors.New("the leader does not answer")
+var errLeaderUnreachable = errors.New("the leader is unreachable")
 
 // errInsecureRedirect is returned instead of following a redirect that would expose the token.
 var errInsecureRedirect = errors.New("refusing a redirect from https to http")
@@ -81,12 +81,12 @@ func New(config Config) (*Client, error) {
 		}
 		u, err := url.Parse(strings.TrimRight(addr, "/"))
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.RawQuery != "" {
-			return nil, fmt.Errorf("address %q: want one such as http://127.0.0.1:9797", addr)
+			return nil, fmt.Errorf("invalid address %q: want a URL such as http://127.0.0.1:9797", addr)
 		}
 		c.addrs = append(c.addrs, u)
 	}
 	if len(c.addrs) == 0 {
-		return nil, errors.New("no address of a node is given")
+		return nil, errors.New("no node address is configured")
 	}
 	transport := config.Transport
 	if transport == nil {
@@ -201,7 +201,7 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 		_ = resp.Body.Close()
 		next, err := resp.Location()
 		if err != nil || next.Host != resp.Header.Get(api.HeaderLeader) {
-			return nil, fmt.Errorf("node %s sends elsewhere, and not to a leader", target.Host)
+			return nil, fmt.Errorf("node %s redirected to a host that is not the leader", target.Host)
 		}
 		if target.Scheme == "https" && next.Scheme != "https" {
 			return nil, fmt.Errorf("%s: %w (%s); start the nodes with --trusted-proxy or --forward",
@@ -209,7 +209,7 @@ func (c *Client) sendTo(ctx context.Context, addr *url.URL, r *request) (*http.R
 		}
 		target = *next
 	}
-	return nil, fmt.Errorf("%w: the nodes send from one to another", errLeaderUnreachable)
+	return nil, fmt.Errorf("%w: too many redirects", errLeaderUnreachable)
 }
 
 // withIndex makes a read wait for the highest index that this client has seen. Unlike the
@@ -260,7 +260,7 @@ func (c *Client) observeIndex(text string) {
 const responseTimeout = 20 * time.Second
 
 // errResponseTimeout is returned when a node exceeds responseTimeout.
-var errResponseTimeout = fmt.Errorf("no answer within %s", responseTimeout)
+var errResponseTimeout = fmt.Errorf("no response within %s", responseTimeout)
 
 // do sends one request. Requests that are not idempotent or have a large body are exempt from responseTimeout; only
 // their context limits them.
@@ -328,7 +328,7 @@ func checkStatus(resp *http.Response) (*http.Response, error) {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxProblemSize))
 	p := &api.Problem{}
 	if json.Unmarshal(text, p) != nil || p.Detail == "" {
-		err := fmt.Errorf("%s answers %s: is that a narwhal node?", resp.Request.URL.Host, resp.Status)
+		err := fmt.Errorf("%s responded with %s; check that it is a narwhal node", resp.Request.URL.Host, resp.Status)
 		return nil, classify(resp, err)
 	}
 	p.Status = resp.StatusCode
@@ -347,7 +347,7 @@ func decode(resp *http.Response, out any) error {
 		return nil
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseSize)).Decode(out); err != nil {
-		return fmt.Errorf("read the answer of %s: %w", resp.Request.URL.Host, err)
+		return fmt.Errorf("read response from %s: %w", resp.Request.URL.Host, err)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func newClient(t *testing.T, addrs ...string) *client.Client {
 func writeProblem(w http.ResponseWriter, status int, code string) {
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(api.Problem{Title: "t", Status: status, Code: code, Detail: "said so"})
+	_ = json.NewEncoder(w).Encode(api.Problem{Title: "t", Status: status, Code: code, Detail: "test problem"})
 }
 
 func TestAddresses(t *testing.T) {
@@ -56,11 +56,11 @@ func TestAddresses(t *testing.T) {
 	}
 	for _, bad := range []string{"", "ftp://host", "http://", "http://u:p@host", "http://host/?q=1", "http://%zz"} {
 		if _, err := client.New(client.Config{Addrs: []string{bad}}); err == nil {
-			t.Errorf("%q is taken for an address", bad)
+			t.Errorf("invalid address %q was accepted", bad)
 		}
 	}
 	if _, err := client.New(client.Config{}); err == nil {
-		t.Error("no address is enough")
+		t.Error("an empty address list was accepted")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestRedirectToLeaderKeepsToken(t *testing.T) {
 		t.Fatalf("build %+v, %v", b, err)
 	}
 	if got.Get("Authorization") != "Bearer "+token || got.Get("Idempotency-Key") != "key" || !strings.Contains(body, "acme/api") {
-		t.Errorf("the leader was sent %v %s", got, body)
+		t.Errorf("the leader received headers %v and body %s", got, body)
 	}
 }
 
@@ -93,9 +93,9 @@ func TestOtherRedirectsAreNotFollowed(t *testing.T) {
 	var requests atomic.Int32
 	otherHost := fakeNode(t, func(http.ResponseWriter, *http.Request) { requests.Add(1) })
 	for name, header := range map[string]map[string]string{
-		"no leader named":    {},
-		"another one named":  {api.HeaderLeader: "127.0.0.1:1"},
-		"a user in the host": {api.HeaderLeader: "host", "Location": strings.Replace(otherHost, "http://", "http://host@", 1)},
+		"no leader named":        {},
+		"different leader named": {api.HeaderLeader: "127.0.0.1:1"},
+		"user info in the URL":   {api.HeaderLeader: "host", "Location": strings.Replace(otherHost, "http://", "http://host@", 1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -106,18 +106,18 @@ func TestOtherRedirectsAreNotFollowed(t *testing.T) {
 				w.WriteHeader(http.StatusTemporaryRedirect)
 			})
 			if _, err := newClient(t, node).Status(t.Context()); err == nil {
-				t.Error("followed")
+				t.Error("the redirect was followed")
 			}
 		})
 	}
 	for _, status := range []int{301, 302, 303, 308} {
 		node := fakeNode(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, otherHost, status) })
 		if _, err := newClient(t, node).Status(t.Context()); err == nil {
-			t.Errorf("%d is followed", status)
+			t.Errorf("a %d redirect was followed", status)
 		}
 	}
 	if requests.Load() != 0 {
-		t.Errorf("another host was asked %d times", requests.Load())
+		t.Errorf("the other host received %d requests, want 0", requests.Load())
 	}
 }
 
@@ -130,7 +130,7 @@ func TestFailoverToNextAddress(t *testing.T) {
 		t.Errorf("status %+v, %v", s, err)
 	}
 	if _, err := newClient(t, closed.URL).Status(t.Context()); !errors.Is(err, client.ErrUnreachable) {
-		t.Errorf("none that answers: %v", err)
+		t.Errorf("no reachable node: got %v, want ErrUnreachable", err)
 	}
 	// A broken connection may have delivered the request. Sending Leave again would remove a second node.
 	var requests atomic.Int32
@@ -143,22 +143,22 @@ func TestFailoverToNextAddress(t *testing.T) {
 		fmt.Fprint(w, `{"left":true}`)
 	})
 	if _, err := newClient(t, breaks, other).Leave(t.Context()); err == nil || requests.Load() != 1 {
-		t.Errorf("asked %d nodes to leave: %v", requests.Load(), err)
+		t.Errorf("Leave reached %d nodes with error %v, want 1 node and an error", requests.Load(), err)
 	}
 	requests.Store(0)
 	if _, err := newClient(t, closed.URL, other).Leave(t.Context()); err != nil || requests.Load() != 1 {
-		t.Errorf("one that was never reached counts: %v", err)
+		t.Errorf("Leave was not sent to the next node after a dial error: %v", err)
 	}
 	requests.Store(0)
 	if _, err := newClient(t, breaks, other).RetryBuild(t.Context(), 1, "key"); err != nil || requests.Load() != 2 {
-		t.Errorf("a request with a key is not sent again: %v", err)
+		t.Errorf("a request with an idempotency key was not retried: %v", err)
 	}
 	cutOff := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, `{"status":503,"code":"no_leader","detail":"no leader"}`)
 	})
 	if s, err := newClient(t, cutOff, node).Status(t.Context()); err != nil || s.Node != "b" {
-		t.Errorf("a node that is cut off hides the others: %+v, %v", s, err)
+		t.Errorf("no failover from a partitioned node: status %+v, error %v", s, err)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestUnresponsiveNode(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		if _, err := c.Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("leave: %v", err)
+			t.Errorf("Leave returned %v, want DeadlineExceeded", err)
 		}
 	})
 }
@@ -196,11 +196,11 @@ func TestErrorResponses(t *testing.T) {
 	_, err := newClient(t, node).Build(t.Context(), 1)
 	var p *api.Problem
 	if !errors.As(err, &p) || p.Code != api.CodeInvalid || p.Status != 422 || p.Error() != "it is wrong; body.sha: too short" {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want the problem with its details", err)
 	}
 	for name, h := range map[string]http.HandlerFunc{
-		"another server's page": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>nginx", http.StatusBadGateway) },
-		"no JSON":               func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
+		"proxy error page": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>nginx", http.StatusBadGateway) },
+		"not JSON":         func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
 	} {
 		if _, err := newClient(t, fakeNode(t, h)).Build(t.Context(), 1); err == nil || errors.As(err, &p) && p.Status == 0 {
 			t.Errorf("%s: %v", name, err)
@@ -230,10 +230,10 @@ func TestRetryTimeout(t *testing.T) {
 		want    time.Duration
 		fails   bool
 	}{
-		{"a read", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 5 * time.Second, false},
-		{"a write with a key", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.CancelBuild(ctx, 1); return err }, 5 * time.Second, false},
-		{"for ever", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 15500 * time.Millisecond, true},
-		{"a write without one", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Leave(ctx); return err }, 0, true},
+		{"read", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 5 * time.Second, false},
+		{"write with a key", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.CancelBuild(ctx, 1); return err }, 5 * time.Second, false},
+		{"no leader is elected", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 15500 * time.Millisecond, true},
+		{"write without a key", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Leave(ctx); return err }, 0, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -252,7 +252,7 @@ func TestRetryTimeout(t *testing.T) {
 				}
 				err = tt.call(t.Context(), c)
 				if took := time.Since(start); (err != nil) != tt.fails || took != tt.want {
-					t.Errorf("%v after %s, want an answer after %s", err, took, tt.want)
+					t.Errorf("returned %v after %s, want a return after %s", err, took, tt.want)
 				}
 			})
 		})
@@ -398,16 +398,16 @@ func TestFollowStopsOnFinalErrors(t *testing.T) {
 	}))
 	errStop := errors.New("enough")
 	if err := newClient(t, node).FollowBuild(t.Context(), 1, func(api.Build) error { return errStop }); !errors.Is(err, errStop) || requests != 1 {
-		t.Errorf("the consumer's own error: %v after %d connections", err, requests)
+		t.Errorf("handler error: got %v after %d connections, want it after 1", err, requests)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	if err := newClient(t, node).FollowBuild(ctx, 1, func(api.Build) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("canceled: %v", err)
+		t.Errorf("canceled context: got %v", err)
 	}
 	notFound := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) { writeProblem(w, http.StatusNotFound, api.CodeNotFound) })
 	var p *api.Problem
 	if err := newClient(t, notFound).FollowBuild(t.Context(), 1, func(api.Build) error { return nil }); !errors.As(err, &p) || p.Code != api.CodeNotFound {
-		t.Errorf("no such build: %v", err)
+		t.Errorf("unknown build: got %v, want not found", err)
 	}
 }
 
@@ -420,7 +420,7 @@ func TestReadLogTruncated(t *testing.T) {
 	})
 	var out bytes.Buffer
 	if err := newClient(t, node).ReadLog(t.Context(), fsm.JobID{Build: 1, Seq: 1}, 0, &out); err == nil {
-		t.Errorf("%q passes for the whole log", out.String())
+		t.Errorf("no error for the truncated log %q", out.String())
 	}
 }
 
@@ -436,18 +436,18 @@ func TestDownload(t *testing.T) {
 	job := fsm.JobID{Build: 1, Seq: 1}
 	all, err := c.Archive(t.Context(), job, 0)
 	if err != nil || all.Size != 9 {
-		t.Fatalf("%d bytes are to come, %v", all.Size, err)
+		t.Fatalf("size %d, error %v; want size 9", all.Size, err)
 	}
 	defer func() { _ = all.Close() }()
 	if _, err := io.ReadAll(all); err == nil {
-		t.Error("what ends early passes for whole")
+		t.Error("no error for a truncated download")
 	}
 	one, err := c.Artifact(t.Context(), job, 0, "x")
 	if err != nil || one.Size != 0 {
-		t.Fatalf("%d bytes are to come, %v", one.Size, err)
+		t.Fatalf("size %d, error %v; want size 0", one.Size, err)
 	}
 	defer func() { _ = one.Close() }()
 	if text, err := io.ReadAll(one); err != nil || string(text) != "six by" {
-		t.Errorf("%q came, %v", text, err)
+		t.Errorf("read %q, error %v", text, err)
 	}
 }

@@ -38,14 +38,14 @@ func TestWaitForIndex(t *testing.T) {
 	reads = nil
 	c.WaitForIndex(t.Context())
 	if reads != nil {
-		t.Errorf("after a read it asked for %v", reads)
+		t.Errorf("requests after a read: %v, want none", reads)
 	}
 	if _, err := c.CancelBuild(t.Context(), fsm.BuildID(7)); err != nil {
 		t.Fatal(err)
 	}
 	c.WaitForIndex(t.Context())
 	if len(reads) != 1 || reads[0] != "/api/v1/builds?index=42&limit=1" {
-		t.Errorf("after a write it asked for %v", reads)
+		t.Errorf("requests after a write: %v, want one with index 42", reads)
 	}
 	// A failed request must not block the caller, because the write has already succeeded.
 	canceled, cancel := context.WithCancel(t.Context())

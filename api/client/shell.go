@@ -22,7 +22,7 @@ func (c *Client) OpenShell(ctx context.Context, job fsm.JobID) (io.ReadWriteClos
 	conn, ok := resp.Body.(io.ReadWriteCloser)
 	if !ok || resp.StatusCode != http.StatusSwitchingProtocols {
 		_ = resp.Body.Close()
-		return nil, errors.New("the node, or a proxy in front of it, lets no shell through")
+		return nil, errors.New("the node, or a proxy in front of it, did not upgrade the connection for a shell")
 	}
 	return conn, nil
 }

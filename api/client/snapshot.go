@@ -48,7 +48,7 @@ func (c *Client) snapshot(ctx context.Context, q url.Values) (index uint64, stat
 	text := resp.Header.Get(api.HeaderIndex)
 	if index, err = strconv.ParseUint(text, 10, 64); err != nil {
 		_ = resp.Body.Close()
-		return 0, nil, fmt.Errorf("read snapshot: the node answered without an index (%s: %q)", api.HeaderIndex, text)
+		return 0, nil, fmt.Errorf("read snapshot: the response has no index (%s: %q)", api.HeaderIndex, text)
 	}
 	return index, resp.Body, nil
 }

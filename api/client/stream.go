@@ -62,7 +62,7 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, hand
 		case permanent(err), errors.As(err, &p) && p.Status != http.StatusServiceUnavailable:
 			return err
 		case time.Now().After(deadline):
-			return fmt.Errorf("follow %s: the stream broke off: %w", path, err)
+			return fmt.Errorf("follow %s: the stream was interrupted: %w", path, err)
 		}
 		if !wait(ctx, retryInterval) {
 			return ctx.Err()
@@ -101,7 +101,7 @@ type handlerError struct{ error }
 const idleTimeout = 45 * time.Second
 
 // errIdleTimeout is returned when a stream exceeds idleTimeout.
-var errIdleTimeout = fmt.Errorf("no sign of life within %s", idleTimeout)
+var errIdleTimeout = fmt.Errorf("no data or keep-alive within %s", idleTimeout)
 
 // idleTimeoutReader closes a stream's body if one read blocks for idleTimeout. The time between reads does not
 // count.

@@ -116,7 +116,7 @@ func (r *remote) downloadAll(ctx context.Context, id fsm.JobID, attempt int, dir
 	if err != nil {
 		return err
 	}
-	r.infof("downloaded %d files to %s", sum.Files, dir)
+	r.infof("downloaded %s to %s", plural(int(sum.Files), "file"), dir)
 	return nil
 }
 

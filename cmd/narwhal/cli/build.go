@@ -102,7 +102,7 @@ func showBuild(w io.Writer, b api.Build) {
 	terminal.Row(w, "commit", b.SHA+" "+b.Message)
 	terminal.Row(w, "ref", b.Ref)
 	terminal.Row(w, "queued", b.CreatedAt.Local().Format(time.DateTime)+" ("+terminal.Age(b.CreatedAt)+" ago)")
-	terminal.Row(w, "took", terminal.Took(b.StartedAt, b.EndedAt))
+	terminal.Row(w, "duration", terminal.Took(b.StartedAt, b.EndedAt))
 	if b.RetryOf != 0 {
 		terminal.Row(w, "retry of", b.RetryOf)
 	}
@@ -111,7 +111,7 @@ func showBuild(w io.Writer, b api.Build) {
 		terminal.Row(w, terminal.Warning("warning"), warning.String())
 	}
 	fmt.Fprintln(w)
-	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "TOOK", "EXIT", "CPU", "MEMORY")
+	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "DURATION", "EXIT", "CPU", "MEMORY")
 	for _, j := range b.Jobs {
 		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), "", terminal.Took(j.StartedAt, j.EndedAt), "", "", "")
 		for _, a := range j.Attempts {
@@ -130,7 +130,7 @@ func showBuild(w io.Writer, b api.Build) {
 			showReason(w, j.Name+": "+j.Reason)
 		}
 		for _, line := range approvalHints(&j) {
-			terminal.Row(w, "decide", line)
+			terminal.Row(w, "approval", line)
 		}
 	}
 }

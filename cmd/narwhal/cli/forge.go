@@ -77,7 +77,7 @@ func forgeList() *cobra.Command {
 		return r.print(struct {
 			Forges []api.Forge `json:"forges"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "ADDRESS", "KIND", "URL", "WAITING", "DROPPED", "LAST", "AGE", "REASON")
+			terminal.Row(w, "ADDRESS", "KIND", "URL", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
 			for _, f := range all {
 				terminal.Row(w, append([]any{f.Address, f.Kind, f.URL}, deliveryCells(f.Told)...)...)
 			}
@@ -85,7 +85,7 @@ func forgeList() *cobra.Command {
 	}))
 }
 
-// deliveryCells returns the WAITING, DROPPED, LAST, AGE and REASON cells for a forge or an outgoing webhook.
+// deliveryCells returns the PENDING, DROPPED, LAST, AGE and REASON cells for a forge or an outgoing webhook.
 func deliveryCells(stats api.Told) []any {
 	if stats.Last == nil {
 		return []any{stats.Waiting, stats.Dropped, "", "", ""}
@@ -99,10 +99,17 @@ func deliveryCells(stats api.Told) []any {
 
 // deliveryOutcome formats the result of a delivery, with the HTTP status code if there was a response.
 func deliveryOutcome(a *fsm.Answer) string {
-	if a.Code == 0 {
-		return string(a.Fate)
+	outcome := string(a.Fate)
+	switch a.Fate {
+	case fsm.FateTaken:
+		outcome = "delivered"
+	case fsm.FateRefused:
+		outcome = "rejected"
 	}
-	return fmt.Sprintf("%s (%d)", a.Fate, a.Code)
+	if a.Code == 0 {
+		return outcome
+	}
+	return fmt.Sprintf("%s (%d)", outcome, a.Code)
 }
 
 func forgeRemove() *cobra.Command {

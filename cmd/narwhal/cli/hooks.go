@@ -104,14 +104,14 @@ signature is not stored.`,
 		}
 		if err := r.print(d, func(w io.Writer) {
 			terminal.Row(w, "webhook", d.ID)
-			terminal.Row(w, "came", d.At.Local().Format("2006-01-02 15:04:05")+" by "+d.NodeName+", "+d.Path)
+			terminal.Row(w, "received", d.At.Local().Format("2006-01-02 15:04:05")+" by "+d.NodeName+", "+d.Path)
 			terminal.Row(w, "repo", d.Repo)
 			terminal.Row(w, "event", d.Event)
 			terminal.Row(w, "delivery ID", d.ForgeID)
 			terminal.Row(w, "outcome", d.Status)
 			terminal.Row(w, "build", buildOf(&d.Delivery))
 			terminal.Row(w, "reason", d.Reason)
-			terminal.Row(w, "replayed", d.Replays)
+			terminal.Row(w, "replays", d.Replays)
 		}); err != nil || r.machineReadable() || d.Body == "" {
 			return err
 		}

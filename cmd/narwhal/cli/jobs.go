@@ -47,7 +47,7 @@ narwhal jobs --status running --node rack-2`,
 			defer r.infof("more results are available with --before %d", list.Next)
 		}
 		return r.print(list, func(w io.Writer) {
-			terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "ATTEMPTS", "AGE", "TOOK")
+			terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "ATTEMPTS", "AGE", "DURATION")
 			for _, j := range list.Jobs {
 				node := string(j.Node)
 				if n := len(j.Attempts); n > 0 && j.Attempts[n-1].NodeName != "" {

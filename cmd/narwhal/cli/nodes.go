@@ -61,7 +61,7 @@ func stateCell(n api.Node) any {
 func nodeState(n api.Node) string {
 	switch {
 	case !n.Alive:
-		return "silent"
+		return "unreachable"
 	case n.Drained:
 		return "drained"
 	case n.DiskFull:

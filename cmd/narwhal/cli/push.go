@@ -92,7 +92,7 @@ func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
 	if packed.Dirty {
 		source = "uncommitted changes"
 	}
-	r.infof("build %d: %s of %s (%d KiB, on %d nodes)", accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, accepted.Copies)
+	r.infof("build %d: %s of %s (%d KiB, on %s)", accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
 	if p.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)

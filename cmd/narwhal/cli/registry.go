@@ -48,11 +48,7 @@ read from standard input or --file.`,
 		if err := r.client.SetRegistry(ctx, v.repo, args[0], api.Credentials{Username: user, Password: password}); err != nil {
 			return err
 		}
-		scope := "all repositories"
-		if v.repo != "" {
-			scope = "the jobs of " + v.repo
-		}
-		r.infof("stored the credentials of %s for %s", args[0], scope)
+		r.infof("stored the credentials of %s for %s", args[0], secretScope(v.repo))
 		return nil
 	})
 }

@@ -67,7 +67,7 @@ status badge.`,
 }
 
 func showRepos(w io.Writer, repos ...api.Repo) {
-	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASSED", "USUALLY")
+	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASS RATE", "MEDIAN")
 	for _, r := range repos {
 		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds, passRate(r.Trend), formatDuration(r.Usual))
 	}
@@ -78,7 +78,7 @@ func showTrend(w io.Writer, trend api.Trend) {
 		return
 	}
 	fmt.Fprintln(w)
-	terminal.Row(w, "BUILD", "STATUS", "AGE", "TOOK", "PASSED")
+	terminal.Row(w, "BUILD", "STATUS", "AGE", "DURATION", "PASS RATE")
 	for i, b := range trend[:min(len(trend), maxTrendRows)] {
 		terminal.Row(w, b.Build, b.Status, terminal.Age(b.EndedAt), formatDuration(b.Took), passRate(trend[i:min(i+passRateWindow, len(trend))]))
 	}
@@ -89,7 +89,7 @@ func showRepoTests(w io.Writer, heading string, tests []api.RepoTest) {
 		return
 	}
 	fmt.Fprintln(w)
-	terminal.Row(w, heading, "TIME", "TIMES", "BUILD")
+	terminal.Row(w, heading, "TIME", "COUNT", "BUILD")
 	for _, t := range tests {
 		terminal.Row(w, testName(t.Suite, t.Name), formatDuration(t.Time), t.Times, t.Build)
 	}
@@ -103,7 +103,7 @@ func showRepoURLs(w io.Writer, r api.Repo) {
 	}
 	fmt.Fprintln(w)
 	for _, h := range r.Webhooks {
-		terminal.Row(w, "webhook at "+h.Forge, h.URL)
+		terminal.Row(w, h.Forge+" webhook", h.URL)
 	}
 	terminal.Row(w, "badge", r.Badge)
 }

@@ -117,7 +117,7 @@ func secretScope(repo string) string {
 	if repo == "" {
 		return "all repositories"
 	}
-	return "the jobs of " + repo + " that name it"
+	return repo
 }
 
 func secretList() *cobra.Command {

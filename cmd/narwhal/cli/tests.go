@@ -67,7 +67,7 @@ func showTests(w io.Writer, tests api.BuildTests) {
 		}
 		for _, text := range j.Report.Broken {
 			fmt.Fprintln(w)
-			terminal.Row(w, terminal.Warning("unread"), j.Name, text)
+			terminal.Row(w, terminal.Warning("unreadable"), j.Name, text)
 		}
 	}
 	fmt.Fprintln(w)

@@ -41,7 +41,7 @@ change. The term changes with each new leader.`,
 }
 
 func showTimeline(w io.Writer, t api.Timeline) {
-	terminal.Row(w, "INDEX", "TERM", "TIME", "JOB", "NAME", "WHAT", "ATTEMPT", "NODE", "STATUS", "CAUSE", "BY", "REASON")
+	terminal.Row(w, "INDEX", "TERM", "TIME", "JOB", "NAME", "EVENT", "ATTEMPT", "NODE", "STATUS", "CAUSE", "BY", "REASON")
 	for _, m := range t.Moments {
 		job, attempt, node := "", "", m.NodeName
 		if m.Job != nil {
@@ -83,7 +83,7 @@ func auditCommand() *cobra.Command {
 			defer r.infof("more results are available with --before %d", log.Next)
 		}
 		return r.print(log, func(w io.Writer) {
-			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "DID", "ON", "REPO", "BUILD")
+			terminal.Row(w, "SEQ", "INDEX", "TERM", "TIME", "BY", "ACTION", "TARGET", "REPO", "BUILD")
 			for _, d := range log.Deeds {
 				build := any("")
 				if d.Build != 0 {

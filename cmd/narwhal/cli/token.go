@@ -89,7 +89,7 @@ token, which is the file api-token in each node's data directory.`,
 		return r.print(struct {
 			Tokens []api.Token `json:"tokens"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "NAME", "ROLE", "FOR", "GOOD", "CREATED BY", "AGE", "ID")
+			terminal.Row(w, "NAME", "ROLE", "SCOPE", "VALID", "CREATED BY", "AGE", "ID")
 			for _, t := range all {
 				terminal.Row(w, t.Name, t.Role, tokenScope(t.Repos), validity(t.Expires), t.By, terminal.Age(t.At), t.ID)
 			}
@@ -112,7 +112,7 @@ on all nodes.`,
 
 func tokenScope(repos []string) string {
 	if len(repos) == 0 {
-		return "everything"
+		return "all repositories"
 	}
 	return strings.Join(repos, ", ")
 }

@@ -83,7 +83,7 @@ func (view topView) show(w io.Writer) {
 		terminal.Row(w, n.Name, stateCell(n), role(n), n.Jobs, cpu, memory, hostUsage(n.Used))
 	}
 	fmt.Fprintln(w)
-	terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "AGE", "TOOK")
+	terminal.Row(w, "JOB", "NAME", "STATUS", "REPO", "NODE", "AGE", "DURATION")
 	for _, j := range view.Jobs {
 		node := ""
 		if len(j.Attempts) > 0 && j.Status != fsm.Queued {

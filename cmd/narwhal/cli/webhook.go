@@ -96,7 +96,7 @@ func webhookList() *cobra.Command {
 		return r.print(struct {
 			Webhooks []api.Webhook `json:"webhooks"`
 		}{all}, func(w io.Writer) {
-			terminal.Row(w, "NAME", "URL", "REPO", "ON", "WAITING", "DROPPED", "LAST", "AGE", "REASON")
+			terminal.Row(w, "NAME", "URL", "REPO", "ON", "PENDING", "DROPPED", "LAST", "AGE", "REASON")
 			for _, h := range all {
 				on := make([]string, len(h.On))
 				for i, s := range h.On {

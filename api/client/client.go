@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // ErrUnreachable is returned when no address responds.
@@ -140,7 +141,7 @@ func (c *Client) call(ctx context.Context, r *request, out any) error {
 		if !temporary || r.noRetry || permanent(err) || time.Now().After(deadline) {
 			return err
 		}
-		if !wait(ctx, retryInterval) {
+		if !backoff.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -358,13 +359,4 @@ func jsonBody(v any) (body func() (io.ReadCloser, error), size int64, err error)
 		return nil, 0, err
 	}
 	return func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }, int64(len(data)), nil
-}
-
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

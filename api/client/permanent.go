@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -43,4 +44,10 @@ func classify(resp *http.Response, err error) error {
 		return permanentError{err}
 	}
 	return err
+}
+
+// dialFailed reports whether the connection was never established, so that the request cannot have arrived.
+func dialFailed(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
 }

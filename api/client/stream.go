@@ -17,6 +17,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const maxEvent = 8 << 20 // bytes
@@ -64,7 +65,7 @@ func (c *Client) follow(ctx context.Context, path string, query url.Values, hand
 		case time.Now().After(deadline):
 			return fmt.Errorf("follow %s: the stream was interrupted: %w", path, err)
 		}
-		if !wait(ctx, retryInterval) {
+		if !backoff.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}

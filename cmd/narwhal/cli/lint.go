@@ -66,6 +66,7 @@ func readPipeline(stdin io.Reader, args []string) (name string, data []byte, err
 		strings.Join(FileNames, ", "))
 }
 
+// ReadLimited reads at most limit bytes of a file.
 func ReadLimited(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/atomicfile"
 	"github.com/codepr/narwhal/snapshot"
 )
 
@@ -125,14 +126,11 @@ func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase
 // syncDirIfSupported syncs a directory. It ignores the errors of file systems that cannot do so, such as some
 // network file systems.
 func syncDirIfSupported(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
+	err := atomicfile.SyncDir(dir)
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return nil
 	}
-	if err = d.Sync(); errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
+	return err
 }
 
 // snapshotView is the output of `narwhal snapshot inspect`.

@@ -16,6 +16,7 @@ type Log struct {
 	Format string
 }
 
+// Register adds --log-level and --log-format to f.
 func (c *Log) Register(f *pflag.FlagSet) {
 	help.AddSection(f, "Logging flags", func(f *pflag.FlagSet) {
 		f.StringVar(&c.Level, "log-level", "info",
@@ -24,6 +25,7 @@ func (c *Log) Register(f *pflag.FlagSet) {
 	})
 }
 
+// New returns a logger that writes to the given file.
 func (c *Log) New(to *os.File) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.Level)); err != nil {
@@ -36,6 +38,7 @@ func (c *Log) New(to *os.File) *slog.Logger {
 	return slog.New(slog.NewTextHandler(to, opts))
 }
 
+// Complete validates the flags.
 func (c *Log) Complete() error {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.Level)); err != nil {

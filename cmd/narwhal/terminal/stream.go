@@ -62,6 +62,7 @@ const (
 // JobColors distinguish the jobs in an interleaved log. They exclude red and green, which indicate results.
 var JobColors = []string{"36", "35", "33", "34", "96", "95", "93", "94"}
 
+// Paint returns text in the color or style of code, if the stream uses color.
 func (s Stream) Paint(code, text string) string {
 	if !s.Color || code == "" {
 		return text
@@ -95,6 +96,7 @@ func (s Stream) Text(line string) string {
 // colorSequence matches the escape sequences that change only the color or style of text.
 var colorSequence = regexp.MustCompile("\x1b\\[[0-9;:]*m")
 
+// StatusColor returns the color code for a status.
 func StatusColor(s fsm.Status) string {
 	switch s {
 	case fsm.Passed:

@@ -29,7 +29,8 @@ func (c *Client) DecideStep(ctx context.Context, job fsm.JobID, attempt int, ste
 		verb = "/approve"
 	}
 	err := c.call(ctx, &request{
-		method: http.MethodPost, path: prefix + "/jobs/" + job.String() + verb, query: url.Values{"attempt": {strconv.Itoa(attempt)}, "step": {step}}, key: NewKey(),
+		method: http.MethodPost, path: prefix + "/jobs/" + job.String() + verb,
+		query: url.Values{"attempt": {strconv.Itoa(attempt)}, "step": {step}}, key: NewKey(),
 	}, &out)
 	return out, err
 }

@@ -50,7 +50,8 @@ func attemptQuery(n int) url.Values {
 
 // download sends a GET request and returns the response body.
 func (c *Client) download(ctx context.Context, path string, query url.Values) (Download, error) {
-	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + path, query: query}, 0) // the caller closes the Download
+	r := &request{method: http.MethodGet, path: prefix + path, query: query}
+	resp, err := c.send(ctx, r, 0) //nolint:bodyclose // the caller closes the Download
 	if err != nil {
 		return Download{}, fmt.Errorf("download: %w", err)
 	}

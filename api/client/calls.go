@@ -73,7 +73,9 @@ func postJSON[T any](ctx context.Context, c *Client, path, key string, payload a
 	if err != nil {
 		return out, err
 	}
-	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + path, key: key, contentType: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{
+		method: http.MethodPost, path: prefix + path, key: key, contentType: "application/json", body: body, size: size,
+	}, &out)
 	return out, err
 }
 
@@ -96,7 +98,9 @@ func (c *Client) Inputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs
 // TryInputs is like Inputs, but does not retry if the inputs are temporarily unavailable.
 func (c *Client) TryInputs(ctx context.Context, id fsm.BuildID) (api.DeclaredInputs, error) {
 	var out api.DeclaredInputs
-	err := c.call(ctx, &request{method: http.MethodGet, path: prefix + "/builds/" + formatID(id) + "/inputs", noRetry: true}, &out)
+	err := c.call(ctx, &request{
+		method: http.MethodGet, path: prefix + "/builds/" + formatID(id) + "/inputs", noRetry: true,
+	}, &out)
 	return out, err
 }
 
@@ -168,7 +172,9 @@ func (c *Client) Audit(ctx context.Context, before uint64, limit int) (api.Audit
 
 // Schedules lists the schedules of a repository, or of all repositories if repo is empty.
 func (c *Client) Schedules(ctx context.Context, repo string) ([]api.Schedule, error) {
-	return listAll(ctx, c, "/schedules", repoQuery(repo), func(page schedulePage) ([]api.Schedule, string) { return page.Schedules, page.Next })
+	return listAll(ctx, c, "/schedules", repoQuery(repo), func(page schedulePage) ([]api.Schedule, string) {
+		return page.Schedules, page.Next
+	})
 }
 
 type schedulePage struct {
@@ -210,7 +216,8 @@ func (c *Client) Hook(ctx context.Context, id string) (api.DeliveryBody, error) 
 func (c *Client) ReplayHook(ctx context.Context, id string, force bool, key string) (api.Delivery, error) {
 	var out api.Delivery
 	err := c.call(ctx, &request{
-		method: http.MethodPost, path: prefix + "/hooks/" + url.PathEscape(id) + "/replay", query: url.Values{"force": {strconv.FormatBool(force)}}, key: key,
+		method: http.MethodPost, path: prefix + "/hooks/" + url.PathEscape(id) + "/replay",
+		query: url.Values{"force": {strconv.FormatBool(force)}}, key: key,
 	}, &out)
 	return out, err
 }
@@ -234,7 +241,8 @@ func (c *Client) Drain(ctx context.Context, node string) (api.Node, error) {
 func (c *Client) DrainWithin(ctx context.Context, node string, d time.Duration) (api.Node, error) {
 	var out api.Node
 	err := c.call(ctx, &request{
-		method: http.MethodPost, path: prefix + "/nodes/" + url.PathEscape(node) + "/drain", query: url.Values{"deadline": {d.String()}}, key: NewKey(),
+		method: http.MethodPost, path: prefix + "/nodes/" + url.PathEscape(node) + "/drain",
+		query: url.Values{"deadline": {d.String()}}, key: NewKey(),
 	}, &out)
 	return out, err
 }
@@ -248,7 +256,9 @@ func (c *Client) Resume(ctx context.Context, node string) (api.Node, error) {
 // retried.
 func (c *Client) Crash(ctx context.Context, node string, down time.Duration) error {
 	q := url.Values{"down": {down.String()}}
-	resp, err := c.send(ctx, &request{method: http.MethodPost, path: prefix + "/nodes/" + url.PathEscape(node) + "/crash", query: q}, 0)
+	resp, err := c.send(ctx, &request{
+		method: http.MethodPost, path: prefix + "/nodes/" + url.PathEscape(node) + "/crash", query: q,
+	}, 0)
 	if err != nil {
 		return fmt.Errorf("crash node %s: %w", node, err)
 	}
@@ -297,7 +307,9 @@ func (c *Client) readLog(ctx context.Context, job fsm.JobID, attempt int, format
 	if attempt > 0 {
 		q.Set("attempt", strconv.Itoa(attempt))
 	}
-	resp, err := c.send(ctx, &request{method: http.MethodGet, path: prefix + "/jobs/" + job.String() + "/logs", query: q}, 0)
+	resp, err := c.send(ctx, &request{
+		method: http.MethodGet, path: prefix + "/jobs/" + job.String() + "/logs", query: q,
+	}, 0)
 	if err != nil {
 		return err
 	}
@@ -324,7 +336,9 @@ type Push struct {
 // Push uploads a bundle and starts a build of it. It returns once the bundle is stored on two nodes, or on the only
 // node.
 func (c *Client) Push(ctx context.Context, p Push) (api.Pushed, error) {
-	q := url.Values{"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs}
+	q := url.Values{
+		"repo": {p.Repo}, "sha": {p.SHA}, "ref": {p.Ref}, "message": {p.Message}, "author": {p.Author}, "input": p.Inputs,
+	}
 	var out api.Pushed
 	err := c.call(ctx, &request{
 		method: http.MethodPost, path: prefix + "/push", query: q, key: p.Key,

@@ -83,7 +83,8 @@ func TestRedirectToLeaderKeepsToken(t *testing.T) {
 	if err != nil || b.ID != 7 {
 		t.Fatalf("build %+v, %v", b, err)
 	}
-	if got.Get("Authorization") != "Bearer "+token || got.Get("Idempotency-Key") != "key" || !strings.Contains(body, "acme/api") {
+	if got.Get("Authorization") != "Bearer "+token || got.Get("Idempotency-Key") != "key" ||
+		!strings.Contains(body, "acme/api") {
 		t.Errorf("the leader received headers %v and body %s", got, body)
 	}
 }
@@ -95,7 +96,10 @@ func TestOtherRedirectsAreNotFollowed(t *testing.T) {
 	for name, header := range map[string]map[string]string{
 		"no leader named":        {},
 		"different leader named": {api.HeaderLeader: "127.0.0.1:1"},
-		"user info in the URL":   {api.HeaderLeader: "host", "Location": strings.Replace(otherHost, "http://", "http://host@", 1)},
+		"user info in the URL": {
+			api.HeaderLeader: "host",
+			"Location":       strings.Replace(otherHost, "http://", "http://host@", 1),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -170,7 +174,9 @@ func TestUnresponsiveNode(t *testing.T) {
 				<-req.Context().Done()
 				return nil, context.Cause(req.Context())
 			}
-			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"node":"b"}`)), Request: req}, nil
+			return &http.Response{
+				StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(`{"node":"b"}`)), Request: req,
+			}, nil
 		}
 		c, err := client.New(client.Config{Addrs: []string{"frozen", "other"}, Transport: roundTrip(respond)})
 		if err != nil {
@@ -195,12 +201,15 @@ func TestErrorResponses(t *testing.T) {
 	})
 	_, err := newClient(t, node).Build(t.Context(), 1)
 	var p *api.Problem
-	if !errors.As(err, &p) || p.Code != api.CodeInvalid || p.Status != 422 || p.Error() != "it is wrong; body.sha: too short" {
+	if !errors.As(err, &p) || p.Code != api.CodeInvalid || p.Status != 422 ||
+		p.Error() != "it is wrong; body.sha: too short" {
 		t.Errorf("got %v, want the problem with its details", err)
 	}
 	for name, h := range map[string]http.HandlerFunc{
-		"proxy error page": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<html>nginx", http.StatusBadGateway) },
-		"not JSON":         func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
+		"proxy error page": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "<html>nginx", http.StatusBadGateway)
+		},
+		"not JSON": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
 	} {
 		if _, err := newClient(t, fakeNode(t, h)).Build(t.Context(), 1); err == nil || errors.As(err, &p) && p.Status == 0 {
 			t.Errorf("%s: %v", name, err)
@@ -230,23 +239,36 @@ func TestRetryTimeout(t *testing.T) {
 		want    time.Duration
 		fails   bool
 	}{
-		{"read", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 5 * time.Second, false},
-		{"write with a key", 5 * time.Second, func(ctx context.Context, c *client.Client) error { _, err := c.CancelBuild(ctx, 1); return err }, 5 * time.Second, false},
-		{"no leader is elected", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Status(ctx); return err }, 15500 * time.Millisecond, true},
-		{"write without a key", time.Hour, func(ctx context.Context, c *client.Client) error { _, err := c.Leave(ctx); return err }, 0, true},
+		{"read", 5 * time.Second, func(ctx context.Context, c *client.Client) error {
+			_, err := c.Status(ctx)
+			return err
+		}, 5 * time.Second, false},
+		{"write with a key", 5 * time.Second, func(ctx context.Context, c *client.Client) error {
+			_, err := c.CancelBuild(ctx, 1)
+			return err
+		}, 5 * time.Second, false},
+		{"no leader is elected", time.Hour, func(ctx context.Context, c *client.Client) error {
+			_, err := c.Status(ctx)
+			return err
+		}, 15500 * time.Millisecond, true},
+		{"write without a key", time.Hour, func(ctx context.Context, c *client.Client) error {
+			_, err := c.Leave(ctx)
+			return err
+		}, 0, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
-				c, err := client.New(client.Config{Addrs: []string{"http://a"}, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-					return serve(r, func(w http.ResponseWriter, _ *http.Request) {
-						if time.Since(start) < tt.without {
-							writeProblem(w, http.StatusServiceUnavailable, api.CodeNoLeader)
-						} else {
-							fmt.Fprint(w, `{}`)
-						}
-					}), nil
-				})})
+				c, err := client.New(client.Config{Addrs: []string{"http://a"},
+					Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+						return serve(r, func(w http.ResponseWriter, _ *http.Request) {
+							if time.Since(start) < tt.without {
+								writeProblem(w, http.StatusServiceUnavailable, api.CodeNoLeader)
+							} else {
+								fmt.Fprint(w, `{}`)
+							}
+						}), nil
+					})})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -292,7 +314,8 @@ func TestFollowResumes(t *testing.T) {
 		}
 		return nil
 	})
-	if want := []string{"line 1", "line 2", "line 3", "line 4"}; err != nil || !slices.Equal(lines, want) || end == nil || end.Status != fsm.Passed {
+	if want := []string{"line 1", "line 2", "line 3", "line 4"}; err != nil || !slices.Equal(lines, want) ||
+		end == nil || end.Status != fsm.Passed {
 		t.Errorf("lines %q, end %+v, %v", lines, end, err)
 	}
 	if want := []string{"", "1/2", "1/3", "1/3"}; !slices.Equal(resumed, want) {
@@ -321,7 +344,8 @@ func TestFollowResumesOnDiscoveredNode(t *testing.T) {
 	var resumed string
 	other := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		resumed = r.Header.Get("Last-Event-ID")
-		fmt.Fprint(w, "id: 1/2\nevent: line\ndata: {\"attempt\":1,\"text\":\"two\",\"offset\":2}\n\n", "event: end\ndata: {\"status\":\"passed\"}\n\n")
+		fmt.Fprint(w, "id: 1/2\nevent: line\ndata: {\"attempt\":1,\"text\":\"two\",\"offset\":2}\n\n",
+			"event: end\ndata: {\"status\":\"passed\"}\n\n")
 	})
 	otherURL, err := url.Parse(other)
 	if err != nil {
@@ -365,14 +389,16 @@ func TestFollowAbandonsIdleStream(t *testing.T) {
 			return &http.Response{StatusCode: http.StatusOK, Body: body, Request: r}
 		}
 		resumes := withoutPeers(func(w http.ResponseWriter, r *http.Request) {
-			fmt.Fprintf(w, "event: line\ndata: {\"text\":\"after %s\"}\n\nevent: end\ndata: {}\n\n", r.Header.Get("Last-Event-ID"))
+			fmt.Fprintf(w, "event: line\ndata: {\"text\":\"after %s\"}\n\nevent: end\ndata: {}\n\n",
+				r.Header.Get("Last-Event-ID"))
 		})
-		c, err := client.New(client.Config{Addrs: []string{"a", "b"}, Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-			if r.URL.Host == "a" && strings.HasSuffix(r.URL.Path, "/stream") {
-				return freezes(r), nil
-			}
-			return serve(r, resumes), nil
-		})})
+		c, err := client.New(client.Config{Addrs: []string{"a", "b"},
+			Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
+				if r.URL.Host == "a" && strings.HasSuffix(r.URL.Path, "/stream") {
+					return freezes(r), nil
+				}
+				return serve(r, resumes), nil
+			})})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -384,7 +410,8 @@ func TestFollowAbandonsIdleStream(t *testing.T) {
 			}
 			return nil
 		})
-		if took := time.Since(start); err != nil || !slices.Equal(lines, []string{"one", "after 1/1"}) || took != 105500*time.Millisecond {
+		if took := time.Since(start); err != nil || !slices.Equal(lines, []string{"one", "after 1/1"}) ||
+			took != 105500*time.Millisecond {
 			t.Errorf("lines %q after %s: %v", lines, took, err)
 		}
 	})
@@ -397,16 +424,21 @@ func TestFollowStopsOnFinalErrors(t *testing.T) {
 		fmt.Fprint(w, "event: build\ndata: {\"id\":1,\"status\":\"running\"}\n\n")
 	}))
 	errStop := errors.New("enough")
-	if err := newClient(t, node).FollowBuild(t.Context(), 1, func(api.Build) error { return errStop }); !errors.Is(err, errStop) || requests != 1 {
+	err := newClient(t, node).FollowBuild(t.Context(), 1, func(api.Build) error { return errStop })
+	if !errors.Is(err, errStop) || requests != 1 {
 		t.Errorf("handler error: got %v after %d connections, want it after 1", err, requests)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if err := newClient(t, node).FollowBuild(ctx, 1, func(api.Build) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
+	err = newClient(t, node).FollowBuild(ctx, 1, func(api.Build) error { cancel(); return nil })
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("canceled context: got %v", err)
 	}
-	notFound := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) { writeProblem(w, http.StatusNotFound, api.CodeNotFound) })
+	notFound := fakeNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		writeProblem(w, http.StatusNotFound, api.CodeNotFound)
+	})
 	var p *api.Problem
-	if err := newClient(t, notFound).FollowBuild(t.Context(), 1, func(api.Build) error { return nil }); !errors.As(err, &p) || p.Code != api.CodeNotFound {
+	err = newClient(t, notFound).FollowBuild(t.Context(), 1, func(api.Build) error { return nil })
+	if !errors.As(err, &p) || p.Code != api.CodeNotFound {
 		t.Errorf("unknown build: got %v, want not found", err)
 	}
 }

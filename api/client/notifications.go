@@ -31,7 +31,9 @@ func (c *Client) RemoveForge(ctx context.Context, address string) error {
 
 // Webhooks lists the outgoing webhooks.
 func (c *Client) Webhooks(ctx context.Context) ([]api.Webhook, error) {
-	return listAll(ctx, c, "/webhooks", nil, func(page webhookPage) ([]api.Webhook, string) { return page.Webhooks, page.Next })
+	return listAll(ctx, c, "/webhooks", nil, func(page webhookPage) ([]api.Webhook, string) {
+		return page.Webhooks, page.Next
+	})
 }
 
 type webhookPage struct {
@@ -47,7 +49,10 @@ func (c *Client) SetWebhook(ctx context.Context, name string, h api.NewWebhook) 
 		return "", err
 	}
 	var out api.WebhookSecret
-	err = c.call(ctx, &request{method: http.MethodPut, path: prefix + "/webhooks/" + url.PathEscape(name), contentType: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{
+		method: http.MethodPut, path: prefix + "/webhooks/" + url.PathEscape(name), contentType: "application/json",
+		body: body, size: size,
+	}, &out)
 	return out.Secret, err
 }
 

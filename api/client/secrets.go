@@ -11,7 +11,9 @@ import (
 // Secrets lists the secrets available to a repository, or all secrets if repo is empty. It does not return their
 // values.
 func (c *Client) Secrets(ctx context.Context, repo string) ([]api.Secret, error) {
-	return listAll(ctx, c, "/secrets", repoQuery(repo), func(page secretPage) ([]api.Secret, string) { return page.Secrets, page.Next })
+	return listAll(ctx, c, "/secrets", repoQuery(repo), func(page secretPage) ([]api.Secret, string) {
+		return page.Secrets, page.Next
+	})
 }
 
 type secretPage struct {
@@ -53,7 +55,8 @@ func (c *Client) put(ctx context.Context, path, repo string, v any) error {
 		return err
 	}
 	return c.call(ctx, &request{
-		method: http.MethodPut, path: prefix + path, query: repoQuery(repo), key: NewKey(), contentType: "application/json", body: body, size: size,
+		method: http.MethodPut, path: prefix + path, query: repoQuery(repo), key: NewKey(),
+		contentType: "application/json", body: body, size: size,
 	}, nil)
 }
 

@@ -15,7 +15,7 @@ func (c *Client) OpenShell(ctx context.Context, job fsm.JobID) (io.ReadWriteClos
 	r := &request{method: http.MethodPost, path: prefix + "/jobs/" + job.String() + "/shell", header: http.Header{
 		"Connection": {"Upgrade"}, "Upgrade": {api.ShellProtocol},
 	}}
-	resp, err := c.send(ctx, r, 0) // the body is the returned connection
+	resp, err := c.send(ctx, r, 0) //nolint:bodyclose // the body is the returned connection
 	if err != nil {
 		return nil, err
 	}

@@ -86,7 +86,8 @@ func (c *Client) discoverNodes(ctx context.Context) {
 	for _, addr := range leader.Others {
 		known := slices.ContainsFunc(c.addrs, func(u *url.URL) bool { return u.Host == addr })
 		host, _, err := net.SplitHostPort(addr)
-		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback() // another host's loopback address is unreachable
+		// A remote node's loopback address cannot be reached from here.
+		remoteLoopback := net.ParseIP(host).IsLoopback() && !net.ParseIP(c.addrs[0].Hostname()).IsLoopback()
 		if err == nil && !known && !remoteLoopback {
 			others = append(others, &url.URL{Scheme: "http", Host: addr})
 		}

@@ -26,7 +26,10 @@ func (c *Client) CreateToken(ctx context.Context, t api.NewToken, key string) (a
 	if err != nil {
 		return out, err
 	}
-	err = c.call(ctx, &request{method: http.MethodPost, path: prefix + "/tokens", key: key, contentType: "application/json", body: body, size: size}, &out)
+	err = c.call(ctx, &request{
+		method: http.MethodPost, path: prefix + "/tokens", key: key, contentType: "application/json", body: body,
+		size: size,
+	}, &out)
 	return out, err
 }
 
@@ -39,7 +42,9 @@ func (c *Client) RevokeToken(ctx context.Context, name string) error {
 const maxPageSize = "200"
 
 // listAll reads all pages of a list.
-func listAll[P, T any](ctx context.Context, c *Client, path string, query url.Values, read func(P) (items []T, next string)) ([]T, error) {
+func listAll[P, T any](
+	ctx context.Context, c *Client, path string, query url.Values, read func(P) (items []T, next string),
+) ([]T, error) {
 	q := url.Values{"limit": {maxPageSize}}
 	maps.Copy(q, query)
 	out := []T{} // encodes as [] rather than null

@@ -32,7 +32,8 @@ func jobStatus(j *api.Job) string {
 func approvalHints(j *api.Job) []string {
 	var lines []string
 	if j.Status == fsm.Held {
-		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s", j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
+		lines = append(lines, fmt.Sprintf("job %s (%s) is awaiting approval: %s",
+			j.ID, terminal.Plain(j.Name), fsm.Approval(j.ID.String(), "")))
 	}
 	for _, step := range j.Waiting {
 		lines = append(lines, fmt.Sprintf("step %s of job %s (%s) is awaiting approval: %s",

@@ -15,7 +15,10 @@ import (
 func buildAwaitingApproval(attempts int) api.Build {
 	b := api.Build{ID: 4, Status: fsm.Running, Jobs: []api.Job{
 		{ID: fsm.JobID{Build: 4, Seq: 1}, Name: "ship", Kind: fsm.KindRun, Status: fsm.Held},
-		{ID: fsm.JobID{Build: 4, Seq: 2}, Name: "test", Kind: fsm.KindRun, Status: fsm.Running, Waiting: []string{"deploy", "it's on"}},
+		{
+			ID: fsm.JobID{Build: 4, Seq: 2}, Name: "test", Kind: fsm.KindRun, Status: fsm.Running,
+			Waiting: []string{"deploy", "it's on"},
+		},
 	}}
 	for n := range attempts {
 		b.Jobs[1].Attempts = append(b.Jobs[1].Attempts, api.Attempt{N: n + 1, Status: fsm.Running})
@@ -45,7 +48,9 @@ func TestShowBuildListsPendingApprovals(t *testing.T) {
 
 func TestApprovalHintsPrintOncePerAttempt(t *testing.T) {
 	var printed []string
-	a := approvalReporter{infof: func(format string, args ...any) { printed = append(printed, fmt.Sprintf(format, args...)) }}
+	a := approvalReporter{infof: func(format string, args ...any) {
+		printed = append(printed, fmt.Sprintf(format, args...))
+	}}
 	for _, attempts := range []int{1, 1, 2} {
 		a.report(buildAwaitingApproval(attempts))
 	}

@@ -74,7 +74,8 @@ func (r *remote) decideStep(ctx context.Context, id fsm.JobID, step string, appr
 		return err
 	}
 	if len(j.Attempts) == 0 {
-		return fmt.Errorf("cannot approve or reject step %s: job %s is %s and has not started; see `narwhal why %s`", step, id, j.Status, id)
+		return fmt.Errorf("cannot approve or reject step %s: job %s is %s and has not started; see `narwhal why %s`",
+			step, id, j.Status, id)
 	}
 	j, err = r.client.DecideStep(ctx, id, j.Attempts[len(j.Attempts)-1].N, step, approve)
 	if err != nil {

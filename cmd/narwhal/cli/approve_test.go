@@ -44,7 +44,8 @@ func decide(t *testing.T, cmd *cobra.Command, attempts int, args ...string) (sen
 func TestStepDecisionIncludesAttempt(t *testing.T) {
 	for verb, cmd := range map[string]*cobra.Command{"approve": approveCommand(), "reject": rejectCommand()} {
 		sent, err := decide(t, cmd, 2, "4.2", "--step", "roll out")
-		if want := []string{"/api/v1/jobs/4.2/" + verb + "?attempt=2&step=roll+out"}; err != nil || !slices.Equal(sent, want) {
+		if want := []string{"/api/v1/jobs/4.2/" + verb + "?attempt=2&step=roll+out"}; err != nil ||
+			!slices.Equal(sent, want) {
 			t.Errorf("%s sent %q, want %q: %v", verb, sent, want, err)
 		}
 	}

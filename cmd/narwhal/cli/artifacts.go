@@ -54,7 +54,8 @@ func artifactsList() *cobra.Command {
 				terminal.Row(w, f.Size, f.Mode, f.Path)
 			}
 			if list.More {
-				terminal.Row(w, "…", "", fmt.Sprintf("%d files in total; download them with `narwhal artifacts get %s`", list.Artifacts.Files, id))
+				terminal.Row(w, "…", "", fmt.Sprintf("%d files in total; download them with `narwhal artifacts get %s`",
+					list.Artifacts.Files, id))
 			}
 		})
 	}))

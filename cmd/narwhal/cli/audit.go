@@ -40,7 +40,8 @@ func auditCommand() *cobra.Command {
 				if d.Build != 0 {
 					build = d.Build
 				}
-				terminal.Row(w, d.Seq, d.Index, d.Term, d.At.Local().Format(time.DateTime), d.By, d.Did, d.On, d.Repo, build)
+				terminal.Row(w, d.Seq, d.Index, d.Term, d.At.Local().Format(time.DateTime), d.By, d.Did, d.On, d.Repo,
+					build)
 			}
 		})
 	}))

@@ -113,15 +113,20 @@ func showBuild(w io.Writer, b api.Build) {
 	fmt.Fprintln(w)
 	terminal.Row(w, "JOB", "NAME", "STATUS", "NODE", "DURATION", "EXIT", "CPU", "MEMORY")
 	for _, j := range b.Jobs {
-		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), "", terminal.Took(j.StartedAt, j.EndedAt), "", "", "")
+		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), "",
+			terminal.Took(j.StartedAt, j.EndedAt), "", "", "")
 		for _, a := range j.Attempts {
 			node := a.NodeName
 			if node == "" {
 				node = string(a.Node)
 			}
-			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N), terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt), formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), formatMemory(a.PeakMemory))
+			terminal.Row(w, "", fmt.Sprintf("  attempt %d", a.N),
+				terminal.Marked(a.Status, terminal.WithCause(a.Status, a.Cause)), node, terminal.Took(a.StartedAt, a.EndedAt),
+				formatExitCode(a.Status, a.ExitCode), formatCPUTime(a.CPUTime), formatMemory(a.PeakMemory))
 			for _, step := range a.Steps {
-				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "", terminal.Took(step.StartedAt, step.EndedAt), formatExitCode(step.Status, step.ExitCode), formatCPUTime(step.CPUTime), formatMemory(step.PeakMemory))
+				terminal.Row(w, "", "    "+j.StepTitle(step.Name), terminal.Marked(step.Status, stepStatus(step)), "",
+					terminal.Took(step.StartedAt, step.EndedAt), formatExitCode(step.Status, step.ExitCode),
+					formatCPUTime(step.CPUTime), formatMemory(step.PeakMemory))
 			}
 		}
 	}

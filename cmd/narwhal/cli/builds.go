@@ -18,7 +18,9 @@ import (
 var (
 	buildEvents   = []string{"push", "tag", "pull_request", "manual", "schedule"}
 	buildStatuses = []string{"queued", "running", "passed", "failed", "errored", "canceled"}
-	jobStatuses   = []string{"blocked", "held", "queued", "assigned", "running", "passed", "failed", "errored", "canceled", "skipped"}
+	jobStatuses   = []string{
+		"blocked", "held", "queued", "assigned", "running", "passed", "failed", "errored", "canceled", "skipped",
+	}
 )
 
 func buildsCommand() *cobra.Command {
@@ -64,7 +66,8 @@ narwhal builds --status failed -n 5 --template '{{range .builds}}{{.id}} {{end}}
 			terminal.Row(w, "BUILD", "STATUS", "REPO", "REF", "COMMIT", "AGE", "DURATION", "MESSAGE")
 			for _, b := range list.Builds {
 				ref := strings.TrimPrefix(strings.TrimPrefix(b.Ref, "refs/heads/"), "refs/")
-				terminal.Row(w, b.ID, b.Status, b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt), terminal.Took(b.StartedAt, b.EndedAt), b.Message)
+				terminal.Row(w, b.ID, b.Status, b.Repo, ref, terminal.Short(b.SHA), terminal.Age(b.CreatedAt),
+					terminal.Took(b.StartedAt, b.EndedAt), b.Message)
 			}
 		})
 	}))

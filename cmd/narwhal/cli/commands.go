@@ -11,9 +11,9 @@ import "github.com/spf13/cobra"
 func Commands(version string) []*cobra.Command {
 	return []*cobra.Command{
 		lintCommand(), initCommand(), schemaCommand(),
-		pushCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(), shellCommand(), whyCommand(),
-		cancelCommand(), retryCommand(), approveCommand(), rejectCommand(), artifactsCommand(),
-		schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
+		pushCommand(), reposCommand(), repoCommand(), buildsCommand(), buildCommand(), jobsCommand(), logsCommand(),
+		shellCommand(), whyCommand(), cancelCommand(), retryCommand(), approveCommand(), rejectCommand(),
+		artifactsCommand(), schedulesCommand(), hooksCommand(), secretCommand(), registryCommand(), forgeCommand(), webhookCommand(),
 		statusCommand(), topCommand(), nodesCommand(), drainCommand(), leaveCommand(), drillCommand(),
 		auditCommand(), tokenCommand(), snapshotCommand(version), versionCommand(version),
 	}

@@ -21,7 +21,9 @@ const completionTimeout = time.Second
 type completer func(ctx context.Context, c *client.Client) ([]string, error)
 
 // argCompleters maps the placeholders in a command's Use to their completers.
-var argCompleters = map[string]completer{"BUILD": completeBuilds, "JOB": completeJobs, "NODE": completeNodes, "REPO": completeRepos}
+var argCompleters = map[string]completer{
+	"BUILD": completeBuilds, "JOB": completeJobs, "NODE": completeNodes, "REPO": completeRepos,
+}
 
 // nameCompleters maps commands to the completer for their NAME placeholder, whose meaning depends on the command.
 var nameCompleters = map[string]completer{
@@ -57,9 +59,10 @@ func (r *remote) addCompletion(cmd *cobra.Command) {
 			continue
 		}
 		// Registration fails only if the flag already has a function. Each command has one remote, so it does not.
-		_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-			return r.candidates(cmd, complete, prefix), cobra.ShellCompDirectiveNoFileComp
-		})
+		_ = cmd.RegisterFlagCompletionFunc(flag,
+			func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+				return r.candidates(cmd, complete, prefix), cobra.ShellCompDirectiveNoFileComp
+			})
 	}
 }
 
@@ -113,7 +116,9 @@ func fromRecentBuilds(extract func(b api.Build) string) completer {
 }
 
 var (
-	completeBuilds   = fromRecentBuilds(func(b api.Build) string { return candidate(b.ID, b.Status, b.Repo, b.Branch, b.Message) })
+	completeBuilds = fromRecentBuilds(func(b api.Build) string {
+		return candidate(b.ID, b.Status, b.Repo, b.Branch, b.Message)
+	})
 	completeRepos    = fromRecentBuilds(func(b api.Build) string { return b.Repo })
 	completeBranches = fromRecentBuilds(func(b api.Build) string { return b.Branch })
 )

@@ -55,7 +55,8 @@ narwhal drain rack-2 --resume`,
 		}
 		n, err := r.client.Drain(ctx, args[0])
 		if err == nil {
-			r.infof("draining node %s (%s); running jobs: %d; undo with `narwhal drain --resume %s`", n.Name, n.ID, n.Jobs, n.Name)
+			r.infof("draining node %s (%s); running jobs: %d; undo with `narwhal drain --resume %s`",
+				n.Name, n.ID, n.Jobs, n.Name)
 		}
 		return err
 	})

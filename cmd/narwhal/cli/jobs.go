@@ -53,7 +53,8 @@ narwhal jobs --status running --node rack-2`,
 				if n := len(j.Attempts); n > 0 && j.Attempts[n-1].NodeName != "" {
 					node = j.Attempts[n-1].NodeName
 				}
-				terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), j.Repo, node, fmt.Sprint(len(j.Attempts)), terminal.Age(j.QueuedAt), terminal.Took(j.StartedAt, j.EndedAt))
+				terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), j.Repo, node,
+					fmt.Sprint(len(j.Attempts)), terminal.Age(j.QueuedAt), terminal.Took(j.StartedAt, j.EndedAt))
 			}
 		})
 	}))

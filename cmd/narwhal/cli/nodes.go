@@ -32,7 +32,9 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 			return err
 		}
 		return r.print(nodes, func(w io.Writer) {
-			columns := []any{"NODE", "ID", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED", "EXECUTOR", "VERSION", "ADDRESS"}
+			columns := []any{
+				"NODE", "ID", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED", "EXECUTOR", "VERSION", "ADDRESS",
+			}
 			buckets := slices.ContainsFunc(nodes, func(n api.Node) bool { return n.Bucket != nil })
 			if buckets {
 				columns = append(columns, "BUCKET")
@@ -40,7 +42,10 @@ narwhal nodes --template '{{range .}}{{if .drained}}{{.name}} {{end}}{{end}}'`,
 			terminal.Row(w, columns...)
 			for _, n := range nodes {
 				cpu, memory := reservedAndCapacity(n)
-				columns = []any{n.Name, n.ID, stateCell(n), role(n), n.Jobs, cpu, memory, hostUsage(n.Used), n.Executor, n.Version, n.APIAddr}
+				columns = []any{
+					n.Name, n.ID, stateCell(n), role(n), n.Jobs, cpu, memory, hostUsage(n.Used), n.Executor, n.Version,
+					n.APIAddr,
+				}
 				if buckets {
 					columns = append(columns, bucketState(n.Bucket))
 				}

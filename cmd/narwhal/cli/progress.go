@@ -49,6 +49,7 @@ func (r *remote) showBuildProgress(b api.Build) {
 			running = append(running, j.Name)
 		}
 	}
-	r.live.Set("build %d %s %s %d of %d jobs finished, %s: %s", b.ID, b.Status, terminal.Bar(int64(finished), int64(total)), finished, total,
+	r.live.Set("build %d %s %s %d of %d jobs finished, %s: %s",
+		b.ID, b.Status, terminal.Bar(int64(finished), int64(total)), finished, total,
 		terminal.Age(b.CreatedAt), strings.Join(running, ", "))
 }

@@ -43,8 +43,7 @@ narwhal push --detach`,
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "print the build number and do not wait for the build")
 	cmd.Flags().StringVarP(&dir, "directory", "C", ".", "`directory` of the git checkout")
 	cmd.Flags().StringVar(&repo, "repo", "",
-		"`repository` name to record the build under (default: taken from the origin remote, or the directory "+
-			"name)")
+		"`repository` name to record the build under (default: from the origin remote or the directory name)")
 	cmd.Flags().StringArrayVar(&inputs, "input", nil, "set a pipeline input as `name=value`; repeatable")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		if err := flags.CheckInputs(inputs); err != nil {
@@ -79,8 +78,9 @@ func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
 		packed.Repo = p.repo
 	}
 	accepted, err := r.client.Push(ctx, client.Push{
-		Repo: packed.Repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author, Inputs: p.inputs,
-		Key: client.NewKey(), Size: packed.Size, Open: func() (io.ReadCloser, error) {
+		Repo: packed.Repo, SHA: packed.SHA, Ref: packed.Ref, Message: packed.Message, Author: packed.Author,
+		Inputs: p.inputs, Key: client.NewKey(), Size: packed.Size,
+		Open: func() (io.ReadCloser, error) {
 			file, err := os.Open(packed.Path)
 			return &progress{ReadCloser: file, live: r.live, verb: "sent", size: packed.Size}, err
 		},
@@ -92,7 +92,8 @@ func (r *remote) push(ctx context.Context, p pushOptions) (err error) {
 	if packed.Dirty {
 		source = "uncommitted changes"
 	}
-	r.infof("build %d: %s of %s (%d KiB, on %s)", accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
+	r.infof("build %d: %s of %s (%d KiB, on %s)",
+		accepted.Build.ID, source, packed.Repo, (packed.Size+1023)>>10, plural(accepted.Copies, "node"))
 	if p.detach {
 		if r.machineReadable() {
 			return r.print(accepted, nil)

@@ -37,7 +37,8 @@ func TestQueueReporter(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		q.run(ctx, latest)
-		want := []string{"0s job 1.3 (gpu) is waiting: no node can run it", "2s job 1.1 (a) is waiting\nnarwhal:   n1: busy"}
+		want := []string{"0s job 1.3 (gpu) is waiting: no node can run it",
+			"2s job 1.1 (a) is waiting\nnarwhal:   n1: busy"}
 		if !slices.Equal(printed, want) {
 			t.Errorf("printed %q, want %q", printed, want)
 		}

@@ -45,7 +45,8 @@ read from standard input or --file.`,
 		if err != nil {
 			return err
 		}
-		if err := r.client.SetRegistry(ctx, v.repo, args[0], api.Credentials{Username: user, Password: password}); err != nil {
+		credentials := api.Credentials{Username: user, Password: password}
+		if err := r.client.SetRegistry(ctx, v.repo, args[0], credentials); err != nil {
 			return err
 		}
 		r.infof("stored the credentials of %s for %s", args[0], secretScope(v.repo))

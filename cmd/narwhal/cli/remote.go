@@ -113,7 +113,8 @@ func (r *remote) findToken() (string, error) {
 	case errors.Is(err, os.ErrPermission):
 		return "", fmt.Errorf("no permission to read the API token in %s; run the command with sudo, or use --token-file", path)
 	default:
-		return "", fmt.Errorf("no API token in %s; on a node's host, set --data-dir; on another host, use --token-file or NARWHAL_TOKEN", path)
+		return "", fmt.Errorf("no API token in %s; on a node's host, set --data-dir; "+
+			"on another host, use --token-file or NARWHAL_TOKEN", path)
 	}
 }
 
@@ -124,7 +125,8 @@ func (r *remote) addHint(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, client.ErrUnreachable):
-		return fmt.Errorf("%w\ncheck that `narwhal node` is running there, or select another node with --addr or NARWHAL_ADDR", err)
+		return fmt.Errorf("%w\ncheck that `narwhal node` is running there, "+
+			"or select another node with --addr or NARWHAL_ADDR", err)
 	case errors.As(err, &p) && p.Status == http.StatusUnauthorized:
 		if r.emptyTokenFile {
 			return fmt.Errorf("--token-file %s is empty: %w", r.tokenFile, err)

@@ -69,7 +69,8 @@ status badge.`,
 func showRepos(w io.Writer, repos ...api.Repo) {
 	terminal.Row(w, "REPO", "BUILD", "STATUS", "AGE", "BUILDS", "PASS RATE", "MEDIAN")
 	for _, r := range repos {
-		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds, passRate(r.Trend), formatDuration(r.Usual))
+		terminal.Row(w, r.Name, r.Newest.ID, r.Newest.Status, terminal.Age(r.Newest.CreatedAt), r.Builds,
+			passRate(r.Trend), formatDuration(r.Usual))
 	}
 }
 
@@ -80,7 +81,8 @@ func showTrend(w io.Writer, trend api.Trend) {
 	fmt.Fprintln(w)
 	terminal.Row(w, "BUILD", "STATUS", "AGE", "DURATION", "PASS RATE")
 	for i, b := range trend[:min(len(trend), maxTrendRows)] {
-		terminal.Row(w, b.Build, b.Status, terminal.Age(b.EndedAt), formatDuration(b.Took), passRate(trend[i:min(i+passRateWindow, len(trend))]))
+		terminal.Row(w, b.Build, b.Status, terminal.Age(b.EndedAt), formatDuration(b.Took),
+			passRate(trend[i:min(i+passRateWindow, len(trend))]))
 	}
 }
 

@@ -72,7 +72,9 @@ narwhal retry 42 --input level=debug`,
 
 // retryInputs returns the inputs of a build with the overrides applied. If noInputs is set, it returns only the
 // overrides.
-func (r *remote) retryInputs(ctx context.Context, id fsm.BuildID, noInputs bool, overrides []string) (map[string]string, error) {
+func (r *remote) retryInputs(
+	ctx context.Context, id fsm.BuildID, noInputs bool, overrides []string,
+) (map[string]string, error) {
 	inputs := make(map[string]string)
 	if !noInputs {
 		b, err := r.client.Build(ctx, id)

@@ -13,7 +13,12 @@ import (
 func TestRetryInputs(t *testing.T) {
 	w := apitest.New(t, nil, "a")
 	n := w.Nodes["a"]
-	w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: fsm.Commit{Repo: "acme/api", SHA: apitest.SHA}, Inputs: map[string]string{"target": "prod", "level": "debug"}}})
+	w.Must(fsm.Command{
+		AddBuild: &fsm.AddBuild{
+			Key: "k", Commit: fsm.Commit{Repo: "acme/api", SHA: apitest.SHA},
+			Inputs: map[string]string{"target": "prod", "level": "debug"},
+		},
+	})
 	for i, tt := range []struct {
 		flags []string
 		want  map[string]string

@@ -60,7 +60,8 @@ directory. An existing FILE is replaced only after the new snapshot is complete.
 		}
 		header, size, err := saveSnapshot(ctx, &r, header, phrase, args[0])
 		if err == nil {
-			r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it", header.ClusterID, header.Index, size)
+			r.infof("saved cluster %s at index %d (%d bytes); keep the passphrase, which is required to restore it",
+				header.ClusterID, header.Index, size)
 		}
 		return err
 	})
@@ -74,7 +75,8 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 	case errors.Is(err, os.ErrPermission):
 		return header, fmt.Errorf("no permission to read the cluster keys in %s; run the command with sudo", r.dataDir)
 	case errors.Is(err, cluster.ErrNotRunning), errors.Is(err, os.ErrNotExist):
-		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir", r.dataDir)
+		return header, fmt.Errorf("no cluster keys in %s; run the command on a node's host, and check --data-dir",
+			r.dataDir)
 	case err != nil:
 		return header, err
 	}
@@ -92,7 +94,9 @@ func localHeader(ctx context.Context, r *remote) (header snapshot.Header, err er
 }
 
 // saveSnapshot writes a snapshot to a temporary file, and renames it to path once it is complete and synced.
-func saveSnapshot(ctx context.Context, r *remote, header snapshot.Header, phrase, path string) (_ snapshot.Header, size int64, err error) {
+func saveSnapshot(
+	ctx context.Context, r *remote, header snapshot.Header, phrase, path string,
+) (_ snapshot.Header, size int64, err error) {
 	index, state, err := r.client.Snapshot(ctx)
 	if err != nil {
 		return header, 0, err
@@ -194,8 +198,8 @@ func inspectSnapshot(header snapshot.Header, from io.Reader) (v snapshotView, er
 		return v, err
 	}
 	v = snapshotView{
-		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt, SavedBy: header.SavedBy,
-		Builds: s.BuildCount(), Live: s.LiveBuilds(),
+		ClusterID: header.ClusterID, Generation: header.Generation, Index: header.Index, SavedAt: header.SavedAt,
+		SavedBy: header.SavedBy, Builds: s.BuildCount(), Live: s.LiveBuilds(),
 	}
 	for range s.Nodes() {
 		v.Nodes++
@@ -261,7 +265,9 @@ directories and the same join token as before.`,
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n", id.NodeID, id.ClusterID, id.Generation)
+		fmt.Fprintf(cmd.OutOrStdout(),
+			"node %s is the only voter of cluster %s, generation %d; start it with `narwhal node`\n",
+			id.NodeID, id.ClusterID, id.Generation)
 		return nil
 	}
 	return cmd

@@ -59,10 +59,12 @@ narwhal status --addr https://ci.example.com --token-file token`,
 				terminal.Row(w, "bucket", bucketLine(s))
 			}
 			if len(unprotected) > 0 {
-				terminal.Row(w, "no job firewall", fmt.Sprintf("on %s: jobs can reach the ports of other nodes", strings.Join(unprotected, ", ")))
+				terminal.Row(w, "no job firewall",
+					fmt.Sprintf("on %s: jobs can reach the ports of other nodes", strings.Join(unprotected, ", ")))
 			}
 			if len(hanging) > 0 {
-				terminal.Row(w, "disk not responding", fmt.Sprintf("on %s: no jobs run there until the disk recovers", strings.Join(hanging, ", ")))
+				terminal.Row(w, "disk not responding",
+					fmt.Sprintf("on %s: no jobs run there until the disk recovers", strings.Join(hanging, ", ")))
 			}
 			printEngineWarnings(w, s.Members)
 			if s.Disagreement != "" {

@@ -45,7 +45,8 @@ commit.`,
 func showTests(w io.Writer, tests api.BuildTests) {
 	terminal.Row(w, "JOB", "NAME", "PASSED", "FAILED", "SKIPPED", "TIME")
 	for _, j := range tests.Jobs {
-		terminal.Row(w, j.Job, j.Name, j.Report.Passed, j.Report.Failed, j.Report.Skipped, j.Report.Time.Round(time.Millisecond))
+		terminal.Row(w, j.Job, j.Name, j.Report.Passed, j.Report.Failed, j.Report.Skipped,
+			j.Report.Time.Round(time.Millisecond))
 	}
 	for _, j := range tests.Jobs {
 		for _, c := range j.Report.Failures {

@@ -53,7 +53,8 @@ func showTimeline(w io.Writer, t api.Timeline) {
 		if node == "" {
 			node = string(m.Node)
 		}
-		terminal.Row(w, m.Index, m.Term, m.At.Local().Format(millisLayout), job, m.Name, m.What, attempt, node, m.Status, m.Cause, m.By, m.Reason)
+		terminal.Row(w, m.Index, m.Term, m.At.Local().Format(millisLayout), job, m.Name, m.What, attempt, node,
+			m.Status, m.Cause, m.By, m.Reason)
 	}
 }
 

@@ -50,8 +50,7 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 	}
 	cmd.Flags().StringVar(&role, "role", string(fsm.RoleReader), "role of the token: reader, developer or admin")
 	cmd.Flags().StringSliceVar(&t.Repos, "repo", nil,
-		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no "+
-			"restriction)")
+		"restrict to this `repository`, or to all of an owner's with acme/*; repeatable (default: no restriction)")
 	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid (default: until it is revoked)")
 	return r.withJSON(r.command(cmd, func(ctx context.Context, args []string) error {
 		t.Name, t.Role = args[0], fsm.Role(role)
@@ -67,7 +66,8 @@ narwhal token create ci --role developer --repo 'acme/*' --expires 720h > token`
 		if err != nil {
 			return err
 		}
-		r.infof("created token %s with role %s for %s, valid %s; revoke it with `narwhal token revoke %s`", created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
+		r.infof("created token %s with role %s for %s, valid %s; revoke it with `narwhal token revoke %s`",
+			created.Name, created.Role, tokenScope(created.Repos), validity(created.Expires), created.Name)
 		return r.print(created, func(w io.Writer) { fmt.Fprintln(w, created.Secret) })
 	}))
 }
@@ -112,7 +112,7 @@ on all nodes.`,
 
 func tokenScope(repos []string) string {
 	if len(repos) == 0 {
-		return "all repositories"
+		return "all repositories and the cluster"
 	}
 	return strings.Join(repos, ", ")
 }

@@ -75,7 +75,8 @@ func (r *remote) fetchTop(ctx context.Context) (view topView, err error) {
 }
 
 func (view topView) show(w io.Writer) {
-	fmt.Fprintf(w, "jobs: %d running, %d queued; %s\n", view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
+	fmt.Fprintf(w, "jobs: %d running, %d queued; %s\n",
+		view.Status.Jobs.Placed, view.Status.Jobs.Queued, view.Status.Tolerance)
 	fmt.Fprintln(w)
 	terminal.Row(w, "NODE", "STATE", "ROLE", "JOBS", "CPU", "MEMORY", "USED")
 	for _, n := range view.Nodes {
@@ -89,7 +90,8 @@ func (view topView) show(w io.Writer) {
 		if len(j.Attempts) > 0 && j.Status != fsm.Queued {
 			node = nodeName(j)
 		}
-		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), j.Repo, node, terminal.Age(j.QueuedAt), terminal.Took(j.StartedAt, j.EndedAt))
+		terminal.Row(w, j.ID, j.Name, terminal.Marked(j.Status, jobStatus(&j)), j.Repo, node, terminal.Age(j.QueuedAt),
+			terminal.Took(j.StartedAt, j.EndedAt))
 	}
 }
 

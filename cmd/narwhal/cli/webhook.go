@@ -120,7 +120,8 @@ func webhookTest() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) }); err != nil || a.Fate == fsm.FateTaken {
+		err = r.print(a, func(w io.Writer) { terminal.Row(w, deliveryOutcome(&a), a.Text) })
+		if err != nil || a.Fate == fsm.FateTaken {
 			return err
 		}
 		return fmt.Errorf("webhook %s did not accept the test event", args[0])

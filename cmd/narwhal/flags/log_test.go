@@ -22,7 +22,8 @@ func TestLogAsJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	var line struct{ Level, Msg, Node string }
-	if err := json.Unmarshal(data, &line); err != nil || line.Level != "WARN" || line.Msg != "a disk is full" || line.Node != "n1" {
+	if err := json.Unmarshal(data, &line); err != nil || line.Level != "WARN" || line.Msg != "a disk is full" ||
+		line.Node != "n1" {
 		t.Errorf("%v: %s", err, data)
 	}
 }

@@ -29,7 +29,7 @@ func twoBuilds(w io.Writer) {
 	Row(w, 42, fsm.Passed, "a message that is much longer than the screen is wide\x1b]0;x\x07\n")
 	Row(w, 7, fsm.Failed, "")
 	fmt.Fprintln(w)
-	Row(w, "reason", "it stands in one piece, however long it is, since nothing else tells it")
+	Row(w, "reason", "a row without a heading is never truncated, however long its text is")
 }
 
 // In a file, cells are not truncated or colored, but control characters are still removed.
@@ -39,7 +39,7 @@ BUILD  STATUS  MESSAGE
 42     passed  a message that is much longer than the screen is wide ]0;x  ` + `
 7      failed  -
 
-reason  it stands in one piece, however long it is, since nothing else tells it
+reason  a row without a heading is never truncated, however long its text is
 `
 	if got := render(t, Stream{}, twoBuilds); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -54,7 +54,8 @@ func TestTableFitsTerminal(t *testing.T) {
 			t.Errorf("%q has %d characters, want at most 40", line, n)
 		}
 	}
-	if !strings.Contains(head, "42     passed  a message that is much l…") || !strings.Contains(rest, "nothing else tells it") {
+	if !strings.Contains(head, "42     passed  a message that is much l…") ||
+		!strings.Contains(rest, "however long its text is") {
 		t.Errorf("wrong truncation:\n%s", got)
 	}
 	got = render(t, Stream{Width: 40, Color: true}, twoBuilds)

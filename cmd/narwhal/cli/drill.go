@@ -22,15 +22,26 @@ func drillCommand() *cobra.Command {
 	var r remote
 	var f drillFlags
 	cmd := &cobra.Command{
-		Use: "drill", Short: "Test failover by killing nodes under load", Args: cobra.NoArgs,
-		Long: "Start many small builds, kill the leader, and then kill another node that is running jobs. Report\n" +
-			"the recovery times and whether any build was lost, duplicated or interrupted.\n\n" +
-			"With --local, the drill starts a temporary cluster on this host. Otherwise it runs on an existing\n" +
-			"cluster, where every node must run with --allow-drill and be restarted by a service manager such\n" +
-			"as systemd.\n\nThe exit status is 0 if all checks pass.",
-		Example: "  # Run on a temporary cluster of five nodes\n  narwhal drill --local 5\n\n" +
-			"  # Also partition the leader (requires root)\n  narwhal drill --local 5 --partition\n\n" +
-			"  # Run on an existing cluster\n  narwhal drill --yes",
+		Use:   "drill",
+		Short: "Test failover by killing nodes under load",
+		Long: `Start many small builds, kill the leader, and then kill another node that is
+running jobs. Report the recovery times and whether any build was lost,
+duplicated or interrupted.
+
+With --local, the drill starts a temporary cluster on this host. Otherwise it
+runs on an existing cluster, where every node must run with --allow-drill and be
+restarted by a service manager such as systemd.
+
+The exit status is 0 if all checks pass.`,
+		Example: `# Run on a temporary cluster of five nodes
+narwhal drill --local 5
+
+# Also partition the leader (requires root)
+narwhal drill --local 5 --partition
+
+# Run on an existing cluster
+narwhal drill --yes`,
+		Args: cobra.NoArgs,
 	}
 	fs := cmd.Flags()
 	fs.IntVar(&f.local.nodes, "local", 0, "start a temporary cluster with this many nodes (3 to 9) on this host")

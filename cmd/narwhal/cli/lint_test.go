@@ -10,8 +10,8 @@ import (
 
 func TestLintConfirmsValidFile(t *testing.T) {
 	const (
-		valid   = "jobs:\n  test:\n    steps:\n      - run: make\n"
-		warning = "jobs:\n  test:\n    steps:\n      - run: |\n          ! grep x y\n          make\n"
+		valid   = "jobs:\n  test:\n    steps:\n      - command: make\n"
+		warning = "jobs:\n  test:\n    steps:\n      - command: |\n          ! grep x y\n          make\n"
 		invalid = "jobs:\n  test:\n    stepz: []\n"
 	)
 	for _, tt := range []struct {

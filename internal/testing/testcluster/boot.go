@@ -7,7 +7,7 @@ import (
 )
 
 // bootID is where Linux names the machine's current start.
-const bootID = "/proc/sys/kernel/random/boot_id"
+const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
 func (n *Node) bootFile() string { return n.Dir + ".boot" }
 
@@ -23,5 +23,5 @@ func (n *Node) reboot() error {
 // bootIDWrapper returns a command prefix that execs its arguments in a mount namespace with the node's own boot ID.
 func (n *Node) bootIDWrapper() []string {
 	return []string{"unshare", "--mount", "--propagation", "slave", "--",
-		"sh", "-c", `mount --bind "$0" ` + bootID + ` && exec "$@"`, n.bootFile()}
+		"sh", "-c", `mount --bind "$0" ` + bootIDPath + ` && exec "$@"`, n.bootFile()}
 }

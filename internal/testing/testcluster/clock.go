@@ -14,7 +14,7 @@ import (
 // BuildClocked is Build for a binary whose time of day can be set, as that of a machine: its
 // cmd has two files more, testdata/clock, which stand in between the runtime and the
 // kernel's clock. It is for Options.Clocks.
-func BuildClocked(ctx context.Context, module, out string) error {
+func BuildWithClock(ctx context.Context, module, out string) error {
 	module, err := filepath.Abs(module)
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func BuildClocked(ctx context.Context, module, out string) error {
 }
 
 // ownBinary gives the node a name of its own for the binary, beside which it finds its clock.
-func (n *Node) ownBinary(binary string, ahead time.Duration) error {
+func (n *Node) attachClock(binary string, offset time.Duration) error {
 	if err := os.MkdirAll(filepath.Dir(n.Dir), 0o700); err != nil {
 		return err
 	}
@@ -43,16 +43,16 @@ func (n *Node) ownBinary(binary string, ahead time.Duration) error {
 	if err := os.Link(binary, n.Binary); err != nil {
 		return fmt.Errorf("give %s a clock: %w", n.Name, err)
 	}
-	return n.SetClock(ahead)
+	return n.SetClock(offset)
 }
 
 // SetClock has the clock of the node's machine be ahead of the true time, or behind, by
 // whole seconds; what runs there sees it jump. It takes Options.Clocks.
-func (n *Node) SetClock(ahead time.Duration) error {
+func (n *Node) SetClock(offset time.Duration) error {
 	file, err := os.OpenFile(n.Binary+".clock", os.O_CREATE|os.O_WRONLY, 0o600) // never cut off: it is mapped
 	if err != nil {
 		return fmt.Errorf("set the clock of %s: %w", n.Name, err)
 	}
-	_, err = file.Write(binary.NativeEndian.AppendUint64(nil, uint64(int64(ahead/time.Second)))) //nolint:gosec // two's complement
+	_, err = file.Write(binary.NativeEndian.AppendUint64(nil, uint64(int64(offset/time.Second)))) //nolint:gosec // two's complement
 	return errors.Join(err, file.Close())
 }

@@ -50,7 +50,7 @@ type Options struct {
 const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
 
 // Lab is a cluster of narwhal processes with fault injection.
-type Lab struct {
+type Cluster struct {
 	Nodes []*Node // in the same order as local.Nodes
 
 	opts   Options
@@ -74,7 +74,7 @@ func build(ctx context.Context, module, out string, flags ...string) error {
 }
 
 // Start starts a cluster and waits until it is ready.
-func Start(ctx context.Context, opts Options) (*Lab, error) {
+func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	if text := os.Getenv(applyDelayVariable); text != "" && opts.ApplyDelay == 0 {
 		var err error
 		if opts.ApplyDelay, err = time.ParseDuration(text); err != nil {
@@ -85,7 +85,7 @@ func Start(ctx context.Context, opts Options) (*Lab, error) {
 	if opts.ApplyDelay > 0 {
 		env = append(env, applyDelayVariable+"="+opts.ApplyDelay.String())
 	}
-	c := &Lab{opts: opts, local: localcluster.New(localcluster.Config{
+	c := &Cluster{opts: opts, local: localcluster.New(localcluster.Config{
 		Binary: opts.Binary, Dir: opts.Dir, Nodes: opts.Nodes, Executor: opts.Executor, Args: opts.Args, Env: env,
 		Keep: opts.Keep, Protocol: opts.Protocol, Network: opts.Network, Host: opts.Host,
 	})}
@@ -98,16 +98,16 @@ func Start(ctx context.Context, opts Options) (*Lab, error) {
 	return c, nil
 }
 
-func (c *Lab) start(ctx context.Context) error {
+func (c *Cluster) start(ctx context.Context) error {
 	if c.opts.Disks {
 		for _, n := range c.Nodes {
-			if err := n.ownDisk(); err != nil {
+			if err := n.attachDisk(); err != nil {
 				return err
 			}
 		}
 	}
 	for i, offset := range c.opts.Clocks {
-		if err := c.Nodes[i].ownBinary(c.opts.Binary, offset); err != nil {
+		if err := c.Nodes[i].attachClock(c.opts.Binary, offset); err != nil {
 			return err
 		}
 	}
@@ -119,33 +119,33 @@ func (c *Lab) start(ctx context.Context) error {
 }
 
 // Add starts another node with the given flags and joins it to the cluster.
-func (c *Lab) Add(ctx context.Context, args ...string) (*Node, error) {
-	n := c.Spare(args...)
+func (c *Cluster) Add(ctx context.Context, args ...string) (*Node, error) {
+	n := c.NewNode(args...)
 	n.Join = c.Nodes[0].Node
 	return n, n.Start(ctx)
 }
 
 // Spare adds a node with the given flags, but does not start it. The node joins a cluster only if its flags say so.
-func (c *Lab) Spare(args ...string) *Node {
+func (c *Cluster) NewNode(args ...string) *Node {
 	n := &Node{Node: c.local.NewNode(args...)}
 	c.Nodes = append(c.Nodes, n)
 	return n
 }
 
 // Settle waits until the running nodes have one leader and the expected number of voters, and accept jobs.
-func (c *Lab) Settle(ctx context.Context) error { return c.local.WaitReady(ctx) }
+func (c *Cluster) WaitReady(ctx context.Context) error { return c.local.WaitReady(ctx) }
 
 // Tend restarts each node whenever it exits, like a service manager, until ctx is done.
-func (c *Lab) Tend(ctx context.Context) error { return c.local.Supervise(ctx) }
+func (c *Cluster) Supervise(ctx context.Context) error { return c.local.Supervise(ctx) }
 
 // Client returns an API client that uses all running nodes.
-func (c *Lab) Client() (*client.Client, error) { return c.local.Client() }
+func (c *Cluster) Client() (*client.Client, error) { return c.local.Client() }
 
 // Logs writes the log of every node to w.
-func (c *Lab) Logs(w io.Writer) { c.local.WriteLogs(w) }
+func (c *Cluster) WriteLogs(w io.Writer) { c.local.WriteLogs(w) }
 
 // Leader returns the running node that the API reports as the leader.
-func (c *Lab) Leader(ctx context.Context) (*Node, error) {
+func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	leader, err := c.local.Leader(ctx)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func (c *Lab) Leader(ctx context.Context) (*Node, error) {
 }
 
 // Close terminates every node and removes its files, unless Options.Keep is set.
-func (c *Lab) Close() error {
+func (c *Cluster) Close() error {
 	if c.opts.Keep {
 		return nil
 	}

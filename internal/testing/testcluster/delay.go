@@ -18,19 +18,19 @@ import (
 // Delay has every packet between nodes take so long, give or take the jitter; they stay in
 // order, as on a road. The kernel keeps them and asks this process when to go on with each:
 // it knows no slow roads of its own here (netem).
-func (l *Lab) Delay(ctx context.Context, by, jitter time.Duration) error {
-	for _, to := range l.Nodes {
-		q, err := newQueue(to.Namespace.Name, by, jitter)
+func (c *Cluster) Delay(ctx context.Context, delay, jitter time.Duration) error {
+	for _, to := range c.Nodes {
+		q, err := newQueue(to.Namespace.Name, delay, jitter)
 		if err != nil {
-			return errors.Join(fmt.Errorf("delay what comes to %s: %w", to.Name, err), l.Heal(ctx))
+			return errors.Join(fmt.Errorf("delay what comes to %s: %w", to.Name, err), c.Heal(ctx))
 		}
-		l.queues = append(l.queues, q)
-		for _, from := range l.Nodes {
+		c.queues = append(c.queues, q)
+		for _, from := range c.Nodes {
 			if from == to {
 				continue
 			}
 			if err := to.Namespace.Filter(ctx, from.Namespace, "-j", "NFQUEUE", "--queue-num", "0"); err != nil {
-				return errors.Join(err, l.Heal(ctx))
+				return errors.Join(err, c.Heal(ctx))
 			}
 		}
 	}
@@ -39,13 +39,13 @@ func (l *Lab) Delay(ctx context.Context, by, jitter time.Duration) error {
 
 // queue holds packets back that come to a namespace.
 type queue struct {
-	socket     *os.File
-	by, jitter time.Duration
-	group      errgroup.Group
+	socket        *os.File
+	delay, jitter time.Duration
+	group         errgroup.Group
 }
 
 // held is a packet in the kernel's hands.
-type held struct {
+type queuedPacket struct {
 	id  uint32
 	due time.Time
 }
@@ -57,16 +57,16 @@ const (
 	attrCommand, attrParams, attrLength = 1, 2, 3 // of a configuration
 	attrPacket, attrVerdict             = 1, 2    // of a packet, of a verdict
 
-	most = 1 << 14 // packets that are held at a time; what comes then is lost, as on any road
+	maxQueued = 1 << 14 // packets that are held at a time; what comes then is lost, as on any road
 )
 
-func newQueue(namespace string, by, jitter time.Duration) (*queue, error) {
-	socket, err := netlink(namespace)
+func newQueue(namespace string, delay, jitter time.Duration) (*queue, error) {
+	socket, err := openNetlink(namespace)
 	if err != nil {
 		return nil, err
 	}
-	q := &queue{socket: socket, by: by, jitter: jitter}
-	length := binary.BigEndian.AppendUint32(nil, most)
+	q := &queue{socket: socket, delay: delay, jitter: jitter}
+	length := binary.BigEndian.AppendUint32(nil, maxQueued)
 	for _, attr := range [][]byte{
 		attribute(attrCommand, []byte{1, 0, 0, 0}),      // bind
 		attribute(attrParams, []byte{0, 0, 0, 0, 1, 0}), // only what is said of a packet, not the packet
@@ -76,34 +76,34 @@ func newQueue(namespace string, by, jitter time.Duration) (*queue, error) {
 			return nil, errors.Join(err, socket.Close())
 		}
 	}
-	packets := make(chan held, most)
-	q.group.Go(func() error { defer close(packets); return q.take(packets) })
+	packets := make(chan queuedPacket, maxQueued)
+	q.group.Go(func() error { defer close(packets); return q.receive(packets) })
 	q.group.Go(func() error { return q.release(packets) })
 	return q, nil
 }
 
 // netlink opens a socket to the kernel as from within the namespace.
-func netlink(namespace string) (*os.File, error) {
+func openNetlink(namespace string) (*os.File, error) {
 	runtime.LockOSThread()
-	home, err := os.Open("/proc/thread-self/ns/net")
+	original, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		runtime.UnlockOSThread()
 		return nil, err
 	}
-	defer func() { _ = home.Close() }()
-	there, err := os.Open("/run/netns/" + namespace)
+	defer func() { _ = original.Close() }()
+	target, err := os.Open("/run/netns/" + namespace)
 	if err != nil {
 		runtime.UnlockOSThread()
 		return nil, err
 	}
-	defer func() { _ = there.Close() }()
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	defer func() { _ = target.Close() }()
+	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return nil, fmt.Errorf("enter %s: %w", namespace, err)
 	}
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
-	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-		return nil, fmt.Errorf("leave %s: %w", namespace, back) // the thread stays locked, and ends with its goroutine
+	if err := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); err != nil {
+		return nil, fmt.Errorf("leave %s: %w", namespace, err) // the thread stays locked, and ends with its goroutine
 	}
 	runtime.UnlockOSThread()
 	if err != nil {
@@ -129,7 +129,7 @@ func (q *queue) send(kind uint16, attr []byte) error {
 }
 
 // take reads what the kernel says of each packet, until the socket is closed.
-func (q *queue) take(packets chan<- held) error {
+func (q *queue) receive(packets chan<- queuedPacket) error {
 	buf := make([]byte, 1<<16)
 	last := time.Now()
 	for {
@@ -142,11 +142,11 @@ func (q *queue) take(packets chan<- held) error {
 		case err != nil:
 			return err
 		}
-		id, err := packet(buf[:n])
+		id, err := packetID(buf[:n])
 		if err != nil {
 			return err
 		}
-		due := time.Now().Add(q.by)
+		due := time.Now().Add(q.delay)
 		if q.jitter > 0 {
 			due = due.Add(rand.N(2*q.jitter) - q.jitter) //nolint:gosec // any will do
 		}
@@ -154,12 +154,12 @@ func (q *queue) take(packets chan<- held) error {
 			due = last
 		}
 		last = due
-		packets <- held{id: id, due: due}
+		packets <- queuedPacket{id: id, due: due}
 	}
 }
 
 // packet is the number that the kernel gave to a packet.
-func packet(msg []byte) (uint32, error) {
+func packetID(msg []byte) (uint32, error) {
 	const header, family = 16, 4
 	kind := binary.NativeEndian.Uint16(msg[4:])
 	if kind == unix.NLMSG_ERROR {
@@ -176,7 +176,7 @@ func packet(msg []byte) (uint32, error) {
 }
 
 // release lets each packet go on when it is due.
-func (q *queue) release(packets <-chan held) error {
+func (q *queue) release(packets <-chan queuedPacket) error {
 	for p := range packets {
 		time.Sleep(time.Until(p.due))
 		accept := binary.BigEndian.AppendUint32([]byte{0, 0, 0, 1}, p.id)

@@ -26,12 +26,12 @@ type Disk struct {
 	dir     string // holds all that is the disk's
 	backing string // where its files are in truth: in memory
 
-	hanging sync.RWMutex // is locked while no fsync is answered
+	syncBlock sync.RWMutex // is locked while no fsync is answered
 
-	mu    sync.Mutex
-	slow  time.Duration // what an fsync takes, beyond the disk's own time
-	files map[uint64]*unsynced
-	swept time.Time // when what was written back was last looked for
+	mu            sync.Mutex
+	syncDelay     time.Duration // what an fsync takes, beyond the disk's own time
+	files         map[uint64]*unsynced
+	lastWriteback time.Time // when what was written back was last looked for
 }
 
 // unsynced is what a file was before it was written to, and what was written.
@@ -46,15 +46,15 @@ const diskSize = "512m"
 
 // writtenBack is how long a system keeps to itself what nobody has synced: Linux's
 // dirty_expire_centisecs.
-const writtenBack = 30 * time.Second
+const writebackDelay = 30 * time.Second
 
 // write changes a part of a file, or its length where data is nil.
 type write struct {
-	at     int64
-	data   []byte
-	before []byte // what was there, as far as the file went
-	length int64  // the file's, before
-	cut    int64  // the new length, where data is nil
+	offset  int64
+	data    []byte
+	oldData []byte // what was there, as far as the file went
+	oldSize int64  // the file's, before
+	newSize int64  // the new length, where data is nil
 }
 
 // NewDisk makes a disk, mounted at its Path, of an empty folder.
@@ -83,8 +83,8 @@ func newDisk(dir string) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	top := d.node(root)
-	server, err := fs.Mount(d.Path, top, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"}})
+	rootNode := d.wrapNode(root)
+	server, err := fs.Mount(d.Path, rootNode, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"}})
 	if err != nil {
 		return nil, fmt.Errorf("%w; it takes /dev/fuse", err)
 	}
@@ -93,7 +93,7 @@ func newDisk(dir string) (*Disk, error) {
 }
 
 // ownDisk puts the node's data directory on a disk.
-func (n *Node) ownDisk() error {
+func (n *Node) attachDisk() error {
 	dir := n.Dir + ".disk"
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil {
@@ -108,35 +108,35 @@ func (n *Node) ownDisk() error {
 }
 
 // Slow makes each fsync take so long.
-func (d *Disk) Slow(by time.Duration) {
+func (d *Disk) Slow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.slow = by
+	d.syncDelay = delay
 }
 
 // Hang has no fsync answered until answer is called, which it must be, once or more often,
 // before whoever waits for one can be killed.
-func (d *Disk) Hang() (answer func()) {
-	d.hanging.Lock()
-	return sync.OnceFunc(d.hanging.Unlock)
+func (d *Disk) Hang() (resume func()) {
+	d.syncBlock.Lock()
+	return sync.OnceFunc(d.syncBlock.Unlock)
 }
 
 // Fill takes all the room that is left, as somebody else's files would.
 func (d *Disk) Fill() error {
-	f, err := os.Create(d.others())
+	f, err := os.Create(d.fillerPath())
 	if err != nil {
 		return fmt.Errorf("fill disk: %w", err)
 	}
-	for have := int64(0); err == nil; {
+	for filled := int64(0); err == nil; {
 		var stat syscall.Statfs_t
 		if err = syscall.Fstatfs(int(f.Fd()), &stat); err != nil || stat.Bavail == 0 {
 			break
 		}
 		free := int64(stat.Bavail) * stat.Bsize //nolint:gosec // far below 2^63
-		err = syscall.Fallocate(int(f.Fd()), 0, have, free)
+		err = syscall.Fallocate(int(f.Fd()), 0, filled, free)
 		switch {
 		case err == nil:
-			have += free
+			filled += free
 		case errors.Is(err, syscall.ENOSPC): // a node has written meanwhile
 			err = nil
 		}
@@ -148,23 +148,23 @@ func (d *Disk) Fill() error {
 }
 
 // Free gives back what Fill has taken.
-func (d *Disk) Free() error { return os.Remove(d.others()) }
+func (d *Disk) Free() error { return os.Remove(d.fillerPath()) }
 
-func (d *Disk) others() string { return filepath.Join(d.backing, "others") }
+func (d *Disk) fillerPath() string { return filepath.Join(d.backing, "others") }
 
 // CutPower loses what was not synced: of each file a part of what was written since,
 // whichever random says. Nobody may have a file of the disk open for writing.
 func (d *Disk) CutPower(random *rand.Rand) (lost int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var failed []error
+	var errs []error
 	for ino, u := range d.files {
 		n, err := u.lose(random)
 		lost += n
-		failed = append(failed, err, u.file.Close())
+		errs = append(errs, err, u.file.Close())
 		delete(d.files, ino)
 	}
-	return lost, errors.Join(failed...)
+	return lost, errors.Join(errs...)
 }
 
 // Close takes the disk away.
@@ -183,14 +183,14 @@ func (d *Disk) Close() error {
 func (u *unsynced) undo() ([]write, error) {
 	for i := len(u.writes) - 1; i >= 0; i-- {
 		w := u.writes[i]
-		_, err := u.file.WriteAt(w.before, w.at)
+		_, err := u.file.WriteAt(w.oldData, w.offset)
 		if w.data == nil && errors.Is(err, syscall.ENOSPC) {
-			return u.writes[i+1:], u.file.Truncate(w.cut)
+			return u.writes[i+1:], u.file.Truncate(w.newSize)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if err := u.file.Truncate(w.length); err != nil {
+		if err := u.file.Truncate(w.oldSize); err != nil {
 			return nil, err
 		}
 	}
@@ -209,9 +209,9 @@ func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
 			continue
 		}
 		if w.data == nil {
-			err = u.file.Truncate(w.cut)
+			err = u.file.Truncate(w.newSize)
 		} else {
-			_, err = u.file.WriteAt(w.data, w.at)
+			_, err = u.file.WriteAt(w.data, w.offset)
 		}
 		if errors.Is(err, syscall.ENOSPC) { // its space was taken after the undo
 			lost++
@@ -223,36 +223,36 @@ func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
 }
 
 // change does a write to a file and remembers what was there before.
-func (d *Disk) change(path string, w write, do func() syscall.Errno) syscall.Errno {
+func (d *Disk) recordWrite(path string, w write, apply func() syscall.Errno) syscall.Errno {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return fs.ToErrno(err)
 	}
-	ino, err := w.look(file)
+	ino, err := w.saveOld(file)
 	if err != nil {
 		return fs.ToErrno(errors.Join(err, file.Close()))
 	}
-	if errno := do(); errno != 0 { // a full disk's, say: there is nothing to take back
+	if errno := apply(); errno != 0 { // a full disk's, say: there is nothing to take back
 		_ = file.Close() // it was only read
 		return errno
 	}
-	return fs.ToErrno(d.remember(file, ino, w))
+	return fs.ToErrno(d.addUnsynced(file, ino, w))
 }
 
 // look takes down what a write is about to change.
-func (w *write) look(file *os.File) (ino uint64, err error) {
+func (w *write) saveOld(file *os.File) (ino uint64, err error) {
 	info, err := file.Stat()
 	if err != nil {
 		return 0, err
 	}
-	w.length = info.Size()
-	reach := int64(len(w.data))
+	w.oldSize = info.Size()
+	n := int64(len(w.data))
 	if w.data == nil {
-		w.at, reach = w.cut, w.length-w.cut
+		w.offset, n = w.newSize, w.oldSize-w.newSize
 	}
-	if reach = min(reach, w.length-w.at); reach > 0 {
-		w.before = make([]byte, reach)
-		if _, err := file.ReadAt(w.before, w.at); err != nil {
+	if n = min(n, w.oldSize-w.offset); n > 0 {
+		w.oldData = make([]byte, n)
+		if _, err := file.ReadAt(w.oldData, w.offset); err != nil {
 			return 0, err
 		}
 	}
@@ -260,7 +260,7 @@ func (w *write) look(file *os.File) (ino uint64, err error) {
 }
 
 // remember keeps what was written to a file until that is synced.
-func (d *Disk) remember(file *os.File, ino uint64, w write) error {
+func (d *Disk) addUnsynced(file *os.File, ino uint64, w write) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.writeBack(time.Now()); err != nil {
@@ -280,33 +280,33 @@ func (d *Disk) remember(file *os.File, ino uint64, w write) error {
 // writeBack forgets what is on the disk by now without having been synced. It is called
 // with mu held, and looks once a second.
 func (d *Disk) writeBack(now time.Time) error {
-	if now.Sub(d.swept) < time.Second {
+	if now.Sub(d.lastWriteback) < time.Second {
 		return nil
 	}
-	d.swept = now
-	var failed []error
+	d.lastWriteback = now
+	var errs []error
 	for ino, u := range d.files {
-		if now.Sub(u.since) >= writtenBack {
-			failed = append(failed, u.file.Close())
+		if now.Sub(u.since) >= writebackDelay {
+			errs = append(errs, u.file.Close())
 			delete(d.files, ino)
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // synced forgets what was written to a file: it is safe.
-func (d *Disk) synced(path string) error {
+func (d *Disk) fsync(path string) error {
 	var stat syscall.Stat_t
 	if err := syscall.Stat(path, &stat); err != nil {
 		return err
 	}
 	d.mu.Lock()
-	slow, u := d.slow, d.files[stat.Ino]
+	delay, u := d.syncDelay, d.files[stat.Ino]
 	delete(d.files, stat.Ino)
 	d.mu.Unlock()
-	time.Sleep(slow)
-	d.hanging.RLock()
-	defer d.hanging.RUnlock()
+	time.Sleep(delay)
+	d.syncBlock.RLock()
+	defer d.syncBlock.RUnlock()
 	if u == nil {
 		return nil
 	}
@@ -321,10 +321,10 @@ type diskNode struct {
 
 // WrapChild implements fs.NodeWrapChilder.
 func (n *diskNode) WrapChild(_ context.Context, child fs.InodeEmbedder) fs.InodeEmbedder {
-	return n.disk.node(child)
+	return n.disk.wrapNode(child)
 }
 
-func (d *Disk) node(n fs.InodeEmbedder) fs.InodeEmbedder {
+func (d *Disk) wrapNode(n fs.InodeEmbedder) fs.InodeEmbedder {
 	if plain, ok := n.(*fs.LoopbackNode); ok {
 		return &diskNode{plain, d}
 	}
@@ -333,21 +333,21 @@ func (d *Disk) node(n fs.InodeEmbedder) fs.InodeEmbedder {
 
 // Open implements fs.NodeOpener.
 func (n *diskNode) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
-	f, more, errno := n.LoopbackNode.Open(ctx, flags)
-	return n.disk.watch(f), more, errno
+	f, fuseFlags, errno := n.LoopbackNode.Open(ctx, flags)
+	return n.disk.wrapFile(f), fuseFlags, errno
 }
 
 // Create implements fs.NodeCreater.
 func (n *diskNode) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
-	child, f, more, errno := n.LoopbackNode.Create(ctx, name, flags, mode, out)
-	return child, n.disk.watch(f), more, errno
+	child, f, fuseFlags, errno := n.LoopbackNode.Create(ctx, name, flags, mode, out)
+	return child, n.disk.wrapFile(f), fuseFlags, errno
 }
 
 // Setattr implements fs.NodeSetattrer.
 func (n *diskNode) Setattr(ctx context.Context, f fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	set := func() syscall.Errno { return n.LoopbackNode.Setattr(ctx, f, in, out) }
 	if size, ok := in.GetSize(); ok && f == nil {
-		return n.disk.change(filepath.Join(n.RootData.Path, n.Path(n.Root())), write{cut: int64(size)}, set)
+		return n.disk.recordWrite(filepath.Join(n.RootData.Path, n.Path(n.Root())), write{newSize: int64(size)}, set)
 	}
 	return set()
 }
@@ -358,7 +358,7 @@ type diskFile struct {
 	disk *Disk
 }
 
-func (d *Disk) watch(f fs.FileHandle) fs.FileHandle {
+func (d *Disk) wrapFile(f fs.FileHandle) fs.FileHandle {
 	if open, ok := f.(*fs.LoopbackFile); ok {
 		return &diskFile{open, d}
 	}
@@ -375,10 +375,10 @@ func (f *diskFile) path() string {
 }
 
 // Write implements fs.FileWriter.
-func (f *diskFile) Write(ctx context.Context, data []byte, at int64) (uint32, syscall.Errno) {
+func (f *diskFile) Write(ctx context.Context, data []byte, offset int64) (uint32, syscall.Errno) {
 	var n uint32
-	errno := f.disk.change(f.path(), write{at: at, data: bytes.Clone(data)}, func() (errno syscall.Errno) {
-		n, errno = f.LoopbackFile.Write(ctx, data, at)
+	errno := f.disk.recordWrite(f.path(), write{offset: offset, data: bytes.Clone(data)}, func() (errno syscall.Errno) {
+		n, errno = f.LoopbackFile.Write(ctx, data, offset)
 		return errno
 	})
 	return n, errno
@@ -388,7 +388,7 @@ func (f *diskFile) Write(ctx context.Context, data []byte, at int64) (uint32, sy
 func (f *diskFile) Setattr(ctx context.Context, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	set := func() syscall.Errno { return f.LoopbackFile.Setattr(ctx, in, out) }
 	if size, ok := in.GetSize(); ok {
-		return f.disk.change(f.path(), write{cut: int64(size)}, set)
+		return f.disk.recordWrite(f.path(), write{newSize: int64(size)}, set)
 	}
 	return set()
 }
@@ -396,5 +396,5 @@ func (f *diskFile) Setattr(ctx context.Context, in *fuse.SetAttrIn, out *fuse.At
 // Fsync implements fs.FileFsyncer. The disk below is not waited for: this machine keeps
 // its power.
 func (f *diskFile) Fsync(context.Context, uint32) syscall.Errno {
-	return fs.ToErrno(f.disk.synced(f.path()))
+	return fs.ToErrno(f.disk.fsync(f.path()))
 }

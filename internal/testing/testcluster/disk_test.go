@@ -13,7 +13,7 @@ import (
 )
 
 // TestDiskWithoutPower: what was synced stays, of the rest some goes.
-func TestDiskWithoutPower(t *testing.T) {
+func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestDiskWithoutPower(t *testing.T) {
 }
 
 // TestLogWithoutPower: the log of an attempt that has ended stays whole.
-func TestLogWithoutPower(t *testing.T) {
+func TestClosedLogSurvivesPowerLoss(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func TestLogWithoutPower(t *testing.T) {
 }
 
 // TestDiskWithoutRoom: what finds no room is not written, nor by a loss of power.
-func TestDiskWithoutRoom(t *testing.T) {
+func TestFullDisk(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -31,8 +31,8 @@ const RemapUsers = "--userns-remap=nobody:nogroup"
 // subordinates are whom it becomes, for the machine's /etc/subuid and /etc/subgid, which
 // the engine alone sees changed.
 const (
-	subordinates = "nobody:231072:65536\nnogroup:231072:65536\n"
-	withThem     = `mount --bind "$0" /etc/subuid && mount --bind "$0" /etc/subgid && exec "$@"`
+	subordinateIDs      = "nobody:231072:65536\nnogroup:231072:65536\n"
+	mountSubordinateIDs = `mount --bind "$0" /etc/subuid && mount --bind "$0" /etc/subgid && exec "$@"`
 )
 
 // StartEngine starts one with further options of dockerd, and gives it images that the
@@ -43,13 +43,13 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 		return nil, err
 	}
 	e := &Engine{dir: dir, options: options}
-	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Space()).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Namespace()).CombinedOutput(); err != nil {
 		return nil, errors.Join(fmt.Errorf("make network namespace: %w: %s", err, out), os.RemoveAll(dir))
 	}
 	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root passes through it
 		return nil, errors.Join(err, e.Close())
 	}
-	if err := e.load(ctx, images); err != nil {
+	if err := e.copyImages(ctx, images); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
 	return e, nil
@@ -59,81 +59,81 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 func (e *Engine) Socket() string { return filepath.Join(e.dir, "sock") }
 
 // Space is the name of its network namespace.
-func (e *Engine) Space() string { return "narwhal-" + filepath.Base(e.dir) }
+func (e *Engine) Namespace() string { return "narwhal-" + filepath.Base(e.dir) }
 
 // Client speaks with it.
 func (e *Engine) Client() (*client.Client, error) {
 	return client.NewClientWithOpts(client.WithHost("unix://"+e.Socket()), client.WithAPIVersionNegotiation())
 }
 
-func (e *Engine) load(ctx context.Context, images []string) error {
-	machines, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
+func (e *Engine) copyImages(ctx context.Context, images []string) error {
+	host, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
 	if err != nil {
 		return err
 	}
-	defer func() { _ = machines.Close() }()
-	own, err := e.Client()
+	defer func() { _ = host.Close() }()
+	private, err := e.Client()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = own.Close() }()
-	saved, err := machines.ImageSave(ctx, images)
+	defer func() { _ = private.Close() }()
+	saved, err := host.ImageSave(ctx, images)
 	if err != nil {
 		return fmt.Errorf("save images: %w", err)
 	}
 	defer func() { _ = saved.Close() }()
-	loaded, err := own.ImageLoad(ctx, saved)
+	loaded, err := private.ImageLoad(ctx, saved)
 	if err != nil {
 		return fmt.Errorf("load images: %w", err)
 	}
 	_, err = io.Copy(io.Discard, loaded.Body)
 	err = errors.Join(err, loaded.Body.Close())
 	for _, name := range images {
-		_, missing := own.ImageInspect(ctx, name)
-		err = errors.Join(err, missing)
+		_, inspectErr := private.ImageInspect(ctx, name)
+		err = errors.Join(err, inspectErr)
 	}
 	return err
 }
 
 // Start starts it, again where it was killed, and returns when it answers.
 func (e *Engine) Start(ctx context.Context) error {
-	in := func(name string) string { return filepath.Join(e.dir, name) }
+	path := func(name string) string { return filepath.Join(e.dir, name) }
 	err := errors.Join(
 		// What one that was killed leaves would keep the next from starting.
-		os.RemoveAll(in("pid")), os.RemoveAll(in("exec/containerd/containerd.pid")),
-		os.WriteFile(in("config.json"), []byte("{}"), 0o600), // not the machine's
-		os.WriteFile(in("subordinates"), []byte(subordinates), 0o644),
+		os.RemoveAll(path("pid")), os.RemoveAll(path("exec/containerd/containerd.pid")),
+		os.WriteFile(path("config.json"), []byte("{}"), 0o600), // not the machine's
+		os.WriteFile(path("subordinates"), []byte(subordinateIDs), 0o644),
 	)
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(in("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	log, err := os.OpenFile(path("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Close() }()
-	args := []string{"--net=/run/netns/" + e.Space()}
+	args := []string{"--net=/run/netns/" + e.Namespace()}
 	if slices.Contains(e.options, RemapUsers) {
-		args = append(args, "unshare", "--mount", "sh", "-c", withThem, in("subordinates"))
+		args = append(args, "unshare", "--mount", "sh", "-c", mountSubordinateIDs, path("subordinates"))
 	}
-	args = append(args, "dockerd", "--config-file", in("config.json"), "--data-root", in("data"), "--exec-root", in("exec"),
-		"--pidfile", in("pid"), "-H", "unix://"+e.Socket(), "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--bridge=none")
+	args = append(args, "dockerd", "--config-file", path("config.json"), "--data-root", path("data"), "--exec-root", path("exec"),
+		"--pidfile", path("pid"), "-H", "unix://"+e.Socket(), "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--bridge=none")
 	e.process = exec.Command("nsenter", append(args, e.options...)...)
 	e.process.Stderr = log
 	if err := e.process.Start(); err != nil {
 		return fmt.Errorf("start an engine: %w", err)
 	}
-	own, err := e.Client()
+	c, err := e.Client()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = own.Close() }()
+	defer func() { _ = c.Close() }()
 	err = Await(ctx, "the engine to answer", func(ctx context.Context) (bool, error) {
-		_, err := own.Ping(ctx)
+		_, err := c.Ping(ctx)
 		return err == nil, err
 	})
 	if err != nil {
-		text, _ := os.ReadFile(in("log"))
+		text, _ := os.ReadFile(path("log"))
 		return fmt.Errorf("%w\n%s", err, text)
 	}
 	return nil
@@ -153,7 +153,7 @@ func (e *Engine) Close() error {
 		_ = e.process.Wait()
 	}
 	e.killAll()
-	if out, err := exec.Command("ip", "netns", "delete", e.Space()).CombinedOutput(); err != nil {
+	if out, err := exec.Command("ip", "netns", "delete", e.Namespace()).CombinedOutput(); err != nil {
 		errs = append(errs, fmt.Errorf("remove network namespace: %w: %s", err, out))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)

@@ -18,8 +18,8 @@ import (
 // Numbers is a shell's command that prints lines, each with its number, from 1, and when it
 // was printed: so many in a second, from when the file sign is there on. Before that it
 // prints that it is ready.
-func Numbers(sign string, lines, second int) string {
-	return strings.NewReplacer("SIGN", "'"+sign+"'", "LINES", strconv.Itoa(lines), "SECOND", strconv.Itoa(second)).Replace(`
+func NumberedLinesScript(startFile string, lines, perSecond int) string {
+	return strings.NewReplacer("SIGN", "'"+startFile+"'", "LINES", strconv.Itoa(lines), "SECOND", strconv.Itoa(perSecond)).Replace(`
 echo 0 0
 while [ ! -e SIGN ]; do sleep 0.05; done
 now() { read up rest < /proc/uptime; now=${up%.*}${up#*.}; }
@@ -34,7 +34,7 @@ done`)
 // SinceBoot is what /proc/uptime shows, in milliseconds: the kernel's clock is one for
 // all containers. There it is cut to hundredths of a second, which makes what is
 // measured by it up to 10 ms more than it was.
-func SinceBoot() float64 {
+func UptimeMillis() float64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		panic(err) // there is no Linux without it
@@ -44,7 +44,7 @@ func SinceBoot() float64 {
 
 // Follower follows a log of Numbers as the page of a log does: as HTML, and after a break
 // from where it was.
-type Follower struct {
+type LogFollower struct {
 	Node *Node
 	Job  fsm.JobID
 	Cut  int // it breaks its own connection after so many lines, once; 0 never
@@ -54,17 +54,17 @@ type Follower struct {
 
 	Lines int // that have come, each the one after the last
 
-	place string // where it is, as the last event's ID has it
+	lastEventID string // where it is, as the last event's ID has it
 }
 
 var (
-	errEnd = errors.New("the log has ended")
-	errCut = errors.New("cut")
+	errEnd        = errors.New("the log has ended")
+	errDisconnect = errors.New("cut")
 )
 
 // Follow returns when the job has ended. That a line is not the one after the last is an
 // error.
-func (f *Follower) Follow(ctx context.Context) error {
+func (f *LogFollower) Follow(ctx context.Context) error {
 	c := &http.Client{Transport: &http.Transport{DisableCompression: true}}
 	defer c.CloseIdleConnections()
 	for {
@@ -72,15 +72,15 @@ func (f *Follower) Follow(ctx context.Context) error {
 		switch {
 		case errors.Is(err, errEnd):
 			return nil
-		case !errors.Is(err, errCut):
+		case !errors.Is(err, errDisconnect):
 			return fmt.Errorf("follow %s at %s: %w", f.Job, f.Node.Name, err)
 		}
 	}
 }
 
-func (f *Follower) read(ctx context.Context, c *http.Client) error {
+func (f *LogFollower) read(ctx context.Context, c *http.Client) error {
 	target := fmt.Sprintf("%s/api/v1/jobs/%s/logs/stream?format=html", f.Node.API, f.Job)
-	if attempt, offset, ok := strings.Cut(f.place, "/"); ok {
+	if attempt, offset, ok := strings.Cut(f.lastEventID, "/"); ok {
 		target += "&attempt=" + attempt + "&offset=" + offset
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
@@ -106,8 +106,8 @@ func (f *Follower) read(ctx context.Context, c *http.Client) error {
 		case "event":
 			event = string(value)
 		case "data":
-			f.place = id
-			if err := f.take(event, value); err != nil {
+			f.lastEventID = id
+			if err := f.handleEvent(event, value); err != nil {
 				return err
 			}
 		}
@@ -116,7 +116,7 @@ func (f *Follower) read(ctx context.Context, c *http.Client) error {
 }
 
 // take looks at no more of a line than it has to: two hundred thousand come in a second.
-func (f *Follower) take(event string, data []byte) error {
+func (f *LogFollower) handleEvent(event string, data []byte) error {
 	switch event {
 	case "end":
 		return errEnd
@@ -148,9 +148,9 @@ func (f *Follower) take(event string, data []byte) error {
 	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
 	}
-	f.Late(SinceBoot() - at*1e3)
+	f.Late(UptimeMillis() - at*1e3)
 	if n == f.Cut {
-		return errCut
+		return errDisconnect
 	}
 	return nil
 }

@@ -12,12 +12,12 @@ import (
 // Leftovers names what is there of attempts: their processes, and of their folders all but
 // the log and the journal. It is for a cluster of the process executor at rest, in which no
 // attempt lives.
-func (l *Lab) Leftovers() (left []string, err error) {
+func (c *Cluster) Leftovers() (left []string, err error) {
 	procs, err := supervise.Processes()
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range l.Nodes {
+	for _, n := range c.Nodes {
 		for _, p := range procs {
 			if n.Owns(p) {
 				left = append(left, fmt.Sprintf("process %d of %s", p.Pid, n.Name))
@@ -37,26 +37,26 @@ func (l *Lab) Leftovers() (left []string, err error) {
 }
 
 // Diverged counts the voters whose state is another than the leader's.
-func (l *Lab) Diverged(ctx context.Context) (int, error) {
+func (c *Cluster) Diverged(ctx context.Context) (int, error) {
 	var leader *Node
 	err := Await(ctx, "a leader", func(ctx context.Context) (ok bool, err error) {
-		leader, err = l.Leader(ctx)
+		leader, err = c.Leader(ctx)
 		return err == nil, err
 	})
 	if err != nil {
 		return 0, err
 	}
-	first, err := leader.Client()
+	leaderClient, err := leader.Client()
 	if err != nil {
 		return 0, err
 	}
-	nodes, err := first.Nodes(ctx)
+	nodes, err := leaderClient.Nodes(ctx)
 	if err != nil {
 		return 0, err
 	}
 	var others []*client.Client
 	for _, m := range nodes {
-		n := l.local.NodeByID(m.ID)
+		n := c.local.NodeByID(m.ID)
 		if m.Role != "voter" || n == nil || n == leader.Node {
 			continue
 		}
@@ -66,5 +66,5 @@ func (l *Lab) Diverged(ctx context.Context) (int, error) {
 		}
 		others = append(others, c)
 	}
-	return Diverged(ctx, first, others)
+	return Diverged(ctx, leaderClient, others)
 }

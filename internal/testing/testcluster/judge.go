@@ -8,23 +8,23 @@ import (
 )
 
 // Verdict is what became of builds whose leader was killed.
-type Verdict struct {
+type FailoverResult struct {
 	Next    time.Duration // from the kill to the next placement; an hour where none came
 	Lost    []api.Build   // did not pass
 	Doubled int           // builds that one request made twice, and jobs with two results that counted
 }
 
 // Judge looks at builds, one for each request, once all of them have ended.
-func Judge(builds []api.Build, killed time.Time) Verdict {
-	v := Verdict{Next: time.Hour}
+func CheckFailover(builds []api.Build, killed time.Time) FailoverResult {
+	result := FailoverResult{Next: time.Hour}
 	seen := make(map[fsm.BuildID]bool)
 	for _, b := range builds {
 		if seen[b.ID] {
-			v.Doubled++
+			result.Doubled++
 		}
 		seen[b.ID] = true
 		if b.Status != fsm.Passed {
-			v.Lost = append(v.Lost, b)
+			result.Lost = append(result.Lost, b)
 		}
 		for _, j := range b.Jobs {
 			passed := 0
@@ -33,11 +33,11 @@ func Judge(builds []api.Build, killed time.Time) Verdict {
 					passed++
 				}
 				if after := a.AssignedAt.Sub(killed); after > 0 {
-					v.Next = min(v.Next, after)
+					result.Next = min(result.Next, after)
 				}
 			}
-			v.Doubled += max(0, passed-1)
+			result.Doubled += max(0, passed-1)
 		}
 	}
-	return v
+	return result
 }

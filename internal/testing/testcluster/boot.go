@@ -6,13 +6,12 @@ import (
 	"os"
 )
 
-// bootID is where Linux names the machine's current start.
+// bootIDPath is the file in which Linux identifies the current boot.
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
 func (n *Node) bootFile() string { return n.Dir + ".boot" }
 
-// reboot has the node's next process see another start of its machine, as it has to where
-// the machine has forgotten something.
+// reboot gives the node's next process a new boot ID, as a real power loss would.
 func (n *Node) reboot() error {
 	if err := os.WriteFile(n.bootFile(), []byte(rand.Text()+"\n"), 0o600); err != nil {
 		return fmt.Errorf("start the machine of %s anew: %w", n.Name, err)

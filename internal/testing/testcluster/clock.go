@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// BuildClocked is Build for a binary whose time of day can be set, as that of a machine: its
-// cmd has two files more, testdata/clock, which stand in between the runtime and the
-// kernel's clock. It is for Options.Clocks.
+// BuildWithClock is like Build, but the binary's wall clock can be offset; see Options.Clocks. A build overlay adds
+// the files of testdata/clock to cmd/narwhal. They intercept the Go runtime's calls to clock_gettime.
 func BuildWithClock(ctx context.Context, module, out string) error {
 	module, err := filepath.Abs(module)
 	if err != nil {
@@ -34,7 +33,8 @@ func BuildWithClock(ctx context.Context, module, out string) error {
 	return errors.Join(build(ctx, module, out, "-overlay", overlay, "-ldflags", "-checklinkname=0"), os.Remove(overlay))
 }
 
-// ownBinary gives the node a name of its own for the binary, beside which it finds its clock.
+// attachClock gives the node its own hard link to the binary. A process reads its clock offset from a file next to
+// its executable.
 func (n *Node) attachClock(binary string, offset time.Duration) error {
 	if err := os.MkdirAll(filepath.Dir(n.Dir), 0o700); err != nil {
 		return err
@@ -46,10 +46,10 @@ func (n *Node) attachClock(binary string, offset time.Duration) error {
 	return n.SetClock(offset)
 }
 
-// SetClock has the clock of the node's machine be ahead of the true time, or behind, by
-// whole seconds; what runs there sees it jump. It takes Options.Clocks.
+// SetClock sets the offset of the node's wall clock from the real time, in whole seconds. Running processes see the
+// clock jump. It requires Options.Clocks.
 func (n *Node) SetClock(offset time.Duration) error {
-	file, err := os.OpenFile(n.Binary+".clock", os.O_CREATE|os.O_WRONLY, 0o600) // never cut off: it is mapped
+	file, err := os.OpenFile(n.Binary+".clock", os.O_CREATE|os.O_WRONLY, 0o600) // never truncate a mapped file
 	if err != nil {
 		return fmt.Errorf("set the clock of %s: %w", n.Name, err)
 	}

@@ -39,7 +39,7 @@ type Options struct {
 	// variable NARWHAL_TEST_APPLY_DELAY, such as "300ms".
 	ApplyDelay time.Duration
 
-	// Clocks holds the initial clock offset of each node. Binary must come from BuildClocked.
+	// Clocks holds the initial clock offset of each node. Binary must come from BuildWithClock.
 	Clocks []time.Duration
 
 	// Disks gives each node its own Disk and its own boot ID, which Crash changes. It requires root.
@@ -49,7 +49,7 @@ type Options struct {
 // applyDelayVariable sets Options.ApplyDelay in a test process, and carries it to the nodes.
 const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
 
-// Lab is a cluster of narwhal processes with fault injection.
+// Cluster is a set of narwhal processes with fault injection.
 type Cluster struct {
 	Nodes []*Node // in the same order as local.Nodes
 
@@ -125,23 +125,24 @@ func (c *Cluster) Add(ctx context.Context, args ...string) (*Node, error) {
 	return n, n.Start(ctx)
 }
 
-// Spare adds a node with the given flags, but does not start it. The node joins a cluster only if its flags say so.
+// NewNode adds a node with the given flags, but does not start it. The node joins a cluster only if its flags say
+// so.
 func (c *Cluster) NewNode(args ...string) *Node {
 	n := &Node{Node: c.local.NewNode(args...)}
 	c.Nodes = append(c.Nodes, n)
 	return n
 }
 
-// Settle waits until the running nodes have one leader and the expected number of voters, and accept jobs.
+// WaitReady waits until the running nodes have one leader and the expected number of voters, and accept jobs.
 func (c *Cluster) WaitReady(ctx context.Context) error { return c.local.WaitReady(ctx) }
 
-// Tend restarts each node whenever it exits, like a service manager, until ctx is done.
+// Supervise restarts each node whenever it exits, like a service manager, until ctx is done.
 func (c *Cluster) Supervise(ctx context.Context) error { return c.local.Supervise(ctx) }
 
 // Client returns an API client that uses all running nodes.
 func (c *Cluster) Client() (*client.Client, error) { return c.local.Client() }
 
-// Logs writes the log of every node to w.
+// WriteLogs writes the log of every node to w.
 func (c *Cluster) WriteLogs(w io.Writer) { c.local.WriteLogs(w) }
 
 // Leader returns the running node that the API reports as the leader.

@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Delay has every packet between nodes take so long, give or take the jitter; they stay in
-// order, as on a road. The kernel keeps them and asks this process when to go on with each:
-// it knows no slow roads of its own here (netem).
+// Delay delays every packet between nodes by delay, plus or minus jitter, without reordering. It does not use netem,
+// which some kernels lack. Instead, NFQUEUE holds each packet in the kernel until this process accepts it.
 func (c *Cluster) Delay(ctx context.Context, delay, jitter time.Duration) error {
 	for _, to := range c.Nodes {
 		q, err := newQueue(to.Namespace.Name, delay, jitter)
@@ -37,27 +36,27 @@ func (c *Cluster) Delay(ctx context.Context, delay, jitter time.Duration) error 
 	return nil
 }
 
-// queue holds packets back that come to a namespace.
+// queue delays the packets that one namespace receives.
 type queue struct {
 	socket        *os.File
 	delay, jitter time.Duration
 	group         errgroup.Group
 }
 
-// held is a packet in the kernel's hands.
+// queuedPacket is a packet that the kernel holds until it gets a verdict.
 type queuedPacket struct {
 	id  uint32
 	due time.Time
 }
 
-// The kernel's names (linux/netfilter/nfnetlink_queue.h), of which package unix has none.
+// These constants come from linux/netfilter/nfnetlink_queue.h. Package unix does not define them.
 const (
 	msgPacket, msgVerdict, msgConfig = unix.NFNL_SUBSYS_QUEUE << 8, unix.NFNL_SUBSYS_QUEUE<<8 | 1, unix.NFNL_SUBSYS_QUEUE<<8 | 2
 
-	attrCommand, attrParams, attrLength = 1, 2, 3 // of a configuration
-	attrPacket, attrVerdict             = 1, 2    // of a packet, of a verdict
+	attrCommand, attrParams, attrLength = 1, 2, 3 // in msgConfig
+	attrPacket, attrVerdict             = 1, 2    // in msgPacket and msgVerdict
 
-	maxQueued = 1 << 14 // packets that are held at a time; what comes then is lost, as on any road
+	maxQueued = 1 << 14 // the kernel drops packets beyond this queue length
 )
 
 func newQueue(namespace string, delay, jitter time.Duration) (*queue, error) {
@@ -69,7 +68,7 @@ func newQueue(namespace string, delay, jitter time.Duration) (*queue, error) {
 	length := binary.BigEndian.AppendUint32(nil, maxQueued)
 	for _, attr := range [][]byte{
 		attribute(attrCommand, []byte{1, 0, 0, 0}),      // bind
-		attribute(attrParams, []byte{0, 0, 0, 0, 1, 0}), // only what is said of a packet, not the packet
+		attribute(attrParams, []byte{0, 0, 0, 0, 1, 0}), // copy only metadata, not the payload
 		attribute(attrLength, length),
 	} {
 		if err := q.send(msgConfig, attr); err != nil {
@@ -82,7 +81,7 @@ func newQueue(namespace string, delay, jitter time.Duration) (*queue, error) {
 	return q, nil
 }
 
-// netlink opens a socket to the kernel as from within the namespace.
+// openNetlink opens a netfilter netlink socket inside a network namespace.
 func openNetlink(namespace string) (*os.File, error) {
 	runtime.LockOSThread()
 	original, err := os.Open("/proc/thread-self/ns/net")
@@ -103,7 +102,7 @@ func openNetlink(namespace string) (*os.File, error) {
 	}
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
 	if err := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); err != nil {
-		return nil, fmt.Errorf("leave %s: %w", namespace, err) // the thread stays locked, and ends with its goroutine
+		return nil, fmt.Errorf("leave %s: %w", namespace, err) // the locked thread exits with its goroutine
 	}
 	runtime.UnlockOSThread()
 	if err != nil {
@@ -112,7 +111,7 @@ func openNetlink(namespace string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "netlink of "+namespace), nil
 }
 
-// attribute is one of a message: its length, kind and value, in steps of four bytes.
+// attribute encodes a netlink attribute: length, type and value, padded to a multiple of four bytes.
 func attribute(kind uint16, value []byte) []byte {
 	out := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value))) //nolint:gosec // a few bytes
 	out = append(binary.NativeEndian.AppendUint16(out, kind), value...)
@@ -123,12 +122,12 @@ func (q *queue) send(kind uint16, attr []byte) error {
 	out := binary.NativeEndian.AppendUint32(nil, uint32(20+len(attr))) //nolint:gosec // a few bytes
 	out = binary.NativeEndian.AppendUint16(out, kind)
 	out = binary.NativeEndian.AppendUint16(out, unix.NLM_F_REQUEST)
-	out = append(out, make([]byte, 12)...) // nobody counts them; of any family, queue 0
+	out = append(out, make([]byte, 12)...) // sequence number 0, port 0, any address family, queue 0
 	_, err := q.socket.Write(append(out, attr...))
 	return err
 }
 
-// take reads what the kernel says of each packet, until the socket is closed.
+// receive reads packet notifications from the kernel until the socket is closed.
 func (q *queue) receive(packets chan<- queuedPacket) error {
 	buf := make([]byte, 1<<16)
 	last := time.Now()
@@ -137,7 +136,7 @@ func (q *queue) receive(packets chan<- queuedPacket) error {
 		switch {
 		case errors.Is(err, os.ErrClosed):
 			return nil
-		case errors.Is(err, syscall.ENOBUFS): // some were lost
+		case errors.Is(err, syscall.ENOBUFS): // the kernel dropped some notifications
 			continue
 		case err != nil:
 			return err
@@ -158,7 +157,7 @@ func (q *queue) receive(packets chan<- queuedPacket) error {
 	}
 }
 
-// packet is the number that the kernel gave to a packet.
+// packetID returns the packet ID in a notification from the kernel.
 func packetID(msg []byte) (uint32, error) {
 	const header, family = 16, 4
 	kind := binary.NativeEndian.Uint16(msg[4:])
@@ -175,7 +174,7 @@ func packetID(msg []byte) (uint32, error) {
 	return 0, fmt.Errorf("netfilter's queue sent a message of kind %#x that is no packet", kind)
 }
 
-// release lets each packet go on when it is due.
+// release accepts each packet when it is due.
 func (q *queue) release(packets <-chan queuedPacket) error {
 	for p := range packets {
 		time.Sleep(time.Until(p.due))
@@ -187,7 +186,7 @@ func (q *queue) release(packets <-chan queuedPacket) error {
 	return nil
 }
 
-// Close loses what is still held.
+// Close drops the packets that are still queued.
 func (q *queue) Close() error {
 	return errors.Join(q.socket.Close(), q.group.Wait())
 }

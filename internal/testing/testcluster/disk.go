@@ -16,48 +16,47 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Disk is a folder on a small disk that can be slow and full, and that forgets when its
-// power is cut what nobody had it write down: what was written since the file's last fsync.
-// Names are kept: what is made, renamed and removed is so at once. It takes root.
+// Disk is a small FUSE file system that simulates disk faults: slow or hanging fsyncs, a full disk, and power loss.
+// A power loss discards some of the data written to a file since its last fsync. Creating, renaming and removing
+// files is always durable. Disk requires root.
 type Disk struct {
-	Path string // of the folder
+	Path string // the mount point
 
 	server  *fuse.Server
-	dir     string // holds all that is the disk's
-	backing string // where its files are in truth: in memory
+	dir     string // a tmpfs that holds Path and backing
+	backing string // the directory that stores the files
 
-	syncBlock sync.RWMutex // is locked while no fsync is answered
+	syncBlock sync.RWMutex // write-locked while fsyncs hang
 
 	mu            sync.Mutex
-	syncDelay     time.Duration // what an fsync takes, beyond the disk's own time
+	syncDelay     time.Duration // extra duration of each fsync
 	files         map[uint64]*unsynced
-	lastWriteback time.Time // when what was written back was last looked for
+	lastWriteback time.Time // when writeBack last scanned files
 }
 
-// unsynced is what a file was before it was written to, and what was written.
+// unsynced holds the writes to a file since its last fsync, with the data needed to undo them.
 type unsynced struct {
-	file   *os.File // of this package's own
+	file   *os.File // opened by Disk, independent of the writer's handle
 	since  time.Time
 	writes []write
 }
 
-// diskSize is far more than a node of a test needs, in the words of tmpfs.
+// diskSize is the size option of the tmpfs. It is far more than a test node needs.
 const diskSize = "512m"
 
-// writtenBack is how long a system keeps to itself what nobody has synced: Linux's
-// dirty_expire_centisecs.
+// writebackDelay is the age at which unsynced data becomes durable, like Linux's dirty_expire_centisecs.
 const writebackDelay = 30 * time.Second
 
-// write changes a part of a file, or its length where data is nil.
+// write is a change to a range of a file or, if data is nil, a truncation.
 type write struct {
 	offset  int64
 	data    []byte
-	oldData []byte // what was there, as far as the file went
-	oldSize int64  // the file's, before
-	newSize int64  // the new length, where data is nil
+	oldData []byte // the overwritten bytes, up to the old end of the file
+	oldSize int64  // file size before the write
+	newSize int64  // file size after a truncation
 }
 
-// NewDisk makes a disk, mounted at its Path, of an empty folder.
+// NewDisk creates a disk in the empty directory dir and mounts it at Disk.Path.
 func NewDisk(dir string) (*Disk, error) {
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size="+diskSize); err != nil {
 		return nil, fmt.Errorf("make disk: %w; it takes root", err)
@@ -70,8 +69,8 @@ func NewDisk(dir string) (*Disk, error) {
 }
 
 func newDisk(dir string) (*Disk, error) {
-	// Shared, so that it also goes from the namespaces of other nodes (see bootIDWrapper) with Close,
-	// which waits for the last of them.
+	// A shared mount propagates the unmount in Close to the mount namespaces of other nodes (see bootIDWrapper).
+	// Close would otherwise wait for those nodes to exit.
 	if err := syscall.Mount("", dir, "", syscall.MS_SHARED, ""); err != nil {
 		return nil, err
 	}
@@ -92,7 +91,7 @@ func newDisk(dir string) (*Disk, error) {
 	return d, nil
 }
 
-// ownDisk puts the node's data directory on a disk.
+// attachDisk puts the node's data directory on a new Disk, and gives the node its own boot ID.
 func (n *Node) attachDisk() error {
 	dir := n.Dir + ".disk"
 	err := os.MkdirAll(dir, 0o700)
@@ -107,21 +106,21 @@ func (n *Node) attachDisk() error {
 	return errors.Join(os.Mkdir(data, 0o700), os.Symlink(data, n.Dir), n.reboot())
 }
 
-// Slow makes each fsync take so long.
+// Slow adds a delay to every fsync.
 func (d *Disk) Slow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.syncDelay = delay
 }
 
-// Hang has no fsync answered until answer is called, which it must be, once or more often,
-// before whoever waits for one can be killed.
+// Hang blocks all fsyncs until resume is called. A process that is blocked in fsync cannot be killed, so call resume
+// first. It may be called more than once.
 func (d *Disk) Hang() (resume func()) {
 	d.syncBlock.Lock()
 	return sync.OnceFunc(d.syncBlock.Unlock)
 }
 
-// Fill takes all the room that is left, as somebody else's files would.
+// Fill allocates all free space, as another program's files would.
 func (d *Disk) Fill() error {
 	f, err := os.Create(d.fillerPath())
 	if err != nil {
@@ -137,7 +136,7 @@ func (d *Disk) Fill() error {
 		switch {
 		case err == nil:
 			filled += free
-		case errors.Is(err, syscall.ENOSPC): // a node has written meanwhile
+		case errors.Is(err, syscall.ENOSPC): // a node wrote to the disk in the meantime
 			err = nil
 		}
 	}
@@ -147,13 +146,13 @@ func (d *Disk) Fill() error {
 	return nil
 }
 
-// Free gives back what Fill has taken.
+// Free releases the space that Fill allocated.
 func (d *Disk) Free() error { return os.Remove(d.fillerPath()) }
 
 func (d *Disk) fillerPath() string { return filepath.Join(d.backing, "others") }
 
-// CutPower loses what was not synced: of each file a part of what was written since,
-// whichever random says. Nobody may have a file of the disk open for writing.
+// CutPower simulates a power loss: it discards a random subset of the unsynced writes, and returns their number. No
+// file on the disk may be open for writing.
 func (d *Disk) CutPower(random *rand.Rand) (lost int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -167,7 +166,7 @@ func (d *Disk) CutPower(random *rand.Rand) (lost int, err error) {
 	return lost, errors.Join(errs...)
 }
 
-// Close takes the disk away.
+// Close unmounts the disk.
 func (d *Disk) Close() error {
 	err := d.server.Unmount()
 	d.mu.Lock()
@@ -175,7 +174,7 @@ func (d *Disk) Close() error {
 	for _, u := range d.files {
 		err = errors.Join(err, u.file.Close())
 	}
-	return errors.Join(err, syscall.Unmount(d.dir, syscall.MNT_DETACH)) // the server may not have closed all of its files
+	return errors.Join(err, syscall.Unmount(d.dir, syscall.MNT_DETACH)) // the FUSE server may still have open files
 }
 
 // undo reverts the unsynced writes, last first, and returns those that it reverted. It stops at a
@@ -222,7 +221,7 @@ func (u *unsynced) lose(random *rand.Rand) (lost int, err error) {
 	return lost, nil
 }
 
-// change does a write to a file and remembers what was there before.
+// recordWrite calls apply to perform w on the file at path, and records how to undo it.
 func (d *Disk) recordWrite(path string, w write, apply func() syscall.Errno) syscall.Errno {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -232,14 +231,14 @@ func (d *Disk) recordWrite(path string, w write, apply func() syscall.Errno) sys
 	if err != nil {
 		return fs.ToErrno(errors.Join(err, file.Close()))
 	}
-	if errno := apply(); errno != 0 { // a full disk's, say: there is nothing to take back
+	if errno := apply(); errno != 0 { // a failed write, such as on a full disk, needs no undo
 		_ = file.Close() // it was only read
 		return errno
 	}
 	return fs.ToErrno(d.addUnsynced(file, ino, w))
 }
 
-// look takes down what a write is about to change.
+// saveOld stores the size and data that w is about to change. It returns the file's inode number.
 func (w *write) saveOld(file *os.File) (ino uint64, err error) {
 	info, err := file.Stat()
 	if err != nil {
@@ -259,7 +258,7 @@ func (w *write) saveOld(file *os.File) (ino uint64, err error) {
 	return info.Sys().(*syscall.Stat_t).Ino, nil
 }
 
-// remember keeps what was written to a file until that is synced.
+// addUnsynced adds w to the unsynced writes of a file. It takes ownership of file.
 func (d *Disk) addUnsynced(file *os.File, ino uint64, w write) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -277,8 +276,8 @@ func (d *Disk) addUnsynced(file *os.File, ino uint64, w write) error {
 	return nil
 }
 
-// writeBack forgets what is on the disk by now without having been synced. It is called
-// with mu held, and looks once a second.
+// writeBack makes the writes durable in files that have been unsynced for writebackDelay. It scans at most once a
+// second. The caller must hold mu.
 func (d *Disk) writeBack(now time.Time) error {
 	if now.Sub(d.lastWriteback) < time.Second {
 		return nil
@@ -294,7 +293,7 @@ func (d *Disk) writeBack(now time.Time) error {
 	return errors.Join(errs...)
 }
 
-// synced forgets what was written to a file: it is safe.
+// fsync makes a file's writes durable, and then applies the delays of Slow and Hang.
 func (d *Disk) fsync(path string) error {
 	var stat syscall.Stat_t
 	if err := syscall.Stat(path, &stat); err != nil {
@@ -313,7 +312,7 @@ func (d *Disk) fsync(path string) error {
 	return u.file.Close()
 }
 
-// diskNode is a file or folder.
+// diskNode is a file or directory on a Disk.
 type diskNode struct {
 	*fs.LoopbackNode
 	disk *Disk
@@ -352,7 +351,7 @@ func (n *diskNode) Setattr(ctx context.Context, f fs.FileHandle, in *fuse.SetAtt
 	return set()
 }
 
-// diskFile is a file that is open.
+// diskFile is an open file on a Disk.
 type diskFile struct {
 	*fs.LoopbackFile
 	disk *Disk
@@ -365,10 +364,10 @@ func (d *Disk) wrapFile(f fs.FileHandle) fs.FileHandle {
 	return f
 }
 
-// PassthroughFd implements fs.FilePassthroughFder: the kernel is not to write by itself.
+// PassthroughFd implements fs.FilePassthroughFder. It disables passthrough, so that all writes go through Write.
 func (f *diskFile) PassthroughFd() (int, bool) { return 0, false }
 
-// path leads to the file whatever its name is by now.
+// path returns a path to the file that stays valid if the file is renamed or removed.
 func (f *diskFile) path() string {
 	fd, _ := f.LoopbackFile.PassthroughFd()
 	return fmt.Sprintf("/proc/self/fd/%d", fd)
@@ -393,8 +392,7 @@ func (f *diskFile) Setattr(ctx context.Context, in *fuse.SetAttrIn, out *fuse.At
 	return set()
 }
 
-// Fsync implements fs.FileFsyncer. The disk below is not waited for: this machine keeps
-// its power.
+// Fsync implements fs.FileFsyncer. It does not sync the backing file, because the power loss is only simulated.
 func (f *diskFile) Fsync(context.Context, uint32) syscall.Errno {
 	return fs.ToErrno(f.disk.fsync(f.path()))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// TestDiskWithoutPower: what was synced stays, of the rest some goes.
+// A power loss keeps synced data and discards some of the later writes.
 func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
@@ -47,7 +47,7 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	seed := uint64(0)
-	for ; rand.New(rand.NewPCG(seed, 0)).IntN(2) != 0; seed++ { // the first write goes
+	for ; rand.New(rand.NewPCG(seed, 0)).IntN(2) != 0; seed++ { // find a seed that discards the first write
 	}
 	lost, err := d.CutPower(rand.New(rand.NewPCG(seed, 0)))
 	if err != nil || lost < 1 || lost > 19 {
@@ -62,7 +62,7 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 	}
 }
 
-// TestLogWithoutPower: the log of an attempt that has ended stays whole.
+// The log of a finished attempt is complete after a power loss.
 func TestClosedLogSurvivesPowerLoss(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {
@@ -93,7 +93,7 @@ func TestClosedLogSurvivesPowerLoss(t *testing.T) {
 	}
 }
 
-// TestDiskWithoutRoom: what finds no room is not written, nor by a loss of power.
+// A write to a full disk fails, and a later power loss does not replay it.
 func TestFullDisk(t *testing.T) {
 	d, err := NewDisk(t.TempDir())
 	if err != nil {

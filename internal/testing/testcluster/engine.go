@@ -16,29 +16,28 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// Engine is a Docker engine of a test's own, which touches nothing of the machine's. It
-// takes root. It has its own network namespace, since one that is told to have no default
-// bridge removes the machine's, and its own mounts.
+// Engine is a private Docker daemon for a test, isolated from the host's daemon. It requires root. It runs in its
+// own network namespace, because a daemon started without a default bridge would delete the host's bridge. It also
+// has its own mounts.
 type Engine struct {
 	dir     string
 	options []string
 	process *exec.Cmd
 }
 
-// RemapUsers is the option by which root in a container is nobody on the machine.
+// RemapUsers is the dockerd option that maps root in a container to an unprivileged user on the host.
 const RemapUsers = "--userns-remap=nobody:nogroup"
 
-// subordinates are whom it becomes, for the machine's /etc/subuid and /etc/subgid, which
-// the engine alone sees changed.
+// subordinateIDs is the ID range for RemapUsers. mountSubordinateIDs mounts it over /etc/subuid and /etc/subgid, for
+// the private daemon only.
 const (
 	subordinateIDs      = "nobody:231072:65536\nnogroup:231072:65536\n"
 	mountSubordinateIDs = `mount --bind "$0" /etc/subuid && mount --bind "$0" /etc/subgid && exec "$@"`
 )
 
-// StartEngine starts one with further options of dockerd, and gives it images that the
-// machine's engine has.
+// StartEngine starts a daemon with extra dockerd options, and copies the given images to it from the host's daemon.
 func StartEngine(ctx context.Context, images []string, options ...string) (*Engine, error) {
-	dir, err := os.MkdirTemp("", "nd") // a socket's path must be short
+	dir, err := os.MkdirTemp("", "nd") // socket paths must be short
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +45,7 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Namespace()).CombinedOutput(); err != nil {
 		return nil, errors.Join(fmt.Errorf("make network namespace: %w: %s", err, out), os.RemoveAll(dir))
 	}
-	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root passes through it
+	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root must traverse dir
 		return nil, errors.Join(err, e.Close())
 	}
 	if err := e.copyImages(ctx, images); err != nil {
@@ -55,13 +54,13 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 	return e, nil
 }
 
-// Socket is the path at which it answers.
+// Socket returns the path of the daemon's API socket.
 func (e *Engine) Socket() string { return filepath.Join(e.dir, "sock") }
 
-// Space is the name of its network namespace.
+// Namespace returns the name of the daemon's network namespace.
 func (e *Engine) Namespace() string { return "narwhal-" + filepath.Base(e.dir) }
 
-// Client speaks with it.
+// Client returns a client for the daemon.
 func (e *Engine) Client() (*client.Client, error) {
 	return client.NewClientWithOpts(client.WithHost("unix://"+e.Socket()), client.WithAPIVersionNegotiation())
 }
@@ -95,13 +94,13 @@ func (e *Engine) copyImages(ctx context.Context, images []string) error {
 	return err
 }
 
-// Start starts it, again where it was killed, and returns when it answers.
+// Start starts the daemon, or restarts it after Kill, and waits until it responds.
 func (e *Engine) Start(ctx context.Context) error {
 	path := func(name string) string { return filepath.Join(e.dir, name) }
 	err := errors.Join(
-		// What one that was killed leaves would keep the next from starting.
+		// The PID files of a killed daemon would prevent the restart.
 		os.RemoveAll(path("pid")), os.RemoveAll(path("exec/containerd/containerd.pid")),
-		os.WriteFile(path("config.json"), []byte("{}"), 0o600), // not the machine's
+		os.WriteFile(path("config.json"), []byte("{}"), 0o600), // ignore the host's configuration
 		os.WriteFile(path("subordinates"), []byte(subordinateIDs), 0o644),
 	)
 	if err != nil {
@@ -139,13 +138,13 @@ func (e *Engine) Start(ctx context.Context) error {
 	return nil
 }
 
-// Kill ends it as a crash would.
+// Kill kills the daemon with SIGKILL.
 func (e *Engine) Kill() {
 	_ = e.process.Process.Kill()
-	_ = e.process.Wait() // it says that it was killed
+	_ = e.process.Wait() // the error only reports the signal
 }
 
-// Close ends the engine in an orderly way, and whatever a killed one has left.
+// Close stops the daemon gracefully, and removes all processes, mounts and files that it or a killed daemon left.
 func (e *Engine) Close() error {
 	var errs []error
 	if e.process != nil && e.process.ProcessState == nil {
@@ -165,7 +164,7 @@ func (e *Engine) Close() error {
 	}))...)
 }
 
-// killAll ends every process that has the engine's folder in its command.
+// killAll kills every process whose command line contains the daemon's directory.
 func (e *Engine) killAll() {
 	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {

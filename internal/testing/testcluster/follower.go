@@ -15,9 +15,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Numbers is a shell's command that prints lines, each with its number, from 1, and when it
-// was printed: so many in a second, from when the file sign is there on. Before that it
-// prints that it is ready.
+// NumberedLinesScript returns a shell script that prints "0 0" when it is ready, and waits until startFile exists.
+// It then prints the given number of lines at the given rate. Each line has its number, starting at 1, and the
+// uptime.
 func NumberedLinesScript(startFile string, lines, perSecond int) string {
 	return strings.NewReplacer("SIGN", "'"+startFile+"'", "LINES", strconv.Itoa(lines), "SECOND", strconv.Itoa(perSecond)).Replace(`
 echo 0 0
@@ -31,30 +31,29 @@ while [ $i -lt LINES ]; do
 done`)
 }
 
-// SinceBoot is what /proc/uptime shows, in milliseconds: the kernel's clock is one for
-// all containers. There it is cut to hundredths of a second, which makes what is
-// measured by it up to 10 ms more than it was.
+// UptimeMillis returns the host's uptime in milliseconds. It is the same in all containers. /proc/uptime truncates
+// it to hundredths of a second, so a latency measured against that file is up to 10 ms too high.
 func UptimeMillis() float64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		panic(err) // there is no Linux without it
+		panic(err) // Linux always has this clock
 	}
 	return float64(t.Nano()) / 1e6
 }
 
-// Follower follows a log of Numbers as the page of a log does: as HTML, and after a break
-// from where it was.
+// LogFollower follows the log of a NumberedLinesScript in the same way as the web UI: it requests HTML, and resumes
+// from its last position after a disconnect.
 type LogFollower struct {
 	Node *Node
 	Job  fsm.JobID
-	Cut  int // it breaks its own connection after so many lines, once; 0 never
+	Cut  int // if not 0, disconnect once after this many lines
 
-	Ready func()           // is called with the first line
-	Late  func(ms float64) // is called with how late each line came
+	Ready func()           // called when the script is ready
+	Late  func(ms float64) // called with the latency of each line
 
-	Lines int // that have come, each the one after the last
+	Lines int // number of consecutive lines received
 
-	lastEventID string // where it is, as the last event's ID has it
+	lastEventID string // attempt/offset, the position to resume from
 }
 
 var (
@@ -62,8 +61,7 @@ var (
 	errDisconnect = errors.New("cut")
 )
 
-// Follow returns when the job has ended. That a line is not the one after the last is an
-// error.
+// Follow reads the log until the job ends. It returns an error if a line is missing, repeated or out of order.
 func (f *LogFollower) Follow(ctx context.Context) error {
 	c := &http.Client{Transport: &http.Transport{DisableCompression: true}}
 	defer c.CloseIdleConnections()
@@ -115,7 +113,7 @@ func (f *LogFollower) read(ctx context.Context, c *http.Client) error {
 	return errors.Join(errors.New("the stream broke off"), scan.Err())
 }
 
-// take looks at no more of a line than it has to: two hundred thousand come in a second.
+// handleEvent avoids decoding JSON, because a benchmark receives 200,000 lines a second.
 func (f *LogFollower) handleEvent(event string, data []byte) error {
 	switch event {
 	case "end":
@@ -129,7 +127,7 @@ func (f *LogFollower) handleEvent(event string, data []byte) error {
 	_, text, ok := bytes.Cut(data, []byte(`"html":"`))
 	text, _, _ = bytes.Cut(text, []byte{'"'})
 	number, printed, _ := bytes.Cut(text, []byte{' '})
-	if !ok || bytes.Contains(data, []byte(`"step":-1,`)) { // narwhal's own
+	if !ok || bytes.Contains(data, []byte(`"step":-1,`)) { // a message from narwhal, not from the step
 		return nil
 	}
 	n, err := strconv.Atoi(string(number))

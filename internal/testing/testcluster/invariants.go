@@ -9,9 +9,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// Leftovers names what is there of attempts: their processes, and of their folders all but
-// the log and the journal. It is for a cluster of the process executor at rest, in which no
-// attempt lives.
+// Leftovers lists the step processes that are still running, and the files in attempt directories other than the log
+// and the journal. It is meant for an idle cluster with the process executor, where the list should be empty.
 func (c *Cluster) Leftovers() (left []string, err error) {
 	procs, err := supervise.Processes()
 	if err != nil {
@@ -36,7 +35,7 @@ func (c *Cluster) Leftovers() (left []string, err error) {
 	return left, nil
 }
 
-// Diverged counts the voters whose state is another than the leader's.
+// Diverged returns the number of voters whose state differs from the leader's.
 func (c *Cluster) Diverged(ctx context.Context) (int, error) {
 	var leader *Node
 	err := Await(ctx, "a leader", func(ctx context.Context) (ok bool, err error) {

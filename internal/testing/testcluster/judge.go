@@ -7,14 +7,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Verdict is what became of builds whose leader was killed.
+// FailoverResult describes how a set of builds was affected when the leader was killed.
 type FailoverResult struct {
-	Next    time.Duration // from the kill to the next placement; an hour where none came
-	Lost    []api.Build   // did not pass
-	Doubled int           // builds that one request made twice, and jobs with two results that counted
+	Next    time.Duration // time from the kill to the next assignment; an hour if there was none
+	Lost    []api.Build   // builds that did not pass
+	Doubled int           // builds returned for two requests, plus extra passed attempts
 }
 
-// Judge looks at builds, one for each request, once all of them have ended.
+// CheckFailover checks finished builds, one for each request, against the time at which the leader was killed.
 func CheckFailover(builds []api.Build, killed time.Time) FailoverResult {
 	result := FailoverResult{Next: time.Hour}
 	seen := make(map[fsm.BuildID]bool)

@@ -14,7 +14,7 @@ func (c *Cluster) Drop(ctx context.Context, from, to *Node) error {
 // Isolate partitions n from all other nodes. The host can still reach it.
 func (c *Cluster) Isolate(ctx context.Context, n *Node) error { return c.local.Isolate(ctx, n.Node) }
 
-// Lose discards each packet between nodes with the given probability, from 0 to 1.
+// DropRandom discards each packet between nodes with the given probability, from 0 to 1.
 func (c *Cluster) DropRandom(ctx context.Context, probability float64) error {
 	rule := []string{"-m", "statistic", "--mode", "random", "--probability", fmt.Sprint(probability), "-j", "DROP"}
 	var errs []error

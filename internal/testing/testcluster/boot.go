@@ -14,7 +14,7 @@ func (n *Node) bootFile() string { return n.Dir + ".boot" }
 // reboot gives the node's next process a new boot ID, as a real power loss would.
 func (n *Node) reboot() error {
 	if err := os.WriteFile(n.bootFile(), []byte(rand.Text()+"\n"), 0o600); err != nil {
-		return fmt.Errorf("start the machine of %s anew: %w", n.Name, err)
+		return fmt.Errorf("change the boot ID of %s: %w", n.Name, err)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (n *Node) attachClock(binary string, offset time.Duration) error {
 	}
 	n.Binary = n.Dir + ".narwhal"
 	if err := os.Link(binary, n.Binary); err != nil {
-		return fmt.Errorf("give %s a clock: %w", n.Name, err)
+		return fmt.Errorf("link the binary for %s: %w", n.Name, err)
 	}
 	return n.SetClock(offset)
 }

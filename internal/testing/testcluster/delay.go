@@ -21,7 +21,7 @@ func (c *Cluster) Delay(ctx context.Context, delay, jitter time.Duration) error 
 	for _, to := range c.Nodes {
 		q, err := newQueue(to.Namespace.Name, delay, jitter)
 		if err != nil {
-			return errors.Join(fmt.Errorf("delay what comes to %s: %w", to.Name, err), c.Heal(ctx))
+			return errors.Join(fmt.Errorf("delay packets to %s: %w", to.Name, err), c.Heal(ctx))
 		}
 		c.queues = append(c.queues, q)
 		for _, from := range c.Nodes {
@@ -108,7 +108,7 @@ func openNetlink(namespace string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open netlink in %s: %w", namespace, err)
 	}
-	return os.NewFile(uintptr(fd), "netlink of "+namespace), nil
+	return os.NewFile(uintptr(fd), "netlink socket in "+namespace), nil
 }
 
 // attribute encodes a netlink attribute: length, type and value, padded to a multiple of four bytes.
@@ -162,7 +162,7 @@ func packetID(msg []byte) (uint32, error) {
 	const header, family = 16, 4
 	kind := binary.NativeEndian.Uint16(msg[4:])
 	if kind == unix.NLMSG_ERROR {
-		return 0, fmt.Errorf("netfilter's queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // as it comes
+		return 0, fmt.Errorf("netfilter queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // as it comes
 	}
 	for rest := msg[header+family:]; kind == msgPacket && len(rest) >= 8; {
 		length := int(binary.NativeEndian.Uint16(rest))
@@ -171,7 +171,7 @@ func packetID(msg []byte) (uint32, error) {
 		}
 		rest = rest[min(len(rest), (length+3)&^3):]
 	}
-	return 0, fmt.Errorf("netfilter's queue sent a message of kind %#x that is no packet", kind)
+	return 0, fmt.Errorf("netfilter queue: unexpected message type %#x", kind)
 }
 
 // release accepts each packet when it is due.

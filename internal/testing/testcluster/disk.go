@@ -59,11 +59,11 @@ type write struct {
 // NewDisk creates a disk in the empty directory dir and mounts it at Disk.Path.
 func NewDisk(dir string) (*Disk, error) {
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size="+diskSize); err != nil {
-		return nil, fmt.Errorf("make disk: %w; it takes root", err)
+		return nil, fmt.Errorf("create disk: %w; this requires root", err)
 	}
 	d, err := newDisk(dir)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("make disk: %w", err), syscall.Unmount(dir, 0))
+		return nil, errors.Join(fmt.Errorf("create disk: %w", err), syscall.Unmount(dir, 0))
 	}
 	return d, nil
 }
@@ -85,7 +85,7 @@ func newDisk(dir string) (*Disk, error) {
 	rootNode := d.wrapNode(root)
 	server, err := fs.Mount(d.Path, rootNode, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"}})
 	if err != nil {
-		return nil, fmt.Errorf("%w; it takes /dev/fuse", err)
+		return nil, fmt.Errorf("%w; this requires /dev/fuse", err)
 	}
 	d.server = server
 	return d, nil
@@ -99,7 +99,7 @@ func (n *Node) attachDisk() error {
 		n.Disk, err = NewDisk(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("give %s a disk: %w", n.Name, err)
+		return fmt.Errorf("attach a disk to %s: %w", n.Name, err)
 	}
 	n.Wrapper = n.bootIDWrapper()
 	data := filepath.Join(n.Disk.Path, "node")

@@ -51,14 +51,14 @@ func TestPowerLossDropsUnsyncedWrites(t *testing.T) {
 	}
 	lost, err := d.CutPower(rand.New(rand.NewPCG(seed, 0)))
 	if err != nil || lost < 1 || lost > 19 {
-		t.Errorf("%d writes of 20 are lost, %v", lost, err)
+		t.Errorf("CutPower lost %d of 20 writes, %v; want 1 to 19", lost, err)
 	}
 	got, err := os.ReadFile(path + "2")
 	if err != nil || !bytes.HasPrefix(got, []byte("kept")) || bytes.Count(got, []byte("x")) != 20-lost {
-		t.Errorf("the file is %q, %v", got, err)
+		t.Errorf("file = %q, %v; want the synced data and the surviving writes", got, err)
 	}
 	if lost, err := d.CutPower(rand.New(rand.NewPCG(seed, 0))); lost != 0 || err != nil {
-		t.Errorf("a second time %d are lost, %v", lost, err)
+		t.Errorf("second CutPower lost %d writes, %v; want 0", lost, err)
 	}
 }
 
@@ -86,10 +86,10 @@ func TestClosedLogSurvivesPowerLoss(t *testing.T) {
 	}
 	lost, err := d.CutPower(rand.New(rand.NewPCG(1, 0)))
 	if err != nil || lost != 0 {
-		t.Errorf("%d writes of 20 are lost, %v", lost, err)
+		t.Errorf("CutPower lost %d of 20 writes, %v; want 0", lost, err)
 	}
 	if got, err := os.ReadFile(path); err != nil || bytes.Count(got, []byte("line\n")) != 20 {
-		t.Errorf("the log is %q, %v", got, err)
+		t.Errorf("log = %q, %v; want 20 lines", got, err)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	path := filepath.Join(d.Path, "file")
 	if err := os.WriteFile(path, []byte("text"), 0o600); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("there is room: %v", err)
+		t.Errorf("write to a full disk: %v, want ENOSPC", err)
 	}
 	if err := d.Free(); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func TestFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); err != nil || len(got) > 0 {
-			t.Fatalf("the file is %q, %v", got, err)
+			t.Fatalf("file = %q, %v; want it empty", got, err)
 		}
 	}
 	if err := os.WriteFile(path, []byte("text"), 0o600); err != nil {

@@ -43,7 +43,7 @@ func StartEngine(ctx context.Context, images []string, options ...string) (*Engi
 	}
 	e := &Engine{dir: dir, options: options}
 	if out, err := exec.CommandContext(ctx, "ip", "netns", "add", e.Namespace()).CombinedOutput(); err != nil {
-		return nil, errors.Join(fmt.Errorf("make network namespace: %w: %s", err, out), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("create network namespace: %w: %s", err, out), os.RemoveAll(dir))
 	}
 	if err := errors.Join(os.Chmod(dir, 0o711), e.Start(ctx)); err != nil { // a remapped root must traverse dir
 		return nil, errors.Join(err, e.Close())
@@ -120,14 +120,14 @@ func (e *Engine) Start(ctx context.Context) error {
 	e.process = exec.Command("nsenter", append(args, e.options...)...)
 	e.process.Stderr = log
 	if err := e.process.Start(); err != nil {
-		return fmt.Errorf("start an engine: %w", err)
+		return fmt.Errorf("start dockerd: %w", err)
 	}
 	c, err := e.Client()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	err = Await(ctx, "the engine to answer", func(ctx context.Context) (bool, error) {
+	err = Await(ctx, "dockerd to respond", func(ctx context.Context) (bool, error) {
 		_, err := c.Ping(ctx)
 		return err == nil, err
 	})
@@ -157,7 +157,7 @@ func (e *Engine) Close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	return errors.Join(append(errs, Await(ctx, "its mounts to go with the processes that hold them", func(context.Context) (bool, error) {
+	return errors.Join(append(errs, Await(ctx, "the daemon's mounts to be released", func(context.Context) (bool, error) {
 		e.unmount()
 		err := os.RemoveAll(e.dir)
 		return err == nil, err

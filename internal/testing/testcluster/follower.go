@@ -57,7 +57,7 @@ type LogFollower struct {
 }
 
 var (
-	errEnd        = errors.New("the log has ended")
+	errEnd        = errors.New("end of log")
 	errDisconnect = errors.New("cut")
 )
 
@@ -110,7 +110,7 @@ func (f *LogFollower) read(ctx context.Context, c *http.Client) error {
 			}
 		}
 	}
-	return errors.Join(errors.New("the stream broke off"), scan.Err())
+	return errors.Join(errors.New("the stream ended unexpectedly"), scan.Err())
 }
 
 // handleEvent avoids decoding JSON, because a benchmark receives 200,000 lines a second.

@@ -48,7 +48,7 @@ func (b backend) ListBucket(name string, prefix *gofakes3.Prefix, page gofakes3.
 // GetObject omits the checksums of corrupted content, so that the SDK passes it on to the code under test.
 func (b backend) GetObject(bucket, key string, byteRange *gofakes3.ObjectRangeRequest) (*gofakes3.Object, error) {
 	o, err := b.Backend.GetObject(bucket, key, byteRange)
-	corrupt := b.server.faults().Lie
+	corrupt := b.server.currentFaults().Lie
 	if err != nil || corrupt == nil {
 		return o, err
 	}

@@ -88,7 +88,7 @@ func (s *Server) Set(change func(*State)) {
 	}
 }
 
-func (s *Server) faults() State {
+func (s *Server) currentFaults() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
@@ -97,7 +97,7 @@ func (s *Server) faults() State {
 // ServeHTTP implements http.Handler. It checks the access key and region in a request's signature, but does not
 // recompute the signature.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if hang := s.faults().Hang; hang != nil {
+	if hang := s.currentFaults().Hang; hang != nil {
 		select {
 		case <-hang:
 		case <-r.Context().Done():
@@ -108,7 +108,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !strings.HasPrefix(auth, "AWS4-HMAC-SHA256 Credential="+Key+"/") || !strings.Contains(auth, "/"+region+"/s3/"):
 		writeError(w, r, http.StatusForbidden, "AccessDenied")
-	case s.faults().Refuse:
+	case s.currentFaults().Refuse:
 		writeError(w, r, http.StatusServiceUnavailable, "ServiceUnavailable")
 	default:
 		s.handler.ServeHTTP(w, r)

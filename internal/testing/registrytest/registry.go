@@ -57,7 +57,7 @@ func New(t testing.TB, password string) *Server {
 	server := httptest.NewServer(s)
 	s.Host = strings.TrimPrefix(server.URL, "http://")
 	t.Cleanup(func() {
-		s.Open()
+		s.Release()
 		server.Close()
 		if err := removePulledImages(s.Host); err != nil {
 			t.Error(err)
@@ -117,20 +117,20 @@ func (s *Server) serveLayer(w http.ResponseWriter, r *http.Request) {
 }
 
 // Drip sends the layer slowly until Open is called, so that Docker reports progress.
-func (s *Server) Drip() { s.trickle.Store(true) }
+func (s *Server) Trickle() { s.trickle.Store(true) }
 
 // Open lets current and future downloads of the layer complete.
-func (s *Server) Open() { s.release() }
+func (s *Server) Release() { s.release() }
 
 // Layers returns the number of requests for the layer.
-func (s *Server) Layers() int {
+func (s *Server) LayerRequests() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.layerRequests
 }
 
 // Askers returns the users that requested the manifest, in order and without consecutive duplicates.
-func (s *Server) Askers() []string {
+func (s *Server) ManifestUsers() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Compact(slices.Clone(s.manifestUsers))

@@ -116,20 +116,20 @@ func (s *Server) serveLayer(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(resp.Body.Bytes())
 }
 
-// Drip sends the layer slowly until Open is called, so that Docker reports progress.
+// Trickle sends the layer slowly until Open is called, so that Docker reports progress.
 func (s *Server) Trickle() { s.trickle.Store(true) }
 
-// Open lets current and future downloads of the layer complete.
+// Release lets current and future downloads of the layer complete.
 func (s *Server) Release() { s.release() }
 
-// Layers returns the number of requests for the layer.
+// LayerRequests returns the number of requests for the layer.
 func (s *Server) LayerRequests() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.layerRequests
 }
 
-// Askers returns the users that requested the manifest, in order and without consecutive duplicates.
+// ManifestUsers returns the users that requested the manifest, in order and without consecutive duplicates.
 func (s *Server) ManifestUsers() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,6 +1,7 @@
-// Package rabbittest starts real RabbitMQ brokers for tests, on loopback, with files
-// of their own, by way of scripts/rabbitmq.sh. It owns their processes and ends
-// them; it knows nothing of what is in a broker. Start reading at Start.
+// Package rabbittest runs real RabbitMQ brokers for tests, using scripts/rabbitmq.sh. Each broker listens on
+// loopback and has its own data directory. The package manages only the broker's process, not its queues.
+//
+// Start reading at Start.
 package rabbittest
 
 import (
@@ -17,17 +18,15 @@ import (
 	"testing"
 )
 
-// Broker is a RabbitMQ that a test may kill and start again. Its queues survive
-// both.
+// Broker is a RabbitMQ server that a test can kill and restart. Its queues survive a restart.
 type Broker struct {
 	script string
 	dir    string
 	port   int
 }
 
-// Start starts a broker and returns its URL; it ends with the test. It fails the
-// test where RabbitMQ is not installed. A start takes about eight seconds: have
-// the subtests of one test share a broker.
+// Start starts a broker that runs until the test ends, and returns its URL. It fails the test if RabbitMQ is not
+// installed. Starting takes about eight seconds, so subtests should share a broker.
 func Start(tb testing.TB) (url string, b *Broker) {
 	tb.Helper()
 	_, file, _, _ := runtime.Caller(0)
@@ -47,20 +46,20 @@ func Start(tb testing.TB) (url string, b *Broker) {
 	return b.Restart(tb), b
 }
 
-// Kill ends the broker by SIGKILL.
+// Kill kills the broker with SIGKILL.
 func (b *Broker) Kill(tb testing.TB) { b.must(tb, "kill") }
 
-// Stop ends the broker in order.
+// Stop stops the broker gracefully.
 func (b *Broker) Stop(tb testing.TB) { b.must(tb, "stop") }
 
-// Restart starts the broker again, on the same port and with the same queues, and
-// returns its URL when it takes connections.
+// Restart starts the broker again with the same port and queues. It returns the URL when the broker accepts
+// connections.
 func (b *Broker) Restart(tb testing.TB) string {
 	tb.Helper()
 	return b.must(tb, "start")
 }
 
-// Control runs a command of rabbitmqctl's on the broker.
+// Control runs a rabbitmqctl command on the broker.
 func (b *Broker) Control(tb testing.TB, args ...string) {
 	tb.Helper()
 	if _, err := b.run("ctl", args...); err != nil {
@@ -95,9 +94,9 @@ func (b *Broker) logTail() string {
 	return string(data[max(0, len(data)-400000):])
 }
 
-// freePort finds a port below those that the kernel hands out by itself: while the broker
-// is down a client that dials one of these can be given it as its own, and then talks to
-// itself (RFC 9293, 3.5, simultaneous open) and keeps the broker from starting.
+// freePort returns a free port below the kernel's ephemeral range. While the broker is down, a client that dials an
+// ephemeral port could be assigned that same port and connect to itself (simultaneous open, RFC 9293, section 3.5).
+// The broker could then not restart.
 func freePort(tb testing.TB) int {
 	tb.Helper()
 	for range 50 {

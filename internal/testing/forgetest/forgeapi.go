@@ -32,10 +32,10 @@ type Forge struct {
 	Token    string // that may set a status
 	Projects []string
 
-	mu    sync.Mutex
-	taken []Status
-	out   func(w http.ResponseWriter) // answers in its place
-	asked int
+	mu       sync.Mutex
+	statuses []Status
+	override func(w http.ResponseWriter) // answers in its place
+	requests int
 }
 
 // Path is where the kind's API begins on a host of its own.
@@ -44,31 +44,31 @@ func (f *Forge) Path() string {
 }
 
 // Out has answer speak for the forge, which takes nothing meanwhile; nil ends that.
-func (f *Forge) Out(answer func(w http.ResponseWriter)) {
+func (f *Forge) Override(respond func(w http.ResponseWriter)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.out = answer
+	f.override = respond
 }
 
 // Allow changes the token that may set a status.
-func (f *Forge) Allow(token string) {
+func (f *Forge) SetToken(token string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Token = token
 }
 
 // Asked is how often something was posted, whatever the answer.
-func (f *Forge) Asked() int {
+func (f *Forge) Requests() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.asked
+	return f.requests
 }
 
 // Taken are the statuses of a commit, in their order.
-func (f *Forge) Taken(sha string) (all []Status) {
+func (f *Forge) Statuses(sha string) (all []Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range f.taken {
+	for _, s := range f.statuses {
 		if s.SHA == sha {
 			all = append(all, s)
 		}
@@ -76,39 +76,39 @@ func (f *Forge) Taken(sha string) (all []Status) {
 	return all
 }
 
-var commit = regexp.MustCompile(`^[0-9a-f]{40}$`)
+var shaPattern = regexp.MustCompile(`^[0-9a-f]{40}$`)
 
 // ServeHTTP implements http.Handler.
 func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asked++
-	if f.out != nil {
-		f.out(w)
+	f.requests++
+	if f.override != nil {
+		f.override(w)
 		return
 	}
-	s, status, why := f.take(r)
+	s, status, message := f.parse(r)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	if why != "" {
-		_ = json.NewEncoder(w).Encode(map[string]string{"message": why})
+	if message != "" {
+		_ = json.NewEncoder(w).Encode(map[string]string{"message": message})
 		return
 	}
-	f.taken = append(f.taken, s)
+	f.statuses = append(f.statuses, s)
 	_ = json.NewEncoder(w).Encode(s)
 }
 
 // take reads a request as the kind's API does; why is empty where it is fine.
-func (f *Forge) take(r *http.Request) (s Status, status int, why string) {
-	project, sha, ok := f.address(r)
+func (f *Forge) parse(r *http.Request) (s Status, status int, message string) {
+	project, sha, ok := f.parsePath(r)
 	switch {
 	case !ok || r.Method != http.MethodPost:
 		return s, http.StatusNotFound, "Not Found"
-	case !f.allowed(r.Header):
+	case !f.authorized(r.Header):
 		return s, http.StatusUnauthorized, "Bad credentials"
 	case !slices.Contains(f.Projects, project):
 		return s, http.StatusNotFound, "Project Not Found"
-	case !commit.MatchString(sha):
+	case !shaPattern.MatchString(sha):
 		return s, http.StatusUnprocessableEntity, "No commit found for SHA: " + sha
 	case !strings.HasPrefix(r.Header.Get("Content-Type"), "application/json"):
 		return s, http.StatusUnsupportedMediaType, "want JSON"
@@ -120,12 +120,12 @@ func (f *Forge) take(r *http.Request) (s Status, status int, why string) {
 	if f.Kind == "gitlab" {
 		s.Context = s.Name
 	}
-	status, why = f.check(&s)
-	return s, status, why
+	status, message = f.validate(&s)
+	return s, status, message
 }
 
 // address takes project and SHA out of a path. GitLab has the project as one part of it.
-func (f *Forge) address(r *http.Request) (project, sha string, ok bool) {
+func (f *Forge) parsePath(r *http.Request) (project, sha string, ok bool) {
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), f.Path()+"/"), "/")
 	if f.Kind == "gitlab" {
 		if len(parts) != 4 || parts[0] != "projects" || parts[2] != "statuses" {
@@ -140,7 +140,7 @@ func (f *Forge) address(r *http.Request) (project, sha string, ok bool) {
 	return parts[1] + "/" + parts[2], parts[4], true
 }
 
-func (f *Forge) allowed(h http.Header) bool {
+func (f *Forge) authorized(h http.Header) bool {
 	switch f.Kind {
 	case "gitlab":
 		return h.Get("PRIVATE-TOKEN") == f.Token
@@ -151,30 +151,30 @@ func (f *Forge) allowed(h http.Header) bool {
 	}
 }
 
-var states = map[string][]string{
+var validStates = map[string][]string{
 	"github": {"error", "failure", "pending", "success"},
 	"gitlab": {"pending", "running", "success", "failed", "canceled", "skipped"},
 	"gitea":  {"pending", "success", "error", "failure", "warning"},
 }
 
-func (f *Forge) check(s *Status) (status int, why string) {
-	longest := map[string]int{"github": 140, "gitlab": 255, "gitea": 1 << 16}[f.Kind]
+func (f *Forge) validate(s *Status) (status int, message string) {
+	maxDescription := map[string]int{"github": 140, "gitlab": 255, "gitea": 1 << 16}[f.Kind]
 	switch {
-	case !slices.Contains(states[f.Kind], s.State):
+	case !slices.Contains(validStates[f.Kind], s.State):
 		return http.StatusUnprocessableEntity, "state does not have a valid value"
-	case utf8.RuneCountInString(s.Description) > longest:
-		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", longest)
+	case utf8.RuneCountInString(s.Description) > maxDescription:
+		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", maxDescription)
 	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
 		return http.StatusUnprocessableEntity, "description has a character of four bytes"
 	case strings.ContainsRune(s.Description, 0):
 		return http.StatusUnprocessableEntity, "description has a NUL"
 	}
 	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
-		for _, before := range slices.Backward(f.taken) {
-			if before.SHA != s.SHA || before.Context != s.Context || before.Ref != s.Ref {
+		for _, previous := range slices.Backward(f.statuses) {
+			if previous.SHA != s.SHA || previous.Context != s.Context || previous.Ref != s.Ref {
 				continue
 			}
-			if before.State == s.State { // GitLab takes no state twice
+			if previous.State == s.State { // GitLab takes no state twice
 				return http.StatusBadRequest, fmt.Sprintf("Cannot transition status via :x from :%s (Reason(s): Status cannot transition via \"x\")", s.State)
 			}
 			break

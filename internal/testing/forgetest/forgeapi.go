@@ -1,5 +1,5 @@
-// Package forgetest is so much of a forge as takes the status of commits, for tests: it has
-// GitHub's, GitLab's and Gitea's API as these document them, and refuses what they would.
+// Package forgetest is a fake of the commit status APIs of GitHub, GitLab and Gitea. It follows their documentation,
+// and rejects the requests that they would reject.
 package forgetest
 
 import (
@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 )
 
-// Status is a commit's status as the forge took it.
+// Status is a commit status that the forge accepted.
 type Status struct {
 	Project     string `json:"-"`
 	SHA         string `json:"-"`
@@ -22,49 +22,50 @@ type Status struct {
 	TargetURL   string `json:"target_url"`
 	Description string `json:"description"`
 	Context     string `json:"context"`
-	Name        string `json:"name"` // GitLab's word for Context
+	Name        string `json:"name"` // GitLab's name for Context
 	Ref         string `json:"ref"`
 }
 
-// Forge serves the API of one kind. Set its fields before it is asked.
+// Forge serves the API of one kind of forge. Set its fields before the first request.
 type Forge struct {
 	Kind     string // "github", "gitlab" or "gitea"
-	Token    string // that may set a status
+	Token    string // the token that may set statuses
 	Projects []string
 
 	mu       sync.Mutex
 	statuses []Status
-	override func(w http.ResponseWriter) // answers in its place
+	override func(w http.ResponseWriter) // see Override
 	requests int
 }
 
-// Path is where the kind's API begins on a host of its own.
+// Path returns the path prefix of the API on a self-hosted forge.
 func (f *Forge) Path() string {
 	return map[string]string{"github": "/api/v3", "gitlab": "/api/v4", "gitea": "/api/v1"}[f.Kind]
 }
 
-// Out has answer speak for the forge, which takes nothing meanwhile; nil ends that.
+// Override makes respond handle all requests, for example to simulate an outage. The forge stores no statuses in the
+// meantime. A nil function restores normal operation.
 func (f *Forge) Override(respond func(w http.ResponseWriter)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.override = respond
 }
 
-// Allow changes the token that may set a status.
+// SetToken changes the token that may set statuses.
 func (f *Forge) SetToken(token string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Token = token
 }
 
-// Asked is how often something was posted, whatever the answer.
+// Requests returns the number of requests received, including rejected ones.
 func (f *Forge) Requests() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.requests
 }
 
-// Taken are the statuses of a commit, in their order.
+// Statuses returns the accepted statuses of a commit, oldest first.
 func (f *Forge) Statuses(sha string) (all []Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -98,7 +99,7 @@ func (f *Forge) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s)
 }
 
-// take reads a request as the kind's API does; why is empty where it is fine.
+// parse reads and validates a request. It returns an empty message if the request is valid.
 func (f *Forge) parse(r *http.Request) (s Status, status int, message string) {
 	project, sha, ok := f.parsePath(r)
 	switch {
@@ -124,7 +125,7 @@ func (f *Forge) parse(r *http.Request) (s Status, status int, message string) {
 	return s, status, message
 }
 
-// address takes project and SHA out of a path. GitLab has the project as one part of it.
+// parsePath extracts the project and SHA from the request path. GitLab escapes the project as a single path segment.
 func (f *Forge) parsePath(r *http.Request) (project, sha string, ok bool) {
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), f.Path()+"/"), "/")
 	if f.Kind == "gitlab" {
@@ -174,7 +175,7 @@ func (f *Forge) validate(s *Status) (status int, message string) {
 			if previous.SHA != s.SHA || previous.Context != s.Context || previous.Ref != s.Ref {
 				continue
 			}
-			if previous.State == s.State { // GitLab takes no state twice
+			if previous.State == s.State { // GitLab rejects a transition to the current state
 				return http.StatusBadRequest, fmt.Sprintf("Cannot transition status via :x from :%s (Reason(s): Status cannot transition via \"x\")", s.State)
 			}
 			break

@@ -166,9 +166,9 @@ func (f *Forge) validate(s *Status) (status int, message string) {
 	case utf8.RuneCountInString(s.Description) > maxDescription:
 		return http.StatusUnprocessableEntity, fmt.Sprintf("description is too long (maximum is %d characters)", maxDescription)
 	case f.Kind == "github" && strings.ContainsFunc(s.Description, func(r rune) bool { return utf8.RuneLen(r) == 4 }):
-		return http.StatusUnprocessableEntity, "description has a character of four bytes"
+		return http.StatusUnprocessableEntity, "description contains a four-byte character"
 	case strings.ContainsRune(s.Description, 0):
-		return http.StatusUnprocessableEntity, "description has a NUL"
+		return http.StatusUnprocessableEntity, "description contains a NUL"
 	}
 	if f.Kind == "gitlab" && (s.State == "pending" || s.State == "running") {
 		for _, previous := range slices.Backward(f.statuses) {

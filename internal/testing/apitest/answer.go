@@ -12,15 +12,15 @@ import (
 )
 
 // Call sends a request with the token and without following redirects.
-func (n *Node) Call(method, path, body string, headers ...string) *Answer {
-	return n.Bare(method, path, body, append([]string{"Authorization", "Bearer " + n.Auth.Token()}, headers...)...)
+func (n *Node) Call(method, path, body string, headers ...string) *Response {
+	return n.CallWithoutToken(method, path, body, append([]string{"Authorization", "Bearer " + n.Auth.Token()}, headers...)...)
 }
 
 // Client follows no redirects.
 var Client = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
 // Bare sends a request without the token.
-func (n *Node) Bare(method, path, body string, headers ...string) *Answer {
+func (n *Node) CallWithoutToken(method, path, body string, headers ...string) *Response {
 	n.World.T.Helper()
 	req, err := http.NewRequestWithContext(n.World.T.Context(), method, n.Public.URL+path, strings.NewReader(body))
 	if err != nil {
@@ -42,7 +42,7 @@ func (n *Node) Bare(method, path, body string, headers ...string) *Answer {
 	if err != nil {
 		n.World.T.Fatal(err)
 	}
-	return &Answer{t: n.World.T, Status: resp.StatusCode, Header: resp.Header, Trailer: resp.Trailer, Body: string(text)}
+	return &Response{t: n.World.T, Status: resp.StatusCode, Header: resp.Header, Trailer: resp.Trailer, Body: string(text)}
 }
 
 // Do sends a request as it is.
@@ -61,7 +61,7 @@ func Do(t *testing.T, req *http.Request) (status int, body string) {
 }
 
 // Answer is what a node has answered.
-type Answer struct {
+type Response struct {
 	t       *testing.T
 	Status  int
 	Header  http.Header
@@ -70,48 +70,48 @@ type Answer struct {
 }
 
 // Want holds the answer to a status.
-func (a *Answer) Want(status int) *Answer {
-	a.t.Helper()
-	if a.Status != status {
-		a.t.Fatalf("status %d, want %d: %s", a.Status, status, a.Body)
+func (r *Response) Want(status int) *Response {
+	r.t.Helper()
+	if r.Status != status {
+		r.t.Fatalf("status %d, want %d: %s", r.Status, status, r.Body)
 	}
-	return a
+	return r
 }
 
 // WantProblem holds it to a problem.
-func (a *Answer) WantProblem(status int, code string) *Answer {
-	a.t.Helper()
-	a.Want(status)
+func (r *Response) WantProblem(status int, code string) *Response {
+	r.t.Helper()
+	r.Want(status)
 	var p api.Problem
-	a.Into(&p)
+	r.Decode(&p)
 	if p.Code != code || p.Detail == "" || p.Status != status {
-		a.t.Fatalf("problem %+v, want code %s", p, code)
+		r.t.Fatalf("problem %+v, want code %s", p, code)
 	}
-	if kind := a.Header.Get("Content-Type"); kind != "application/problem+json" {
-		a.t.Fatalf("content type %q", kind)
+	if kind := r.Header.Get("Content-Type"); kind != "application/problem+json" {
+		r.t.Fatalf("content type %q", kind)
 	}
-	return a
+	return r
 }
 
 // Into reads its JSON.
-func (a *Answer) Into(v any) {
-	a.t.Helper()
-	if err := json.Unmarshal([]byte(a.Body), v); err != nil {
-		a.t.Fatalf("%v: %s", err, a.Body)
+func (r *Response) Decode(v any) {
+	r.t.Helper()
+	if err := json.Unmarshal([]byte(r.Body), v); err != nil {
+		r.t.Fatalf("%v: %s", err, r.Body)
 	}
 }
 
 // Browser signs in at a node and gives the cookie.
-func (n *Node) Browser() string {
+func (n *Node) SignIn() string {
 	n.World.T.Helper()
 	link := strings.TrimPrefix(n.Server.LoginURL(), "http://"+string(n.ID))
-	cookie, _, _ := strings.Cut(n.Bare("GET", link, "").Want(303).Header.Get("Set-Cookie"), ";")
+	cookie, _, _ := strings.Cut(n.CallWithoutToken("GET", link, "").Want(303).Header.Get("Set-Cookie"), ";")
 	return cookie
 }
 
 // Post sends a page's form, as a browser does; the cookie is of node a.
-func (n *Node) Post(cookie, path string, form url.Values, headers ...string) *Answer {
+func (n *Node) PostForm(cookie, path string, form url.Values, headers ...string) *Response {
 	n.World.T.Helper()
 	headers = append([]string{"Cookie", cookie, "Content-Type", "application/x-www-form-urlencoded"}, headers...)
-	return n.Bare("POST", path, form.Encode(), headers...)
+	return n.CallWithoutToken("POST", path, form.Encode(), headers...)
 }

@@ -79,7 +79,7 @@ func (s *Events) Next() (e Event) {
 }
 
 // Ping waits for a sign of life.
-func (s *Events) Ping() {
+func (s *Events) WaitPing() {
 	s.t.Helper()
 	for s.scan.Scan() {
 		if s.scan.Text() == "event: ping" {
@@ -90,16 +90,16 @@ func (s *Events) Ping() {
 }
 
 // Tale is a stream's events in short.
-func (s *Events) Tale() (out []string) {
+func (s *Events) ReadAll() (out []string) {
 	s.t.Helper()
 	for e := s.Next(); e.Name != ""; e = s.Next() {
-		out = append(out, e.Short(s.t))
+		out = append(out, e.Summary(s.t))
 	}
 	return out
 }
 
 // Short is an event in a few words.
-func (e Event) Short(t *testing.T) string {
+func (e Event) Summary(t *testing.T) string {
 	t.Helper()
 	var v struct {
 		Text    string     `json:"text"`
@@ -123,7 +123,7 @@ func (e Event) Short(t *testing.T) string {
 // WantNext holds the next event to its short form.
 func (s *Events) WantNext(want string) {
 	s.t.Helper()
-	if got := s.Next().Short(s.t); got != want {
+	if got := s.Next().Summary(s.t); got != want {
 		s.t.Fatalf("event %q, want %q", got, want)
 	}
 }

@@ -62,7 +62,7 @@ type Node struct {
 	pending []entry // committed while paused
 }
 
-func (w *World) add(name string, change func(*api.Config)) {
+func (w *World) add(name string, configure func(*api.Config)) {
 	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), Follows: true, Logs: Logs(w.T.TempDir()), Bundles: &Blobs{}, Blobs: &Blobs{}}
 	var err error
 	if n.Auth, err = access.NewAuth(Secret, time.Now); err != nil {
@@ -81,8 +81,8 @@ func (w *World) add(name string, change func(*api.Config)) {
 		BundleLimit: 1 << 20, Jobs: api.JobSettings{DefaultImage: "ubuntu"},
 		Check: func(c fsm.Commit) error { return agent.CheckCommit(c, []string{"https", "ssh"}) },
 	}
-	if change != nil {
-		change(&config)
+	if configure != nil {
+		configure(&config)
 	}
 	if config.Now != nil {
 		w.Now = config.Now
@@ -96,7 +96,7 @@ func (w *World) add(name string, change func(*api.Config)) {
 	}
 	n.Public = httptest.NewServer(n.Server.Handler())
 	private := n.Server.NodeHandler()
-	n.Private = httptest.NewServer(n.unlessCut(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	n.Private = httptest.NewServer(n.abortIfDisconnected(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = &tls.ConnectionState{} // nodes talk over TLS, whatever browsers do
 		private.ServeHTTP(w, r)
 	})))
@@ -110,9 +110,9 @@ func (w *World) add(name string, change func(*api.Config)) {
 func (n *Node) Deps() api.Deps {
 	return api.Deps{
 		State: n, Proposer: n, Cluster: n, Transport: n, Logs: n.Logs, Explainer: n, Bundles: n.Bundles,
-		Blobs: blobs{n}, Sealed: sealed{blobs{n}}, Giver: giver{n}, Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
+		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, Giver: replicator{n}, Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
-		Hooks: http.HandlerFunc(n.hook), Metrics: http.HandlerFunc(n.hook), Debug: http.HandlerFunc(n.hook), Crash: n.crasher(),
+		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },
 		BacklogApplied: func() bool { return !n.Backlog.Load() }, Voters: n.voters,
 		AnnounceCommit: func() { n.Announcements.Add(1) },
@@ -128,9 +128,9 @@ func (w testWriter) Write(p []byte) (int, error) {
 
 func (n *Node) Propose(_ context.Context, c fsm.Command) (fsm.Result, error) {
 	n.World.mu.Lock()
-	leads := n.World.leader == n.ID
+	isLeader := n.World.leader == n.ID
 	n.World.mu.Unlock()
-	if !leads {
+	if !isLeader {
 		return fsm.Result{}, fmt.Errorf("propose: %w", api.ErrNotLeader)
 	}
 	r := n.World.Propose(c)
@@ -153,7 +153,7 @@ func (n *Node) Self() fsm.NodeID { return n.ID }
 func (n *Node) Leader() (api.Leader, <-chan struct{}) {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
-	tell(n.Asked)
+	notify(n.Asked)
 	leader := n.World.leader
 	if n.Believes != "" {
 		leader = n.Believes
@@ -166,11 +166,11 @@ func (n *Node) Leader() (api.Leader, <-chan struct{}) {
 
 // Wait overrides the replica's, to tell that somebody waits.
 func (n *Node) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
-	tell(n.Waits)
+	notify(n.Waits)
 	return n.Replica.Wait(ctx, index)
 }
 
-func tell(ch chan struct{}) {
+func notify(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default: // nobody wants to know, or knows already
@@ -195,7 +195,7 @@ func (n *Node) HasLog() bool {
 }
 
 // Unfollow takes the node out of the log, also while it answers.
-func (n *Node) Unfollow() {
+func (n *Node) StopReplicating() {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
 	n.Follows = false
@@ -244,7 +244,7 @@ func (n *Node) VerifyLeader(context.Context) error {
 }
 
 // Cut breaks the connections of other nodes to this one, and takes no more.
-func (n *Node) Cut() {
+func (n *Node) Disconnect() {
 	n.World.mu.Lock()
 	n.Deaf = true
 	n.World.mu.Unlock()
@@ -252,12 +252,12 @@ func (n *Node) Cut() {
 }
 
 // unlessCut breaks off what was on its way when the node was cut.
-func (n *Node) unlessCut(next http.Handler) http.Handler {
+func (n *Node) abortIfDisconnected(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.World.mu.Lock()
-		deaf := n.Deaf
+		disconnected := n.Deaf
 		n.World.mu.Unlock()
-		if deaf {
+		if disconnected {
 			panic(http.ErrAbortHandler)
 		}
 		next.ServeHTTP(w, r)
@@ -265,7 +265,7 @@ func (n *Node) unlessCut(next http.Handler) http.Handler {
 }
 
 // crasher takes part in drills, but for the node named shy.
-func (n *Node) crasher() func(time.Duration) error {
+func (n *Node) crashFunc() func(time.Duration) error {
 	if n.ID == "shy" {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (n *Node) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, error)
 	return out, nil
 }
 
-func (n *Node) hook(w http.ResponseWriter, r *http.Request) {
+func (n *Node) echo(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	fmt.Fprintf(w, "%s %s %s", n.ID, r.URL.Path, body)
 }

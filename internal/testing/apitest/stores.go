@@ -53,13 +53,13 @@ func (d Logs) Write(t *testing.T, job fsm.JobID, n int, lines ...string) {
 }
 
 // blobs are a node's, and by Fetch those of all nodes that can be reached.
-type blobs struct{ n *Node }
+type clusterBlobs struct{ n *Node }
 
-func (b blobs) Put(ctx context.Context, r io.Reader, limit int64) (string, int64, error) {
+func (b clusterBlobs) Put(ctx context.Context, r io.Reader, limit int64) (string, int64, error) {
 	return b.n.Blobs.Put(ctx, r, limit)
 }
 
-func (b blobs) Open(digest string) (io.ReadCloser, int64, error) {
+func (b clusterBlobs) Open(digest string) (io.ReadCloser, int64, error) {
 	f, size, err := b.n.Blobs.Open(digest)
 	if err != nil {
 		err = api.ErrNoBlob
@@ -67,9 +67,9 @@ func (b blobs) Open(digest string) (io.ReadCloser, int64, error) {
 	return f, size, err
 }
 
-func (b blobs) Fetch(_ context.Context, blob fsm.Blob) (io.ReadCloser, error) {
+func (b clusterBlobs) Fetch(_ context.Context, blob fsm.Blob) (io.ReadCloser, error) {
 	for _, id := range append([]fsm.NodeID{b.n.ID}, blob.Holders...) {
-		if f, _, err := (blobs{b.n.World.Nodes[id]}).Open(blob.Digest); err == nil && !b.n.World.Nodes[id].Down {
+		if f, _, err := (clusterBlobs{b.n.World.Nodes[id]}).Open(blob.Digest); err == nil && !b.n.World.Nodes[id].Down {
 			return f, nil
 		}
 	}
@@ -77,9 +77,9 @@ func (b blobs) Fetch(_ context.Context, blob fsm.Blob) (io.ReadCloser, error) {
 }
 
 // sealed are the same, as logs.
-type sealed struct{ blobs }
+type sealedLogs struct{ clusterBlobs }
 
-func (s sealed) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Reader, error) {
+func (s sealedLogs) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Reader, error) {
 	f, err := s.Fetch(ctx, b)
 	if err != nil {
 		return nil, err
@@ -93,14 +93,14 @@ func (s sealed) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Rea
 }
 
 // giver gives what is among the node's blobs.
-type giver struct{ n *Node }
+type replicator struct{ n *Node }
 
-func (g giver) Give(ctx context.Context, _ fsm.BlobKind, digest string, to fsm.NodeID) error {
-	f, _, err := blobs(g).Open(digest)
+func (r replicator) Give(ctx context.Context, _ fsm.BlobKind, digest string, to fsm.NodeID) error {
+	f, _, err := clusterBlobs(r).Open(digest)
 	if err != nil {
 		return err
 	}
-	_, _, err = g.n.World.Nodes[to].Blobs.Put(ctx, f, 1<<20)
+	_, _, err = r.n.World.Nodes[to].Blobs.Put(ctx, f, 1<<20)
 	return errors.Join(err, f.Close())
 }
 

@@ -50,10 +50,10 @@ type World struct {
 }
 
 // New makes a cluster of nodes with these names, the first of which leads.
-func New(t *testing.T, change func(*api.Config), names ...string) *World {
+func New(t *testing.T, configure func(*api.Config), names ...string) *World {
 	w := &World{T: t, Now: time.Now, changed: make(chan struct{}), Nodes: map[fsm.NodeID]*Node{}}
 	for _, name := range names {
-		w.add(name, change)
+		w.add(name, configure)
 	}
 	w.Elect(fsm.NodeID(names[0]))
 	for _, name := range names {

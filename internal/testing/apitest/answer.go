@@ -11,15 +11,16 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// Call sends a request with the token and without following redirects.
+// Call sends a request with the API token. It does not follow redirects. The headers alternate between name and
+// value.
 func (n *Node) Call(method, path, body string, headers ...string) *Response {
 	return n.CallWithoutToken(method, path, body, append([]string{"Authorization", "Bearer " + n.Auth.Token()}, headers...)...)
 }
 
-// Client follows no redirects.
+// Client is an HTTP client that does not follow redirects.
 var Client = &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
-// Bare sends a request without the token.
+// CallWithoutToken is like Call, but does not add the API token.
 func (n *Node) CallWithoutToken(method, path, body string, headers ...string) *Response {
 	n.World.T.Helper()
 	req, err := http.NewRequestWithContext(n.World.T.Context(), method, n.Public.URL+path, strings.NewReader(body))
@@ -32,7 +33,7 @@ func (n *Node) CallWithoutToken(method, path, body string, headers ...string) *R
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	req.Host = req.Header.Get("Host") // empty: the node's
+	req.Host = req.Header.Get("Host") // if empty, the URL's host is used
 	resp, err := Client.Do(req)
 	if err != nil {
 		n.World.T.Fatal(err)
@@ -45,7 +46,7 @@ func (n *Node) CallWithoutToken(method, path, body string, headers ...string) *R
 	return &Response{t: n.World.T, Status: resp.StatusCode, Header: resp.Header, Trailer: resp.Trailer, Body: string(text)}
 }
 
-// Do sends a request as it is.
+// Do sends req unchanged, and returns the response's status and body.
 func Do(t *testing.T, req *http.Request) (status int, body string) {
 	t.Helper()
 	resp, err := Client.Do(req)
@@ -60,7 +61,7 @@ func Do(t *testing.T, req *http.Request) (status int, body string) {
 	return resp.StatusCode, string(text)
 }
 
-// Answer is what a node has answered.
+// Response is an HTTP response from a node.
 type Response struct {
 	t       *testing.T
 	Status  int
@@ -69,7 +70,7 @@ type Response struct {
 	Body    string
 }
 
-// Want holds the answer to a status.
+// Want fails the test unless the response has the given status.
 func (r *Response) Want(status int) *Response {
 	r.t.Helper()
 	if r.Status != status {
@@ -78,7 +79,7 @@ func (r *Response) Want(status int) *Response {
 	return r
 }
 
-// WantProblem holds it to a problem.
+// WantProblem fails the test unless the response is a problem document with the given status and error code.
 func (r *Response) WantProblem(status int, code string) *Response {
 	r.t.Helper()
 	r.Want(status)
@@ -93,7 +94,7 @@ func (r *Response) WantProblem(status int, code string) *Response {
 	return r
 }
 
-// Into reads its JSON.
+// Decode unmarshals the JSON body into v.
 func (r *Response) Decode(v any) {
 	r.t.Helper()
 	if err := json.Unmarshal([]byte(r.Body), v); err != nil {
@@ -101,7 +102,7 @@ func (r *Response) Decode(v any) {
 	}
 }
 
-// Browser signs in at a node and gives the cookie.
+// SignIn signs in to the node's web UI and returns the session cookie.
 func (n *Node) SignIn() string {
 	n.World.T.Helper()
 	link := strings.TrimPrefix(n.Server.LoginURL(), "http://"+string(n.ID))
@@ -109,7 +110,7 @@ func (n *Node) SignIn() string {
 	return cookie
 }
 
-// Post sends a page's form, as a browser does; the cookie is of node a.
+// PostForm submits a form with a session cookie, as a browser does.
 func (n *Node) PostForm(cookie, path string, form url.Values, headers ...string) *Response {
 	n.World.T.Helper()
 	headers = append([]string{"Cookie", cookie, "Content-Type", "application/x-www-form-urlencoded"}, headers...)

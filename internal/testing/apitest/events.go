@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Events is a stream of server-sent events that a test reads.
+// Events is a stream of server-sent events.
 type Events struct {
 	t    *testing.T
 	scan *bufio.Scanner
@@ -23,10 +23,10 @@ type Events struct {
 	stop context.CancelFunc
 }
 
-// Event is one of them.
+// Event is a server-sent event.
 type Event struct{ Name, ID, Data string }
 
-// Stream opens one; it is cut when the test ends, or after 20 seconds.
+// Stream opens an event stream. The stream is closed when the test ends, or after 20 seconds.
 func (n *Node) Stream(path string, headers ...string) *Events {
 	n.World.T.Helper()
 	ctx, cancel := context.WithTimeout(n.World.T.Context(), 20*time.Second)
@@ -51,7 +51,7 @@ func (n *Node) Stream(path string, headers ...string) *Events {
 	return &Events{t: n.World.T, scan: bufio.NewScanner(resp.Body), resp: resp, stop: cancel}
 }
 
-// Next waits for an event, but for signs of life; its name is empty where the stream has ended.
+// Next returns the next event other than a ping. At the end of the stream it returns an event with an empty name.
 func (s *Events) Next() (e Event) {
 	s.t.Helper()
 	for s.scan.Scan() {
@@ -78,7 +78,7 @@ func (s *Events) Next() (e Event) {
 	return Event{}
 }
 
-// Ping waits for a sign of life.
+// WaitPing reads the stream up to the next ping.
 func (s *Events) WaitPing() {
 	s.t.Helper()
 	for s.scan.Scan() {
@@ -89,7 +89,7 @@ func (s *Events) WaitPing() {
 	s.t.Fatalf("wait for a sign of life: %v", s.scan.Err())
 }
 
-// Tale is a stream's events in short.
+// ReadAll reads the stream to its end and returns the summary of each event.
 func (s *Events) ReadAll() (out []string) {
 	s.t.Helper()
 	for e := s.Next(); e.Name != ""; e = s.Next() {
@@ -98,7 +98,7 @@ func (s *Events) ReadAll() (out []string) {
 	return out
 }
 
-// Short is an event in a few words.
+// Summary returns the event's name with its attempt, text and status, or with its error code if it is a problem.
 func (e Event) Summary(t *testing.T) string {
 	t.Helper()
 	var v struct {
@@ -120,7 +120,7 @@ func (e Event) Summary(t *testing.T) string {
 	return strings.TrimSpace(fmt.Sprintf("%s %d %s%s", e.Name, v.Attempt, v.Text, v.Status))
 }
 
-// WantNext holds the next event to its short form.
+// WantNext fails the test unless the next event has the given summary.
 func (s *Events) WantNext(want string) {
 	s.t.Helper()
 	if got := s.Next().Summary(s.t); got != want {

@@ -26,14 +26,14 @@ import (
 	"github.com/codepr/narwhal/web"
 )
 
-// Node is one of its nodes, with both of its ports.
+// Node is a node of a World. It serves the public API and the node-to-node API.
 type Node struct {
 	*replica.Replica
 	World    *World
 	ID       fsm.NodeID
-	Follows  bool // the log
-	Down     bool // it can't be reached, and gossip says so
-	Deaf     bool // it can't be reached, and gossip has not noticed
+	Follows  bool // it applies the Raft log
+	Down     bool // it is unreachable, and gossip reports it as down
+	Deaf     bool // it is unreachable, but gossip still reports it as alive
 	Server   *api.Server
 	Auth     *access.Auth
 	Public   *httptest.Server
@@ -42,17 +42,17 @@ type Node struct {
 	Bundles  *Blobs
 	Blobs    *Blobs
 	Inbox    *inbox.Inbox
-	Again    []string     // the words that deliveries were replayed with
-	Full     bool         // its disk, as gossip says
-	Used     *api.NodeUse // as gossip tells; nil: not yet
+	Again    []string     // the "again" arguments of delivery replays
+	Full     bool         // gossip reports its disk as full
+	Used     *api.NodeUse // the usage that gossip reports; nil if there is none yet
 	Left     bool
-	Crashed  []time.Duration  // for how long, each time that a drill asked for it
-	Verify   error            // what VerifyLeader answers
-	Verified int              // how often it was asked
-	Declares []pipeline.Input // what the files of the commits here do
-	Believes fsm.NodeID       // who leads, whatever is true
-	Asked    chan struct{}    // told when Leader is asked, where it is set
-	Waits    chan struct{}    // told when Wait is, where it is set
+	Crashed  []time.Duration  // the requested downtime of each drill crash
+	Verify   error            // the result of VerifyLeader
+	Verified int              // number of calls of VerifyLeader
+	Declares []pipeline.Input // the inputs that every commit's pipeline declares
+	Believes fsm.NodeID       // if set, Leader returns this node instead of the real leader
+	Asked    chan struct{}    // if set, notified when Leader is called
+	Waits    chan struct{}    // if set, notified when Wait is called
 
 	Backlog atomic.Bool // as leader, it has not applied the entries of earlier terms
 
@@ -97,7 +97,7 @@ func (w *World) add(name string, configure func(*api.Config)) {
 	n.Public = httptest.NewServer(n.Server.Handler())
 	private := n.Server.NodeHandler()
 	n.Private = httptest.NewServer(n.abortIfDisconnected(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.TLS = &tls.ConnectionState{} // nodes talk over TLS, whatever browsers do
+		r.TLS = &tls.ConnectionState{} // node-to-node traffic always uses TLS
 		private.ServeHTTP(w, r)
 	})))
 	w.T.Cleanup(n.Public.Close)
@@ -106,7 +106,7 @@ func (w *World) add(name string, configure func(*api.Config)) {
 	w.Order = append(w.Order, n.ID)
 }
 
-// Deps is what the node's API stands on.
+// Deps returns the dependencies of the node's API server.
 func (n *Node) Deps() api.Deps {
 	return api.Deps{
 		State: n, Proposer: n, Cluster: n, Transport: n, Logs: n.Logs, Explainer: n, Bundles: n.Bundles,
@@ -164,7 +164,7 @@ func (n *Node) Leader() (api.Leader, <-chan struct{}) {
 	return api.Leader{ID: leader, APIAddr: strings.TrimPrefix(n.World.Nodes[leader].Public.URL, "http://")}, n.World.changed
 }
 
-// Wait overrides the replica's, to tell that somebody waits.
+// Wait wraps the replica's Wait, to notify the test that a request is waiting.
 func (n *Node) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
 	notify(n.Waits)
 	return n.Replica.Wait(ctx, index)
@@ -173,7 +173,7 @@ func (n *Node) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
 func notify(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
-	default: // nobody wants to know, or knows already
+	default: // there is no receiver, or a notification is already pending
 	}
 }
 
@@ -194,7 +194,7 @@ func (n *Node) HasLog() bool {
 	return n.Follows
 }
 
-// Unfollow takes the node out of the log, also while it answers.
+// StopReplicating stops the node from applying the Raft log. It is safe to call while the node serves requests.
 func (n *Node) StopReplicating() {
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
@@ -243,7 +243,7 @@ func (n *Node) VerifyLeader(context.Context) error {
 	return n.Verify
 }
 
-// Cut breaks the connections of other nodes to this one, and takes no more.
+// Disconnect closes the connections from other nodes, and makes new requests from them fail.
 func (n *Node) Disconnect() {
 	n.World.mu.Lock()
 	n.Deaf = true
@@ -251,7 +251,7 @@ func (n *Node) Disconnect() {
 	n.Private.CloseClientConnections()
 }
 
-// unlessCut breaks off what was on its way when the node was cut.
+// abortIfDisconnected aborts the requests that were already in flight when Disconnect was called.
 func (n *Node) abortIfDisconnected(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.World.mu.Lock()
@@ -264,7 +264,7 @@ func (n *Node) abortIfDisconnected(next http.Handler) http.Handler {
 	})
 }
 
-// crasher takes part in drills, but for the node named shy.
+// crashFunc returns the node's Deps.Crash. A node named "shy" does not allow drills.
 func (n *Node) crashFunc() func(time.Duration) error {
 	if n.ID == "shy" {
 		return nil
@@ -301,7 +301,7 @@ func (n *Node) echo(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "%s %s %s", n.ID, r.URL.Path, body)
 }
 
-// Node implements api.Transport: over real connections, so that answers stream.
+// Node implements api.Transport. It uses real connections, so that responses are streamed.
 func (n *Node) Node(id fsm.NodeID) http.RoundTripper {
 	return RoundTrip(func(r *http.Request) (*http.Response, error) {
 		if r.URL.Scheme != "http" || r.URL.Host != string(id) {

@@ -21,8 +21,7 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// Logs are attempts' logs as files. A file ".done" beside one says that nothing
-// more comes.
+// Logs is a directory of attempt logs. A ".done" file next to a log marks the log as complete.
 type Logs string
 
 func (d Logs) Path(job fsm.JobID, n int) string {
@@ -52,7 +51,7 @@ func (d Logs) Write(t *testing.T, job fsm.JobID, n int, lines ...string) {
 	}
 }
 
-// blobs are a node's, and by Fetch those of all nodes that can be reached.
+// clusterBlobs serves a node's own blobs. Its Fetch also reads from the other reachable nodes.
 type clusterBlobs struct{ n *Node }
 
 func (b clusterBlobs) Put(ctx context.Context, r io.Reader, limit int64) (string, int64, error) {
@@ -76,7 +75,7 @@ func (b clusterBlobs) Fetch(_ context.Context, blob fsm.Blob) (io.ReadCloser, er
 	return nil, api.ErrNoBlob
 }
 
-// sealed are the same, as logs.
+// sealedLogs reads blobs as sealed logs.
 type sealedLogs struct{ clusterBlobs }
 
 func (s sealedLogs) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Reader, error) {
@@ -92,7 +91,7 @@ func (s sealedLogs) Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog
 	return joblog.OpenSealed(path, offset)
 }
 
-// giver gives what is among the node's blobs.
+// replicator copies a node's blobs to other nodes.
 type replicator struct{ n *Node }
 
 func (r replicator) Give(ctx context.Context, _ fsm.BlobKind, digest string, to fsm.NodeID) error {
@@ -104,7 +103,7 @@ func (r replicator) Give(ctx context.Context, _ fsm.BlobKind, digest string, to 
 	return errors.Join(err, f.Close())
 }
 
-// deliveries are a node's inbox. A replay answers with build 7, or anew with 8.
+// deliveries is a node's inbox. A replay returns the known build 7, or a new build 8 if again is set.
 type deliveries struct {
 	*inbox.Inbox
 	n *Node
@@ -131,7 +130,7 @@ func (d deliveries) Replay(_ context.Context, id, again string) (inbox.Delivery,
 	return found, err
 }
 
-// Blobs are a node's bundles, caches or artifacts, by their digests.
+// Blobs is an in-memory store of bundles, caches or artifacts, keyed by digest.
 type Blobs struct {
 	mu sync.Mutex
 	m  map[string][]byte
@@ -163,7 +162,7 @@ func (b *Blobs) Open(digest string) (io.ReadCloser, int64, error) {
 	return io.NopCloser(bytes.NewReader(data)), int64(len(data)), nil
 }
 
-// Digests are the names of all that is there.
+// Digests returns the digests of all stored blobs.
 func (b *Blobs) Digests() (out []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -173,7 +172,7 @@ func (b *Blobs) Digests() (out []string) {
 	return out
 }
 
-// testWebhook answers as a receiver that wants the secret "of both".
+// testWebhook simulates a webhook receiver that requires the secret "of both".
 func (n *Node) testWebhook(_ context.Context, l *fsm.Listener) fsm.Answer {
 	if secret, err := Box(n.World.T).Open("", l.SealedFor(), l.Sealed); err != nil || secret != "of both" {
 		return fsm.Answer{Fate: fsm.FateFailed, Code: http.StatusForbidden}

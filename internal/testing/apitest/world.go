@@ -1,6 +1,5 @@
-// Package apitest is a cluster for the tests of the API and of its pages: real servers
-// on real connections, over a log that every node applies at once. There is no gossip,
-// no Raft and no job that runs.
+// Package apitest provides an in-process cluster for tests of the API and the web UI. Its nodes are real API servers
+// with real connections, and they apply each command immediately. There is no gossip or Raft, and no job runs.
 package apitest
 
 import (
@@ -21,10 +20,10 @@ import (
 // Secret is the cluster's API secret.
 var Secret = []byte("0123456789abcdef0123456789abcdef")
 
-// sharedKey is what the cluster's nodes share.
+// sharedKey is the key that encrypts the cluster's secrets.
 var sharedKey = bytes.Repeat([]byte("k"), 32)
 
-// Box seals and opens the cluster's secrets.
+// Box returns the cipher for the cluster's secrets.
 func Box(t *testing.T) *secret.Box {
 	t.Helper()
 	b, err := secret.New(sharedKey)
@@ -34,22 +33,22 @@ func Box(t *testing.T) *secret.Box {
 	return b
 }
 
-// World is a cluster without gossip and Raft: one log, applied to every node that
-// follows it as soon as it is proposed.
+// World is an in-process cluster. It applies a proposed command immediately to every node that follows the log.
 type World struct {
 	T        *testing.T
-	Index    uint64 // of the newest entry
+	Index    uint64 // index of the latest entry
 	Nodes    map[fsm.NodeID]*Node
 	Order    []fsm.NodeID
-	Requests atomic.Int64     // from node to node
-	Now      func() time.Time // which commands carry
+	Requests atomic.Int64     // number of node-to-node requests
+	Now      func() time.Time // the clock for the timestamps of commands
 
 	mu      sync.Mutex
 	leader  fsm.NodeID
 	changed chan struct{}
 }
 
-// New makes a cluster of nodes with these names, the first of which leads.
+// New creates a cluster of nodes with the given names. The first node is the leader. If configure is not nil, it can
+// change each node's configuration.
 func New(t *testing.T, configure func(*api.Config), names ...string) *World {
 	w := &World{T: t, Now: time.Now, changed: make(chan struct{}), Nodes: map[fsm.NodeID]*Node{}}
 	for _, name := range names {
@@ -65,7 +64,7 @@ func New(t *testing.T, configure func(*api.Config), names ...string) *World {
 	return w
 }
 
-// elect makes a node the leader; "" makes it nobody.
+// Elect makes a node the leader. If id is empty, the cluster has no leader.
 func (w *World) Elect(id fsm.NodeID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,7 +73,7 @@ func (w *World) Elect(id fsm.NodeID) {
 	w.changed = make(chan struct{})
 }
 
-// propose applies a command on all nodes that follow the log.
+// Propose applies a command on all nodes that follow the log.
 func (w *World) Propose(c fsm.Command) fsm.Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -106,7 +105,7 @@ func (w *World) Propose(c fsm.Command) fsm.Result {
 	return result
 }
 
-// must proposes what has to be taken.
+// Must proposes a command and fails the test if it is rejected.
 func (w *World) Must(c fsm.Command) fsm.Result {
 	w.T.Helper()
 	r := w.Propose(c)
@@ -119,7 +118,7 @@ func (w *World) Must(c fsm.Command) fsm.Result {
 // SHA is the commit of all builds.
 const SHA = "0123456789abcdef0123456789abcdef01234567"
 
-// build adds a build with planned jobs.
+// Build adds a build. If jobs are given, it also calls Plan.
 func (w *World) Build(jobs ...string) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint("k", w.Index), Commit: fsm.Commit{
@@ -131,7 +130,7 @@ func (w *World) Build(jobs ...string) fsm.BuildID {
 	return id
 }
 
-// plan has a build's plan bring jobs; ship:test is one that needs test.
+// Plan finishes a build's plan job with the given jobs. "ship:test" is a job named ship that needs test.
 func (w *World) Plan(id fsm.BuildID, jobs ...string) {
 	w.T.Helper()
 	p := &pipeline.Pipeline{}

@@ -89,7 +89,7 @@ func (r *Response) WantProblem(status int, code string) *Response {
 		r.t.Fatalf("problem %+v, want code %s", p, code)
 	}
 	if kind := r.Header.Get("Content-Type"); kind != "application/problem+json" {
-		r.t.Fatalf("content type %q", kind)
+		r.t.Fatalf("content type %q, want application/problem+json", kind)
 	}
 	return r
 }

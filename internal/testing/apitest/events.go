@@ -86,7 +86,7 @@ func (s *Events) WaitPing() {
 			return
 		}
 	}
-	s.t.Fatalf("wait for a sign of life: %v", s.scan.Err())
+	s.t.Fatalf("wait for a ping: %v", s.scan.Err())
 }
 
 // ReadAll reads the stream to its end and returns the summary of each event.

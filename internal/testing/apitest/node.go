@@ -305,7 +305,7 @@ func (n *Node) echo(w http.ResponseWriter, r *http.Request) {
 func (n *Node) Node(id fsm.NodeID) http.RoundTripper {
 	return RoundTrip(func(r *http.Request) (*http.Response, error) {
 		if r.URL.Scheme != "http" || r.URL.Host != string(id) {
-			return nil, fmt.Errorf("URL %s is not of node %s", r.URL, id)
+			return nil, fmt.Errorf("URL %s does not belong to node %s", r.URL, id)
 		}
 		n.World.mu.Lock()
 		to := n.World.Nodes[id]

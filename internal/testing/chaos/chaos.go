@@ -25,19 +25,19 @@ import (
 
 // Config says what to do to which cluster.
 type Config struct {
-	Lab  *testcluster.Lab // in a Network, so that its roads can be cut, with Clocks and Disks
-	Dir  string           // an empty folder for the repository and for what steps write
-	Seed uint64           // of the faults and of the load
-	For  time.Duration    // how long faults go on
-	Only []string         // the kinds of faults; all where empty
-	Say  func(format string, args ...any)
+	Cluster  *testcluster.Lab // in a Network, so that its roads can be cut, with Clocks and Disks
+	Dir      string           // an empty folder for the repository and for what steps write
+	Seed     uint64           // of the faults and of the load
+	Duration time.Duration    // how long faults go on
+	Faults   []string         // the kinds of faults; all where empty
+	Logf     func(format string, args ...any)
 }
 
 // Command returns the command that repeats the faults and the load of this configuration.
 func (c Config) Command() string {
-	command := fmt.Sprintf("make chaos SEED=%d MINUTES=%d", c.Seed, c.For/time.Minute)
-	if len(c.Only) > 0 {
-		command += fmt.Sprintf(" FAULTS=%q", strings.Join(c.Only, " "))
+	command := fmt.Sprintf("make chaos SEED=%d MINUTES=%d", c.Seed, c.Duration/time.Minute)
+	if len(c.Faults) > 0 {
+		command += fmt.Sprintf(" FAULTS=%q", strings.Join(c.Faults, " "))
 	}
 	return command
 }
@@ -45,8 +45,8 @@ func (c Config) Command() string {
 // calm is how long the cluster may take to end all builds once the faults are over, and
 // leftover how long until nothing is left of them.
 const (
-	calm     = 10 * time.Minute
-	leftover = 3 * time.Minute
+	drainTimeout   = 10 * time.Minute
+	cleanupTimeout = 3 * time.Minute
 )
 
 // Report is the result of a run. The first group of fields describes the run; the counts in
@@ -60,25 +60,25 @@ type Report struct {
 	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
 	Faults       map[string]int // by kind
 
-	Lost       int // builds that did not end, or not as they should
-	Doubled    int // unrequested builds, jobs with two results, attempts that ran twice
-	Broken     int // logs that are not whole and in order
-	Unreadable int // logs of lost attempts that could not be read
-	Unlinear   int // builds of whom clients saw what no order of events explains
-	Diverged   int // voters whose state is another than the leader's
-	Leftovers  int // processes and folders of attempts that are over
-	Crashed    int // narwhal processes that ended by themselves
+	Lost            int // builds that did not end, or not as they should
+	Duplicated      int // unrequested builds, jobs with two results, attempts that ran twice
+	BrokenLogs      int // logs that are not whole and in order
+	Unreadable      int // logs of lost attempts that could not be read
+	NotLinearizable int // builds of whom clients saw what no order of events explains
+	Diverged        int // voters whose state is another than the leader's
+	Leftovers       int // processes and folders of attempts that are over
+	Crashed         int // narwhal processes that ended by themselves
 
 	Findings []string // each of them in words
 }
 
 // Kept reports whether every promise was kept.
-func (r *Report) Kept() bool {
-	return r.Lost+r.Doubled+r.Broken+r.Unreadable+r.Unlinear+r.Diverged+r.Leftovers+r.Crashed == 0
+func (r *Report) Passed() bool {
+	return r.Lost+r.Duplicated+r.BrokenLogs+r.Unreadable+r.NotLinearizable+r.Diverged+r.Leftovers+r.Crashed == 0
 }
 
 // finding counts what went wrong, and says it.
-func (r *Report) finding(count *int, format string, args ...any) {
+func (r *Report) addFinding(count *int, format string, args ...any) {
 	*count++
 	r.Findings = append(r.Findings, fmt.Sprintf(format, args...))
 }
@@ -96,9 +96,9 @@ func (r *Report) String() string {
 // Run lets the faults loose, waits until the cluster has come to rest, and judges. Its
 // error says that it could not be run to its end.
 func Run(ctx context.Context, config Config) (*Report, error) {
-	for _, kind := range config.Only {
+	for _, kind := range config.Faults {
 		if !slices.ContainsFunc(faults, func(f fault) bool { return f.kind == kind }) {
-			return nil, fmt.Errorf("there is no fault %q: want some of %s, with spaces between them", kind, kindsOfFaults())
+			return nil, fmt.Errorf("there is no fault %q: want some of %s, with spaces between them", kind, faultKinds())
 		}
 	}
 	r := &Report{}
@@ -113,18 +113,18 @@ func run(ctx context.Context, config Config, r *Report) error {
 	if err != nil {
 		return err
 	}
-	config.Say("seed %d: faults for %s", config.Seed, config.For)
-	raging, stop := context.WithTimeout(ctx, config.For)
+	config.Logf("seed %d: faults for %s", config.Seed, config.Duration)
+	faultCtx, stop := context.WithTimeout(ctx, config.Duration)
 	defer stop()
-	group, inner := errgroup.WithContext(raging)
-	sender, quit := context.WithCancel(ctx) // outlives the faults: what was begun is asked for until it is answered
-	defer quit()
-	group.Go(func() error { return load.run(inner, sender) })
-	striker := newStriker(config)
+	group, groupCtx := errgroup.WithContext(faultCtx)
+	sendCtx, stopSending := context.WithCancel(ctx) // outlives the faults: what was begun is asked for until it is answered
+	defer stopSending()
+	group.Go(func() error { return load.run(groupCtx, sendCtx) })
+	injector := newInjector(config)
 	var faultErr error
 	group.Go(func() error {
-		if faultErr = striker.run(inner); faultErr != nil {
-			quit() // the fault was not undone, so the cluster may never respond
+		if faultErr = injector.run(groupCtx); faultErr != nil {
+			stopSending() // the fault was not undone, so the cluster may never respond
 		}
 		return faultErr
 	})
@@ -134,17 +134,17 @@ func run(ctx context.Context, config Config, r *Report) error {
 	if err != nil || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
-	r.Faults = striker.struck
+	r.Faults = injector.counts
 
-	resting, cancel := context.WithTimeout(ctx, calm)
+	drainCtx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	config.Say("%d faults, %d builds asked for; the cluster comes to rest", striker.total(), load.count())
-	if err := striker.recover(resting); err != nil {
+	config.Logf("%d faults, %d builds asked for; the cluster comes to rest", injector.total(), load.count())
+	if err := injector.healAll(drainCtx); err != nil {
 		return err
 	}
-	if err := load.finish(resting); err != nil {
+	if err := load.finish(drainCtx); err != nil {
 		return err
 	}
-	config.Say("judging")
-	return newJudge(config, load, striker.timeline, r).all(ctx) // thousands of logs take their time
+	config.Logf("judging")
+	return newChecker(config, load, injector.timeline, r).checkAll(ctx) // thousands of logs take their time
 }

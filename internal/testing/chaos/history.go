@@ -14,9 +14,9 @@ import (
 
 // operation is a request as its client saw it.
 type operation struct {
-	what       string // create, read, cancel
-	order      int    // which build it was about
-	call, back int64  // when it was sent and answered, nanoseconds of one clock
+	kind      string // create, read, cancel
+	request   int    // which build it was about
+	call, ret int64  // when it was sent and answered, nanoseconds of one clock
 
 	build  fsm.BuildID // what was answered; 0: there is no such build
 	status fsm.Status
@@ -28,7 +28,7 @@ var epoch = time.Now()
 func now() int64 { return int64(time.Since(epoch)) }
 
 // known is what an outside observer knows of a build.
-type known struct {
+type buildState struct {
 	build  fsm.BuildID
 	status fsm.Status
 }
@@ -48,9 +48,9 @@ func progress(s fsm.Status) int {
 // model is one build as a linearizable object (Herlihy and Wing 1990): one key makes one
 // build, which goes forward by itself at any time, and never changes once it has ended.
 var model = porcupine.Model{
-	Init: func() any { return known{} },
+	Init: func() any { return buildState{} },
 	Step: func(state, input, output any) (bool, any) {
-		before, op, out := state.(known), input.(string), output.(known)
+		before, op, out := state.(buildState), input.(string), output.(buildState)
 		switch {
 		case out.build == 0:
 			return op != "create" && before.build == 0, before
@@ -68,34 +68,34 @@ var model = porcupine.Model{
 }
 
 // unlinear are the orders whose history no order of events explains.
-func unlinear(history []operation) []int {
-	byOrder := make(map[int][]porcupine.Operation)
+func notLinearizable(history []operation) []int {
+	byRequest := make(map[int][]porcupine.Operation)
 	for i, op := range history {
-		byOrder[op.order] = append(byOrder[op.order], porcupine.Operation{
-			ClientId: i, Input: op.what, Call: op.call, Output: known{op.build, op.status}, Return: op.back,
+		byRequest[op.request] = append(byRequest[op.request], porcupine.Operation{
+			ClientId: i, Input: op.kind, Call: op.call, Output: buildState{op.build, op.status}, Return: op.ret,
 		})
 	}
 	var bad []int
-	for order, ops := range byOrder {
+	for request, ops := range byRequest {
 		if !porcupine.CheckOperations(model, ops) {
-			bad = append(bad, order)
+			bad = append(bad, request)
 		}
 	}
 	return bad
 }
 
 // story tells what clients saw of an order, by the time that they asked.
-func story(history []operation, order int) string {
+func describeHistory(history []operation, request int) string {
 	var ops []operation
 	for _, op := range history {
-		if op.order == order {
+		if op.request == request {
 			ops = append(ops, op)
 		}
 	}
 	slices.SortFunc(ops, func(a, b operation) int { return cmp.Compare(a.call, b.call) })
-	var said []string
+	var parts []string
 	for _, op := range ops {
-		said = append(said, fmt.Sprintf("%s from %s to %s: build %d %s", op.what, time.Duration(op.call), time.Duration(op.back), op.build, op.status))
+		parts = append(parts, fmt.Sprintf("%s from %s to %s: build %d %s", op.kind, time.Duration(op.call), time.Duration(op.ret), op.build, op.status))
 	}
-	return strings.Join(said, "; ")
+	return strings.Join(parts, "; ")
 }

@@ -8,11 +8,11 @@ import (
 )
 
 // TestJudge gives the judge builds that broke a promise.
-func TestJudge(t *testing.T) {
+func TestCheckBuild(t *testing.T) {
 	id := fsm.JobID{Build: 5, Seq: 1}
 	lostNode := api.Attempt{N: 1, Node: "a", Status: fsm.Errored, Cause: fsm.CauseNodeLost}
-	again := lostNode
-	again.N = 2
+	second := lostNode
+	second.N = 2
 	build := func(status fsm.Status, attempts ...api.Attempt) api.Build {
 		cause := fsm.Cause("")
 		if len(attempts) > 0 {
@@ -20,39 +20,39 @@ func TestJudge(t *testing.T) {
 		}
 		return api.Build{ID: 5, Status: status, Jobs: []api.Job{{ID: id, Kind: fsm.KindRun, Status: status, Cause: cause, Attempts: attempts}}}
 	}
-	const shared, alone = 0, 3 // kinds
+	const retryable, noRetry = 0, 3 // kinds
 	for _, tt := range []struct {
 		name  string
-		order order
+		order buildRequest
 		build api.Build
 		ran   ledger
 
 		lost, doubled, canceled, givenUp int
 	}{
-		{name: "quarantined", build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
+		{name: "quarantined", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up too soon", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "one that may not run twice", order: order{kind: alone}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
-		{name: "which did", order: order{kind: alone}, build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
-		{name: "an attempt that ran twice", build: build(fsm.Errored, lostNode, again), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
+		{name: "one that may not run twice", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+		{name: "which did", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
+		{name: "an attempt that ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
 		{name: "failed, and no step fails", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
 		{name: "passed by nothing", build: build(fsm.Passed), lost: 1},
-		{name: "canceled", order: order{canceled: true}, build: build(fsm.Canceled), canceled: 1},
+		{name: "canceled", order: buildRequest{canceled: true}, build: build(fsm.Canceled), canceled: 1},
 		{name: "canceled by nobody", build: build(fsm.Canceled), lost: 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
 			tt.order.life = between(100, 110)
-			j := &judge{report: r, ran: tt.ran, faults: timeline{injected(exited, 101, 102, "a")}, readLog: returning("", nil)}
-			if err := j.build(t.Context(), &tt.order, tt.build); err != nil {
+			c := &checker{report: r, executions: tt.ran, faults: timeline{injected(exited, 101, 102, "a")}, readLog: returning("", nil)}
+			if err := c.checkBuild(t.Context(), &tt.order, tt.build); err != nil {
 				t.Fatal(err)
 			}
-			if r.Lost != tt.lost || r.Doubled != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.Broken != 0 {
+			if r.Lost != tt.lost || r.Duplicated != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
 				t.Errorf("%+v", r)
 			}
 		})
 	}
-	if exclusive(&order{kind: shared}) || !exclusive(&order{kind: alone}) {
+	if exclusive(&buildRequest{pipeline: retryable}) || !exclusive(&buildRequest{pipeline: noRetry}) {
 		t.Error("the kinds are others than this test believes")
 	}
 }

@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	repoName  = "chaos/load"
-	perSecond = 1.5  // builds that are begun, at most
-	mostAll   = 9000 // builds in all: a cluster remembers 10,000
-	most      = 60   // builds at a time that have not ended
-	lines     = 10   // that each job prints
-	answer    = 5 * time.Second
+	repoName        = "chaos/load"
+	buildsPerSecond = 1.5  // builds that are begun, at most
+	maxBuilds       = 9000 // builds in all: a cluster remembers 10,000
+	maxActiveBuilds = 60   // builds at a time that have not ended
+	linesPerJob     = 10   // that each job prints
+	requestTimeout  = 5 * time.Second
 )
 
 // step prints lines for a second, and records in the ledger when it starts and when it has printed
@@ -39,7 +39,7 @@ const step = `
 
 // kinds are the files that builds are of: one job; one that needs another, and what it has
 // made, once there is room for that; one of a matrix; one that may not run twice.
-var kinds = []string{
+var pipelines = []string{
 	"jobs:\n  one:\n    steps:" + step,
 	"jobs:\n  one:\n    artifacts: {paths: [made]}\n    steps:\n      - command: until seq 9999 > made; do sleep 0.1; done" + step +
 		"\n  two:\n    needs: [one]\n    steps:\n      - command: seq 9999 | cmp - made" + step,
@@ -54,22 +54,22 @@ type load struct {
 	shas   []string
 	random *rand.Rand // run's own
 
-	mu      sync.Mutex
-	orders  []*order
-	history []operation
+	mu       sync.Mutex
+	requests []*buildRequest
+	history  []operation
 
-	listeners sync.WaitGroup
+	followers sync.WaitGroup
 }
 
 // order is a build that was asked for.
-type order struct {
+type buildRequest struct {
 	key      string
-	n        int // its place among the orders
-	kind     int
-	build    fsm.BuildID // 0 until it is accepted
-	canceled bool        // somebody asked for its end
-	life     span        // from the first request until a client saw it finished
-	listener *listener   // of its first job; nil where nobody follows that
+	index    int // its place among the orders
+	pipeline int
+	build    fsm.BuildID  // 0 until it is accepted
+	canceled bool         // somebody asked for its end
+	life     span         // from the first request until a client saw it finished
+	follower *logFollower // of its first job; nil where nobody follows that
 }
 
 func newLoad(config Config) (*load, error) {
@@ -78,8 +78,8 @@ func newLoad(config Config) (*load, error) {
 	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, "repository"), repoName); err != nil {
 		return nil, err
 	}
-	for i, kind := range kinds {
-		text := strings.NewReplacer("LEDGER", config.ledgerPath(), "LINES", strconv.Itoa(lines)).Replace(kind)
+	for i, pipeline := range pipelines {
+		text := strings.NewReplacer("LEDGER", config.ledgerPath(), "LINES", strconv.Itoa(linesPerJob)).Replace(pipeline)
 		sha, err := l.repo.Commit(fmt.Sprintf("kind %d", i), map[string]string{
 			"narwhal.yml": "name: chaos\nresources: {cpu: 100m, memory: 16Mi}\n" + text + "\n",
 		})
@@ -93,70 +93,70 @@ func newLoad(config Config) (*load, error) {
 
 // run begins builds until begin ends. What was begun is sent until it is answered, or send
 // ends.
-func (l *load) run(begin, send context.Context) error {
-	limit := rate.NewLimiter(rate.Limit(min(perSecond, mostAll/l.config.For.Seconds())), 1)
+func (l *load) run(loadCtx, sendCtx context.Context) error {
+	limit := rate.NewLimiter(rate.Limit(min(buildsPerSecond, maxBuilds/l.config.Duration.Seconds())), 1)
 	var clients errgroup.Group
-	clients.SetLimit(most)
-	for limit.Wait(begin) == nil {
-		o := &order{key: client.NewKey(), kind: l.random.IntN(len(kinds)), life: span{from: time.Now()}}
-		cancels, listens := l.random.IntN(20) == 0, l.random.IntN(5) == 0
+	clients.SetLimit(maxActiveBuilds)
+	for limit.Wait(loadCtx) == nil {
+		req := &buildRequest{key: client.NewKey(), pipeline: l.random.IntN(len(pipelines)), life: span{from: time.Now()}}
+		cancels, follows := l.random.IntN(20) == 0, l.random.IntN(5) == 0
 		l.mu.Lock()
-		o.n = len(l.orders)
-		l.orders = append(l.orders, o)
+		req.index = len(l.requests)
+		l.requests = append(l.requests, req)
 		l.mu.Unlock()
-		clients.Go(func() error { return l.serve(begin, send, o, cancels, listens) })
+		clients.Go(func() error { return l.runClient(loadCtx, sendCtx, req, cancels, follows) })
 	}
 	return clients.Wait()
 }
 
 // serve is a build's life as its client sees it: it is asked for, looked at, perhaps
 // listened to or canceled, until it has ended or the faults are over.
-func (l *load) serve(begin, send context.Context, o *order, cancels, listens bool) error {
-	if err := l.create(send, o); err != nil {
+func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, cancels, follows bool) error {
+	if err := l.create(sendCtx, req); err != nil {
 		return err
 	}
-	for look := 0; begin.Err() == nil; look++ {
-		b, _ := l.read(begin, o)
-		if job, planned := runs(b); planned && listens && o.listener == nil {
-			o.listener = l.listen(send, job)
+	for poll := 0; loadCtx.Err() == nil; poll++ {
+		b, _ := l.read(loadCtx, req)
+		if job, planned := firstRunJob(b); planned && follows && req.follower == nil {
+			req.follower = l.followLog(sendCtx, job)
 		}
 		if b.Status.Terminal() {
 			return nil
 		}
-		if cancels && look == 1 {
-			l.cancel(begin, o)
+		if cancels && poll == 1 {
+			l.cancel(loadCtx, req)
 		}
 		select {
 		case <-time.After(700 * time.Millisecond):
-		case <-begin.Done():
+		case <-loadCtx.Done():
 		}
 	}
 	return nil
 }
 
 // anyNode reaches the cluster through the nodes that run now.
-func (l *load) anyNode(patience time.Duration) (*client.Client, error) {
+func (l *load) newClient(retryFor time.Duration) (*client.Client, error) {
 	var addrs []string
-	for _, n := range l.config.Lab.Nodes {
+	for _, n := range l.config.Cluster.Nodes {
 		if n.Running() {
 			addrs = append(addrs, n.API)
 		}
 	}
-	return client.New(client.Config{Addrs: addrs, Token: l.config.Lab.Nodes[0].Token, Patience: patience})
+	return client.New(client.Config{Addrs: addrs, Token: l.config.Cluster.Nodes[0].Token, Patience: retryFor})
 }
 
 // create sends one request, with one key, until it is answered.
-func (l *load) create(ctx context.Context, o *order) error {
+func (l *load) create(ctx context.Context, req *buildRequest) error {
 	call := now()
 	for {
-		c, err := l.anyNode(answer)
+		c, err := l.newClient(requestTimeout)
 		if err == nil {
 			var b api.Build
-			asking, cancel := context.WithTimeout(ctx, 2*answer)
-			b, err = c.CreateBuild(asking, api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: l.shas[o.kind], Ref: "refs/heads/main"}, o.key)
+			callCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+			b, err = c.CreateBuild(callCtx, api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}, req.key)
 			cancel()
 			if err == nil {
-				l.saw(o, operation{what: "create", call: call}, b)
+				l.record(req, operation{kind: "create", call: call}, b)
 				return nil
 			}
 		}
@@ -173,53 +173,53 @@ func (l *load) create(ctx context.Context, o *order) error {
 }
 
 // read looks at a build as a majority has it now. That it can't be read is no fault.
-func (l *load) read(ctx context.Context, o *order) (api.Build, bool) {
-	c, err := l.anyNode(time.Nanosecond)
+func (l *load) read(ctx context.Context, req *buildRequest) (api.Build, bool) {
+	c, err := l.newClient(time.Nanosecond)
 	if err != nil {
 		return api.Build{}, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, answer)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	call := now()
-	b, err := c.BuildNow(ctx, o.build)
+	b, err := c.BuildNow(ctx, req.build)
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p) && p.Code == api.CodeNotFound:
-		l.saw(o, operation{what: "read", call: call}, api.Build{}) // what was accepted is gone
+		l.record(req, operation{kind: "read", call: call}, api.Build{}) // what was accepted is gone
 	case err != nil:
 		return b, false
 	default:
-		l.saw(o, operation{what: "read", call: call}, b)
+		l.record(req, operation{kind: "read", call: call}, b)
 	}
 	return b, true
 }
 
-func (l *load) cancel(ctx context.Context, o *order) {
-	c, err := l.anyNode(time.Nanosecond)
+func (l *load) cancel(ctx context.Context, req *buildRequest) {
+	c, err := l.newClient(time.Nanosecond)
 	if err != nil {
 		return
 	}
 	l.mu.Lock()
-	o.canceled = true // also where no answer comes: it may have arrived
+	req.canceled = true // also where no answer comes: it may have arrived
 	l.mu.Unlock()
-	ctx, stop := context.WithTimeout(ctx, answer)
+	ctx, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
 	call := now()
-	if b, err := c.CancelBuild(ctx, o.build); err == nil {
-		l.saw(o, operation{what: "cancel", call: call}, b)
+	if b, err := c.CancelBuild(ctx, req.build); err == nil {
+		l.record(req, operation{kind: "cancel", call: call}, b)
 	}
 }
 
 // saw notes what a client was answered.
-func (l *load) saw(o *order, op operation, b api.Build) {
-	op.order, op.back, op.build, op.status = o.n, now(), b.ID, b.Status
+func (l *load) record(req *buildRequest, op operation, b api.Build) {
+	op.request, op.ret, op.build, op.status = req.index, now(), b.ID, b.Status
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if o.build == 0 {
-		o.build = b.ID
+	if req.build == 0 {
+		req.build = b.ID
 	}
-	if o.life.to.IsZero() && b.Status.Terminal() {
-		o.life.to = time.Now()
+	if req.life.to.IsZero() && b.Status.Terminal() {
+		req.life.to = time.Now()
 	}
 	l.history = append(l.history, op)
 }
@@ -227,12 +227,12 @@ func (l *load) saw(o *order, op operation, b api.Build) {
 func (l *load) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.orders)
+	return len(l.requests)
 }
 
 // finish waits for the end of all builds, and looks at each once more.
 func (l *load) finish(ctx context.Context) error {
-	c, err := l.anyNode(time.Minute)
+	c, err := l.newClient(time.Minute)
 	if err != nil {
 		return err
 	}
@@ -246,19 +246,19 @@ func (l *load) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.listeners.Wait()
-	for _, o := range l.orders {
-		if _, ok := l.read(ctx, o); !ok {
-			return fmt.Errorf("build %d can't be read", o.build)
+	l.followers.Wait()
+	for _, req := range l.requests {
+		if _, ok := l.read(ctx, req); !ok {
+			return fmt.Errorf("build %d can't be read", req.build)
 		}
 	}
 	return nil
 }
 
 // printed is what the step of a job prints.
-func printed() string {
+func expectedOutput() string {
 	var text strings.Builder
-	for i := range lines {
+	for i := range linesPerJob {
 		fmt.Fprintf(&text, "line %d\n", i)
 	}
 	return text.String()

@@ -18,27 +18,27 @@ const copyDelay = 2 * time.Second
 const gapNotice = " bytes are missing here: "
 
 // checkLosses checks that a fault explains each loss of a job that was given up.
-func (j *judge) checkLosses(o *order, work api.Job) {
-	affected := j.faults.during(o.life).affected()
-	for _, a := range work.Attempts {
+func (c *checker) checkLosses(req *buildRequest, job api.Job) {
+	affected := c.faults.during(req.life).affected()
+	for _, a := range job.Attempts {
 		switch {
 		case a.Cause != fsm.CauseNodeLost:
 		case slices.Contains(affected, a.Node):
-		case exclusive(o) && len(affected) >= 2: // without a quorum, the node stops the job itself
-		case len(work.Needs) > 0 && len(affected) > 0: // the artifacts may have been unreachable
+		case exclusive(req) && len(affected) >= 2: // without a quorum, the node stops the job itself
+		case len(job.Needs) > 0 && len(affected) > 0: // the artifacts may have been unreachable
 		default:
-			j.report.finding(&j.report.Lost, "job %s was given up, and no fault explains the loss of attempt %d on %s: %s",
-				work.ID, a.N, a.Node, a.Reason)
+			c.report.addFinding(&c.report.Lost, "job %s was given up, and no fault explains the loss of attempt %d on %s: %s",
+				job.ID, a.N, a.Node, a.Reason)
 		}
 	}
 }
 
 // checkGivenUpLimit checks the number of builds that were given up, after all have been counted.
-func (j *judge) checkGivenUpLimit() {
-	r := j.report
-	r.GivenUpLimit = j.faults.givenUpLimit()
+func (c *checker) checkGivenUpLimit() {
+	r := c.report
+	r.GivenUpLimit = c.faults.givenUpLimit()
 	if r.GivenUp > r.GivenUpLimit {
-		r.finding(&r.Lost, "%d builds were given up; the faults explain at most %d", r.GivenUp, r.GivenUpLimit)
+		r.addFinding(&r.Lost, "%d builds were given up; the faults explain at most %d", r.GivenUp, r.GivenUpLimit)
 	}
 }
 
@@ -48,23 +48,23 @@ func (j *judge) checkGivenUpLimit() {
 // or have lost their disks, and by now every node is back with its disk. The log must be a
 // prefix of the step's output, except for a gap that it reports and that a fault explains.
 // It must be complete if the step printed everything and no fault explains a missing end.
-func (j *judge) checkLostLog(ctx context.Context, o *order, job fsm.JobID, a api.Attempt) error {
-	r := j.report
+func (c *checker) checkLostLog(ctx context.Context, req *buildRequest, job fsm.JobID, a api.Attempt) error {
+	r := c.report
 	r.LostAttempts++
 	var text strings.Builder
-	if err := j.readLog(ctx, job, a.N, &text); err != nil {
-		r.finding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
+	if err := c.readLog(ctx, job, a.N, &text); err != nil {
+		r.addFinding(&r.Unreadable, "read the log of lost attempt %d of job %s: %s", a.N, job, err)
 		return ctx.Err()
 	}
-	log, ran := scanLog(text.String()), j.ran.of(job, a.N)
+	log, ran := scanLog(text.String()), c.executions.of(job, a.N)
 	if ran.runs == 0 {
-		ran.started = o.life.from
+		ran.started = req.life.from
 	}
 	// A log is synced when its attempt ends. A node that is cut off learns of that end only when
 	// it is back, which can be after the build has finished elsewhere.
-	unsynced := span{ran.started, o.life.to}.extended(2 * recovery)
-	writesLost := j.faults.hit(a.Node, unsynced, powerLost, diskFull)
-	short := !ran.printed.IsZero() && log.next < lines
+	unsynced := span{ran.started, req.life.to}.extended(2 * recovery)
+	writesLost := c.faults.hit(a.Node, unsynced, powerLost, diskFull)
+	short := !ran.printed.IsZero() && log.next < linesPerJob
 
 	var problem string
 	switch {
@@ -74,26 +74,26 @@ func (j *judge) checkLostLog(ctx context.Context, o *order, job fsm.JobID, a api
 		problem = "has a gap that it does not report"
 	case (log.gap || log.notice) && !writesLost:
 		problem = "has a gap, but its node had neither a power loss nor a full disk"
-	case short && !writesLost && !j.exitedBeforeCopy(a.Node, ran):
+	case short && !writesLost && !c.exitedBeforeCopy(a.Node, ran):
 		problem = "lacks its end, and no fault explains that"
 	case short || log.gap || log.notice:
 		r.Incomplete++
 	}
 	if problem != "" {
-		r.finding(&r.Broken, "the log of lost attempt %d of job %s on %s %s: %q", a.N, job, a.Node, problem, text.String())
+		r.addFinding(&r.BrokenLogs, "the log of lost attempt %d of job %s on %s %s: %q", a.N, job, a.Node, problem, text.String())
 	}
 	return nil
 }
 
 // exitedBeforeCopy reports whether narwhal exited on a node before a step's last line had to be safe.
-func (j *judge) exitedBeforeCopy(node fsm.NodeID, ran execution) bool {
+func (c *checker) exitedBeforeCopy(node fsm.NodeID, ran execution) bool {
 	atRisk := span{ran.started, ran.printed}.extended(copyDelay)
-	for _, i := range j.faults { // a paused node reads the output only when it resumes
+	for _, i := range c.faults { // a paused node reads the output only when it resumes
 		if i.effect == paused && slices.Contains(i.nodes, node) && i.overlaps(atRisk) && i.to.Add(copyDelay).After(atRisk.to) {
 			atRisk.to = i.to.Add(copyDelay)
 		}
 	}
-	return j.faults.hit(node, atRisk, exited)
+	return c.faults.hit(node, atRisk, exited)
 }
 
 // scannedLog describes a log in terms of the numbered lines that a step prints.
@@ -111,7 +111,7 @@ func scanLog(text string) scannedLog {
 		if _, err := fmt.Sscanf(line, "line %d\n", &n); err != nil {
 			continue // a message of narwhal, or a line that was cut off
 		}
-		log.corrupt = log.corrupt || n < log.next || n >= lines
+		log.corrupt = log.corrupt || n < log.next || n >= linesPerJob
 		log.gap = log.gap || n > log.next
 		log.next = n + 1
 	}

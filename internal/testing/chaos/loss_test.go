@@ -30,15 +30,15 @@ func returning(log string, failure error) func(context.Context, fsm.JobID, int, 
 
 // lostJob returns a job whose attempts were lost on the given nodes.
 func lostJob(nodes ...fsm.NodeID) api.Job {
-	work := api.Job{ID: fsm.JobID{Build: 5, Seq: 1}, Kind: fsm.KindRun, Status: fsm.Errored, Cause: fsm.CauseNodeLost}
+	job := api.Job{ID: fsm.JobID{Build: 5, Seq: 1}, Kind: fsm.KindRun, Status: fsm.Errored, Cause: fsm.CauseNodeLost}
 	for i, node := range nodes {
-		work.Attempts = append(work.Attempts, api.Attempt{N: i + 1, Node: node, Status: fsm.Errored, Cause: fsm.CauseNodeLost})
+		job.Attempts = append(job.Attempts, api.Attempt{N: i + 1, Node: node, Status: fsm.Errored, Cause: fsm.CauseNodeLost})
 	}
-	return work
+	return job
 }
 
 // exclusiveKind is the index in kinds of the file with on_node_loss: fail.
-const exclusiveKind = 3
+const exclusivePipeline = 3
 
 func TestLogOfLostAttempt(t *testing.T) {
 	const (
@@ -65,7 +65,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 		faults            timeline
 		want              counts
 	}{
-		{"complete", finished, printed(), nil, nil, accepted},
+		{"complete", finished, expectedOutput(), nil, nil, accepted},
 		{"step never started", "", "", nil, nil, accepted},
 		{"prefix of an interrupted step", started, prefix + "li", nil, timeline{kill}, accepted},
 
@@ -75,7 +75,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"error before the step started", "", "", io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 
 		{"repeated line", started, prefix + "line 1\n", nil, timeline{crash}, broken},
-		{"unknown line", started, printed() + "line 10\n", nil, timeline{crash}, broken},
+		{"unknown line", started, expectedOutput() + "line 10\n", nil, timeline{crash}, broken},
 		{"zero bytes", started, prefix + "\x00\x00", nil, timeline{crash}, broken},
 		{"first line missing", started, "line 1\n", nil, timeline{crash}, broken},
 		{"unreported gap", started, gap, nil, timeline{crash}, broken},
@@ -99,13 +99,13 @@ func TestLogOfLostAttempt(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := &Report{}
-			j := &judge{report: r, ran: ran, faults: tt.faults, readLog: returning(tt.log, tt.err)}
-			if err := j.job(t.Context(), &order{kind: exclusiveKind, life: between(100, 110)}, lostJob("a")); err != nil {
+			c := &checker{report: r, executions: ran, faults: tt.faults, readLog: returning(tt.log, tt.err)}
+			if err := c.checkJob(t.Context(), &buildRequest{pipeline: exclusivePipeline, life: between(100, 110)}, lostJob("a")); err != nil {
 				t.Fatal(err)
 			}
-			got := counts{r.Broken, r.Unreadable, r.Incomplete}
-			if kept := tt.want == accepted || tt.want == incomplete; got != tt.want || r.Kept() != kept || r.LostAttempts != 1 {
-				t.Errorf("got %+v, want %+v; kept %t; %s; %q", got, tt.want, r.Kept(), r, r.Findings)
+			got := counts{r.BrokenLogs, r.Unreadable, r.Incomplete}
+			if passed := tt.want == accepted || tt.want == incomplete; got != tt.want || r.Passed() != passed || r.LostAttempts != 1 {
+				t.Errorf("got %+v, want %+v; kept %t; %s; %q", got, tt.want, r.Passed(), r, r.Findings)
 			}
 		})
 	}
@@ -124,13 +124,13 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 		faults      timeline
 		unexplained int
 	}{
-		{"fault on its node", exclusiveKind, lostJob("a"), timeline{onA}, 0},
-		{"no fault", exclusiveKind, lostJob("a"), nil, 1},
-		{"harmless fault", exclusiveKind, lostJob("a"), timeline{injected(harmless, 101, 109, "a")}, 1},
-		{"fault long before the build", exclusiveKind, lostJob("a"), timeline{injected(exited, 10, 20, "a")}, 1},
-		{"fault after the build", exclusiveKind, lostJob("a"), timeline{injected(exited, 111, 112, "a")}, 1},
-		{"faults on one other node", exclusiveKind, lostJob("a"), timeline{onB, onB}, 1},
-		{"no quorum", exclusiveKind, lostJob("a"), timeline{onB, onC}, 0},
+		{"fault on its node", exclusivePipeline, lostJob("a"), timeline{onA}, 0},
+		{"no fault", exclusivePipeline, lostJob("a"), nil, 1},
+		{"harmless fault", exclusivePipeline, lostJob("a"), timeline{injected(harmless, 101, 109, "a")}, 1},
+		{"fault long before the build", exclusivePipeline, lostJob("a"), timeline{injected(exited, 10, 20, "a")}, 1},
+		{"fault after the build", exclusivePipeline, lostJob("a"), timeline{injected(exited, 111, 112, "a")}, 1},
+		{"faults on one other node", exclusivePipeline, lostJob("a"), timeline{onB, onB}, 1},
+		{"no quorum", exclusivePipeline, lostJob("a"), timeline{onB, onC}, 0},
 		{"quarantined by two faults", 0, lostJob("a", "b"), timeline{onA, onB}, 0},
 		{"quarantined with one loss unexplained", 0, lostJob("a", "b"), timeline{onB, onC}, 1},
 		{"artifacts unreachable", 1, dependent, timeline{onB}, 0},
@@ -139,9 +139,9 @@ func TestGivenUpBuildNeedsFault(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
-			j := &judge{report: r, faults: tt.faults, readLog: returning("", nil)}
+			c := &checker{report: r, faults: tt.faults, readLog: returning("", nil)}
 			b := api.Build{ID: 5, Status: fsm.Errored, Jobs: []api.Job{tt.job}}
-			if err := j.build(t.Context(), &order{kind: tt.kind, life: between(100, 110)}, b); err != nil {
+			if err := c.checkBuild(t.Context(), &buildRequest{pipeline: tt.kind, life: between(100, 110)}, b); err != nil {
 				t.Fatal(err)
 			}
 			if r.GivenUp != 1 || r.Lost != tt.unexplained {
@@ -165,9 +165,9 @@ func TestGivenUpLimit(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			for _, givenUp := range []int{tt.limit, tt.limit + 1} {
 				r := &Report{GivenUp: givenUp}
-				(&judge{report: r, faults: tt.faults}).checkGivenUpLimit()
-				if r.GivenUpLimit != tt.limit || r.Kept() != (givenUp == tt.limit) {
-					t.Errorf("want a limit of %d; kept %t; %s", tt.limit, r.Kept(), r)
+				(&checker{report: r, faults: tt.faults}).checkGivenUpLimit()
+				if r.GivenUpLimit != tt.limit || r.Passed() != (givenUp == tt.limit) {
+					t.Errorf("want a limit of %d; kept %t; %s", tt.limit, r.Passed(), r)
 				}
 			}
 		})

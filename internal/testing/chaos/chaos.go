@@ -1,10 +1,14 @@
-// Package chaos runs a cluster of real processes under load while it kills, stops and cuts
-// off its nodes at random, and then holds what clients saw, what the steps wrote and what
-// the nodes say to the promises: what was accepted has ended exactly once, as it should;
-// no attempt ran twice; logs are whole and in order; the voters agree; nothing is left.
+// Package chaos runs a cluster of real processes under load while it injects random process, network, clock and disk
+// faults. It then checks the clients' history, the steps' own records and the nodes' state for these guarantees:
 //
-// Invariant: the faults follow from the seed alone, but for whom they befall: who leads is
-// the cluster's affair.
+//   - Every accepted build finishes exactly once, with the expected result.
+//   - No attempt runs twice.
+//   - Logs are complete and in order.
+//   - All voters have the same state.
+//   - Finished attempts leave no processes or files.
+//
+// Invariant: the seed determines the sequence of faults. It does not determine the affected nodes, because they
+// depend on which node is the leader.
 //
 // Start reading at Run.
 package chaos
@@ -23,13 +27,13 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// Config says what to do to which cluster.
+// Config describes a chaos run.
 type Config struct {
-	Cluster  *testcluster.Lab // in a Network, so that its roads can be cut, with Clocks and Disks
-	Dir      string           // an empty folder for the repository and for what steps write
-	Seed     uint64           // of the faults and of the load
-	Duration time.Duration    // how long faults go on
-	Faults   []string         // the kinds of faults; all where empty
+	Cluster  *testcluster.Lab // must have a Network, Clocks and Disks
+	Dir      string           // an empty directory for the repository and the ledger
+	Seed     uint64           // seeds the faults and the load
+	Duration time.Duration    // how long faults are injected
+	Faults   []string         // the kinds of fault to inject; all if empty
 	Logf     func(format string, args ...any)
 }
 
@@ -42,8 +46,8 @@ func (c Config) Command() string {
 	return command
 }
 
-// calm is how long the cluster may take to end all builds once the faults are over, and
-// leftover how long until nothing is left of them.
+// drainTimeout limits the time for all builds to finish after the last fault. cleanupTimeout limits the time for
+// their processes and files to be removed.
 const (
 	drainTimeout   = 10 * time.Minute
 	cleanupTimeout = 3 * time.Minute
@@ -60,30 +64,30 @@ type Report struct {
 	Incomplete   int            // logs of lost attempts that lack output, each explained by a fault
 	Faults       map[string]int // by kind
 
-	Lost            int // builds that did not end, or not as they should
+	Lost            int // builds that did not finish, or finished with a wrong result
 	Duplicated      int // unrequested builds, jobs with two results, attempts that ran twice
-	BrokenLogs      int // logs that are not whole and in order
+	BrokenLogs      int // logs that are incomplete or out of order
 	Unreadable      int // logs of lost attempts that could not be read
-	NotLinearizable int // builds of whom clients saw what no order of events explains
-	Diverged        int // voters whose state is another than the leader's
-	Leftovers       int // processes and folders of attempts that are over
-	Crashed         int // narwhal processes that ended by themselves
+	NotLinearizable int // builds whose client history is not linearizable
+	Diverged        int // voters whose state differs from the leader's
+	Leftovers       int // processes and files of finished attempts
+	Crashed         int // narwhal processes that exited unexpectedly
 
-	Findings []string // each of them in words
+	Findings []string // descriptions of the violations
 }
 
-// Kept reports whether every promise was kept.
+// Passed reports whether the run had no violations.
 func (r *Report) Passed() bool {
 	return r.Lost+r.Duplicated+r.BrokenLogs+r.Unreadable+r.NotLinearizable+r.Diverged+r.Leftovers+r.Crashed == 0
 }
 
-// finding counts what went wrong, and says it.
+// addFinding increments count and records a description of the violation.
 func (r *Report) addFinding(count *int, format string, args ...any) {
 	*count++
 	r.Findings = append(r.Findings, fmt.Sprintf(format, args...))
 }
 
-// String names the faults and how often they struck.
+// String summarizes the run, including the number of faults of each kind.
 func (r *Report) String() string {
 	text := ""
 	for _, kind := range slices.Sorted(maps.Keys(r.Faults)) {
@@ -93,8 +97,8 @@ func (r *Report) String() string {
 		r.Builds, r.Canceled, r.GivenUp, r.GivenUpLimit, r.LostAttempts, r.Incomplete, r.Unreadable, text)
 }
 
-// Run lets the faults loose, waits until the cluster has come to rest, and judges. Its
-// error says that it could not be run to its end.
+// Run injects faults, waits until all builds have finished, and checks the guarantees. It returns an error only if
+// the run could not be completed; violations are in the report.
 func Run(ctx context.Context, config Config) (*Report, error) {
 	for _, kind := range config.Faults {
 		if !slices.ContainsFunc(faults, func(f fault) bool { return f.kind == kind }) {
@@ -117,7 +121,7 @@ func run(ctx context.Context, config Config, r *Report) error {
 	faultCtx, stop := context.WithTimeout(ctx, config.Duration)
 	defer stop()
 	group, groupCtx := errgroup.WithContext(faultCtx)
-	sendCtx, stopSending := context.WithCancel(ctx) // outlives the faults: what was begun is asked for until it is answered
+	sendCtx, stopSending := context.WithCancel(ctx) // outlives the faults, so that pending requests are retried
 	defer stopSending()
 	group.Go(func() error { return load.run(groupCtx, sendCtx) })
 	injector := newInjector(config)
@@ -146,5 +150,5 @@ func run(ctx context.Context, config Config, r *Report) error {
 		return err
 	}
 	config.Logf("judging")
-	return newChecker(config, load, injector.timeline, r).checkAll(ctx) // thousands of logs take their time
+	return newChecker(config, load, injector.timeline, r).checkAll(ctx) // no timeout: reading thousands of logs is slow
 }

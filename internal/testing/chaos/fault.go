@@ -16,48 +16,48 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// role says whom a fault befalls.
+// role selects the nodes that a fault can affect.
 type role string
 
 const (
 	leader   role = "leader"
-	voter    role = "voter" // that does not lead
+	voter    role = "voter" // other than the leader
 	runner   role = "runner"
 	allNodes role = "all"
 )
 
-// sort is what a fault is one of. Of each there is one fault at a time.
+// category groups faults. At most one fault of each category is active at a time.
 type category int
 
 const (
 	processFaults category = iota
-	networkFaults          // of the network: such are taken back all at once
-	hostFaults             // what a node stands on; whatever else may befall it meanwhile
+	networkFaults          // healed all at once
+	hostFaults             // clock and disk; may overlap with other faults on the same node
 	numCategories
 )
 
-// victim is whom a fault befalls: a node, or all of its cluster.
+// target is the node that a fault affects, together with its cluster.
 type target struct {
 	*testcluster.Lab
 	node   *testcluster.Node
-	random *rand.Rand // for what the fault draws while it strikes
+	random *rand.Rand // for random choices during the injection
 }
 
-// strike does a fault, and gives what takes it back.
+// injectFunc injects a fault and returns a function that undoes it.
 type injectFunc func(ctx context.Context, t target) (heal func(context.Context) error, err error)
 
-// fault is one that befalls a node, or all.
+// fault is a kind of fault.
 type fault struct {
 	kind        string
 	category    category
 	roles       []role
-	maxDuration time.Duration // at most
+	maxDuration time.Duration
 	weight      int
 	effect      effect
 	inject      injectFunc
 }
 
-// faults are all there are.
+// faults lists all kinds of fault.
 var faults = []fault{
 	{kind: "kill", effect: exited, roles: []role{leader, voter, runner}, maxDuration: 10 * time.Second, weight: 6, inject: kill((*testcluster.Node).Kill)},
 	{kind: "crash", effect: powerLost, roles: []role{leader, voter, runner}, maxDuration: 10 * time.Second, weight: 3, inject: crash},
@@ -88,12 +88,12 @@ func kill(stop func(*testcluster.Node) error) injectFunc {
 	}
 }
 
-// crash takes a machine its power: what it had not synced is lost, in part.
+// crash simulates a power loss on one host, which loses some of its unsynced writes.
 func crash(_ context.Context, t target) (func(context.Context) error, error) {
 	return func(context.Context) error { return t.node.Launch() }, t.cutPower(t.node)
 }
 
-// blackout is a crash of all machines at once.
+// blackout simulates a power loss on all hosts at once.
 func blackout(_ context.Context, t target) (func(context.Context) error, error) {
 	return func(context.Context) error {
 		var errs []error
@@ -126,7 +126,7 @@ func isolate(ctx context.Context, t target) (func(context.Context) error, error)
 	return t.Heal, t.Isolate(ctx, t.node)
 }
 
-// deafen has a node hear nothing of the others, who hear it.
+// dropIncoming drops the packets that a node receives from other nodes. Its own packets still arrive.
 func dropIncoming(ctx context.Context, t target) (func(context.Context) error, error) {
 	var errs []error
 	for _, other := range t.Nodes {
@@ -143,14 +143,14 @@ func dropRandom(probability float64) injectFunc {
 	}
 }
 
-// setClock has a node's clock jump, and jump back.
+// setClock makes a node's clock jump by offset. Undoing the fault makes it jump back.
 func setClock(offset time.Duration) injectFunc {
 	return func(_ context.Context, t target) (func(context.Context) error, error) {
 		return func(context.Context) error { return t.node.SetClock(0) }, t.node.SetClock(offset)
 	}
 }
 
-// slowDisk has each fsync of a node take as long as it does on a disk that is busy.
+// slowDisk delays each fsync of a node, as a busy disk would.
 func slowDisk(_ context.Context, t target) (func(context.Context) error, error) {
 	t.node.Disk.Slow(200 * time.Millisecond)
 	return func(context.Context) error {
@@ -159,22 +159,22 @@ func slowDisk(_ context.Context, t target) (func(context.Context) error, error) 
 	}, nil
 }
 
-// fillDisk leaves a node no room at all.
+// fillDisk fills a node's disk completely.
 func fillDisk(_ context.Context, t target) (func(context.Context) error, error) {
 	return func(context.Context) error { return t.node.Disk.Free() }, t.node.Disk.Fill()
 }
 
-// striker has faults happen, one of each sort at a time.
+// injector injects faults, one of each category at a time.
 type injector struct {
 	config Config
 
 	mu       sync.Mutex
 	counts   map[string]int
 	timeline timeline
-	busy     map[resource]bool // befallen now
+	busy     map[resource]bool // resources that have an active fault
 }
 
-// claimed is a node that a fault has, or the machine below it.
+// resource is the part of a node that a fault claims: its host, or its process and network.
 type resource struct {
 	node *testcluster.Node
 	host bool
@@ -191,7 +191,7 @@ func (s *injector) total() (n int) {
 	return n
 }
 
-// run strikes until ctx ends. What it did last is taken back.
+// run injects faults until ctx is done. It undoes the active faults before it returns.
 func (s *injector) run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for cat := range numCategories {
@@ -208,10 +208,10 @@ func (s *injector) run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// rage has one fault of some kinds after the other.
+// loop injects faults of the given kinds, one after another.
 func (s *injector) loop(ctx context.Context, kinds []fault, random *rand.Rand) error {
 	for {
-		// All that is drawn is drawn here, so that the seed says it whatever happens.
+		// Make all random choices here, so that the sequence depends only on the seed.
 		f := pick(kinds, random)
 		who := f.roles[random.IntN(len(f.roles))]
 		duration := f.maxDuration/10 + time.Duration(random.Int64N(int64(f.maxDuration)*9/10))
@@ -243,7 +243,7 @@ func pick(kinds []fault, random *rand.Rand) fault {
 func (s *injector) inject(ctx context.Context, f fault, who role, choice int, duration time.Duration) error {
 	targets := s.claim(ctx, f.category, who, choice)
 	if targets == nil {
-		return nil // another fault has them
+		return nil // another fault has claimed the nodes
 	}
 	defer s.release(f.category, targets)
 	name := targets[0].Name
@@ -275,8 +275,8 @@ func (s *injector) record(f fault, nodes []*testcluster.Node, from time.Time) {
 	s.timeline = append(s.timeline, i)
 }
 
-// claim takes the nodes that a role means now, and that no other fault has. Faults of the
-// network that befall all leave the processes alone, and so claim nobody who is claimed.
+// claim reserves one node that has the role and no conflicting fault. For allNodes it reserves every node, and only
+// if all of them are free. It returns nil if it cannot reserve any.
 func (s *injector) claim(ctx context.Context, cat category, who role, choice int) []*testcluster.Node {
 	candidates := s.nodesWithRole(ctx, who)
 	s.mu.Lock()
@@ -302,7 +302,8 @@ func (s *injector) release(cat category, nodes []*testcluster.Node) {
 	}
 }
 
-// meant are the nodes of a role, as the cluster sees them; any where it can't say.
+// nodesWithRole returns the nodes that currently have the role. If the cluster does not respond, it returns all
+// nodes.
 func (s *injector) nodesWithRole(ctx context.Context, who role) []*testcluster.Node {
 	cluster := s.config.Cluster
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -332,7 +333,7 @@ func (s *injector) nodesWithRole(ctx context.Context, who role) []*testcluster.N
 	return out
 }
 
-// recover takes all faults back and waits until the cluster is at full strength.
+// healAll undoes all network and process faults, and waits until the cluster is ready.
 func (s *injector) healAll(ctx context.Context) error {
 	cluster := s.config.Cluster
 	if err := cluster.Heal(ctx); err != nil {

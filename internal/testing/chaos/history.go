@@ -12,28 +12,28 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// operation is a request as its client saw it.
+// operation is an API call as its client observed it.
 type operation struct {
-	kind      string // create, read, cancel
-	request   int    // which build it was about
-	call, ret int64  // when it was sent and answered, nanoseconds of one clock
+	kind      string // create, read or cancel
+	request   int    // index of the build request that it refers to
+	call, ret int64  // send and response times, from now()
 
-	build  fsm.BuildID // what was answered; 0: there is no such build
+	build  fsm.BuildID // from the response; 0 if the build was not found
 	status fsm.Status
 }
 
 var epoch = time.Now()
 
-// now is a reading of this process's monotonic clock.
+// now returns this process's monotonic time in nanoseconds.
 func now() int64 { return int64(time.Since(epoch)) }
 
-// known is what an outside observer knows of a build.
+// buildState is the state of a build as clients can observe it.
 type buildState struct {
 	build  fsm.BuildID
 	status fsm.Status
 }
 
-// progress orders the states of a build: it never goes back.
+// progress maps a status to a number that never decreases during a build's life.
 func progress(s fsm.Status) int {
 	switch {
 	case s.Terminal():
@@ -45,8 +45,8 @@ func progress(s fsm.Status) int {
 	}
 }
 
-// model is one build as a linearizable object (Herlihy and Wing 1990): one key makes one
-// build, which goes forward by itself at any time, and never changes once it has ended.
+// model specifies one build as a linearizable object (Herlihy and Wing, 1990). One idempotency key creates one
+// build. The build's status can advance at any time, and never changes once it is terminal.
 var model = porcupine.Model{
 	Init: func() any { return buildState{} },
 	Step: func(state, input, output any) (bool, any) {
@@ -67,7 +67,7 @@ var model = porcupine.Model{
 	},
 }
 
-// unlinear are the orders whose history no order of events explains.
+// notLinearizable returns the indexes of the build requests whose history is not linearizable.
 func notLinearizable(history []operation) []int {
 	byRequest := make(map[int][]porcupine.Operation)
 	for i, op := range history {
@@ -84,7 +84,7 @@ func notLinearizable(history []operation) []int {
 	return bad
 }
 
-// story tells what clients saw of an order, by the time that they asked.
+// describeHistory formats the operations on one build request, in the order in which they were sent.
 func describeHistory(history []operation, request int) string {
 	var ops []operation
 	for _, op := range history {

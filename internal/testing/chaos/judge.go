@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// judge holds what is left of a load to the promises.
+// checker checks the guarantees after a run.
 type checker struct {
 	config     Config
 	load       *load
@@ -21,7 +21,7 @@ type checker struct {
 	client     *client.Client
 	faults     timeline
 	executions ledger
-	// readLog is the client's: it writes an attempt's log to w.
+	// readLog writes an attempt's log to w. Tests replace it.
 	readLog func(ctx context.Context, job fsm.JobID, attempt int, w io.Writer) error
 }
 
@@ -74,7 +74,7 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	return nil
 }
 
-// build judges one.
+// checkBuild checks a finished build and its jobs.
 func (c *checker) checkBuild(ctx context.Context, req *buildRequest, b api.Build) error {
 	r := c.report
 	r.Builds++
@@ -101,7 +101,7 @@ func (c *checker) checkBuild(ctx context.Context, req *buildRequest, b api.Build
 	return nil
 }
 
-// whatItSaid is the log of each job that should not have ended as it did.
+// failedJobLogs returns the logs of the build's jobs that did not pass.
 func (c *checker) failedJobLogs(ctx context.Context, b api.Build) string {
 	var text strings.Builder
 	for _, job := range b.Jobs {
@@ -115,7 +115,7 @@ func (c *checker) failedJobLogs(ctx context.Context, b api.Build) string {
 	return text.String()
 }
 
-// givenUp reports whether a build ended for the loss of nodes, as it has to.
+// givenUp reports whether a build ended because of node loss.
 func givenUp(b api.Build) bool {
 	for _, job := range b.Jobs {
 		if job.Cause == fsm.CauseNodeLost {
@@ -172,12 +172,12 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 	return nil
 }
 
-// exclusive reports whether the jobs of a build say on_node_loss: fail.
+// exclusive reports whether the build's pipeline has on_node_loss: fail.
 func exclusive(req *buildRequest) bool {
 	return strings.HasPrefix(pipelines[req.pipeline], "on_node_loss: fail")
 }
 
-// log holds the log of an attempt that passed to what its step has printed.
+// checkLog checks that the log of a passed attempt contains exactly the lines that its step printed.
 func (c *checker) checkLog(ctx context.Context, job fsm.JobID, attempt int) error {
 	var got bytes.Buffer
 	if err := c.readLog(ctx, job, attempt, &got); err != nil {
@@ -190,7 +190,7 @@ func (c *checker) checkLog(ctx context.Context, job fsm.JobID, attempt int) erro
 	return nil
 }
 
-// unasked looks for builds that nobody asked for.
+// checkUnrequested reports the builds that no client requested.
 func (c *checker) checkUnrequested(ctx context.Context, requested map[fsm.BuildID]bool) error {
 	filter := client.Filter{Repo: repoName, Limit: 200}
 	for {
@@ -210,7 +210,7 @@ func (c *checker) checkUnrequested(ctx context.Context, requested map[fsm.BuildI
 	}
 }
 
-// leftovers waits until nothing is left of attempts, all of which are over.
+// checkLeftovers waits until the processes and files of finished attempts are gone, and reports those that remain.
 func (c *checker) checkLeftovers(ctx context.Context) error {
 	var left []string
 	waiting, cancel := context.WithTimeout(ctx, cleanupTimeout)

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestJudge gives the judge builds that broke a promise.
+// TestCheckBuild checks that violations are counted, and that expected outcomes are not.
 func TestCheckBuild(t *testing.T) {
 	id := fsm.JobID{Build: 5, Seq: 1}
 	lostNode := api.Attempt{N: 1, Node: "a", Status: fsm.Errored, Cause: fsm.CauseNodeLost}
@@ -20,7 +20,7 @@ func TestCheckBuild(t *testing.T) {
 		}
 		return api.Build{ID: 5, Status: status, Jobs: []api.Job{{ID: id, Kind: fsm.KindRun, Status: status, Cause: cause, Attempts: attempts}}}
 	}
-	const retryable, noRetry = 0, 3 // kinds
+	const retryable, noRetry = 0, 3 // indexes in pipelines
 	for _, tt := range []struct {
 		name  string
 		order buildRequest

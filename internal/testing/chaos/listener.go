@@ -11,15 +11,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// listener follows the log of a job while the faults go on, as people do.
+// logFollower follows the log of a job during the faults, as a user would.
 type logFollower struct {
 	job   fsm.JobID
-	lines map[int][]string // what its step printed, by attempt
-	gaps  bool             // it was told that a part can't be had
-	err   error            // that ended it before the job's end
+	lines map[int][]string // the step's output, by attempt
+	gaps  bool             // the server reported that a part is unavailable
+	err   error            // set if following stopped before the job ended
 }
 
-// listen follows a job's log to its end.
+// followLog follows a job's log in the background until the job ends.
 func (l *load) followLog(ctx context.Context, job fsm.JobID) *logFollower {
 	f := &logFollower{job: job, lines: make(map[int][]string)}
 	l.followers.Go(func() {
@@ -39,17 +39,17 @@ func (f *logFollower) handleEvent(e client.LogEvent) error {
 	return nil
 }
 
-// whole reports whether it has heard an attempt that passed as its step has printed it,
-// but for what it was told that it misses.
+// complete reports whether the follower received all lines of a passed attempt, in order. If the server reported a
+// gap, lines may be missing.
 func (f *logFollower) complete(attempt int) bool {
 	got := f.lines[attempt]
 	if f.gaps {
-		return slices.IsSorted(got) && len(slices.Compact(slices.Clone(got))) == len(got) // there are ten at most
+		return slices.IsSorted(got) && len(slices.Compact(slices.Clone(got))) == len(got) // one-digit numbers sort as text
 	}
 	return slices.Equal(got, strings.Split(strings.TrimSpace(expectedOutput()), "\n"))
 }
 
-// runs is the first job of a build that runs steps, once it is planned.
+// firstRunJob returns the first job of a build that runs steps. It returns false if the build has not been planned.
 func firstRunJob(b api.Build) (fsm.JobID, bool) {
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindRun {

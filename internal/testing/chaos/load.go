@@ -22,10 +22,10 @@ import (
 
 const (
 	repoName        = "chaos/load"
-	buildsPerSecond = 1.5  // builds that are begun, at most
-	maxBuilds       = 9000 // builds in all: a cluster remembers 10,000
-	maxActiveBuilds = 60   // builds at a time that have not ended
-	linesPerJob     = 10   // that each job prints
+	buildsPerSecond = 1.5  // maximum rate of new builds
+	maxBuilds       = 9000 // in total; a cluster retains 10,000
+	maxActiveBuilds = 60   // unfinished builds at a time
+	linesPerJob     = 10
 	requestTimeout  = 5 * time.Second
 )
 
@@ -37,8 +37,8 @@ const step = `
           i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
           now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT printed $now" >> LEDGER`
 
-// kinds are the files that builds are of: one job; one that needs another, and what it has
-// made, once there is room for that; one of a matrix; one that may not run twice.
+// pipelines holds the narwhal.yml variants of the load: a single job; a job that needs another job's artifact, which
+// the other job rewrites until the disk has space; a matrix; and a job that must not run twice.
 var pipelines = []string{
 	"jobs:\n  one:\n    steps:" + step,
 	"jobs:\n  one:\n    artifacts: {paths: [made]}\n    steps:\n      - command: until seq 9999 > made; do sleep 0.1; done" + step +
@@ -47,12 +47,12 @@ var pipelines = []string{
 	"on_node_loss: fail\njobs:\n  one:\n    steps:" + step,
 }
 
-// load asks for builds, looks at them and cancels some.
+// load creates builds, polls them and cancels some.
 type load struct {
 	config Config
 	repo   *testcluster.Repository
 	shas   []string
-	random *rand.Rand // run's own
+	random *rand.Rand // used only by run
 
 	mu       sync.Mutex
 	requests []*buildRequest
@@ -61,15 +61,15 @@ type load struct {
 	followers sync.WaitGroup
 }
 
-// order is a build that was asked for.
+// buildRequest is a client's request for one build.
 type buildRequest struct {
 	key      string
-	index    int // its place among the orders
+	index    int // in load.requests
 	pipeline int
 	build    fsm.BuildID  // 0 until it is accepted
-	canceled bool         // somebody asked for its end
+	canceled bool         // the client tried to cancel the build
 	life     span         // from the first request until a client saw it finished
-	follower *logFollower // of its first job; nil where nobody follows that
+	follower *logFollower // follows the first job's log; may be nil
 }
 
 func newLoad(config Config) (*load, error) {
@@ -91,8 +91,8 @@ func newLoad(config Config) (*load, error) {
 	return l, nil
 }
 
-// run begins builds until begin ends. What was begun is sent until it is answered, or send
-// ends.
+// run starts builds until loadCtx is done. A request that has been started is retried until it succeeds or sendCtx
+// is done.
 func (l *load) run(loadCtx, sendCtx context.Context) error {
 	limit := rate.NewLimiter(rate.Limit(min(buildsPerSecond, maxBuilds/l.config.Duration.Seconds())), 1)
 	var clients errgroup.Group
@@ -109,8 +109,8 @@ func (l *load) run(loadCtx, sendCtx context.Context) error {
 	return clients.Wait()
 }
 
-// serve is a build's life as its client sees it: it is asked for, looked at, perhaps
-// listened to or canceled, until it has ended or the faults are over.
+// runClient creates a build and polls it until it finishes or the faults end. It may also follow the build's log or
+// cancel the build.
 func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, cancels, follows bool) error {
 	if err := l.create(sendCtx, req); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, ca
 	return nil
 }
 
-// anyNode reaches the cluster through the nodes that run now.
+// newClient returns a client for the nodes that are running.
 func (l *load) newClient(retryFor time.Duration) (*client.Client, error) {
 	var addrs []string
 	for _, n := range l.config.Cluster.Nodes {
@@ -145,7 +145,7 @@ func (l *load) newClient(retryFor time.Duration) (*client.Client, error) {
 	return client.New(client.Config{Addrs: addrs, Token: l.config.Cluster.Nodes[0].Token, Patience: retryFor})
 }
 
-// create sends one request, with one key, until it is answered.
+// create requests the build, and retries with the same idempotency key until it is accepted.
 func (l *load) create(ctx context.Context, req *buildRequest) error {
 	call := now()
 	for {
@@ -162,7 +162,7 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 		}
 		var p *api.Problem
 		if errors.As(err, &p) && p.Status < 500 {
-			return fmt.Errorf("ask for a build: %w", err) // it will never be taken
+			return fmt.Errorf("ask for a build: %w", err) // a retry would fail too
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -172,7 +172,7 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 	}
 }
 
-// read looks at a build as a majority has it now. That it can't be read is no fault.
+// read makes a consistent read of the build and reports whether it got a response. A failed read is not a violation.
 func (l *load) read(ctx context.Context, req *buildRequest) (api.Build, bool) {
 	c, err := l.newClient(time.Nanosecond)
 	if err != nil {
@@ -185,7 +185,7 @@ func (l *load) read(ctx context.Context, req *buildRequest) (api.Build, bool) {
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p) && p.Code == api.CodeNotFound:
-		l.record(req, operation{kind: "read", call: call}, api.Build{}) // what was accepted is gone
+		l.record(req, operation{kind: "read", call: call}, api.Build{}) // an accepted build has disappeared
 	case err != nil:
 		return b, false
 	default:
@@ -200,7 +200,7 @@ func (l *load) cancel(ctx context.Context, req *buildRequest) {
 		return
 	}
 	l.mu.Lock()
-	req.canceled = true // also where no answer comes: it may have arrived
+	req.canceled = true // the request may take effect even if it fails
 	l.mu.Unlock()
 	ctx, stop := context.WithTimeout(ctx, requestTimeout)
 	defer stop()
@@ -210,7 +210,7 @@ func (l *load) cancel(ctx context.Context, req *buildRequest) {
 	}
 }
 
-// saw notes what a client was answered.
+// record adds an operation and its response to the history.
 func (l *load) record(req *buildRequest, op operation, b api.Build) {
 	op.request, op.ret, op.build, op.status = req.index, now(), b.ID, b.Status
 	l.mu.Lock()
@@ -230,7 +230,7 @@ func (l *load) count() int {
 	return len(l.requests)
 }
 
-// finish waits for the end of all builds, and looks at each once more.
+// finish waits until all builds have finished, and reads each one a last time.
 func (l *load) finish(ctx context.Context) error {
 	c, err := l.newClient(time.Minute)
 	if err != nil {
@@ -255,7 +255,7 @@ func (l *load) finish(ctx context.Context) error {
 	return nil
 }
 
-// printed is what the step of a job prints.
+// expectedOutput returns the output of one job's step.
 func expectedOutput() string {
 	var text strings.Builder
 	for i := range linesPerJob {

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// copyDelay is the promised age of output that survives the death of its node.
+// copyDelay is the age at which output is guaranteed to survive the loss of its node.
 const copyDelay = 2 * time.Second
 
 // gapNotice is part of the line that narwhal writes to a log that has lost bytes.

@@ -37,7 +37,7 @@ func lostJob(nodes ...fsm.NodeID) api.Job {
 	return job
 }
 
-// exclusiveKind is the index in kinds of the file with on_node_loss: fail.
+// exclusivePipeline is the index in pipelines of the file with on_node_loss: fail.
 const exclusivePipeline = 3
 
 func TestLogOfLostAttempt(t *testing.T) {

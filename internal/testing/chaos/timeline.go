@@ -19,8 +19,8 @@ const (
 	diskFull                  // writes fail
 )
 
-// span is an interval on this machine's clock. The times in a build are no substitute: they come
-// from the leader's clock, which the faults change.
+// span is an interval on this host's clock. The times in a build cannot be used instead: they come from the leader's
+// clock, which the faults change.
 type span struct{ from, to time.Time }
 
 func (s span) overlaps(other span) bool { return !s.from.After(other.to) && !other.from.After(s.to) }

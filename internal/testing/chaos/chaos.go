@@ -102,7 +102,7 @@ func (r *Report) String() string {
 func Run(ctx context.Context, config Config) (*Report, error) {
 	for _, kind := range config.Faults {
 		if !slices.ContainsFunc(faults, func(f fault) bool { return f.kind == kind }) {
-			return nil, fmt.Errorf("there is no fault %q: want some of %s, with spaces between them", kind, faultKinds())
+			return nil, fmt.Errorf("unknown fault %q: want a space-separated list of: %s", kind, faultKinds())
 		}
 	}
 	r := &Report{}
@@ -117,7 +117,7 @@ func run(ctx context.Context, config Config, r *Report) error {
 	if err != nil {
 		return err
 	}
-	config.Logf("seed %d: faults for %s", config.Seed, config.Duration)
+	config.Logf("seed %d: injecting faults for %s", config.Seed, config.Duration)
 	faultCtx, stop := context.WithTimeout(ctx, config.Duration)
 	defer stop()
 	group, groupCtx := errgroup.WithContext(faultCtx)
@@ -142,7 +142,7 @@ func run(ctx context.Context, config Config, r *Report) error {
 
 	drainCtx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	config.Logf("%d faults, %d builds asked for; the cluster comes to rest", injector.total(), load.count())
+	config.Logf("injected %d faults and requested %d builds; waiting for the builds to finish", injector.total(), load.count())
 	if err := injector.healAll(drainCtx); err != nil {
 		return err
 	}

@@ -237,7 +237,7 @@ func pick(kinds []fault, random *rand.Rand) fault {
 			return f
 		}
 	}
-	panic("weights don't add up")
+	panic("fault weights are inconsistent")
 }
 
 func (s *injector) inject(ctx context.Context, f fault, who role, choice int, duration time.Duration) error {

@@ -43,12 +43,12 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	}
 	r := c.report
 	for _, n := range notLinearizable(c.load.history) {
-		r.addFinding(&r.NotLinearizable, "build %d: what clients saw of it can't be put in order: %s", c.load.requests[n].build, describeHistory(c.load.history, n))
+		r.addFinding(&r.NotLinearizable, "build %d: the client history is not linearizable: %s", c.load.requests[n].build, describeHistory(c.load.history, n))
 	}
 	seen := make(map[fsm.BuildID]bool)
 	for _, req := range c.load.requests {
 		if seen[req.build] {
-			r.addFinding(&r.Duplicated, "build %d was made for two requests", req.build)
+			r.addFinding(&r.Duplicated, "build %d was returned for two requests", req.build)
 		}
 		seen[req.build] = true
 		b, err := c.client.Build(ctx, req.build)
@@ -108,7 +108,7 @@ func (c *checker) failedJobLogs(ctx context.Context, b api.Build) string {
 		if job.Kind == fsm.KindRun && job.Status != fsm.Passed && len(job.Attempts) > 0 {
 			fmt.Fprintf(&text, "\njob %s on %s:\n", job.ID, job.Attempts[len(job.Attempts)-1].Node)
 			if err := c.readLog(ctx, job.ID, job.Attempts[len(job.Attempts)-1].N, &text); err != nil {
-				fmt.Fprintf(&text, "its log can't be had: %v\n", err)
+				fmt.Fprintf(&text, "read its log: %v\n", err)
 			}
 		}
 	}
@@ -144,13 +144,13 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 		}
 		passed++
 		if runs == 0 {
-			r.addFinding(&r.Lost, "attempt %d of job %s passed, and never ran", a.N, job.ID)
+			r.addFinding(&r.Lost, "attempt %d of job %s passed, but its step never ran", a.N, job.ID)
 		}
 		if err := c.checkLog(ctx, job.ID, a.N); err != nil {
 			return err
 		}
 		if follower := req.follower; follower != nil && follower.job == job.ID && (follower.err != nil || !follower.complete(a.N)) {
-			r.addFinding(&r.BrokenLogs, "who followed attempt %d of job %s heard %q, and %v", a.N, job.ID, follower.lines[a.N], follower.err)
+			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v", a.N, job.ID, follower.lines[a.N], follower.err)
 		}
 	}
 	lost := 0
@@ -163,11 +163,11 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 	case passed > 1:
 		r.addFinding(&r.Duplicated, "job %s passed %d times", job.ID, passed)
 	case exclusive(req) && started > 1:
-		r.addFinding(&r.Duplicated, "job %s may not run twice, and %d of its attempts did", job.ID, started)
+		r.addFinding(&r.Duplicated, "job %s must not run twice, but %d of its attempts ran", job.ID, started)
 	case job.Cause == fsm.CauseNodeLost && lost < 2 && !exclusive(req):
-		r.addFinding(&r.Lost, "job %s was given up after the loss of %d nodes", job.ID, lost)
+		r.addFinding(&r.Lost, "job %s was given up after only %d node losses", job.ID, lost)
 	case passed == 0 && job.Status == fsm.Passed:
-		r.addFinding(&r.Lost, "job %s passed, and none of its attempts", job.ID)
+		r.addFinding(&r.Lost, "job %s passed, but none of its attempts did", job.ID)
 	}
 	return nil
 }
@@ -181,11 +181,11 @@ func exclusive(req *buildRequest) bool {
 func (c *checker) checkLog(ctx context.Context, job fsm.JobID, attempt int) error {
 	var got bytes.Buffer
 	if err := c.readLog(ctx, job, attempt, &got); err != nil {
-		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s: %s", attempt, job, err)
+		c.report.addFinding(&c.report.BrokenLogs, "read the log of attempt %d of job %s: %s", attempt, job, err)
 		return ctx.Err()
 	}
 	if !strings.Contains(got.String(), expectedOutput()) || strings.Count("\n"+got.String(), "\nline ") != linesPerJob {
-		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s is %q", attempt, job, got.String())
+		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q", attempt, job, got.String())
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (c *checker) checkUnrequested(ctx context.Context, requested map[fsm.BuildI
 		}
 		for _, b := range page.Builds {
 			if !requested[b.ID] {
-				c.report.addFinding(&c.report.Duplicated, "nobody asked for build %d", b.ID)
+				c.report.addFinding(&c.report.Duplicated, "build %d was not requested", b.ID)
 			}
 		}
 		if page.Next == 0 {
@@ -215,7 +215,7 @@ func (c *checker) checkLeftovers(ctx context.Context) error {
 	var left []string
 	waiting, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	err := testcluster.Await(waiting, "nothing to be left", func(context.Context) (bool, error) {
+	err := testcluster.Await(waiting, "finished attempts to be cleaned up", func(context.Context) (bool, error) {
 		var err error
 		left, err = c.config.Cluster.Leftovers()
 		return err == nil && len(left) == 0, err
@@ -224,7 +224,7 @@ func (c *checker) checkLeftovers(ctx context.Context) error {
 		return err
 	}
 	for _, item := range left {
-		c.report.addFinding(&c.report.Leftovers, "left: %s", item)
+		c.report.addFinding(&c.report.Leftovers, "not cleaned up: %s", item)
 	}
 	return nil
 }

@@ -30,15 +30,15 @@ func TestCheckBuild(t *testing.T) {
 		lost, doubled, canceled, givenUp int
 	}{
 		{name: "quarantined", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
-		{name: "given up too soon", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "one that may not run twice", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
-		{name: "which did", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
-		{name: "an attempt that ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
-		{name: "failed, and no step fails", build: build(fsm.Failed), lost: 1},
+		{name: "given up after one loss", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
+		{name: "exclusive job ran once", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+		{name: "exclusive job ran twice", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
+		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
+		{name: "unexpected failure", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
-		{name: "passed by nothing", build: build(fsm.Passed), lost: 1},
+		{name: "passed without a passed attempt", build: build(fsm.Passed), lost: 1},
 		{name: "canceled", order: buildRequest{canceled: true}, build: build(fsm.Canceled), canceled: 1},
-		{name: "canceled by nobody", build: build(fsm.Canceled), lost: 1},
+		{name: "canceled without a request", build: build(fsm.Canceled), lost: 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
@@ -48,11 +48,11 @@ func TestCheckBuild(t *testing.T) {
 				t.Fatal(err)
 			}
 			if r.Lost != tt.lost || r.Duplicated != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
-				t.Errorf("%+v", r)
+				t.Errorf("unexpected counts: %+v", r)
 			}
 		})
 	}
 	if exclusive(&buildRequest{pipeline: retryable}) || !exclusive(&buildRequest{pipeline: noRetry}) {
-		t.Error("the kinds are others than this test believes")
+		t.Error("the order of pipelines has changed; update the indexes in this test")
 	}
 }

@@ -162,7 +162,7 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 		}
 		var p *api.Problem
 		if errors.As(err, &p) && p.Status < 500 {
-			return fmt.Errorf("ask for a build: %w", err) // a retry would fail too
+			return fmt.Errorf("create a build: %w", err) // a retry would fail too
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -236,12 +236,12 @@ func (l *load) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = testcluster.Await(ctx, "all builds to end", func(ctx context.Context) (bool, error) {
+	err = testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		if err != nil {
 			return false, err
 		}
-		return s.Builds.Live == 0, fmt.Errorf("%d builds live, %d jobs queued, %d placed", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
+		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
 	})
 	if err != nil {
 		return err
@@ -249,7 +249,7 @@ func (l *load) finish(ctx context.Context) error {
 	l.followers.Wait()
 	for _, req := range l.requests {
 		if _, ok := l.read(ctx, req); !ok {
-			return fmt.Errorf("build %d can't be read", req.build)
+			return fmt.Errorf("cannot read build %d", req.build)
 		}
 	}
 	return nil

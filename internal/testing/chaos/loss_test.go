@@ -105,7 +105,7 @@ func TestLogOfLostAttempt(t *testing.T) {
 			}
 			got := counts{r.BrokenLogs, r.Unreadable, r.Incomplete}
 			if passed := tt.want == accepted || tt.want == incomplete; got != tt.want || r.Passed() != passed || r.LostAttempts != 1 {
-				t.Errorf("got %+v, want %+v; kept %t; %s; %q", got, tt.want, r.Passed(), r, r.Findings)
+				t.Errorf("got %+v, want %+v; passed %t; %s; %q", got, tt.want, r.Passed(), r, r.Findings)
 			}
 		})
 	}
@@ -167,7 +167,7 @@ func TestGivenUpLimit(t *testing.T) {
 				r := &Report{GivenUp: givenUp}
 				(&checker{report: r, faults: tt.faults}).checkGivenUpLimit()
 				if r.GivenUpLimit != tt.limit || r.Passed() != (givenUp == tt.limit) {
-					t.Errorf("want a limit of %d; kept %t; %s", tt.limit, r.Passed(), r)
+					t.Errorf("want a limit of %d; passed %t; %s", tt.limit, r.Passed(), r)
 				}
 			}
 		})

@@ -24,8 +24,8 @@ func rage(ctx context.Context, b *bench) (err error) {
 		}
 	}
 	config := chaos.Config{
-		Dir: filepath.Join(b.dir, "chaos"), Seed: seed, For: time.Duration(number("MINUTES", 30)) * time.Minute, Say: say,
-		Only: strings.Fields(os.Getenv("FAULTS")),
+		Dir: filepath.Join(b.dir, "chaos"), Seed: seed, Duration: time.Duration(number("MINUTES", 30)) * time.Minute, Logf: say,
+		Faults: strings.Fields(os.Getenv("FAULTS")),
 	}
 	defer func() {
 		if err != nil {
@@ -50,13 +50,13 @@ func rage(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
-	config.Lab = l
+	config.Cluster = l
 	report, err := chaos.Run(ctx, config)
 	if err != nil {
 		return errors.Join(err, leaveLogs(l))
 	}
 	printChaos(report)
-	if !report.Kept() {
+	if !report.Passed() {
 		return errors.Join(errors.New("a promise was not kept"), leaveLogs(l))
 	}
 	return nil
@@ -74,10 +74,10 @@ func printChaos(report *chaos.Report) {
 	print("lost_attempts", float64(report.LostAttempts))
 	print("incomplete_logs", float64(report.Incomplete))
 	print("lost", float64(report.Lost))
-	print("doubled", float64(report.Doubled))
-	print("broken_logs", float64(report.Broken))
+	print("doubled", float64(report.Duplicated))
+	print("broken_logs", float64(report.BrokenLogs))
 	print("unreadable_logs", float64(report.Unreadable))
-	print("unlinear", float64(report.Unlinear))
+	print("unlinear", float64(report.NotLinearizable))
 	print("diverged", float64(report.Diverged))
 	print("leftovers", float64(report.Leftovers))
 	print("crashed", float64(report.Crashed))

@@ -21,7 +21,7 @@ import (
 // shown is what a browser says of a page once nothing has been loaded for half a second:
 // a page that follows something asks for itself again as soon as it does. Streams count
 // once they have ended, so what comes by them is not in it.
-const shown = `new Promise((done) => {
+const pageLoadScript = `new Promise((done) => {
   let loaded = -1;
   const look = () => {
     const files = [...performance.getEntriesByType("navigation"), ...performance.getEntriesByType("resource")];
@@ -35,7 +35,7 @@ const shown = `new Promise((done) => {
 })`
 
 // browser is Chromium with a tab that has signed in at a node.
-func browser(ctx context.Context, n *testcluster.Node) (tab context.Context, closing func() error, err error) {
+func openBrowser(ctx context.Context, n *testcluster.Node) (tab context.Context, closeBrowser func() error, err error) {
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: run scripts/deps.sh chromium", err)
@@ -44,7 +44,7 @@ func browser(ctx context.Context, n *testcluster.Node) (tab context.Context, clo
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("disable-gpu-process-crash-limit", true))...)
 	tab, closeTab := chromedp.NewContext(allocator)
-	closing = func() error {
+	closeBrowser = func() error {
 		defer stop()
 		defer closeTab()
 		return chromedp.Cancel(tab)
@@ -52,22 +52,22 @@ func browser(ctx context.Context, n *testcluster.Node) (tab context.Context, clo
 	err = chromedp.Run(tab, chromedp.EmulateViewport(1280, 800),
 		chromedp.Navigate(n.API), chromedp.SendKeys("#token", n.Token+"\r"), chromedp.WaitVisible(`.top nav`))
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("sign in: %w", err), closing())
+		return nil, nil, errors.Join(fmt.Errorf("sign in: %w", err), closeBrowser())
 	}
-	return tab, closing, nil
+	return tab, closeBrowser, nil
 }
 
 // promised has a script's value once that is there.
-func promised(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
+func awaitPromise(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
 
 // paint shows each page ROUNDS times, in turns, with nothing in the browser's cache.
-func paint(tab context.Context, n *testcluster.Node, all []*page) error {
-	rounds := number("ROUNDS", 7)
-	say("each of them %d times in a browser", rounds)
+func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
+	rounds := envInt("ROUNDS", 7)
+	logf("each of them %d times in a browser", rounds)
 	for range rounds {
 		for _, p := range all {
 			var seen struct{ Paint, Bytes float64 }
-			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path), chromedp.Evaluate(shown, &seen, promised)); err != nil {
+			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path), chromedp.Evaluate(pageLoadScript, &seen, awaitPromise)); err != nil {
 				return fmt.Errorf("show %s: %w", p.path, err)
 			}
 			p.painted, p.wireKB = append(p.painted, seen.Paint), append(p.wireKB, seen.Bytes/1e3)
@@ -78,7 +78,7 @@ func paint(tab context.Context, n *testcluster.Node, all []*page) error {
 
 // written has a log's page note when lines of testcluster.Numbers come into it, until there are so many:
 // when each was printed, in s since the machine's start, and when it was there, in ms by the clock.
-const written = `void (window.written = new Promise((done) => {
+const lineArrivalScript = `void (window.written = new Promise((done) => {
   const lines = [];
   new MutationObserver((changes) => {
     const now = performance.timeOrigin + performance.now();
@@ -91,37 +91,37 @@ const written = `void (window.written = new Promise((done) => {
 
 // watch follows a log of LINES lines, 20 a second, in its page, and says how late each of them is
 // there, in ms. The time at which they were printed is cut to hundredths of a second.
-func (b *bench) watch(tab context.Context, n *testcluster.Node) (late []float64, err error) {
-	lines, sign := number("LINES", 300), filepath.Join(b.dir, "watched")
+func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latencies []float64, err error) {
+	lines, startFile := envInt("LINES", 300), filepath.Join(b.dir, "watched")
 	sha, err := b.repo.Commit("watched", map[string]string{
-		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(testcluster.Numbers(sign, lines, 20)) + "}]\n",
+		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(testcluster.Numbers(startFile, lines, 20)) + "}]\n",
 	})
 	if err != nil {
 		return nil, err
 	}
-	made, err := b.trigger(tab, sha, "watched")
+	build, err := b.trigger(tab, sha, "watched")
 	if err != nil {
 		return nil, err
 	}
-	if err := b.placed(tab, made.ID); err != nil {
+	if err := b.waitRunning(tab, build.ID); err != nil {
 		return nil, err
 	}
-	say("a log of %d lines in a browser", lines)
-	err = chromedp.Run(tab, chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log", n.API, fsm.JobID{Build: made.ID, Seq: 1})),
-		chromedp.WaitVisible("#lines p"), chromedp.Evaluate(fmt.Sprintf(written, lines), nil))
+	logf("a log of %d lines in a browser", lines)
+	err = chromedp.Run(tab, chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log", n.API, fsm.JobID{Build: build.ID, Seq: 1})),
+		chromedp.WaitVisible("#lines p"), chromedp.Evaluate(fmt.Sprintf(lineArrivalScript, lines), nil))
 	if err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(sign, nil, 0o600); err != nil {
+	if err := os.WriteFile(startFile, nil, 0o600); err != nil {
 		return nil, err
 	}
 	var seen [][2]float64
-	if err := chromedp.Run(tab, chromedp.Evaluate("written", &seen, promised)); err != nil {
+	if err := chromedp.Run(tab, chromedp.Evaluate("written", &seen, awaitPromise)); err != nil {
 		return nil, err
 	}
-	began := float64(time.Now().UnixMicro())/1e3 - testcluster.SinceBoot()
+	bootTime := float64(time.Now().UnixMicro())/1e3 - testcluster.SinceBoot()
 	for _, line := range seen {
-		late = append(late, line[1]-began-line[0]*1e3)
+		latencies = append(latencies, line[1]-bootTime-line[0]*1e3)
 	}
-	return late, nil
+	return latencies, nil
 }

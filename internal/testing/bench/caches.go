@@ -17,20 +17,20 @@ import (
 // packed, stored with its checksum, and copied to a second node. Restoring is all from its
 // start to that of its step, on the node that has it.
 func caches(ctx context.Context, b *bench) error {
-	n, files, megabytes := number("N", 3), number("FILES", 10_000), number("MB", 500)
+	n, files, megabytes := envInt("N", 3), envInt("FILES", 10_000), envInt("MB", 500)
 	from, packed := filepath.Join(b.dir, "from"), filepath.Join(b.dir, "packed.tar.zst")
-	if err := sources(from, files, megabytes<<20/files); err != nil {
+	if err := writeSourceTree(from, files, megabytes<<20/files); err != nil {
 		return err
 	}
 	var save, tarSave, restore, tarRestore []float64
 	for i := range n {
-		say("round %d of %d", i+1, n)
+		logf("round %d of %d", i+1, n)
 		took, err := timed(func() error { return shell(ctx, `tar -C "$1" -cf - . | zstd -q -T0 -f -o "$2"`, from, packed) })
 		if err != nil {
 			return err
 		}
 		tarSave = append(tarSave, took)
-		j, err := b.cached(ctx, fmt.Sprint("push-", i), "cp -a "+from+" files")
+		j, err := b.runCacheJob(ctx, fmt.Sprint("push-", i), "cp -a "+from+" files")
 		if err != nil {
 			return err
 		}
@@ -45,30 +45,30 @@ func caches(ctx context.Context, b *bench) error {
 			return err
 		}
 		tarRestore = append(tarRestore, took)
-		if j, err = b.cached(ctx, fmt.Sprint("pull-", i), fmt.Sprintf("test $(find files -type f | wc -l) = %d", files)); err != nil {
+		if j, err = b.runCacheJob(ctx, fmt.Sprint("pull-", i), fmt.Sprintf("test $(find files -type f | wc -l) = %d", files)); err != nil {
 			return err
 		}
 		restore = append(restore, j.Attempts[0].Steps[0].StartedAt.Sub(j.StartedAt).Seconds())
 	}
-	print("save_s", percentile(save, 50))
-	print("save_ratio", percentile(save, 50)/percentile(tarSave, 50))
-	print("restore_s", percentile(restore, 50))
-	print("restore_ratio", percentile(restore, 50)/percentile(tarRestore, 50))
+	printMetric("save_s", percentile(save, 50))
+	printMetric("save_ratio", percentile(save, 50)/percentile(tarSave, 50))
+	printMetric("restore_s", percentile(restore, 50))
+	printMetric("restore_ratio", percentile(restore, 50)/percentile(tarRestore, 50))
 	return nil
 }
 
 func timed(do func() error) (seconds float64, err error) {
-	began := time.Now()
+	start := time.Now()
 	err = do()
-	return time.Since(began).Seconds(), err
+	return time.Since(start).Seconds(), err
 }
 
 // cached runs a job that only saves, or only restores, the folder files: what says
 // which, and for whom.
-func (b *bench) cached(ctx context.Context, what, command string) (api.Job, error) {
-	policy, key := what[:4], what[5:]
+func (b *bench) runCacheJob(ctx context.Context, name, command string) (api.Job, error) {
+	policy, key := name[:4], name[5:]
 	done, err := b.build(ctx, fmt.Sprintf("labels: {node: %s}\ncache: [{key: big-%s, paths: [files], policy: %s}]\nsteps: [{command: %q}]\n",
-		b.lab.Nodes[0].Name, key, policy, command), what)
+		b.cluster.Nodes[0].Name, key, policy, command), name)
 	if err != nil {
 		return api.Job{}, err
 	}

@@ -16,7 +16,7 @@ import (
 
 // rage has random faults befall five nodes under load for MINUTES, from SEED. Unlike the
 // benchmarks it fails where a promise was not kept: it is also a test.
-func rage(ctx context.Context, b *bench) (err error) {
+func runChaos(ctx context.Context, b *bench) (err error) {
 	seed := uint64(time.Now().UnixNano())
 	if text := os.Getenv("SEED"); text != "" {
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -24,7 +24,7 @@ func rage(ctx context.Context, b *bench) (err error) {
 		}
 	}
 	config := chaos.Config{
-		Dir: filepath.Join(b.dir, "chaos"), Seed: seed, Duration: time.Duration(number("MINUTES", 30)) * time.Minute, Logf: say,
+		Dir: filepath.Join(b.dir, "chaos"), Seed: seed, Duration: time.Duration(envInt("MINUTES", 30)) * time.Minute, Logf: logf,
 		Faults: strings.Fields(os.Getenv("FAULTS")),
 	}
 	defer func() {
@@ -32,7 +32,7 @@ func rage(ctx context.Context, b *bench) (err error) {
 			err = fmt.Errorf("%w\nchaos failed with seed %d; repeat it with: %s", err, seed, config.Command())
 		}
 	}()
-	say("building narwhal")
+	logf("building narwhal")
 	if err := testcluster.BuildClocked(ctx, ".", b.binary()); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func rage(ctx context.Context, b *bench) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
-	l, err := testcluster.Start(ctx, testcluster.Options{
+	cluster, err := testcluster.Start(ctx, testcluster.Options{
 		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, Network: network, Clocks: make([]time.Duration, 5), Disks: true,
 		// Nodes are lost soon, so that faults of seconds go beyond it.
 		Args: []string{"--suspect-after", "2s", "--lost-after", "6s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"},
@@ -49,15 +49,15 @@ func rage(ctx context.Context, b *bench) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, l.Close()) }()
-	config.Cluster = l
+	defer func() { err = errors.Join(err, cluster.Close()) }()
+	config.Cluster = cluster
 	report, err := chaos.Run(ctx, config)
 	if err != nil {
-		return errors.Join(err, leaveLogs(l))
+		return errors.Join(err, saveNodeLogs(cluster))
 	}
 	printChaos(report)
 	if !report.Passed() {
-		return errors.Join(errors.New("a promise was not kept"), leaveLogs(l))
+		return errors.Join(errors.New("a promise was not kept"), saveNodeLogs(cluster))
 	}
 	return nil
 }
@@ -65,31 +65,31 @@ func rage(ctx context.Context, b *bench) (err error) {
 // printChaos prints the findings and the figures of a run.
 func printChaos(report *chaos.Report) {
 	for _, finding := range report.Findings {
-		say("%s", finding)
+		logf("%s", finding)
 	}
-	say("%s", report)
-	print("builds", float64(report.Builds))
-	print("given_up", float64(report.GivenUp))
-	print("given_up_limit", float64(report.GivenUpLimit))
-	print("lost_attempts", float64(report.LostAttempts))
-	print("incomplete_logs", float64(report.Incomplete))
-	print("lost", float64(report.Lost))
-	print("doubled", float64(report.Duplicated))
-	print("broken_logs", float64(report.BrokenLogs))
-	print("unreadable_logs", float64(report.Unreadable))
-	print("unlinear", float64(report.NotLinearizable))
-	print("diverged", float64(report.Diverged))
-	print("leftovers", float64(report.Leftovers))
-	print("crashed", float64(report.Crashed))
+	logf("%s", report)
+	printMetric("builds", float64(report.Builds))
+	printMetric("given_up", float64(report.GivenUp))
+	printMetric("given_up_limit", float64(report.GivenUpLimit))
+	printMetric("lost_attempts", float64(report.LostAttempts))
+	printMetric("incomplete_logs", float64(report.Incomplete))
+	printMetric("lost", float64(report.Lost))
+	printMetric("doubled", float64(report.Duplicated))
+	printMetric("broken_logs", float64(report.BrokenLogs))
+	printMetric("unreadable_logs", float64(report.Unreadable))
+	printMetric("unlinear", float64(report.NotLinearizable))
+	printMetric("diverged", float64(report.Diverged))
+	printMetric("leftovers", float64(report.Leftovers))
+	printMetric("crashed", float64(report.Crashed))
 }
 
 // leaveLogs keeps what the nodes logged.
-func leaveLogs(l *testcluster.Lab) error {
+func saveNodeLogs(cluster *testcluster.Lab) error {
 	file, err := os.CreateTemp("", "narwhal-chaos-*.log")
 	if err != nil {
 		return err
 	}
-	l.Logs(file)
-	say("what the nodes logged is in %s", file.Name())
+	cluster.Logs(file)
+	logf("what the nodes logged is in %s", file.Name())
 	return file.Close()
 }

@@ -18,7 +18,7 @@ import (
 
 // sources writes n files of about size bytes in folders, as repositories have them:
 // words, which compress.
-func sources(dir string, n, size int) error {
+func writeSourceTree(dir string, n, size int) error {
 	random := rand.New(rand.NewPCG(1, 2))
 	words := make([]string, 2000)
 	for i := range words {
@@ -45,8 +45,8 @@ func sources(dir string, n, size int) error {
 // itself can do from one, in turns.
 func checkouts(ctx context.Context, b *bench) error {
 	const files = 1700
-	n := number("N", 15)
-	if err := sources(b.repo.Dir, files, 16<<10); err != nil {
+	n := envInt("N", 15)
+	if err := writeSourceTree(b.repo.Dir, files, 16<<10); err != nil {
 		return err
 	}
 	sha, err := b.repo.Commit("sources", nil)
@@ -84,16 +84,16 @@ func checkouts(ctx context.Context, b *bench) error {
 			return shell(ctx, `git clone -q --shared --no-checkout "$2" "$1" && git -C "$1" checkout -q --detach "$3"`, dir, bare, sha)
 		}},
 	}
-	say("%d checkouts of %d files by each of %d methods, in turns", n, files, len(methods))
+	logf("%d checkouts of %d files by each of %d methods, in turns", n, files, len(methods))
 	took := make([][]float64, len(methods))
 	for i := range n + 1 {
 		for m := range methods {
 			dir := filepath.Join(b.dir, fmt.Sprintf("work-%d-%d", i, m))
-			began := time.Now()
+			start := time.Now()
 			if err := methods[m].make(dir); err != nil {
 				return fmt.Errorf("%s: %w", methods[m].name, err)
 			}
-			elapsed := milliseconds(time.Since(began))
+			elapsed := milliseconds(time.Since(start))
 			if err := os.RemoveAll(dir); err != nil {
 				return err
 			}
@@ -105,12 +105,12 @@ func checkouts(ctx context.Context, b *bench) error {
 	fastest := 0.0
 	for m := range methods {
 		median := percentile(took[m], 50)
-		print(methods[m].name+"_p50_ms", median)
+		printMetric(methods[m].name+"_p50_ms", median)
 		if m > 0 && (fastest == 0 || median < fastest) {
 			fastest = median
 		}
 	}
-	print("ratio_p50", percentile(took[0], 50)/fastest)
+	printMetric("ratio_p50", percentile(took[0], 50)/fastest)
 	return nil
 }
 

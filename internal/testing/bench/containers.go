@@ -20,7 +20,7 @@ const image = "narwhal/busybox:test"
 
 // inContainer is the top of a narwhal.yml whose jobs run in image, with a whole
 // processor: with a tenth of one the supervisor itself would wait for its turn.
-const inContainer = "image: " + image + "\nresources: {cpu: 1, memory: 128Mi}\n"
+const containerHeader = "image: " + image + "\nresources: {cpu: 1, memory: 128Mi}\n"
 
 // build builds a commit with this narwhal.yml and waits until it has passed.
 func (b *bench) build(ctx context.Context, yml, key string) (api.Build, error) {
@@ -28,15 +28,15 @@ func (b *bench) build(ctx context.Context, yml, key string) (api.Build, error) {
 	if err != nil {
 		return api.Build{}, err
 	}
-	made, err := b.trigger(ctx, sha, key)
+	build, err := b.trigger(ctx, sha, key)
 	if err != nil {
-		return made, err
+		return build, err
 	}
-	return b.ended(ctx, made.ID)
+	return b.waitPassed(ctx, build.ID)
 }
 
 // attempt is the last attempt of a build's first job.
-func attempt(b api.Build) (fsm.JobID, api.Attempt, error) {
+func lastAttempt(b api.Build) (fsm.JobID, api.Attempt, error) {
 	for _, j := range b.Jobs {
 		if n := len(j.Attempts); j.Kind == fsm.KindRun && n > 0 {
 			return j.ID, j.Attempts[n-1], nil
@@ -48,20 +48,20 @@ func attempt(b api.Build) (fsm.JobID, api.Attempt, error) {
 // steps compares what a step costs inside of a job, from the end of the one before
 // to its own, with a bare fork of the same shell by the shell of that container.
 func steps(ctx context.Context, b *bench) error {
-	n := number("N", 300)
-	say("a job of %d steps, and as many forks in one", n)
-	yml := inContainer + "steps:\n" +
+	n := envInt("N", 300)
+	logf("a job of %d steps, and as many forks in one", n)
+	yml := containerHeader + "steps:\n" +
 		fmt.Sprintf("  - {name: forks, command: 'i=0; while [ $i -lt %d ]; do sh -e -c true; i=$((i+1)); done'}\n", n)
 	for i := range n {
 		yml += fmt.Sprintf("  - {name: s%d, command: 'true'}\n", i)
 	}
 	var overhead, fork []float64
-	for round := range number("ROUNDS", 5) {
+	for round := range envInt("ROUNDS", 5) {
 		done, err := b.build(ctx, yml, fmt.Sprintf("steps-%d", round))
 		if err != nil {
 			return err
 		}
-		_, a, err := attempt(done)
+		_, a, err := lastAttempt(done)
 		if err != nil {
 			return err
 		}
@@ -71,9 +71,9 @@ func steps(ctx context.Context, b *bench) error {
 			overhead = append(overhead, milliseconds(s.EndedAt.Sub(a.Steps[i].EndedAt))-bare)
 		}
 	}
-	print("fork_p50_ms", percentile(fork, 50))
-	print("step_overhead_p50_ms", percentile(overhead, 50))
-	print("step_overhead_p99_ms", percentile(overhead, 99))
+	printMetric("fork_p50_ms", percentile(fork, 50))
+	printMetric("step_overhead_p50_ms", percentile(overhead, 50))
+	printMetric("step_overhead_p99_ms", percentile(overhead, 99))
 	return nil
 }
 
@@ -81,72 +81,72 @@ func steps(ctx context.Context, b *bench) error {
 // through the engine's API. In turns, and each once narwhal has ended what it does of its
 // own: by default it makes a container ahead, which would slow down the others. So there
 // are two clusters, of which the second makes none ahead.
-func containers(ctx context.Context, ahead *bench) (err error) {
-	n := number("N", 40)
+func containers(ctx context.Context, warm *bench) (err error) {
+	n := envInt("N", 40)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
 	if err != nil {
 		return err
 	}
 	defer func() { _ = docker.Close() }()
-	then := &bench{repo: ahead.repo, dir: ahead.dir}
-	stop, err := then.start(ctx, "then", "docker", []string{"--warm", "0"})
+	cold := &bench{repo: warm.repo, dir: warm.dir}
+	stop, err := cold.start(ctx, "then", "docker", []string{"--warm", "0"})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	waits := map[*bench]int{ahead: 1, then: 0}
+	warmCount := map[*bench]int{warm: 1, cold: 0}
 	took := make(map[*bench][]float64)
 	var bare []float64
-	say("%d jobs of each cluster and %d bare containers, in turns", n, n)
+	logf("%d jobs of each cluster and %d bare containers, in turns", n, n)
 	for i := range n + 2 { // the first two make mirrors, connections and the nodes' networks
-		one, err := bareContainer(ctx, docker)
+		elapsed, err := bareContainer(ctx, docker)
 		if err != nil {
 			return err
 		}
-		bare = append(bare, milliseconds(one))
-		for _, b := range []*bench{ahead, then} {
-			one, err := b.oneStep(ctx, fmt.Sprintf("docker-%d-%d", i, waits[b]))
+		bare = append(bare, milliseconds(elapsed))
+		for _, b := range []*bench{warm, cold} {
+			elapsed, err := b.timeOneStep(ctx, fmt.Sprintf("docker-%d-%d", i, warmCount[b]))
 			if err != nil {
 				return err
 			}
-			took[b] = append(took[b], milliseconds(one))
-			if err := b.atRest(ctx, docker, waits[b]); err != nil {
+			took[b] = append(took[b], milliseconds(elapsed))
+			if err := b.waitIdle(ctx, docker, warmCount[b]); err != nil {
 				return err
 			}
 		}
 	}
 	base := percentile(bare[2:], 50)
-	print("bare_p50_ms", base)
-	print("passed_p50_ms", percentile(took[ahead][2:], 50))
-	print("ratio_p50", percentile(took[ahead][2:], 50)/base)
-	print("made_then_p50_ms", percentile(took[then][2:], 50))
-	print("made_then_ratio_p50", percentile(took[then][2:], 50)/base)
+	printMetric("bare_p50_ms", base)
+	printMetric("passed_p50_ms", percentile(took[warm][2:], 50))
+	printMetric("ratio_p50", percentile(took[warm][2:], 50)/base)
+	printMetric("made_then_p50_ms", percentile(took[cold][2:], 50))
+	printMetric("made_then_ratio_p50", percentile(took[cold][2:], 50)/base)
 	return nil
 }
 
 // oneStep builds a new commit on the first node, and gives the time from when it was
 // accepted until it has passed.
-func (b *bench) oneStep(ctx context.Context, key string) (time.Duration, error) {
-	yml := inContainer + "labels: {node: " + b.lab.Nodes[0].Name + "}\nsteps: [{command: 'true'}]\n"
+func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, error) {
+	yml := containerHeader + "labels: {node: " + b.cluster.Nodes[0].Name + "}\nsteps: [{command: 'true'}]\n"
 	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml, "n": key})
 	if err != nil {
 		return 0, err
 	}
-	made, err := b.trigger(ctx, sha, key)
+	build, err := b.trigger(ctx, sha, key)
 	if err != nil {
 		return 0, err
 	}
 	accepted := time.Now()
-	_, err = b.ended(ctx, made.ID)
+	_, err = b.waitPassed(ctx, build.ID)
 	return time.Since(accepted), err
 }
 
 // atRest waits until the first node has as many containers as it keeps ready, and no
 // others.
-func (b *bench) atRest(ctx context.Context, docker *client.Client, ready int) error {
-	mine := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.lab.Nodes[0].ID)))
+func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) error {
+	ofNode := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
 	return testcluster.Await(ctx, "narwhal to be at rest", func(ctx context.Context) (bool, error) {
-		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: mine})
+		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: ofNode})
 		for _, c := range found {
 			if c.State != container.StateRunning {
 				return false, fmt.Errorf("container %.12s is %s", c.ID, c.State)
@@ -158,70 +158,70 @@ func (b *bench) atRest(ctx context.Context, docker *client.Client, ready int) er
 
 // bareContainer is the least that a container for a command costs.
 func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, error) {
-	began := time.Now()
-	made, err := docker.ContainerCreate(ctx, &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
+	start := time.Now()
+	created, err := docker.ContainerCreate(ctx, &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
 	if err != nil {
 		return 0, err
 	}
-	ends, errs := docker.ContainerWait(ctx, made.ID, container.WaitConditionNextExit)
-	if err := docker.ContainerStart(ctx, made.ID, container.StartOptions{}); err != nil {
+	exits, errs := docker.ContainerWait(ctx, created.ID, container.WaitConditionNextExit)
+	if err := docker.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
 		return 0, err
 	}
 	select {
-	case <-ends:
+	case <-exits:
 	case err := <-errs:
 		return 0, err
 	}
-	err = docker.ContainerRemove(ctx, made.ID, container.RemoveOptions{})
-	return time.Since(began), err
+	err = docker.ContainerRemove(ctx, created.ID, container.RemoveOptions{})
+	return time.Since(start), err
 }
 
 // cancel measures how long the processes of a job live after it was canceled: of one
 // that ends at TERM, and of one that ignores it, for which there is the grace.
 func cancel(ctx context.Context, b *bench) error {
-	n := number("N", 20)
-	say("%d jobs that end at TERM", n)
-	handles, err := b.cancelAll(ctx, n, "handles", "sleep 600 & trap 'kill $!; exit 1' TERM; echo ready; wait")
+	n := envInt("N", 20)
+	logf("%d jobs that end at TERM", n)
+	handles, err := b.timeCancels(ctx, n, "handles", "sleep 600 & trap 'kill $!; exit 1' TERM; echo ready; wait")
 	if err != nil {
 		return err
 	}
-	print("gone_p50_s", percentile(handles, 50))
-	print("gone_p95_s", percentile(handles, 95))
-	n = number("IGNORING", 3)
-	say("%d jobs that ignore TERM", n)
-	ignores, err := b.cancelAll(ctx, n, "ignores", "trap '' TERM; echo ready; while true; do sleep 1; done")
+	printMetric("gone_p50_s", percentile(handles, 50))
+	printMetric("gone_p95_s", percentile(handles, 95))
+	n = envInt("IGNORING", 3)
+	logf("%d jobs that ignore TERM", n)
+	ignores, err := b.timeCancels(ctx, n, "ignores", "trap '' TERM; echo ready; while true; do sleep 1; done")
 	if err != nil {
 		return err
 	}
-	print("ignored_gone_p95_s", percentile(ignores, 95))
+	printMetric("ignored_gone_p95_s", percentile(ignores, 95))
 	return nil
 }
 
-func (b *bench) cancelAll(ctx context.Context, n int, key, command string) ([]float64, error) {
-	yml := inContainer + fmt.Sprintf("steps: [{command: %q}]\n", command)
+func (b *bench) timeCancels(ctx context.Context, n int, key, command string) ([]float64, error) {
+	yml := containerHeader + fmt.Sprintf("steps: [{command: %q}]\n", command)
 	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml})
 	if err != nil {
 		return nil, err
 	}
-	var gone []float64
+	var seconds []float64
 	for i := range n {
-		made, err := b.trigger(ctx, sha, fmt.Sprintf("%s-%d", key, i))
+		build, err := b.trigger(ctx, sha, fmt.Sprintf("%s-%d", key, i))
 		if err != nil {
 			return nil, err
 		}
-		job := fsm.JobID{Build: made.ID, Seq: 1}
-		if err := b.printed(ctx, made.ID, job, "ready"); err != nil {
+		job := fsm.JobID{Build: build.ID, Seq: 1}
+		if err := b.waitLine(ctx, build.ID, job, "ready"); err != nil {
 			return nil, err
 		}
-		asked := time.Now()
-		if _, err := b.client.CancelBuild(ctx, made.ID); err != nil {
+		start := time.Now()
+		if _, err := b.client.CancelBuild(ctx, build.ID); err != nil {
 			return nil, err
 		}
 		// The build ends once its node has found the container gone.
-		if err := b.client.FollowBuild(ctx, made.ID, func(api.Build) error { return nil }); err != nil {
+		if err := b.client.FollowBuild(ctx, build.ID, func(api.Build) error { return nil }); err != nil {
 			return nil, err
 		}
-		gone = append(gone, time.Since(asked).Seconds())
+		seconds = append(seconds, time.Since(start).Seconds())
 	}
-	return gone, nil
+	return seconds, nil
 }

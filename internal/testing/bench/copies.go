@@ -10,8 +10,8 @@ import (
 // nodes and one that does not: what the copies cost of the builds that pass in a
 // second, as N builds a round show it.
 func logCopies(ctx context.Context, with *bench) (err error) {
-	n, rounds := number("N", 300), number("ROUNDS", 5)
-	if _, err := with.repo.Commit("first", file("seq 100", "")); err != nil {
+	n, rounds := envInt("N", 300), envInt("ROUNDS", 5)
+	if _, err := with.repo.Commit("first", smallProject("seq 100", "")); err != nil {
 		return err
 	}
 	shas, err := with.repo.Commits(n + 1)
@@ -35,15 +35,15 @@ func logCopies(ctx context.Context, with *bench) (err error) {
 			if err := b.warm(ctx, shas[0]); round == 0 && err != nil {
 				return err
 			}
-			if rate[b], err = b.flood(ctx, shas[1:], fmt.Sprintf("copies-%d", round)); err != nil {
+			if rate[b], err = b.measureThroughput(ctx, shas[1:], fmt.Sprintf("copies-%d", round)); err != nil {
 				return err
 			}
 		}
 		cost = append(cost, 100*(1-rate[with]/rate[without]))
-		say("round %d: %.1f builds/s with copies, %.1f without", round+1, rate[with], rate[without])
+		logf("round %d: %.1f builds/s with copies, %.1f without", round+1, rate[with], rate[without])
 	}
-	print("cost_pct", percentile(cost, 50))
-	print("cost_min_pct", percentile(cost, 0))
-	print("cost_max_pct", percentile(cost, 100))
+	printMetric("cost_pct", percentile(cost, 50))
+	printMetric("cost_min_pct", percentile(cost, 0))
+	printMetric("cost_max_pct", percentile(cost, 100))
 	return nil
 }

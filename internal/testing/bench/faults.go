@@ -20,10 +20,10 @@ import (
 // round.
 func failover(ctx context.Context, b *bench) error {
 	const jobs = 200
-	rounds := number("N", 20)
+	rounds := envInt("N", 20)
 	sha, err := b.repo.Commit("first", map[string]string{
 		// Twelve at a time on two cores a node: the queue outlasts the election.
-		"narwhal.yml": "name: slow\nresources: {cpu: 500m, memory: 16Mi}\nsteps:\n  - command: sleep 0.2; echo $NARWHAL_JOB $NARWHAL_ATTEMPT >> " + b.ran() + "\n",
+		"narwhal.yml": "name: slow\nresources: {cpu: 500m, memory: 16Mi}\nsteps:\n  - command: sleep 0.2; echo $NARWHAL_JOB $NARWHAL_ATTEMPT >> " + b.ledgerPath() + "\n",
 	})
 	if err != nil {
 		return err
@@ -32,39 +32,39 @@ func failover(ctx context.Context, b *bench) error {
 		return err
 	}
 	var dispatch []float64
-	lost, doubled := 0, 0
+	lost, duplicated := 0, 0
 	for round := range rounds {
 		after, l, d, err := b.killLeader(ctx, sha, round, jobs)
 		if err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
-		say("round %d: dispatching again after %s, lost %d, doubled %d", round+1, after.Round(time.Millisecond), l, d)
+		logf("round %d: dispatching again after %s, lost %d, doubled %d", round+1, after.Round(time.Millisecond), l, d)
 		dispatch = append(dispatch, after.Seconds())
-		lost, doubled = lost+l, doubled+d
+		lost, duplicated = lost+l, duplicated+d
 	}
-	print("dispatch_p50_s", percentile(dispatch, 50))
-	print("dispatch_p95_s", percentile(dispatch, 95))
-	print("dispatch_max_s", percentile(dispatch, 100))
-	print("lost", float64(lost))
-	print("doubled", float64(doubled))
+	printMetric("dispatch_p50_s", percentile(dispatch, 50))
+	printMetric("dispatch_p95_s", percentile(dispatch, 95))
+	printMetric("dispatch_max_s", percentile(dispatch, 100))
+	printMetric("lost", float64(lost))
+	printMetric("doubled", float64(duplicated))
 	return nil
 }
 
-func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (after time.Duration, lost, doubled int, err error) {
-	clients, inner := errgroup.WithContext(ctx)
+func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (after time.Duration, lost, duplicated int, err error) {
+	clients, groupCtx := errgroup.WithContext(ctx)
 	clients.SetLimit(16)
 	ids := make([]fsm.BuildID, jobs)
 	for i := range jobs {
 		clients.Go(func() error {
-			made, err := b.trigger(inner, sha, fmt.Sprintf("failover-%d-%d", round, i))
-			ids[i] = made.ID
+			build, err := b.trigger(groupCtx, sha, fmt.Sprintf("failover-%d-%d", round, i))
+			ids[i] = build.ID
 			return err
 		})
 	}
 	if err := clients.Wait(); err != nil {
 		return 0, 0, 0, err
 	}
-	leader, err := b.lab.Leader(ctx)
+	leader, err := b.cluster.Leader(ctx)
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -72,38 +72,38 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	if err := leader.Kill(); err != nil {
 		return 0, 0, 0, err
 	}
-	if b.client, err = b.lab.Client(); err != nil {
+	if b.client, err = b.cluster.Client(); err != nil {
 		return 0, 0, 0, err
 	}
-	if err := b.placedAfter(ctx, killed); err != nil {
+	if err := b.waitAssignedAfter(ctx, killed); err != nil {
 		return 0, 0, 0, err
 	}
 	if err := leader.Start(ctx); err != nil {
 		return 0, 0, 0, err
 	}
-	if err := b.drained(ctx); err != nil {
+	if err := b.waitAllFinished(ctx); err != nil {
 		return 0, 0, 0, err
 	}
-	if err := b.lab.Settle(ctx); err != nil {
+	if err := b.cluster.Settle(ctx); err != nil {
 		return 0, 0, 0, err
 	}
-	builds, err := b.read(ctx, ids)
+	builds, err := b.readBuilds(ctx, ids)
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	again, err := b.repeated(jobs)
+	repeated, err := b.countRepeatedAttempts(jobs)
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	v := testcluster.Judge(builds, killed)
 	for _, l := range v.Lost {
-		say("build %d %s: %s", l.ID, l.Status, l.Reason)
+		logf("build %d %s: %s", l.ID, l.Status, l.Reason)
 	}
-	return v.Next, len(v.Lost), v.Doubled + again, nil
+	return v.Next, len(v.Lost), v.Doubled + repeated, nil
 }
 
 // placedAfter waits until a job has been placed after the kill.
-func (b *bench) placedAfter(ctx context.Context, killed time.Time) error {
+func (b *bench) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 	for {
 		page, err := b.client.Jobs(ctx, runningJobs)
 		if err == nil {
@@ -121,7 +121,7 @@ func (b *bench) placedAfter(ctx context.Context, killed time.Time) error {
 	}
 }
 
-func (b *bench) read(ctx context.Context, ids []fsm.BuildID) ([]api.Build, error) {
+func (b *bench) readBuilds(ctx context.Context, ids []fsm.BuildID) ([]api.Build, error) {
 	out := make([]api.Build, 0, len(ids))
 	for _, id := range ids {
 		v, err := b.client.Build(ctx, id)
@@ -136,8 +136,8 @@ func (b *bench) read(ctx context.Context, ids []fsm.BuildID) ([]api.Build, error
 // repeated counts the attempts that ran their step more than once, by what the steps
 // themselves wrote down. A job may run again as another attempt: the first one's
 // node was killed.
-func (b *bench) repeated(jobs int) (n int, err error) {
-	data, err := os.ReadFile(b.ran())
+func (b *bench) countRepeatedAttempts(jobs int) (n int, err error) {
+	data, err := os.ReadFile(b.ledgerPath())
 	if err != nil {
 		return 0, err
 	}
@@ -150,44 +150,44 @@ func (b *bench) repeated(jobs int) (n int, err error) {
 	if len(times) < jobs {
 		return 0, fmt.Errorf("%d jobs passed, and only %d attempts wrote that they ran", jobs, len(times))
 	}
-	return n, os.Truncate(b.ran(), 0)
+	return n, os.Truncate(b.ledgerPath(), 0)
 }
 
 // ran is the file that each step adds its attempt to.
-func (b *bench) ran() string { return filepath.Join(b.dir, "ran") }
+func (b *bench) ledgerPath() string { return filepath.Join(b.dir, "ran") }
 
 // starved keeps all cores busy in builds for SECONDS and counts the elections.
 func starved(ctx context.Context, b *bench) error {
-	seconds := number("SECONDS", 60)
+	seconds := envInt("SECONDS", 60)
 	sha, err := b.repo.Commit("busy", map[string]string{
 		"narwhal.yml": fmt.Sprintf("name: busy\nresources: {cpu: 1, memory: 16Mi}\nsteps:\n  - command: end=$(( $(date +%%s) + %d )); while [ $(date +%%s) -lt $end ]; do :; done\n", seconds),
 	})
 	if err != nil {
 		return err
 	}
-	before := b.leaderships()
+	before := b.countElections()
 	var ids []fsm.BuildID
-	for i := range 2 * len(b.lab.Nodes) {
-		made, err := b.trigger(ctx, sha, fmt.Sprintf("busy-%d", i))
+	for i := range 2 * len(b.cluster.Nodes) {
+		build, err := b.trigger(ctx, sha, fmt.Sprintf("busy-%d", i))
 		if err != nil {
 			return err
 		}
-		ids = append(ids, made.ID)
+		ids = append(ids, build.ID)
 	}
-	say("%d busy builds for %d s", len(ids), seconds)
+	logf("%d busy builds for %d s", len(ids), seconds)
 	for _, id := range ids {
-		if _, err := b.ended(ctx, id); err != nil {
+		if _, err := b.waitPassed(ctx, id); err != nil {
 			return err
 		}
 	}
-	print("elections", float64(b.leaderships()-before))
+	printMetric("elections", float64(b.countElections()-before))
 	return nil
 }
 
 // leaderships counts how often a node of the cluster came to lead, by its log.
-func (b *bench) leaderships() int {
+func (b *bench) countElections() int {
 	n := 0
-	for _, node := range b.lab.Nodes {
+	for _, node := range b.cluster.Nodes {
 		n += strings.Count(node.Log(), "this node leads\"")
 	}
 	return n

@@ -20,35 +20,35 @@ const clockTicks = 100
 // idle measures a cluster that has nothing to do: the largest memory and
 // processor share of a node over SECONDS.
 func idle(ctx context.Context, b *bench) error {
-	seconds := number("SECONDS", 30)
+	seconds := envInt("SECONDS", 30)
 	if err := sleep(ctx, 15*time.Second); err != nil { // voters are chosen, caches are filled
 		return err
 	}
-	before, err := b.processorTime()
+	before, err := b.cpuSeconds()
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	say("watching an idle cluster for %d s", seconds)
+	start := time.Now()
+	logf("watching an idle cluster for %d s", seconds)
 	if err := sleep(ctx, time.Duration(seconds)*time.Second); err != nil {
 		return err
 	}
-	after, err := b.processorTime()
+	after, err := b.cpuSeconds()
 	if err != nil {
 		return err
 	}
-	most, share := 0.0, 0.0
-	for i, n := range b.lab.Nodes {
+	maxRSS, maxCPU := 0.0, 0.0
+	for i, n := range b.cluster.Nodes {
 		rss, err := residentMB(n.PID())
 		if err != nil {
 			return err
 		}
-		cpu := 100 * (after[i] - before[i]) / time.Since(began).Seconds()
-		say("%s: %.1f MB, %.2f %% of a core", n.Name, rss, cpu)
-		most, share = max(most, rss), max(share, cpu)
+		cpu := 100 * (after[i] - before[i]) / time.Since(start).Seconds()
+		logf("%s: %.1f MB, %.2f %% of a core", n.Name, rss, cpu)
+		maxRSS, maxCPU = max(maxRSS, rss), max(maxCPU, cpu)
 	}
-	print("rss_mb", most)
-	print("cpu_pct", share)
+	printMetric("rss_mb", maxRSS)
+	printMetric("cpu_pct", maxCPU)
 	return nil
 }
 
@@ -62,9 +62,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // processorTime is the seconds that each node has computed so far.
-func (b *bench) processorTime() ([]float64, error) {
+func (b *bench) cpuSeconds() ([]float64, error) {
 	var out []float64
-	for _, n := range b.lab.Nodes {
+	for _, n := range b.cluster.Nodes {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID()))
 		if err != nil {
 			return nil, err

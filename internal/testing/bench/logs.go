@@ -16,20 +16,20 @@ import (
 )
 
 // errSeen ends the following of a log.
-var errSeen = errors.New("seen")
+var errFound = errors.New("seen")
 
 // printed waits until a job has printed a line.
-func (b *bench) printed(ctx context.Context, build fsm.BuildID, job fsm.JobID, line string) error {
-	if err := b.placed(ctx, build); err != nil {
+func (b *bench) waitLine(ctx context.Context, build fsm.BuildID, job fsm.JobID, line string) error {
+	if err := b.waitRunning(ctx, build); err != nil {
 		return err
 	}
 	err := b.client.FollowLog(ctx, job, 0, func(e client.LogEvent) error {
 		if e.Line != nil && e.Line.Text == line {
-			return errSeen
+			return errFound
 		}
 		return nil
 	})
-	if errors.Is(err, errSeen) {
+	if errors.Is(err, errFound) {
 		return nil
 	}
 	if err == nil {
@@ -39,16 +39,16 @@ func (b *bench) printed(ctx context.Context, build fsm.BuildID, job fsm.JobID, l
 }
 
 // placed waits until the build's first job runs.
-func (b *bench) placed(ctx context.Context, build fsm.BuildID) error {
+func (b *bench) waitRunning(ctx context.Context, build fsm.BuildID) error {
 	err := b.client.FollowBuild(ctx, build, func(v api.Build) error {
 		for _, j := range v.Jobs {
 			if j.Kind == fsm.KindRun && len(j.Attempts) > 0 && j.Status == fsm.Running {
-				return errSeen
+				return errFound
 			}
 		}
 		return nil
 	})
-	if errors.Is(err, errSeen) {
+	if errors.Is(err, errFound) {
 		return nil
 	}
 	if err == nil {
@@ -63,7 +63,7 @@ func logs(ctx context.Context, b *bench) error {
 	if err := b.followLatency(ctx); err != nil {
 		return err
 	}
-	if err := b.flooded(ctx); err != nil {
+	if err := b.floodMemory(ctx); err != nil {
 		return err
 	}
 	return b.outputRatio(ctx)
@@ -72,22 +72,22 @@ func logs(ctx context.Context, b *bench) error {
 // followLatency has a job print the time, and asks each line when it was read by a
 // client of a node that does not run the job.
 func (b *bench) followLatency(ctx context.Context) error {
-	n := number("N", 200)
-	say("%d lines, followed at another node", n)
-	yml := inContainer + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
+	n := envInt("N", 200)
+	logf("%d lines, followed at another node", n)
+	yml := containerHeader + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
 	sha, err := b.repo.Commit("follow", map[string]string{"narwhal.yml": yml})
 	if err != nil {
 		return err
 	}
-	made, err := b.trigger(ctx, sha, "follow")
+	build, err := b.trigger(ctx, sha, "follow")
 	if err != nil {
 		return err
 	}
-	if err := b.placed(ctx, made.ID); err != nil {
+	if err := b.waitRunning(ctx, build.ID); err != nil {
 		return err
 	}
-	job := fsm.JobID{Build: made.ID, Seq: 1}
-	other, err := b.elsewhere(ctx, job)
+	job := fsm.JobID{Build: build.ID, Seq: 1}
+	other, err := b.otherNodeClient(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -106,18 +106,18 @@ func (b *bench) followLatency(ctx context.Context) error {
 	if len(took) != n {
 		return fmt.Errorf("%d of %d lines came", len(took), n)
 	}
-	print("follow_p50_ms", percentile(took, 50))
-	print("follow_p99_ms", percentile(took, 99))
+	printMetric("follow_p50_ms", percentile(took, 50))
+	printMetric("follow_p99_ms", percentile(took, 99))
 	return nil
 }
 
 // elsewhere is a client of a node that does not run the job.
-func (b *bench) elsewhere(ctx context.Context, job fsm.JobID) (*client.Client, error) {
+func (b *bench) otherNodeClient(ctx context.Context, job fsm.JobID) (*client.Client, error) {
 	j, err := b.client.Job(ctx, job)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range b.lab.Nodes {
+	for _, n := range b.cluster.Nodes {
 		if n.ID != j.Node {
 			return n.Client()
 		}
@@ -127,38 +127,38 @@ func (b *bench) elsewhere(ctx context.Context, job fsm.JobID) (*client.Client, e
 
 // outputRatio compares a step that prints 100 MB with one that writes them to a file.
 func (b *bench) outputRatio(ctx context.Context) error {
-	say("100 MB of output, and to a file")
+	logf("100 MB of output, and to a file")
 	// Lines as compilers have them, made once.
-	yml := inContainer + `steps:
+	yml := containerHeader + `steps:
   - {name: make, command: 'yes "main.c:42:17: warning: unused variable of this program, which is as long as lines are" | head -c 100000000 > /tmp/lines'}
   - {name: file, command: 'cat /tmp/lines > /tmp/copy'}
   - {name: print, command: 'cat /tmp/lines'}
 `
 	var ratio []float64
-	for i := range number("ROUNDS", 5) {
+	for i := range envInt("ROUNDS", 5) {
 		done, err := b.build(ctx, yml, fmt.Sprintf("output-%d", i))
 		if err != nil {
 			return err
 		}
-		_, a, err := attempt(done)
+		_, a, err := lastAttempt(done)
 		if err != nil {
 			return err
 		}
-		file, print := a.Steps[1], a.Steps[2]
-		ratio = append(ratio, print.EndedAt.Sub(print.StartedAt).Seconds()/file.EndedAt.Sub(file.StartedAt).Seconds())
+		toFile, toLog := a.Steps[1], a.Steps[2]
+		ratio = append(ratio, toLog.EndedAt.Sub(toLog.StartedAt).Seconds()/toFile.EndedAt.Sub(toFile.StartedAt).Seconds())
 	}
-	print("output_ratio", percentile(ratio, 50))
+	printMetric("output_ratio", percentile(ratio, 50))
 	return nil
 }
 
 // flooded has a job print 1 GB, and looks at the memory of its node.
-func (b *bench) flooded(ctx context.Context) error {
-	say("1 GB of output")
+func (b *bench) floodMemory(ctx context.Context) error {
+	logf("1 GB of output")
 	before, err := b.memory("VmRSS")
 	if err != nil {
 		return err
 	}
-	yml := inContainer + "steps: [{command: 'yes 0123456789abcdef0123456789abcdef0123456789abcdef | head -c 1000000000'}]\n"
+	yml := containerHeader + "steps: [{command: 'yes 0123456789abcdef0123456789abcdef0123456789abcdef | head -c 1000000000'}]\n"
 	done, err := b.build(ctx, yml, "flood")
 	if err != nil {
 		return err
@@ -167,11 +167,11 @@ func (b *bench) flooded(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	more := 0
+	growth := 0
 	for i := range peaks {
-		more = max(more, peaks[i]-before[i])
+		growth = max(growth, peaks[i]-before[i])
 	}
-	job, _, err := attempt(done)
+	job, _, err := lastAttempt(done)
 	if err != nil {
 		return err
 	}
@@ -179,32 +179,32 @@ func (b *bench) flooded(ctx context.Context) error {
 	if err := b.client.ReadLog(ctx, job, 0, &text); err != nil {
 		return err
 	}
-	print("flood_rss_mb", float64(more)/1024)
-	print("flood_log_mb", float64(text.Len())/1e6)
+	printMetric("flood_rss_mb", float64(growth)/1024)
+	printMetric("flood_log_mb", float64(text.Len())/1e6)
 	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
 	for _, line := range lines[max(0, len(lines)-3):] {
-		say("the log ends: %s", line)
+		logf("the log ends: %s", line)
 	}
 	return nil
 }
 
 // memory is what /proc says of each node's memory, in KiB: what it has now, VmRSS, or had
 // at most since it was asked that, VmHWM.
-func (b *bench) memory(which string) (all []int, err error) {
-	for _, n := range b.lab.Nodes {
-		of := filepath.Join("/proc", strconv.Itoa(n.PID()))
-		data, err := os.ReadFile(filepath.Join(of, "status"))
+func (b *bench) memory(field string) (all []int, err error) {
+	for _, n := range b.cluster.Nodes {
+		dir := filepath.Join("/proc", strconv.Itoa(n.PID()))
+		data, err := os.ReadFile(filepath.Join(dir, "status"))
 		if err != nil {
 			return nil, err
 		}
-		_, text, _ := strings.Cut(string(data), which+":")
+		_, text, _ := strings.Cut(string(data), field+":")
 		kb, err := strconv.Atoi(strings.Fields(text + " ?")[0])
 		if err != nil {
-			return nil, fmt.Errorf("%s of node %s: %w", which, n.Name, err)
+			return nil, fmt.Errorf("%s of node %s: %w", field, n.Name, err)
 		}
 		all = append(all, kb)
-		if which == "VmRSS" { // the peak begins anew: see proc(5), clear_refs
-			if err := os.WriteFile(filepath.Join(of, "clear_refs"), []byte("5"), 0); err != nil {
+		if field == "VmRSS" { // the peak begins anew: see proc(5), clear_refs
+			if err := os.WriteFile(filepath.Join(dir, "clear_refs"), []byte("5"), 0); err != nil {
 				return nil, err
 			}
 		}

@@ -43,9 +43,9 @@ var benches = map[string]benchmark{
 	"logs":       {executor: "docker", run: logs, args: []string{"--log-limit", "200Mi"}}, // 100 MB are to be kept
 	"followers":  {executor: "process", run: followers},
 	"logcopies":  {executor: "process", run: logCopies},
-	"api":        {run: requests},
+	"api":        {run: apiLoad},
 	"drill":      {run: drill},
-	"chaos":      {run: rage},
+	"chaos":      {run: runChaos},
 	"checkout":   {run: checkouts},
 	"cache":      {executor: "process", run: caches},
 	"snapshot":   {run: snapshots},
@@ -68,10 +68,10 @@ func main() {
 
 // bench is a cluster to measure and a repository to build.
 type bench struct {
-	lab    *testcluster.Lab
-	client *client.Client
-	repo   *testcluster.Repository
-	dir    string
+	cluster *testcluster.Lab
+	client  *client.Client
+	repo    *testcluster.Repository
+	dir     string
 }
 
 func run(ctx context.Context, name string) (err error) {
@@ -87,7 +87,7 @@ func run(ctx context.Context, name string) (err error) {
 	if benches[name].executor == "" {
 		return benches[name].run(ctx, b)
 	}
-	say("building narwhal")
+	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
@@ -102,25 +102,25 @@ func run(ctx context.Context, name string) (err error) {
 func (b *bench) binary() string { return filepath.Join(b.dir, "narwhal") }
 
 // start has b measure a cluster that it starts in a folder of its own.
-func (b *bench) start(ctx context.Context, folder, executor string, args []string) (stop func() error, err error) {
-	say("starting three nodes")
-	b.lab, err = testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: filepath.Join(b.dir, folder), Executor: executor, Args: args})
+func (b *bench) start(ctx context.Context, dir, executor string, args []string) (stop func() error, err error) {
+	logf("starting three nodes")
+	b.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: filepath.Join(b.dir, dir), Executor: executor, Args: args})
 	if err != nil {
 		return nil, err
 	}
-	if b.client, err = b.lab.Client(); err != nil {
-		return nil, errors.Join(err, b.lab.Close())
+	if b.client, err = b.cluster.Client(); err != nil {
+		return nil, errors.Join(err, b.cluster.Close())
 	}
-	return b.lab.Close, nil
+	return b.cluster.Close, nil
 }
 
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+"\n", args...) }
+func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+"\n", args...) }
 
 // file is a narwhal.yml of one job with one step, that asks for little, so that
 // many fit.
-func file(command string, more string) map[string]string {
+func smallProject(command string, extra string) map[string]string {
 	return map[string]string{
-		"narwhal.yml": "name: small\nresources: {cpu: 50m, memory: 16Mi}\n" + more + "steps:\n  - name: step\n    command: " + strconv.Quote(command) + "\n",
+		"narwhal.yml": "name: small\nresources: {cpu: 50m, memory: 16Mi}\n" + extra + "steps:\n  - name: step\n    command: " + strconv.Quote(command) + "\n",
 		"README":      "A small repository.\n",
 	}
 }
@@ -132,12 +132,12 @@ func (b *bench) trigger(ctx context.Context, sha, key string) (api.Build, error)
 
 // warm builds one commit, so that mirrors and connections are there.
 func (b *bench) warm(ctx context.Context, sha string) error {
-	for i := range 2 * len(b.lab.Nodes) {
-		made, err := b.trigger(ctx, sha, fmt.Sprintf("warm-%s-%d", sha, i))
+	for i := range 2 * len(b.cluster.Nodes) {
+		build, err := b.trigger(ctx, sha, fmt.Sprintf("warm-%s-%d", sha, i))
 		if err != nil {
 			return err
 		}
-		if _, err := b.ended(ctx, made.ID); err != nil {
+		if _, err := b.waitPassed(ctx, build.ID); err != nil {
 			return err
 		}
 	}
@@ -145,7 +145,7 @@ func (b *bench) warm(ctx context.Context, sha string) error {
 }
 
 // ended waits for a build's end and returns it.
-func (b *bench) ended(ctx context.Context, id fsm.BuildID) (last api.Build, err error) {
+func (b *bench) waitPassed(ctx context.Context, id fsm.BuildID) (last api.Build, err error) {
 	err = b.client.FollowBuild(ctx, id, func(v api.Build) error { last = v; return nil })
 	if err == nil && last.Status != fsm.Passed {
 		err = fmt.Errorf("build %d %s: %s", last.ID, last.Status, last.Reason)
@@ -154,7 +154,7 @@ func (b *bench) ended(ctx context.Context, id fsm.BuildID) (last api.Build, err 
 }
 
 // drained waits until no build is live.
-func (b *bench) drained(ctx context.Context) error {
+func (b *bench) waitAllFinished(ctx context.Context) error {
 	return testcluster.Await(ctx, "all builds to end", func(ctx context.Context) (bool, error) {
 		s, err := b.client.Status(ctx)
 		if err != nil {
@@ -165,7 +165,7 @@ func (b *bench) drained(ctx context.Context) error {
 }
 
 // all reads every build with its jobs, from the newest down to the oldest wanted.
-func (b *bench) all(ctx context.Context, oldest fsm.BuildID) ([]api.Build, error) {
+func (b *bench) listBuilds(ctx context.Context, oldest fsm.BuildID) ([]api.Build, error) {
 	var out []api.Build
 	filter := client.Filter{Limit: 200}
 	for {
@@ -187,11 +187,11 @@ func (b *bench) all(ctx context.Context, oldest fsm.BuildID) ([]api.Build, error
 }
 
 // number reads a count from the environment.
-func number(name string, or int) int {
+func envInt(name string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(name)); err == nil && n > 0 {
 		return n
 	}
-	return or
+	return fallback
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -206,6 +206,6 @@ func percentile(values []float64, p float64) float64 {
 	return sorted[max(rank, 1)-1]
 }
 
-func print(key string, value float64) {
+func printMetric(key string, value float64) {
 	fmt.Printf("%s=%s\n", key, strconv.FormatFloat(math.Round(value*100)/100, 'f', -1, 64))
 }

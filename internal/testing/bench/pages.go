@@ -22,33 +22,33 @@ import (
 // a node has answered with a page, and in Chromium what comes over the wire for it and when
 // its first words are there. It prints the worst of all pages.
 func pages(ctx context.Context, b *bench) error {
-	builds := number("BUILDS", 10_000)
-	say("making a state of %d builds", builds)
-	state, err := history(builds)
+	builds := envInt("BUILDS", 10_000)
+	logf("making a state of %d builds", builds)
+	state, err := generateState(builds)
 	if err != nil {
 		return err
 	}
-	say("building narwhal")
+	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
 		return err
 	}
-	file, phrase, err := b.savedCluster(ctx, state)
+	file, passphraseFile, err := b.writeBackup(ctx, state)
 	if err != nil {
 		return err
 	}
-	if _, err := b.narwhal(ctx, "snapshot", "restore", file, "--passphrase-file", phrase, "--data-dir", filepath.Join(b.dir, "nodes", "n1"), "--yes"); err != nil {
+	if _, err := b.timeCommand(ctx, "snapshot", "restore", file, "--passphrase-file", passphraseFile, "--data-dir", filepath.Join(b.dir, "nodes", "n1"), "--yes"); err != nil {
 		return err
 	}
 	stop, err := b.start(ctx, "nodes", "process", []string{"--rate-limit", "1000000"})
 	if err != nil {
 		return err
 	}
-	return errors.Join(b.look(ctx), stop())
+	return errors.Join(b.measurePages(ctx), stop())
 }
 
 // page is one that is looked at, and what came of it.
 type page struct {
-	what, path string
+	name, path string
 	served     []float64 // ms, from the request to the answer's end
 	wireKB     []float64 // with all that it loads, into an empty cache
 	painted    []float64 // ms, from the start of the navigation to the first words
@@ -56,51 +56,51 @@ type page struct {
 
 // look measures every kind of page, at a node that does not lead: the leader is asked for
 // a part of them.
-func (b *bench) look(ctx context.Context) (err error) {
-	all, err := b.everyPage(ctx)
+func (b *bench) measurePages(ctx context.Context) (err error) {
+	all, err := b.pageList(ctx)
 	if err != nil {
 		return err
 	}
-	leads, err := b.lab.Leader(ctx)
+	leader, err := b.cluster.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	node := b.lab.Nodes[slices.IndexFunc(b.lab.Nodes, func(n *testcluster.Node) bool { return n != leads })]
-	if err := serve(ctx, node, all); err != nil {
+	node := b.cluster.Nodes[slices.IndexFunc(b.cluster.Nodes, func(n *testcluster.Node) bool { return n != leader })]
+	if err := measureServing(ctx, node, all); err != nil {
 		return err
 	}
-	tab, closing, err := browser(ctx, node)
+	tab, closeBrowser, err := openBrowser(ctx, node)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, closing()) }()
-	if err := paint(tab, node, all); err != nil {
+	defer func() { err = errors.Join(err, closeBrowser()) }()
+	if err := measurePaint(tab, node, all); err != nil {
 		return err
 	}
-	late, err := b.watch(tab, node)
+	latencies, err := b.measureLiveLog(tab, node)
 	if err != nil {
 		return err
 	}
 	for _, p := range all {
-		say("%-22s %6.1f ms served (p95), %6.1f KB, painted after %4.0f ms  %s",
-			p.what, percentile(p.served, 95), percentile(p.wireKB, 50), percentile(p.painted, 50), p.path)
+		logf("%-22s %6.1f ms served (p95), %6.1f KB, painted after %4.0f ms  %s",
+			p.name, percentile(p.served, 95), percentile(p.wireKB, 50), percentile(p.painted, 50), p.path)
 	}
 	worst := func(key string, figure func(*page) float64) {
 		p := slices.MaxFunc(all, func(a, b *page) int { return cmp.Compare(figure(a), figure(b)) })
-		say("the worst by %s: %s", key, p.what)
-		print(key, figure(p))
+		logf("the worst by %s: %s", key, p.name)
+		printMetric(key, figure(p))
 	}
 	worst("server_p95_ms", func(p *page) float64 { return percentile(p.served, 95) })
 	worst("wire_kb", func(p *page) float64 { return percentile(p.wireKB, 50) })
 	worst("first_paint_ms", func(p *page) float64 { return percentile(p.painted, 50) })
-	print("live_p50_ms", percentile(late, 50))
-	print("live_p95_ms", percentile(late, 95))
+	printMetric("live_p50_ms", percentile(latencies, 50))
+	printMetric("live_p95_ms", percentile(latencies, 95))
 	return nil
 }
 
 // printed is a build of eleven jobs; one has printed a thousand lines, each another, and one
 // a hundred thousand.
-const printed = `name: pages
+const pagesPipeline = `name: pages
 resources: {cpu: 50m, memory: 16Mi}
 env:
   PRINT: 'BEGIN { for (i = 0; i < n; i++) printf "src/part%d.c:%d: warning: variable v%d is set and not used\n", i % 37, i * 7919 % 1000, i * 104729 % 65521 }'
@@ -111,57 +111,57 @@ jobs:
 `
 
 // everyPage names one of each kind, and those that have to look through all builds.
-func (b *bench) everyPage(ctx context.Context) ([]*page, error) {
-	sha, err := b.repo.Commit("pages", map[string]string{"narwhal.yml": printed})
+func (b *bench) pageList(ctx context.Context) ([]*page, error) {
+	sha, err := b.repo.Commit("pages", map[string]string{"narwhal.yml": pagesPipeline})
 	if err != nil {
 		return nil, err
 	}
-	made, err := b.trigger(ctx, sha, "pages")
+	build, err := b.trigger(ctx, sha, "pages")
 	if err != nil {
 		return nil, err
 	}
-	if _, err := b.ended(ctx, made.ID); err != nil {
+	if _, err := b.waitPassed(ctx, build.ID); err != nil {
 		return nil, err
 	}
 	return []*page{
-		{what: "builds", path: "/"},
-		{what: "older builds", path: fmt.Sprintf("/?before=%d", made.ID/2)},
-		{what: "builds of a repository", path: "/?repo=acme/service-7"},
-		{what: "builds that failed", path: "/?status=failed"},
-		{what: "search, one found", path: fmt.Sprintf("/?q=commit+%d+", made.ID/10)},
-		{what: "search, none found", path: "/?q=nobody+wrote+this"},
-		{what: "build", path: fmt.Sprintf("/builds/%d", made.ID)},
-		{what: "old build", path: fmt.Sprintf("/builds/%d", made.ID/2)},
-		{what: "log", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: made.ID, Seq: 1})},
-		{what: "log of 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: made.ID, Seq: 2})},
-		{what: "repositories", path: "/repos"},
-		{what: "repository", path: "/repos/acme/service-7"},
-		{what: "cluster", path: "/nodes"},
-		{what: "events", path: "/events"},
-		{what: "API", path: "/api"},
+		{name: "builds", path: "/"},
+		{name: "older builds", path: fmt.Sprintf("/?before=%d", build.ID/2)},
+		{name: "builds of a repository", path: "/?repo=acme/service-7"},
+		{name: "builds that failed", path: "/?status=failed"},
+		{name: "search, one found", path: fmt.Sprintf("/?q=commit+%d+", build.ID/10)},
+		{name: "search, none found", path: "/?q=nobody+wrote+this"},
+		{name: "build", path: fmt.Sprintf("/builds/%d", build.ID)},
+		{name: "old build", path: fmt.Sprintf("/builds/%d", build.ID/2)},
+		{name: "log", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 1})},
+		{name: "log of 100,000 lines", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 2})},
+		{name: "repositories", path: "/repos"},
+		{name: "repository", path: "/repos/acme/service-7"},
+		{name: "cluster", path: "/nodes"},
+		{name: "events", path: "/events"},
+		{name: "API", path: "/api"},
 	}, nil
 }
 
 // serve asks for each page N times, in turns, as a browser that has signed in does.
-func serve(ctx context.Context, n *testcluster.Node, all []*page) error {
-	times := number("N", 100)
-	say("each of %d pages %d times", len(all), times)
+func measureServing(ctx context.Context, n *testcluster.Node, all []*page) error {
+	times := envInt("N", 100)
+	logf("each of %d pages %d times", len(all), times)
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		return err
 	}
 	c := &http.Client{Jar: jar}
 	defer c.CloseIdleConnections()
-	in, err := c.PostForm(n.API+"/login", url.Values{"token": {n.Token}})
+	resp, err := c.PostForm(n.API+"/login", url.Values{"token": {n.Token}})
 	if err != nil {
 		return err
 	}
-	if err := in.Body.Close(); err != nil {
+	if err := resp.Body.Close(); err != nil {
 		return err
 	}
 	for range times {
 		for _, p := range all {
-			took, err := ask(ctx, c, n.API+p.path)
+			took, err := timeGet(ctx, c, n.API+p.path)
 			if err != nil {
 				return err
 			}
@@ -172,14 +172,14 @@ func serve(ctx context.Context, n *testcluster.Node, all []*page) error {
 }
 
 // ask reads a page to its end, as it comes over the wire.
-func ask(ctx context.Context, c *http.Client, at string) (ms float64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+func timeGet(ctx context.Context, c *http.Client, target string) (ms float64, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return 0, err
 	}
 	req.Header.Set("Accept", "text/html")
 	req.Header.Set("Accept-Encoding", "gzip") // set by us, and it stays compressed
-	began := time.Now()
+	start := time.Now()
 	resp, err := c.Do(req)
 	if err != nil {
 		return 0, err
@@ -189,7 +189,7 @@ func ask(ctx context.Context, c *http.Client, at string) (ms float64, err error)
 		return 0, err
 	}
 	if resp.StatusCode != http.StatusOK || resp.Header.Get(api.HeaderIndex) == "" {
-		return 0, fmt.Errorf("GET %s: %s", at, resp.Status)
+		return 0, fmt.Errorf("GET %s: %s", target, resp.Status)
 	}
-	return milliseconds(time.Since(began)), nil
+	return milliseconds(time.Since(start)), nil
 }

@@ -11,7 +11,7 @@ import (
 
 // taken are the snapshots that nodes take, as their folders show: one that is being
 // written has a name that ends with .tmp.
-type taken struct {
+type snapshotWatcher struct {
 	mu   sync.Mutex
 	done []span
 	open map[string]time.Time // path, and when it was first there
@@ -20,11 +20,11 @@ type taken struct {
 type span struct{ from, to time.Time }
 
 // watch looks until ctx ends, every 5 ms.
-func (t *taken) watch(ctx context.Context, l *testcluster.Lab) {
+func (w *snapshotWatcher) watch(ctx context.Context, cluster *testcluster.Lab) {
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
-		t.look(l)
+		w.scan(cluster)
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -32,53 +32,53 @@ func (t *taken) watch(ctx context.Context, l *testcluster.Lab) {
 	}
 }
 
-func (t *taken) look(l *testcluster.Lab) {
+func (w *snapshotWatcher) scan(cluster *testcluster.Lab) {
 	now := time.Now()
-	there := make(map[string]bool)
-	for _, n := range l.Nodes {
+	present := make(map[string]bool)
+	for _, n := range cluster.Nodes {
 		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*.tmp"))
 		if err != nil {
 			return // the pattern is a constant
 		}
 		for _, path := range found {
-			there[path] = true
+			present[path] = true
 		}
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for path := range there {
-		if _, ok := t.open[path]; !ok {
-			t.open[path] = now
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for path := range present {
+		if _, ok := w.open[path]; !ok {
+			w.open[path] = now
 		}
 	}
-	for path, from := range t.open {
-		if !there[path] {
-			t.done = append(t.done, span{from, now})
-			delete(t.open, path)
+	for path, from := range w.open {
+		if !present[path] {
+			w.done = append(w.done, span{from, now})
+			delete(w.open, path)
 		}
 	}
 }
 
 // during reports whether a snapshot was being taken between the two times, or had just
 // been.
-func (t *taken) during(from, to time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, began := range t.open {
-		if began.Before(to) {
+func (w *snapshotWatcher) overlaps(from, to time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, start := range w.open {
+		if start.Before(to) {
 			return true
 		}
 	}
-	for _, s := range t.done {
-		if s.from.Before(to) && s.to.Add(settled).After(from) {
+	for _, s := range w.done {
+		if s.from.Before(to) && s.to.Add(snapshotCleanupTime).After(from) {
 			return true
 		}
 	}
 	return false
 }
 
-func (t *taken) count() int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return len(t.done)
+func (w *snapshotWatcher) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.done)
 }

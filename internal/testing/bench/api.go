@@ -19,9 +19,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// requests measures what one node answers that has one core: builds written through the
-// log by 64 clients, then pages of 50 builds read by 16 for SECONDS, and what 1,000
-// (CLIENTS) that poll once a second wait. It runs no jobs.
+// apiLoad measures the API of one node that is pinned to one core and runs no jobs. First, 64 clients create N
+// builds. Then 16 clients list pages of 50 builds for SECONDS. Finally it measures the latency for CLIENTS clients
+// that each poll once a second.
 func apiLoad(ctx context.Context, b *bench) error {
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
@@ -35,8 +35,8 @@ func apiLoad(ctx context.Context, b *bench) error {
 	return errors.Join(a.run(ctx), stop())
 }
 
-// startPinned starts a node that has the first core alone: what a thread starts has
-// the cores that the thread has.
+// startPinned starts a node that can use only the first core. A child process inherits the CPU affinity of the
+// thread that starts it.
 func (b *bench) startPinned(ctx context.Context) (stop func() error, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -62,11 +62,11 @@ func (b *bench) startPinned(ctx context.Context) (stop func() error, err error) 
 	return b.cluster.Close, nil
 }
 
-// questions are asked of one node.
+// apiBench sends API requests to one node.
 type apiBench struct {
 	node     *testcluster.Node
 	duration time.Duration
-	created  atomic.Int64 // builds
+	created  atomic.Int64 // number of builds
 }
 
 func (a *apiBench) run(ctx context.Context) error {
@@ -74,7 +74,7 @@ func (a *apiBench) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.Drain(ctx, string(a.node.ID)); err != nil { // what is written is not to run
+	if _, err := c.Drain(ctx, string(a.node.ID)); err != nil { // so that the builds do not run
 		return err
 	}
 	writes := envInt("N", 5000)
@@ -95,7 +95,7 @@ func (a *apiBench) run(ctx context.Context) error {
 	return a.measurePolling(ctx, envInt("CLIENTS", 1000))
 }
 
-// write has a build come in that no other is like.
+// createBuild creates a build of a unique commit.
 func (a *apiBench) createBuild(ctx context.Context, c *http.Client) error {
 	n := a.created.Add(1)
 	body := fmt.Sprintf(`{"repo": "bench/api", "clone_url": "https://example.org/api.git", "sha": "%040x", "message": "commit %d", "author": "bench"}`, n, n)
@@ -103,8 +103,8 @@ func (a *apiBench) createBuild(ctx context.Context, c *http.Client) error {
 	return err
 }
 
-// lists has 16 clients read the newest builds, while ten a second come in: an answer can
-// be given again only as long as nothing has happened.
+// measureLists measures the rate at which 16 clients can list the latest builds. It also creates ten builds a
+// second, because the server caches a response until the state changes.
 func (a *apiBench) measureLists(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -136,8 +136,8 @@ func (a *apiBench) measureLists(ctx context.Context) error {
 	return nil
 }
 
-// poll has clients look once a second each, on a connection of its own, at a list that
-// they have already.
+// measurePolling measures clients that each poll an unchanged list once a second, on their own connection and with
+// an ETag.
 func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 	logf("%d clients poll for %s", clients, a.duration)
 	var mu sync.Mutex
@@ -188,7 +188,7 @@ func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 	return nil
 }
 
-// during counts how often a second clients get an answer.
+// measureRate runs concurrent clients for the configured duration, and returns the number of requests per second.
 func (a *apiBench) measureRate(ctx context.Context, clients int, request func(context.Context, *http.Client) error) (float64, error) {
 	end := time.Now().Add(a.duration)
 	var count atomic.Int64
@@ -202,7 +202,7 @@ func (a *apiBench) measureRate(ctx context.Context, clients int, request func(co
 	return float64(count.Load()) / took.Seconds(), err
 }
 
-// many has clients ask until there is nothing more to ask.
+// runClients calls request from concurrent clients until it returns false. It returns the elapsed time.
 func (a *apiBench) runClients(ctx context.Context, clients int, request func(context.Context, *http.Client) (bool, error)) (time.Duration, error) {
 	start := time.Now()
 	c := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
@@ -221,7 +221,7 @@ func (a *apiBench) runClients(ctx context.Context, clients int, request func(con
 	return time.Since(start), err
 }
 
-// send asks for something and reads the answer to its end; tag is one of an earlier one.
+// send sends a request and reads the whole response. If etag is not empty, the request is conditional.
 func (a *apiBench) send(ctx context.Context, c *http.Client, method, path, body, etag string, want int) (newETag string, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, a.node.API+path, strings.NewReader(body))
 	if err != nil {

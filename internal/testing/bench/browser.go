@@ -18,9 +18,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// shown is what a browser says of a page once nothing has been loaded for half a second:
-// a page that follows something asks for itself again as soon as it does. Streams count
-// once they have ended, so what comes by them is not in it.
+// pageLoadScript returns a page's first paint time and transfer size once nothing has been loaded for half a second.
+// It waits because a live page fetches itself again when its event stream opens. Open streams are not counted, since
+// the browser reports a stream only after it ends.
 const pageLoadScript = `new Promise((done) => {
   let loaded = -1;
   const look = () => {
@@ -34,7 +34,7 @@ const pageLoadScript = `new Promise((done) => {
   look();
 })`
 
-// browser is Chromium with a tab that has signed in at a node.
+// openBrowser starts Chromium and returns a tab that is signed in to the node.
 func openBrowser(ctx context.Context, n *testcluster.Node) (tab context.Context, closeBrowser func() error, err error) {
 	path, err := exec.LookPath("chromium")
 	if err != nil {
@@ -57,10 +57,10 @@ func openBrowser(ctx context.Context, n *testcluster.Node) (tab context.Context,
 	return tab, closeBrowser, nil
 }
 
-// promised has a script's value once that is there.
+// awaitPromise makes an evaluation wait for the script's promise.
 func awaitPromise(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }
 
-// paint shows each page ROUNDS times, in turns, with nothing in the browser's cache.
+// measurePaint loads each page ROUNDS times, interleaved, with an empty browser cache.
 func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	rounds := envInt("ROUNDS", 7)
 	logf("each of them %d times in a browser", rounds)
@@ -76,8 +76,9 @@ func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	return nil
 }
 
-// written has a log's page note when lines of testcluster.Numbers come into it, until there are so many:
-// when each was printed, in s since the machine's start, and when it was there, in ms by the clock.
+// lineArrivalScript records the lines of a testcluster.NumberedLinesScript as they appear on a log page, up to a
+// given count. For each line it records the uptime in seconds at which it was printed, and the wall-clock time in
+// milliseconds at which it appeared.
 const lineArrivalScript = `void (window.written = new Promise((done) => {
   const lines = [];
   new MutationObserver((changes) => {
@@ -89,8 +90,8 @@ const lineArrivalScript = `void (window.written = new Promise((done) => {
   }).observe(document.getElementById("lines"), { childList: true, subtree: true });
 }))`
 
-// watch follows a log of LINES lines, 20 a second, in its page, and says how late each of them is
-// there, in ms. The time at which they were printed is cut to hundredths of a second.
+// measureLiveLog follows a log of LINES lines, printed at 20 a second, in the browser. It returns the latency of
+// each line in milliseconds. The print times are truncated to hundredths of a second.
 func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latencies []float64, err error) {
 	lines, startFile := envInt("LINES", 300), filepath.Join(b.dir, "watched")
 	sha, err := b.repo.Commit("watched", map[string]string{

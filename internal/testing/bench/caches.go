@@ -12,10 +12,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// caches compares what a cache of 10,000 files and 500 MB costs a job with `tar | zstd`
-// on all processors, in turns. Saving is all from the end of the job's step to its own:
-// packed, stored with its checksum, and copied to a second node. Restoring is all from its
-// start to that of its step, on the node that has it.
+// caches compares the cost of a cache of 10,000 files and 500 MB with that of `tar | zstd` on all cores, in
+// alternating runs. The save time runs from the end of the job's step to the end of the job; it covers packing,
+// storing with a checksum and replicating to a second node. The restore time runs from the start of the job to the
+// start of its step, on the node that has the cache.
 func caches(ctx context.Context, b *bench) error {
 	n, files, megabytes := envInt("N", 3), envInt("FILES", 10_000), envInt("MB", 500)
 	from, packed := filepath.Join(b.dir, "from"), filepath.Join(b.dir, "packed.tar.zst")
@@ -63,8 +63,8 @@ func timed(do func() error) (seconds float64, err error) {
 	return time.Since(start).Seconds(), err
 }
 
-// cached runs a job that only saves, or only restores, the folder files: what says
-// which, and for whom.
+// runCacheJob runs a job that only saves or only restores the directory "files". The name is "push-KEY" to save, or
+// "pull-KEY" to restore.
 func (b *bench) runCacheJob(ctx context.Context, name, command string) (api.Job, error) {
 	policy, key := name[:4], name[5:]
 	done, err := b.build(ctx, fmt.Sprintf("labels: {node: %s}\ncache: [{key: big-%s, paths: [files], policy: %s}]\nsteps: [{command: %q}]\n",

@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// rage has random faults befall five nodes under load for MINUTES, from SEED. Unlike the
-// benchmarks it fails where a promise was not kept: it is also a test.
+// runChaos injects random faults into five nodes under load for MINUTES, using SEED. Unlike the benchmarks it is
+// also a test: it fails if a guarantee is violated.
 func runChaos(ctx context.Context, b *bench) (err error) {
 	seed := uint64(time.Now().UnixNano())
 	if text := os.Getenv("SEED"); text != "" {
@@ -43,7 +43,7 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 	defer func() { err = errors.Join(err, network.Close()) }()
 	cluster, err := testcluster.Start(ctx, testcluster.Options{
 		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, Network: network, Clocks: make([]time.Duration, 5), Disks: true,
-		// Nodes are lost soon, so that faults of seconds go beyond it.
+		// A short --lost-after lets faults of a few seconds cause node loss.
 		Args: []string{"--suspect-after", "2s", "--lost-after", "6s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"},
 	})
 	if err != nil {
@@ -83,7 +83,7 @@ func printChaos(report *chaos.Report) {
 	printMetric("crashed", float64(report.Crashed))
 }
 
-// leaveLogs keeps what the nodes logged.
+// saveNodeLogs writes the nodes' logs to a temporary file.
 func saveNodeLogs(cluster *testcluster.Lab) error {
 	file, err := os.CreateTemp("", "narwhal-chaos-*.log")
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// sources writes n files of about size bytes in folders, as repositories have them:
-// words, which compress.
+// writeSourceTree writes n files of about size bytes in nested directories. They consist of random words, so they
+// compress like source code.
 func writeSourceTree(dir string, n, size int) error {
 	random := rand.New(rand.NewPCG(1, 2))
 	words := make([]string, 2000)
@@ -41,8 +41,8 @@ func writeSourceTree(dir string, n, size int) error {
 	return nil
 }
 
-// checkouts compares a workspace of 1,700 files from a warm mirror with what git
-// itself can do from one, in turns.
+// checkouts compares a checkout of 1,700 files from a warm mirror with three ways to do the same with git, in
+// alternating runs.
 func checkouts(ctx context.Context, b *bench) error {
 	const files = 1700
 	n := envInt("N", 15)
@@ -97,7 +97,7 @@ func checkouts(ctx context.Context, b *bench) error {
 			if err := os.RemoveAll(dir); err != nil {
 				return err
 			}
-			if i > 0 { // the first warms up
+			if i > 0 { // the first round is a warm-up
 				took[m] = append(took[m], elapsed)
 			}
 		}

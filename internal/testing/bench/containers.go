@@ -15,14 +15,14 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// image is one that scripts/images.sh makes: a static busybox.
+// image is a static busybox, built by scripts/images.sh.
 const image = "narwhal/busybox:test"
 
-// inContainer is the top of a narwhal.yml whose jobs run in image, with a whole
-// processor: with a tenth of one the supervisor itself would wait for its turn.
+// containerHeader starts a narwhal.yml whose jobs run in image with a whole CPU. With a tenth of a CPU, the
+// supervisor itself would be throttled.
 const containerHeader = "image: " + image + "\nresources: {cpu: 1, memory: 128Mi}\n"
 
-// build builds a commit with this narwhal.yml and waits until it has passed.
+// build commits a narwhal.yml, builds it and waits until the build has passed.
 func (b *bench) build(ctx context.Context, yml, key string) (api.Build, error) {
 	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml})
 	if err != nil {
@@ -35,7 +35,7 @@ func (b *bench) build(ctx context.Context, yml, key string) (api.Build, error) {
 	return b.waitPassed(ctx, build.ID)
 }
 
-// attempt is the last attempt of a build's first job.
+// lastAttempt returns the last attempt of the build's first job.
 func lastAttempt(b api.Build) (fsm.JobID, api.Attempt, error) {
 	for _, j := range b.Jobs {
 		if n := len(j.Attempts); j.Kind == fsm.KindRun && n > 0 {
@@ -45,8 +45,8 @@ func lastAttempt(b api.Build) (fsm.JobID, api.Attempt, error) {
 	return fsm.JobID{}, api.Attempt{}, fmt.Errorf("build %d has no attempt", b.ID)
 }
 
-// steps compares what a step costs inside of a job, from the end of the one before
-// to its own, with a bare fork of the same shell by the shell of that container.
+// steps compares the duration of a step, from the end of the previous step to its own end, with a bare fork of the
+// same shell in the same container.
 func steps(ctx context.Context, b *bench) error {
 	n := envInt("N", 300)
 	logf("a job of %d steps, and as many forks in one", n)
@@ -77,10 +77,9 @@ func steps(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// containers compares a one-step job, from its commit to passed, with a bare container
-// through the engine's API. In turns, and each once narwhal has ended what it does of its
-// own: by default it makes a container ahead, which would slow down the others. So there
-// are two clusters, of which the second makes none ahead.
+// containers compares a one-step job, from acceptance until it has passed, with a bare container run through the
+// Docker API. It measures two clusters: one pre-warms containers, which is the default, and the other does not. The
+// runs alternate, and each waits until narwhal is idle, because pre-warming would slow down the next run.
 func containers(ctx context.Context, warm *bench) (err error) {
 	n := envInt("N", 40)
 	docker, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
@@ -98,7 +97,7 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	took := make(map[*bench][]float64)
 	var bare []float64
 	logf("%d jobs of each cluster and %d bare containers, in turns", n, n)
-	for i := range n + 2 { // the first two make mirrors, connections and the nodes' networks
+	for i := range n + 2 { // the first two rounds create mirrors, connections and networks
 		elapsed, err := bareContainer(ctx, docker)
 		if err != nil {
 			return err
@@ -124,8 +123,8 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	return nil
 }
 
-// oneStep builds a new commit on the first node, and gives the time from when it was
-// accepted until it has passed.
+// timeOneStep builds a new commit on the first node, and returns the time from acceptance until the build has
+// passed.
 func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, error) {
 	yml := containerHeader + "labels: {node: " + b.cluster.Nodes[0].Name + "}\nsteps: [{command: 'true'}]\n"
 	sha, err := b.repo.Commit(key, map[string]string{"narwhal.yml": yml, "n": key})
@@ -141,8 +140,7 @@ func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, err
 	return time.Since(accepted), err
 }
 
-// atRest waits until the first node has as many containers as it keeps ready, and no
-// others.
+// waitIdle waits until the first node has exactly the given number of pre-warmed containers, and no others.
 func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) error {
 	ofNode := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
 	return testcluster.Await(ctx, "narwhal to be at rest", func(ctx context.Context) (bool, error) {
@@ -156,7 +154,7 @@ func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) 
 	})
 }
 
-// bareContainer is the least that a container for a command costs.
+// bareContainer returns the time to create, run and remove a container with a trivial command.
 func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, error) {
 	start := time.Now()
 	created, err := docker.ContainerCreate(ctx, &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
@@ -176,8 +174,8 @@ func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, e
 	return time.Since(start), err
 }
 
-// cancel measures how long the processes of a job live after it was canceled: of one
-// that ends at TERM, and of one that ignores it, for which there is the grace.
+// cancel measures how long a job's processes live after it is canceled. It measures jobs that exit on SIGTERM, and
+// jobs that ignore it and are killed after the grace period.
 func cancel(ctx context.Context, b *bench) error {
 	n := envInt("N", 20)
 	logf("%d jobs that end at TERM", n)
@@ -217,7 +215,7 @@ func (b *bench) timeCancels(ctx context.Context, n int, key, command string) ([]
 		if _, err := b.client.CancelBuild(ctx, build.ID); err != nil {
 			return nil, err
 		}
-		// The build ends once its node has found the container gone.
+		// The build ends when its node has seen the container exit.
 		if err := b.client.FollowBuild(ctx, build.ID, func(api.Build) error { return nil }); err != nil {
 			return nil, err
 		}

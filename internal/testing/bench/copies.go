@@ -6,9 +6,8 @@ import (
 	"fmt"
 )
 
-// logCopies floods two clusters in turn, one that copies and seals its logs on second
-// nodes and one that does not: what the copies cost of the builds that pass in a
-// second, as N builds a round show it.
+// logCopies measures the throughput cost of log replication. It alternates rounds of N builds between a cluster that
+// replicates and seals its logs and a cluster that does not.
 func logCopies(ctx context.Context, with *bench) (err error) {
 	n, rounds := envInt("N", 300), envInt("ROUNDS", 5)
 	if _, err := with.repo.Commit("first", smallProject("seq 100", "")); err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// drill has `narwhal drill` kill the leader of five nodes N times, and another node
-// RUNNERS times.
+// drill runs `narwhal drill` on five nodes. It kills the leader N times and another node RUNNERS times.
 func drill(ctx context.Context, b *bench) error {
 	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", b.binary()); err != nil {
@@ -21,7 +20,7 @@ func drill(ctx context.Context, b *bench) error {
 	}
 	cmd := exec.CommandContext(ctx, b.binary(), "drill", "--local", "5", "--json",
 		"--kills", strconv.Itoa(envInt("N", 50)), "--runner-kills", strconv.Itoa(envInt("RUNNERS", 10)))
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it has nodes to end
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // let it stop its nodes
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, os.Stderr
 	if err := cmd.Run(); err != nil && out.Len() == 0 {

@@ -15,14 +15,13 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// failover kills the leader N times with 200 jobs queued and running, and looks
-// when the next job is placed. The killed node is started again before the next
-// round.
+// failover kills the leader N times with 200 jobs queued or running, and measures the time until the next job is
+// assigned. It restarts the killed node before the next round.
 func failover(ctx context.Context, b *bench) error {
 	const jobs = 200
 	rounds := envInt("N", 20)
 	sha, err := b.repo.Commit("first", map[string]string{
-		// Twelve at a time on two cores a node: the queue outlasts the election.
+		// With two cores a node, twelve jobs run at a time, so the queue outlasts the election.
 		"narwhal.yml": "name: slow\nresources: {cpu: 500m, memory: 16Mi}\nsteps:\n  - command: sleep 0.2; echo $NARWHAL_JOB $NARWHAL_ATTEMPT >> " + b.ledgerPath() + "\n",
 	})
 	if err != nil {
@@ -102,7 +101,7 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	return v.Next, len(v.Lost), v.Doubled + repeated, nil
 }
 
-// placedAfter waits until a job has been placed after the kill.
+// waitAssignedAfter waits until a job has been assigned after the kill.
 func (b *bench) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 	for {
 		page, err := b.client.Jobs(ctx, runningJobs)
@@ -133,9 +132,8 @@ func (b *bench) readBuilds(ctx context.Context, ids []fsm.BuildID) ([]api.Build,
 	return out, nil
 }
 
-// repeated counts the attempts that ran their step more than once, by what the steps
-// themselves wrote down. A job may run again as another attempt: the first one's
-// node was killed.
+// countRepeatedAttempts counts the attempts that ran their step more than once, according to the ledger, and then
+// clears the ledger. A job may run again in a new attempt if its node was killed; that is not counted.
 func (b *bench) countRepeatedAttempts(jobs int) (n int, err error) {
 	data, err := os.ReadFile(b.ledgerPath())
 	if err != nil {
@@ -153,10 +151,10 @@ func (b *bench) countRepeatedAttempts(jobs int) (n int, err error) {
 	return n, os.Truncate(b.ledgerPath(), 0)
 }
 
-// ran is the file that each step adds its attempt to.
+// ledgerPath returns the file to which each step appends its job and attempt.
 func (b *bench) ledgerPath() string { return filepath.Join(b.dir, "ran") }
 
-// starved keeps all cores busy in builds for SECONDS and counts the elections.
+// starved saturates all cores with builds for SECONDS, and counts the elections.
 func starved(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 60)
 	sha, err := b.repo.Commit("busy", map[string]string{
@@ -184,7 +182,7 @@ func starved(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// leaderships counts how often a node of the cluster came to lead, by its log.
+// countElections counts the elections won so far, according to the nodes' logs.
 func (b *bench) countElections() int {
 	n := 0
 	for _, node := range b.cluster.Nodes {

@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// followers has FOLLOWERS follow one log, spread over the nodes, that gets RATE lines a
-// second for SECONDS. Every tenth breaks its connection on the way, and goes on.
+// followers measures FOLLOWERS clients, spread over the nodes, that follow one log. The log grows by RATE lines a
+// second for SECONDS. Every tenth client disconnects once and resumes.
 func followers(ctx context.Context, b *bench) error {
 	count, rate, seconds := envInt("FOLLOWERS", 200), envInt("RATE", 1000), envInt("SECONDS", 20)
 	startFile := filepath.Join(b.dir, "sign")
@@ -55,8 +55,8 @@ func followers(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// crowd follows a log of testcluster.Numbers with many at once, who are all there before its first
-// line. late has every tenth line of each.
+// followAll follows the log of a testcluster.NumberedLinesScript from count clients. The script starts printing when
+// all of them are connected. The returned latencies sample every tenth line of each client.
 func (b *bench) followAll(ctx context.Context, job fsm.JobID, startFile string, count, lines int) (missing int, latencies []float64, err error) {
 	ready := make(chan struct{}, count)
 	var mu sync.Mutex

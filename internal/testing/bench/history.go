@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// history is a state in which that many builds have passed, each of one small job on
-// two nodes: made by the commands that a cluster makes it by.
+// generateState returns a state with the given number of passed builds. Each build has one small job, whose log is
+// stored on two nodes. It applies the same commands as a real cluster.
 func generateState(builds int) (*fsm.State, error) {
 	plan, err := planPipeline(smallProject("make test", "")["narwhal.yml"])
 	if err != nil {
@@ -51,7 +51,7 @@ func digest(prefix string, n int) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// past makes a state, until it fails.
+// stateBuilder applies commands to a state. It ignores all commands after the first error.
 type stateBuilder struct {
 	state *fsm.State
 	at    time.Time

@@ -14,14 +14,13 @@ import (
 
 var runningJobs = client.Filter{Status: fsm.Running, Limit: 200}
 
-// clockTicks is USER_HZ, which Linux fixes at 100 for all that /proc tells.
+// clockTicks is USER_HZ, the unit of the times in /proc. Linux fixes it at 100.
 const clockTicks = 100
 
-// idle measures a cluster that has nothing to do: the largest memory and
-// processor share of a node over SECONDS.
+// idle measures the highest memory and CPU usage of any node in an idle cluster, over SECONDS.
 func idle(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 30)
-	if err := sleep(ctx, 15*time.Second); err != nil { // voters are chosen, caches are filled
+	if err := sleep(ctx, 15*time.Second); err != nil { // let the voters settle and the caches fill
 		return err
 	}
 	before, err := b.cpuSeconds()
@@ -61,7 +60,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// processorTime is the seconds that each node has computed so far.
+// cpuSeconds returns the CPU time that each node has used so far.
 func (b *bench) cpuSeconds() ([]float64, error) {
 	var out []float64
 	for _, n := range b.cluster.Nodes {

@@ -11,9 +11,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// latency builds N distinct commits one after the other: from the moment that
-// the commit was accepted, as the client saw it, to the start of its step's
-// process and to the event that it has passed. Client and nodes share a clock.
+// latency builds N distinct commits sequentially. It measures from the time that the client sees a build accepted to
+// the start of the step's process, and to the event that the build has passed. The client and the nodes share a
+// clock.
 func latency(ctx context.Context, b *bench) error {
 	n := envInt("N", 200)
 	if _, err := b.repo.Commit("first", smallProject("true", "")); err != nil {
@@ -61,8 +61,8 @@ func firstStepStart(b api.Build) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("build %d tells of no step", b.ID)
 }
 
-// throughput has 16 clients start N builds: of distinct commits, and again of one
-// commit whose file skips the checkout. The time is to the last one passed.
+// throughput starts N builds from 16 clients, and measures until the last one has passed. It does so for distinct
+// commits, and then for a single commit that skips the checkout.
 func throughput(ctx context.Context, b *bench) error {
 	n := envInt("N", 500)
 	if _, err := b.repo.Commit("first", smallProject("true", "")); err != nil {
@@ -101,7 +101,7 @@ func throughput(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// flood starts a build for each SHA and returns how many passed in a second.
+// measureThroughput starts a build for each SHA, and returns the number of passed builds per second.
 func (b *bench) measureThroughput(ctx context.Context, shas []string, name string) (float64, error) {
 	clients, groupCtx := errgroup.WithContext(ctx)
 	clients.SetLimit(16)

@@ -15,10 +15,10 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// errSeen ends the following of a log.
+// errFound stops following a log or a build when the awaited event has arrived.
 var errFound = errors.New("seen")
 
-// printed waits until a job has printed a line.
+// waitLine waits until a job has printed the given line.
 func (b *bench) waitLine(ctx context.Context, build fsm.BuildID, job fsm.JobID, line string) error {
 	if err := b.waitRunning(ctx, build); err != nil {
 		return err
@@ -38,7 +38,7 @@ func (b *bench) waitLine(ctx context.Context, build fsm.BuildID, job fsm.JobID, 
 	return err
 }
 
-// placed waits until the build's first job runs.
+// waitRunning waits until the build's first job is running.
 func (b *bench) waitRunning(ctx context.Context, build fsm.BuildID) error {
 	err := b.client.FollowBuild(ctx, build, func(v api.Build) error {
 		for _, j := range v.Jobs {
@@ -57,8 +57,8 @@ func (b *bench) waitRunning(ctx context.Context, build fsm.BuildID) error {
 	return err
 }
 
-// logs measures how soon a line can be read at another node, what 100 MB of output
-// cost a job, and what 1 GB does to a node.
+// logs measures the latency of following a log from another node, the memory that 1 GB of output costs a node, and
+// the time that 100 MB of output costs a job.
 func logs(ctx context.Context, b *bench) error {
 	if err := b.followLatency(ctx); err != nil {
 		return err
@@ -69,8 +69,8 @@ func logs(ctx context.Context, b *bench) error {
 	return b.outputRatio(ctx)
 }
 
-// followLatency has a job print the time, and asks each line when it was read by a
-// client of a node that does not run the job.
+// followLatency runs a job that prints the time. It measures when each line reaches a client of a node that does not
+// run the job.
 func (b *bench) followLatency(ctx context.Context) error {
 	n := envInt("N", 200)
 	logf("%d lines, followed at another node", n)
@@ -111,7 +111,7 @@ func (b *bench) followLatency(ctx context.Context) error {
 	return nil
 }
 
-// elsewhere is a client of a node that does not run the job.
+// otherNodeClient returns a client for a node that does not run the job.
 func (b *bench) otherNodeClient(ctx context.Context, job fsm.JobID) (*client.Client, error) {
 	j, err := b.client.Job(ctx, job)
 	if err != nil {
@@ -125,10 +125,10 @@ func (b *bench) otherNodeClient(ctx context.Context, job fsm.JobID) (*client.Cli
 	return nil, fmt.Errorf("no node but %s", j.Node)
 }
 
-// outputRatio compares a step that prints 100 MB with one that writes them to a file.
+// outputRatio compares a step that prints 100 MB with a step that writes the same data to a file.
 func (b *bench) outputRatio(ctx context.Context) error {
 	logf("100 MB of output, and to a file")
-	// Lines as compilers have them, made once.
+	// The first step generates the data, which resembles compiler output.
 	yml := containerHeader + `steps:
   - {name: make, command: 'yes "main.c:42:17: warning: unused variable of this program, which is as long as lines are" | head -c 100000000 > /tmp/lines'}
   - {name: file, command: 'cat /tmp/lines > /tmp/copy'}
@@ -151,7 +151,7 @@ func (b *bench) outputRatio(ctx context.Context) error {
 	return nil
 }
 
-// flooded has a job print 1 GB, and looks at the memory of its node.
+// floodMemory runs a job that prints 1 GB, and measures the growth of the nodes' memory.
 func (b *bench) floodMemory(ctx context.Context) error {
 	logf("1 GB of output")
 	before, err := b.memory("VmRSS")
@@ -188,8 +188,8 @@ func (b *bench) floodMemory(ctx context.Context) error {
 	return nil
 }
 
-// memory is what /proc says of each node's memory, in KiB: what it has now, VmRSS, or had
-// at most since it was asked that, VmHWM.
+// memory returns a field of /proc/PID/status for each node, in KiB. "VmRSS" is the current memory. "VmHWM" is the
+// peak since "VmRSS" was last requested.
 func (b *bench) memory(field string) (all []int, err error) {
 	for _, n := range b.cluster.Nodes {
 		dir := filepath.Join("/proc", strconv.Itoa(n.PID()))
@@ -203,7 +203,7 @@ func (b *bench) memory(field string) (all []int, err error) {
 			return nil, fmt.Errorf("%s of node %s: %w", field, n.Name, err)
 		}
 		all = append(all, kb)
-		if field == "VmRSS" { // the peak begins anew: see proc(5), clear_refs
+		if field == "VmRSS" { // reset the peak; see clear_refs in proc(5)
 			if err := os.WriteFile(filepath.Join(dir, "clear_refs"), []byte("5"), 0); err != nil {
 				return nil, err
 			}

@@ -1,6 +1,6 @@
-// Command bench runs one benchmark and prints its figures as key=value on standard
-// output; what it does goes to standard error. Most are of whole clusters: three
-// real nodes on this machine, with fsync on. It asserts nothing: machines differ.
+// Command bench runs one benchmark. It prints the results as key=value on standard output, and its progress on
+// standard error. Most benchmarks use a cluster of three real nodes on this host, with fsync enabled. The results
+// depend on the hardware, so they are not checked against thresholds.
 package main
 
 import (
@@ -24,11 +24,11 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// benchmark is one that can be asked for.
+// benchmark describes a benchmark that can be selected by name.
 type benchmark struct {
-	executor string // of the cluster's nodes; empty needs no cluster
+	executor string // executor of the nodes; if empty, no cluster is started
 	run      func(context.Context, *bench) error
-	args     []string // further flags of the nodes
+	args     []string // extra flags for the nodes
 }
 
 var benches = map[string]benchmark{
@@ -40,7 +40,7 @@ var benches = map[string]benchmark{
 	"steps":      {executor: "docker", run: steps},
 	"docker":     {executor: "docker", run: containers},
 	"cancel":     {executor: "docker", run: cancel},
-	"logs":       {executor: "docker", run: logs, args: []string{"--log-limit", "200Mi"}}, // 100 MB are to be kept
+	"logs":       {executor: "docker", run: logs, args: []string{"--log-limit", "200Mi"}}, // must hold 100 MB
 	"followers":  {executor: "process", run: followers},
 	"logcopies":  {executor: "process", run: logCopies},
 	"api":        {run: apiLoad},
@@ -66,7 +66,7 @@ func main() {
 	}
 }
 
-// bench is a cluster to measure and a repository to build.
+// bench holds the cluster under test and the repository that it builds.
 type bench struct {
 	cluster *testcluster.Lab
 	client  *client.Client
@@ -101,7 +101,7 @@ func run(ctx context.Context, name string) (err error) {
 
 func (b *bench) binary() string { return filepath.Join(b.dir, "narwhal") }
 
-// start has b measure a cluster that it starts in a folder of its own.
+// start starts a cluster in a subdirectory, and makes it the cluster under test.
 func (b *bench) start(ctx context.Context, dir, executor string, args []string) (stop func() error, err error) {
 	logf("starting three nodes")
 	b.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: filepath.Join(b.dir, dir), Executor: executor, Args: args})
@@ -116,8 +116,8 @@ func (b *bench) start(ctx context.Context, dir, executor string, args []string) 
 
 func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+"\n", args...) }
 
-// file is a narwhal.yml of one job with one step, that asks for little, so that
-// many fit.
+// smallProject returns the files of a project with one job of one step. The job requests few resources, so that many
+// can run at once.
 func smallProject(command string, extra string) map[string]string {
 	return map[string]string{
 		"narwhal.yml": "name: small\nresources: {cpu: 50m, memory: 16Mi}\n" + extra + "steps:\n  - name: step\n    command: " + strconv.Quote(command) + "\n",
@@ -130,7 +130,7 @@ func (b *bench) trigger(ctx context.Context, sha, key string) (api.Build, error)
 	return b.client.CreateBuild(ctx, api.NewBuild{Repo: b.repo.Name, CloneURL: b.repo.URL(), SHA: sha, Ref: "refs/heads/main"}, key)
 }
 
-// warm builds one commit, so that mirrors and connections are there.
+// warm builds a commit several times, so that the nodes have their mirrors and connections.
 func (b *bench) warm(ctx context.Context, sha string) error {
 	for i := range 2 * len(b.cluster.Nodes) {
 		build, err := b.trigger(ctx, sha, fmt.Sprintf("warm-%s-%d", sha, i))
@@ -144,7 +144,7 @@ func (b *bench) warm(ctx context.Context, sha string) error {
 	return nil
 }
 
-// ended waits for a build's end and returns it.
+// waitPassed waits until a build has finished. It returns an error if the build did not pass.
 func (b *bench) waitPassed(ctx context.Context, id fsm.BuildID) (last api.Build, err error) {
 	err = b.client.FollowBuild(ctx, id, func(v api.Build) error { last = v; return nil })
 	if err == nil && last.Status != fsm.Passed {
@@ -153,7 +153,7 @@ func (b *bench) waitPassed(ctx context.Context, id fsm.BuildID) (last api.Build,
 	return last, err
 }
 
-// drained waits until no build is live.
+// waitAllFinished waits until all builds have finished.
 func (b *bench) waitAllFinished(ctx context.Context) error {
 	return testcluster.Await(ctx, "all builds to end", func(ctx context.Context) (bool, error) {
 		s, err := b.client.Status(ctx)
@@ -164,7 +164,7 @@ func (b *bench) waitAllFinished(ctx context.Context) error {
 	})
 }
 
-// all reads every build with its jobs, from the newest down to the oldest wanted.
+// listBuilds returns the builds from the newest down to oldest, inclusive.
 func (b *bench) listBuilds(ctx context.Context, oldest fsm.BuildID) ([]api.Build, error) {
 	var out []api.Build
 	filter := client.Filter{Limit: 200}
@@ -186,7 +186,7 @@ func (b *bench) listBuilds(ctx context.Context, oldest fsm.BuildID) ([]api.Build
 	}
 }
 
-// number reads a count from the environment.
+// envInt returns the positive integer in an environment variable, or fallback if there is none.
 func envInt(name string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(name)); err == nil && n > 0 {
 		return n
@@ -196,7 +196,7 @@ func envInt(name string, fallback int) int {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// percentile is the nearest-rank percentile p (0 to 100) of values.
+// percentile returns the nearest-rank percentile p (0 to 100) of values.
 func percentile(values []float64, p float64) float64 {
 	if len(values) == 0 {
 		return math.NaN()

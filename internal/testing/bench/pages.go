@@ -18,9 +18,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// pages measures what people see of a cluster with BUILDS builds in its history: how soon
-// a node has answered with a page, and in Chromium what comes over the wire for it and when
-// its first words are there. It prints the worst of all pages.
+// pages measures the web UI of a cluster with a history of BUILDS builds: the server's response time and, in
+// Chromium, the transfer size and the time to first contentful paint. For each metric it prints the value of the
+// worst page.
 func pages(ctx context.Context, b *bench) error {
 	builds := envInt("BUILDS", 10_000)
 	logf("making a state of %d builds", builds)
@@ -46,16 +46,15 @@ func pages(ctx context.Context, b *bench) error {
 	return errors.Join(b.measurePages(ctx), stop())
 }
 
-// page is one that is looked at, and what came of it.
+// page is a page of the web UI with its measurements.
 type page struct {
 	name, path string
-	served     []float64 // ms, from the request to the answer's end
-	wireKB     []float64 // with all that it loads, into an empty cache
-	painted    []float64 // ms, from the start of the navigation to the first words
+	served     []float64 // ms from the request to the end of the response
+	wireKB     []float64 // including all resources, with an empty cache
+	painted    []float64 // ms from navigation to first contentful paint
 }
 
-// look measures every kind of page, at a node that does not lead: the leader is asked for
-// a part of them.
+// measurePages measures every kind of page on a follower, which must query the leader for some of the content.
 func (b *bench) measurePages(ctx context.Context) (err error) {
 	all, err := b.pageList(ctx)
 	if err != nil {
@@ -98,8 +97,7 @@ func (b *bench) measurePages(ctx context.Context) (err error) {
 	return nil
 }
 
-// printed is a build of eleven jobs; one has printed a thousand lines, each another, and one
-// a hundred thousand.
+// pagesPipeline has eleven jobs. One prints 1,000 distinct lines, and another prints 100,000.
 const pagesPipeline = `name: pages
 resources: {cpu: 50m, memory: 16Mi}
 env:
@@ -110,7 +108,7 @@ jobs:
   after: {needs: [long], matrix: {part: [1, 2, 3, 4, 5, 6, 7, 8, 9]}, steps: [{name: step, command: "true"}]}
 `
 
-// everyPage names one of each kind, and those that have to look through all builds.
+// pageList runs a build, and returns one page of each kind plus the pages that scan all builds.
 func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 	sha, err := b.repo.Commit("pages", map[string]string{"narwhal.yml": pagesPipeline})
 	if err != nil {
@@ -142,7 +140,7 @@ func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 	}, nil
 }
 
-// serve asks for each page N times, in turns, as a browser that has signed in does.
+// measureServing signs in and requests each page N times, interleaved.
 func measureServing(ctx context.Context, n *testcluster.Node, all []*page) error {
 	times := envInt("N", 100)
 	logf("each of %d pages %d times", len(all), times)
@@ -171,14 +169,14 @@ func measureServing(ctx context.Context, n *testcluster.Node, all []*page) error
 	return nil
 }
 
-// ask reads a page to its end, as it comes over the wire.
+// timeGet returns the time to download a page, without decompressing it.
 func timeGet(ctx context.Context, c *http.Client, target string) (ms float64, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return 0, err
 	}
 	req.Header.Set("Accept", "text/html")
-	req.Header.Set("Accept-Encoding", "gzip") // set by us, and it stays compressed
+	req.Header.Set("Accept-Encoding", "gzip") // if set explicitly, net/http does not decompress
 	start := time.Now()
 	resp, err := c.Do(req)
 	if err != nil {

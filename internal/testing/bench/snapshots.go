@@ -22,10 +22,9 @@ import (
 	"github.com/codepr/narwhal/snapshot"
 )
 
-// snapshots measures a state of BUILDS ended builds: how long Raft's own snapshot of it
-// takes to be on the disk and to be a state again, likewise `narwhal snapshot save` and
-// restore; and, on three nodes that have it, what a snapshot that is being taken costs
-// the dispatch of a small build.
+// snapshots measures snapshots of a state with BUILDS finished builds. It times saving and restoring a Raft
+// snapshot, and `narwhal snapshot save` and `restore`. On three nodes, it also measures how much a Raft snapshot in
+// progress delays the dispatch of a small build.
 func snapshots(ctx context.Context, b *bench) error {
 	builds := envInt("BUILDS", 100_000)
 	logf("making a state of %d builds", builds)
@@ -50,7 +49,7 @@ func snapshots(ctx context.Context, b *bench) error {
 		return err
 	}
 	printMetric("cli_restore_s", took.Seconds())
-	// So often that builds meet them; each node looks after one to two intervals.
+	// Take snapshots often enough to overlap with builds. Each node checks after one to two intervals.
 	stop, err := b.start(ctx, "nodes", "process", []string{"--snapshot-entries", "20", "--snapshot-interval", "5s"})
 	if err != nil {
 		return err
@@ -64,8 +63,7 @@ func snapshots(ctx context.Context, b *bench) error {
 	return errors.Join(err, stop())
 }
 
-// raftSnapshots saves and restores the state as a node does: by Raft's own store, fsync
-// included.
+// raftSnapshots saves and restores the state as a node does, with Raft's snapshot store and including fsync.
 func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 	store, err := raft.NewFileSnapshotStore(filepath.Join(b.dir, "raft"), 1, io.Discard)
 	if err != nil {
@@ -116,7 +114,7 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 	return nil
 }
 
-// replicaOf is a node's copy of a state.
+// newReplica returns a replica that holds the state.
 func newReplica(state *fsm.State) (*replica.Replica, error) {
 	var plain bytes.Buffer
 	if _, err := state.WriteTo(&plain); err != nil {
@@ -126,8 +124,7 @@ func newReplica(state *fsm.State) (*replica.Replica, error) {
 	return r, r.Restore(&plain)
 }
 
-// savedCluster writes the state as the snapshot of a cluster, whose keys are those of
-// one that is founded for it.
+// writeBackup writes the state as a file for `narwhal snapshot restore`. It takes the keys from a temporary cluster.
 func (b *bench) writeBackup(ctx context.Context, state *fsm.State) (file, passphraseFile string, err error) {
 	dir := filepath.Join(b.dir, "founder")
 	temporary, err := testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: dir, Nodes: 1})
@@ -155,7 +152,7 @@ func (b *bench) writeBackup(ctx context.Context, state *fsm.State) (file, passph
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		_, err := state.WriteTo(w)
-		_ = w.CloseWithError(err) // who reads is told
+		_ = w.CloseWithError(err) // the reader receives the error
 	})
 	err = snapshot.Write(f, passphrase, snapshot.Header{
 		ClusterID: keys.ClusterID, Generation: keys.Generation, Index: state.Index(), SavedAt: time.Now().UTC(), SavedBy: "bench", Keys: text,
@@ -174,12 +171,12 @@ func (b *bench) timeCommand(ctx context.Context, args ...string) (time.Duration,
 	return time.Since(start), nil
 }
 
-// settled is how long after a snapshot's end its node still cleans up behind it.
+// snapshotCleanupTime is how long a node keeps cleaning up after it has written a snapshot.
 const snapshotCleanupTime = 500 * time.Millisecond
 
-// dispatchBeside runs small builds one after the other, while the nodes take snapshots
-// now and then: from accepted to the first step's process, beside a snapshot on any of
-// the nodes and in between.
+// measureDispatch runs small builds sequentially while the nodes take snapshots. It measures the time from
+// acceptance to the start of the first step, separately for the builds that overlap with a snapshot on any node and
+// for the others.
 func (b *bench) measureDispatch(ctx context.Context) error {
 	n := envInt("N", 300)
 	if _, err := b.repo.Commit("first", smallProject("true", "")); err != nil {

@@ -9,17 +9,17 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// taken are the snapshots that nodes take, as their folders show: one that is being
-// written has a name that ends with .tmp.
+// snapshotWatcher records when nodes take Raft snapshots, by scanning their data directories. The name of an
+// unfinished snapshot ends in ".tmp".
 type snapshotWatcher struct {
 	mu   sync.Mutex
 	done []span
-	open map[string]time.Time // path, and when it was first there
+	open map[string]time.Time // unfinished snapshots by path, with the time first seen
 }
 
 type span struct{ from, to time.Time }
 
-// watch looks until ctx ends, every 5 ms.
+// watch scans every 5 ms until ctx is done.
 func (w *snapshotWatcher) watch(ctx context.Context, cluster *testcluster.Lab) {
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
@@ -59,8 +59,7 @@ func (w *snapshotWatcher) scan(cluster *testcluster.Lab) {
 	}
 }
 
-// during reports whether a snapshot was being taken between the two times, or had just
-// been.
+// overlaps reports whether a snapshot or its cleanup was in progress between the two times.
 func (w *snapshotWatcher) overlaps(from, to time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -42,7 +42,7 @@ func (b *bench) startPinned(ctx context.Context) (stop func() error, err error) 
 	defer runtime.UnlockOSThread()
 	var all, first unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &all); err != nil {
-		return nil, fmt.Errorf("read which cores there are: %w", err)
+		return nil, fmt.Errorf("read the CPU affinity: %w", err)
 	}
 	for core := range all.Count() {
 		if all.IsSet(core) {
@@ -78,7 +78,7 @@ func (a *apiBench) run(ctx context.Context) error {
 		return err
 	}
 	writes := envInt("N", 5000)
-	logf("%d builds by 64 clients", writes)
+	logf("creating %d builds from 64 clients", writes)
 	took, err := a.runClients(ctx, 64, func(ctx context.Context, c *http.Client) (bool, error) {
 		if a.created.Load() >= int64(writes) {
 			return false, nil
@@ -139,7 +139,7 @@ func (a *apiBench) measureLists(ctx context.Context) error {
 // measurePolling measures clients that each poll an unchanged list once a second, on their own connection and with
 // an ETag.
 func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
-	logf("%d clients poll for %s", clients, a.duration)
+	logf("polling from %d clients for %s", clients, a.duration)
 	var mu sync.Mutex
 	var latencies []float64
 	before, err := residentMB(a.node.PID())

@@ -63,12 +63,12 @@ func awaitPromise(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.
 // measurePaint loads each page ROUNDS times, interleaved, with an empty browser cache.
 func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	rounds := envInt("ROUNDS", 7)
-	logf("each of them %d times in a browser", rounds)
+	logf("loading each page %d times in a browser", rounds)
 	for range rounds {
 		for _, p := range all {
 			var seen struct{ Paint, Bytes float64 }
 			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path), chromedp.Evaluate(pageLoadScript, &seen, awaitPromise)); err != nil {
-				return fmt.Errorf("show %s: %w", p.path, err)
+				return fmt.Errorf("load %s: %w", p.path, err)
 			}
 			p.painted, p.wireKB = append(p.painted, seen.Paint), append(p.wireKB, seen.Bytes/1e3)
 		}
@@ -107,7 +107,7 @@ func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latenc
 	if err := b.waitRunning(tab, build.ID); err != nil {
 		return nil, err
 	}
-	logf("a log of %d lines in a browser", lines)
+	logf("following a log of %d lines in a browser", lines)
 	err = chromedp.Run(tab, chromedp.Navigate(fmt.Sprintf("%s/jobs/%s/log", n.API, fsm.JobID{Build: build.ID, Seq: 1})),
 		chromedp.WaitVisible("#lines p"), chromedp.Evaluate(fmt.Sprintf(lineArrivalScript, lines), nil))
 	if err != nil {

@@ -57,7 +57,7 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 	}
 	printChaos(report)
 	if !report.Passed() {
-		return errors.Join(errors.New("a promise was not kept"), saveNodeLogs(cluster))
+		return errors.Join(errors.New("a guarantee was violated"), saveNodeLogs(cluster))
 	}
 	return nil
 }
@@ -90,6 +90,6 @@ func saveNodeLogs(cluster *testcluster.Lab) error {
 		return err
 	}
 	cluster.Logs(file)
-	logf("what the nodes logged is in %s", file.Name())
+	logf("saved the node logs to %s", file.Name())
 	return file.Close()
 }

@@ -84,7 +84,7 @@ func checkouts(ctx context.Context, b *bench) error {
 			return shell(ctx, `git clone -q --shared --no-checkout "$2" "$1" && git -C "$1" checkout -q --detach "$3"`, dir, bare, sha)
 		}},
 	}
-	logf("%d checkouts of %d files by each of %d methods, in turns", n, files, len(methods))
+	logf("checking out %d times: %d files, %d methods, alternating", n, files, len(methods))
 	took := make([][]float64, len(methods))
 	for i := range n + 1 {
 		for m := range methods {

@@ -49,7 +49,7 @@ func lastAttempt(b api.Build) (fsm.JobID, api.Attempt, error) {
 // same shell in the same container.
 func steps(ctx context.Context, b *bench) error {
 	n := envInt("N", 300)
-	logf("a job of %d steps, and as many forks in one", n)
+	logf("running a job of %d steps, and one step with as many forks", n)
 	yml := containerHeader + "steps:\n" +
 		fmt.Sprintf("  - {name: forks, command: 'i=0; while [ $i -lt %d ]; do sh -e -c true; i=$((i+1)); done'}\n", n)
 	for i := range n {
@@ -96,7 +96,7 @@ func containers(ctx context.Context, warm *bench) (err error) {
 	warmCount := map[*bench]int{warm: 1, cold: 0}
 	took := make(map[*bench][]float64)
 	var bare []float64
-	logf("%d jobs of each cluster and %d bare containers, in turns", n, n)
+	logf("running %d jobs on each cluster and %d bare containers, alternating", n, n)
 	for i := range n + 2 { // the first two rounds create mirrors, connections and networks
 		elapsed, err := bareContainer(ctx, docker)
 		if err != nil {
@@ -143,7 +143,7 @@ func (b *bench) timeOneStep(ctx context.Context, key string) (time.Duration, err
 // waitIdle waits until the first node has exactly the given number of pre-warmed containers, and no others.
 func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) error {
 	ofNode := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(b.cluster.Nodes[0].ID)))
-	return testcluster.Await(ctx, "narwhal to be at rest", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "narwhal to be idle", func(ctx context.Context) (bool, error) {
 		found, err := docker.ContainerList(ctx, container.ListOptions{All: true, Filters: ofNode})
 		for _, c := range found {
 			if c.State != container.StateRunning {
@@ -178,7 +178,7 @@ func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, e
 // jobs that ignore it and are killed after the grace period.
 func cancel(ctx context.Context, b *bench) error {
 	n := envInt("N", 20)
-	logf("%d jobs that end at TERM", n)
+	logf("canceling %d jobs that exit on SIGTERM", n)
 	handles, err := b.timeCancels(ctx, n, "handles", "sleep 600 & trap 'kill $!; exit 1' TERM; echo ready; wait")
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func cancel(ctx context.Context, b *bench) error {
 	printMetric("gone_p50_s", percentile(handles, 50))
 	printMetric("gone_p95_s", percentile(handles, 95))
 	n = envInt("IGNORING", 3)
-	logf("%d jobs that ignore TERM", n)
+	logf("canceling %d jobs that ignore SIGTERM", n)
 	ignores, err := b.timeCancels(ctx, n, "ignores", "trap '' TERM; echo ready; while true; do sleep 1; done")
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func failover(ctx context.Context, b *bench) error {
 		if err != nil {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
-		logf("round %d: dispatching again after %s, lost %d, doubled %d", round+1, after.Round(time.Millisecond), l, d)
+		logf("round %d: scheduling resumed after %s, lost %d, duplicated %d", round+1, after.Round(time.Millisecond), l, d)
 		dispatch = append(dispatch, after.Seconds())
 		lost, duplicated = lost+l, duplicated+d
 	}
@@ -115,7 +115,7 @@ func (b *bench) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("wait for a placement after the kill: %w", ctx.Err())
+			return fmt.Errorf("wait for an assignment after the kill: %w", ctx.Err())
 		}
 	}
 }
@@ -146,7 +146,7 @@ func (b *bench) countRepeatedAttempts(jobs int) (n int, err error) {
 		}
 	}
 	if len(times) < jobs {
-		return 0, fmt.Errorf("%d jobs passed, and only %d attempts wrote that they ran", jobs, len(times))
+		return 0, fmt.Errorf("%d jobs passed, but the ledger has only %d attempts", jobs, len(times))
 	}
 	return n, os.Truncate(b.ledgerPath(), 0)
 }
@@ -172,7 +172,7 @@ func starved(ctx context.Context, b *bench) error {
 		}
 		ids = append(ids, build.ID)
 	}
-	logf("%d busy builds for %d s", len(ids), seconds)
+	logf("running %d CPU-bound builds for %d s", len(ids), seconds)
 	for _, id := range ids {
 		if _, err := b.waitPassed(ctx, id); err != nil {
 			return err

@@ -35,7 +35,7 @@ func followers(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	logf("%d followers of %d lines a second, for %d s", count, rate, seconds)
+	logf("%d clients follow a log of %d lines a second for %d s", count, rate, seconds)
 	missing, latencies, err := b.followAll(ctx, fsm.JobID{Build: build.ID, Seq: 1}, startFile, count, rate*seconds)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (b *bench) followAll(ctx context.Context, job fsm.JobID, startFile string, 
 				return ctx.Err()
 			}
 		}
-		logf("all follow after %s", time.Since(start).Round(time.Millisecond))
+		logf("all clients connected after %s", time.Since(start).Round(time.Millisecond))
 		return os.WriteFile(startFile, nil, 0o600)
 	})
 	return missing, latencies, group.Wait()

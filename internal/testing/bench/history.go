@@ -27,7 +27,7 @@ func generateState(builds int) (*fsm.State, error) {
 	for i := range builds {
 		sb.build(i)
 		if sb.err != nil {
-			return nil, fmt.Errorf("make build %d of the past: %w", i+1, sb.err)
+			return nil, fmt.Errorf("generate build %d: %w", i+1, sb.err)
 		}
 	}
 	for i := range 2 {

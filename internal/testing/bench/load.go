@@ -26,7 +26,7 @@ func latency(ctx context.Context, b *bench) error {
 	if err := b.warm(ctx, shas[0]); err != nil {
 		return err
 	}
-	logf("%d commits, one after the other", n)
+	logf("building %d commits sequentially", n)
 	var start, passed []float64
 	for i, sha := range shas[1:] {
 		build, err := b.trigger(ctx, sha, fmt.Sprintf("latency-%d", i))
@@ -58,7 +58,7 @@ func firstStepStart(b api.Build) (time.Time, error) {
 			return j.Attempts[0].Steps[0].StartedAt, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("build %d tells of no step", b.ID)
+	return time.Time{}, fmt.Errorf("build %d has no steps", b.ID)
 }
 
 // throughput starts N builds from 16 clients, and measures until the last one has passed. It does so for distinct
@@ -75,7 +75,7 @@ func throughput(ctx context.Context, b *bench) error {
 	if err := b.warm(ctx, shas[0]); err != nil {
 		return err
 	}
-	logf("%d distinct commits from 16 clients", n)
+	logf("building %d distinct commits from 16 clients", n)
 	rate, err := b.measureThroughput(ctx, shas[1:], "distinct")
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func throughput(ctx context.Context, b *bench) error {
 	for i := range same {
 		same[i] = noClone
 	}
-	logf("%d builds of one commit without checkout", n)
+	logf("building one commit %d times without a checkout", n)
 	if rate, err = b.measureThroughput(ctx, same, "noclone"); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (b *bench) measureThroughput(ctx context.Context, shas []string, name strin
 	if err := clients.Wait(); err != nil {
 		return 0, err
 	}
-	logf("all accepted after %s", time.Since(start).Round(time.Millisecond))
+	logf("all builds accepted after %s", time.Since(start).Round(time.Millisecond))
 	if err := b.waitAllFinished(ctx); err != nil {
 		return 0, err
 	}

@@ -73,7 +73,7 @@ func logs(ctx context.Context, b *bench) error {
 // run the job.
 func (b *bench) followLatency(ctx context.Context) error {
 	n := envInt("N", 200)
-	logf("%d lines, followed at another node", n)
+	logf("following %d lines from another node", n)
 	yml := containerHeader + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
 	sha, err := b.repo.Commit("follow", map[string]string{"narwhal.yml": yml})
 	if err != nil {
@@ -104,7 +104,7 @@ func (b *bench) followLatency(ctx context.Context) error {
 		return err
 	}
 	if len(took) != n {
-		return fmt.Errorf("%d of %d lines came", len(took), n)
+		return fmt.Errorf("received %d of %d lines", len(took), n)
 	}
 	printMetric("follow_p50_ms", percentile(took, 50))
 	printMetric("follow_p99_ms", percentile(took, 99))
@@ -122,12 +122,12 @@ func (b *bench) otherNodeClient(ctx context.Context, job fsm.JobID) (*client.Cli
 			return n.Client()
 		}
 	}
-	return nil, fmt.Errorf("no node but %s", j.Node)
+	return nil, fmt.Errorf("the cluster has no node other than %s", j.Node)
 }
 
 // outputRatio compares a step that prints 100 MB with a step that writes the same data to a file.
 func (b *bench) outputRatio(ctx context.Context) error {
-	logf("100 MB of output, and to a file")
+	logf("writing 100 MB to the log and to a file")
 	// The first step generates the data, which resembles compiler output.
 	yml := containerHeader + `steps:
   - {name: make, command: 'yes "main.c:42:17: warning: unused variable of this program, which is as long as lines are" | head -c 100000000 > /tmp/lines'}
@@ -153,7 +153,7 @@ func (b *bench) outputRatio(ctx context.Context) error {
 
 // floodMemory runs a job that prints 1 GB, and measures the growth of the nodes' memory.
 func (b *bench) floodMemory(ctx context.Context) error {
-	logf("1 GB of output")
+	logf("printing 1 GB")
 	before, err := b.memory("VmRSS")
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func (b *bench) floodMemory(ctx context.Context) error {
 	printMetric("flood_log_mb", float64(text.Len())/1e6)
 	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
 	for _, line := range lines[max(0, len(lines)-3):] {
-		logf("the log ends: %s", line)
+		logf("end of the log: %s", line)
 	}
 	return nil
 }

@@ -155,12 +155,12 @@ func (b *bench) waitPassed(ctx context.Context, id fsm.BuildID) (last api.Build,
 
 // waitAllFinished waits until all builds have finished.
 func (b *bench) waitAllFinished(ctx context.Context) error {
-	return testcluster.Await(ctx, "all builds to end", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "all builds to finish", func(ctx context.Context) (bool, error) {
 		s, err := b.client.Status(ctx)
 		if err != nil {
 			return false, err
 		}
-		return s.Builds.Live == 0, fmt.Errorf("%d builds live, %d jobs queued, %d placed", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
+		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
 	})
 }
 

@@ -23,7 +23,7 @@ import (
 // worst page.
 func pages(ctx context.Context, b *bench) error {
 	builds := envInt("BUILDS", 10_000)
-	logf("making a state of %d builds", builds)
+	logf("generating a state with %d builds", builds)
 	state, err := generateState(builds)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (b *bench) measurePages(ctx context.Context) (err error) {
 	}
 	worst := func(key string, figure func(*page) float64) {
 		p := slices.MaxFunc(all, func(a, b *page) int { return cmp.Compare(figure(a), figure(b)) })
-		logf("the worst by %s: %s", key, p.name)
+		logf("worst page by %s: %s", key, p.name)
 		printMetric(key, figure(p))
 	}
 	worst("server_p95_ms", func(p *page) float64 { return percentile(p.served, 95) })
@@ -125,9 +125,9 @@ func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 		{name: "builds", path: "/"},
 		{name: "older builds", path: fmt.Sprintf("/?before=%d", build.ID/2)},
 		{name: "builds of a repository", path: "/?repo=acme/service-7"},
-		{name: "builds that failed", path: "/?status=failed"},
-		{name: "search, one found", path: fmt.Sprintf("/?q=commit+%d+", build.ID/10)},
-		{name: "search, none found", path: "/?q=nobody+wrote+this"},
+		{name: "failed builds", path: "/?status=failed"},
+		{name: "search, one match", path: fmt.Sprintf("/?q=commit+%d+", build.ID/10)},
+		{name: "search, no match", path: "/?q=nobody+wrote+this"},
 		{name: "build", path: fmt.Sprintf("/builds/%d", build.ID)},
 		{name: "old build", path: fmt.Sprintf("/builds/%d", build.ID/2)},
 		{name: "log", path: fmt.Sprintf("/jobs/%s/log", fsm.JobID{Build: build.ID, Seq: 1})},
@@ -143,7 +143,7 @@ func (b *bench) pageList(ctx context.Context) ([]*page, error) {
 // measureServing signs in and requests each page N times, interleaved.
 func measureServing(ctx context.Context, n *testcluster.Node, all []*page) error {
 	times := envInt("N", 100)
-	logf("each of %d pages %d times", len(all), times)
+	logf("requesting %d pages %d times each", len(all), times)
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		return err

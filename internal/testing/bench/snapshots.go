@@ -27,7 +27,7 @@ import (
 // progress delays the dispatch of a small build.
 func snapshots(ctx context.Context, b *bench) error {
 	builds := envInt("BUILDS", 100_000)
-	logf("making a state of %d builds", builds)
+	logf("generating a state with %d builds", builds)
 	state, err := generateState(builds)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 		restore = append(restore, time.Since(start).Seconds())
 		size = meta.Size
 		if got := restored.State(); got.BuildCount() != state.BuildCount() || got.Index() != state.Index() {
-			return fmt.Errorf("restored are %d builds at index %d, of %d at %d", got.BuildCount(), got.Index(), state.BuildCount(), state.Index())
+			return fmt.Errorf("restored %d builds at index %d, want %d at index %d", got.BuildCount(), got.Index(), state.BuildCount(), state.Index())
 		}
 		logf("saved in %.2f s, restored in %.2f s", save[len(save)-1], restore[len(restore)-1])
 	}
@@ -195,7 +195,7 @@ func (b *bench) measureDispatch(ctx context.Context) error {
 	watcher.Go(func() { snapshots.watch(watch, b.cluster) })
 	defer watcher.Wait()
 	defer cancel()
-	logf("small builds one after the other, until %d have met a snapshot and as many have not", n)
+	logf("running small builds until %d have overlapped with a snapshot and as many have not", n)
 	var during, between []float64
 	for i, sha := range shas[1:] {
 		if len(during) >= n && len(between) >= n {
@@ -223,9 +223,9 @@ func (b *bench) measureDispatch(ctx context.Context) error {
 	}
 	count := snapshots.count()
 	if len(during) == 0 || len(between) == 0 || count == 0 {
-		return fmt.Errorf("%d builds met one of %d snapshots, %d none: there is nothing to compare", len(during), count, len(between))
+		return fmt.Errorf("nothing to compare: %d builds overlapped with one of %d snapshots, and %d did not", len(during), count, len(between))
 	}
-	logf("%d snapshots were taken; %d builds met one, %d none", count, len(during), len(between))
+	logf("%d snapshots were taken; %d builds overlapped with one, and %d did not", count, len(during), len(between))
 	printMetric("snapshots", float64(count))
 	printMetric("dispatch_p50_ms", percentile(between, 50))
 	printMetric("dispatch_max_ms", percentile(between, 100))

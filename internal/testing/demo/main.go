@@ -37,14 +37,14 @@ func main() {
 }
 
 // show is a demo under way.
-type show struct {
-	lab    *testcluster.Lab
-	client *client.Client
-	binary string
-	dir    string
-	docker bool
-	self   bool // build this repository
-	ids    []fsm.BuildID
+type demo struct {
+	cluster *testcluster.Lab
+	client  *client.Client
+	binary  string
+	dir     string
+	docker  bool
+	self    bool // build this repository
+	ids     []fsm.BuildID
 }
 
 func run(ctx context.Context) (err error) {
@@ -53,7 +53,7 @@ func run(ctx context.Context) (err error) {
 	if self {
 		image = selfImage
 	}
-	docker := engine(ctx, image)
+	docker := hasDocker(ctx, image)
 	if self && !docker {
 		return errors.New(`building this repository needs Docker; run "scripts/images.sh busybox go"`)
 	}
@@ -61,8 +61,8 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d := &show{dir: dir, binary: filepath.Join(dir, "narwhal"), docker: docker, self: self}
-	say("building narwhal")
+	d := &demo{dir: dir, binary: filepath.Join(dir, "narwhal"), docker: docker, self: self}
+	logf("building narwhal")
 	if err := testcluster.Build(ctx, ".", d.binary); err != nil {
 		return err
 	}
@@ -70,36 +70,36 @@ func run(ctx context.Context) (err error) {
 	if !d.docker {
 		executor = "process"
 	}
-	say("starting three nodes on loopback (%s executor)", executor)
-	d.lab, err = testcluster.Start(ctx, testcluster.Options{Binary: d.binary, Dir: filepath.Join(dir, "nodes"), Executor: executor, Keep: keep})
+	logf("starting three nodes on loopback (%s executor)", executor)
+	d.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: d.binary, Dir: filepath.Join(dir, "nodes"), Executor: executor, Keep: keep})
 	if err != nil {
 		return err
 	}
 	defer func() {
 		if !keep {
-			err = errors.Join(err, d.lab.Close(), os.RemoveAll(dir))
+			err = errors.Join(err, d.cluster.Close(), os.RemoveAll(dir))
 		}
 	}()
-	if d.client, err = d.lab.Client(); err != nil {
+	if d.client, err = d.cluster.Client(); err != nil {
 		return err
 	}
-	if err := d.play(ctx); err != nil {
+	if err := d.run(ctx); err != nil {
 		return err
 	}
 	if keep {
-		d.kept()
+		d.printUsage()
 	}
 	return nil
 }
 
-func say(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...) }
+func logf(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...) }
 
 // engine reports whether a Docker engine answers and has the images that
 // scripts/images.sh makes.
-func engine(ctx context.Context, goImage string) bool {
+func hasDocker(ctx context.Context, goImage string) bool {
 	for _, image := range []string{"narwhal/busybox:test", goImage} {
 		if out, err := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image).CombinedOutput(); err != nil {
-			say("no Docker engine with image %s (%s): steps run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
+			logf("no Docker engine with image %s (%s): steps run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
 			return false
 		}
 	}
@@ -107,33 +107,33 @@ func engine(ctx context.Context, goImage string) bool {
 }
 
 // play starts the builds, kills the leader, and tells what came of it.
-func (d *show) play(ctx context.Context) error {
-	began := time.Now()
+func (d *demo) run(ctx context.Context) error {
+	start := time.Now()
 	if err := d.pushProject(ctx); err != nil {
 		return err
 	}
 	if err := d.pushSmall(ctx); err != nil {
 		return err
 	}
-	if err := d.running(ctx); err != nil {
+	if err := d.waitRunning(ctx); err != nil {
 		return err
 	}
-	leader, err := d.lab.Leader(ctx)
+	leader, err := d.cluster.Leader(ctx)
 	if err != nil {
 		return err
 	}
-	say("SIGKILL to %s, the leader, with jobs queued and running", leader.Name)
+	logf("SIGKILL to %s, the leader, with jobs queued and running", leader.Name)
 	killed := time.Now()
 	if err := leader.Kill(); err != nil {
 		return err
 	}
-	if d.client, err = d.lab.Client(); err != nil {
+	if d.client, err = d.cluster.Client(); err != nil {
 		return err
 	}
-	if err := d.placedAfter(ctx, killed); err != nil {
+	if err := d.waitAssignedAfter(ctx, killed); err != nil {
 		return err
 	}
-	say("another node dispatches; starting %s again", leader.Name)
+	logf("another node dispatches; starting %s again", leader.Name)
 	if err := leader.Start(ctx); err != nil {
 		return err
 	}
@@ -141,10 +141,10 @@ func (d *show) play(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.tell(builds, killed, began)
+	return d.printResults(builds, killed, start)
 }
 
-func (d *show) pushSmall(ctx context.Context) error {
+func (d *demo) pushSmall(ctx context.Context) error {
 	repo, err := testcluster.NewRepository(filepath.Join(d.dir, "small"), "demo/small")
 	if err != nil {
 		return err
@@ -159,27 +159,27 @@ func (d *show) pushSmall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	say("%d small builds", len(shas))
+	logf("%d small builds", len(shas))
 	for i, sha := range shas {
-		made, err := d.client.CreateBuild(ctx, api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}, fmt.Sprintf("demo-%d", i))
+		build, err := d.client.CreateBuild(ctx, api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}, fmt.Sprintf("demo-%d", i))
 		if err != nil {
 			return err
 		}
-		d.ids = append(d.ids, made.ID)
+		d.ids = append(d.ids, build.ID)
 	}
 	return nil
 }
 
 // running waits until several jobs are on their nodes. An engine that is slow may never run
 // as many at a time.
-func (d *show) running(ctx context.Context) error {
+func (d *demo) waitRunning(ctx context.Context) error {
 	return testcluster.Await(ctx, "jobs to run", func(ctx context.Context) (bool, error) {
 		s, err := d.client.Status(ctx)
 		return s.Jobs.Placed >= 3, err
 	})
 }
 
-func (d *show) placedAfter(ctx context.Context, killed time.Time) error {
+func (d *demo) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 	return testcluster.Await(ctx, "a placement after the kill", func(ctx context.Context) (bool, error) {
 		page, err := d.client.Jobs(ctx, client.Filter{Limit: 200})
 		for _, j := range page.Jobs {
@@ -191,7 +191,7 @@ func (d *show) placedAfter(ctx context.Context, killed time.Time) error {
 	})
 }
 
-func (d *show) wait(ctx context.Context) ([]api.Build, error) {
+func (d *demo) wait(ctx context.Context) ([]api.Build, error) {
 	var out []api.Build
 	for _, id := range d.ids {
 		var last api.Build
@@ -205,29 +205,29 @@ func (d *show) wait(ctx context.Context) ([]api.Build, error) {
 }
 
 // tell prints each build and the sums; its error is the demo's.
-func (d *show) tell(builds []api.Build, killed, began time.Time) error {
+func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "BUILD\tREPOSITORY\tCOMMIT\tNODES\tRESULT\tTIME")
 	for _, b := range builds {
-		fmt.Fprintf(w, "%d\t%s\t%.8s\t%s\t%s\t%s\n", b.ID, b.Repo, b.SHA, nodes(b), b.Status, b.EndedAt.Sub(b.CreatedAt).Round(100*time.Millisecond))
+		fmt.Fprintf(w, "%d\t%s\t%.8s\t%s\t%s\t%s\n", b.ID, b.Repo, b.SHA, nodeNames(b), b.Status, b.EndedAt.Sub(b.CreatedAt).Round(100*time.Millisecond))
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	v := testcluster.Judge(builds, killed)
-	for _, b := range v.Lost {
-		say("build %d %s: %s", b.ID, b.Status, b.Reason)
+	result := testcluster.Judge(builds, killed)
+	for _, b := range result.Lost {
+		logf("build %d %s: %s", b.ID, b.Status, b.Reason)
 	}
-	say("from the kill to the next dispatch: %s", v.Next.Round(time.Millisecond))
-	say("builds %d, lost %d, doubled %d, in %s", len(builds), len(v.Lost), v.Doubled, time.Since(began).Round(time.Second))
-	if len(v.Lost) > 0 || v.Doubled > 0 {
+	logf("from the kill to the next dispatch: %s", result.Next.Round(time.Millisecond))
+	logf("builds %d, lost %d, doubled %d, in %s", len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
+	if len(result.Lost) > 0 || result.Doubled > 0 {
 		return errors.New("a build was lost or came twice")
 	}
 	return nil
 }
 
 // nodes names the nodes that a build's jobs ran on, in their order.
-func nodes(b api.Build) string {
+func nodeNames(b api.Build) string {
 	var names []string
 	for _, j := range b.Jobs {
 		for _, a := range j.Attempts {
@@ -239,16 +239,16 @@ func nodes(b api.Build) string {
 	return strings.Join(names, ",")
 }
 
-func (d *show) kept() {
+func (d *demo) printUsage() {
 	fmt.Printf("\nThe cluster is up. Its nodes:\n")
-	for _, n := range d.lab.Nodes {
+	for _, n := range d.cluster.Nodes {
 		fmt.Printf("  %s  %s  process %d  data %s\n", n.Name, n.API, n.PID(), n.Dir)
 	}
-	fmt.Printf("Try:\n  export NARWHAL_ADDR=%s NARWHAL_TOKEN=%s\n", d.lab.Nodes[0].API, d.lab.Nodes[0].Token)
+	fmt.Printf("Try:\n  export NARWHAL_ADDR=%s NARWHAL_TOKEN=%s\n", d.cluster.Nodes[0].API, d.cluster.Nodes[0].Token)
 	for _, args := range []string{"status", "builds", "build " + fmt.Sprint(d.ids[0]), "logs " + fmt.Sprint(d.ids[0]), "nodes", "push"} {
 		fmt.Printf("  %s %s\n", d.binary, args)
 	}
-	for _, line := range strings.Split(d.lab.Nodes[0].Log(), "\n") {
+	for _, line := range strings.Split(d.cluster.Nodes[0].Log(), "\n") {
 		if strings.HasPrefix(line, "open (once):") {
 			fmt.Println(line)
 		}

@@ -32,22 +32,22 @@ artifacts: {paths: [coverage.out]}
 `
 
 // pushProject starts a build of the sample project, or of this checkout, with "narwhal push".
-func (d *show) pushProject(ctx context.Context) error {
+func (d *demo) pushProject(ctx context.Context) error {
 	if !d.docker {
-		say("the Go project needs Docker and is omitted")
+		logf("the Go project needs Docker and is omitted")
 		return nil
 	}
-	cmd := exec.CommandContext(ctx, d.binary, "push", "--detach", "--addr", d.lab.Nodes[0].API)
-	cmd.Env = append(os.Environ(), "NARWHAL_TOKEN="+d.lab.Nodes[0].Token)
+	cmd := exec.CommandContext(ctx, d.binary, "push", "--detach", "--addr", d.cluster.Nodes[0].API)
+	cmd.Env = append(os.Environ(), "NARWHAL_TOKEN="+d.cluster.Nodes[0].Token)
 	cmd.Stderr = os.Stderr
 	if d.self {
-		say("narwhal push: this repository")
+		logf("narwhal push: this repository")
 	} else {
 		cmd.Dir = filepath.Join(d.dir, "pflag")
 		if err := createSample(ctx, cmd.Dir); err != nil {
 			return fmt.Errorf("copy %s: %w", sampleModule, err)
 		}
-		say("narwhal push: %s", sampleModule)
+		logf("narwhal push: %s", sampleModule)
 	}
 	out, err := cmd.Output()
 	if err != nil {

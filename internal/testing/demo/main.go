@@ -1,8 +1,8 @@
-// Command demo runs three nodes on this machine. They build a small Go project and twenty short
-// jobs while the leader is killed. It fails if a build is lost or duplicated.
+// Command demo runs three nodes on this host. They build a small Go project and twenty short jobs while the leader
+// is killed. It fails if a build is lost or duplicated.
 //
-// With KEEP=1 the cluster stays up. With SELF=1 it builds this repository instead of the small
-// project, and fails if Docker is not available.
+// With KEEP=1 the cluster stays up. With SELF=1 it builds this repository instead of the small project, and fails if
+// Docker is not available.
 package main
 
 import (
@@ -36,7 +36,7 @@ func main() {
 	}
 }
 
-// show is a demo under way.
+// demo is the state of a running demo.
 type demo struct {
 	cluster *testcluster.Lab
 	client  *client.Client
@@ -94,8 +94,7 @@ func run(ctx context.Context) (err error) {
 
 func logf(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...) }
 
-// engine reports whether a Docker engine answers and has the images that
-// scripts/images.sh makes.
+// hasDocker reports whether Docker is available and has the images from scripts/images.sh.
 func hasDocker(ctx context.Context, goImage string) bool {
 	for _, image := range []string{"narwhal/busybox:test", goImage} {
 		if out, err := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image).CombinedOutput(); err != nil {
@@ -106,7 +105,7 @@ func hasDocker(ctx context.Context, goImage string) bool {
 	return true
 }
 
-// play starts the builds, kills the leader, and tells what came of it.
+// run starts the builds, kills the leader and prints the results.
 func (d *demo) run(ctx context.Context) error {
 	start := time.Now()
 	if err := d.pushProject(ctx); err != nil {
@@ -170,8 +169,8 @@ func (d *demo) pushSmall(ctx context.Context) error {
 	return nil
 }
 
-// running waits until several jobs are on their nodes. An engine that is slow may never run
-// as many at a time.
+// waitRunning waits until three jobs are assigned. It does not wait for them to run, because a slow Docker daemon
+// may never run that many at once.
 func (d *demo) waitRunning(ctx context.Context) error {
 	return testcluster.Await(ctx, "jobs to run", func(ctx context.Context) (bool, error) {
 		s, err := d.client.Status(ctx)
@@ -204,7 +203,7 @@ func (d *demo) wait(ctx context.Context) ([]api.Build, error) {
 	return out, nil
 }
 
-// tell prints each build and the sums; its error is the demo's.
+// printResults prints each build and the totals. It returns an error if a build was lost or duplicated.
 func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "BUILD\tREPOSITORY\tCOMMIT\tNODES\tRESULT\tTIME")
@@ -226,7 +225,7 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	return nil
 }
 
-// nodes names the nodes that a build's jobs ran on, in their order.
+// nodeNames returns the nodes that ran the build's jobs, in order and separated by commas.
 func nodeNames(b api.Build) string {
 	var names []string
 	for _, j := range b.Jobs {

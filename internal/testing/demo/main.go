@@ -98,7 +98,7 @@ func logf(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...
 func hasDocker(ctx context.Context, goImage string) bool {
 	for _, image := range []string{"narwhal/busybox:test", goImage} {
 		if out, err := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image).CombinedOutput(); err != nil {
-			logf("no Docker engine with image %s (%s): steps run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
+			logf("Docker or the image %s is not available (%s); steps will run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
 			return false
 		}
 	}
@@ -121,7 +121,7 @@ func (d *demo) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	logf("SIGKILL to %s, the leader, with jobs queued and running", leader.Name)
+	logf("killing the leader, %s, with SIGKILL while jobs are queued and running", leader.Name)
 	killed := time.Now()
 	if err := leader.Kill(); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.waitAssignedAfter(ctx, killed); err != nil {
 		return err
 	}
-	logf("another node dispatches; starting %s again", leader.Name)
+	logf("a new leader is scheduling jobs; restarting %s", leader.Name)
 	if err := leader.Start(ctx); err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (d *demo) pushSmall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	logf("%d small builds", len(shas))
+	logf("starting %d small builds", len(shas))
 	for i, sha := range shas {
 		build, err := d.client.CreateBuild(ctx, api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}, fmt.Sprintf("demo-%d", i))
 		if err != nil {
@@ -172,14 +172,14 @@ func (d *demo) pushSmall(ctx context.Context) error {
 // waitRunning waits until three jobs are assigned. It does not wait for them to run, because a slow Docker daemon
 // may never run that many at once.
 func (d *demo) waitRunning(ctx context.Context) error {
-	return testcluster.Await(ctx, "jobs to run", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "jobs to be assigned", func(ctx context.Context) (bool, error) {
 		s, err := d.client.Status(ctx)
 		return s.Jobs.Placed >= 3, err
 	})
 }
 
 func (d *demo) waitAssignedAfter(ctx context.Context, killed time.Time) error {
-	return testcluster.Await(ctx, "a placement after the kill", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "an assignment after the kill", func(ctx context.Context) (bool, error) {
 		page, err := d.client.Jobs(ctx, client.Filter{Limit: 200})
 		for _, j := range page.Jobs {
 			if a := j.Attempts; len(a) > 0 && a[len(a)-1].AssignedAt.After(killed) {
@@ -217,10 +217,10 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	for _, b := range result.Lost {
 		logf("build %d %s: %s", b.ID, b.Status, b.Reason)
 	}
-	logf("from the kill to the next dispatch: %s", result.Next.Round(time.Millisecond))
-	logf("builds %d, lost %d, doubled %d, in %s", len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
+	logf("scheduling resumed %s after the kill", result.Next.Round(time.Millisecond))
+	logf("builds %d, lost %d, duplicated %d, total time %s", len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
 	if len(result.Lost) > 0 || result.Doubled > 0 {
-		return errors.New("a build was lost or came twice")
+		return errors.New("a build was lost or duplicated")
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func nodeNames(b api.Build) string {
 }
 
 func (d *demo) printUsage() {
-	fmt.Printf("\nThe cluster is up. Its nodes:\n")
+	fmt.Printf("\nThe cluster is still running on these nodes:\n")
 	for _, n := range d.cluster.Nodes {
 		fmt.Printf("  %s  %s  process %d  data %s\n", n.Name, n.API, n.PID(), n.Dir)
 	}

@@ -34,7 +34,7 @@ artifacts: {paths: [coverage.out]}
 // pushProject starts a build of the sample project, or of this checkout, with "narwhal push".
 func (d *demo) pushProject(ctx context.Context) error {
 	if !d.docker {
-		logf("the Go project needs Docker and is omitted")
+		logf("skipping the Go project, which needs Docker")
 		return nil
 	}
 	cmd := exec.CommandContext(ctx, d.binary, "push", "--detach", "--addr", d.cluster.Nodes[0].API)

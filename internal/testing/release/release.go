@@ -1,7 +1,7 @@
 // Package release gives tests the source tree and the binary of an earlier commit of narwhal.
 //
-// Both are made once per machine from the checkout's git history and kept in $NARWHAL_CACHE.
-// A cached tree or binary is complete: it is renamed into place after it has been written.
+// Both are created once per host from the checkout's git history and cached in $NARWHAL_CACHE. A cached tree or
+// binary is complete: it is renamed into place after it has been written.
 package release
 
 import (
@@ -23,8 +23,8 @@ const (
 	// for ever: add a constant for a later release, and never change this one.
 	First Commit = "9c40280164ec725b7fbee56b83d06cd0551ecce2"
 
-	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that
-	// a leader holds back commands which a node cannot apply.
+	// BeforeStateVersion5 has a lower state version than any release. Tests use it to show that a leader rejects
+	// commands which a node cannot apply.
 	BeforeStateVersion5 Commit = "a86691425cd220c031a4d8babdccfa8c59189e02"
 )
 

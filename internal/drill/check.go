@@ -82,7 +82,7 @@ func (f fault) interrupted(b history, job fsm.JobID, n int) bool {
 
 // isAfter reports whether the fault happened after a timeline event. It compares terms if the fault caused an
 // election, and otherwise times on the leader's clock.
-func (f fault) isAfter(event api.Moment) bool {
+func (f fault) isAfter(event api.TimelineEvent) bool {
 	if f.term > 0 {
 		return event.Term <= f.term
 	}

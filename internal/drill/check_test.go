@@ -14,12 +14,12 @@ var (
 )
 
 // eventAt returns a timeline event of the job's first attempt, the given number of seconds after noon.
-func eventAt(kind fsm.Turn, term uint64, seconds float64) api.Moment {
-	return api.Moment{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))), Job: &job, Attempt: 1}
+func eventAt(kind fsm.Turn, term uint64, seconds float64) api.TimelineEvent {
+	return api.TimelineEvent{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))), Job: &job, Attempt: 1}
 }
 
 // buildWith returns a build with one job that has the given attempts.
-func buildWith(status fsm.Status, events []api.Moment, attempts ...api.Attempt) history {
+func buildWith(status fsm.Status, events []api.TimelineEvent, attempts ...api.Attempt) history {
 	return history{api.Build{ID: 7, Status: status, Jobs: []api.Job{{ID: job, Attempts: attempts}}}, events}
 }
 
@@ -29,7 +29,7 @@ func TestRoundCheck(t *testing.T) {
 	onVictim := lost
 	onVictim.Node = "victim"
 	retry := api.Attempt{N: 2, Node: "other", Status: fsm.Passed}
-	lostAfterFault := []api.Moment{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnLost, 4, 1)}
+	lostAfterFault := []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnLost, 4, 1)}
 	for _, tt := range []struct {
 		name      string
 		build     history
@@ -37,14 +37,14 @@ func TestRoundCheck(t *testing.T) {
 
 		lost, doubled, disturbed int
 	}{
-		{name: "unaffected job", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
+		{name: "unaffected job", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
 		{name: "lost build", build: buildWith(fsm.Errored, nil), lost: 1},
 		{name: "job passed twice", build: buildWith(fsm.Passed, nil, passed, retry), doubled: 1},
 		{name: "job on another node was retried", build: buildWith(fsm.Passed, lostAfterFault, lost, retry), disturbed: 1},
 		{name: "victim's job should have survived", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), disturbed: 1},
 		{name: "victim's job is expected to be lost", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), takesJobs: true},
-		{name: "attempt ended before the fault", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
-		{name: "attempt started after the fault", build: buildWith(fsm.Passed, []api.Moment{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
+		{name: "attempt ended before the fault", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
+		{name: "attempt started after the fault", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for name, f := range map[string]fault{
@@ -62,7 +62,7 @@ func TestRoundCheck(t *testing.T) {
 }
 
 func TestFirstDispatch(t *testing.T) {
-	b := history{events: []api.Moment{
+	b := history{events: []api.TimelineEvent{
 		{What: "accepted", Term: 3, At: noon}, eventAt(fsm.TurnAssigned, 3, 1), eventAt(fsm.TurnStarted, 4, 2),
 		eventAt(fsm.TurnAssigned, 4, 4), eventAt(fsm.TurnAssigned, 4, 3),
 	}}

@@ -96,7 +96,7 @@ func (d *drill) killRunner(ctx context.Context, view *clusterView, builds []fsm.
 // history is a finished build with its timeline.
 type history struct {
 	api.Build
-	events []api.Moment
+	events []api.TimelineEvent
 }
 
 // collect waits until all builds have finished and reads their timelines.

@@ -42,9 +42,9 @@ type Node struct {
 	Bundles  *Blobs
 	Blobs    *Blobs
 	Inbox    *inbox.Inbox
-	Again    []string     // the "again" arguments of delivery replays
-	Full     bool         // gossip reports its disk as full
-	Used     *api.NodeUse // the usage that gossip reports; nil if there is none yet
+	Again    []string       // the "again" arguments of delivery replays
+	Full     bool           // gossip reports its disk as full
+	Used     *api.NodeUsage // the usage that gossip reports; nil if there is none yet
 	Left     bool
 	Crashed  []time.Duration  // the requested downtime of each drill crash
 	Verify   error            // the result of VerifyLeader

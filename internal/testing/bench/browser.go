@@ -95,7 +95,7 @@ const lineArrivalScript = `void (window.written = new Promise((done) => {
 func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latencies []float64, err error) {
 	lines, startFile := envInt("LINES", 300), filepath.Join(b.dir, "watched")
 	sha, err := b.repo.Commit("watched", map[string]string{
-		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(testcluster.Numbers(startFile, lines, 20)) + "}]\n",
+		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(testcluster.NumberedLinesScript(startFile, lines, 20)) + "}]\n",
 	})
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latenc
 	if err := chromedp.Run(tab, chromedp.Evaluate("written", &seen, awaitPromise)); err != nil {
 		return nil, err
 	}
-	bootTime := float64(time.Now().UnixMicro())/1e3 - testcluster.SinceBoot()
+	bootTime := float64(time.Now().UnixMicro())/1e3 - testcluster.UptimeMillis()
 	for _, line := range seen {
 		latencies = append(latencies, line[1]-bootTime-line[0]*1e3)
 	}

@@ -33,7 +33,7 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 		}
 	}()
 	logf("building narwhal")
-	if err := testcluster.BuildClocked(ctx, ".", b.binary()); err != nil {
+	if err := testcluster.BuildWithClock(ctx, ".", b.binary()); err != nil {
 		return err
 	}
 	network, err := testcluster.NewNetwork(ctx, 5)
@@ -84,12 +84,12 @@ func printChaos(report *chaos.Report) {
 }
 
 // saveNodeLogs writes the nodes' logs to a temporary file.
-func saveNodeLogs(cluster *testcluster.Lab) error {
+func saveNodeLogs(cluster *testcluster.Cluster) error {
 	file, err := os.CreateTemp("", "narwhal-chaos-*.log")
 	if err != nil {
 		return err
 	}
-	cluster.Logs(file)
+	cluster.WriteLogs(file)
 	logf("saved the node logs to %s", file.Name())
 	return file.Close()
 }

@@ -83,7 +83,7 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	if err := b.waitAllFinished(ctx); err != nil {
 		return 0, 0, 0, err
 	}
-	if err := b.cluster.Settle(ctx); err != nil {
+	if err := b.cluster.WaitReady(ctx); err != nil {
 		return 0, 0, 0, err
 	}
 	builds, err := b.readBuilds(ctx, ids)
@@ -94,7 +94,7 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	v := testcluster.Judge(builds, killed)
+	v := testcluster.CheckFailover(builds, killed)
 	for _, l := range v.Lost {
 		logf("build %d %s: %s", l.ID, l.Status, l.Reason)
 	}

@@ -97,7 +97,7 @@ func (b *bench) followLatency(ctx context.Context) error {
 			return nil
 		}
 		printed, err := strconv.ParseFloat(e.Line.Text, 64)
-		took = append(took, testcluster.SinceBoot()-printed*1e3)
+		took = append(took, testcluster.UptimeMillis()-printed*1e3)
 		return err
 	})
 	if err != nil {

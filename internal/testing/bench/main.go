@@ -68,7 +68,7 @@ func main() {
 
 // bench holds the cluster under test and the repository that it builds.
 type bench struct {
-	cluster *testcluster.Lab
+	cluster *testcluster.Cluster
 	client  *client.Client
 	repo    *testcluster.Repository
 	dir     string

@@ -20,7 +20,7 @@ type snapshotWatcher struct {
 type span struct{ from, to time.Time }
 
 // watch scans every 5 ms until ctx is done.
-func (w *snapshotWatcher) watch(ctx context.Context, cluster *testcluster.Lab) {
+func (w *snapshotWatcher) watch(ctx context.Context, cluster *testcluster.Cluster) {
 	ticker := time.NewTicker(5 * time.Millisecond)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
@@ -32,7 +32,7 @@ func (w *snapshotWatcher) watch(ctx context.Context, cluster *testcluster.Lab) {
 	}
 }
 
-func (w *snapshotWatcher) scan(cluster *testcluster.Lab) {
+func (w *snapshotWatcher) scan(cluster *testcluster.Cluster) {
 	now := time.Now()
 	present := make(map[string]bool)
 	for _, n := range cluster.Nodes {

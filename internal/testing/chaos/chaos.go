@@ -29,11 +29,11 @@ import (
 
 // Config describes a chaos run.
 type Config struct {
-	Cluster  *testcluster.Lab // must have a Network, Clocks and Disks
-	Dir      string           // an empty directory for the repository and the ledger
-	Seed     uint64           // seeds the faults and the load
-	Duration time.Duration    // how long faults are injected
-	Faults   []string         // the kinds of fault to inject; all if empty
+	Cluster  *testcluster.Cluster // must have a Network, Clocks and Disks
+	Dir      string               // an empty directory for the repository and the ledger
+	Seed     uint64               // seeds the faults and the load
+	Duration time.Duration        // how long faults are injected
+	Faults   []string             // the kinds of fault to inject; all if empty
 	Logf     func(format string, args ...any)
 }
 

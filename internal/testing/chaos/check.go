@@ -67,7 +67,7 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 		return err
 	}
 	for _, n := range c.config.Cluster.Nodes {
-		for _, exit := range n.Ends() {
+		for _, exit := range n.UnexpectedExits() {
 			r.addFinding(&r.Crashed, "%s", exit)
 		}
 	}

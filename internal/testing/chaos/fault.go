@@ -139,7 +139,7 @@ func dropIncoming(ctx context.Context, t target) (func(context.Context) error, e
 
 func dropRandom(probability float64) injectFunc {
 	return func(ctx context.Context, t target) (func(context.Context) error, error) {
-		return t.Heal, t.Lose(ctx, probability)
+		return t.Heal, t.DropRandom(ctx, probability)
 	}
 }
 
@@ -349,11 +349,11 @@ func (s *injector) healAll(ctx context.Context) error {
 		}
 	}
 	for _, n := range cluster.Nodes {
-		if err := n.Up(ctx); err != nil {
+		if err := n.WaitReady(ctx); err != nil {
 			return err
 		}
 	}
-	return cluster.Settle(ctx)
+	return cluster.WaitReady(ctx)
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -181,7 +181,7 @@ func (l *load) read(ctx context.Context, req *buildRequest) (api.Build, bool) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	call := now()
-	b, err := c.BuildNow(ctx, req.build)
+	b, err := c.BuildConsistent(ctx, req.build)
 	var p *api.Problem
 	switch {
 	case errors.As(err, &p) && p.Code == api.CodeNotFound:

@@ -45,7 +45,7 @@ jobs:
 type project struct {
 	repo           *testcluster.Repository
 	failed, passed api.Build
-	token          api.MadeToken
+	token          api.CreatedToken
 	recorded       map[string]string // the release's responses, by kind of data
 }
 
@@ -128,7 +128,7 @@ func firstDifference(got, want string) string {
 func (p *project) readBuilds(ctx context.Context, n *node) (string, error) {
 	var out strings.Builder
 	for _, id := range []fsm.BuildID{p.failed.ID, p.passed.ID} {
-		b, err := n.client.BuildNow(ctx, id)
+		b, err := n.client.BuildConsistent(ctx, id)
 		if err != nil {
 			return "", err
 		}

@@ -26,7 +26,7 @@ func TestStoredData(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			n.cluster.Logs(t.Output())
+			n.cluster.WriteLogs(t.Output())
 		}
 		must(t, n.cluster.Close())
 	})
@@ -56,7 +56,7 @@ func TestStoredData(t *testing.T) {
 	// A snapshot file has the replicated state and the cluster's keys. By design it has no logs,
 	// artifacts or caches, so this also shows that verify detects their loss.
 	t.Run("snapshot file", func(t *testing.T) {
-		empty := n.cluster.Spare()
+		empty := n.cluster.NewNode()
 		empty.Binary = newBinary
 		runCommand(ctx, t, newBinary, "snapshot", "restore", file,
 			"--passphrase-file", passphrase, "--data-dir", empty.Dir, "--yes")
@@ -123,23 +123,23 @@ func start(ctx context.Context, n *testcluster.Node) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		_ = n.Await(ctx)
+		_ = n.WaitExit(ctx)
 		cancel()
 	})
-	err := n.Up(ctx)
+	err := n.WaitReady(ctx)
 	cancel()
 	watcher.Wait()
 	return err
 }
 
 // startAgain starts a node on its existing data directory, and stops it when the test ends.
-func startAgain(ctx context.Context, t *testing.T, cluster *testcluster.Lab, n *testcluster.Node) *node {
+func startAgain(ctx context.Context, t *testing.T, cluster *testcluster.Cluster, n *testcluster.Node) *node {
 	t.Helper()
 	t.Cleanup(func() { must(t, n.Stop()) })
 	if err := start(ctx, n); err != nil {
 		t.Fatalf("the current binary does not start on the release's data; keep reading the old format: %v", err)
 	}
-	must(t, cluster.Settle(ctx))
+	must(t, cluster.WaitReady(ctx))
 	// The cluster has a leader now. A 503 means that data is missing, so do not retry it for long.
 	c, err := client.New(client.Config{Addrs: []string{n.API}, Token: n.Token, Patience: 100 * time.Millisecond})
 	must(t, err)

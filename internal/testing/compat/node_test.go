@@ -25,7 +25,7 @@ const smallJobs = "resources: {cpu: 50m, memory: 16Mi}\n"
 // node is a one-node cluster with the process executor.
 type node struct {
 	*testcluster.Node
-	cluster *testcluster.Lab
+	cluster *testcluster.Cluster
 	client  *client.Client
 }
 

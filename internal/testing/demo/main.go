@@ -38,7 +38,7 @@ func main() {
 
 // demo is the state of a running demo.
 type demo struct {
-	cluster *testcluster.Lab
+	cluster *testcluster.Cluster
 	client  *client.Client
 	binary  string
 	dir     string
@@ -213,7 +213,7 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	result := testcluster.Judge(builds, killed)
+	result := testcluster.CheckFailover(builds, killed)
 	for _, b := range result.Lost {
 		logf("build %d %s: %s", b.ID, b.Status, b.Reason)
 	}

@@ -183,7 +183,11 @@ func (n *Node) Members() []api.Member {
 	var out []api.Member
 	for _, id := range n.World.Order {
 		m := n.World.Nodes[id]
-		out = append(out, api.Member{ID: id, Name: "host-" + string(id), Role: "voter", Leader: id == n.World.leader, Alive: !m.Down, Full: m.Full, Used: m.Used, Version: "test", Addr: string(id) + ".lan:9898", APIAddr: strings.TrimPrefix(m.Public.URL, "http://")})
+		out = append(out, api.Member{
+			ID: id, Name: "host-" + string(id), Role: "voter", Leader: id == n.World.leader,
+			Alive: !m.Down, Full: m.Full, Used: m.Used, Version: "test",
+			Addr: string(id) + ".lan:9898", APIAddr: strings.TrimPrefix(m.Public.URL, "http://"),
+		})
 	}
 	return out
 }

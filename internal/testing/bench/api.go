@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -153,7 +154,7 @@ func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 		group.Go(func() error {
 			c := &http.Client{Transport: &http.Transport{}}
 			defer c.CloseIdleConnections()
-			if sleep(polling, time.Second*time.Duration(i)/time.Duration(clients)) != nil {
+			if !backoff.Sleep(polling, time.Second*time.Duration(i)/time.Duration(clients)) {
 				return nil
 			}
 			etag, want := "", http.StatusOK
@@ -170,7 +171,7 @@ func (a *apiBench) measurePolling(ctx context.Context, clients int) error {
 				latencies = append(latencies, milliseconds(time.Since(start)))
 				mu.Unlock()
 				etag, want = next, http.StatusNotModified
-				if sleep(polling, time.Second) != nil {
+				if !backoff.Sleep(polling, time.Second) {
 					return nil
 				}
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -112,9 +113,7 @@ func (b *bench) waitAssignedAfter(ctx context.Context, killed time.Time) error {
 				}
 			}
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("wait for an assignment after the kill: %w", ctx.Err())
 		}
 	}

@@ -74,7 +74,7 @@ func (sb *stateBuilder) build(i int) {
 	sb.at = sb.at.Add(time.Minute)
 	sb.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: digest("key", i)[:32], Commit: fsm.Commit{
 		Repo: fmt.Sprintf("acme/service-%d", i%50), CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50), SHA: digest("sha", i)[:40],
-		Ref: "refs/heads/main", Event: fsm.EventPush, Message: fmt.Sprintf("Mend what commit %d broke", i), Author: "A. Developer", Forge: "github",
+		Ref: "refs/heads/main", Event: fsm.EventPush, Message: fmt.Sprintf("Fix a bug that commit %d introduced", i), Author: "A. Developer", Forge: "github",
 	}}})
 	for seq := range uint32(2) {
 		sb.job(fsm.JobID{Build: fsm.BuildID(i + 1), Seq: seq}, nodeID(i%2), nodeID(1-i%2))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 var runningJobs = client.Filter{Status: fsm.Running, Limit: 200}
@@ -20,8 +21,8 @@ const clockTicks = 100
 // idle measures the highest memory and CPU usage of any node in an idle cluster, over SECONDS.
 func idle(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 30)
-	if err := sleep(ctx, 15*time.Second); err != nil { // let the voters settle and the caches fill
-		return err
+	if !backoff.Sleep(ctx, 15*time.Second) { // let the voters settle and the caches fill
+		return ctx.Err()
 	}
 	before, err := b.cpuSeconds()
 	if err != nil {
@@ -29,8 +30,8 @@ func idle(ctx context.Context, b *bench) error {
 	}
 	start := time.Now()
 	logf("watching an idle cluster for %d s", seconds)
-	if err := sleep(ctx, time.Duration(seconds)*time.Second); err != nil {
-		return err
+	if !backoff.Sleep(ctx, time.Duration(seconds)*time.Second) {
+		return ctx.Err()
 	}
 	after, err := b.cpuSeconds()
 	if err != nil {
@@ -49,15 +50,6 @@ func idle(ctx context.Context, b *bench) error {
 	printMetric("rss_mb", maxRSS)
 	printMetric("cpu_pct", maxCPU)
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // cpuSeconds returns the CPU time that each node has used so far.

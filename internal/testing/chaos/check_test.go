@@ -22,32 +22,32 @@ func TestCheckBuild(t *testing.T) {
 	}
 	const retryable, noRetry = 0, 3 // indexes in pipelines
 	for _, tt := range []struct {
-		name  string
-		order buildRequest
-		build api.Build
-		ran   ledger
+		name    string
+		request buildRequest
+		build   api.Build
+		ran     ledger
 
-		lost, doubled, canceled, givenUp int
+		lost, duplicated, canceled, givenUp int
 	}{
 		{name: "quarantined", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up after one loss", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "exclusive job ran once", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
-		{name: "exclusive job ran twice", order: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, doubled: 1},
-		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, doubled: 1},
+		{name: "exclusive job ran once", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+		{name: "exclusive job ran twice", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
+		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, duplicated: 1},
 		{name: "unexpected failure", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
 		{name: "passed without a passed attempt", build: build(fsm.Passed), lost: 1},
-		{name: "canceled", order: buildRequest{canceled: true}, build: build(fsm.Canceled), canceled: 1},
+		{name: "canceled", request: buildRequest{canceled: true}, build: build(fsm.Canceled), canceled: 1},
 		{name: "canceled without a request", build: build(fsm.Canceled), lost: 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
-			tt.order.life = between(100, 110)
+			tt.request.life = between(100, 110)
 			c := &checker{report: r, executions: tt.ran, faults: timeline{injected(exited, 101, 102, "a")}, readLog: returning("", nil)}
-			if err := c.checkBuild(t.Context(), &tt.order, tt.build); err != nil {
+			if err := c.checkBuild(t.Context(), &tt.request, tt.build); err != nil {
 				t.Fatal(err)
 			}
-			if r.Lost != tt.lost || r.Duplicated != tt.doubled || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
+			if r.Lost != tt.lost || r.Duplicated != tt.duplicated || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
 				t.Errorf("unexpected counts: %+v", r)
 			}
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/api/client"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
@@ -73,7 +74,7 @@ type buildRequest struct {
 }
 
 func newLoad(config Config) (*load, error) {
-	l := &load{config: config, random: rand.New(rand.NewPCG(config.Seed, 1))} //nolint:gosec // to be repeated, not to be kept from anybody
+	l := &load{config: config, random: rand.New(rand.NewPCG(config.Seed, 1))} //nolint:gosec // seeded, so that a run can be repeated
 	var err error
 	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, "repository"), repoName); err != nil {
 		return nil, err
@@ -126,10 +127,7 @@ func (l *load) runClient(loadCtx, sendCtx context.Context, req *buildRequest, ca
 		if cancels && poll == 1 {
 			l.cancel(loadCtx, req)
 		}
-		select {
-		case <-time.After(700 * time.Millisecond):
-		case <-loadCtx.Done():
-		}
+		backoff.Sleep(loadCtx, 700*time.Millisecond)
 	}
 	return nil
 }
@@ -164,9 +162,7 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 		if errors.As(err, &p) && p.Status < 500 {
 			return fmt.Errorf("create a build: %w", err) // a retry would fail too
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}

@@ -19,44 +19,44 @@ import "` + modulePath + `/store"
 const StateVersion = 5
 const MaxJobs = 10
 var _ store.Blob
-type Deed struct{ By string }
-func (Deed) Text() string { return "" }
+type Record struct{ By string }
+func (Record) Text() string { return "" }
 
 package api
 import "` + modulePath + `/fsm"
-type Log struct{ Deeds []fsm.Deed }
-func Find(Log, ...fsm.Deed) *fsm.Deed { return nil }`
+type Log struct{ Records []fsm.Record }
+func Find(Log, ...fsm.Record) *fsm.Record { return nil }`
 
 func TestGoAPIDetectsBreaks(t *testing.T) {
 	t.Parallel()
-	const deed = "type Deed struct{ By string }\nfunc (Deed) Text() string { return \"\" }"
+	const record = "type Record struct{ By string }\nfunc (Record) Text() string { return \"\" }"
 	move := func(definition string) []string {
-		return []string{deed, "type Deed = store.Event", "package store", "package store\n" + definition}
+		return []string{record, "type Record = store.Event", "package store", "package store\n" + definition}
 	}
 	for name, test := range map[string]struct{ edits, want []string }{
 		"addition":             {edits: []string{"By string", "By, At string"}},
 		"higher state version": {edits: []string{"= 5", "= 6"}},
 		"rename with alias": {edits: []string{
-			"type Deed struct", "type Deed = Event\ntype Event struct", "fsm.Deed", "fsm.Event",
+			"type Record struct", "type Record = Event\ntype Event struct", "fsm.Record", "fsm.Event",
 			"type Log struct", "type Log = Audit\ntype Audit struct",
 		}},
-		"move with alias": {edits: move(strings.ReplaceAll(deed, "Deed", "Event"))},
+		"move with alias": {edits: move(strings.ReplaceAll(record, "Record", "Event"))},
 		"move that loses a field and a method": {
 			move("type Event struct{}"),
 			[]string{
-				"fsm: Deed.By: removed",
-				"fsm: Deed.Text, method set of Deed: removed",
-				"fsm: Deed.Text, method set of *Deed: removed",
+				"fsm: Record.By: removed",
+				"fsm: Record.Text, method set of Record: removed",
+				"fsm: Record.Text, method set of *Record: removed",
 			},
 		},
 		"rename without alias": {[]string{"Find", "Search"}, []string{"api: Find: removed"}},
-		"removed field":        {[]string{"By string", "At string"}, []string{"fsm: Deed.By: removed"}},
+		"removed field":        {[]string{"By string", "At string"}, []string{"fsm: Record.By: removed"}},
 		"removed package":      {[]string{"package api", "package rest"}, []string{"api: package removed"}},
 		"lower state version":  {[]string{"= 5", "= 4"}, []string{"fsm: StateVersion: value changed from 5 to 4"}},
 		"changed constant":     {[]string{"= 10", "= 11"}, []string{"fsm: MaxJobs: value changed from 10 to 11"}},
 		"other type": {
-			[]string{"[]fsm.Deed", "[]fsm.Event", "var _ store.Blob", "type Event store.Blob"},
-			[]string{fmt.Sprintf("api: Log.Deeds: changed from []%s/fsm.Deed to []%[1]s/fsm.Event", modulePath)},
+			[]string{"[]fsm.Record", "[]fsm.Event", "var _ store.Blob", "type Event store.Blob"},
+			[]string{fmt.Sprintf("api: Log.Records: changed from []%s/fsm.Record to []%[1]s/fsm.Event", modulePath)},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

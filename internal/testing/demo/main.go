@@ -26,6 +26,16 @@ import (
 
 const smallBuilds = 20
 
+const smallPipeline = `name: small
+image: narwhal/busybox:test
+resources: {cpu: 250m, memory: 64Mi}
+steps:
+  - name: work
+    command: sleep 1
+  - name: list
+    command: ls -l
+`
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := run(ctx)
@@ -149,7 +159,7 @@ func (d *demo) pushSmall(ctx context.Context) error {
 		return err
 	}
 	_, err = repo.Commit("first", map[string]string{
-		"narwhal.yml": "name: small\nimage: narwhal/busybox:test\nresources: {cpu: 250m, memory: 64Mi}\nsteps:\n  - name: work\n    command: sleep 1\n  - name: tell\n    command: ls -l\n",
+		"narwhal.yml": smallPipeline,
 	})
 	if err != nil {
 		return err

@@ -100,7 +100,7 @@ func (b *Broker) logTail() string {
 func freePort(tb testing.TB) int {
 	tb.Helper()
 	for range 50 {
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 11000+rand.IntN(20000))) //nolint:gosec // any will do
+		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 11000+rand.IntN(20000))) //nolint:gosec // need not be unpredictable
 		if err == nil {
 			defer func() { _ = l.Close() }()
 			return l.Addr().(*net.TCPAddr).Port

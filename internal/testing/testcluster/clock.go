@@ -20,7 +20,8 @@ func BuildWithClock(ctx context.Context, module, out string) error {
 	}
 	replace := make(map[string]string)
 	for _, name := range []string{"clock.go", "clock_amd64.s"} {
-		replace[filepath.Join(module, "cmd", "narwhal", "lab_"+name)] = filepath.Join(module, "internal", "testing", "testcluster", "testdata", "clock", name)
+		source := filepath.Join(module, "internal", "testing", "testcluster", "testdata", "clock", name)
+		replace[filepath.Join(module, "cmd", "narwhal", "testcluster_"+name)] = source
 	}
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {

@@ -113,13 +113,13 @@ func openNetlink(namespace string) (*os.File, error) {
 
 // attribute encodes a netlink attribute: length, type and value, padded to a multiple of four bytes.
 func attribute(kind uint16, value []byte) []byte {
-	out := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value))) //nolint:gosec // a few bytes
+	out := binary.NativeEndian.AppendUint16(nil, uint16(4+len(value))) //nolint:gosec // the length is small
 	out = append(binary.NativeEndian.AppendUint16(out, kind), value...)
 	return append(out, make([]byte, -len(value)&3)...)
 }
 
 func (q *queue) send(kind uint16, attr []byte) error {
-	out := binary.NativeEndian.AppendUint32(nil, uint32(20+len(attr))) //nolint:gosec // a few bytes
+	out := binary.NativeEndian.AppendUint32(nil, uint32(20+len(attr))) //nolint:gosec // the length is small
 	out = binary.NativeEndian.AppendUint16(out, kind)
 	out = binary.NativeEndian.AppendUint16(out, unix.NLM_F_REQUEST)
 	out = append(out, make([]byte, 12)...) // sequence number 0, port 0, any address family, queue 0
@@ -147,7 +147,7 @@ func (q *queue) receive(packets chan<- queuedPacket) error {
 		}
 		due := time.Now().Add(q.delay)
 		if q.jitter > 0 {
-			due = due.Add(rand.N(2*q.jitter) - q.jitter) //nolint:gosec // any will do
+			due = due.Add(rand.N(2*q.jitter) - q.jitter) //nolint:gosec // need not be unpredictable
 		}
 		if due.Before(last) {
 			due = last
@@ -162,7 +162,7 @@ func packetID(msg []byte) (uint32, error) {
 	const header, family = 16, 4
 	kind := binary.NativeEndian.Uint16(msg[4:])
 	if kind == unix.NLMSG_ERROR {
-		return 0, fmt.Errorf("netfilter queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // as it comes
+		return 0, fmt.Errorf("netfilter queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // a negative errno
 	}
 	for rest := msg[header+family:]; kind == msgPacket && len(rest) >= 8; {
 		length := int(binary.NativeEndian.Uint16(rest))

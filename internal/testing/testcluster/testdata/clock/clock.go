@@ -6,23 +6,23 @@ import (
 	"unsafe"
 )
 
-// kernels is where the runtime finds the kernel's clock_gettime, which it calls by itself:
-// nobody can stand in between but here.
+// vdsoClockGettime is the address through which the runtime calls the kernel's clock_gettime. The runtime does not
+// use libc, so replacing this address is the only way to intercept the call.
 //
-//go:linkname kernels runtime.vdsoClockgettimeSym
-var kernels uintptr
+//go:linkname vdsoClockGettime runtime.vdsoClockgettimeSym
+var vdsoClockGettime uintptr
 
 var (
-	real  uintptr // the kernel's clock_gettime
-	ahead *int64  // seconds that this machine's time is ahead of the true one, or behind
+	realClockGettime uintptr // the original value of vdsoClockGettime
+	clockOffset      *int64  // seconds to add to the real time; may be negative
 )
 
-// shifted is the address of a clock_gettime that adds ahead to what real says of the time
-// of day. How long something takes is measured by another clock, which never jumps.
-func shifted() uintptr
+// shiftedClockGettime returns the address of a clock_gettime that adds clockOffset to CLOCK_REALTIME. It does not
+// change the monotonic clock.
+func shiftedClockGettime() uintptr
 
-// _ maps the file that says how far the clock is off. It stands beside the binary, so that
-// what a node starts of itself has the node's clock.
+// Map the file that holds the offset, and install the hook. The file is next to the executable, so the narwhal
+// processes that a node starts share its clock.
 var _ = func() error {
 	binary, err := os.Executable()
 	if err != nil {
@@ -36,7 +36,7 @@ var _ = func() error {
 	if err != nil {
 		panic(err)
 	}
-	ahead, real = (*int64)(unsafe.Pointer(&page[0])), kernels
-	kernels = shifted()
+	clockOffset, realClockGettime = (*int64)(unsafe.Pointer(&page[0])), vdsoClockGettime
+	vdsoClockGettime = shiftedClockGettime()
 	return file.Close()
 }()

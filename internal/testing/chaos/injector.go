@@ -1,0 +1,208 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/codepr/narwhal/internal/backoff"
+	"github.com/codepr/narwhal/internal/testing/testcluster"
+)
+
+// injector injects faults, one of each category at a time.
+type injector struct {
+	config Config
+
+	mu       sync.Mutex
+	counts   map[string]int
+	timeline timeline
+	busy     map[resource]bool // resources that have an active fault
+}
+
+// resource is the part of a node that a fault claims: its host, or its process and network.
+type resource struct {
+	node *testcluster.Node
+	host bool
+}
+
+func newInjector(config Config) *injector {
+	return &injector{config: config, counts: map[string]int{}, busy: map[resource]bool{}}
+}
+
+func (inj *injector) total() (n int) {
+	for _, count := range inj.counts {
+		n += count
+	}
+	return n
+}
+
+// run injects faults until ctx is done. It undoes the active faults before it returns.
+func (inj *injector) run(ctx context.Context) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for cat := range numCategories {
+		kinds := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
+			return f.category != cat || len(inj.config.Faults) > 0 && !slices.Contains(inj.config.Faults, f.kind)
+		})
+		if len(kinds) == 0 {
+			continue
+		}
+		group.Go(func() error {
+			return inj.loop(ctx, kinds, rand.New(rand.NewPCG(inj.config.Seed, uint64(2+cat)))) //nolint:gosec // seeded, so that a run can be repeated
+		})
+	}
+	return group.Wait()
+}
+
+// loop injects faults of the given kinds, one after another.
+func (inj *injector) loop(ctx context.Context, kinds []fault, random *rand.Rand) error {
+	for {
+		// Make all random choices here, so that the sequence depends only on the seed.
+		f := pick(kinds, random)
+		who := f.roles[random.IntN(len(f.roles))]
+		duration := f.maxDuration/10 + time.Duration(random.Int64N(int64(f.maxDuration)*9/10))
+		pause := time.Second + time.Duration(random.Int64N(int64(4*time.Second)))
+		choice := random.IntN(1 << 16)
+		if !backoff.Sleep(ctx, pause) {
+			return nil
+		}
+		if err := inj.inject(ctx, f, who, choice, duration); err != nil {
+			return fmt.Errorf("%s %s: %w", f.kind, who, err)
+		}
+	}
+}
+
+func pick(kinds []fault, random *rand.Rand) fault {
+	sum := 0
+	for _, f := range kinds {
+		sum += f.weight
+	}
+	at := random.IntN(sum)
+	for _, f := range kinds {
+		if at -= f.weight; at < 0 {
+			return f
+		}
+	}
+	panic("fault weights are inconsistent")
+}
+
+func (inj *injector) inject(ctx context.Context, f fault, who role, choice int, duration time.Duration) error {
+	targets := inj.claim(ctx, f.category, who, choice)
+	if targets == nil {
+		return nil // another fault has claimed the nodes
+	}
+	defer inj.release(f.category, targets)
+	name := targets[0].Name
+	if who == allNodes {
+		name = "all"
+	}
+	inj.config.Logf("%s %s (%s) for %s", f.kind, who, name, duration.Round(100*time.Millisecond))
+	random := rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded, so that a run can be repeated
+	defer inj.record(f, targets, time.Now())
+	heal, err := f.inject(ctx, target{inj.config.Cluster, targets[0], random})
+	if ctx.Err() == nil && err != nil {
+		return err
+	}
+	inj.mu.Lock()
+	inj.counts[f.kind]++
+	inj.mu.Unlock()
+	backoff.Sleep(ctx, duration)
+	return heal(context.WithoutCancel(ctx))
+}
+
+// record adds a fault that has just been undone to the timeline.
+func (inj *injector) record(f fault, nodes []*testcluster.Node, from time.Time) {
+	i := incident{span: span{from, time.Now()}, effect: f.effect}
+	for _, n := range nodes {
+		i.nodes = append(i.nodes, n.ID)
+	}
+	inj.mu.Lock()
+	defer inj.mu.Unlock()
+	inj.timeline = append(inj.timeline, i)
+}
+
+// claim reserves one node that has the role and no conflicting fault. For allNodes it reserves every node, and only
+// if all of them are free. It returns nil if it cannot reserve any.
+func (inj *injector) claim(ctx context.Context, cat category, who role, choice int) []*testcluster.Node {
+	candidates := inj.nodesWithRole(ctx, who)
+	inj.mu.Lock()
+	defer inj.mu.Unlock()
+	free := slices.DeleteFunc(candidates, func(n *testcluster.Node) bool { return inj.busy[resource{n, cat == hostFaults}] })
+	if len(free) == 0 || who == allNodes && len(free) < len(inj.config.Cluster.Nodes) {
+		return nil
+	}
+	if who != allNodes {
+		free = free[choice%len(free):][:1]
+	}
+	for _, n := range free {
+		inj.busy[resource{n, cat == hostFaults}] = true
+	}
+	return free
+}
+
+func (inj *injector) release(cat category, nodes []*testcluster.Node) {
+	inj.mu.Lock()
+	defer inj.mu.Unlock()
+	for _, n := range nodes {
+		delete(inj.busy, resource{n, cat == hostFaults})
+	}
+}
+
+// nodesWithRole returns the nodes that currently have the role. If the cluster does not respond, it returns all
+// nodes.
+func (inj *injector) nodesWithRole(ctx context.Context, who role) []*testcluster.Node {
+	cluster := inj.config.Cluster
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	c, err := cluster.Client()
+	if who == allNodes || err != nil {
+		return slices.Clone(cluster.Nodes)
+	}
+	members, err := c.Nodes(ctx)
+	if err != nil {
+		return slices.Clone(cluster.Nodes)
+	}
+	var out []*testcluster.Node
+	for _, m := range members {
+		actual := runner
+		switch {
+		case m.Leader:
+			actual = leader
+		case m.Role == "voter":
+			actual = voter
+		}
+		at := slices.IndexFunc(cluster.Nodes, func(n *testcluster.Node) bool { return n.ID == m.ID })
+		if actual == who && at >= 0 {
+			out = append(out, cluster.Nodes[at])
+		}
+	}
+	return out
+}
+
+// healAll undoes all network and process faults, and waits until the cluster is ready.
+func (inj *injector) healAll(ctx context.Context) error {
+	cluster := inj.config.Cluster
+	if err := cluster.Heal(ctx); err != nil {
+		return err
+	}
+	for _, n := range cluster.Nodes {
+		if n.Running() {
+			if err := n.Signal(syscall.SIGCONT); err != nil {
+				return err
+			}
+		} else if err := n.Launch(); err != nil {
+			return err
+		}
+	}
+	for _, n := range cluster.Nodes {
+		if err := n.WaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	return cluster.WaitReady(ctx)
+}

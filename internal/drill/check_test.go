@@ -15,7 +15,8 @@ var (
 
 // eventAt returns a timeline event of the job's first attempt, the given number of seconds after noon.
 func eventAt(kind fsm.Turn, term uint64, seconds float64) api.TimelineEvent {
-	return api.TimelineEvent{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))), Job: &job, Attempt: 1}
+	return api.TimelineEvent{What: kind.String(), Term: term, At: noon.Add(time.Duration(seconds * float64(time.Second))),
+		Job: &job, Attempt: 1}
 }
 
 // buildWith returns a build with one job that has the given attempts.
@@ -33,23 +34,27 @@ func TestRoundCheck(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		build     history
-		takesJobs bool
+		losesJobs bool
 
 		lost, doubled, disturbed int
 	}{
-		{name: "unaffected job", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
+		{name: "unaffected job", build: buildWith(fsm.Passed,
+			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -1), eventAt(fsm.TurnFinished, 4, 1)}, passed)},
 		{name: "lost build", build: buildWith(fsm.Errored, nil), lost: 1},
 		{name: "job passed twice", build: buildWith(fsm.Passed, nil, passed, retry), doubled: 1},
 		{name: "job on another node was retried", build: buildWith(fsm.Passed, lostAfterFault, lost, retry), disturbed: 1},
 		{name: "victim's job should have survived", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), disturbed: 1},
-		{name: "victim's job is expected to be lost", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry), takesJobs: true},
-		{name: "attempt ended before the fault", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
-		{name: "attempt started after the fault", build: buildWith(fsm.Passed, []api.TimelineEvent{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
+		{name: "victim's job is expected to be lost", build: buildWith(fsm.Passed, lostAfterFault, onVictim, retry),
+			losesJobs: true},
+		{name: "attempt ended before the fault", build: buildWith(fsm.Passed,
+			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 3, -2), eventAt(fsm.TurnFinished, 3, -1)}, lost, retry)},
+		{name: "attempt started after the fault", build: buildWith(fsm.Passed,
+			[]api.TimelineEvent{eventAt(fsm.TurnStarted, 4, 1), eventAt(fsm.TurnLost, 4, 2)}, lost, retry)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for name, f := range map[string]fault{
-				"by term": {victim: "victim", losesJobs: tt.takesJobs, term: 3, at: noon.Add(time.Hour)},
-				"by time": {victim: "victim", losesJobs: tt.takesJobs, at: noon},
+				"by term": {victim: "victim", losesJobs: tt.losesJobs, term: 3, at: noon.Add(time.Hour)},
+				"by time": {victim: "victim", losesJobs: tt.losesJobs, at: noon},
 			} {
 				var r Round
 				r.check(tt.build, f)

@@ -56,7 +56,8 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 		}
 		m := member{Node: n}
 		var err error
-		if m.client, err = client.New(client.Config{Addrs: []string{n.APIAddr}, Token: d.Token, Patience: time.Nanosecond}); err != nil {
+		config := client.Config{Addrs: []string{n.APIAddr}, Token: d.Token, Patience: time.Nanosecond}
+		if m.client, err = client.New(config); err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.Name, err)
 		}
 		sent := time.Now()
@@ -86,7 +87,8 @@ func (d *drill) inspect(ctx context.Context, nodes []api.Node) (*clusterView, er
 // checkDrillable returns an error if the cluster cannot run the drill. If crash is set, the drill kills nodes.
 func (v *clusterView) checkDrillable(crash bool) error {
 	if v.voters() < 3 {
-		return fmt.Errorf("only %d of %d nodes are voters; a drill needs at least three, to tolerate the loss of the leader", v.voters(), len(v.members))
+		return fmt.Errorf("only %d of %d nodes are voters; a drill needs at least three, to tolerate the loss of the leader",
+			v.voters(), len(v.members))
 	}
 	var disabled []string
 	for _, m := range v.members {

@@ -57,9 +57,11 @@ func (c Config) Validate() error {
 	case c.Partitions > 0 && c.Network == nil:
 		return errors.New("partitions need a local cluster")
 	case c.Running < 1 || c.Running > maxLoad || c.Queued < 0 || c.Queued > maxLoad:
-		return fmt.Errorf("%d running jobs and %d queued builds: want 1 to %[3]d running and 0 to %[3]d queued", c.Running, c.Queued, maxLoad)
+		return fmt.Errorf("%d running jobs and %d queued builds: want 1 to %[3]d running and 0 to %[3]d queued",
+			c.Running, c.Queued, maxLoad)
 	case (c.LeaderKills+c.RunnerKills+c.Partitions)*(c.Running+c.Queued) > maxBuilds:
-		return fmt.Errorf("%d rounds of %d builds: want at most %d builds in total, because the cluster deletes older builds", c.LeaderKills+c.RunnerKills+c.Partitions, c.Running+c.Queued, maxBuilds)
+		return fmt.Errorf("%d rounds of %d builds: want at most %d builds in total, because the cluster deletes older builds",
+			c.LeaderKills+c.RunnerKills+c.Partitions, c.Running+c.Queued, maxBuilds)
 	case c.LeaderDown < 0 || c.LeaderDown > api.MaxCrashDowntime || c.RunnerDown < 0 || c.RunnerDown > api.MaxCrashDowntime:
 		return fmt.Errorf("the time that a node stays down must be between 0 and %s", api.MaxCrashDowntime)
 	}

@@ -44,7 +44,8 @@ func (d *drill) newLoad(ctx context.Context) (*load, error) {
 		return nil, err
 	}
 	if b.Status != fsm.Passed {
-		return nil, fmt.Errorf("the first build %s (%s) before any fault was injected; see `narwhal build %d`: %s", b.Status, b.Cause, b.ID, b.Reason)
+		return nil, fmt.Errorf("the first build %s (%s) before any fault was injected; see `narwhal build %d`: %s",
+			b.Status, b.Cause, b.ID, b.Reason)
 	}
 	return &load{client: d.Client, seed: seed}, nil
 }
@@ -71,7 +72,8 @@ func (d *drill) push(ctx context.Context) (id fsm.BuildID, err error) {
 		return 0, err
 	}
 	pushed, err := d.Client.Push(ctx, client.Push{
-		Repo: Repo, SHA: created.SHA, Ref: created.Ref, Message: created.Message, Author: created.Author, Key: client.NewKey(), Size: created.Size,
+		Repo: Repo, SHA: created.SHA, Ref: created.Ref, Message: created.Message, Author: created.Author,
+		Key: client.NewKey(), Size: created.Size,
 		Open: func() (io.ReadCloser, error) { return os.Open(created.Path) },
 	})
 	return pushed.Build.ID, err
@@ -114,7 +116,8 @@ func (l *load) start(ctx context.Context, n int) ([]fsm.BuildID, error) {
 func (l *load) waitRunning(ctx context.Context, running int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return localcluster.Await(ctx, fmt.Sprintf("%d jobs to run concurrently (the nodes may lack the capacity)", running), func(ctx context.Context) (bool, error) {
+	what := fmt.Sprintf("%d jobs to run concurrently (the nodes may lack the capacity)", running)
+	return localcluster.Await(ctx, what, func(ctx context.Context) (bool, error) {
 		live := 0
 		for _, status := range []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running} {
 			page, err := l.client.Jobs(ctx, client.Filter{Status: status, Limit: 200})

@@ -40,11 +40,14 @@ func (r Round) String() string {
 			parts = append(parts, fmt.Sprintf("its %d jobs restarted after %s", len(r.Reruns), seconds(slices.Max(r.Reruns))))
 		}
 	case "partition":
-		parts = append(parts, fmt.Sprintf("%s partitioned, new leader after %s, scheduling resumed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s partitioned, new leader after %s, scheduling resumed after %s",
+			r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	default:
-		parts = append(parts, fmt.Sprintf("%s killed, new leader after %s, scheduling resumed after %s", r.Node, seconds(r.Detected), seconds(r.Dispatch)))
+		parts = append(parts, fmt.Sprintf("%s killed, new leader after %s, scheduling resumed after %s",
+			r.Node, seconds(r.Detected), seconds(r.Dispatch)))
 	}
-	return strings.Join(append(parts, fmt.Sprintf("builds %d, lost %d, duplicated %d, interrupted %d", r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
+	return strings.Join(append(parts, fmt.Sprintf("builds %d, lost %d, duplicated %d, interrupted %d",
+		r.Builds, r.Lost, r.Doubled, r.Disturbed)), "; ")
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
@@ -153,7 +156,9 @@ func (r *Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "EVENT\tCOUNT\tP50\tP95\tMAX")
 	for _, kind := range []struct{ name, detected string }{
-		{"leader", "leader killed: new leader elected"}, {"runner", "runner killed: declared lost"}, {"partition", "leader partitioned: new leader elected"},
+		{"leader", "leader killed: new leader elected"},
+		{"runner", "runner killed: declared lost"},
+		{"partition", "leader partitioned: new leader elected"},
 	} {
 		p := r.summarize(kind.name)
 		if p == nil {
@@ -167,7 +172,8 @@ func (r *Report) Write(w io.Writer) error {
 		return err
 	}
 	s := r.Totals()
-	_, err := fmt.Fprintf(w, "builds %d, lost %d, duplicated %d, interrupted %d, diverged voters %d\n", s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
+	_, err := fmt.Fprintf(w, "builds %d, lost %d, duplicated %d, interrupted %d, diverged voters %d\n",
+		s.Builds, s.Lost, s.Doubled, s.Disturbed, s.Diverged)
 	return err
 }
 

@@ -57,7 +57,8 @@ func (d *drill) failover(ctx context.Context, view *clusterView, f fault, builds
 	}
 	first, ok := firstDispatch(ended, f.term)
 	if !ok {
-		return r, fmt.Errorf("the new leader %s assigned no job after the loss of %s, because the queue was already empty", next.Name, r.Node)
+		return r, fmt.Errorf("the new leader %s assigned no job after the loss of %s, because the queue was already empty",
+			next.Name, r.Node)
 	}
 	r.Dispatch = first.Add(-next.clockOffset).Sub(f.at)
 	return r, nil

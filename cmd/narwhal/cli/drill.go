@@ -53,14 +53,17 @@ narwhal drill --yes`,
 	fs.IntVar(&f.drill.Running, "running", 20, "number of jobs running when a node is killed")
 	fs.IntVar(&f.drill.Queued, "queued", 100, "number of builds queued when a node is killed")
 	fs.StringVar(&f.drill.Image, "image", "", "container image for the jobs (default: the nodes' default image)")
-	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second, "how long a killed leader stays down; must be less than the nodes' --lost-after")
-	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second, "how long another killed node stays down; must be more than the nodes' --lost-after")
+	fs.DurationVar(&f.drill.LeaderDown, "leader-down", 5*time.Second,
+		"how long a killed leader stays down; must be less than the nodes' --lost-after")
+	fs.DurationVar(&f.drill.RunnerDown, "runner-down", 25*time.Second,
+		"how long another killed node stays down; must be more than the nodes' --lost-after")
 	r.withJSON(r.command(cmd, func(ctx context.Context, _ []string) error {
 		if f.partition {
 			return exit.Misuse("--partition requires --local: narwhal does not change the network of an existing cluster")
 		}
 		if !f.yes {
-			return exit.Misuse("this kills nodes of the cluster (their containers keep running); pass --yes to confirm, or try --local 5 first")
+			return exit.Misuse("this kills nodes of the cluster (their containers keep running); " +
+				"pass --yes to confirm, or try --local 5 first")
 		}
 		var err error
 		if f.drill.Token, err = r.findToken(); err != nil {

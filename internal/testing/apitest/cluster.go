@@ -137,7 +137,8 @@ func (w *World) Plan(id fsm.BuildID, jobs ...string) {
 	for _, text := range jobs {
 		name, needs, _ := strings.Cut(text, ":")
 		p.Jobs = append(p.Jobs, pipeline.Job{
-			Name: name, Needs: strings.Fields(needs), Image: "alpine", Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20}, Steps: []pipeline.Step{{Name: "step"}},
+			Name: name, Needs: strings.Fields(needs), Image: "alpine",
+			Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20}, Steps: []pipeline.Step{{Name: "step"}},
 		})
 	}
 	plan := fsm.JobID{Build: id}

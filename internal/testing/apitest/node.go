@@ -63,12 +63,14 @@ type Node struct {
 }
 
 func (w *World) add(name string, configure func(*api.Config)) {
-	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), Follows: true, Logs: Logs(w.T.TempDir()), Bundles: &Blobs{}, Blobs: &Blobs{}}
+	n := &Node{Replica: replica.New(), World: w, ID: fsm.NodeID(name), Follows: true, Logs: Logs(w.T.TempDir()),
+		Bundles: &Blobs{}, Blobs: &Blobs{}}
 	var err error
 	if n.Auth, err = access.NewAuth(Secret, time.Now); err != nil {
 		w.T.Fatal(err)
 	}
-	if n.Inbox, err = inbox.Open(filepath.Join(w.T.TempDir(), "inbox.db"), inbox.Bounds{}, slog.New(slog.DiscardHandler)); err != nil {
+	if n.Inbox, err = inbox.Open(filepath.Join(w.T.TempDir(), "inbox.db"), inbox.Bounds{},
+		slog.New(slog.DiscardHandler)); err != nil {
 		w.T.Fatal(err)
 	}
 	w.T.Cleanup(func() {
@@ -87,7 +89,8 @@ func (w *World) add(name string, configure func(*api.Config)) {
 	if config.Now != nil {
 		w.Now = config.Now
 	}
-	n.Server, err = api.New(config, n.Deps(), slog.New(slog.NewTextHandler(testWriter{w.T}, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	log := slog.New(slog.NewTextHandler(testWriter{w.T}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	n.Server, err = api.New(config, n.Deps(), log)
 	if err != nil {
 		w.T.Fatal(err)
 	}
@@ -110,7 +113,8 @@ func (w *World) add(name string, configure func(*api.Config)) {
 func (n *Node) Deps() api.Deps {
 	return api.Deps{
 		State: n, Proposer: n, Cluster: n, Transport: n, Logs: n.Logs, Explainer: n, Bundles: n.Bundles,
-		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, Giver: replicator{n}, Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
+		Blobs: clusterBlobs{n}, Sealed: sealedLogs{clusterBlobs{n}}, Giver: replicator{n},
+		Copies: http.NotFoundHandler(), Commits: http.NotFoundHandler(),
 		Deliveries: deliveries{n.Inbox, n}, Sealer: Box(n.World.T), Auth: n.Auth, TestWebhook: n.testWebhook,
 		Hooks: http.HandlerFunc(n.echo), Metrics: http.HandlerFunc(n.echo), Debug: http.HandlerFunc(n.echo), Crash: n.crashFunc(),
 		Inputs:         func(context.Context, fsm.Commit) ([]pipeline.Input, error) { return n.Declares, nil },

@@ -67,7 +67,8 @@ func measurePaint(tab context.Context, n *testcluster.Node, all []*page) error {
 	for range rounds {
 		for _, p := range all {
 			var seen struct{ Paint, Bytes float64 }
-			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path), chromedp.Evaluate(pageLoadScript, &seen, awaitPromise)); err != nil {
+			if err := chromedp.Run(tab, network.ClearBrowserCache(), chromedp.Navigate(n.API+p.path),
+				chromedp.Evaluate(pageLoadScript, &seen, awaitPromise)); err != nil {
 				return fmt.Errorf("load %s: %w", p.path, err)
 			}
 			p.painted, p.wireKB = append(p.painted, seen.Paint), append(p.wireKB, seen.Bytes/1e3)
@@ -95,7 +96,8 @@ const lineArrivalScript = `void (window.written = new Promise((done) => {
 func (b *bench) measureLiveLog(tab context.Context, n *testcluster.Node) (latencies []float64, err error) {
 	lines, startFile := envInt("LINES", 300), filepath.Join(b.dir, "watched")
 	sha, err := b.repo.Commit("watched", map[string]string{
-		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(testcluster.NumberedLinesScript(startFile, lines, 20)) + "}]\n",
+		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " +
+			strconv.Quote(testcluster.NumberedLinesScript(startFile, lines, 20)) + "}]\n",
 	})
 	if err != nil {
 		return nil, err

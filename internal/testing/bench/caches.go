@@ -45,7 +45,8 @@ func caches(ctx context.Context, b *bench) error {
 			return err
 		}
 		tarRestore = append(tarRestore, took)
-		if j, err = b.runCacheJob(ctx, fmt.Sprint("pull-", i), fmt.Sprintf("test $(find files -type f | wc -l) = %d", files)); err != nil {
+		if j, err = b.runCacheJob(ctx, fmt.Sprint("pull-", i),
+			fmt.Sprintf("test $(find files -type f | wc -l) = %d", files)); err != nil {
 			return err
 		}
 		restore = append(restore, j.Attempts[0].Steps[0].StartedAt.Sub(j.StartedAt).Seconds())

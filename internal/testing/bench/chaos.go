@@ -42,7 +42,8 @@ func runChaos(ctx context.Context, b *bench) (err error) {
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
 	cluster, err := testcluster.Start(ctx, testcluster.Options{
-		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, Network: network, Clocks: make([]time.Duration, 5), Disks: true,
+		Binary: b.binary(), Dir: filepath.Join(b.dir, "nodes"), Nodes: 5, Network: network,
+		Clocks: make([]time.Duration, 5), Disks: true,
 		// A short --lost-after lets faults of a few seconds cause node loss.
 		Args: []string{"--suspect-after", "2s", "--lost-after", "6s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"},
 	})

@@ -81,7 +81,8 @@ func checkouts(ctx context.Context, b *bench) error {
 			return shell(ctx, `git --git-dir="$2" worktree add -q --detach "$1" "$3"`, dir, bare, sha)
 		}},
 		{"shared", func(dir string) error {
-			return shell(ctx, `git clone -q --shared --no-checkout "$2" "$1" && git -C "$1" checkout -q --detach "$3"`, dir, bare, sha)
+			return shell(ctx, `git clone -q --shared --no-checkout "$2" "$1" && git -C "$1" checkout -q --detach "$3"`,
+				dir, bare, sha)
 		}},
 	}
 	logf("checking out %d times: %d files, %d methods, alternating", n, files, len(methods))

@@ -157,7 +157,8 @@ func (b *bench) waitIdle(ctx context.Context, docker *client.Client, ready int) 
 // bareContainer returns the time to create, run and remove a container with a trivial command.
 func bareContainer(ctx context.Context, docker *client.Client) (time.Duration, error) {
 	start := time.Now()
-	created, err := docker.ContainerCreate(ctx, &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
+	config := &container.Config{Image: image, Cmd: []string{"sh", "-c", "true"}}
+	created, err := docker.ContainerCreate(ctx, config, nil, nil, nil, "")
 	if err != nil {
 		return 0, err
 	}

@@ -23,7 +23,8 @@ func failover(ctx context.Context, b *bench) error {
 	rounds := envInt("N", 20)
 	sha, err := b.repo.Commit("first", map[string]string{
 		// With two cores a node, twelve jobs run at a time, so the queue outlasts the election.
-		"narwhal.yml": "name: slow\nresources: {cpu: 500m, memory: 16Mi}\nsteps:\n  - command: sleep 0.2; echo $NARWHAL_JOB $NARWHAL_ATTEMPT >> " + b.ledgerPath() + "\n",
+		"narwhal.yml": "name: slow\nresources: {cpu: 500m, memory: 16Mi}\nsteps:\n" +
+			"  - command: sleep 0.2; echo $NARWHAL_JOB $NARWHAL_ATTEMPT >> " + b.ledgerPath() + "\n",
 	})
 	if err != nil {
 		return err
@@ -157,7 +158,8 @@ func (b *bench) ledgerPath() string { return filepath.Join(b.dir, "ran") }
 func starved(ctx context.Context, b *bench) error {
 	seconds := envInt("SECONDS", 60)
 	sha, err := b.repo.Commit("busy", map[string]string{
-		"narwhal.yml": fmt.Sprintf("name: busy\nresources: {cpu: 1, memory: 16Mi}\nsteps:\n  - command: end=$(( $(date +%%s) + %d )); while [ $(date +%%s) -lt $end ]; do :; done\n", seconds),
+		"narwhal.yml": fmt.Sprintf("name: busy\nresources: {cpu: 1, memory: 16Mi}\nsteps:\n"+
+			"  - command: end=$(( $(date +%%s) + %d )); while [ $(date +%%s) -lt $end ]; do :; done\n", seconds),
 	})
 	if err != nil {
 		return err

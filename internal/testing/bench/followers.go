@@ -20,7 +20,9 @@ func followers(ctx context.Context, b *bench) error {
 	count, rate, seconds := envInt("FOLLOWERS", 200), envInt("RATE", 1000), envInt("SECONDS", 20)
 	startFile := filepath.Join(b.dir, "sign")
 	command := testcluster.NumberedLinesScript(startFile, rate*seconds, rate)
-	sha, err := b.repo.Commit("busy", map[string]string{"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(command) + "}]\n"})
+	sha, err := b.repo.Commit("busy", map[string]string{
+		"narwhal.yml": "resources: {cpu: 50m, memory: 16Mi}\nsteps: [{command: " + strconv.Quote(command) + "}]\n",
+	})
 	if err != nil {
 		return err
 	}
@@ -62,7 +64,8 @@ func (b *bench) followAll(ctx context.Context, job fsm.JobID, startFile string, 
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	for i := range count {
-		f := &testcluster.LogFollower{Node: b.cluster.Nodes[i%len(b.cluster.Nodes)], Job: job, Ready: func() { ready <- struct{}{} }}
+		f := &testcluster.LogFollower{Node: b.cluster.Nodes[i%len(b.cluster.Nodes)], Job: job,
+			Ready: func() { ready <- struct{}{} }}
 		if i%10 == 0 {
 			f.Cut = lines / 3
 		}

@@ -17,11 +17,13 @@ func generateState(builds int) (*fsm.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	sb := &stateBuilder{state: fsm.NewKeeping(builds), at: time.Now().Add(-time.Duration(builds) * (time.Minute + 2*time.Second)).UTC(), plan: plan}
+	sb := &stateBuilder{state: fsm.NewKeeping(builds),
+		at: time.Now().Add(-time.Duration(builds) * (time.Minute + 2*time.Second)).UTC(), plan: plan}
 	sb.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 2 {
 		sb.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{
-			ID: nodeID(i), Name: fmt.Sprintf("past%d", i+1), Capacity: pipeline.Resources{CPU: 8000, Memory: 16 << 30, Disk: 100 << 30}, Executor: "docker",
+			ID: nodeID(i), Name: fmt.Sprintf("past%d", i+1),
+			Capacity: pipeline.Resources{CPU: 8000, Memory: 16 << 30, Disk: 100 << 30}, Executor: "docker",
 		}}})
 	}
 	for i := range builds {
@@ -73,8 +75,10 @@ func (sb *stateBuilder) apply(c fsm.Command) {
 func (sb *stateBuilder) build(i int) {
 	sb.at = sb.at.Add(time.Minute)
 	sb.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: digest("key", i)[:32], Commit: fsm.Commit{
-		Repo: fmt.Sprintf("acme/service-%d", i%50), CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50), SHA: digest("sha", i)[:40],
-		Ref: "refs/heads/main", Event: fsm.EventPush, Message: fmt.Sprintf("Fix a bug that commit %d introduced", i), Author: "A. Developer", Forge: "github",
+		Repo:     fmt.Sprintf("acme/service-%d", i%50),
+		CloneURL: fmt.Sprintf("https://git.example.com/acme/service-%d.git", i%50),
+		SHA:      digest("sha", i)[:40], Ref: "refs/heads/main", Event: fsm.EventPush,
+		Message: fmt.Sprintf("Fix commit %d regression", i), Author: "A. Developer", Forge: "github",
 	}}})
 	for seq := range uint32(2) {
 		sb.job(fsm.JobID{Build: fsm.BuildID(i + 1), Seq: seq}, nodeID(i%2), nodeID(1-i%2))
@@ -93,7 +97,8 @@ func (sb *stateBuilder) job(id fsm.JobID, node, replica fsm.NodeID) {
 		start := sb.at
 		sb.at = sb.at.Add(time.Second)
 		o.PeakMemory, o.CPUTime = 100<<20, time.Second
-		o.Steps = []fsm.StepResult{{Name: "step", Status: fsm.Passed, StartedAt: start, EndedAt: sb.at, PeakMemory: 90 << 20, CPUTime: time.Second}}
+		o.Steps = []fsm.StepResult{{Name: "step", Status: fsm.Passed, StartedAt: start, EndedAt: sb.at,
+			PeakMemory: 90 << 20, CPUTime: time.Second}}
 	}
 	sb.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: o}})
 	sb.apply(fsm.Command{SealLog: &fsm.SealLog{Ref: ref, Bytes: 4000, Log: fsm.Blob{

@@ -74,7 +74,8 @@ func logs(ctx context.Context, b *bench) error {
 func (b *bench) followLatency(ctx context.Context) error {
 	n := envInt("N", 200)
 	logf("following %d lines from another node", n)
-	yml := containerHeader + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
+	yml := containerHeader + fmt.Sprintf("steps: [{command: 'echo ready; i=0; while [ $i -lt %d ]; do "+
+		"read up rest < /proc/uptime; echo $up; sleep 0.05; i=$((i+1)); done'}]\n", n)
 	sha, err := b.repo.Commit("follow", map[string]string{"narwhal.yml": yml})
 	if err != nil {
 		return err

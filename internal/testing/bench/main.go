@@ -104,7 +104,8 @@ func (b *bench) binary() string { return filepath.Join(b.dir, "narwhal") }
 // start starts a cluster in a subdirectory, and makes it the cluster under test.
 func (b *bench) start(ctx context.Context, dir, executor string, args []string) (stop func() error, err error) {
 	logf("starting three nodes")
-	b.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: filepath.Join(b.dir, dir), Executor: executor, Args: args})
+	b.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: b.binary(), Dir: filepath.Join(b.dir, dir),
+		Executor: executor, Args: args})
 	if err != nil {
 		return nil, err
 	}
@@ -120,8 +121,9 @@ func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "bench: "+format+
 // can run at once.
 func smallProject(command string, extra string) map[string]string {
 	return map[string]string{
-		"narwhal.yml": "name: small\nresources: {cpu: 50m, memory: 16Mi}\n" + extra + "steps:\n  - name: step\n    command: " + strconv.Quote(command) + "\n",
-		"README":      "A small repository.\n",
+		"narwhal.yml": "name: small\nresources: {cpu: 50m, memory: 16Mi}\n" + extra +
+			"steps:\n  - name: step\n    command: " + strconv.Quote(command) + "\n",
+		"README": "A small repository.\n",
 	}
 }
 
@@ -160,7 +162,8 @@ func (b *bench) waitAllFinished(ctx context.Context) error {
 		if err != nil {
 			return false, err
 		}
-		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
+		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned",
+			s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
 	})
 }
 

@@ -36,7 +36,8 @@ func pages(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	if _, err := b.timeCommand(ctx, "snapshot", "restore", file, "--passphrase-file", passphraseFile, "--data-dir", filepath.Join(b.dir, "nodes", "n1"), "--yes"); err != nil {
+	if _, err := b.timeCommand(ctx, "snapshot", "restore", file, "--passphrase-file", passphraseFile, "--data-dir",
+		filepath.Join(b.dir, "nodes", "n1"), "--yes"); err != nil {
 		return err
 	}
 	stop, err := b.start(ctx, "nodes", "process", []string{"--rate-limit", "1000000"})

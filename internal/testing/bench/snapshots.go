@@ -44,7 +44,8 @@ func snapshots(ctx context.Context, b *bench) error {
 		return err
 	}
 	nodes := filepath.Join(b.dir, "nodes")
-	took, err := b.timeCommand(ctx, "snapshot", "restore", file, "--passphrase-file", passphraseFile, "--data-dir", filepath.Join(nodes, "n1"), "--yes")
+	took, err := b.timeCommand(ctx, "snapshot", "restore", file, "--passphrase-file", passphraseFile, "--data-dir",
+		filepath.Join(nodes, "n1"), "--yes")
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,8 @@ func snapshots(ctx context.Context, b *bench) error {
 	err = b.measureDispatch(ctx)
 	if err == nil {
 		n := b.cluster.Nodes[0]
-		took, err = b.timeCommand(ctx, "snapshot", "save", filepath.Join(b.dir, "saved"), "--passphrase-file", passphraseFile, "--data-dir", n.Dir, "--addr", n.API)
+		took, err = b.timeCommand(ctx, "snapshot", "save", filepath.Join(b.dir, "saved"), "--passphrase-file",
+			passphraseFile, "--data-dir", n.Dir, "--addr", n.API)
 		printMetric("cli_save_s", took.Seconds())
 	}
 	return errors.Join(err, stop())
@@ -104,7 +106,8 @@ func (b *bench) raftSnapshots(ctx context.Context, state *fsm.State) error {
 		restore = append(restore, time.Since(start).Seconds())
 		size = meta.Size
 		if got := restored.State(); got.BuildCount() != state.BuildCount() || got.Index() != state.Index() {
-			return fmt.Errorf("restored %d builds at index %d, want %d at index %d", got.BuildCount(), got.Index(), state.BuildCount(), state.Index())
+			return fmt.Errorf("restored %d builds at index %d, want %d at index %d",
+				got.BuildCount(), got.Index(), state.BuildCount(), state.Index())
 		}
 		logf("saved in %.2f s, restored in %.2f s", save[len(save)-1], restore[len(restore)-1])
 	}
@@ -155,7 +158,8 @@ func (b *bench) writeBackup(ctx context.Context, state *fsm.State) (file, passph
 		_ = w.CloseWithError(err) // the reader receives the error
 	})
 	err = snapshot.Write(f, passphrase, snapshot.Header{
-		ClusterID: keys.ClusterID, Generation: keys.Generation, Index: state.Index(), SavedAt: time.Now().UTC(), SavedBy: "bench", Keys: text,
+		ClusterID: keys.ClusterID, Generation: keys.Generation, Index: state.Index(),
+		SavedAt: time.Now().UTC(), SavedBy: "bench", Keys: text,
 	}, r)
 	_ = r.CloseWithError(err)
 	writer.Wait()
@@ -223,7 +227,8 @@ func (b *bench) measureDispatch(ctx context.Context) error {
 	}
 	count := snapshots.count()
 	if len(during) == 0 || len(between) == 0 || count == 0 {
-		return fmt.Errorf("nothing to compare: %d builds overlapped with one of %d snapshots, and %d did not", len(during), count, len(between))
+		return fmt.Errorf("nothing to compare: %d builds overlapped with one of %d snapshots, and %d did not",
+			len(during), count, len(between))
 	}
 	logf("%d snapshots were taken; %d builds overlapped with one, and %d did not", count, len(during), len(between))
 	printMetric("snapshots", float64(count))

@@ -43,7 +43,8 @@ func (c *checker) checkAll(ctx context.Context) (err error) {
 	}
 	r := c.report
 	for _, n := range notLinearizable(c.load.history) {
-		r.addFinding(&r.NotLinearizable, "build %d: the client history is not linearizable: %s", c.load.requests[n].build, describeHistory(c.load.history, n))
+		r.addFinding(&r.NotLinearizable, "build %d: the client history is not linearizable: %s",
+			c.load.requests[n].build, describeHistory(c.load.history, n))
 	}
 	seen := make(map[fsm.BuildID]bool)
 	for _, req := range c.load.requests {
@@ -150,7 +151,8 @@ func (c *checker) checkJob(ctx context.Context, req *buildRequest, job api.Job) 
 			return err
 		}
 		if follower := req.follower; follower != nil && follower.job == job.ID && (follower.err != nil || !follower.complete(a.N)) {
-			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v", a.N, job.ID, follower.lines[a.N], follower.err)
+			r.addFinding(&r.BrokenLogs, "a client that followed attempt %d of job %s received %q, error %v",
+				a.N, job.ID, follower.lines[a.N], follower.err)
 		}
 	}
 	lost := 0
@@ -185,7 +187,8 @@ func (c *checker) checkLog(ctx context.Context, job fsm.JobID, attempt int) erro
 		return ctx.Err()
 	}
 	if !strings.Contains(got.String(), expectedOutput()) || strings.Count("\n"+got.String(), "\nline ") != linesPerJob {
-		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q", attempt, job, got.String())
+		c.report.addFinding(&c.report.BrokenLogs, "the log of attempt %d of job %s has unexpected content: %q",
+			attempt, job, got.String())
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ func TestCheckBuild(t *testing.T) {
 		if len(attempts) > 0 {
 			cause = attempts[len(attempts)-1].Cause
 		}
-		return api.Build{ID: 5, Status: status, Jobs: []api.Job{{ID: id, Kind: fsm.KindRun, Status: status, Cause: cause, Attempts: attempts}}}
+		return api.Build{ID: 5, Status: status,
+			Jobs: []api.Job{{ID: id, Kind: fsm.KindRun, Status: status, Cause: cause, Attempts: attempts}}}
 	}
 	const retryable, noRetry = 0, 3 // indexes in pipelines
 	for _, tt := range []struct {
@@ -29,11 +30,16 @@ func TestCheckBuild(t *testing.T) {
 
 		lost, duplicated, canceled, givenUp int
 	}{
-		{name: "quarantined", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
+		{name: "quarantined", build: build(fsm.Errored, lostNode, second),
+			ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1},
 		{name: "given up after one loss", build: build(fsm.Errored, lostNode), givenUp: 1, lost: 1},
-		{name: "exclusive job ran once", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode), ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
-		{name: "exclusive job ran twice", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
-		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}}, givenUp: 1, duplicated: 1},
+		{name: "exclusive job ran once", request: buildRequest{pipeline: noRetry}, build: build(fsm.Errored, lostNode),
+			ran: ledger{{"5.1", 1}: {runs: 1}}, givenUp: 1},
+		{name: "exclusive job ran twice", request: buildRequest{pipeline: noRetry},
+			build: build(fsm.Errored, lostNode, second),
+			ran:   ledger{{"5.1", 1}: {runs: 1}, {"5.1", 2}: {runs: 1}}, givenUp: 1, duplicated: 1},
+		{name: "attempt ran twice", build: build(fsm.Errored, lostNode, second), ran: ledger{{"5.1", 1}: {runs: 2}},
+			givenUp: 1, duplicated: 1},
 		{name: "unexpected failure", build: build(fsm.Failed), lost: 1},
 		{name: "still running", build: build(fsm.Running), lost: 1},
 		{name: "passed without a passed attempt", build: build(fsm.Passed), lost: 1},
@@ -43,11 +49,13 @@ func TestCheckBuild(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			r := &Report{}
 			tt.request.life = between(100, 110)
-			c := &checker{report: r, executions: tt.ran, faults: timeline{injected(exited, 101, 102, "a")}, readLog: returning("", nil)}
+			c := &checker{report: r, executions: tt.ran, faults: timeline{injected(exited, 101, 102, "a")},
+				readLog: returning("", nil)}
 			if err := c.checkBuild(t.Context(), &tt.request, tt.build); err != nil {
 				t.Fatal(err)
 			}
-			if r.Lost != tt.lost || r.Duplicated != tt.duplicated || r.Canceled != tt.canceled || r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
+			if r.Lost != tt.lost || r.Duplicated != tt.duplicated || r.Canceled != tt.canceled ||
+				r.GivenUp != tt.givenUp || r.BrokenLogs != 0 {
 				t.Errorf("unexpected counts: %+v", r)
 			}
 		})

@@ -95,7 +95,8 @@ func describeHistory(history []operation, request int) string {
 	slices.SortFunc(ops, func(a, b operation) int { return cmp.Compare(a.call, b.call) })
 	var parts []string
 	for _, op := range ops {
-		parts = append(parts, fmt.Sprintf("%s from %s to %s: build %d %s", op.kind, time.Duration(op.call), time.Duration(op.ret), op.build, op.status))
+		parts = append(parts, fmt.Sprintf("%s from %s to %s: build %d %s",
+			op.kind, time.Duration(op.call), time.Duration(op.ret), op.build, op.status))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -53,7 +53,8 @@ func (inj *injector) run(ctx context.Context) error {
 			continue
 		}
 		group.Go(func() error {
-			return inj.loop(ctx, kinds, rand.New(rand.NewPCG(inj.config.Seed, uint64(2+cat)))) //nolint:gosec // seeded, so that a run can be repeated
+			random := rand.New(rand.NewPCG(inj.config.Seed, uint64(2+cat))) //nolint:gosec // seeded for repeatability
+			return inj.loop(ctx, kinds, random)
 		})
 	}
 	return group.Wait()
@@ -102,7 +103,7 @@ func (inj *injector) inject(ctx context.Context, f fault, who role, choice int, 
 		name = "all"
 	}
 	inj.config.Logf("%s %s (%s) for %s", f.kind, who, name, duration.Round(100*time.Millisecond))
-	random := rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded, so that a run can be repeated
+	random := rand.New(rand.NewPCG(inj.config.Seed, uint64(choice))) //nolint:gosec // seeded for repeatability
 	defer inj.record(f, targets, time.Now())
 	heal, err := f.inject(ctx, target{inj.config.Cluster, targets[0], random})
 	if ctx.Err() == nil && err != nil {

@@ -38,8 +38,8 @@ const step = `
           i=0; while [ $i -lt LINES ]; do echo "line $i"; i=$((i+1)); sleep 0.1; done
           now=$(date +%s%N); echo "$NARWHAL_JOB $NARWHAL_ATTEMPT printed $now" >> LEDGER`
 
-// pipelines holds the narwhal.yml variants of the load: a single job; a job that needs another job's artifact, which
-// the other job rewrites until the disk has space; a matrix; and a job that must not run twice.
+// pipelines holds the narwhal.yml variants of the load: a single job; two jobs that pass an artifact (the first
+// retries writing it while the disk is full); a matrix; and a job that must not run twice.
 var pipelines = []string{
 	"jobs:\n  one:\n    steps:" + step,
 	"jobs:\n  one:\n    artifacts: {paths: [made]}\n    steps:\n      - command: until seq 9999 > made; do sleep 0.1; done" + step +
@@ -74,7 +74,7 @@ type buildRequest struct {
 }
 
 func newLoad(config Config) (*load, error) {
-	l := &load{config: config, random: rand.New(rand.NewPCG(config.Seed, 1))} //nolint:gosec // seeded, so that a run can be repeated
+	l := &load{config: config, random: rand.New(rand.NewPCG(config.Seed, 1))} //nolint:gosec // seeded for repeatability
 	var err error
 	if l.repo, err = testcluster.NewRepository(filepath.Join(config.Dir, "repository"), repoName); err != nil {
 		return nil, err
@@ -151,7 +151,8 @@ func (l *load) create(ctx context.Context, req *buildRequest) error {
 		if err == nil {
 			var b api.Build
 			callCtx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
-			b, err = c.CreateBuild(callCtx, api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(), SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}, req.key)
+			b, err = c.CreateBuild(callCtx, api.NewBuild{Repo: repoName, CloneURL: l.repo.URL(),
+				SHA: l.shas[req.pipeline], Ref: "refs/heads/main"}, req.key)
 			cancel()
 			if err == nil {
 				l.record(req, operation{kind: "create", call: call}, b)
@@ -237,7 +238,8 @@ func (l *load) finish(ctx context.Context) error {
 		if err != nil {
 			return false, err
 		}
-		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned", s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
+		return s.Builds.Live == 0, fmt.Errorf("%d builds unfinished, %d jobs queued, %d jobs assigned",
+			s.Builds.Live, s.Jobs.Queued, s.Jobs.Placed)
 	})
 	if err != nil {
 		return err

@@ -70,7 +70,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"prefix of an interrupted step", started, prefix + "li", nil, timeline{kill}, accepted},
 
 		{"not found", started, "", &api.Problem{Status: http.StatusNotFound, Code: api.CodeNotFound}, timeline{crash}, unreadable},
-		{"node unreachable", started, "", &api.Problem{Status: http.StatusServiceUnavailable, Code: api.CodeNodeUnreachable}, timeline{crash}, unreadable},
+		{"node unreachable", started, "", &api.Problem{Status: http.StatusServiceUnavailable,
+			Code: api.CodeNodeUnreachable}, timeline{crash}, unreadable},
 		{"error after a prefix", started, prefix, io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 		{"error before the step started", "", "", io.ErrUnexpectedEOF, timeline{crash}, unreadable},
 
@@ -89,7 +90,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 		{"end missing after a power loss", finished, "", nil, timeline{crash}, incomplete},
 		{"end missing after a prompt kill", finished, prefix, nil, timeline{kill}, incomplete},
 		{"end missing after a late kill", finished, prefix, nil, timeline{lateKill}, broken},
-		{"end missing after a pause and a kill", finished, prefix, nil, timeline{injected(paused, 101, 107, "a"), lateKill}, incomplete},
+		{"end missing after a pause and a kill", finished, prefix, nil,
+			timeline{injected(paused, 101, 107, "a"), lateKill}, incomplete},
 		{"end missing after a partition", finished, prefix, nil, timeline{injected(unreachable, 101, 109, "a")}, broken},
 		{"empty without a fault", finished, "", nil, nil, broken},
 	} {
@@ -100,7 +102,8 @@ func TestLogOfLostAttempt(t *testing.T) {
 			}
 			r := &Report{}
 			c := &checker{report: r, executions: ran, faults: tt.faults, readLog: returning(tt.log, tt.err)}
-			if err := c.checkJob(t.Context(), &buildRequest{pipeline: exclusivePipeline, life: between(100, 110)}, lostJob("a")); err != nil {
+			if err := c.checkJob(t.Context(), &buildRequest{pipeline: exclusivePipeline, life: between(100, 110)},
+				lostJob("a")); err != nil {
 				t.Fatal(err)
 			}
 			got := counts{r.BrokenLogs, r.Unreadable, r.Incomplete}

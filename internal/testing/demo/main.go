@@ -81,7 +81,8 @@ func run(ctx context.Context) (err error) {
 		executor = "process"
 	}
 	logf("starting three nodes on loopback (%s executor)", executor)
-	d.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: d.binary, Dir: filepath.Join(dir, "nodes"), Executor: executor, Keep: keep})
+	d.cluster, err = testcluster.Start(ctx, testcluster.Options{Binary: d.binary, Dir: filepath.Join(dir, "nodes"),
+		Executor: executor, Keep: keep})
 	if err != nil {
 		return err
 	}
@@ -107,8 +108,10 @@ func logf(format string, args ...any) { fmt.Printf("demo: "+format+"\n", args...
 // hasDocker reports whether Docker is available and has the images from scripts/images.sh.
 func hasDocker(ctx context.Context, goImage string) bool {
 	for _, image := range []string{"narwhal/busybox:test", goImage} {
-		if out, err := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image).CombinedOutput(); err != nil {
-			logf("Docker or the image %s is not available (%s); steps will run as plain processes, without isolation", image, strings.TrimSpace(string(out)))
+		inspect := exec.CommandContext(ctx, "docker", "image", "inspect", "--format", "{{.Id}}", image)
+		if out, err := inspect.CombinedOutput(); err != nil {
+			logf("Docker or the image %s is not available (%s); steps will run as plain processes, without isolation",
+				image, strings.TrimSpace(string(out)))
 			return false
 		}
 	}
@@ -170,7 +173,8 @@ func (d *demo) pushSmall(ctx context.Context) error {
 	}
 	logf("starting %d small builds", len(shas))
 	for i, sha := range shas {
-		build, err := d.client.CreateBuild(ctx, api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha, Ref: "refs/heads/main"}, fmt.Sprintf("demo-%d", i))
+		build, err := d.client.CreateBuild(ctx, api.NewBuild{Repo: repo.Name, CloneURL: repo.URL(), SHA: sha,
+			Ref: "refs/heads/main"}, fmt.Sprintf("demo-%d", i))
 		if err != nil {
 			return err
 		}
@@ -218,7 +222,8 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "BUILD\tREPOSITORY\tCOMMIT\tNODES\tRESULT\tTIME")
 	for _, b := range builds {
-		fmt.Fprintf(w, "%d\t%s\t%.8s\t%s\t%s\t%s\n", b.ID, b.Repo, b.SHA, nodeNames(b), b.Status, b.EndedAt.Sub(b.CreatedAt).Round(100*time.Millisecond))
+		fmt.Fprintf(w, "%d\t%s\t%.8s\t%s\t%s\t%s\n",
+			b.ID, b.Repo, b.SHA, nodeNames(b), b.Status, b.EndedAt.Sub(b.CreatedAt).Round(100*time.Millisecond))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -228,7 +233,8 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 		logf("build %d %s: %s", b.ID, b.Status, b.Reason)
 	}
 	logf("scheduling resumed %s after the kill", result.Next.Round(time.Millisecond))
-	logf("builds %d, lost %d, duplicated %d, total time %s", len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
+	logf("builds %d, lost %d, duplicated %d, total time %s",
+		len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
 	if len(result.Lost) > 0 || result.Doubled > 0 {
 		return errors.New("a build was lost or duplicated")
 	}

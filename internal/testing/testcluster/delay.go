@@ -162,7 +162,8 @@ func packetID(msg []byte) (uint32, error) {
 	const header, family = 16, 4
 	kind := binary.NativeEndian.Uint16(msg[4:])
 	if kind == unix.NLMSG_ERROR {
-		return 0, fmt.Errorf("netfilter queue: %w", syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // a negative errno
+		return 0, fmt.Errorf("netfilter queue: %w",
+			syscall.Errno(-int32(binary.NativeEndian.Uint32(msg[header:])))) //nolint:gosec // a negative errno
 	}
 	for rest := msg[header+family:]; kind == msgPacket && len(rest) >= 8; {
 		length := int(binary.NativeEndian.Uint16(rest))

@@ -83,7 +83,9 @@ func newDisk(dir string) (*Disk, error) {
 		return nil, err
 	}
 	rootNode := d.wrapNode(root)
-	server, err := fs.Mount(d.Path, rootNode, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"}})
+	server, err := fs.Mount(d.Path, rootNode, &fs.Options{
+		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "narwhal-test", Name: "narwhal"},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%w; this requires /dev/fuse", err)
 	}

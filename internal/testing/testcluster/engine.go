@@ -116,7 +116,8 @@ func (e *Engine) Start(ctx context.Context) error {
 		args = append(args, "unshare", "--mount", "sh", "-c", mountSubordinateIDs, path("subordinates"))
 	}
 	args = append(args, "dockerd", "--config-file", path("config.json"), "--data-root", path("data"), "--exec-root", path("exec"),
-		"--pidfile", path("pid"), "-H", "unix://"+e.Socket(), "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--bridge=none")
+		"--pidfile", path("pid"), "-H", "unix://"+e.Socket(),
+		"--iptables=false", "--ip6tables=false", "--ip-forward=false", "--bridge=none")
 	e.process = exec.Command("nsenter", append(args, e.options...)...)
 	e.process.Stderr = log
 	if err := e.process.Start(); err != nil {

@@ -20,11 +20,11 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 	tx.term = term
 	results := make([]Result, len(commands))
 	for i := range commands {
-		tx.advance(commands[i].At)
+		tx.advanceTime(commands[i].At)
 		results[i] = tx.apply(&commands[i])
 		results[i].Index = index
-		if tx.version >= sinceRest {
-			tx.settleRests()
+		if tx.version >= sinceAwaitingApproval {
+			tx.updateAwaitingApproval()
 		}
 	}
 	return tx.commit(), results
@@ -43,24 +43,24 @@ type txn struct {
 	placed *iradix.Txn[*Job]
 	groups *iradix.Txn[*Job]
 
-	secrets   *iradix.Txn[*Secret]
-	caches    *iradix.Txn[*CacheEntry]
-	schedules *iradix.Txn[*Schedule]
-	deeds     *iradix.Txn[*Deed]
-	timelines *iradix.Txn[*timeline]
-	remotes   *iradix.Txn[*Remote]
-	heads     *iradix.Txn[*Head]
-	grants    *iradix.Txn[*Grant]
-	listeners *iradix.Txn[*Listener]
-	notices   *iradix.Txn[*Notice]
-	places    *iradix.Txn[uint64]
-	pushes    *iradix.Txn[BuildID]
+	secrets       *iradix.Txn[*Secret]
+	caches        *iradix.Txn[*CacheEntry]
+	schedules     *iradix.Txn[*Schedule]
+	auditEvents   *iradix.Txn[*AuditEvent]
+	timelines     *iradix.Txn[*timeline]
+	remotes       *iradix.Txn[*Remote]
+	heads         *iradix.Txn[*Head]
+	apiTokens     *iradix.Txn[*APIToken]
+	targets       *iradix.Txn[*NotificationTarget]
+	notifications *iradix.Txn[*Notification]
+	statusSlots   *iradix.Txn[uint64]
+	pushes        *iradix.Txn[BuildID]
 
-	at    time.Time // the proposer's clock, which may be behind the state's time
-	term  uint64
-	drawn map[BuildID]*timeline // those in timelines that nobody reads yet
+	at             time.Time // the proposer's clock, which may be behind the state's time
+	term           uint64
+	dirtyTimelines map[BuildID]*timeline // those in timelines that nobody reads yet
 
-	stirred []BuildID // whose jobs may have come to rest, or gone on: see settleRests
+	dirtyBuilds []BuildID // whose jobs may have come to rest, or gone on: see settleRests
 }
 
 func begin(s *State, index uint64) *txn {
@@ -76,18 +76,18 @@ func begin(s *State, index uint64) *txn {
 		placed: s.placed.Txn(),
 		groups: s.groups.Txn(),
 
-		secrets:   s.secrets.Txn(),
-		caches:    s.caches.Txn(),
-		schedules: s.schedules.Txn(),
-		deeds:     s.deeds.Txn(),
-		timelines: s.timelines.Txn(),
-		remotes:   s.remotes.Txn(),
-		heads:     s.heads.Txn(),
-		grants:    s.grants.Txn(),
-		listeners: s.listeners.Txn(),
-		notices:   s.notices.Txn(),
-		places:    s.places.Txn(),
-		pushes:    s.pushes.Txn(),
+		secrets:       s.secrets.Txn(),
+		caches:        s.caches.Txn(),
+		schedules:     s.schedules.Txn(),
+		auditEvents:   s.auditEvents.Txn(),
+		timelines:     s.timelines.Txn(),
+		remotes:       s.remotes.Txn(),
+		heads:         s.heads.Txn(),
+		apiTokens:     s.apiTokens.Txn(),
+		targets:       s.targets.Txn(),
+		notifications: s.notifications.Txn(),
+		statusSlots:   s.statusSlots.Txn(),
+		pushes:        s.pushes.Txn(),
 	}
 	tx.index = index
 	return tx
@@ -107,22 +107,22 @@ func (tx *txn) commit() *State {
 	s.secrets = tx.secrets.CommitOnly()
 	s.caches = tx.caches.CommitOnly()
 	s.schedules = tx.schedules.CommitOnly()
-	s.deeds = tx.deeds.CommitOnly()
+	s.auditEvents = tx.auditEvents.CommitOnly()
 	s.timelines = tx.timelines.CommitOnly()
 	s.remotes = tx.remotes.CommitOnly()
 	s.heads = tx.heads.CommitOnly()
-	s.grants = tx.grants.CommitOnly()
-	s.listeners = tx.listeners.CommitOnly()
-	s.notices = tx.notices.CommitOnly()
-	s.places = tx.places.CommitOnly()
+	s.apiTokens = tx.apiTokens.CommitOnly()
+	s.targets = tx.targets.CommitOnly()
+	s.notifications = tx.notifications.CommitOnly()
+	s.statusSlots = tx.statusSlots.CommitOnly()
 	s.pushes = tx.pushes.CommitOnly()
-	s.turned = slices.Sorted(maps.Keys(tx.drawn))
+	s.changedBuilds = slices.Sorted(maps.Keys(tx.dirtyTimelines))
 	return &s
 }
 
 // advance lets the state's time follow the proposers' clocks, never back: a new
 // leader's clock may be behind the old one's.
-func (tx *txn) advance(at time.Time) {
+func (tx *txn) advanceTime(at time.Time) {
 	tx.at = at
 	if at.After(tx.now) {
 		tx.now = at
@@ -154,7 +154,7 @@ func (tx *txn) apply(c *Command) Result {
 	case c.FireSchedule != nil:
 		return tx.fireSchedule(c.FireSchedule)
 	case c.AddGrant != nil:
-		return tx.addGrant(c.AddGrant)
+		return tx.addAPIToken(c.AddGrant)
 	case c.UpsertNode != nil:
 		return Result{Err: tx.upsertNode(c.UpsertNode)}
 	case c.DrainNode != nil:
@@ -181,7 +181,7 @@ func (tx *txn) applyStore(c *Command) error {
 	case c.RemoveSecret != nil:
 		return tx.removeSecret(c.RemoveSecret)
 	case c.RemoveGrant != nil:
-		return tx.removeGrant(c.RemoveGrant)
+		return tx.removeAPIToken(c.RemoveGrant)
 	case c.SaveCache != nil:
 		return tx.saveCache(c.SaveCache)
 	case c.UseCache != nil:
@@ -193,20 +193,20 @@ func (tx *txn) applyStore(c *Command) error {
 	case c.DropSchedules != nil:
 		return tx.dropSchedules(c.DropSchedules)
 	case c.RehomeBlob != nil:
-		return tx.rehomeBlob(c.RehomeBlob)
+		return tx.setBlobHolders(c.RehomeBlob)
 	case c.RaiseVersion != nil:
 		tx.raiseVersion(c.RaiseVersion)
 		return nil
 	case c.NoteVisit != nil:
-		return tx.noteVisit(c.NoteVisit)
+		return tx.recordShellSession(c.NoteVisit)
 	case c.SeeHeads != nil:
-		return tx.seeHeads(c.SeeHeads)
+		return tx.updateRefs(c.SeeHeads)
 	case c.SetListener != nil:
-		return tx.setListener(c.SetListener)
+		return tx.setTarget(c.SetListener)
 	case c.RemoveListener != nil:
-		return tx.removeListener(c.RemoveListener)
+		return tx.removeTarget(c.RemoveListener)
 	case c.SettleNotice != nil:
-		return tx.settleNotice(c.SettleNotice)
+		return tx.recordDelivery(c.SettleNotice)
 	default:
 		return fmt.Errorf("%w: it is empty", ErrInvalid)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-func (tx *txn) rehomeBlob(c *RehomeBlob) error {
+func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 	if c.Digest == "" || len(c.Holders) == 0 {
 		return fmt.Errorf("%w: a blob wants a name and somebody who holds it", ErrInvalid)
 	}
@@ -24,10 +24,10 @@ func (tx *txn) rehomeBlob(c *RehomeBlob) error {
 			tx.putBuild(&next)
 		}
 		if tx.version >= 5 { // a node of before would not
-			tx.rehomeSchedules(c)
+			tx.setScheduleHolders(c)
 		}
 	case BlobLog, BlobArchive:
-		tx.rehomeAttempt(c)
+		tx.setAttemptHolders(c)
 	default:
 		return fmt.Errorf("%w: there is no blob of kind %q", ErrInvalid, c.Ref.Kind)
 	}
@@ -35,7 +35,7 @@ func (tx *txn) rehomeBlob(c *RehomeBlob) error {
 }
 
 // rehomeSchedules has the builds that the clock will start know where their bundle is.
-func (tx *txn) rehomeSchedules(c *RehomeBlob) {
+func (tx *txn) setScheduleHolders(c *SetBlobHolders) {
 	var found []*Schedule
 	it := tx.schedules.Root().Iterator()
 	for _, s, ok := it.Next(); ok; _, s, ok = it.Next() {
@@ -50,7 +50,7 @@ func (tx *txn) rehomeSchedules(c *RehomeBlob) {
 	}
 }
 
-func (tx *txn) rehomeAttempt(c *RehomeBlob) {
+func (tx *txn) setAttemptHolders(c *SetBlobHolders) {
 	j, ok := tx.jobs.Get(c.Ref.Job.key())
 	if !ok || c.Ref.N < 1 || c.Ref.N > len(j.Attempts) {
 		return

@@ -16,14 +16,14 @@ func (tx *txn) addBuild(c *AddBuild) Result {
 	var old *Build
 	if c.Failed {
 		var err error
-		if old, err = tx.mayTake(c.RetryOf); err != nil {
+		if old, err = tx.rerunSource(c.RetryOf); err != nil {
 			return Result{Err: err}
 		}
 	}
 	b := &Build{Key: c.Key, Commit: c.Commit, RetryOf: c.RetryOf, Inputs: c.Inputs, By: c.By}
 	tx.classify(b, c)
 	if b.RefState == RefCurrent {
-		tx.noteHead(b, c.Missed)
+		tx.recordHead(b, c.Missed)
 	}
 	tx.insertBuild(b, old)
 	tx.expireHeld()
@@ -38,16 +38,16 @@ func (tx *txn) insertBuild(b, old *Build) {
 	tx.nextBuild++
 	tx.putBuild(b)
 	tx.indexBuild(b)
-	tx.tellBuild(b)
-	tx.markBuild(b, TurnAccepted)
-	if old == nil || !tx.takeOver(b, old) {
+	tx.emitBuild(b)
+	tx.recordBuild(b, TimelineAccepted)
+	if old == nil || !tx.reuseJobs(b, old) {
 		tx.queue(&Job{ID: JobID{Build: b.ID}, Name: PlanName, Kind: KindPlan, Repo: b.Commit.Repo})
 	}
 }
 
 // takeText fills in what was not known of a build's commit.
-func (tx *txn) takeText(b *Build, text *CommitText) {
-	if text == nil || !b.Commit.Untold() {
+func (tx *txn) setCommitText(b *Build, text *CommitText) {
+	if text == nil || !b.Commit.LacksMetadata() {
 		return
 	}
 	next := *b
@@ -66,7 +66,7 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	next.Open += uint32(len(plan.Jobs))
 	next.Warnings = plan.Warnings
 	tx.putBuild(&next)
-	tx.markBuild(&next, TurnPlanned)
+	tx.recordBuild(&next, TimelinePlanned)
 	for i := range plan.Jobs {
 		spec := &plan.Jobs[i]
 		j := &Job{
@@ -76,12 +76,12 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 		for _, need := range spec.Needs {
 			j.Needs = append(j.Needs, seqs[need])
 		}
-		tx.join(b, j)
+		tx.addJob(b, j)
 	}
 }
 
 // join adds a job to its build, which has counted it, and lets it go as far as it may.
-func (tx *txn) join(b *Build, j *Job) {
+func (tx *txn) addJob(b *Build, j *Job) {
 	j.Status = Blocked
 	tx.putJob(j)
 	switch {
@@ -89,10 +89,10 @@ func (tx *txn) join(b *Build, j *Job) {
 		tx.endJob(j, Outcome{Status: Skipped, Message: j.Spec.Skip})
 		return
 	case len(j.Needs) > 0:
-		tx.tellJob(b, j)
+		tx.emitJob(b, j)
 	}
 	next := *j
-	tx.settle(&next)
+	tx.advanceBlocked(&next)
 }
 
 // enterGroups has the jobs of a new plan contend for their groups. It comes after
@@ -110,12 +110,12 @@ func (tx *txn) enterGroups(id BuildID) {
 		if !grouped || c.PerBuild && done {
 			continue
 		}
-		done = done || c.PerBuild && contends(j, tx.version)
+		done = done || c.PerBuild && competesForGroup(j, tx.version)
 		if newer, ok := tx.newerHasRun(tx.buildOf(j), c.Group); ok {
 			tx.replace(j.ID, newer)
 			continue
 		}
-		tx.contend(tx.buildOf(j), j)
+		tx.cancelInProgress(tx.buildOf(j), j)
 	}
 }
 
@@ -136,20 +136,20 @@ func (tx *txn) cancelBuild(c *CancelBuild) error {
 		return ErrEnded
 	}
 	if b.CanceledBy == "" {
-		tx.did(Deed{Did: DidCancel, By: c.By, Repo: b.Commit.Repo, Build: b.ID})
+		tx.audit(AuditEvent{Did: AuditBuildCanceled, By: c.By, Repo: b.Commit.Repo, Build: b.ID})
 	}
 	tx.stopBuild(b, c.By, 0)
 	return nil
 }
 
 // closeBuild ends a build whose last job has ended.
-func (tx *txn) closeBuild(b *Build) {
+func (tx *txn) endBuild(b *Build) {
 	next := *b
 	next.EndedAt = tx.now
 	next.Status = Passed
 	for seq := range b.Jobs {
 		j, _ := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
-		if !j.Counts() && severity(j.Status) > severity(next.Status) {
+		if !j.CountsAsPassed() && severity(j.Status) > severity(next.Status) {
 			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
 			if j.Cause == CauseSkipped || b.RefState == RefSuperseded {
 				next.Message = j.Message // it is about the build, not about the plan job
@@ -157,17 +157,17 @@ func (tx *txn) closeBuild(b *Build) {
 		}
 	}
 	if b.CanceledBy != "" && next.Status != Passed {
-		o := stopped(b.CanceledBy, b.ReplacedBy)
+		o := canceledOutcome(b.CanceledBy, b.ReplacedBy)
 		next.Status, next.Cause, next.Message = o.Status, o.Cause, o.Message
 	}
 	if next.Verdict = ""; next.Status == Canceled {
-		next.Verdict = tx.lastVerdict(b)
+		next.Verdict = tx.finalVerdict(b)
 	}
 	tx.live.Delete(b.ID.key())
 	tx.ended++
 	tx.putBuild(&next)
-	tx.tellBuild(&next)
-	tx.markBuild(&next, TurnEnded)
+	tx.emitBuild(&next)
+	tx.recordBuild(&next, TimelineEnded)
 }
 
 // severity orders what a build's jobs came to: its worst job names the build.
@@ -208,7 +208,7 @@ func (tx *txn) prune() {
 			tx.pushes.Delete(pushKey(b))
 		}
 		tx.builds.Delete(b.ID.key())
-		tx.forgetTimeline(b.ID)
+		tx.deleteTimeline(b.ID)
 		tx.ended--
 	}
 }

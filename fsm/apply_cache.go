@@ -13,7 +13,7 @@ const (
 	maxRepoCaches = 1_000
 	// maxGuestCaches are those of one pull request, or of what was pushed as bundles to one
 	// branch: the repository's own are not to go for them.
-	maxGuestCaches = 100
+	maxUntrustedScopeCaches = 100
 )
 
 func (tx *txn) saveCache(c *SaveCache) error {
@@ -27,8 +27,8 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	}
 	e.SavedAt, e.UsedAt = tx.now, tx.now
 	tx.putCache(&e)
-	if guest := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); guest && tx.version >= 5 { // a node of before would not
-		tx.evict(nameKey(e.Repo, e.Scope, ""), maxGuestCaches, key)
+	if untrusted := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); untrusted && tx.version >= 5 { // a node of before would not
+		tx.evict(nameKey(e.Repo, e.Scope, ""), maxUntrustedScopeCaches, key)
 	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)
 	if tx.cached > maxCaches {
@@ -46,7 +46,7 @@ func (tx *txn) putCache(e *CacheEntry) {
 // that was just saved, until there are limit.
 func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 	for {
-		n, oldest := leastUsed(tx.caches.Root(), prefix, string(saved))
+		n, oldest := leastRecentlyUsed(tx.caches.Root(), prefix, string(saved))
 		if n <= limit || oldest == nil {
 			return
 		}
@@ -56,13 +56,13 @@ func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 }
 
 // leastUsed counts the caches below prefix and finds the one to go first.
-func leastUsed(caches *iradix.Node[*CacheEntry], prefix []byte, but string) (n int, oldest []byte) {
+func leastRecentlyUsed(caches *iradix.Node[*CacheEntry], prefix []byte, except string) (n int, oldest []byte) {
 	it := caches.Iterator()
 	it.SeekPrefix(prefix)
 	var first *CacheEntry
 	for k, e, ok := it.Next(); ok; k, e, ok = it.Next() {
 		n++
-		if string(k) != but && (first == nil || e.UsedAt.Before(first.UsedAt)) {
+		if string(k) != except && (first == nil || e.UsedAt.Before(first.UsedAt)) {
 			first, oldest = e, k
 		}
 	}

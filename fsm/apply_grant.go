@@ -6,57 +6,57 @@ import (
 	"slices"
 )
 
-func (tx *txn) addGrant(c *AddGrant) Result {
+func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	g := c.Grant
-	if wrong := g.wrong(); wrong != "" {
-		return Result{Err: fmt.Errorf("%w: %s", ErrInvalid, wrong)}
+	if problem := g.problem(); problem != "" {
+		return Result{Err: fmt.Errorf("%w: %s", ErrInvalid, problem)}
 	}
 	if tx.version < sinceSubgroups && slices.ContainsFunc(g.Repos, IsGroup) { // older nodes reject it
-		return Result{Err: fmt.Errorf("%w: write acme/* instead of acme/**", ErrHeldBack)}
+		return Result{Err: fmt.Errorf("%w: write acme/* instead of acme/**", ErrVersionTooNew)}
 	}
-	if was, ok := tx.grants.Get(g.Digest); ok {
-		if was.Name != g.Name {
-			return Result{Err: fmt.Errorf("%w: the token is that of %s", ErrTaken, was.Name)}
+	if existing, ok := tx.apiTokens.Get(g.Digest); ok {
+		if existing.Name != g.Name {
+			return Result{Err: fmt.Errorf("%w: the token is that of %s", ErrTokenConflict, existing.Name)}
 		}
 		return Result{Known: true}
 	}
-	tx.dropExpired()
-	it, count := tx.grants.Root().Iterator(), 0
-	for _, was, ok := it.Next(); ok; _, was, ok = it.Next() {
-		if count++; was.Name == g.Name || bytes.Equal(was.Digest[:grantID], g.Digest[:grantID]) {
-			return Result{Err: fmt.Errorf("%w: revoke %s first, or take another name", ErrTaken, was.Name)}
+	tx.deleteExpiredTokens()
+	it, count := tx.apiTokens.Root().Iterator(), 0
+	for _, existing, ok := it.Next(); ok; _, existing, ok = it.Next() {
+		if count++; existing.Name == g.Name || bytes.Equal(existing.Digest[:tokenIDLen], g.Digest[:tokenIDLen]) {
+			return Result{Err: fmt.Errorf("%w: revoke %s first, or take another name", ErrTokenConflict, existing.Name)}
 		}
 	}
-	if count >= maxGrants {
-		return Result{Err: fmt.Errorf("%w: revoke some: there are %d tokens", ErrTaken, count)}
+	if count >= maxAPITokens {
+		return Result{Err: fmt.Errorf("%w: revoke some: there are %d tokens", ErrTokenConflict, count)}
 	}
 	g.At = tx.now
-	tx.grants.Insert(g.Digest, &g)
-	tx.did(Deed{Did: DidAddToken, By: g.By, On: g.Name})
+	tx.apiTokens.Insert(g.Digest, &g)
+	tx.audit(AuditEvent{Did: AuditTokenCreated, By: g.By, On: g.Name})
 	return Result{}
 }
 
 // dropExpired makes room: what is good for nothing is kept for people to see, until the
 // next grant comes.
-func (tx *txn) dropExpired() {
+func (tx *txn) deleteExpiredTokens() {
 	var expired [][]byte // an iterator does not outlive a change
-	it := tx.grants.Root().Iterator()
+	it := tx.apiTokens.Root().Iterator()
 	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
 		if g.Expired(tx.now) {
 			expired = append(expired, digest)
 		}
 	}
 	for _, digest := range expired {
-		tx.grants.Delete(digest)
+		tx.apiTokens.Delete(digest)
 	}
 }
 
-func (tx *txn) removeGrant(c *RemoveGrant) error {
-	it := tx.grants.Root().Iterator()
+func (tx *txn) removeAPIToken(c *RemoveAPIToken) error {
+	it := tx.apiTokens.Root().Iterator()
 	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
 		if g.ID() == c.ID {
-			tx.grants.Delete(digest)
-			tx.did(Deed{Did: DidRemoveToken, By: c.By, On: g.Name})
+			tx.apiTokens.Delete(digest)
+			tx.audit(AuditEvent{Did: AuditTokenRevoked, By: c.By, On: g.Name})
 			return nil
 		}
 	}

@@ -8,7 +8,7 @@ import (
 // contend settles who goes for whom when a job has come to its concurrency group, or may
 // run now: with cancel_in_progress only the newest build's jobs stay, whichever plan came
 // first.
-func (tx *txn) contend(b *Build, j *Job) {
+func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	c, ok := j.Group()
 	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // a node of before would have what ends end others
 		return
@@ -17,9 +17,9 @@ func (tx *txn) contend(b *Build, j *Job) {
 		o := tx.buildOf(other)
 		switch oc, _ := other.Group(); {
 		case other.ID.Build == b.ID:
-		case other.ID.Build < b.ID && c.CancelInProgress && contends(j, tx.version) && mayReplace(b, o, tx.version):
+		case other.ID.Build < b.ID && c.CancelInProgress && competesForGroup(j, tx.version) && mayReplace(b, o, tx.version):
 			tx.replace(other.ID, b.ID)
-		case other.ID.Build > b.ID && oc.CancelInProgress && contends(other, tx.version) && mayReplace(o, b, tx.version):
+		case other.ID.Build > b.ID && oc.CancelInProgress && competesForGroup(other, tx.version) && mayReplace(o, b, tx.version):
 			tx.replace(j.ID, o.ID)
 			return
 		}
@@ -51,7 +51,7 @@ func (tx *txn) newerHasRun(b *Build, group string) (BuildID, bool) {
 // contends reports whether a job asks for its group's place: one that a person must approve does
 // so only then, and one with a group of its own not before all that it needs has ended. It may
 // never run, and what it would end does.
-func contends(j *Job, version uint) bool {
+func competesForGroup(j *Job, version uint) bool {
 	if j.Status.Terminal() || j.Spec.When.Manual && j.ApprovedBy == "" {
 		return false
 	}
@@ -83,7 +83,7 @@ func (tx *txn) replace(id JobID, by BuildID) {
 		return
 	}
 	if j.CanceledBy == "" {
-		tx.markStop(j.ID.Build, j.ID.Seq, by)
+		tx.recordCancel(j.ID.Build, j.ID.Seq, by)
 	}
 	tx.stopJob(j, buildName(by), by)
 }
@@ -99,7 +99,7 @@ func (tx *txn) stopBuild(b *Build, by string, replaced BuildID) {
 	next := *b
 	next.CanceledBy, next.ReplacedBy = by, replaced
 	tx.putBuild(&next)
-	tx.markStop(b.ID, wholeBuild, replaced)
+	tx.recordCancel(b.ID, wholeBuild, replaced)
 	for seq := range b.Jobs {
 		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok {
 			tx.stopJob(j, by, replaced)
@@ -117,11 +117,11 @@ func (tx *txn) stopJob(j *Job, by string, replaced BuildID) {
 		tx.putJob(&stop) // its node stops it and reports
 		return
 	}
-	tx.conclude(&stop, stopped(by, replaced))
+	tx.conclude(&stop, canceledOutcome(by, replaced))
 }
 
 // stopped is the outcome of what was not let end.
-func stopped(by string, replaced BuildID) Outcome {
+func canceledOutcome(by string, replaced BuildID) Outcome {
 	if replaced != 0 {
 		return Outcome{Status: Canceled, Cause: CauseReplaced, Message: "replaced by " + by}
 	}
@@ -129,7 +129,7 @@ func stopped(by string, replaced BuildID) Outcome {
 }
 
 // enter notes that a build has its place in a group that it shares.
-func (tx *txn) enter(b *Build, j *Job) *Build {
+func (tx *txn) acquireBuildSlot(b *Build, j *Job) *Build {
 	c, ok := j.Group()
 	if !ok || !c.PerBuild || slices.Contains(b.Entered, c.Group) {
 		return b

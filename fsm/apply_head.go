@@ -8,7 +8,7 @@ import (
 
 // noteHead records the commit of a push as the head of its ref. missed is true if the push was found
 // on the remote and no webhook reported it.
-func (tx *txn) noteHead(b *Build, missed bool) {
+func (tx *txn) recordHead(b *Build, missed bool) {
 	p := &b.Commit
 	if tx.version < 2 { // a node of before would not
 		return
@@ -20,15 +20,15 @@ func (tx *txn) noteHead(b *Build, missed bool) {
 		return
 	}
 	next := Remote{Repo: p.Repo, CloneURL: p.CloneURL, Forge: p.Forge, PushedAt: tx.now}
-	was, ok := tx.remotes.Get(nameKey(p.Repo))
+	old, ok := tx.remotes.Get(nameKey(p.Repo))
 	switch {
 	case ok && missed:
-		next = *was
+		next = *old
 	case ok && p.Unverified: // only a webhook changes a repository's remote
-		next = *was
+		next = *old
 		next.PushedAt = tx.now
 	case ok:
-		next.Looked = was.Looked
+		next.Looked = old.Looked
 	case missed:
 		return // it was forgotten meanwhile
 	default:
@@ -36,17 +36,17 @@ func (tx *txn) noteHead(b *Build, missed bool) {
 	}
 	tx.remotes.Insert(nameKey(p.Repo), &next)
 	known := 0
-	if _, there := tx.heads.Get(nameKey(p.Repo, p.Ref)); !there {
+	if _, exists := tx.heads.Get(nameKey(p.Repo, p.Ref)); !exists {
 		known = tx.countHeads(p.Repo)
 	}
 	tx.putHead(&Head{Repo: p.Repo, Ref: p.Ref, SHA: p.SHA}, known)
-	tx.boundRemotes()
+	tx.evictRemotes()
 }
 
 // putHead keeps a head, where its repository has room; known is how many it has.
 func (tx *txn) putHead(h *Head, known int) (added bool) {
 	key := nameKey(h.Repo, h.Ref)
-	if _, there := tx.heads.Get(key); !there {
+	if _, exists := tx.heads.Get(key); !exists {
 		if known >= MaxRepoHeads {
 			return false
 		}
@@ -58,7 +58,7 @@ func (tx *txn) putHead(h *Head, known int) (added bool) {
 }
 
 func (tx *txn) dropHead(repo, ref string) {
-	if _, there := tx.heads.Delete(nameKey(repo, ref)); there {
+	if _, existed := tx.heads.Delete(nameKey(repo, ref)); existed {
 		tx.headCount--
 	}
 }
@@ -70,7 +70,7 @@ func (tx *txn) countHeads(repo string) (n int) {
 
 // boundRemotes forgets remotes until what is kept is within bounds, but never the one
 // that was pushed to just now.
-func (tx *txn) boundRemotes() {
+func (tx *txn) evictRemotes() {
 	for tx.remoteCount > maxRemotes || tx.headCount > maxHeads && tx.remoteCount > 1 {
 		var oldest *Remote
 		each(tx.remotes.Root(), nil, func(r *Remote) {
@@ -97,29 +97,29 @@ func each[T any](root *iradix.Node[T], prefix []byte, do func(T)) {
 }
 
 // seeHeads takes what a look has shown.
-func (tx *txn) seeHeads(c *SeeHeads) error {
+func (tx *txn) updateRefs(c *UpdateRefs) error {
 	r, ok := tx.remotes.Get(nameKey(c.Repo))
 	if !ok || r.CloneURL != c.CloneURL {
 		return nil
 	}
 	known := tx.countHeads(c.Repo)
-	for _, seen := range c.Heads {
-		was := ""
-		if h, ok := tx.heads.Get(nameKey(c.Repo, seen.Ref)); ok {
-			was = h.SHA
+	for _, update := range c.Heads {
+		current := ""
+		if h, ok := tx.heads.Get(nameKey(c.Repo, update.Ref)); ok {
+			current = h.SHA
 		}
-		if was != seen.Was || was == seen.SHA || strings.ContainsRune(seen.Ref, 0) {
+		if current != update.Was || current == update.SHA || strings.ContainsRune(update.Ref, 0) {
 			continue
 		}
-		if seen.SHA != "" {
-			if tx.putHead(&Head{Repo: c.Repo, Ref: seen.Ref, SHA: seen.SHA}, known) {
+		if update.SHA != "" {
+			if tx.putHead(&Head{Repo: c.Repo, Ref: update.Ref, SHA: update.SHA}, known) {
 				known++
 			}
 			continue
 		}
-		tx.dropHead(c.Repo, seen.Ref)
+		tx.dropHead(c.Repo, update.Ref)
 		known--
-		if branch, ok := strings.CutPrefix(seen.Ref, "refs/heads/"); ok {
+		if branch, ok := strings.CutPrefix(update.Ref, "refs/heads/"); ok {
 			if err := tx.dropSchedules(&DropSchedules{Repo: c.Repo, Branch: branch, By: ByCatchUp}); err != nil {
 				return err
 			}
@@ -130,6 +130,6 @@ func (tx *txn) seeHeads(c *SeeHeads) error {
 		next.Looked = true
 		tx.remotes.Insert(nameKey(c.Repo), &next)
 	}
-	tx.boundRemotes()
+	tx.evictRemotes()
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 // How many jobs wait for a person, and for how long: every push may bring one, and
 // most are never decided.
 const (
-	maxHeld = 20 // of one name, on one ref
-	heldFor = 30 * 24 * time.Hour
+	maxHeld         = 20 // of one name, on one ref
+	approvalTimeout = 30 * 24 * time.Hour
 )
 
 // decideJob is a person's word on a job that is held. Said twice it counts once: who was
@@ -19,45 +19,45 @@ func (tx *txn) decideJob(c *DecideJob) error {
 	if !ok {
 		return ErrUnknownJob
 	}
-	if said := old.RejectedBy; old.Status != Held {
+	if decidedBy := old.RejectedBy; old.Status != Held {
 		if c.Approve {
-			said = old.ApprovedBy
+			decidedBy = old.ApprovedBy
 		}
-		if said != "" && said == c.By {
+		if decidedBy != "" && decidedBy == c.By {
 			return nil
 		}
 		return ErrNotHeld
 	}
 	j := *old
-	d := Deed{Did: DidApprove, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
+	d := AuditEvent{Did: AuditJobApproved, By: c.By, On: j.ID.String(), Repo: j.Repo, Build: j.ID.Build}
 	if !c.Approve {
-		d.Did = DidReject
-		tx.did(d)
+		d.Did = AuditJobRejected
+		tx.audit(d)
 		j.RejectedBy = c.By
-		tx.markJob(&j, TurnRejected)
+		tx.recordJob(&j, TimelineRejected)
 		tx.endJob(&j, Outcome{Status: Canceled, Cause: CauseRejected, Message: "rejected by " + c.By})
 		return nil
 	}
-	tx.did(d)
+	tx.audit(d)
 	j.ApprovedBy = c.By
-	tx.markJob(&j, TurnApproved)
+	tx.recordJob(&j, TimelineApproved)
 	tx.queue(&j)
-	tx.stirred = append(tx.stirred, j.ID.Build)
-	tx.contend(tx.buildOf(&j), &j)
+	tx.dirtyBuilds = append(tx.dirtyBuilds, j.ID.Build)
+	tx.cancelInProgress(tx.buildOf(&j), &j)
 	return nil
 }
 
 // endOlderHeld ends the oldest job of the same name on the same ref that is held, where
 // there are too many since j is.
 func (tx *txn) endOlderHeld(j *Job) {
-	of := tx.buildOf(j).Commit
+	commit := tx.buildOf(j).Commit
 	var oldest *Job
 	n := 0
 	tx.eachLive(func(b *Build) bool {
-		if b.Commit.Repo != of.Repo || b.Commit.Ref != of.Ref {
+		if b.Commit.Repo != commit.Repo || b.Commit.Ref != commit.Ref {
 			return true
 		}
-		for _, held := range tx.heldOf(b) {
+		for _, held := range tx.heldJobs(b) {
 			if held.Name != j.Name {
 				continue
 			}
@@ -69,26 +69,26 @@ func (tx *txn) endOlderHeld(j *Job) {
 	})
 	if n > maxHeld {
 		next := *oldest
-		tx.markJob(&next, TurnRejected)
+		tx.recordJob(&next, TimelineRejected)
 		tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected,
-			Message: fmt.Sprintf("nobody decided, and %d newer builds of %s wait for the same", maxHeld, of.Ref)})
+			Message: fmt.Sprintf("nobody decided, and %d newer builds of %s wait for the same", maxHeld, commit.Ref)})
 	}
 }
 
 // expireHeld ends what nobody has decided for long.
 func (tx *txn) expireHeld() {
-	var late []*Job
+	var expired []*Job
 	tx.eachLive(func(b *Build) bool {
-		if tx.now.Sub(b.CreatedAt) <= heldFor {
+		if tx.now.Sub(b.CreatedAt) <= approvalTimeout {
 			return false // what comes after it is younger
 		}
-		late = append(late, tx.heldOf(b)...)
+		expired = append(expired, tx.heldJobs(b)...)
 		return true
 	})
-	for _, old := range late {
+	for _, old := range expired {
 		if j, ok := tx.jobs.Get(old.ID.key()); ok && j.Status == Held { // an earlier one may have ended it
 			next := *j
-			tx.markJob(&next, TurnRejected)
+			tx.recordJob(&next, TimelineRejected)
 			tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected, Message: "nobody decided within 30 days"})
 		}
 	}
@@ -106,7 +106,7 @@ func (tx *txn) eachLive(visit func(*Build) bool) {
 }
 
 // heldOf are a build's jobs that wait for a person.
-func (tx *txn) heldOf(b *Build) (list []*Job) {
+func (tx *txn) heldJobs(b *Build) (list []*Job) {
 	for seq := range b.Jobs {
 		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok && j.Status == Held {
 			list = append(list, j)

@@ -42,22 +42,22 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	})
 	tx.reserve(c.Node, j.Request(), 1)
 	tx.putJob(&next)
-	b := tx.enter(tx.buildOf(&next), &next)
+	b := tx.acquireBuildSlot(tx.buildOf(&next), &next)
 	if b.StartedAt.IsZero() {
 		started := *b
 		started.StartedAt, started.Status = tx.now, Running
 		tx.putBuild(&started)
-		tx.tellBuild(&started)
+		tx.emitBuild(&started)
 		b = &started
 	}
-	tx.tellJob(b, &next)
-	tx.markAttempt(&next, TurnAssigned)
+	tx.emitJob(b, &next)
+	tx.recordAttempt(&next, TimelineAssigned)
 	return nil
 }
 
 // Counts reports whether a job that has ended may be taken as passed by those
 // that need it, and by its build. What was canceled or rejected never is.
-func (j *Job) Counts() bool { return j.Status == Passed || j.Allowed() }
+func (j *Job) CountsAsPassed() bool { return j.Status == Passed || j.Allowed() }
 
 // Allowed reports whether a job has ended badly, and may. What its plan says
 // decides: nodes of all versions that can read it decide alike.
@@ -100,8 +100,8 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 		j.StartedAt = tx.now
 	}
 	tx.putJob(j)
-	tx.tellJob(tx.buildOf(j), j)
-	tx.markAttempt(j, TurnStarted)
+	tx.emitJob(tx.buildOf(j), j)
+	tx.recordAttempt(j, TimelineStarted)
 	return nil
 }
 
@@ -114,7 +114,7 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 	case err != nil:
 		return err
 	case !a.Status.Terminal():
-		tx.markAttempt(j, TurnFinished)
+		tx.recordAttempt(j, TimelineFinished)
 		if a.Moved != "" && c.Outcome.Status == Canceled && j.CanceledBy == "" {
 			tx.endMoved(j, a, c.Outcome)
 			return nil
@@ -149,11 +149,11 @@ func (tx *txn) loseAttempt(c *LoseAttempt) error {
 	if c.NeverStarted && a.Status == Assigned && j.CanceledBy == "" {
 		a.Status, a.Message, a.EndedAt = Canceled, c.Message, tx.now
 		tx.release(j, a)
-		tx.markAttempt(j, TurnReturned)
+		tx.recordAttempt(j, TimelineReturned)
 		tx.queue(j)
 		return nil
 	}
-	tx.markAttempt(j, TurnLost)
+	tx.recordAttempt(j, TimelineLost)
 	tx.endAttempt(j, a, Outcome{Status: Errored, Cause: CauseNodeLost, Message: c.Message})
 	return nil
 }
@@ -182,9 +182,9 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 		return err
 	}
 	o := Outcome{Status: Failed, Cause: CauseTimeout, Message: c.Message}
-	tx.markAttempt(j, TurnExpired)
+	tx.recordAttempt(j, TimelineExpired)
 	tx.recordEnd(j, a, &o)
-	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail || !tx.tryAgain(j, &o) {
+	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail || !tx.requeueForRetry(j, &o) {
 		tx.conclude(j, o)
 	}
 	return nil
@@ -193,7 +193,7 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 // endAttempt records how an attempt ended, and queues its job again or ends it.
 func (tx *txn) endAttempt(j *Job, a *Attempt, o Outcome) {
 	tx.recordEnd(j, a, &o)
-	if !tx.tryAgain(j, &o) {
+	if !tx.requeueForRetry(j, &o) {
 		tx.conclude(j, o)
 	}
 }
@@ -202,12 +202,12 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	a.Status, a.Cause, a.ExitCode, a.Message = o.Status, o.Cause, o.ExitCode, o.Message
 	a.Steps, a.LogBytes, a.EndedAt = o.Steps, o.LogBytes, tx.now
 	a.Waiting = nil
-	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.takeReport(j, o.Tests), o.Artifacts
+	a.PeakMemory, a.CPUTime, a.Tests, a.Artifacts = o.PeakMemory, o.CPUTime, tx.trimReport(j, o.Tests), o.Artifacts
 	tx.release(j, a)
 }
 
 // tryAgain queues a job whose attempt has ended once more, where it may.
-func (tx *txn) tryAgain(j *Job, o *Outcome) bool {
+func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.Nodes()) {
 		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
 	}
@@ -226,7 +226,7 @@ func (tx *txn) tryAgain(j *Job, o *Outcome) bool {
 // conclude ends a job as its last attempt did, unless it was stopped.
 func (tx *txn) conclude(j *Job, o Outcome) {
 	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil) {
-		o = stopped(j.CanceledBy, j.ReplacedBy)
+		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
 	} else if o.Cause == CauseNodeLost && j.Losses() >= maxNodeLosses {
 		o.Message = fmt.Sprintf("quarantined: it has lost %d nodes (%s)", j.Losses(), o.Message)
 	}
@@ -245,13 +245,13 @@ func (tx *txn) endJob(j *Job, o Outcome) {
 	b := *tx.buildOf(j)
 	b.Open--
 	tx.putBuild(&b)
-	tx.tellJob(&b, j)
-	tx.markJob(j, TurnEnded)
-	tx.stirred = append(tx.stirred, b.ID)
+	tx.emitJob(&b, j)
+	tx.recordJob(j, TimelineEnded)
+	tx.dirtyBuilds = append(tx.dirtyBuilds, b.ID)
 	if j.Kind == KindRun {
 		tx.wakeDependents(&b, j)
 	}
 	if last := tx.buildOf(j); last.Open == 0 && !last.Status.Terminal() {
-		tx.closeBuild(last)
+		tx.endBuild(last)
 	}
 }

@@ -8,73 +8,73 @@ import (
 	"time"
 )
 
-func (tx *txn) setListener(c *SetListener) error {
+func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	next := c.Listener
 	class, short, _ := strings.Cut(next.Name, "/")
 	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) || (class == "webhook") != (next.Kind == KindWebhook) {
 		return fmt.Errorf("%w: a listener wants a name, a URL and a secret", ErrInvalid)
 	}
 	if tx.version < 3 { // a node of before would not tell it
-		return ErrHeldBack
+		return ErrVersionTooNew
 	}
-	was, known := tx.listeners.Get([]byte(next.Name))
-	if !known && tx.countListeners() >= maxListeners {
+	old, known := tx.targets.Get([]byte(next.Name))
+	if !known && tx.countTargets() >= maxTargets {
 		return ErrTooMany
 	}
 	next.At, next.Waiting, next.Dropped = tx.now, 0, 0
 	next.Fails, next.RestUntil, next.Spared, next.Last = 0, time.Time{}, false, nil
 	if known {
-		next.Waiting, next.Dropped = was.Waiting, was.Dropped
-		tx.forgive(next.Name)
+		next.Waiting, next.Dropped = old.Waiting, old.Dropped
+		tx.retryRejected(next.Name)
 	}
-	tx.putListener(&next)
-	tx.did(aboutListener(&next, next.By, DidSetForge, DidSetWebhook))
+	tx.putTarget(&next)
+	tx.audit(targetAuditEvent(&next, next.By, AuditForgeSet, AuditWebhookSet))
 	return nil
 }
 
 // forgive has a listener be told what it refused: it was set anew.
-func (tx *txn) forgive(to string) {
-	for _, n := range tx.noticesTo(to) {
+func (tx *txn) retryRejected(to string) {
+	for _, n := range tx.notificationsTo(to) {
 		if n.Refused {
 			next := *n
 			next.Refused = false
 			next.Tries++
-			tx.notices.Insert(n.key(), &next)
+			tx.notifications.Insert(n.key(), &next)
 		}
 	}
 }
 
-func (tx *txn) removeListener(c *RemoveListener) error {
-	l, known := tx.listeners.Get([]byte(c.Name))
+func (tx *txn) removeTarget(c *RemoveNotificationTarget) error {
+	l, known := tx.targets.Get([]byte(c.Name))
 	if !known {
 		return nil
 	}
-	for _, n := range tx.noticesTo(c.Name) {
-		tx.dropNotice(n)
+	for _, n := range tx.notificationsTo(c.Name) {
+		tx.dropNotification(n)
 	}
-	tx.listeners.Delete([]byte(c.Name))
-	tx.did(aboutListener(l, c.By, DidRemoveForge, DidRemoveWebhook))
+	tx.targets.Delete([]byte(c.Name))
+	tx.audit(targetAuditEvent(l, c.By, AuditForgeRemoved, AuditWebhookRemoved))
 	return nil
 }
 
-func (tx *txn) putListener(l *Listener) { tx.listeners.Insert([]byte(l.Name), l) }
+func (tx *txn) putTarget(l *NotificationTarget) { tx.targets.Insert([]byte(l.Name), l) }
 
-func (tx *txn) countListeners() (n int) {
-	each(tx.listeners.Root(), nil, func(*Listener) { n++ })
+func (tx *txn) countTargets() (n int) {
+	each(tx.targets.Root(), nil, func(*NotificationTarget) { n++ })
 	return n
 }
 
-func aboutListener(l *Listener, by string, forge, webhook Did) Deed {
+func targetAuditEvent(l *NotificationTarget, by string, forge, webhook AuditAction) AuditEvent {
 	if l.Kind == KindWebhook {
 		forge = webhook
 	}
-	return Deed{Did: forge, By: by, On: l.Short()}
+	return AuditEvent{Did: forge, By: by, On: l.Short()}
 }
 
 // forgeOf is the forge whose address is the longest that a repository lies below.
-func (tx *txn) forgeOf(address string) (*Listener, bool) {
+func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	for address != "" {
-		if l, ok := tx.listeners.Get([]byte(ForgeListener(address))); ok {
+		if l, ok := tx.targets.Get([]byte(ForgeTargetName(address))); ok {
 			return l, true
 		}
 		address = address[:max(strings.LastIndexByte(address, '/'), 0)]
@@ -83,7 +83,7 @@ func (tx *txn) forgeOf(address string) (*Listener, bool) {
 }
 
 // wants reports whether a webhook is to hear of a build.
-func (l *Listener) wants(b *Build, version uint) bool {
+func (l *NotificationTarget) matches(b *Build, version uint) bool {
 	if len(l.On) > 0 && !slices.Contains(l.On, b.Status) {
 		return false
 	}

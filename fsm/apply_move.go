@@ -20,8 +20,8 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	}
 	a.Moved = fmt.Sprintf("node %s was to be empty by %s, drained by %s", cmp.Or(n.Name, string(n.ID)), n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
 	tx.putJob(j)
-	tx.tellJob(tx.buildOf(j), j)
-	tx.markAttempt(j, TurnMoved)
+	tx.emitJob(tx.buildOf(j), j)
+	tx.recordAttempt(j, TimelineMoved)
 	return nil
 }
 

@@ -7,26 +7,26 @@ import (
 )
 
 // ruling is what the jobs that a job needs say of it.
-type ruling int
+type readiness int
 
 const (
-	undecided ruling = iota // some have not ended, and it depends on them
-	goes
-	never // whatever comes, its condition can't hold any more
+	needsPending readiness = iota // some have not ended, and it depends on them
+	runnable
+	unrunnable // whatever comes, its condition can't hold any more
 )
 
 // settle lets a blocked job go as far as what it needs allows.
-func (tx *txn) settle(j *Job) {
-	switch r, o := rule(tx.jobs.Get, j); {
-	case r == never:
+func (tx *txn) advanceBlocked(j *Job) {
+	switch r, o := checkNeeds(tx.jobs.Get, j); {
+	case r == unrunnable:
 		tx.endJob(j, o)
-	case r == goes && j.Spec.When.Manual:
+	case r == runnable && j.Spec.When.Manual:
 		j.Status = Held
 		tx.putJob(j)
-		tx.tellJob(tx.buildOf(j), j)
-		tx.markJob(j, TurnHeld)
+		tx.emitJob(tx.buildOf(j), j)
+		tx.recordJob(j, TimelineHeld)
 		tx.endOlderHeld(j)
-	case r == goes:
+	case r == runnable:
 		tx.queue(j)
 	}
 }
@@ -39,40 +39,40 @@ func (tx *txn) wakeDependents(b *Build, ended *Job) {
 			continue
 		}
 		next := *j
-		tx.settle(&next)
+		tx.advanceBlocked(&next)
 		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= 5 { // a node of before would not
-			tx.contend(tx.buildOf(&next), &next)
+			tx.cancelInProgress(tx.buildOf(&next), &next)
 		}
 	}
 }
 
 // find looks a job up by its key.
-type find func(key []byte) (*Job, bool)
+type jobLookup func(key []byte) (*Job, bool)
 
 // rule applies a job's When.On to what has become of its needs. The outcome is
 // the job's where the ruling is never.
-func rule(get find, j *Job) (ruling, Outcome) {
+func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
 	open := false
 	for _, seq := range j.Needs {
 		need, ok := get(JobID{Build: j.ID.Build, Seq: seq}.key())
 		switch {
 		case !ok || !need.Status.Terminal():
 			open = true
-		case j.Spec.When.On == pipeline.OnSuccess && !need.Counts():
-			return never, unmet(need)
+		case j.Spec.When.On == pipeline.OnSuccess && !need.CountsAsPassed():
+			return unrunnable, unmetNeedOutcome(need)
 		}
 	}
 	switch {
 	case open:
-		return undecided, Outcome{}
+		return needsPending, Outcome{}
 	case j.Spec.When.On == pipeline.OnFailure && !anyFailed(get, j, make(map[uint32]bool)):
-		return never, Outcome{Status: Skipped, Message: "nothing that it needs failed"}
+		return unrunnable, Outcome{Status: Skipped, Message: "nothing that it needs failed"}
 	}
-	return goes, Outcome{}
+	return runnable, Outcome{}
 }
 
 // unmet is what becomes of a job that wants need to have passed.
-func unmet(need *Job) Outcome {
+func unmetNeedOutcome(need *Job) Outcome {
 	if need.Status == Skipped {
 		return Outcome{Status: Skipped, Message: fmt.Sprintf("it needs %s, which was skipped", need.Name)}
 	}
@@ -82,7 +82,7 @@ func unmet(need *Job) Outcome {
 
 // anyFailed looks for a failure in all that a job needs, over any number of
 // steps: a job in between may have been canceled for it, or have passed.
-func anyFailed(get find, j *Job, seen map[uint32]bool) bool {
+func anyFailed(get jobLookup, j *Job, seen map[uint32]bool) bool {
 	for _, seq := range j.Needs {
 		if seen[seq] {
 			continue
@@ -92,7 +92,7 @@ func anyFailed(get find, j *Job, seen map[uint32]bool) bool {
 		if !ok {
 			continue
 		}
-		if failed := need.Status == Failed || need.Status == Errored; failed && !need.Counts() || anyFailed(get, need, seen) {
+		if failed := need.Status == Failed || need.Status == Errored; failed && !need.CountsAsPassed() || anyFailed(get, need, seen) {
 			return true
 		}
 	}

@@ -39,7 +39,7 @@ func (tx *txn) drainNode(c *DrainNode) error {
 		next.DrainedBy, next.DrainUntil = c.By, c.Until
 	}
 	if next.Drained != old.Drained {
-		tx.did(Deed{Did: drainOrResume(c.Drain), By: c.By, On: string(c.Node)})
+		tx.audit(AuditEvent{Did: drainOrResume(c.Drain), By: c.By, On: string(c.Node)})
 	}
 	tx.nodes.Insert([]byte(c.Node), &next)
 	return nil
@@ -54,21 +54,21 @@ func (tx *txn) removeNode(c *RemoveNode) error {
 		return ErrNodeBusy
 	}
 	tx.nodes.Delete([]byte(c.Node))
-	tx.did(Deed{Did: DidRemoveNode, On: string(c.Node)})
+	tx.audit(AuditEvent{Did: AuditNodeRemoved, On: string(c.Node)})
 	return nil
 }
 
-func drainOrResume(drain bool) Did {
+func drainOrResume(drain bool) AuditAction {
 	if drain {
-		return DidDrain
+		return AuditNodeDrained
 	}
-	return DidResume
+	return AuditNodeResumed
 }
 
 func (tx *txn) raiseEpoch(c *RaiseEpoch) {
 	if c.Epoch > tx.epoch {
 		tx.epoch = c.Epoch
-		tx.did(Deed{Did: DidRaiseEpoch, On: strconv.FormatUint(c.Epoch, 10)})
+		tx.audit(AuditEvent{Did: AuditEpochRaised, On: strconv.FormatUint(c.Epoch, 10)})
 	}
 }
 

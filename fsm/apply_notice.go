@@ -4,93 +4,93 @@ import "time"
 
 // notify has everybody told who wants to know how a build stands.
 func (tx *txn) notify(b *Build) {
-	if _, _, any := tx.listeners.Root().Minimum(); !any {
+	if _, _, found := tx.targets.Root().Minimum(); !found {
 		return
 	}
 	tx.notifyForge(b)
-	var to []*Listener
-	each(tx.listeners.Root(), []byte(WebhookListener("")), func(l *Listener) {
-		if l.wants(b, tx.version) {
+	var to []*NotificationTarget
+	each(tx.targets.Root(), []byte(WebhookTargetName("")), func(l *NotificationTarget) {
+		if l.matches(b, tx.version) {
 			to = append(to, l)
 		}
 	})
 	for _, l := range to {
-		tx.tellListener(l, b)
+		tx.notifyTarget(l, b)
 	}
 }
 
 // notifyForge has only the commit's forge told.
 func (tx *txn) notifyForge(b *Build) {
-	if forge, ok := tx.forgeOf(b.Commit.Address()); ok && !b.Unreported {
-		tx.tellListener(forge, b)
+	if forge, ok := tx.forgeFor(b.Commit.Address()); ok && !b.Unreported {
+		tx.notifyTarget(forge, b)
 	}
 }
 
-func (tx *txn) tellListener(l *Listener, b *Build) {
-	n := &Notice{Seq: tx.nextNotice, To: l.Name, At: tx.now, Build: b}
+func (tx *txn) notifyTarget(l *NotificationTarget, b *Build) {
+	n := &Notification{Seq: tx.nextNotification, To: l.Name, At: tx.now, Build: b}
 	if l.Kind == KindGitLab && tx.version >= sinceRefStatus {
 		tx.dropOutdated(n) // a notice from before the upgrade has no Ref
 		n.Ref = b.Commit.Ref
 	}
-	tx.addNotice(l, n)
-	tx.nextNotice++
+	tx.enqueueNotification(l, n)
+	tx.nextNotification++
 }
 
 // dropOutdated drops the pending notice for the same place as n, if there is one.
-func (tx *txn) dropOutdated(n *Notice) {
-	if seq, pending := tx.places.Get(n.placeKey()); pending {
-		if old, ok := tx.notices.Get(noticeKey(n.To, seq)); ok {
-			tx.dropNotice(old)
+func (tx *txn) dropOutdated(n *Notification) {
+	if seq, pending := tx.statusSlots.Get(n.slotKey()); pending {
+		if old, ok := tx.notifications.Get(notificationKey(n.To, seq)); ok {
+			tx.dropNotification(old)
 		}
 	}
 }
 
 // addNotice takes the place of what a forge was to show there: only the newest counts.
-func (tx *txn) addNotice(l *Listener, n *Notice) {
+func (tx *txn) enqueueNotification(l *NotificationTarget, n *Notification) {
 	if l.Kind != KindWebhook {
 		tx.dropOutdated(n)
 	}
-	tx.putNotice(n)
-	next, _ := tx.listeners.Get([]byte(n.To)) // without the one that was dropped
+	tx.putNotification(n)
+	next, _ := tx.targets.Get([]byte(n.To)) // without the one that was dropped
 	counted := *next
 	counted.Waiting++
-	if counted.Waiting > maxNotices {
+	if counted.Waiting > maxNotifications {
 		counted.Dropped++
-		tx.putListener(&counted)
-		tx.dropNotice(tx.oldestNotice(n.To))
+		tx.putTarget(&counted)
+		tx.dropNotification(tx.oldestNotification(n.To))
 		return
 	}
-	tx.putListener(&counted)
+	tx.putTarget(&counted)
 }
 
-func (tx *txn) putNotice(n *Notice) {
-	tx.notices.Insert(n.key(), n)
-	if l, ok := tx.listeners.Get([]byte(n.To)); ok && l.Kind != KindWebhook {
-		tx.places.Insert(n.placeKey(), n.Seq)
+func (tx *txn) putNotification(n *Notification) {
+	tx.notifications.Insert(n.key(), n)
+	if l, ok := tx.targets.Get([]byte(n.To)); ok && l.Kind != KindWebhook {
+		tx.statusSlots.Insert(n.slotKey(), n.Seq)
 	}
 }
 
 // dropNotice forgets a notice that is there.
-func (tx *txn) dropNotice(n *Notice) {
-	tx.notices.Delete(n.key())
-	if seq, ok := tx.places.Get(n.placeKey()); ok && seq == n.Seq {
-		tx.places.Delete(n.placeKey())
+func (tx *txn) dropNotification(n *Notification) {
+	tx.notifications.Delete(n.key())
+	if seq, ok := tx.statusSlots.Get(n.slotKey()); ok && seq == n.Seq {
+		tx.statusSlots.Delete(n.slotKey())
 	}
-	l, _ := tx.listeners.Get([]byte(n.To))
+	l, _ := tx.targets.Get([]byte(n.To))
 	next := *l
 	next.Waiting--
-	tx.putListener(&next)
+	tx.putTarget(&next)
 }
 
 // noticesTo are all that wait for a listener, in a list: the tree may be changed meanwhile.
-func (tx *txn) noticesTo(name string) (all []*Notice) {
-	each(tx.notices.Root(), nameKey(name, ""), func(n *Notice) { all = append(all, n) })
+func (tx *txn) notificationsTo(name string) (all []*Notification) {
+	each(tx.notifications.Root(), nameKey(name, ""), func(n *Notification) { all = append(all, n) })
 	return all
 }
 
 // oldestNotice is the one that waits longest for a listener; nil where none does.
-func (tx *txn) oldestNotice(to string) *Notice {
-	it := tx.notices.Root().Iterator()
+func (tx *txn) oldestNotification(to string) *Notification {
+	it := tx.notifications.Root().Iterator()
 	it.SeekPrefix(nameKey(to, ""))
 	_, n, _ := it.Next()
 	return n
@@ -98,68 +98,68 @@ func (tx *txn) oldestNotice(to string) *Notice {
 
 // settleNotice takes a listener's answer. One to a notice that is not there any more, or
 // was answered before, changes nothing.
-func (tx *txn) settleNotice(c *SettleNotice) error {
-	n, waits := tx.notices.Get(noticeKey(c.To, c.Seq))
-	if !waits || n.Tries != c.Try || n.Refused {
+func (tx *txn) recordDelivery(c *RecordDelivery) error {
+	n, pending := tx.notifications.Get(notificationKey(c.To, c.Seq))
+	if !pending || n.Tries != c.Try || n.Refused {
 		return nil
 	}
-	answer := c.Answer
-	answer.At, answer.Build = tx.now, n.Build.ID
-	tx.heed(c.To, &answer)
-	switch answer.Fate {
-	case FateTaken:
-		tx.dropNotice(n)
-	case FateRefused:
+	result := c.Answer
+	result.At, result.Build = tx.now, n.Build.ID
+	tx.recordResult(c.To, &result)
+	switch result.Fate {
+	case Delivered:
+		tx.dropNotification(n)
+	case Rejected:
 		next := *n
 		next.Refused = true
-		tx.notices.Insert(n.key(), &next)
+		tx.notifications.Insert(n.key(), &next)
 		if _, kept := tx.builds.Get(n.Build.ID.key()); kept && n.Build.Status.Terminal() {
-			tx.mark(n.Build.ID, wholeBuild, answer.Code, TurnUntold)
+			tx.record(n.Build.ID, wholeBuild, result.Code, TimelineNotifyRejected)
 		}
 	default:
 		next := *n
 		next.Tries++
-		tx.notices.Insert(n.key(), &next)
-		tx.giveUp(c.To)
+		tx.notifications.Insert(n.key(), &next)
+		tx.dropExpiredNotifications(c.To)
 	}
 	return nil
 }
 
 // heed keeps a listener's answer, and leaves it alone for a while where it gave none.
-func (tx *txn) heed(name string, a *Answer) {
-	l, _ := tx.listeners.Get([]byte(name))
+func (tx *txn) recordResult(name string, a *DeliveryResult) {
+	l, _ := tx.targets.Get([]byte(name))
 	next := *l
 	next.Last = a
 	next.Fails, next.RestUntil, next.Spared = 0, time.Time{}, false
-	if a.Fate == FateFailed {
+	if a.Fate == DeliveryFailed {
 		next.Fails = l.Fails + 1
-		rest := min(restFirst<<min(l.Fails, 10), MaxRest)
+		delay := min(firstNotifyBackoff<<min(l.Fails, 10), MaxBackoff)
 		if a.Spare > 0 {
 			next.Spared = true
-			rest = max(rest, min(a.Spare, MaxSpare))
+			delay = max(delay, min(a.Spare, MaxRetryAfter))
 		}
-		next.RestUntil = tx.now.Add(rest)
+		next.RestUntil = tx.now.Add(delay)
 	}
-	tx.putListener(&next)
+	tx.putTarget(&next)
 }
 
 // giveUp drops what a webhook was to hear of for too long.
-func (tx *txn) giveUp(to string) {
+func (tx *txn) dropExpiredNotifications(to string) {
 	for {
-		l, _ := tx.listeners.Get([]byte(to))
-		n := tx.oldestNotice(to)
-		if l.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNoticeAge {
+		l, _ := tx.targets.Get([]byte(to))
+		n := tx.oldestNotification(to)
+		if l.Kind != KindWebhook || n == nil || tx.now.Sub(n.At) < maxNotificationAge {
 			return
 		}
 		next := *l
 		next.Dropped++
-		tx.putListener(&next)
-		tx.dropNotice(n)
+		tx.putTarget(&next)
+		tx.dropNotification(n)
 	}
 }
 
-func noticeKey(to string, seq uint64) []byte { return nameKey(to, string(seqKey(seq))) }
+func notificationKey(to string, seq uint64) []byte { return nameKey(to, string(seqKey(seq))) }
 
-func (n *Notice) key() []byte { return noticeKey(n.To, n.Seq) }
+func (n *Notification) key() []byte { return notificationKey(n.To, n.Seq) }
 
-func (n *Notice) placeKey() []byte { return nameKey(n.To, n.Place()) }
+func (n *Notification) slotKey() []byte { return nameKey(n.To, n.StatusSlot()) }

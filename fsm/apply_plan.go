@@ -19,7 +19,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.notifyForge(&reported)
 	}
 	if o.Plan != nil {
-		tx.takeText(tx.buildOf(j), o.Text)
+		tx.setCommitText(tx.buildOf(j), o.Text)
 	}
 	switch {
 	case skip:
@@ -32,7 +32,7 @@ func (tx *txn) concludePlan(j *Job, o Outcome) {
 		tx.endJob(j, o)
 	}
 	if o.Plan != nil { // schedules build the head of the branch, even if its push was skipped
-		tx.takeSchedules(tx.buildOf(j), o.Plan)
+		tx.updateSchedules(tx.buildOf(j), o.Plan)
 	}
 }
 

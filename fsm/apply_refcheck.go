@@ -92,7 +92,7 @@ func (tx *txn) confirmHead(b *Build) {
 		b = tx.setRefState(b, RefCurrent)
 	}
 	if tx.pushesOf(&b.Commit).current() == b {
-		tx.noteHead(b, b.Missed)
+		tx.recordHead(b, b.Missed)
 	}
 }
 
@@ -132,7 +132,7 @@ func (tx *txn) buildHead(late *Build, sha string) {
 			tx.confirmHead(known)
 			return
 		case known.Commit.SHA == sha:
-			tx.noteHead(known, known.Missed)
+			tx.recordHead(known, known.Missed)
 			return
 		case c.Event != EventPullRequest:
 			c.Before = known.Commit.SHA

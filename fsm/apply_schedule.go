@@ -8,16 +8,16 @@ import (
 )
 
 // takeSchedules makes what a plan says of its branch's schedules count.
-func (tx *txn) takeSchedules(b *Build, plan *pipeline.Pipeline) {
+func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 	branch := b.Commit.Branch()
-	if !schedulesCount(b) || b.Unscheduled || strings.ContainsRune(b.Commit.Repo+branch, 0) {
+	if !definesSchedules(b) || b.Unscheduled || strings.ContainsRune(b.Commit.Repo+branch, 0) {
 		return
 	}
 	old := tx.schedulesOf(b.Commit.Repo, branch)
 	if len(old) == 0 && len(plan.Schedules) == 0 || tx.plannedSince(b, old) {
 		return
 	}
-	if b.Commit.Event == EventManual && tx.pushed(&b.Commit, old) {
+	if b.Commit.Event == EventManual && tx.hasPushes(&b.Commit, old) {
 		return
 	}
 	from := tx.now
@@ -48,7 +48,7 @@ func (tx *txn) takeSchedules(b *Build, plan *pipeline.Pipeline) {
 // repository itself may start builds by the clock, no pull request. What the clock
 // started, and a retry, are of a commit that had its say: a newer one may have come
 // since.
-func schedulesCount(b *Build) bool {
+func definesSchedules(b *Build) bool {
 	c := &b.Commit
 	return !c.Fork && c.Branch() != "" && b.RetryOf == 0 && (c.Event == EventPush || c.Event == EventManual) &&
 		(b.RefState == RefCurrent || b.RefState == RefUnchecked)
@@ -58,7 +58,7 @@ func schedulesCount(b *Build) bool {
 // hand, of whichever commit or of changes that are in none, has no say. Where the push's
 // build is forgotten, the schedules that it brought tell of it, or the branch's head,
 // which alone may be built by hand for its schedules then.
-func (tx *txn) pushed(c *Commit, old []*Schedule) bool {
+func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
 	if tx.version >= 4 { // a node of before would not
 		h, ok := tx.heads.Get(nameKey(c.Repo, c.Ref))
 		if ok && h.SHA != c.SHA || len(old) > 0 && old[0].Commit.Event == EventPush {
@@ -78,13 +78,13 @@ func (tx *txn) pushed(c *Commit, old []*Schedule) bool {
 func (tx *txn) dropSchedules(c *DropSchedules) error {
 	all := tx.schedulesOf(c.Repo, c.Branch)
 	if len(all) > 0 {
-		tx.did(Deed{Did: DidDropSchedules, By: c.By, On: c.Branch, Repo: c.Repo})
+		tx.audit(AuditEvent{Did: AuditSchedulesDropped, By: c.By, On: c.Branch, Repo: c.Repo})
 	}
 	for _, s := range all {
 		tx.schedules.Delete(scheduleKey(s.Repo, s.Branch, &s.Spec))
 	}
 	if tx.version >= 2 { // a node of before would not
-		tx.silence(c.Repo, c.Branch)
+		tx.markUnscheduled(c.Repo, c.Branch)
 	}
 	if tx.version >= sinceOrder && c.By == ByWebhook { // the branch was deleted
 		tx.dropHead(c.Repo, "refs/heads/"+c.Branch)
@@ -94,11 +94,11 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 
 // silence takes from the branch's builds that are not planned yet their say on its
 // schedules.
-func (tx *txn) silence(repo, branch string) {
+func (tx *txn) markUnscheduled(repo, branch string) {
 	var pending []*Build
 	it := tx.builds.Root().Iterator()
 	for _, b, ok := it.Next(); ok; _, b, ok = it.Next() {
-		if b.Status.Terminal() || b.Unscheduled || b.Commit.Repo != repo || b.Commit.Branch() != branch || !schedulesCount(b) {
+		if b.Status.Terminal() || b.Unscheduled || b.Commit.Repo != repo || b.Commit.Branch() != branch || !definesSchedules(b) {
 			continue
 		}
 		if plan, ok := tx.jobs.Get(JobID{Build: b.ID}.key()); ok && !plan.Status.Terminal() {
@@ -130,7 +130,7 @@ func (tx *txn) plannedSince(b *Build, old []*Schedule) bool {
 	}
 	it := tx.builds.Root().ReverseIterator()
 	for _, o, ok := it.Previous(); ok && o.ID > b.ID; _, o, ok = it.Previous() {
-		if o.Commit.Repo != b.Commit.Repo || o.Commit.Ref != b.Commit.Ref || !schedulesCount(o) {
+		if o.Commit.Repo != b.Commit.Repo || o.Commit.Ref != b.Commit.Ref || !definesSchedules(o) {
 			continue
 		}
 		if plan, ok := tx.jobs.Get(JobID{Build: o.ID}.key()); ok && plan.Status == Passed {
@@ -152,7 +152,7 @@ func (tx *txn) fireSchedule(c *FireSchedule) Result {
 	commit := old.Commit
 	commit.Event, commit.Before, commit.ReceivedAt = EventSchedule, "", time.Time{}
 	commit.Previous, commit.Delivery, commit.Unverified = "", "", false // the ref was verified for old.Build
-	made := tx.addBuild(&AddBuild{Key: c.Key(), Commit: commit, Inputs: c.Spec.Inputs})
-	tx.did(Deed{Did: DidFireSchedule, By: ByClock, On: c.Branch, Repo: c.Repo, Build: made.Build})
-	return made
+	result := tx.addBuild(&AddBuild{Key: c.Key(), Commit: commit, Inputs: c.Spec.Inputs})
+	tx.audit(AuditEvent{Did: AuditScheduleFired, By: ByClock, On: c.Branch, Repo: c.Repo, Build: result.Build})
+	return result
 }

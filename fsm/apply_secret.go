@@ -12,24 +12,24 @@ func (tx *txn) setSecret(c *SetSecret) error {
 	}
 	s.At = tx.now
 	tx.secrets.Insert(nameKey(s.Repo, s.Name), &s)
-	tx.did(aboutSecret(DidSetSecret, s.By, s.Repo, s.Name))
+	tx.audit(secretAuditEvent(AuditSecretSet, s.By, s.Repo, s.Name))
 	return nil
 }
 
 func (tx *txn) removeSecret(c *RemoveSecret) error {
-	if _, kept := tx.secrets.Delete(nameKey(c.Repo, c.Name)); kept {
-		tx.did(aboutSecret(DidRemoveSecret, c.By, c.Repo, c.Name))
+	if _, existed := tx.secrets.Delete(nameKey(c.Repo, c.Name)); existed {
+		tx.audit(secretAuditEvent(AuditSecretRemoved, c.By, c.Repo, c.Name))
 	}
 	return nil
 }
 
 // aboutSecret is a line of the audit log. It names the secret, and no more.
-func aboutSecret(did Did, by, repo, name string) Deed {
-	d := Deed{Did: did, By: by, On: name, Repo: repo}
+func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
+	d := AuditEvent{Did: action, By: by, On: name, Repo: repo}
 	if host, ok := strings.CutPrefix(name, RegistrySecret("")); ok {
-		d.On, d.Did = host, DidRemoveRegistry
-		if did == DidSetSecret {
-			d.Did = DidSetRegistry
+		d.On, d.Did = host, AuditRegistryRemoved
+		if action == AuditSecretSet {
+			d.Did = AuditRegistrySet
 		}
 	}
 	return d

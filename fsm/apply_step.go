@@ -12,7 +12,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 	case old.Status.Terminal():
 		return ErrJobEnded
 	}
-	if err := old.asks(c.Step); err != nil {
+	if err := old.checkManualStep(c.Step); err != nil {
 		return err
 	}
 	if !old.Status.Placed() {
@@ -40,7 +40,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 }
 
 // asks refuses a name that none of the job's manual steps has.
-func (j *Job) asks(step string) error {
+func (j *Job) checkManualStep(step string) error {
 	if j.Spec == nil {
 		return ErrNoStep
 	}

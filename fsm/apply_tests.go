@@ -9,19 +9,19 @@ import (
 // of it, as long as the reports of its build leave room. What is no failure takes no
 // more than half of that, so that many jobs that pass don't crowd out the one that
 // doesn't.
-func (tx *txn) takeReport(j *Job, r *TestReport) *TestReport {
+func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r == nil {
 		return nil
 	}
 	if r.Size() > MaxReport {
-		return r.Counts(fmt.Sprintf("what its tests say is left out: it has %d bytes, and a report keeps %d", r.Size(), MaxReport))
+		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: it has %d bytes, and a report keeps %d", r.Size(), MaxReport))
 	}
-	kept, left := *r, MaxBuildReports-tx.reported(j.ID.Build)
+	kept, omitted := *r, MaxBuildReports-tx.reportBytes(j.ID.Build)
 	kept.Slowest, kept.Passes = nil, nil
-	if kept.Size() > left {
-		return r.Counts(fmt.Sprintf("what its tests say is left out: the reports of a build keep %d KiB together", MaxBuildReports>>10))
+	if kept.Size() > omitted {
+		return r.CountsOnly(fmt.Sprintf("what its tests say is left out: the reports of a build keep %d KiB together", MaxBuildReports>>10))
 	}
-	room := left - MaxBuildReports/2 - kept.Size()
+	room := omitted - MaxBuildReports/2 - kept.Size()
 	if n := sizeOf(r.Slowest); n <= room {
 		kept.Slowest = r.Slowest
 		room -= n
@@ -33,7 +33,7 @@ func (tx *txn) takeReport(j *Job, r *TestReport) *TestReport {
 }
 
 // reported is the size of all reports that a build has.
-func (tx *txn) reported(build BuildID) int {
+func (tx *txn) reportBytes(build BuildID) int {
 	n := 0
 	it := tx.jobs.Root().Iterator()
 	it.SeekPrefix(build.key())

@@ -34,7 +34,7 @@ func (s *State) CacheScopes(c Commit) []string {
 	case c.Bundle != "":
 		scopes = []string{"bundle/" + c.Ref, c.Ref}
 	}
-	if trunk := s.trunk(c.Repo); !slices.Contains(scopes, trunk) {
+	if trunk := s.defaultBranch(c.Repo); !slices.Contains(scopes, trunk) {
 		scopes = append(scopes, trunk)
 	}
 	return scopes
@@ -42,7 +42,7 @@ func (s *State) CacheScopes(c Commit) []string {
 
 // trunk is a repository's main branch: master where that is known and main is not. Which one
 // the forge takes for the default nobody tells.
-func (s *State) trunk(repo string) string {
+func (s *State) defaultBranch(repo string) string {
 	const main, master = "refs/heads/main", "refs/heads/master"
 	if _, ok := s.heads.Get(nameKey(repo, main)); ok {
 		return main

@@ -10,9 +10,9 @@ import (
 func TestCacheScopes(t *testing.T) {
 	const main = "refs/heads/main"
 	for _, tt := range []struct {
-		name         string
-		commit       Commit
-		want, before []string // by a state of this version, and of version 3
+		name     string
+		commit   Commit
+		want, v3 []string // by a state of this version, and of version 3
 	}{
 		{"main", Commit{Ref: main, Event: EventPush}, []string{main}, []string{"repo"}},
 		{"another branch", Commit{Ref: "refs/heads/dev", Event: EventPush}, []string{"refs/heads/dev", main}, []string{"repo"}},
@@ -24,19 +24,19 @@ func TestCacheScopes(t *testing.T) {
 		{"a pull request for main", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "main"}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
 		{"a fork, by hand", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
 	} {
-		if got := newest().CacheScopes(tt.commit); !slices.Equal(got, tt.want) {
+		if got := newCurrentState().CacheScopes(tt.commit); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
-		older := newest()
+		older := newCurrentState()
 		older.version = 3
-		if got := older.CacheScopes(tt.commit); !slices.Equal(got, tt.before) {
-			t.Errorf("%s, before: %q, want %q", tt.name, got, tt.before)
+		if got := older.CacheScopes(tt.commit); !slices.Equal(got, tt.v3) {
+			t.Errorf("%s, before: %q, want %q", tt.name, got, tt.v3)
 		}
 	}
 }
 
 // TestCachesOfMaster goes through what is known of a repository's branches.
-func TestCachesOfMaster(t *testing.T) {
+func TestCacheScopesDefaultBranch(t *testing.T) {
 	const main, master, dev = "refs/heads/main", "refs/heads/master", "refs/heads/dev"
 	for _, tt := range []struct {
 		name  string
@@ -48,7 +48,7 @@ func TestCachesOfMaster(t *testing.T) {
 		{"master", []string{dev, master}, master},
 		{"both", []string{main, master}, main},
 	} {
-		s := newest()
+		s := newCurrentState()
 		for i, ref := range tt.heads {
 			s, _ = Apply(s, uint64(i+1), 1, []Command{{AddBuild: &AddBuild{Key: ref, Commit: Commit{
 				Repo: "acme/api", CloneURL: "https://git.example.com/acme/api.git", SHA: strings.Repeat("a", 40), Ref: ref, Event: EventPush,

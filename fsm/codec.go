@@ -74,7 +74,7 @@ type rawEntry struct {
 func DecodeEntry(data []byte) ([]Command, error) {
 	var e entry
 	if err := decMode.Unmarshal(data, &e); err != nil {
-		if isUnknown(err) {
+		if isUnknownField(err) {
 			return nil, fmt.Errorf("%w (%w)", ErrUpgrade, err)
 		}
 		return nil, fmt.Errorf("decode log entry: %w", err)
@@ -87,7 +87,7 @@ func DecodeEntry(data []byte) ([]Command, error) {
 			if err := f.Outcome.unpack(); err != nil {
 				return nil, err
 			}
-			shareAll(f.Outcome.Plan)
+			internPlan(f.Outcome.Plan)
 		}
 	}
 	if e.Version != entryVersion {
@@ -96,7 +96,7 @@ func DecodeEntry(data []byte) ([]Command, error) {
 	return e.Commands, nil
 }
 
-func isUnknown(err error) bool {
+func isUnknownField(err error) bool {
 	var unknown *cbor.UnknownFieldError
 	return errors.As(err, &unknown)
 }
@@ -109,7 +109,7 @@ func (o *Outcome) unpack() error {
 	}
 	plan, err := pipeline.Unpack(o.Packed)
 	switch {
-	case isUnknown(err):
+	case isUnknownField(err):
 		return fmt.Errorf("%w (%w)", ErrUpgrade, err)
 	case err != nil:
 		return nil

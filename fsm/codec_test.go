@@ -10,7 +10,7 @@ import (
 )
 
 // An entry of a newer version stops the node: it is never half understood.
-func TestNewerEntryIsRefused(t *testing.T) {
+func TestNewerEntryIsRejected(t *testing.T) {
 	newer := map[string]any{
 		"unknown command": []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 99: map[string]any{}}}},
 		"unknown field":   []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 7: map[string]any{"build": 1, "why": "x"}}}},

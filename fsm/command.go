@@ -15,40 +15,40 @@ import (
 type Command struct {
 	At time.Time `cbor:"1,keyasint"` // the proposer's clock; Apply never lets time go back
 
-	AddBuild      *AddBuild      `cbor:"2,keyasint,omitempty"`
-	AssignJob     *AssignJob     `cbor:"3,keyasint,omitempty"`
-	StartAttempt  *StartAttempt  `cbor:"4,keyasint,omitempty"`
-	FinishAttempt *FinishAttempt `cbor:"5,keyasint,omitempty"`
-	LoseAttempt   *LoseAttempt   `cbor:"6,keyasint,omitempty"`
-	CancelBuild   *CancelBuild   `cbor:"7,keyasint,omitempty"`
-	UpsertNode    *UpsertNode    `cbor:"8,keyasint,omitempty"`
-	DrainNode     *DrainNode     `cbor:"9,keyasint,omitempty"`
-	RemoveNode    *RemoveNode    `cbor:"10,keyasint,omitempty"`
-	SetSinks      *SetSinks      `cbor:"11,keyasint,omitempty"`
-	AckEvents     *AckEvents     `cbor:"12,keyasint,omitempty"`
-	RaiseEpoch    *RaiseEpoch    `cbor:"13,keyasint,omitempty"`
-	SetSecret     *SetSecret     `cbor:"14,keyasint,omitempty"`
-	RemoveSecret  *RemoveSecret  `cbor:"15,keyasint,omitempty"`
-	DecideJob     *DecideJob     `cbor:"16,keyasint,omitempty"`
-	ExpireAttempt *ExpireAttempt `cbor:"17,keyasint,omitempty"`
-	FireSchedule  *FireSchedule  `cbor:"18,keyasint,omitempty"`
-	SaveCache     *SaveCache     `cbor:"19,keyasint,omitempty"`
-	UseCache      *UseCache      `cbor:"20,keyasint,omitempty"`
-	DropCache     *DropCache     `cbor:"21,keyasint,omitempty"`
-	SealLog       *SealLog       `cbor:"22,keyasint,omitempty"`
-	DecideStep    *DecideStep    `cbor:"23,keyasint,omitempty"`
-	DropSchedules *DropSchedules `cbor:"30,keyasint,omitempty"`
-	RehomeBlob    *RehomeBlob    `cbor:"29,keyasint,omitempty"`
-	MoveAttempt   *MoveAttempt   `cbor:"31,keyasint,omitempty"`
-	SeeHeads      *SeeHeads      `cbor:"35,keyasint,omitempty" since:"2"`
-	RaiseVersion  *RaiseVersion  `cbor:"36,keyasint,omitempty" since:"2"`
-	AddGrant      *AddGrant      `cbor:"45,keyasint,omitempty" since:"3"`
-	RemoveGrant   *RemoveGrant   `cbor:"46,keyasint,omitempty" since:"3"`
+	AddBuild      *AddBuild       `cbor:"2,keyasint,omitempty"`
+	AssignJob     *AssignJob      `cbor:"3,keyasint,omitempty"`
+	StartAttempt  *StartAttempt   `cbor:"4,keyasint,omitempty"`
+	FinishAttempt *FinishAttempt  `cbor:"5,keyasint,omitempty"`
+	LoseAttempt   *LoseAttempt    `cbor:"6,keyasint,omitempty"`
+	CancelBuild   *CancelBuild    `cbor:"7,keyasint,omitempty"`
+	UpsertNode    *UpsertNode     `cbor:"8,keyasint,omitempty"`
+	DrainNode     *DrainNode      `cbor:"9,keyasint,omitempty"`
+	RemoveNode    *RemoveNode     `cbor:"10,keyasint,omitempty"`
+	SetSinks      *SetSinks       `cbor:"11,keyasint,omitempty"`
+	AckEvents     *AckEvents      `cbor:"12,keyasint,omitempty"`
+	RaiseEpoch    *RaiseEpoch     `cbor:"13,keyasint,omitempty"`
+	SetSecret     *SetSecret      `cbor:"14,keyasint,omitempty"`
+	RemoveSecret  *RemoveSecret   `cbor:"15,keyasint,omitempty"`
+	DecideJob     *DecideJob      `cbor:"16,keyasint,omitempty"`
+	ExpireAttempt *ExpireAttempt  `cbor:"17,keyasint,omitempty"`
+	FireSchedule  *FireSchedule   `cbor:"18,keyasint,omitempty"`
+	SaveCache     *SaveCache      `cbor:"19,keyasint,omitempty"`
+	UseCache      *UseCache       `cbor:"20,keyasint,omitempty"`
+	DropCache     *DropCache      `cbor:"21,keyasint,omitempty"`
+	SealLog       *SealLog        `cbor:"22,keyasint,omitempty"`
+	DecideStep    *DecideStep     `cbor:"23,keyasint,omitempty"`
+	DropSchedules *DropSchedules  `cbor:"30,keyasint,omitempty"`
+	RehomeBlob    *SetBlobHolders `cbor:"29,keyasint,omitempty"`
+	MoveAttempt   *MoveAttempt    `cbor:"31,keyasint,omitempty"`
+	SeeHeads      *UpdateRefs     `cbor:"35,keyasint,omitempty" since:"2"`
+	RaiseVersion  *RaiseVersion   `cbor:"36,keyasint,omitempty" since:"2"`
+	AddGrant      *AddAPIToken    `cbor:"45,keyasint,omitempty" since:"3"`
+	RemoveGrant   *RemoveAPIToken `cbor:"46,keyasint,omitempty" since:"3"`
 
-	SetListener    *SetListener    `cbor:"40,keyasint,omitempty" since:"3"`
-	RemoveListener *RemoveListener `cbor:"41,keyasint,omitempty" since:"3"`
-	SettleNotice   *SettleNotice   `cbor:"42,keyasint,omitempty" since:"3"`
-	NoteVisit      *NoteVisit      `cbor:"50,keyasint,omitempty" since:"3"`
+	SetListener    *SetNotificationTarget    `cbor:"40,keyasint,omitempty" since:"3"`
+	RemoveListener *RemoveNotificationTarget `cbor:"41,keyasint,omitempty" since:"3"`
+	SettleNotice   *RecordDelivery           `cbor:"42,keyasint,omitempty" since:"3"`
+	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 }
 
 // AddBuild accepts a commit. Result.Build is the new build, or the one that its
@@ -263,16 +263,16 @@ type DropSchedules struct {
 // SeeHeads notes what a look at a remote has shown. Each head counts only where the state
 // still has the SHA that it was compared with: a push that was told of meanwhile is newer.
 // A look at a remote that is not known, or has another URL by now, changes nothing.
-type SeeHeads struct {
-	Repo     string     `json:"repo"`
-	CloneURL string     `json:"clone_url"`
-	Heads    []SeenHead `json:"heads,omitempty"`
-	Done     bool       `json:"done,omitempty"` // with the last of them
+type UpdateRefs struct {
+	Repo     string      `json:"repo"`
+	CloneURL string      `json:"clone_url"`
+	Heads    []RefUpdate `json:"heads,omitempty"`
+	Done     bool        `json:"done,omitempty"` // with the last of them
 }
 
 // SeenHead is a ref as a look at its remote has shown it. Of a branch that is there no
 // more the schedules go too.
-type SeenHead struct {
+type RefUpdate struct {
 	Ref string `json:"ref"`
 	Was string `json:"was,omitempty"` // in the state that it was compared with; empty for none
 	SHA string `json:"sha,omitempty"` // empty: it is there no more
@@ -309,7 +309,7 @@ type SealLog struct {
 
 // RehomeBlob says who holds a blob by now. What is not there any more, or is another
 // blob by now, stays as it is and is no error.
-type RehomeBlob struct {
+type SetBlobHolders struct {
 	Ref     BlobRef  `json:"ref"`
 	Digest  string   `json:"digest"`
 	Holders []NodeID `json:"holders"`
@@ -318,23 +318,23 @@ type RehomeBlob struct {
 // SetListener has a forge or a webhook told what becomes of builds, from the next
 // transition on, and of what it has refused so far. Refused with ErrTooMany, or
 // ErrHeldBack where a node would not tell it.
-type SetListener struct {
-	Listener Listener `json:"listener"`
+type SetNotificationTarget struct {
+	Listener NotificationTarget `json:"listener"`
 }
 
 // RemoveListener has a forge or a webhook told nothing more, also not what waits for it.
-type RemoveListener struct {
+type RemoveNotificationTarget struct {
 	Name string `json:"name"`
 	By   string `json:"by,omitempty"`
 }
 
 // SettleNotice says what a listener answered to a notice. Try is the notice's Tries when
 // it was told.
-type SettleNotice struct {
-	To     string `json:"to"`
-	Seq    uint64 `json:"seq"`
-	Try    int    `json:"try,omitempty"`
-	Answer Answer `json:"answer"`
+type RecordDelivery struct {
+	To     string         `json:"to"`
+	Seq    uint64         `json:"seq"`
+	Try    int            `json:"try,omitempty"`
+	Answer DeliveryResult `json:"answer"`
 }
 
 // Result is Apply's answer to one command. Err is one of the sentinels in

@@ -65,7 +65,7 @@ func (c Commit) Tag() string { return cutRef(c.Ref, "refs/tags/") }
 
 // Untold reports whether nobody has said what a push's commit says of itself: it was
 // found by a look at its remote, or told of by a script.
-func (c Commit) Untold() bool {
+func (c Commit) LacksMetadata() bool {
 	return (c.Event == EventPush || c.Event == EventTag) && c.Message == "" && c.Author == ""
 }
 

@@ -54,14 +54,14 @@ var (
 	ErrDecided = errors.New("the step has been decided on otherwise")
 	// ErrTaken is returned when a name is another token's, or there is no room for one
 	// more.
-	ErrTaken = errors.New("there is such a token")
+	ErrTokenConflict = errors.New("there is such a token")
 	// ErrNodeBusy is returned when a node that is to be forgotten still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
 	// ErrTooMany is returned when there is no room for one more forge or webhook.
 	ErrTooMany = errors.New("there are 100 forges and webhooks already: remove one that is not needed")
 	// ErrHeldBack is returned when a command is newer than a node that holds the log: it
 	// was not even proposed.
-	ErrHeldBack = errors.New("not every node knows this yet")
+	ErrVersionTooNew = errors.New("not every node knows this yet")
 	// ErrTooLarge is returned when a command is larger than a log entry may be: it
 	// was not even proposed.
 	ErrTooLarge = errors.New("the command is larger than a log entry may be (256 KiB)")

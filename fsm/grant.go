@@ -11,7 +11,7 @@ import (
 
 // Grant is what the holder of an API token may do. The state never has the token, but its
 // SHA-256: it is 32 random bytes, which nobody finds by trying.
-type Grant struct {
+type APIToken struct {
 	Digest []byte `json:"digest"`
 	Name   string `json:"name"` // one grant a name: it is what timelines and the audit log tell
 	Role   Role   `json:"role"`
@@ -26,13 +26,13 @@ type Grant struct {
 
 // AddGrant makes an API token good. Refused with ErrTaken where its name is another's, or
 // there are too many; the same one once more is Known, and changes nothing.
-type AddGrant struct {
-	Grant Grant `json:"grant"`
+type AddAPIToken struct {
+	Grant APIToken `json:"grant"`
 }
 
 // RemoveGrant makes a token, and all sessions that were opened with it, good for nothing.
 // One that is not there is no error.
-type RemoveGrant struct {
+type RemoveAPIToken struct {
 	ID string `json:"id"`
 	By string `json:"by"`
 }
@@ -52,24 +52,24 @@ var Roles = []Role{RoleReader, RoleDeveloper, RoleAdmin}
 
 // May reports whether a role may do what wants another one. One that is not known may
 // nothing, and nothing is enough for one that is not known.
-func (r Role) May(want Role) bool {
+func (r Role) Allows(want Role) bool {
 	need := slices.Index(Roles, want)
 	return need >= 0 && slices.Index(Roles, r) >= need
 }
 
 // ID names a grant for as long as its token is good: another token of the same name has
 // another one.
-func (g *Grant) ID() string { return hex.EncodeToString(g.Digest[:grantID]) }
+func (g *APIToken) ID() string { return hex.EncodeToString(g.Digest[:tokenIDLen]) }
 
 const (
-	grantID     = 8 // bytes of a digest
-	grantDigest = 32
-	maxGrants   = 1000
-	maxScope    = 100 // repositories of a grant
+	tokenIDLen     = 8 // bytes of a digest
+	tokenDigestLen = 32
+	maxAPITokens   = 1000
+	maxTokenRepos  = 100 // repositories of a grant
 )
 
 // Covers reports whether a grant is good for a repository.
-func (g *Grant) Covers(repo string) bool { return Covers(g.Repos, repo) }
+func (g *APIToken) Covers(repo string) bool { return Covers(g.Repos, repo) }
 
 // Covers reports whether a repository is among those that a scope names; all are where it
 // names none.
@@ -81,33 +81,33 @@ func Covers(scope []string, repo string) bool {
 }
 
 // Expired reports whether a grant is good no more at a time.
-func (g *Grant) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now.Before(g.Expires) }
+func (g *APIToken) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now.Before(g.Expires) }
 
 var (
-	grantName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
-	grantScope = regexp.MustCompile(`^[^\x00-\x20*]+(/\*\*?)?$`)
+	tokenNamePattern  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@+-]{0,62}$`)
+	tokenScopePattern = regexp.MustCompile(`^[^\x00-\x20*]+(/\*\*?)?$`)
 )
 
 // reserved are the names of those who do what no grant's holder did.
-var reserved = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatchUp}
+var reservedTokenNames = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatchUp}
 
 // wrong says what is wrong with a grant, in words for whoever asked for it; empty where
 // nothing is.
-func (g *Grant) wrong() string {
+func (g *APIToken) problem() string {
 	switch {
-	case len(g.Digest) != grantDigest:
+	case len(g.Digest) != tokenDigestLen:
 		return "a grant wants the SHA-256 of its token"
-	case !grantName.MatchString(g.Name):
+	case !tokenNamePattern.MatchString(g.Name):
 		return "a name is of 1 to 63 letters, digits and . _ @ + -, and begins with a letter or digit"
-	case slices.Contains(reserved, g.Name):
+	case slices.Contains(reservedTokenNames, g.Name):
 		return "the name " + g.Name + " means somebody else in the audit log"
 	case !slices.Contains(Roles, g.Role):
 		return "a role is reader, developer or admin"
-	case len(g.Repos) > maxScope:
+	case len(g.Repos) > maxTokenRepos:
 		return "a token is for 100 repositories at most: name their owner, as acme/*"
 	}
 	for _, repo := range g.Repos {
-		if !ScopeOf(repo) {
+		if !ValidScope(repo) {
 			return "a token is for repositories such as acme/api, or for all of an owner's, as acme/*"
 		}
 	}
@@ -115,23 +115,23 @@ func (g *Grant) wrong() string {
 }
 
 // ScopeOf reports whether a text names a repository, or all of an owner's.
-func ScopeOf(text string) bool { return len(text) <= 200 && grantScope.MatchString(text) }
+func ValidScope(text string) bool { return len(text) <= 200 && tokenScopePattern.MatchString(text) }
 
 // Grant finds what a token may do by its SHA-256, or by the first 8 bytes of that, which
 // are the grant's ID; whether it has expired or not.
-func (s *State) Grant(digest []byte) (*Grant, bool) {
-	if len(digest) < grantID {
+func (s *State) APIToken(digest []byte) (*APIToken, bool) {
+	if len(digest) < tokenIDLen {
 		return nil, false
 	}
-	it := s.grants.Root().Iterator()
+	it := s.apiTokens.Root().Iterator()
 	it.SeekPrefix(digest)
 	_, g, ok := it.Next()
 	return g, ok
 }
 
 // GrantNamed finds a grant by its name.
-func (s *State) GrantNamed(name string) (*Grant, bool) {
-	for g := range s.Grants() {
+func (s *State) APITokenByName(name string) (*APIToken, bool) {
+	for g := range s.APITokens() {
 		if g.Name == name {
 			return g, true
 		}
@@ -140,4 +140,4 @@ func (s *State) GrantNamed(name string) (*Grant, bool) {
 }
 
 // Grants yields all grants, in no order that means something.
-func (s *State) Grants() iter.Seq[*Grant] { return values(s.grants) }
+func (s *State) APITokens() iter.Seq[*APIToken] { return values(s.apiTokens) }

@@ -7,7 +7,7 @@ import (
 
 // TestExpiredGrantsGoBesideOthers: a log entry may bring a grant after it has removed one, and
 // those that have expired are dropped on the way.
-func TestExpiredGrantsGoBesideOthers(t *testing.T) {
+func TestExpiredTokensAreDeletedAfterRevoke(t *testing.T) {
 	digest := func(first byte) []byte { return append([]byte{first}, make([]byte, 31)...) }
 	s := New()
 	apply := func(at time.Duration, c ...Command) {
@@ -27,15 +27,15 @@ func TestExpiredGrantsGoBesideOthers(t *testing.T) {
 		}
 	}
 	add := func(first byte, due time.Duration) Command {
-		g := Grant{Digest: digest(first), Name: string('a' + rune(first)), Role: RoleReader}
+		g := APIToken{Digest: digest(first), Name: string('a' + rune(first)), Role: RoleReader}
 		if due > 0 {
 			g.Expires = time.Unix(0, 0).Add(due)
 		}
-		return Command{AddGrant: &AddGrant{Grant: g}}
+		return Command{AddGrant: &AddAPIToken{Grant: g}}
 	}
 	apply(time.Second, add(0, 0), add(1, time.Minute), add(2, 0), add(3, 0), add(4, time.Minute))
-	apply(time.Hour, Command{RemoveGrant: &RemoveGrant{ID: (&Grant{Digest: digest(0)}).ID()}}, add(5, 0))
-	if n := s.grants.Len(); n != 3 {
+	apply(time.Hour, Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: digest(0)}).ID()}}, add(5, 0))
+	if n := s.apiTokens.Len(); n != 3 {
 		t.Errorf("%d grants are left, want 3", n)
 	}
 }

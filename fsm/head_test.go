@@ -9,7 +9,7 @@ import (
 // TestHeadsAreBounded fills a repository, and then all that there is room for: the remotes
 // that were not pushed to for longest go, and never the one that was just now.
 func TestHeadsAreBounded(t *testing.T) {
-	s := newest()
+	s := newCurrentState()
 	do := func(c Command) {
 		t.Helper()
 		c.At = s.Now().Add(time.Second)
@@ -23,11 +23,11 @@ func TestHeadsAreBounded(t *testing.T) {
 		c := Commit{Repo: repo, CloneURL: "git://" + repo, SHA: ref, Ref: ref, Event: EventPush}
 		do(Command{AddBuild: &AddBuild{Key: c.Key(), Commit: c}})
 	}
-	look := func(repo string, n int) {
+	poll := func(repo string, n int) {
 		t.Helper()
-		c := &SeeHeads{Repo: repo, CloneURL: "git://" + repo, Done: true}
+		c := &UpdateRefs{Repo: repo, CloneURL: "git://" + repo, Done: true}
 		for i := range n {
-			c.Heads = append(c.Heads, SeenHead{Ref: fmt.Sprintf("refs/heads/b%05d", i), SHA: "1"})
+			c.Heads = append(c.Heads, RefUpdate{Ref: fmt.Sprintf("refs/heads/b%05d", i), SHA: "1"})
 		}
 		do(Command{SeeHeads: c})
 	}
@@ -40,7 +40,7 @@ func TestHeadsAreBounded(t *testing.T) {
 	for i := range 11 {
 		repo := fmt.Sprint("r", i)
 		push(repo, "refs/heads/main")
-		look(repo, MaxRepoHeads+10)
+		poll(repo, MaxRepoHeads+10)
 		if n := heads(repo); n != MaxRepoHeads {
 			t.Fatalf("%s has %d heads", repo, n)
 		}
@@ -55,8 +55,8 @@ func TestHeadsAreBounded(t *testing.T) {
 
 	tx := begin(s, s.Index()+1)
 	for i := range maxRemotes {
-		tx.advance(s.Now().Add(time.Duration(i+1) * time.Second))
-		tx.noteHead(&Build{Commit: Commit{Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush}}, false)
+		tx.advanceTime(s.Now().Add(time.Duration(i+1) * time.Second))
+		tx.recordHead(&Build{Commit: Commit{Repo: fmt.Sprint("s", i), CloneURL: "git://s", SHA: "1", Ref: "refs/heads/main", Event: EventPush}}, false)
 	}
 	s = tx.commit()
 	if err := s.Verify(); err != nil {
@@ -71,7 +71,7 @@ func TestHeadsAreBounded(t *testing.T) {
 }
 
 func TestRequestKeepsTheRemote(t *testing.T) {
-	w := &world{t: t, state: newest()}
+	w := &world{t: t, state: newCurrentState()}
 	w.block("node n1\npush acme/api aaaa forge=github\npush acme/api bbbb claim=1\n" +
 		"assign 2.0 n1\nfinish 2.0 passed jobs=a head=bbbb contains=1")
 	if r, _ := w.state.Remote("acme/api"); r.Forge != "github" {

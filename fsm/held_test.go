@@ -10,7 +10,7 @@ import (
 )
 
 // held has a world with n builds of a branch whose job waits for a person.
-func held(t *testing.T, n int, ref func(i int) string) *world {
+func worldWithHeldJobs(t *testing.T, n int, ref func(i int) string) *world {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	w.apply([]Command{{At: w.at, UpsertNode: &UpsertNode{Node: Node{ID: "n1", Incarnation: 1, Capacity: pipeline.Resources{CPU: 4000}}}}})
 	for i := range n {
@@ -41,8 +41,8 @@ func (w *world) statuses() string {
 }
 
 // TestFewJobsOfARefAreHeld: each push brings one that nobody decides on.
-func TestFewJobsOfARefAreHeld(t *testing.T) {
-	w := held(t, maxHeld+2, func(i int) string {
+func TestHeldJobsPerRefAreBounded(t *testing.T) {
+	w := worldWithHeldJobs(t, maxHeld+2, func(i int) string {
 		if i == 1 {
 			return "refs/heads/other"
 		}
@@ -60,7 +60,7 @@ func TestFewJobsOfARefAreHeld(t *testing.T) {
 
 // TestLiveBuildKeepsArtifacts: who approves late finds what the job is to deploy.
 func TestLiveBuildKeepsArtifacts(t *testing.T) {
-	w := &world{t: t, state: newest(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	w := &world{t: t, state: newCurrentState(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	w.block("node n1\npush r a\nassign 1.0 n1\nfinish 1.0 passed jobs=build,deploy:build;manual\nassign 1.1 n1\nfinish 1.1 passed left=d/1h")
 	expired := func(after time.Duration) bool {
 		j, _ := w.state.Job(JobID{Build: 1, Seq: 1})
@@ -77,10 +77,10 @@ func TestLiveBuildKeepsArtifacts(t *testing.T) {
 
 // TestHeldJobsExpire when the next build comes after a month.
 func TestHeldJobsExpire(t *testing.T) {
-	w := held(t, 2, func(int) string { return "refs/heads/main" })
-	w.at = w.at.Add(heldFor / 2)
+	w := worldWithHeldJobs(t, 2, func(int) string { return "refs/heads/main" })
+	w.at = w.at.Add(approvalTimeout / 2)
 	w.hold(2, "refs/heads/main")
-	w.at = w.at.Add(heldFor/2 + time.Second)
+	w.at = w.at.Add(approvalTimeout/2 + time.Second)
 	w.hold(3, "refs/heads/main")
 	if got := w.statuses(); got != "canceled canceled held held" {
 		t.Error(got)

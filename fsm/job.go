@@ -64,11 +64,11 @@ func (j *Job) Current() (a Attempt, ok bool) {
 }
 
 // Losses counts the attempts whose node was lost.
-func (j *Job) Losses() int { return j.ended(CauseNodeLost) }
+func (j *Job) Losses() int { return j.countEnded(CauseNodeLost) }
 
 func (j *Job) needs(seq uint32) bool { return slices.Contains(j.Needs, seq) }
 
-func (j *Job) ended(cause Cause) int {
+func (j *Job) countEnded(cause Cause) int {
 	n := 0
 	for _, a := range j.Attempts {
 		if a.Status.Terminal() && a.Cause == cause {

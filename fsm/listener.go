@@ -9,10 +9,10 @@ import (
 
 // Listener is somebody outside who is told what becomes of builds: a forge, which shows
 // it beside the commit, or a webhook.
-type Listener struct {
-	Name string       `json:"name"` // ForgeListener or WebhookListener make it
-	Kind ListenerKind `json:"kind"`
-	URL  string       `json:"url"` // of the forge's API, or what a webhook is posted to
+type NotificationTarget struct {
+	Name string     `json:"name"` // ForgeListener or WebhookListener make it
+	Kind TargetKind `json:"kind"`
+	URL  string     `json:"url"` // of the forge's API, or what a webhook is posted to
 	// Sealed is the forge's token, or the key that signs what a webhook is told. It opens
 	// as SealedFor says.
 	Sealed []byte `json:"sealed"`
@@ -27,63 +27,63 @@ type Listener struct {
 	Dropped uint64 `json:"dropped,omitempty"` // notices that it will never be told, being too many or too old
 	// Fails counts what failed since it last answered. Until RestUntil nothing is tried
 	// once more; where it asked to be Spared, nothing is tried at all.
-	Fails     int       `json:"fails,omitempty"`
-	RestUntil time.Time `json:"rest_until,omitzero"`
-	Spared    bool      `json:"spared,omitempty"`
-	Last      *Answer   `json:"last,omitempty"` // to the newest try
+	Fails     int             `json:"fails,omitempty"`
+	RestUntil time.Time       `json:"rest_until,omitzero"`
+	Spared    bool            `json:"spared,omitempty"`
+	Last      *DeliveryResult `json:"last,omitempty"` // to the newest try
 }
 
 // ListenerKind is how a listener is spoken to.
-type ListenerKind string
+type TargetKind string
 
 // The kinds. Forgejo is spoken to as Gitea is.
 const (
-	KindGitHub  ListenerKind = "github"
-	KindGitLab  ListenerKind = "gitlab"
-	KindGitea   ListenerKind = "gitea"
-	KindWebhook ListenerKind = "webhook"
+	KindGitHub  TargetKind = "github"
+	KindGitLab  TargetKind = "gitlab"
+	KindGitea   TargetKind = "gitea"
+	KindWebhook TargetKind = "webhook"
 )
 
 // ForgeListener names the forge of all repositories that lie below an address, such as
 // "github.com" or "git.example.com/acme".
-func ForgeListener(address string) string { return "forge/" + strings.ToLower(address) }
+func ForgeTargetName(address string) string { return "forge/" + strings.ToLower(address) }
 
 // WebhookListener names a webhook.
-func WebhookListener(name string) string { return "webhook/" + name }
+func WebhookTargetName(name string) string { return "webhook/" + name }
 
 // Short is the name as people give it.
-func (l *Listener) Short() string {
+func (l *NotificationTarget) Short() string {
 	_, name, _ := strings.Cut(l.Name, "/")
 	return name
 }
 
 // SealedFor is the name that Sealed is bound to. The URL is in it, so that a token is
 // never sent elsewhere than where it was meant for.
-func (l *Listener) SealedFor() string { return l.Name + " " + l.URL }
+func (l *NotificationTarget) SealedFor() string { return l.Name + " " + l.URL }
 
 // Answer is what a listener said to a notice.
-type Answer struct {
-	At    time.Time `json:"at"` // Apply's
-	Build BuildID   `json:"build,omitempty"`
-	Fate  Fate      `json:"fate"`
-	Code  int       `json:"code,omitempty"` // HTTP's; 0 where there was no answer
-	Text  string    `json:"text,omitempty"` // why it was not taken
+type DeliveryResult struct {
+	At    time.Time      `json:"at"` // Apply's
+	Build BuildID        `json:"build,omitempty"`
+	Fate  DeliveryStatus `json:"fate"`
+	Code  int            `json:"code,omitempty"` // HTTP's; 0 where there was no answer
+	Text  string         `json:"text,omitempty"` // why it was not taken
 	// Spare is how long it asked to be left alone.
 	Spare time.Duration `json:"spare,omitempty"`
 }
 
 // Fate is what became of a notice.
-type Fate string
+type DeliveryStatus string
 
 // The fates.
 const (
-	FateTaken   Fate = "taken"
-	FateFailed  Fate = "failed"  // it is tried again
-	FateRefused Fate = "refused" // trying again would not help: it waits until the listener is set anew
+	Delivered      DeliveryStatus = "taken"
+	DeliveryFailed DeliveryStatus = "failed"  // it is tried again
+	Rejected       DeliveryStatus = "refused" // trying again would not help: it waits until the listener is set anew
 )
 
 // Notice is what a listener is to be told, and has not taken yet.
-type Notice struct {
+type Notification struct {
 	Seq     uint64    `json:"seq"` // grows; its identity, over all tries
 	To      string    `json:"to"`  // the listener's name
 	At      time.Time `json:"at"`
@@ -95,7 +95,7 @@ type Notice struct {
 }
 
 // Place is where a forge shows the notice: it has room for one, the newest.
-func (n *Notice) Place() string {
+func (n *Notification) StatusSlot() string {
 	c := &n.Build.Commit
 	return string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
 }
@@ -104,18 +104,18 @@ func (n *Notice) Place() string {
 const sinceRefStatus = 6
 
 const (
-	maxListeners = 100
+	maxTargets = 100
 	// maxNotices is how many wait for a listener. Beyond it the oldest are dropped.
-	maxNotices = 5_000
+	maxNotifications = 5_000
 	// maxNoticeAge is when a webhook is not told any more. A forge is told until it
 	// listens: what it shows would be wrong for ever.
-	maxNoticeAge = 24 * time.Hour
+	maxNotificationAge = 24 * time.Hour
 	// A listener that fails is tried again after restFirst, and twice as late each time.
-	restFirst = time.Second
+	firstNotifyBackoff = time.Second
 	// MaxRest is how long a listener is left alone at most, unless it asks for more.
-	MaxRest = 2 * time.Minute
+	MaxBackoff = 2 * time.Minute
 	// MaxSpare is how long it may ask for.
-	MaxSpare = time.Hour
+	MaxRetryAfter = time.Hour
 )
 
 // Address is where a commit's repository lies on its git server, such as
@@ -133,15 +133,17 @@ func (c Commit) Address() string {
 }
 
 // Listeners yields all listeners, forges first, by name.
-func (s *State) Listeners() iter.Seq[*Listener] { return values(s.listeners) }
+func (s *State) NotificationTargets() iter.Seq[*NotificationTarget] { return values(s.targets) }
 
 // Listener finds a listener.
-func (s *State) Listener(name string) (*Listener, bool) { return s.listeners.Get([]byte(name)) }
+func (s *State) NotificationTarget(name string) (*NotificationTarget, bool) {
+	return s.targets.Get([]byte(name))
+}
 
 // Notices yields what waits for a listener, the oldest first.
-func (s *State) Notices(to string) iter.Seq[*Notice] {
-	return func(yield func(*Notice) bool) {
-		it := s.notices.Root().Iterator()
+func (s *State) Notifications(to string) iter.Seq[*Notification] {
+	return func(yield func(*Notification) bool) {
+		it := s.notifications.Root().Iterator()
 		it.SeekPrefix(nameKey(to, ""))
 		for _, n, ok := it.Next(); ok && yield(n); _, n, ok = it.Next() {
 		}
@@ -150,6 +152,6 @@ func (s *State) Notices(to string) iter.Seq[*Notice] {
 
 // SameNotices reports whether nothing that listeners are to be told has changed since
 // another state.
-func (s *State) SameNotices(as *State) bool {
-	return s.notices.Root() == as.notices.Root() && s.listeners.Root() == as.listeners.Root()
+func (s *State) SameNotifications(other *State) bool {
+	return s.notifications.Root() == other.notifications.Root() && s.targets.Root() == other.targets.Root()
 }

@@ -51,7 +51,7 @@ func (n *Node) Matches(want map[string]string) bool {
 
 // SameOffer reports whether two announcements of a node say the same, so that a
 // hello that brings no news costs no log entry.
-func (n *Node) SameOffer(o *Node) bool {
+func (n *Node) SameRegistration(o *Node) bool {
 	if n.Name != o.Name || n.Incarnation != o.Incarnation || n.Capacity != o.Capacity ||
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {
 		return false

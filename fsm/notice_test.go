@@ -11,34 +11,34 @@ import (
 )
 
 // commandNotice is command for who is told of builds.
-func (w *world) commandNotice(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
+func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
 	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]
-		l := Listener{Name: arg(1), Kind: ListenerKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody", Repos: opt["repos"]}
+		l := NotificationTarget{Name: arg(1), Kind: TargetKind(arg(2)), URL: "https://" + arg(1), Sealed: []byte("s"), By: "somebody", Repos: opt["repos"]}
 		if on, ok := opt["on"]; ok {
 			for _, s := range strings.Split(on, "/") {
 				l.On = append(l.On, Status(s))
 			}
 		}
-		return Command{SetListener: &SetListener{Listener: l}}, true
+		return Command{SetListener: &SetNotificationTarget{Listener: l}}, true
 	case "unlisten": // unlisten NAME
-		return Command{RemoveListener: &RemoveListener{Name: arg(1), By: "somebody"}}, true
+		return Command{RemoveListener: &RemoveNotificationTarget{Name: arg(1), By: "somebody"}}, true
 	case "settle": // settle NAME SEQ FATE [try=N] [code=HTTP] [spare=D]
 		var seq uint64
 		_, err := fmt.Sscan(arg(2), &seq)
 		w.check(err)
 		spare, err := time.ParseDuration(opt.get("spare", "0s"))
 		w.check(err)
-		return Command{SettleNotice: &SettleNotice{To: arg(1), Seq: seq, Try: int(opt.num(w, "try", 0)),
-			Answer: Answer{Fate: Fate(arg(3)), Code: int(opt.num(w, "code", 0)), Spare: spare}}}, true
+		return Command{SettleNotice: &RecordDelivery{To: arg(1), Seq: seq, Try: int(opt.num(w, "try", 0)),
+			Answer: DeliveryResult{Fate: DeliveryStatus(arg(3)), Code: int(opt.num(w, "code", 0)), Spare: spare}}}, true
 	}
 	return Command{}, false
 }
 
 // notices shows the listeners, and what waits for them.
-func (w *world) notices() string {
+func (w *world) notifications() string {
 	var b strings.Builder
-	for l := range w.state.Listeners() {
+	for l := range w.state.NotificationTargets() {
 		fmt.Fprintf(&b, "%s: waiting %d, dropped %d", l.Name, l.Waiting, l.Dropped)
 		if l.Fails > 0 {
 			fmt.Fprintf(&b, ", failed %d times, rests %s, spared: %v", l.Fails, l.RestUntil.Sub(w.state.Now()), l.Spared)
@@ -47,7 +47,7 @@ func (w *world) notices() string {
 			fmt.Fprintf(&b, ", last %s of build %d", l.Last.Fate, l.Last.Build)
 		}
 		b.WriteString("\n")
-		for n := range w.state.Notices(l.Name) {
+		for n := range w.state.Notifications(l.Name) {
 			fmt.Fprintf(&b, "  %d. build %d %s%s, tries %d", n.Seq, n.Build.ID, n.Build.Status, verdict(n.Build), n.Tries)
 			if n.Refused {
 				b.WriteString(", refused")
@@ -67,39 +67,39 @@ func verdict(b *Build) string {
 }
 
 // drawNotice has somebody listen, or answer to what waits for it.
-func drawNotice(t *rapid.T, s *State) Command {
-	l := rapid.SampledFrom([]Listener{
-		{Name: ForgeListener("a"), Kind: KindGitHub}, {Name: WebhookListener("w"), Kind: KindWebhook}, {Name: WebhookListener("v"), Kind: KindWebhook, On: []Status{Passed}},
+func drawNotificationCommand(t *rapid.T, s *State) Command {
+	l := rapid.SampledFrom([]NotificationTarget{
+		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook}, {Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
 	}).Draw(t, "listener")
 	l.URL, l.Sealed = "http://x", []byte("s")
-	for n := range s.Notices(l.Name) {
+	for n := range s.Notifications(l.Name) {
 		if rapid.Bool().Draw(t, "answers") {
-			fate := rapid.SampledFrom([]Fate{FateTaken, FateFailed, FateRefused}).Draw(t, "fate")
-			return Command{SettleNotice: &SettleNotice{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: Answer{Fate: fate}}}
+			status := rapid.SampledFrom([]DeliveryStatus{Delivered, DeliveryFailed, Rejected}).Draw(t, "fate")
+			return Command{SettleNotice: &RecordDelivery{To: n.To, Seq: n.Seq, Try: n.Tries, Answer: DeliveryResult{Fate: status}}}
 		}
 	}
 	if rapid.IntRange(0, 4).Draw(t, "goes") == 0 {
-		return Command{RemoveListener: &RemoveListener{Name: l.Name}}
+		return Command{RemoveListener: &RemoveNotificationTarget{Name: l.Name}}
 	}
-	return Command{SetListener: &SetListener{Listener: l}}
+	return Command{SetListener: &SetNotificationTarget{Listener: l}}
 }
 
 // A listener that takes nothing holds a bounded number of notices, the newest.
-func TestNoticesAreBounded(t *testing.T) {
-	s := newest()
+func TestNotificationsAreBounded(t *testing.T) {
+	s := newCurrentState()
 	do := func(c Command) error {
 		t.Helper()
 		var results []Result
 		s, results = Apply(s, s.Index()+1, 1, []Command{c})
 		return results[0].Err
 	}
-	listen := func(name string) error {
-		return do(Command{SetListener: &SetListener{Listener: Listener{Name: WebhookListener(name), Kind: KindWebhook, URL: "http://x", Sealed: []byte("s")}}})
+	addTarget := func(name string) error {
+		return do(Command{SetListener: &SetNotificationTarget{Listener: NotificationTarget{Name: WebhookTargetName(name), Kind: KindWebhook, URL: "http://x", Sealed: []byte("s")}}})
 	}
-	if err := listen("a"); err != nil {
+	if err := addTarget("a"); err != nil {
 		t.Fatal(err)
 	}
-	for i := range maxNotices + 10 {
+	for i := range maxNotifications + 10 {
 		if err := do(Command{AddBuild: &AddBuild{Key: fmt.Sprint(i), Commit: Commit{Repo: "r", SHA: fmt.Sprint(i)}}}); err != nil {
 			t.Fatal(err)
 		}
@@ -107,33 +107,33 @@ func TestNoticesAreBounded(t *testing.T) {
 	if err := s.Verify(); err != nil {
 		t.Fatal(err)
 	}
-	l, _ := s.Listener(WebhookListener("a"))
-	if l.Waiting != maxNotices || l.Dropped != 10 {
+	l, _ := s.NotificationTarget(WebhookTargetName("a"))
+	if l.Waiting != maxNotifications || l.Dropped != 10 {
 		t.Errorf("%d wait, %d were dropped", l.Waiting, l.Dropped)
 	}
-	for n := range s.Notices(l.Name) {
+	for n := range s.Notifications(l.Name) {
 		if n.Build.ID != 11 {
 			t.Errorf("the oldest is of build %d", n.Build.ID)
 		}
 		break
 	}
-	for i := range maxListeners - 1 {
-		if err := listen(fmt.Sprint(i)); err != nil {
+	for i := range maxTargets - 1 {
+		if err := addTarget(fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := listen("one more"); !errors.Is(err, ErrTooMany) {
-		t.Errorf("one more than %d: %v", maxListeners, err)
+	if err := addTarget("one more"); !errors.Is(err, ErrTooMany) {
+		t.Errorf("one more than %d: %v", maxTargets, err)
 	}
-	if err := listen("a"); err != nil {
+	if err := addTarget("a"); err != nil {
 		t.Errorf("one that is there is not set anew: %v", err)
 	}
 }
 
 // A node that can't tell a listener would not know of it.
-func TestListenersWaitForAllNodes(t *testing.T) {
-	_, results := Apply(New(), 1, 1, []Command{{SetListener: &SetListener{Listener: Listener{Name: ForgeListener("x"), Kind: KindGitea, URL: "http://x", Sealed: []byte("s")}}}})
-	if !errors.Is(results[0].Err, ErrHeldBack) {
+func TestTargetsRequireStateVersion(t *testing.T) {
+	_, results := Apply(New(), 1, 1, []Command{{SetListener: &SetNotificationTarget{Listener: NotificationTarget{Name: ForgeTargetName("x"), Kind: KindGitea, URL: "http://x", Sealed: []byte("s")}}}})
+	if !errors.Is(results[0].Err, ErrVersionTooNew) {
 		t.Errorf("state version 1: %v", results[0].Err)
 	}
 }

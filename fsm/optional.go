@@ -30,7 +30,7 @@ func Downgrade(c Command, version uint) Command {
 
 // withoutOptional returns v, or a copy of it if a field must be cleared. It does not modify v.
 func withoutOptional(v reflect.Value, version uint) reflect.Value {
-	if commandNeeds.of(v) <= version {
+	if commandVersions.minVersion(v) <= version {
 		return v
 	}
 	out := reflect.New(v.Type()).Elem()

@@ -16,7 +16,7 @@ import (
 
 // square is a plan of 256 jobs, which is larger than a log entry may be unless it
 // is packed.
-func square() *pipeline.Pipeline {
+func matrixPlan() *pipeline.Pipeline {
 	p := &pipeline.Pipeline{}
 	for i := range 256 {
 		p.Jobs = append(p.Jobs, pipeline.Job{
@@ -28,7 +28,7 @@ func square() *pipeline.Pipeline {
 	return p
 }
 
-func decoded(t *testing.T, o Outcome) (Outcome, error) {
+func roundTrip(t *testing.T, o Outcome) (Outcome, error) {
 	t.Helper()
 	data, err := EncodeCommand(Command{FinishAttempt: &FinishAttempt{Outcome: o}})
 	if err != nil {
@@ -51,22 +51,22 @@ func decoded(t *testing.T, o Outcome) (Outcome, error) {
 // A plan in the log is the same whether it is packed, as large ones are, or not, as
 // all of them were before.
 func TestPackedPlan(t *testing.T) {
-	p := square()
+	p := matrixPlan()
 	packed, err := p.Pack()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, o := range map[string]Outcome{"plain": {Status: Passed, Plan: p}, "packed": {Status: Passed, Packed: packed}} {
-		got, err := decoded(t, o)
-		if err != nil || got.Packed != nil || got.Plan == nil || got.Plan.String() != square().String() {
+		got, err := roundTrip(t, o)
+		if err != nil || got.Packed != nil || got.Plan == nil || got.Plan.String() != matrixPlan().String() {
 			t.Fatalf("%s: another plan, or none: %v", name, err)
 		}
-		shared(t, name, &got.Plan.Jobs[0], &got.Plan.Jobs[255])
+		checkInterned(t, name, &got.Plan.Jobs[0], &got.Plan.Jobs[255])
 	}
 }
 
 // shared sees that jobs of a matrix keep what they have in common once.
-func shared(t *testing.T, name string, one, two *pipeline.Job) {
+func checkInterned(t *testing.T, name string, one, two *pipeline.Job) {
 	t.Helper()
 	if unsafe.StringData(one.Steps[0].Command[0]) != unsafe.StringData(two.Steps[0].Command[0]) {
 		t.Errorf("%s: each job has its own copy of a script", name)
@@ -80,14 +80,14 @@ func shared(t *testing.T, name string, one, two *pipeline.Job) {
 }
 
 // A state that comes from a snapshot keeps it once too.
-func TestRestoredPlanIsShared(t *testing.T) {
+func TestRestoredPlanIsInterned(t *testing.T) {
 	s, _ := Apply(New(), 1, 1, []Command{
 		{UpsertNode: &UpsertNode{Node: Node{ID: "n1"}}},
 		{AddBuild: &AddBuild{Key: "k", Commit: Commit{Repo: "acme/api", SHA: "a"}}},
 		{AssignJob: &AssignJob{Job: JobID{Build: 1}, N: 1, Node: "n1"}},
 	})
 	ref := AttemptRef{Job: JobID{Build: 1}, N: 1, Token: Token{Index: 1}}
-	s, results := Apply(s, 2, 1, []Command{{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed, Plan: square()}}}})
+	s, results := Apply(s, 2, 1, []Command{{FinishAttempt: &FinishAttempt{Ref: ref, Outcome: Outcome{Status: Passed, Plan: matrixPlan()}}}})
 	if results[0].Err != nil {
 		t.Fatal(results[0].Err)
 	}
@@ -101,7 +101,7 @@ func TestRestoredPlanIsShared(t *testing.T) {
 	}
 	one, _ := back.Job(JobID{Build: 1, Seq: 1})
 	two, _ := back.Job(JobID{Build: 1, Seq: 256})
-	shared(t, "restored", one.Spec, two.Spec)
+	checkInterned(t, "restored", one.Spec, two.Spec)
 	a, err := s.Hash()
 	b, err2 := back.Hash()
 	if err != nil || err2 != nil || a != b {
@@ -111,7 +111,7 @@ func TestRestoredPlanIsShared(t *testing.T) {
 
 // What can't be unpacked is refused, and does not stop who reads the log; what a newer
 // version has packed does.
-func TestPackedHostile(t *testing.T) {
+func TestMalformedPackedPlan(t *testing.T) {
 	enc, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -120,11 +120,11 @@ func TestPackedHostile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := decoded(t, Outcome{Status: Passed, Packed: enc.EncodeAll(newer, nil)}); !errors.Is(err, ErrUpgrade) {
+	if _, err := roundTrip(t, Outcome{Status: Passed, Packed: enc.EncodeAll(newer, nil)}); !errors.Is(err, ErrUpgrade) {
 		t.Errorf("a newer plan: %v", err)
 	}
 	for name, packed := range map[string][]byte{"garbage": []byte("garbage"), "bomb": enc.EncodeAll(make([]byte, 64<<20), nil)} {
-		o, err := decoded(t, Outcome{Status: Passed, Packed: packed})
+		o, err := roundTrip(t, Outcome{Status: Passed, Packed: packed})
 		if err != nil || o.Plan != nil {
 			t.Errorf("%s: %+v, %v", name, o.Plan, err)
 		}

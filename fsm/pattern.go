@@ -22,7 +22,7 @@ func (s *State) CheckSecretScope(scope string) error {
 	case strings.ContainsAny(strings.TrimSuffix(scope, groupSuffix), "*?[") || scope == groupSuffix:
 		return fmt.Errorf("%w: repo %.80q: want a repository such as acme/api, or a group such as acme/**", ErrInvalid, scope)
 	case IsGroup(scope) && s.version < sinceSubgroups:
-		return fmt.Errorf("%w: upgrade all nodes before you set a secret for a group", ErrHeldBack)
+		return fmt.Errorf("%w: upgrade all nodes before you set a secret for a group", ErrVersionTooNew)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 // invariants hold after every entry, an entry applied twice changes nothing
 // more, a snapshot taken anywhere restores to the same state, and what comes
 // after gives the same on both. In the end all builds can be brought to an end.
-func TestAnyLog(t *testing.T) {
+func TestRandomLogs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		a := New()
@@ -135,9 +135,9 @@ func drawCommand(t *rapid.T, s *State) Command {
 	case 11:
 		return Command{DecideJob: &DecideJob{Job: job, Approve: rapid.Bool().Draw(t, "approve"), By: "p"}}
 	case 12:
-		return drawStored(t, s, ref)
+		return drawStoreCommand(t, s, ref)
 	case 13, 14:
-		return drawNotice(t, s)
+		return drawNotificationCommand(t, s)
 	default:
 		return rapid.SampledFrom([]Command{
 			{DrainNode: &DrainNode{Node: node, Drain: true}}, {DrainNode: &DrainNode{Node: node}},
@@ -185,29 +185,29 @@ func drawPlan(t *rapid.T) *pipeline.Pipeline {
 	return p
 }
 
-func drawStored(t *rapid.T, s *State, ref AttemptRef) Command {
+func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 	name := rapid.SampledFrom([]string{"a", "ab"}).Draw(t, "name")
 	scope := rapid.SampledFrom([]string{"repo", "pull/1"}).Draw(t, "scope")
 	due := s.Now().Add(time.Duration(rapid.IntRange(-3, 3).Draw(t, "due")) * time.Second)
 	return rapid.SampledFrom([]Command{
 		{ExpireAttempt: &ExpireAttempt{Ref: ref, Message: "its time was up"}},
-		{SeeHeads: drawSeen(t)}, {SeeHeads: drawSeen(t)},
+		{SeeHeads: drawUpdateRefs(t)}, {SeeHeads: drawUpdateRefs(t)},
 		{FireSchedule: &FireSchedule{Repo: "r", Branch: "main", Spec: cron(rapid.SampledFrom([]string{"x", "y"}).Draw(t, "spec"), "main"), Due: due}},
 		{SetSecret: &SetSecret{Secret: Secret{Repo: "r", Name: name, Sealed: []byte(scope)}}}, {RemoveSecret: &RemoveSecret{Repo: "r", Name: name}},
-		{AddGrant: &AddGrant{Grant: Grant{Digest: tokenDigest(name + scope), Name: name, Role: RoleReader, Expires: due}}}, {RemoveGrant: &RemoveGrant{ID: (&Grant{Digest: tokenDigest(name + scope)}).ID()}},
-		{NoteVisit: &NoteVisit{ID: name, Job: ref.Job, N: max(ref.N, 1)}}, {NoteVisit: &NoteVisit{ID: name, Job: ref.Job, N: max(ref.N, 1), Left: true}},
+		{AddGrant: &AddAPIToken{Grant: APIToken{Digest: tokenDigest(name + scope), Name: name, Role: RoleReader, Expires: due}}}, {RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(name + scope)}).ID()}},
+		{NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1)}}, {NoteVisit: &RecordShellSession{ID: name, Job: ref.Job, N: max(ref.N, 1), Left: true}},
 		{SaveCache: &SaveCache{Entry: CacheEntry{Repo: "r", Scope: scope, Key: name, Blob: Blob{Digest: scope}}}},
 		{RaiseVersion: &RaiseVersion{Version: StateVersion}},
 		{UseCache: &UseCache{Repo: "r", Scope: scope, Key: name}}, {DropCache: &DropCache{Repo: "r", Scope: "repo", Key: name, Digest: scope}},
 	}).Draw(t, "stored")
 }
 
-func drawSeen(t *rapid.T) *SeeHeads {
-	c := &SeeHeads{Repo: rapid.SampledFrom([]string{"r", "q", "x"}).Draw(t, "of"), CloneURL: rapid.SampledFrom([]string{"git://a", "git://b"}).Draw(t, "at"), Done: rapid.Bool().Draw(t, "done")}
+func drawUpdateRefs(t *rapid.T) *UpdateRefs {
+	c := &UpdateRefs{Repo: rapid.SampledFrom([]string{"r", "q", "x"}).Draw(t, "of"), CloneURL: rapid.SampledFrom([]string{"git://a", "git://b"}).Draw(t, "at"), Done: rapid.Bool().Draw(t, "done")}
 	for range rapid.IntRange(0, 3).Draw(t, "refs") {
 		sha := rapid.SampledFrom([]string{"", "", "0", "1", "2"})
 		ref := rapid.SampledFrom([]string{"refs/heads/main", "refs/heads/dev", "refs/tags/v1"}).Draw(t, "ref")
-		c.Heads = append(c.Heads, SeenHead{Ref: ref, Was: sha.Draw(t, "was"), SHA: sha.Draw(t, "is")})
+		c.Heads = append(c.Heads, RefUpdate{Ref: ref, Was: sha.Draw(t, "was"), SHA: sha.Draw(t, "is")})
 	}
 	return c
 }

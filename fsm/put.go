@@ -9,11 +9,11 @@ func (tx *txn) queue(j *Job) {
 		j.QueuedAt = tx.now
 	}
 	tx.putJob(j)
-	tx.tellJob(tx.buildOf(j), j)
+	tx.emitJob(tx.buildOf(j), j)
 	if len(j.Attempts) > 0 {
-		tx.markAttempt(j, TurnRetried)
+		tx.recordAttempt(j, TimelineRetried)
 	} else {
-		tx.markJob(j, TurnQueued)
+		tx.recordJob(j, TimelineQueued)
 	}
 }
 
@@ -64,12 +64,12 @@ func (tx *txn) buildOf(j *Job) *Build {
 	return b
 }
 
-func (tx *txn) tellBuild(b *Build) {
-	tx.tell(Transition{Kind: "build", Status: b.Status, Cause: b.Cause}, b)
+func (tx *txn) emitBuild(b *Build) {
+	tx.emit(Transition{Kind: "build", Status: b.Status, Cause: b.Cause}, b)
 	tx.notify(b)
 }
 
-func (tx *txn) tellJob(b *Build, j *Job) {
+func (tx *txn) emitJob(b *Build, j *Job) {
 	t := Transition{Kind: "job", Job: &j.ID, Name: j.Name, Status: j.Status, Cause: j.Cause}
 	if a, ok := j.Current(); ok {
 		t.Node, t.N = a.Node, a.N
@@ -77,10 +77,10 @@ func (tx *txn) tellJob(b *Build, j *Job) {
 			t.Tests = &TestCounts{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped}
 		}
 	}
-	tx.tell(t, b)
+	tx.emit(t, b)
 }
 
-func (tx *txn) tell(t Transition, b *Build) {
+func (tx *txn) emit(t Transition, b *Build) {
 	if !tx.sinks.Events {
 		return
 	}

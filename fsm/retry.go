@@ -12,31 +12,31 @@ const (
 	maxNodeLosses = 2 // a job that has lost so many nodes is quarantined
 	maxRetries    = 2 // of image_pull, checkout and engine each, where the file says nothing
 
-	firstBackoff = 5 * time.Second // and four times as long before the second retry
-	mostBackoff  = 10 * time.Minute
+	firstBackoff      = 5 * time.Second // and four times as long before the second retry
+	maxDefaultBackoff = 10 * time.Minute
 	// maxBackoff is what a file may ask for, and what doubling comes to at most.
-	maxBackoff = 24 * time.Hour
+	maxRetryBackoff = 24 * time.Hour
 )
 
 // retry says whether a job whose attempt ended as o is tried again, and after
 // how long, by a state of a version. The attempt counts already.
 func retry(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
-	asked := j.Spec != nil && speaksOf(j.Spec.Retry, o.Cause)
+	hasPolicy := j.Spec != nil && policyApplies(j.Spec.Retry, o.Cause)
 	if o.Cause == CauseNodeLost {
-		lasts := j.Losses() < maxNodeLosses && (j.Spec == nil || j.Spec.OnNodeLoss != pipeline.NodeLossFail)
-		if !lasts || !asked {
-			return 0, lasts
+		survives := j.Losses() < maxNodeLosses && (j.Spec == nil || j.Spec.OnNodeLoss != pipeline.NodeLossFail)
+		if !survives || !hasPolicy {
+			return 0, survives
 		}
 	}
 	switch {
 	case o.Cause == CauseRejected: // the answer would be asked for again
 		return 0, false
-	case asked && o.Cause != CauseEngine: // a file has no retry class for engine errors
-		return retryAsAsked(j, o, version)
+	case hasPolicy && o.Cause != CauseEngine: // a file has no retry class for engine errors
+		return retryByPolicy(j, o, version)
 	case o.Permanent:
 		return 0, false
 	case o.Cause == CauseImagePull || o.Cause == CauseCheckout || o.Cause == CauseEngine && version >= 6:
-		n := j.ended(o.Cause)
+		n := j.countEnded(o.Cause)
 		return defaultBackoff(n), n <= maxRetries
 	default:
 		return 0, false
@@ -57,7 +57,7 @@ func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
 // speaksOf reports whether a file's retry has a say on a cause. On the
 // infrastructure's it has one only where it means them: whoever has tests tried
 // again, or not, has not said that a dead node is to fail them.
-func speaksOf(r *pipeline.Retry, cause Cause) bool {
+func policyApplies(r *pipeline.Retry, cause Cause) bool {
 	switch {
 	case r == nil:
 		return false
@@ -66,13 +66,13 @@ func speaksOf(r *pipeline.Retry, cause Cause) bool {
 	case len(r.When) == 0:
 		return r.Max > 0
 	default:
-		return names(r, cause)
+		return listsClass(r, cause)
 	}
 }
 
 // names reports whether r lists the class of a cause. A file has no word for a
 // checkout that failed: it is the same trouble as an image that can't be had.
-func names(r *pipeline.Retry, cause Cause) bool {
+func listsClass(r *pipeline.Retry, cause Cause) bool {
 	if cause == CauseCheckout {
 		cause = CauseImagePull
 	}
@@ -80,20 +80,20 @@ func names(r *pipeline.Retry, cause Cause) bool {
 }
 
 // retryAsAsked goes by the file.
-func retryAsAsked(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
+func retryByPolicy(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
 	r := j.Spec.Retry
-	n := j.tries(version)
-	if n > r.Max || !covers(r, o.Cause, o.ExitCode) {
+	n := j.countTries(version)
+	if n > r.Max || !policyCovers(r, o.Cause, o.ExitCode) {
 		return 0, false
 	}
 	if r.Backoff == 0 && (o.Cause == CauseImagePull || o.Cause == CauseCheckout) {
 		return defaultBackoff(n), true // at once, it would be no better
 	}
-	return doubled(r.Backoff, n, maxBackoff), true
+	return exponentialBackoff(r.Backoff, n, maxRetryBackoff), true
 }
 
 // covers reports whether r names the class of an attempt's end.
-func covers(r *pipeline.Retry, cause Cause, exitCode int) bool {
+func policyCovers(r *pipeline.Retry, cause Cause, exitCode int) bool {
 	switch cause {
 	case CauseFailure:
 		if len(r.ExitCodes) > 0 && !slices.Contains(r.ExitCodes, exitCode) {
@@ -103,29 +103,31 @@ func covers(r *pipeline.Retry, cause Cause, exitCode int) bool {
 	default:
 		return false // canceled and config come out the same again
 	}
-	return len(r.When) == 0 || names(r, cause)
+	return len(r.When) == 0 || listsClass(r, cause)
 }
 
-func defaultBackoff(n int) time.Duration { return doubled(firstBackoff, 2*n-1, mostBackoff) } // 5 s, 20 s
+func defaultBackoff(n int) time.Duration {
+	return exponentialBackoff(firstBackoff, 2*n-1, maxDefaultBackoff)
+} // 5 s, 20 s
 
 // doubled is backoff before the n-th retry, from 1; most is its bound.
-func doubled(backoff time.Duration, n int, most time.Duration) time.Duration {
+func exponentialBackoff(backoff time.Duration, n int, limit time.Duration) time.Duration {
 	for range n - 1 {
-		if backoff >= most {
+		if backoff >= limit {
 			break
 		}
 		backoff *= 2
 	}
-	return min(backoff, most)
+	return min(backoff, limit)
 }
 
 // tries counts the attempts that came to an end of their own, by what the file's retry
 // covers; one that never began, or was moved, is none.
-func (j *Job) tries(version uint) int {
+func (j *Job) countTries(version uint) int {
 	n := 0
 	for _, a := range j.Attempts {
 		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
-		if ended && (version < 4 || covers(j.Spec.Retry, a.Cause, a.ExitCode)) { // a node of before counts them all
+		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // a node of before counts them all
 			n++
 		}
 	}

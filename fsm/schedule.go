@@ -30,16 +30,16 @@ func (s *State) ScheduleCount() int { return s.schedules.Len() }
 // Overtaken reports whether a branch was pushed again after the newest push of sha to
 // it: what is told of sha is old news then. Where no such push is known it is none.
 // Builds of late pushes and of commits that are not on the branch are ignored.
-func (s *State) Overtaken(repo, branch, sha string) bool {
-	again := false
+func (s *State) Superseded(repo, branch, sha string) bool {
+	pushedAgain := false
 	for b := range s.Builds(0) {
 		if b.Commit.Repo != repo || b.Commit.Branch() != branch || b.Commit.Event != EventPush {
 			continue
 		}
 		if b.Commit.SHA == sha {
-			return again
+			return pushedAgain
 		}
-		again = again || b.RefState == RefCurrent || b.RefState == RefUnchecked
+		pushedAgain = pushedAgain || b.RefState == RefCurrent || b.RefState == RefUnchecked
 	}
 	return false
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // commandMore is command for what came with the whole of the format.
-func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) Command {
+func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOptions) Command {
 	switch f[0] {
 	case "approve", "reject": // approve JOB [step=NAME] [n=ATTEMPT]
 		if step, ok := opt["step"]; ok {
@@ -23,7 +23,7 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 		}
 		return Command{DecideJob: &DecideJob{Job: w.job(arg(1)), Approve: f[0] == "approve", By: "somebody"}}
 	case "enter", "leave": // enter JOB VISIT, leave JOB VISIT STAYED
-		c := &NoteVisit{Job: w.job(arg(1)), ID: arg(2), N: w.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
+		c := &RecordShellSession{Job: w.job(arg(1)), ID: arg(2), N: w.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
 		if c.Left {
 			stayed, err := time.ParseDuration(arg(3))
 			w.check(err)
@@ -43,10 +43,10 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 	case "delete": // delete REPO BRANCH: a webhook reports the deletion of a branch
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: ByWebhook}}
 	case "see": // see REPO [url=U] [done=1] [pending=1] +REF=SHA new, REF=WAS/SHA moved, -REF=WAS gone; REF is a branch or tags/T
-		c := &SeeHeads{Repo: arg(1), CloneURL: opt.get("url", "git://"+arg(1)), Done: opt["done"] != ""}
-		for _, word := range f[2:] {
-			if name, value, ok := strings.Cut(word, "="); ok && !slices.Contains([]string{"url", "done", "pending"}, name) {
-				c.Heads = append(c.Heads, seen(name, value))
+		c := &UpdateRefs{Repo: arg(1), CloneURL: opt.get("url", "git://"+arg(1)), Done: opt["done"] != ""}
+		for _, field := range f[2:] {
+			if name, value, ok := strings.Cut(field, "="); ok && !slices.Contains([]string{"url", "done", "pending"}, name) {
+				c.Heads = append(c.Heads, parseRefUpdate(name, value))
 			}
 		}
 		return Command{SeeHeads: c}
@@ -55,7 +55,7 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 	case "forget": // forget REPO NAME: of a secret
 		return Command{RemoveSecret: &RemoveSecret{Repo: repo(arg(1)), Name: arg(2), By: "somebody"}}
 	case "grant": // grant NAME ROLE [repo=R,…] [for=D] [token=OTHER]
-		g := Grant{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
+		g := APIToken{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
 		if repos, ok := opt["repo"]; ok {
 			g.Repos = strings.Split(repos, ",")
 		}
@@ -64,9 +64,9 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 			w.check(err)
 			g.Expires = w.at.Add(d)
 		}
-		return Command{AddGrant: &AddGrant{Grant: g}}
+		return Command{AddGrant: &AddAPIToken{Grant: g}}
 	case "revoke": // revoke TOKEN
-		return Command{RemoveGrant: &RemoveGrant{ID: (&Grant{Digest: tokenDigest(arg(1))}).ID(), By: "somebody"}}
+		return Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: tokenDigest(arg(1))}).ID(), By: "somebody"}}
 	case "save": // save REPO SCOPE KEY DIGEST
 		return Command{SaveCache: &SaveCache{Entry: CacheEntry{Repo: arg(1), Scope: arg(2), Key: arg(3), Blob: Blob{Digest: arg(4), Size: 1}}}}
 	case "use": // use REPO SCOPE KEY
@@ -82,20 +82,20 @@ func (w *world) commandMore(f []string, arg func(int) string, opt lineOptions) C
 			w.check(err)
 			ref.Job, ref.N = w.job(arg(2)), n
 		}
-		return Command{RehomeBlob: &RehomeBlob{Ref: ref, Digest: rest[0], Holders: holders(rest[1])}}
+		return Command{RehomeBlob: &SetBlobHolders{Ref: ref, Digest: rest[0], Holders: holders(rest[1])}}
 	case "seal": // seal JOB BYTES DIGEST HOLDER,… [n=N] [token=I]
 		bytes, err := strconv.ParseInt(arg(2), 10, 64)
 		w.check(err)
 		return Command{SealLog: &SealLog{Ref: w.ref(arg(1), opt), Bytes: bytes, Log: Blob{Digest: arg(3), Size: 1, Holders: holders(arg(4))}}}
 	}
-	if c, ok := w.commandNotice(f, arg, opt); ok {
+	if c, ok := w.notificationCommand(f, arg, opt); ok {
 		return c
 	}
 	w.t.Fatalf("unknown line %q", strings.Join(f, " "))
 	return Command{}
 }
 
-func seen(name, value string) SeenHead {
+func parseRefUpdate(name, value string) RefUpdate {
 	ref := "refs/heads/" + strings.TrimLeft(name, "+-")
 	if tag, ok := strings.CutPrefix(strings.TrimLeft(name, "+-"), "tags/"); ok {
 		ref = "refs/tags/" + tag
@@ -104,11 +104,11 @@ func seen(name, value string) SeenHead {
 	if name[0] == '+' {
 		was, sha = "", value
 	}
-	return SeenHead{Ref: ref, Was: was, SHA: sha}
+	return RefUpdate{Ref: ref, Was: was, SHA: sha}
 }
 
 // metaStore is meta for questions about what is kept beside builds.
-func (w *world) metaStore(f []string) (func() string, bool) {
+func (w *world) storeDirective(f []string) (func() string, bool) {
 	switch f[0] {
 	case "secret?": // secret? REPO NAME
 		return func() string {
@@ -190,7 +190,7 @@ func (w *world) metaStore(f []string) (func() string, bool) {
 	case "grants":
 		return func() string {
 			var b strings.Builder
-			for g := range w.state.Grants() {
+			for g := range w.state.APITokens() {
 				fmt.Fprintf(&b, "%s: %s of %v, expired: %v\n", g.Name, g.Role, g.Repos, g.Expired(w.at))
 			}
 			return b.String()
@@ -200,7 +200,7 @@ func (w *world) metaStore(f []string) (func() string, bool) {
 	case "audit":
 		return func() string {
 			var b strings.Builder
-			for d := range w.state.Deeds(0) {
+			for d := range w.state.AuditEvents(0) {
 				fmt.Fprintf(&b, "%d. %d/%d %s %s by %s: %s %s", d.Seq, d.Term, d.Index, d.At.Format(time.TimeOnly), d.Did, d.By, d.On, d.Repo)
 				if d.Build != 0 {
 					fmt.Fprintf(&b, " build %d", d.Build)
@@ -222,7 +222,7 @@ func (w *world) metaStore(f []string) (func() string, bool) {
 		return func() string { w.term++; return "" }, true
 	case "overtaken": // overtaken REPO BRANCH [SHA]
 		return func() string {
-			return fmt.Sprintf("%s: %v\n", strings.Join(f, " "), w.state.Overtaken(f[1], f[2], strings.Join(f[3:], "")))
+			return fmt.Sprintf("%s: %v\n", strings.Join(f, " "), w.state.Superseded(f[1], f[2], strings.Join(f[3:], "")))
 		}, true
 	case "slots": // slots GROUP
 		return func() string {
@@ -230,13 +230,13 @@ func (w *world) metaStore(f []string) (func() string, bool) {
 			return fmt.Sprintf("%v hold group %s\n", taken.Holders, f[1])
 		}, true
 	case "notices":
-		return w.notices, true
+		return w.notifications, true
 	}
 	return nil, false
 }
 
 // trait reads what a job is beside its name and needs.
-func trait(j *pipeline.Job, text string) {
+func applyJobOption(j *pipeline.Job, text string) {
 	name, value, _ := strings.Cut(text, "=")
 	parts := strings.Split(value, "/")
 	switch name {
@@ -265,13 +265,13 @@ func trait(j *pipeline.Job, text string) {
 			j.Concurrency.PerBuild = j.Concurrency.PerBuild || p == "build"
 		}
 	case "retry": // retry=MAX[/CLASS+…][/EXIT+…][/BACKOFF]
-		j.Retry = retryOf(parts)
+		j.Retry = parseRetry(parts)
 	default:
 		panic("unknown trait " + text)
 	}
 }
 
-func retryOf(parts []string) *pipeline.Retry {
+func parseRetry(parts []string) *pipeline.Retry {
 	r := &pipeline.Retry{}
 	_, _ = fmt.Sscan(parts[0], &r.Max)
 	if len(parts) > 1 && parts[1] != "" {
@@ -300,8 +300,8 @@ func holders(text string) (list []NodeID) {
 
 func crons(text string) []pipeline.Schedule {
 	var out []pipeline.Schedule
-	for _, word := range strings.Split(text, ",") {
-		expr, branch, found := strings.Cut(word, "@")
+	for _, field := range strings.Split(text, ",") {
+		expr, branch, found := strings.Cut(field, "@")
 		if !found {
 			branch = "main"
 		}
@@ -335,14 +335,14 @@ func tests(w *world, text string) *TestReport {
 }
 
 // left reads what an attempt has left, and for how long it is kept.
-func (w *world) left(text string) *Artifacts {
+func (w *world) parseArtifacts(text string) *Artifacts {
 	if text == "" {
 		return nil
 	}
-	digest, within, expires := strings.Cut(text, "/")
+	digest, duration, expires := strings.Cut(text, "/")
 	a := &Artifacts{Archive: Blob{Digest: digest, Size: 1, Holders: []NodeID{"n1"}}}
 	if expires {
-		d, err := time.ParseDuration(within)
+		d, err := time.ParseDuration(duration)
 		w.check(err)
 		a.ExpireAt = w.at.Add(d)
 	}
@@ -362,10 +362,10 @@ func repo(text string) string {
 }
 
 // drain makes a drain's command; within is empty where it has no deadline.
-func (w *world) drain(id NodeID, on bool, within string) Command {
+func (w *world) drain(id NodeID, on bool, duration string) Command {
 	c := DrainNode{Node: id, Drain: on, By: "somebody"}
-	if within != "" {
-		d, err := time.ParseDuration(within)
+	if duration != "" {
+		d, err := time.ParseDuration(duration)
 		w.check(err)
 		c.Until = w.at.Add(d)
 	}

@@ -39,7 +39,7 @@ func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
 		"head=":                "bundle/refs/heads/main refs/heads/main",
 		"":                     "bundle/refs/heads/main refs/heads/main", // the remote did not respond
 	} {
-		w := &world{t: t, state: newest()}
+		w := &world{t: t, state: newCurrentState()}
 		w.block("node n1\npush acme/api aaaa event=manual claim=1\nassign 1.0 n1\nfinish 1.0 passed jobs=a " + findings)
 		b, _ := w.state.Build(1)
 		if got := strings.Join(w.state.BuildCacheScopes(b), " "); got != want {
@@ -50,7 +50,7 @@ func TestCommitOffItsRefWritesAnotherCacheScope(t *testing.T) {
 
 // A restored node indexes the keys of all builds, so pruning must do the same.
 func TestPruningKeepsTheKeyOfAnOlderLiveBuild(t *testing.T) {
-	w := &world{t: t, state: NewKeeping(1)}
+	w := &world{t: t, state: NewWithHistory(1)}
 	w.block(`raise
 push acme/api aaaa pr=1 base=main id=1
 push acme/api aaaa pr=1 base=main id=2 reopened=1

@@ -45,7 +45,7 @@ func TestScripts(t *testing.T) {
 }
 
 func runScript(t *testing.T, script string) string {
-	w := &world{t: t, state: newest(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	w := &world{t: t, state: newCurrentState(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	var out strings.Builder
 	for i, block := range strings.Split(strings.TrimSpace(script), "\n\n") {
 		input, _, _ := strings.Cut(block, "\n----")
@@ -83,7 +83,7 @@ func (w *world) block(input string) string {
 		}
 		joined := strings.HasPrefix(line, "+")
 		f := strings.Fields(strings.TrimPrefix(line, "+"))
-		if text, ok := w.meta(f); ok {
+		if text, ok := w.directive(f); ok {
 			flush()
 			out.WriteString(text())
 			continue
@@ -100,7 +100,7 @@ func (w *world) block(input string) string {
 }
 
 // meta runs the lines that are no commands.
-func (w *world) meta(f []string) (func() string, bool) {
+func (w *world) directive(f []string) (func() string, bool) {
 	switch f[0] {
 	case "pass": // pass 20s: the clock goes on
 		d, err := time.ParseDuration(f[1])
@@ -125,7 +125,7 @@ func (w *world) meta(f []string) (func() string, bool) {
 	case "snapshot":
 		return w.snapshot, true
 	}
-	return w.metaStore(f)
+	return w.storeDirective(f)
 }
 
 func (w *world) apply(entry []Command) string {
@@ -236,7 +236,7 @@ func quoted(s string) string {
 }
 
 func (w *world) show() string {
-	return diff(newest(), w.state) + fmt.Sprintf("index %d, %d queued, %d placed, %d live\n",
+	return diff(newCurrentState(), w.state) + fmt.Sprintf("index %d, %d queued, %d placed, %d live\n",
 		w.state.Index(), w.state.QueuedCount(), w.state.PlacedCount(), w.state.LiveBuilds())
 }
 
@@ -302,7 +302,7 @@ func (w *world) command(f []string) Command {
 		}
 		return Command{StartAttempt: start}
 	case "finish": // finish JOB STATUS [cause=C] [exit=N] [tests=P/F/S] [jobs=a,b:a] [cpu=MILLI] [loss=fail] [cron=EXPR[@BRANCH],…] [text=MESSAGE/AUTHOR] [left=DIGEST[/FOR]] [n=N] [token=I]
-		o := Outcome{Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"], ExitCode: int(opt.num(w, "exit", 0)), Tests: tests(w, opt["tests"]), Artifacts: w.left(opt["left"])}
+		o := Outcome{Status: Status(arg(2)), Cause: Cause(opt["cause"]), Message: opt["msg"], ExitCode: int(opt.num(w, "exit", 0)), Tests: tests(w, opt["tests"]), Artifacts: w.parseArtifacts(opt["left"])}
 		if jobs, ok := opt["jobs"]; ok {
 			o.Plan = plan(jobs, int64(opt.num(w, "cpu", 1000)), pipeline.NodeLoss(opt["loss"]))
 			o.Plan.Schedules = crons(opt["cron"])
@@ -333,32 +333,32 @@ func (w *world) command(f []string) Command {
 	case "empty":
 		return Command{}
 	}
-	return w.commandMore(f, arg, opt)
+	return w.extendedCommand(f, arg, opt)
 }
 
 type lineOptions map[string]string
 
 func options(f []string) lineOptions {
 	o := make(lineOptions)
-	for _, word := range f {
-		if k, v, ok := strings.Cut(word, "="); ok {
+	for _, field := range f {
+		if k, v, ok := strings.Cut(field, "="); ok {
 			o[k] = v
 		}
 	}
 	return o
 }
 
-func (o lineOptions) get(key, or string) string {
+func (o lineOptions) get(key, fallback string) string {
 	if v, ok := o[key]; ok {
 		return v
 	}
-	return or
+	return fallback
 }
 
-func (o lineOptions) num(w *world, key string, or uint64) uint64 {
+func (o lineOptions) num(w *world, key string, fallback uint64) uint64 {
 	v, ok := o[key]
 	if !ok {
-		return or
+		return fallback
 	}
 	n, err := strconv.ParseUint(v, 10, 64)
 	w.check(err)
@@ -389,15 +389,15 @@ func (w *world) ref(job string, opt lineOptions) AttemptRef {
 // semicolon is read by trait.
 func plan(text string, cpu int64, loss pipeline.NodeLoss) *pipeline.Pipeline {
 	p := &pipeline.Pipeline{Name: "p"}
-	for _, word := range strings.Split(text, ",") {
-		word, traits, _ := strings.Cut(word, ";")
-		name, needs, _ := strings.Cut(word, ":")
+	for _, field := range strings.Split(text, ",") {
+		field, opts, _ := strings.Cut(field, ";")
+		name, needs, _ := strings.Cut(field, ":")
 		j := pipeline.Job{Name: name, Resources: pipeline.Resources{CPU: cpu, Memory: 1 << 30}, OnNodeLoss: loss}
 		if needs != "" {
 			j.Needs = strings.Split(needs, "+")
 		}
-		for _, t := range strings.Split(traits, ";") {
-			trait(&j, t)
+		for _, t := range strings.Split(opts, ";") {
+			applyJobOption(&j, t)
 		}
 		p.Jobs = append(p.Jobs, j)
 	}

@@ -7,50 +7,50 @@ import (
 )
 
 // shareAll has the jobs of a plan that was decoded share what they can.
-func shareAll(plan *pipeline.Pipeline) {
+func internPlan(plan *pipeline.Pipeline) {
 	if plan == nil {
 		return
 	}
 	for i := 1; i < len(plan.Jobs); i++ {
-		share(&plan.Jobs[i], &plan.Jobs[i-1])
+		internJob(&plan.Jobs[i], &plan.Jobs[i-1])
 	}
 }
 
 // share has a job keep only once what it has in common with the one before it in its
 // plan: the jobs of a matrix are all but the same, and a build may have 256. Both
 // were only just decoded: nobody else has them.
-func share(spec, before *pipeline.Job) {
-	if spec == nil || before == nil {
+func internJob(spec, prev *pipeline.Job) {
+	if spec == nil || prev == nil {
 		return
 	}
-	same(&spec.Needs, before.Needs)
-	same(&spec.Secrets, before.Secrets)
-	same(&spec.Labels, before.Labels)
-	same(&spec.Services, before.Services)
-	same(&spec.Cache, before.Cache)
-	same(&spec.Artifacts, before.Artifacts)
-	same(&spec.Env, before.Env)
+	intern(&spec.Needs, prev.Needs)
+	intern(&spec.Secrets, prev.Secrets)
+	intern(&spec.Labels, prev.Labels)
+	intern(&spec.Services, prev.Services)
+	intern(&spec.Cache, prev.Cache)
+	intern(&spec.Artifacts, prev.Artifacts)
+	intern(&spec.Env, prev.Env)
 	for name, value := range spec.Env { // where it differs, it is by little
-		if there := before.Env[name]; there == value {
-			spec.Env[name] = there
+		if prevValue := prev.Env[name]; prevValue == value {
+			spec.Env[name] = prevValue
 		}
 	}
-	if same(&spec.Steps, before.Steps) || len(spec.Steps) != len(before.Steps) {
+	if intern(&spec.Steps, prev.Steps) || len(spec.Steps) != len(prev.Steps) {
 		return
 	}
 	for i := range spec.Steps {
-		step, there := &spec.Steps[i], &before.Steps[i]
-		same(&step.Command, there.Command)
-		same(&step.Env, there.Env)
-		same(&step.Dependencies, there.Dependencies)
-		same(&step.Secrets, there.Secrets)
+		step, prevValue := &spec.Steps[i], &prev.Steps[i]
+		intern(&step.Command, prevValue.Command)
+		intern(&step.Env, prevValue.Env)
+		intern(&step.Dependencies, prevValue.Dependencies)
+		intern(&step.Secrets, prevValue.Secrets)
 	}
 }
 
-func same[T any](have *T, there T) bool {
-	if !reflect.DeepEqual(*have, there) {
+func intern[T any](dst *T, prev T) bool {
+	if !reflect.DeepEqual(*dst, prev) {
 		return false
 	}
-	*have = there
+	*dst = prev
 	return true
 }

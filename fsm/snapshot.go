@@ -20,7 +20,7 @@ const snapshotVersion = 7
 
 // head is a snapshot's first item; the counts say how many items of each kind
 // follow, in the order of the fields.
-type head struct {
+type snapshotHeader struct {
 	Version   uint      `json:"version"`
 	Index     uint64    `json:"index"`
 	Now       time.Time `json:"now"`
@@ -57,7 +57,7 @@ type head struct {
 // written is the oldest version of a snapshot that can say all that the state has: nodes
 // of before take it, as long as the state is theirs. What is newer comes with a
 // State.Version of its own.
-func (s *State) written() (version, stateVersion uint) {
+func (s *State) snapshotFormat() (version, stateVersion uint) {
 	switch s.version {
 	case 0, 1:
 		return 3, 0
@@ -76,19 +76,19 @@ func (s *State) written() (version, stateVersion uint) {
 func (s *State) WriteTo(w io.Writer) (int64, error) {
 	cw := &countingWriter{w: w}
 	enc := encMode.NewEncoder(cw)
-	version, stateVersion := s.written()
-	nextNotice := s.nextNotice
+	version, stateVersion := s.snapshotFormat()
+	nextNotification := s.nextNotification
 	if version < 5 {
-		nextNotice = 0
+		nextNotification = 0
 	}
-	err := enc.Encode(head{
+	err := enc.Encode(snapshotHeader{
 		Version: version, StateVersion: stateVersion, Index: s.index, Now: s.now, Epoch: s.epoch, History: s.history,
 		NextBuild: s.nextBuild, NextEvent: s.nextEvent, Dropped: s.dropped, Sinks: s.sinks,
 		Nodes: s.nodes.Len(), Builds: s.builds.Len(), Jobs: s.jobs.Len(), Outbox: s.outbox.Len(),
 		Secrets: s.secrets.Len(), Caches: s.caches.Len(), Schedules: s.schedules.Len(),
-		Timelines: s.timelines.Len(), Deeds: s.deeds.Len(), NextDeed: s.nextDeed,
-		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.grants.Len(),
-		Listeners: s.listeners.Len(), Notices: s.notices.Len(), NextNotice: nextNotice,
+		Timelines: s.timelines.Len(), Deeds: s.auditEvents.Len(), NextDeed: s.nextAuditSeq,
+		Remotes: s.remotes.Len(), Heads: s.heads.Len(), Grants: s.apiTokens.Len(),
+		Listeners: s.targets.Len(), Notices: s.notifications.Len(), NextNotice: nextNotification,
 	})
 	if err == nil {
 		err = writeTree(enc.Encode, s.nodes)
@@ -115,7 +115,7 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		err = writeTree(enc.Encode, s.timelines)
 	}
 	if err == nil {
-		err = writeTree(enc.Encode, s.deeds)
+		err = writeTree(enc.Encode, s.auditEvents)
 	}
 	if err == nil {
 		err = writeTree(enc.Encode, s.remotes)
@@ -124,13 +124,13 @@ func (s *State) WriteTo(w io.Writer) (int64, error) {
 		err = writeTree(enc.Encode, s.heads)
 	}
 	if err == nil {
-		err = writeTree(enc.Encode, s.grants)
+		err = writeTree(enc.Encode, s.apiTokens)
 	}
 	if err == nil {
-		err = writeTree(enc.Encode, s.listeners)
+		err = writeTree(enc.Encode, s.targets)
 	}
 	if err == nil {
-		err = writeTree(enc.Encode, s.notices)
+		err = writeTree(enc.Encode, s.notifications)
 	}
 	if err != nil {
 		return cw.n, fmt.Errorf("write snapshot: %w", err)
@@ -162,7 +162,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 // Restore reads what WriteTo wrote and makes the indexes anew.
 func Restore(r io.Reader) (*State, error) {
 	dec := decMode.NewDecoder(r)
-	var h head
+	var h snapshotHeader
 	if err := dec.Decode(&h); err != nil {
 		return nil, fmt.Errorf("read snapshot head: %w", err)
 	}
@@ -172,7 +172,7 @@ func Restore(r io.Reader) (*State, error) {
 	tx := begin(New(), h.Index)
 	tx.now, tx.epoch, tx.history = h.Now, h.Epoch, h.History
 	tx.nextBuild, tx.nextEvent, tx.dropped, tx.sinks = h.NextBuild, h.NextEvent, h.Dropped, h.Sinks
-	tx.nextDeed, tx.nextNotice = max(h.NextDeed, 1), max(h.NextNotice, 1)
+	tx.nextAuditSeq, tx.nextNotification = max(h.NextDeed, 1), max(h.NextNotice, 1)
 	tx.version = max(h.StateVersion, 1)
 	if err := tx.readAll(dec.Decode, &h); err != nil {
 		return nil, fmt.Errorf("read snapshot at index %d: %w", h.Index, err)
@@ -180,7 +180,7 @@ func Restore(r io.Reader) (*State, error) {
 	return tx.commit(), nil
 }
 
-func (tx *txn) readAll(decode func(any) error, h *head) error {
+func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	err := readItems(decode, h.Nodes, func(n *Node) { tx.nodes.Insert([]byte(n.ID), n) })
 	if err == nil {
 		err = readItems(decode, h.Builds, func(b *Build) {
@@ -191,7 +191,7 @@ func (tx *txn) readAll(decode func(any) error, h *head) error {
 	if err == nil {
 		var before *pipeline.Job
 		err = readItems(decode, h.Jobs, func(j *Job) { // in the order of their plans
-			share(j.Spec, before)
+			internJob(j.Spec, before)
 			before = j.Spec
 			tx.putJob(j)
 		})
@@ -214,7 +214,7 @@ func (tx *txn) readAll(decode func(any) error, h *head) error {
 		err = readItems(decode, h.Timelines, func(t *timeline) { tx.timelines.Insert(t.Build.key(), t) })
 	}
 	if err == nil {
-		err = readItems(decode, h.Deeds, func(d *Deed) { tx.deeds.Insert(seqKey(d.Seq), d) })
+		err = readItems(decode, h.Deeds, func(d *AuditEvent) { tx.auditEvents.Insert(seqKey(d.Seq), d) })
 	}
 	if err == nil {
 		err = readItems(decode, h.Remotes, func(r *Remote) {
@@ -229,24 +229,24 @@ func (tx *txn) readAll(decode func(any) error, h *head) error {
 		})
 	}
 	if err == nil {
-		err = readItems(decode, h.Grants, func(g *Grant) { tx.grants.Insert(g.Digest, g) })
+		err = readItems(decode, h.Grants, func(g *APIToken) { tx.apiTokens.Insert(g.Digest, g) })
 	}
 	if err == nil {
-		err = readItems(decode, h.Listeners, tx.putListener)
+		err = readItems(decode, h.Listeners, tx.putTarget)
 	}
 	if err == nil {
-		err = readItems(decode, h.Notices, tx.putNotice)
+		err = readItems(decode, h.Notices, tx.putNotification)
 	}
 	return err
 }
 
-func readItems[T any](decode func(any) error, n int, take func(*T)) error {
+func readItems[T any](decode func(any) error, n int, add func(*T)) error {
 	for range n {
 		v := new(T)
 		if err := decode(v); err != nil {
 			return err
 		}
-		take(v)
+		add(v)
 	}
 	return nil
 }

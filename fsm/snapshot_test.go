@@ -12,37 +12,37 @@ import (
 // A snapshot that a version before secrets, caches and schedules wrote is read,
 // and what it holds goes on from there.
 func TestSnapshotOfVersion1IsRead(t *testing.T) {
-	goOn(t, "v1", "resume n2\nfinish 2.1 passed\nassign 2.2 n2 start=2\nassign 3.1 n2 start=2\nassign 5.0 n1\n"+
+	restoreAndRun(t, "v1", "resume n2\nfinish 2.1 passed\nassign 2.2 n2 start=2\nassign 3.1 n2 start=2\nassign 5.0 n1\n"+
 		"secret - A x\nfinish 5.0 passed jobs=a;manual cron=x\napprove 5.1\nsnapshot\nschedules")
 }
 
 // One of before timelines has them from there on, and an audit log.
 func TestSnapshotOfVersion2IsRead(t *testing.T) {
-	goOn(t, "v2", "resume n2\nfinish 1.1 passed\nassign 1.2 n2\nassign 3.1 n2\nassign 4.0 n1\nreject 1.3\n"+
+	restoreAndRun(t, "v2", "resume n2\nfinish 1.1 passed\nassign 1.2 n2\nassign 3.1 n2\nassign 4.0 n1\nreject 1.3\n"+
 		"finish 4.0 passed jobs=a\nsnapshot\ntimeline 1\ntimeline 2\ntimeline 4\naudit")
 }
 
 // One of before remotes begins to know them from there on.
 func TestSnapshotOfVersion3IsRead(t *testing.T) {
-	goOn(t, "v3", "push acme/old dddd branch=dev\nraise\nheads\npush acme/web eeee branch=dev\npush acme/api ffff branch=next\nresume n1\nfinish 1.1 passed\napprove 1.2\n"+
+	restoreAndRun(t, "v3", "push acme/old dddd branch=dev\nraise\nheads\npush acme/web eeee branch=dev\npush acme/api ffff branch=next\nresume n1\nfinish 1.1 passed\napprove 1.2\n"+
 		"see acme/api +old=1111 done=1\nsnapshot\nheads\nschedules\ntimeline 1\naudit")
 }
 
 // One of before grants can be given some once the state is raised.
 func TestSnapshotOfVersion4IsRead(t *testing.T) {
-	goOn(t, "v4", "grants\nheads\nresume n2\nfinish 1.1 passed\napprove 1.2\nraise\ngrant ci reader repo=acme/api\npush acme/api dddd event=manual hand=ci\n"+
+	restoreAndRun(t, "v4", "grants\nheads\nresume n2\nfinish 1.1 passed\napprove 1.2\nraise\ngrant ci reader repo=acme/api\npush acme/api dddd event=manual hand=ci\n"+
 		"snapshot\ngrants\nheads\nschedules\ntimeline 1\ntimeline 4\naudit")
 }
 
 // One of before builds rested has those rest that only wait for people, once the state is
 // raised: the place in their group is free, and their forge hears what came of the others.
 func TestSnapshotOfVersion5IsRead(t *testing.T) {
-	goOn(t, "v5", "notices\nassign 2.1 n1\nraise\nassign 2.1 n1\nnotices\nslots all")
+	restoreAndRun(t, "v5", "notices\nassign 2.1 n1\nraise\nassign 2.1 n1\nnotices\nslots all")
 }
 
 // Snapshot version 7 is state version 6. It has ref states, lint warnings and a push that awaits its check.
 func TestSnapshotOfVersion7IsRead(t *testing.T) {
-	goOn(t, "v7", `notices
+	restoreAndRun(t, "v7", `notices
 push acme/api aaaa from=0000 id=1 forge=gitlab url=https://gitlab.com/acme/api
 assign 4.0 n1
 finish 4.0 passed jobs=a head=dddd
@@ -53,7 +53,7 @@ notices`)
 
 // A snapshot of before is written as it was until the state's version is raised: a node of
 // before may be given it.
-func TestSnapshotIsWrittenAsBefore(t *testing.T) {
+func TestSnapshotKeepsOldFormat(t *testing.T) {
 	for _, version := range []string{"v3", "v4", "v5", "v7"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
 		if err != nil {
@@ -74,7 +74,7 @@ func TestSnapshotIsWrittenAsBefore(t *testing.T) {
 }
 
 // goOn restores a version's snapshot, and runs a script from there.
-func goOn(t *testing.T, version, script string) {
+func restoreAndRun(t *testing.T, version, script string) {
 	data, err := os.ReadFile("testdata/" + version + ".snapshot")
 	if err != nil {
 		t.Fatal(err)
@@ -101,9 +101,9 @@ func goOn(t *testing.T, version, script string) {
 }
 
 // A snapshot of a newer version is refused, and so is none.
-func TestNewerSnapshotIsRefused(t *testing.T) {
+func TestNewerSnapshotIsRejected(t *testing.T) {
 	for _, version := range []uint{0, snapshotVersion + 1} {
-		data, err := encMode.Marshal(head{Version: version})
+		data, err := encMode.Marshal(snapshotHeader{Version: version})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,17 +123,17 @@ func TestCachesOfAPullRequestAreBounded(t *testing.T) {
 	for i := range maxRepoCaches + 1 {
 		save("pull/refs/pull/7/head", i)
 	}
-	if _, ok := s.Cache("r", []string{"refs/heads/main"}, key(0), nil); !ok || s.caches.Len() != 1+maxGuestCaches {
+	if _, ok := s.Cache("r", []string{"refs/heads/main"}, key(0), nil); !ok || s.caches.Len() != 1+maxUntrustedScopeCaches {
 		t.Errorf("of %d caches the main branch has its own: %v", s.caches.Len(), ok)
 	}
 }
 
 // Caches are bounded, by repository and in all; the least recently used go.
 func TestCachesAreBounded(t *testing.T) {
-	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	tx := begin(New(), 1)
 	for i := range maxCaches { // in ten repositories, the oldest first
-		tx.advance(began.Add(time.Duration(i)))
+		tx.advanceTime(start.Add(time.Duration(i)))
 		repo := fmt.Sprint("r", i/maxRepoCaches)
 		tx.putCache(&CacheEntry{Repo: repo, Scope: "repo", Key: key(i), Blob: Blob{Digest: "d"}, SavedAt: tx.now, UsedAt: tx.now})
 	}

@@ -21,19 +21,19 @@ type State struct {
 	version uint      // see Version
 	ended   int       // how many there are
 
-	nextBuild BuildID
-	sinks     SetSinks
-	nextEvent uint64 // Seq of the next transition
-	waiting   int    // transitions in the outbox
-	dropped   uint64 // transitions that the full outbox lost
-	cached    int    // caches
-	nextDeed  uint64 // Seq of the audit log's next line
+	nextBuild    BuildID
+	sinks        SetSinks
+	nextEvent    uint64 // Seq of the next transition
+	waiting      int    // transitions in the outbox
+	dropped      uint64 // transitions that the full outbox lost
+	cached       int    // caches
+	nextAuditSeq uint64 // Seq of the audit log's next line
 
 	remoteCount, headCount int
 
-	nextNotice uint64 // Seq of the next notice
+	nextNotification uint64 // Seq of the next notice
 
-	turned []BuildID // whose timelines the last entry went on with
+	changedBuilds []BuildID // whose timelines the last entry went on with
 
 	builds *iradix.Tree[*Build]     // by BuildID
 	jobs   *iradix.Tree[*Job]       // by JobID
@@ -41,62 +41,62 @@ type State struct {
 	keys   *iradix.Tree[BuildID]    // by Build.Key
 	outbox *iradix.Tree[Transition] // by Seq
 
-	secrets   *iradix.Tree[*Secret]     // by repository and name
-	caches    *iradix.Tree[*CacheEntry] // by repository, scope and key
-	schedules *iradix.Tree[*Schedule]   // by repository, branch and spec
-	deeds     *iradix.Tree[*Deed]       // the audit log, by Seq
-	timelines *iradix.Tree[*timeline]   // by BuildID
-	remotes   *iradix.Tree[*Remote]     // by repository
-	heads     *iradix.Tree[*Head]       // by repository and ref
-	grants    *iradix.Tree[*Grant]      // by their tokens' SHA-256
-	listeners *iradix.Tree[*Listener]   // by name
-	notices   *iradix.Tree[*Notice]     // by listener and Seq
+	secrets       *iradix.Tree[*Secret]             // by repository and name
+	caches        *iradix.Tree[*CacheEntry]         // by repository, scope and key
+	schedules     *iradix.Tree[*Schedule]           // by repository, branch and spec
+	auditEvents   *iradix.Tree[*AuditEvent]         // the audit log, by Seq
+	timelines     *iradix.Tree[*timeline]           // by BuildID
+	remotes       *iradix.Tree[*Remote]             // by repository
+	heads         *iradix.Tree[*Head]               // by repository and ref
+	apiTokens     *iradix.Tree[*APIToken]           // by their tokens' SHA-256
+	targets       *iradix.Tree[*NotificationTarget] // by name
+	notifications *iradix.Tree[*Notification]       // by listener and Seq
 
 	// Indexes, made anew by Restore. Each holds what its name says and no more.
-	live   *iradix.Tree[struct{}] // builds that have not ended, by BuildID
-	queued *iradix.Tree[*Job]     // jobs with status Queued, by JobID
-	placed *iradix.Tree[*Job]     // jobs that lie on a node, by node and JobID
-	groups *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
-	places *iradix.Tree[uint64]   // forges' notices, by listener and Place: their Seq
-	pushes *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
+	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
+	queued      *iradix.Tree[*Job]     // jobs with status Queued, by JobID
+	placed      *iradix.Tree[*Job]     // jobs that lie on a node, by node and JobID
+	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
+	statusSlots *iradix.Tree[uint64]   // forges' notices, by listener and Place: their Seq
+	pushes      *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
 
 // New is the state before the first entry.
-func New() *State { return NewKeeping(DefaultHistory) }
+func New() *State { return NewWithHistory(DefaultHistory) }
 
 // NewKeeping is New for a state that keeps that many builds that have ended. Its
 // snapshot says so, and so does who restores it.
-func NewKeeping(builds int) *State {
+func NewWithHistory(builds int) *State {
 	return &State{
-		history:   builds,
-		version:   1,
-		nextBuild: 1,
-		nextEvent: 1,
-		nextDeed:  1,
+		history:      builds,
+		version:      1,
+		nextBuild:    1,
+		nextEvent:    1,
+		nextAuditSeq: 1,
 
-		nextNotice: 1,
+		nextNotification: 1,
 
-		builds:    iradix.New[*Build](),
-		jobs:      iradix.New[*Job](),
-		nodes:     iradix.New[*Node](),
-		keys:      iradix.New[BuildID](),
-		outbox:    iradix.New[Transition](),
-		live:      iradix.New[struct{}](),
-		queued:    iradix.New[*Job](),
-		placed:    iradix.New[*Job](),
-		groups:    iradix.New[*Job](),
-		secrets:   iradix.New[*Secret](),
-		caches:    iradix.New[*CacheEntry](),
-		schedules: iradix.New[*Schedule](),
-		deeds:     iradix.New[*Deed](),
-		timelines: iradix.New[*timeline](),
-		remotes:   iradix.New[*Remote](),
-		heads:     iradix.New[*Head](),
-		grants:    iradix.New[*Grant](),
-		listeners: iradix.New[*Listener](),
-		notices:   iradix.New[*Notice](),
-		places:    iradix.New[uint64](),
-		pushes:    iradix.New[BuildID](),
+		builds:        iradix.New[*Build](),
+		jobs:          iradix.New[*Job](),
+		nodes:         iradix.New[*Node](),
+		keys:          iradix.New[BuildID](),
+		outbox:        iradix.New[Transition](),
+		live:          iradix.New[struct{}](),
+		queued:        iradix.New[*Job](),
+		placed:        iradix.New[*Job](),
+		groups:        iradix.New[*Job](),
+		secrets:       iradix.New[*Secret](),
+		caches:        iradix.New[*CacheEntry](),
+		schedules:     iradix.New[*Schedule](),
+		auditEvents:   iradix.New[*AuditEvent](),
+		timelines:     iradix.New[*timeline](),
+		remotes:       iradix.New[*Remote](),
+		heads:         iradix.New[*Head](),
+		apiTokens:     iradix.New[*APIToken](),
+		targets:       iradix.New[*NotificationTarget](),
+		notifications: iradix.New[*Notification](),
+		statusSlots:   iradix.New[uint64](),
+		pushes:        iradix.New[BuildID](),
 	}
 }
 

@@ -25,7 +25,7 @@ type TestReport struct {
 }
 
 // Counts is the report without a word from the tests, for the reason why.
-func (r *TestReport) Counts(why string) *TestReport {
+func (r *TestReport) CountsOnly(why string) *TestReport {
 	return &TestReport{Passed: r.Passed, Failed: r.Failed, Skipped: r.Skipped, Time: r.Time, Broken: []string{why}}
 }
 
@@ -55,10 +55,10 @@ const (
 )
 
 // testCost is what a test takes beside its names and text, in bytes.
-const testCost = 48
+const testCaseOverhead = 48
 
 // Size is about what a test takes in the state, in bytes.
-func (c *TestCase) Size() int { return testCost + len(c.Suite) + len(c.Name) + len(c.Text) }
+func (c *TestCase) Size() int { return testCaseOverhead + len(c.Suite) + len(c.Name) + len(c.Text) }
 
 // Size is about what the report takes in the state, in bytes.
 func (r *TestReport) Size() int {

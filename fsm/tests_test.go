@@ -11,7 +11,7 @@ import (
 )
 
 // reporting is a build of n jobs that are placed, and how to end one.
-func reporting(t *testing.T, n int) (finish func(seq int, r *TestReport) *Job) {
+func newReportingBuild(t *testing.T, n int) (finish func(seq int, r *TestReport) *Job) {
 	t.Helper()
 	s := New()
 	do := func(commands ...Command) {
@@ -59,7 +59,7 @@ func reporting(t *testing.T, n int) (finish func(seq int, r *TestReport) *Job) {
 	}
 }
 
-func failing(size int) *TestReport {
+func failingReport(size int) *TestReport {
 	r := &TestReport{Passed: 3, Failed: 1, Time: time.Second, Failures: []TestCase{{Suite: "s", Name: "n", Text: "x"}}}
 	r.Failures[0].Text = strings.Repeat("x", size-r.Size()+1)
 	return r
@@ -68,10 +68,10 @@ func failing(size int) *TestReport {
 // The reports of a build have a bound together, its jobs' earlier attempts included:
 // beyond it the counts stay.
 func TestReportsOfABuildAreBounded(t *testing.T) {
-	finish := reporting(t, 40)
+	finish := newReportingBuild(t, 40)
 	kept, size := 0, 0
 	for i := range 40 {
-		r := failing(20 << 10)
+		r := failingReport(20 << 10)
 		j := finish(1+i/2, r)
 		a := j.Attempts[len(j.Attempts)-1]
 		size += a.Tests.Size()
@@ -95,18 +95,18 @@ func TestReportsOfABuildAreBounded(t *testing.T) {
 
 // A report that is larger than those of this version's nodes can be is not kept.
 func TestReportIsBounded(t *testing.T) {
-	finish := reporting(t, 2)
-	if r := finish(1, failing(MaxReport)).Attempts[0].Tests; len(r.Failures) != 1 {
+	finish := newReportingBuild(t, 2)
+	if r := finish(1, failingReport(MaxReport)).Attempts[0].Tests; len(r.Failures) != 1 {
 		t.Errorf("the largest one is not kept: %q", r.Broken)
 	}
-	if r := finish(2, failing(MaxReport+1)).Attempts[0].Tests; len(r.Failures) > 0 || r.Failed != 1 || len(r.Broken) != 1 {
+	if r := finish(2, failingReport(MaxReport+1)).Attempts[0].Tests; len(r.Failures) > 0 || r.Failed != 1 || len(r.Broken) != 1 {
 		t.Errorf("one that is larger is kept: %d failures, %q", len(r.Failures), r.Broken)
 	}
 }
 
 // Jobs that pass leave room for one that doesn't.
-func TestFailuresComeFirst(t *testing.T) {
-	finish := reporting(t, 201)
+func TestPassingReportsLeaveRoomForFailures(t *testing.T) {
+	finish := newReportingBuild(t, 201)
 	for i := range 200 {
 		r := &TestReport{Passed: 10, Passes: bytes.Repeat([]byte("pass"), 100)}
 		for range MaxSlowest {
@@ -114,7 +114,7 @@ func TestFailuresComeFirst(t *testing.T) {
 		}
 		finish(1+i, r)
 	}
-	if r := finish(201, failing(30<<10)).Attempts[0].Tests; len(r.Failures) != 1 {
+	if r := finish(201, failingReport(30<<10)).Attempts[0].Tests; len(r.Failures) != 1 {
 		t.Errorf("the failure is left out: %q", r.Broken)
 	}
 }
@@ -122,7 +122,7 @@ func TestFailuresComeFirst(t *testing.T) {
 // What is known of tests that passed is cut where a build has no room for more, and
 // comes back from a snapshot.
 func TestPassesAreBounded(t *testing.T) {
-	finish := reporting(t, 6)
+	finish := newReportingBuild(t, 6)
 	size := 0
 	for i := range 6 {
 		r := finish(1+i, &TestReport{Passed: MaxPasses, Passes: bytes.Repeat([]byte("pass"), MaxPasses)}).Attempts[0].Tests

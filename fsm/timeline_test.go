@@ -17,8 +17,8 @@ func (w *world) timeline(build string) string {
 		return "none\n"
 	}
 	var out strings.Builder
-	left, moments := w.state.Timeline(b)
-	for m := range moments {
+	omitted, events := w.state.Timeline(b)
+	for m := range events {
 		job := "-"
 		if m.Job != nil {
 			job = m.Job.ID.String()
@@ -33,8 +33,8 @@ func (w *world) timeline(build string) string {
 		}
 		out.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
 	}
-	if left > 0 {
-		fmt.Fprintf(&out, "%d left out\n", left)
+	if omitted > 0 {
+		fmt.Fprintf(&out, "%d left out\n", omitted)
 	}
 	return out.String()
 }
@@ -44,18 +44,18 @@ func (w *world) timeline(build string) string {
 func TestTimelinesAreBounded(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	w.block("node n1\npush r a")
-	const times = maxMarks
+	const times = maxTimelineRecords
 	for range times { // three lines each
 		w.block("assign 1.0 n1\nlose 1.0 never=1")
 	}
 	w.block("snapshot\ncancel 1")
 	b, _ := w.state.Build(1)
-	left, moments := w.state.Timeline(b)
-	all := slices.Collect(moments)
-	if want := 2 + 3*times + 3; len(all) != maxMarks || left+len(all) != want {
-		t.Fatalf("%d lines, %d left out: want %d in all", len(all), left, want)
+	omitted, events := w.state.Timeline(b)
+	all := slices.Collect(events)
+	if want := 2 + 3*times + 3; len(all) != maxTimelineRecords || omitted+len(all) != want {
+		t.Fatalf("%d lines, %d left out: want %d in all", len(all), omitted, want)
 	}
-	if first, last := all[0], all[maxMarks-1]; first.Turn != TurnAccepted || last.Turn != TurnEnded || last.Status != Canceled || last.Job != nil {
+	if first, last := all[0], all[maxTimelineRecords-1]; first.Turn != TimelineAccepted || last.Turn != TimelineEnded || last.Status != Canceled || last.Job != nil {
 		t.Errorf("from %+v to %+v", first, last)
 	}
 	if gap := all[GapAt].Index - all[GapAt-1].Index; gap < 100 {
@@ -68,22 +68,22 @@ func TestAuditLogIsBounded(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	const more = 7
 	var entry []Command
-	for i := range maxDeeds + more {
+	for i := range maxAuditEvents + more {
 		entry = append(entry, Command{At: w.at, RaiseEpoch: &RaiseEpoch{Epoch: uint64(i + 1)}})
 	}
 	w.apply(entry)
 	w.block("snapshot\nepoch to=99999")
 	n, newest := 0, ""
-	for d := range w.state.Deeds(0) {
+	for d := range w.state.AuditEvents(0) {
 		if n++; n == 1 {
 			newest = d.On
 		}
 	}
-	if n != maxDeeds || newest != "99999" {
+	if n != maxAuditEvents || newest != "99999" {
 		t.Errorf("%d lines, the newest of epoch %s", n, newest)
 	}
-	for d := range w.state.Deeds(maxDeeds) {
-		if d.Seq != maxDeeds-1 {
+	for d := range w.state.AuditEvents(maxAuditEvents) {
+		if d.Seq != maxAuditEvents-1 {
 			t.Errorf("the page begins with line %d", d.Seq)
 		}
 		break
@@ -91,7 +91,7 @@ func TestAuditLogIsBounded(t *testing.T) {
 }
 
 // Who reads a state sees its timeline, whatever is made of the state after that.
-func TestTimelinesOfOldStatesStay(t *testing.T) {
+func TestTimelinesAreImmutable(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	w.block("node n1\npush r a")
 	before := *w

@@ -10,7 +10,7 @@ import (
 // Verify checks the state against its invariants, by the slow road: it counts
 // everything anew. Tests and simulations call it after each step.
 func (s *State) Verify() error {
-	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(), s.verifyTimelines(), s.verifyDeeds(), s.verifyNotices())
+	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(), s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications())
 }
 
 func (s *State) verifyBuilds() error {
@@ -29,8 +29,8 @@ func (s *State) verifyBuilds() error {
 		case b.Status.Terminal() != (open == 0):
 			return fmt.Errorf("build %d is %s with %d open jobs", b.ID, b.Status, open)
 		}
-		if rests, soFar := standing(s.jobs.Get, b); s.version >= sinceRest && !b.Status.Terminal() && (soFar != b.Verdict || rests && len(b.Entered) > 0) {
-			return fmt.Errorf("build %d rests: %v, so far %s, and says %q and has places in %q", b.ID, rests, soFar, b.Verdict, b.Entered)
+		if awaiting, verdict := awaitingApproval(s.jobs.Get, b); s.version >= sinceAwaitingApproval && !b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0) {
+			return fmt.Errorf("build %d rests: %v, so far %s, and says %q and has places in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
 		}
 		if got, ok := s.keys.Get([]byte(b.Key)); !ok || (got == b.ID) == keys[b.Key] {
 			return fmt.Errorf("the key of build %d does not lead to the newest build with that key", b.ID)
@@ -98,11 +98,11 @@ func (s *State) verifyJobs() error {
 func (s *State) verifyWaiting(j *Job) error {
 	switch j.Status {
 	case Blocked:
-		if r, _ := rule(s.jobs.Get, j); r != undecided {
+		if r, _ := checkNeeds(s.jobs.Get, j); r != needsPending {
 			return fmt.Errorf("job %s is blocked, and what it needs has ended", j.ID)
 		}
 	case Held:
-		if r, _ := rule(s.jobs.Get, j); r != goes || j.ApprovedBy != "" || !j.Spec.When.Manual {
+		if r, _ := checkNeeds(s.jobs.Get, j); r != runnable || j.ApprovedBy != "" || !j.Spec.When.Manual {
 			return fmt.Errorf("job %s is held, and waits for nobody", j.ID)
 		}
 	case Skipped:

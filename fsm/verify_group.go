@@ -55,7 +55,7 @@ func (s *State) verifyReplaced() error {
 		if by != nil && by.ID.Build > j.ID.Build && j.CanceledBy == "" {
 			return fmt.Errorf("job %s should have been replaced by %s", j.ID, by.ID)
 		}
-		if by == nil && c.CancelInProgress && contends(j, s.version) && j.CanceledBy == "" && mayReplace(b, b, s.version) && !b.Commit.Fork {
+		if by == nil && c.CancelInProgress && competesForGroup(j, s.version) && j.CanceledBy == "" && mayReplace(b, b, s.version) && !b.Commit.Fork {
 			newest[key] = j
 		}
 	}
@@ -70,7 +70,7 @@ func (s *State) verifyStores() error {
 			return fmt.Errorf("secret %s of %q is kept elsewhere", v.Name, v.Repo)
 		}
 	}
-	if err := errors.Join(s.verifyCaches(), s.verifyHeads(), s.verifyGrants()); err != nil {
+	if err := errors.Join(s.verifyCaches(), s.verifyHeads(), s.verifyAPITokens()); err != nil {
 		return err
 	}
 	builds := make(map[string]BuildID)
@@ -128,16 +128,16 @@ func (s *State) verifyHeads() error {
 }
 
 // verifyGrants checks that a name, and an ID, means one token.
-func (s *State) verifyGrants() error {
+func (s *State) verifyAPITokens() error {
 	names, ids := make(map[string]bool), make(map[string]bool)
-	it := s.grants.Root().Iterator()
+	it := s.apiTokens.Root().Iterator()
 	for k, g, ok := it.Next(); ok; k, g, ok = it.Next() {
-		if string(k) != string(g.Digest) || g.wrong() != "" || names[g.Name] || ids[g.ID()] {
-			return fmt.Errorf("grant %s is kept elsewhere, twice, or makes no sense: %s", g.Name, g.wrong())
+		if string(k) != string(g.Digest) || g.problem() != "" || names[g.Name] || ids[g.ID()] {
+			return fmt.Errorf("grant %s is kept elsewhere, twice, or makes no sense: %s", g.Name, g.problem())
 		}
 		names[g.Name], ids[g.ID()] = true, true
 	}
-	if len(names) > maxGrants {
+	if len(names) > maxAPITokens {
 		return fmt.Errorf("there are %d grants", len(names))
 	}
 	return nil

@@ -4,12 +4,12 @@ import "fmt"
 
 // verifyNotices counts what waits for each listener, and finds a place at a forge with
 // two notices.
-func (s *State) verifyNotices() error {
+func (s *State) verifyNotifications() error {
 	all, placed := 0, 0
-	for l := range s.Listeners() {
+	for l := range s.NotificationTargets() {
 		waiting, last := 0, uint64(0)
-		for n := range s.Notices(l.Name) {
-			if n.To != l.Name || n.Seq <= last || n.Seq >= s.nextNotice || n.Build == nil {
+		for n := range s.Notifications(l.Name) {
+			if n.To != l.Name || n.Seq <= last || n.Seq >= s.nextNotification || n.Build == nil {
 				return fmt.Errorf("notice %d to %s is kept elsewhere", n.Seq, l.Name)
 			}
 			last = n.Seq
@@ -18,17 +18,17 @@ func (s *State) verifyNotices() error {
 				continue
 			}
 			placed++
-			if seq, ok := s.places.Get(n.placeKey()); !ok || seq != n.Seq {
+			if seq, ok := s.statusSlots.Get(n.slotKey()); !ok || seq != n.Seq {
 				return fmt.Errorf("notice %d to %s is not found by its place", n.Seq, l.Name)
 			}
 		}
-		if waiting != l.Waiting || waiting > maxNotices {
+		if waiting != l.Waiting || waiting > maxNotifications {
 			return fmt.Errorf("%d notices wait for %s, it says %d", waiting, l.Name, l.Waiting)
 		}
 		all += waiting
 	}
-	if all != s.notices.Len() || placed != s.places.Len() {
-		return fmt.Errorf("%d notices, %d of them to forges; kept are %d and %d", all, placed, s.notices.Len(), s.places.Len())
+	if all != s.notifications.Len() || placed != s.statusSlots.Len() {
+		return fmt.Errorf("%d notices, %d of them to forges; kept are %d and %d", all, placed, s.notifications.Len(), s.statusSlots.Len())
 	}
 	return nil
 }

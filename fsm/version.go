@@ -22,23 +22,23 @@ const StateVersion = 6
 func (s *State) Version() uint { return s.version }
 
 // Needs is the lowest StateVersion that can apply a command.
-func Needs(c Command) uint {
-	needs := commandNeeds.of(reflect.ValueOf(c))
-	if f := c.FinishAttempt; f != nil && f.Outcome.Packed != nil && f.Outcome.Plan == nil && commandNeeds.tagged[reflect.TypeFor[pipeline.Pipeline]()] {
+func MinStateVersion(c Command) uint {
+	version := commandVersions.minVersion(reflect.ValueOf(c))
+	if f := c.FinishAttempt; f != nil && f.Outcome.Packed != nil && f.Outcome.Plan == nil && commandVersions.tagged[reflect.TypeFor[pipeline.Pipeline]()] {
 		if plan, err := pipeline.Unpack(f.Outcome.Packed); err == nil { // bytes that are none are refused by Apply
-			needs = max(needs, commandNeeds.of(reflect.ValueOf(plan)))
+			version = max(version, commandVersions.minVersion(reflect.ValueOf(plan)))
 		}
 	}
-	return needs
+	return version
 }
 
-var commandNeeds = needsOf(reflect.TypeFor[Command]())
+var commandVersions = newVersionedTypes(reflect.TypeFor[Command]())
 
 // needs knows which types have fields that not every version knows.
-type needs struct{ tagged map[reflect.Type]bool }
+type versionedTypes struct{ tagged map[reflect.Type]bool }
 
-func needsOf(root reflect.Type) needs {
-	n := needs{make(map[reflect.Type]bool)}
+func newVersionedTypes(root reflect.Type) versionedTypes {
+	n := versionedTypes{make(map[reflect.Type]bool)}
 	for before := -1; before != len(n.tagged); { // until nothing more has been found: types may hold themselves
 		before = len(n.tagged)
 		n.mark(root, make(map[reflect.Type]bool))
@@ -47,7 +47,7 @@ func needsOf(root reflect.Type) needs {
 }
 
 // mark finds the types that have a tag somewhere in them.
-func (n needs) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
+func (n versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return n.tagged[t]
 	}
@@ -83,7 +83,7 @@ func since(f reflect.StructField) uint {
 }
 
 // of is the newest version that brought a field which is set in v.
-func (n needs) of(v reflect.Value) uint {
+func (n versionedTypes) minVersion(v reflect.Value) uint {
 	newest := uint(1)
 	if !v.IsValid() || !n.tagged[v.Type()] {
 		return newest
@@ -91,20 +91,20 @@ func (n needs) of(v reflect.Value) uint {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			newest = n.of(v.Elem())
+			newest = n.minVersion(v.Elem())
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			newest = max(newest, n.of(v.Index(i)))
+			newest = max(newest, n.minVersion(v.Index(i)))
 		}
 	case reflect.Map:
 		for it := v.MapRange(); it.Next(); {
-			newest = max(newest, n.of(it.Value()))
+			newest = max(newest, n.minVersion(it.Value()))
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && !v.Field(i).IsZero() {
-				newest = max(newest, since(f), n.of(v.Field(i)))
+				newest = max(newest, since(f), n.minVersion(v.Field(i)))
 			}
 		}
 	}

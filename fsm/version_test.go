@@ -14,7 +14,7 @@ import (
 
 // TestFieldsSaySinceWhen holds the commands, and all that they carry, to what is known
 // of them: a field that came later says since when, so that no old node is sent one.
-func TestFieldsSaySinceWhen(t *testing.T) {
+func TestFieldVersions(t *testing.T) {
 	const path = "testdata/fields.golden"
 	now := make(map[string]uint)
 	fields(reflect.TypeFor[Command](), 1, now, make(map[reflect.Type]uint))
@@ -86,7 +86,7 @@ func fields(t reflect.Type, version uint, out map[string]uint, seen map[reflect.
 }
 
 // newest is New on nodes that all have this version.
-func newest() *State {
+func newCurrentState() *State {
 	s := New()
 	s.version = StateVersion
 	return s
@@ -114,7 +114,7 @@ func TestVersionIsRaised(t *testing.T) {
 		if _, err := s.WriteTo(&b); err != nil {
 			t.Fatal(err)
 		}
-		var h head
+		var h snapshotHeader
 		if err := decMode.NewDecoder(bytes.NewReader(b.Bytes())).Decode(&h); err != nil || h.Version != version {
 			t.Errorf("written as version %d, want %d: %v", h.Version, version, err)
 		}
@@ -130,7 +130,7 @@ func TestVersionIsRaised(t *testing.T) {
 		}
 	}
 	// silenced: a branch that is forgotten takes its say from the newest build.
-	silenced := func() bool {
+	unscheduled := func() bool {
 		do(Command{DropSchedules: &DropSchedules{Repo: "acme/api", Branch: "main"}})
 		for b := range s.Builds(0) {
 			return b.Unscheduled
@@ -139,7 +139,7 @@ func TestVersionIsRaised(t *testing.T) {
 		return false
 	}
 	push("1")
-	if silenced() {
+	if unscheduled() {
 		t.Error("version 1 silences what is not planned")
 	}
 	restore(3)
@@ -149,7 +149,7 @@ func TestVersionIsRaised(t *testing.T) {
 	do(Command{RaiseVersion: &RaiseVersion{Version: 2}})
 	do(Command{RaiseVersion: &RaiseVersion{Version: 1}})
 	push("2")
-	if !silenced() {
+	if !unscheduled() {
 		t.Error("version 2 does not silence what is not planned")
 	}
 	restore(4)
@@ -175,31 +175,31 @@ func TestVersionIsRaised(t *testing.T) {
 	}
 }
 
-type newer struct {
+type versionedOuter struct {
 	Old   string
 	New   int `since:"2"`
-	Deep  *deeper
-	Many  []deeper
-	Named map[string]deeper
-	Self  *newer
+	Deep  *versionedInner
+	Many  []versionedInner
+	Named map[string]versionedInner
+	Self  *versionedOuter
 	None  struct{ Old string }
 }
 
-type deeper struct {
+type versionedInner struct {
 	Old   string
 	Newer bool `since:"3"`
 }
 
 // TestNeeds tells what is set from what is only there to be set, however deep it lies.
-func TestNeeds(t *testing.T) {
-	n := needsOf(reflect.TypeFor[newer]())
-	for want, all := range map[uint][]newer{
-		1: {{}, {Old: "x", Deep: &deeper{Old: "x"}, Many: []deeper{{}}, Self: &newer{Old: "x"}}},
-		2: {{New: 1}, {Self: &newer{Self: &newer{New: 1}}}},
-		3: {{Deep: &deeper{Newer: true}}, {Many: []deeper{{}, {Newer: true}}}, {Named: map[string]deeper{"x": {Newer: true}}}, {New: 1, Self: &newer{Many: []deeper{{Newer: true}}}}},
+func TestMinStateVersion(t *testing.T) {
+	n := newVersionedTypes(reflect.TypeFor[versionedOuter]())
+	for want, all := range map[uint][]versionedOuter{
+		1: {{}, {Old: "x", Deep: &versionedInner{Old: "x"}, Many: []versionedInner{{}}, Self: &versionedOuter{Old: "x"}}},
+		2: {{New: 1}, {Self: &versionedOuter{Self: &versionedOuter{New: 1}}}},
+		3: {{Deep: &versionedInner{Newer: true}}, {Many: []versionedInner{{}, {Newer: true}}}, {Named: map[string]versionedInner{"x": {Newer: true}}}, {New: 1, Self: &versionedOuter{Many: []versionedInner{{Newer: true}}}}},
 	} {
 		for i, v := range all {
-			if got := n.of(reflect.ValueOf(v)); got != want {
+			if got := n.minVersion(reflect.ValueOf(v)); got != want {
 				t.Errorf("value %d needs %d, want %d", i, got, want)
 			}
 		}
@@ -208,7 +208,7 @@ func TestNeeds(t *testing.T) {
 		t.Error("a type without tags is looked into")
 	}
 	for want, c := range map[uint]Command{1: {AddBuild: &AddBuild{}}, 2: {AddBuild: &AddBuild{Missed: true}}} {
-		if got := Needs(c); got != want {
+		if got := MinStateVersion(c); got != want {
 			t.Errorf("a command of version %d needs %d", want, got)
 		}
 	}

@@ -9,12 +9,11 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// Apply makes the state that follows on s when the log entry at index, of a leader's
-// term, with its commands in order, is applied. It answers each command with a Result; a
-// command that is refused changes nothing and does not keep the others back.
+// Apply applies the commands of one Raft log entry to s, in order, and returns the new state and one Result per
+// command. A rejected command changes nothing and does not affect the other commands in the entry.
 //
-// It is deterministic: the same state and entry give the same state on every
-// node. The time is the commands'.
+// Apply is deterministic: the same state and entry produce the same state on every node. It takes the time from the
+// commands.
 func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) {
 	tx := begin(s, index)
 	tx.term = term
@@ -30,9 +29,9 @@ func Apply(s *State, index, term uint64, commands []Command) (*State, []Result) 
 	return tx.commit(), results
 }
 
-// txn is a state in the making. It exists only within one call of Apply.
+// txn is a mutable copy of a State. It exists only during one call of Apply.
 type txn struct {
-	State  // scalars; its trees are replaced by commit
+	State  // scalar fields; commit replaces the trees
 	builds *iradix.Txn[*Build]
 	jobs   *iradix.Txn[*Job]
 	nodes  *iradix.Txn[*Node]
@@ -56,11 +55,11 @@ type txn struct {
 	statusSlots   *iradix.Txn[uint64]
 	pushes        *iradix.Txn[BuildID]
 
-	at             time.Time // the proposer's clock, which may be behind the state's time
+	at             time.Time // the proposer's clock, which may be behind State.now
 	term           uint64
-	dirtyTimelines map[BuildID]*timeline // those in timelines that nobody reads yet
+	dirtyTimelines map[BuildID]*timeline // copies made by this entry, safe to modify in place
 
-	dirtyBuilds []BuildID // whose jobs may have come to rest, or gone on: see settleRests
+	dirtyBuilds []BuildID // builds that updateAwaitingApproval must check
 }
 
 func begin(s *State, index uint64) *txn {
@@ -120,8 +119,8 @@ func (tx *txn) commit() *State {
 	return &s
 }
 
-// advance lets the state's time follow the proposers' clocks, never back: a new
-// leader's clock may be behind the old one's.
+// advanceTime moves the state's time forward to the proposer's clock. It never moves it back, because a new leader's
+// clock may be behind the old leader's.
 func (tx *txn) advanceTime(at time.Time) {
 	tx.at = at
 	if at.After(tx.now) {
@@ -173,7 +172,7 @@ func (tx *txn) apply(c *Command) Result {
 	}
 }
 
-// applyStore is apply for what is kept beside builds and nodes.
+// applyStore applies the commands for secrets, caches, blobs and other data besides builds and nodes.
 func (tx *txn) applyStore(c *Command) error {
 	switch {
 	case c.SetSecret != nil:

@@ -23,7 +23,7 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 			next.Commit.Holders = slices.Clone(c.Holders)
 			tx.putBuild(&next)
 		}
-		if tx.version >= 5 { // a node of before would not
+		if tx.version >= 5 { // added in state version 5
 			tx.setScheduleHolders(c)
 		}
 	case BlobLog, BlobArchive:
@@ -34,7 +34,7 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 	return nil
 }
 
-// rehomeSchedules has the builds that the clock will start know where their bundle is.
+// setScheduleHolders updates the holders of the bundle in every schedule that builds from it.
 func (tx *txn) setScheduleHolders(c *SetBlobHolders) {
 	var found []*Schedule
 	it := tx.schedules.Root().Iterator()

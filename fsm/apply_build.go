@@ -45,7 +45,7 @@ func (tx *txn) insertBuild(b, old *Build) {
 	}
 }
 
-// takeText fills in what was not known of a build's commit.
+// setCommitText fills in the message and author of a build's commit if they are missing.
 func (tx *txn) setCommitText(b *Build, text *CommitText) {
 	if text == nil || !b.Commit.LacksMetadata() {
 		return
@@ -55,7 +55,7 @@ func (tx *txn) setCommitText(b *Build, text *CommitText) {
 	tx.putBuild(&next)
 }
 
-// addJobs takes what a plan brought: the build's jobs, in the file's order.
+// addJobs adds the jobs of a plan to the build, in the order of the pipeline file.
 func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	seqs := make(map[string]uint32, len(plan.Jobs))
 	for i := range plan.Jobs {
@@ -80,7 +80,8 @@ func (tx *txn) addJobs(b *Build, plan *pipeline.Pipeline) {
 	}
 }
 
-// join adds a job to its build, which has counted it, and lets it go as far as it may.
+// addJob stores a job and advances it as far as its dependencies allow. The caller must already have counted the job
+// in b.Jobs and b.Open.
 func (tx *txn) addJob(b *Build, j *Job) {
 	j.Status = Blocked
 	tx.putJob(j)
@@ -95,12 +96,11 @@ func (tx *txn) addJob(b *Build, j *Job) {
 	tx.advanceBlocked(&next)
 }
 
-// enterGroups has the jobs of a new plan contend for their groups. It comes after
-// the plan has ended: a build that is replaced as a whole is stopped with all
-// that it has open.
+// enterGroups applies cancel_in_progress to the jobs of a newly planned build. It must run after the plan job has
+// ended, because replacing a whole build stops all of its open jobs.
 func (tx *txn) enterGroups(id BuildID) {
 	b, _ := tx.builds.Get(id.key())
-	done := false // for the whole build
+	done := false // the build-level group has been handled
 	for seq := range b.Jobs {
 		j, ok := tx.jobs.Get(JobID{Build: id, Seq: seq}.key())
 		if !ok {
@@ -119,7 +119,7 @@ func (tx *txn) enterGroups(id BuildID) {
 	}
 }
 
-// priority is the job's own, but a pull request can't push itself forward.
+// priority returns the job's priority. A pull request cannot raise it above 0.
 func priority(b *Build, spec *pipeline.Job) int {
 	if b.Commit.Event == EventPullRequest && spec.Priority > 0 {
 		return 0
@@ -142,7 +142,7 @@ func (tx *txn) cancelBuild(c *CancelBuild) error {
 	return nil
 }
 
-// closeBuild ends a build whose last job has ended.
+// endBuild ends a build whose last job has ended.
 func (tx *txn) endBuild(b *Build) {
 	next := *b
 	next.EndedAt = tx.now
@@ -152,7 +152,7 @@ func (tx *txn) endBuild(b *Build) {
 		if !j.CountsAsPassed() && severity(j.Status) > severity(next.Status) {
 			next.Status, next.Cause, next.Message = j.Status, j.Cause, j.Name+": "+j.Message
 			if j.Cause == CauseSkipped || b.RefState == RefSuperseded {
-				next.Message = j.Message // it is about the build, not about the plan job
+				next.Message = j.Message // describes the build, not the plan job
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func (tx *txn) endBuild(b *Build) {
 	tx.recordBuild(&next, TimelineEnded)
 }
 
-// severity orders what a build's jobs came to: its worst job names the build.
+// severity ranks job statuses. A build gets the status of its most severe job.
 func severity(s Status) int {
 	switch s {
 	case Canceled:
@@ -184,8 +184,7 @@ func severity(s Status) int {
 	}
 }
 
-// prune forgets the oldest builds that have ended, beyond the history that is
-// kept.
+// prune deletes the oldest ended builds that exceed the history limit.
 func (tx *txn) prune() {
 	for tx.ended > tx.history {
 		b, ok := tx.oldestEnded()
@@ -197,7 +196,7 @@ func (tx *txn) prune() {
 		}
 		if id, _ := tx.keys.Get([]byte(b.Key)); id == b.ID {
 			tx.keys.Delete([]byte(b.Key))
-			tx.eachLive(func(older *Build) bool { // one that shares the key may still wait for an approval
+			tx.eachLive(func(older *Build) bool { // an older build with this key may be awaiting approval
 				if older.ID < b.ID && older.Key == b.Key {
 					tx.keys.Insert([]byte(b.Key), older.ID)
 				}

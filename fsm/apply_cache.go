@@ -7,12 +7,12 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// How many caches are kept. Beyond it the least recently used go.
+// Limits on the number of caches. Above a limit, the least recently used caches are evicted.
 const (
 	maxCaches     = 10_000
 	maxRepoCaches = 1_000
-	// maxGuestCaches are those of one pull request, or of what was pushed as bundles to one
-	// branch: the repository's own are not to go for them.
+	// maxUntrustedScopeCaches limits the caches of one pull request, or of the bundles pushed to one branch, so that
+	// they cannot evict the repository's own caches.
 	maxUntrustedScopeCaches = 100
 )
 
@@ -27,7 +27,7 @@ func (tx *txn) saveCache(c *SaveCache) error {
 	}
 	e.SavedAt, e.UsedAt = tx.now, tx.now
 	tx.putCache(&e)
-	if untrusted := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); untrusted && tx.version >= 5 { // a node of before would not
+	if untrusted := strings.HasPrefix(e.Scope, "pull/") || strings.HasPrefix(e.Scope, "bundle/"); untrusted && tx.version >= 5 { // added in state version 5
 		tx.evict(nameKey(e.Repo, e.Scope, ""), maxUntrustedScopeCaches, key)
 	}
 	tx.evict(nameKey(e.Repo, ""), maxRepoCaches, key)
@@ -42,8 +42,8 @@ func (tx *txn) putCache(e *CacheEntry) {
 	tx.cached++
 }
 
-// evict lets the least recently used caches below prefix go, but never the one
-// that was just saved, until there are limit.
+// evict deletes the least recently used caches under prefix until limit remain. It never deletes the cache that was
+// just saved.
 func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 	for {
 		n, oldest := leastRecentlyUsed(tx.caches.Root(), prefix, string(saved))
@@ -55,7 +55,8 @@ func (tx *txn) evict(prefix []byte, limit int, saved []byte) {
 	}
 }
 
-// leastUsed counts the caches below prefix and finds the one to go first.
+// leastRecentlyUsed counts the caches under prefix and returns the key of the least recently used one, ignoring the
+// key except.
 func leastRecentlyUsed(caches *iradix.Node[*CacheEntry], prefix []byte, except string) (n int, oldest []byte) {
 	it := caches.Iterator()
 	it.SeekPrefix(prefix)

@@ -36,10 +36,9 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	return Result{}
 }
 
-// dropExpired makes room: what is good for nothing is kept for people to see, until the
-// next grant comes.
+// deleteExpiredTokens deletes the expired tokens. They stay visible to users until the next token is added.
 func (tx *txn) deleteExpiredTokens() {
-	var expired [][]byte // an iterator does not outlive a change
+	var expired [][]byte // modifying the tree invalidates its iterators
 	it := tx.apiTokens.Root().Iterator()
 	for digest, g, ok := it.Next(); ok; digest, g, ok = it.Next() {
 		if g.Expired(tx.now) {

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// contend settles who goes for whom when a job has come to its concurrency group, or may
-// run now: with cancel_in_progress only the newest build's jobs stay, whichever plan came
-// first.
+// cancelInProgress applies cancel_in_progress when a job enters its concurrency group or becomes runnable. Only the
+// jobs of the newest build remain, regardless of which build was planned first.
 func (tx *txn) cancelInProgress(b *Build, j *Job) {
 	c, ok := j.Group()
-	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // a node of before would have what ends end others
+	if !ok || j.Status.Terminal() || tx.version >= 5 && b.CanceledBy != "" { // since version 5, a canceled build cancels no others
 		return
 	}
 	for _, other := range slices.Collect(inGroup(tx.groups.Root(), c.Group)) {
@@ -48,35 +47,35 @@ func (tx *txn) newerHasRun(b *Build, group string) (BuildID, bool) {
 	return 0, false
 }
 
-// contends reports whether a job asks for its group's place: one that a person must approve does
-// so only then, and one with a group of its own not before all that it needs has ended. It may
-// never run, and what it would end does.
+// competesForGroup reports whether a job competes for its concurrency group. A manual job competes only after
+// approval, and a job with a job-level group only after its dependencies have ended. Until then it might never run,
+// so it must not cancel jobs that do.
 func competesForGroup(j *Job, version uint) bool {
 	if j.Status.Terminal() || j.Spec.When.Manual && j.ApprovedBy == "" {
 		return false
 	}
 	c, _ := j.Group()
-	return j.Status != Blocked || c.PerBuild || version < 5 // a node of before would
+	return j.Status != Blocked || c.PerBuild || version < 5 // before version 5, blocked jobs compete too
 }
 
-// mayReplace says whose work a commit may end: what its own repository does, and a fork only what
-// forks do. Group names are free text, and anybody's. A push is not ended by what has less to do:
-// what the clock starts, somebody tries out, or tries again.
+// mayReplace reports whether the newer build may cancel the older one. Group names are free text that anyone can
+// use, so both builds must belong to the same repository, and a fork may cancel only other forks. Both must also
+// have the same event, and a retry cancels nothing. This keeps a scheduled, manual or retried build, which may run
+// fewer jobs, from canceling a push.
 func mayReplace(newer, older *Build, version uint) bool {
 	if version >= sinceOrder && (newer.Commit.host() != older.Commit.host() ||
 		newer.RefState != RefCurrent && older.RefState == RefCurrent) {
 		return false // each forge needs its verdict, and so does the head of a ref
 	}
 	return newer.Commit.Repo == older.Commit.Repo && (!newer.Commit.Fork || older.Commit.Fork) &&
-		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // a node of before would
+		(version < 5 || newer.RetryOf == 0 && newer.Commit.Event == older.Commit.Event) // added in state version 5
 }
 
-// replace ends a job for a newer build that has taken its place, and all of its
-// build where the group is the whole build's.
+// replace cancels a job in favor of a newer build. If the group is build-level, it cancels the job's whole build.
 func (tx *txn) replace(id JobID, by BuildID) {
 	j, ok := tx.jobs.Get(id.key())
 	if !ok || j.Status.Terminal() {
-		return // with the rest of its build
+		return // already canceled with the rest of its build
 	}
 	if c, _ := j.Group(); c.PerBuild {
 		tx.stopBuild(tx.buildOf(j), buildName(by), by)
@@ -90,8 +89,8 @@ func (tx *txn) replace(id JobID, by BuildID) {
 
 func buildName(id BuildID) string { return fmt.Sprintf("build %d", id) }
 
-// stopBuild ends what a build has open: what waits at once, what runs when its
-// node has stopped it. replaced is 0 where a person asked for it.
+// stopBuild cancels the open jobs of a build. Waiting jobs end immediately, and placed jobs end once their node has
+// stopped them. replaced is 0 if a user requested the cancellation.
 func (tx *txn) stopBuild(b *Build, by string, replaced BuildID) {
 	if b.CanceledBy != "" || b.Status.Terminal() {
 		return
@@ -114,13 +113,13 @@ func (tx *txn) stopJob(j *Job, by string, replaced BuildID) {
 	stop := *j
 	stop.CanceledBy, stop.ReplacedBy = by, replaced
 	if j.Status.Placed() {
-		tx.putJob(&stop) // its node stops it and reports
+		tx.putJob(&stop) // its node stops it and reports the result
 		return
 	}
 	tx.conclude(&stop, canceledOutcome(by, replaced))
 }
 
-// stopped is the outcome of what was not let end.
+// canceledOutcome returns the outcome of a canceled or replaced job or build.
 func canceledOutcome(by string, replaced BuildID) Outcome {
 	if replaced != 0 {
 		return Outcome{Status: Canceled, Cause: CauseReplaced, Message: "replaced by " + by}
@@ -128,7 +127,7 @@ func canceledOutcome(by string, replaced BuildID) Outcome {
 	return Outcome{Status: Canceled, Cause: CauseCanceled, Message: "canceled by " + by}
 }
 
-// enter notes that a build has its place in a group that it shares.
+// acquireBuildSlot records that b holds a slot in j's group, if the group is build-level.
 func (tx *txn) acquireBuildSlot(b *Build, j *Job) *Build {
 	c, ok := j.Group()
 	if !ok || !c.PerBuild || slices.Contains(b.Entered, c.Group) {

@@ -6,11 +6,11 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// noteHead records the commit of a push as the head of its ref. missed is true if the push was found
-// on the remote and no webhook reported it.
+// recordHead records the commit of a push as the head of its ref. missed is true if the push was found on the remote
+// and no webhook reported it.
 func (tx *txn) recordHead(b *Build, missed bool) {
 	p := &b.Commit
-	if tx.version < 2 { // a node of before would not
+	if tx.version < 2 { // added in state version 2
 		return
 	}
 	if p.Event != EventPush && p.Event != EventTag || p.Branch() == "" && p.Tag() == "" || b.RetryOf != 0 || p.Fork || p.CloneURL == "" {
@@ -30,7 +30,7 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 	case ok:
 		next.Looked = old.Looked
 	case missed:
-		return // it was forgotten meanwhile
+		return // the remote has been evicted in the meantime
 	default:
 		tx.remoteCount++
 	}
@@ -43,7 +43,8 @@ func (tx *txn) recordHead(b *Build, missed bool) {
 	tx.evictRemotes()
 }
 
-// putHead keeps a head, where its repository has room; known is how many it has.
+// putHead stores a head, unless it is new and its repository is at MaxRepoHeads. known is the repository's current
+// number of heads.
 func (tx *txn) putHead(h *Head, known int) (added bool) {
 	key := nameKey(h.Repo, h.Ref)
 	if _, exists := tx.heads.Get(key); !exists {
@@ -68,8 +69,8 @@ func (tx *txn) countHeads(repo string) (n int) {
 	return n
 }
 
-// boundRemotes forgets remotes until what is kept is within bounds, but never the one
-// that was pushed to just now.
+// evictRemotes evicts the least recently pushed remotes, with their heads, until the limits are met. It never evicts
+// the remote that was just pushed to.
 func (tx *txn) evictRemotes() {
 	for tx.remoteCount > maxRemotes || tx.headCount > maxHeads && tx.remoteCount > 1 {
 		var oldest *Remote
@@ -96,7 +97,7 @@ func each[T any](root *iradix.Node[T], prefix []byte, do func(T)) {
 	}
 }
 
-// seeHeads takes what a look has shown.
+// updateRefs applies the result of polling a remote.
 func (tx *txn) updateRefs(c *UpdateRefs) error {
 	r, ok := tx.remotes.Get(nameKey(c.Repo))
 	if !ok || r.CloneURL != c.CloneURL {

@@ -5,15 +5,14 @@ import (
 	"time"
 )
 
-// How many jobs wait for a person, and for how long: every push may bring one, and
-// most are never decided.
+// Limits on the jobs that await approval. Every push can add one, and most are never approved or rejected.
 const (
-	maxHeld         = 20 // of one name, on one ref
+	maxHeld         = 20 // per job name and ref
 	approvalTimeout = 30 * 24 * time.Hour
 )
 
-// decideJob is a person's word on a job that is held. Said twice it counts once: who was
-// not told that it was heard says it again.
+// decideJob approves or rejects a held job. Repeating a decision is not an error, because a client retries if it
+// gets no response.
 func (tx *txn) decideJob(c *DecideJob) error {
 	old, ok := tx.jobs.Get(c.Job.key())
 	if !ok {
@@ -47,8 +46,7 @@ func (tx *txn) decideJob(c *DecideJob) error {
 	return nil
 }
 
-// endOlderHeld ends the oldest job of the same name on the same ref that is held, where
-// there are too many since j is.
+// endOlderHeld cancels the oldest held job with j's name and ref if there are now more than maxHeld.
 func (tx *txn) endOlderHeld(j *Job) {
 	commit := tx.buildOf(j).Commit
 	var oldest *Job
@@ -75,18 +73,18 @@ func (tx *txn) endOlderHeld(j *Job) {
 	}
 }
 
-// expireHeld ends what nobody has decided for long.
+// expireHeld cancels the held jobs of builds that are older than approvalTimeout.
 func (tx *txn) expireHeld() {
 	var expired []*Job
 	tx.eachLive(func(b *Build) bool {
 		if tx.now.Sub(b.CreatedAt) <= approvalTimeout {
-			return false // what comes after it is younger
+			return false // all later builds are newer
 		}
 		expired = append(expired, tx.heldJobs(b)...)
 		return true
 	})
 	for _, old := range expired {
-		if j, ok := tx.jobs.Get(old.ID.key()); ok && j.Status == Held { // an earlier one may have ended it
+		if j, ok := tx.jobs.Get(old.ID.key()); ok && j.Status == Held { // canceling an earlier job may have ended it
 			next := *j
 			tx.recordJob(&next, TimelineRejected)
 			tx.endJob(&next, Outcome{Status: Canceled, Cause: CauseRejected, Message: "nobody decided within 30 days"})
@@ -94,8 +92,7 @@ func (tx *txn) expireHeld() {
 	}
 }
 
-// eachLive visits the builds that have not ended, the oldest first, until visit has had
-// enough.
+// eachLive calls visit for each build that has not ended, oldest first, until visit returns false.
 func (tx *txn) eachLive(visit func(*Build) bool) {
 	it := tx.live.Root().Iterator()
 	for key, _, ok := it.Next(); ok; key, _, ok = it.Next() {
@@ -105,7 +102,7 @@ func (tx *txn) eachLive(visit func(*Build) bool) {
 	}
 }
 
-// heldOf are a build's jobs that wait for a person.
+// heldJobs returns the jobs of a build that await approval.
 func (tx *txn) heldJobs(b *Build) (list []*Job) {
 	for seq := range b.Jobs {
 		if j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key()); ok && j.Status == Held {

@@ -23,8 +23,8 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	if n.Incarnation != c.Incarnation || n.Drained {
 		return ErrNodeChanged
 	}
-	// A plan takes no room: it begins also where others have more than there is, which may be
-	// less than it was. A node of before refuses it.
+	// A plan job reserves nothing, so it can start on a node that is overcommitted, for example because its capacity
+	// shrank. State versions before 5 reject that.
 	if !n.Fits(j.Request()) && (j.Kind != KindPlan || tx.version < 5) {
 		return ErrNoRoom
 	}
@@ -55,12 +55,12 @@ func (tx *txn) assignJob(c *AssignJob) error {
 	return nil
 }
 
-// Counts reports whether a job that has ended may be taken as passed by those
-// that need it, and by its build. What was canceled or rejected never is.
+// CountsAsPassed reports whether an ended job counts as passed for its dependents and its build. A canceled or
+// rejected job never does.
 func (j *Job) CountsAsPassed() bool { return j.Status == Passed || j.Allowed() }
 
-// Allowed reports whether a job has ended badly, and may. What its plan says
-// decides: nodes of all versions that can read it decide alike.
+// Allowed reports whether the job failed or errored and allow_failure permits that. The result depends only on the
+// plan, so all node versions that can read the plan agree.
 func (j *Job) Allowed() bool {
 	switch {
 	case j.Spec == nil:
@@ -72,8 +72,8 @@ func (j *Job) Allowed() bool {
 	}
 }
 
-// Request is what the job reserves on its node. A plan reserves nothing: it is
-// narwhal's own work, and short.
+// Request returns the resources that the job reserves on its node. A plan job reserves none, because it is short and
+// runs no user code.
 func (j *Job) Request() pipeline.Resources {
 	if j.Spec == nil {
 		return pipeline.Resources{}
@@ -91,7 +91,7 @@ func (tx *txn) startAttempt(c *StartAttempt) error {
 			a.Waiting = c.Waiting
 			tx.putJob(j)
 		}
-		return nil // a repeat is no error
+		return nil // a duplicate report is not an error
 	}
 	a.Waiting = c.Waiting
 	a.Status, a.StartedAt = Running, tx.now
@@ -121,12 +121,12 @@ func (tx *txn) finishAttempt(c *FinishAttempt) error {
 		}
 		tx.endAttempt(j, a, c.Outcome)
 	case a.Status != c.Outcome.Status || a.Cause != c.Outcome.Cause:
-		return ErrStale // it was declared lost before it could tell
+		return ErrStale // the attempt was declared lost before this report arrived
 	}
-	return nil // a repeat is no error
+	return nil // a duplicate report is not an error
 }
 
-// checkOutcome refuses an outcome that no node of this version would send.
+// checkOutcome rejects an outcome that no node of this version would send.
 func checkOutcome(c *FinishAttempt) error {
 	o := &c.Outcome
 	isPlan := c.Ref.Job.Seq == 0
@@ -158,8 +158,8 @@ func (tx *txn) loseAttempt(c *LoseAttempt) error {
 	return nil
 }
 
-// attempt finds the current attempt that ref means, in a copy of its job that
-// may be changed. It is ErrStale unless number and token are the current one's.
+// attempt returns a modifiable copy of the job that ref names, and its current attempt. It returns ErrStale unless
+// the number and token in ref match the current attempt.
 func (tx *txn) attempt(ref AttemptRef) (*Job, *Attempt, error) {
 	j, ok := tx.jobs.Get(ref.Job.key())
 	if !ok {
@@ -174,8 +174,8 @@ func (tx *txn) attempt(ref AttemptRef) (*Job, *Attempt, error) {
 	return &next, &next.Attempts[len(next.Attempts)-1], nil
 }
 
-// expireAttempt ends an attempt that its node has let run beyond its time. Where
-// it may never run twice at a time, it is not tried again: it may still run.
+// expireAttempt ends an attempt that its node has let run past its timeout. A job that must never run twice at once
+// (on_node_loss: fail) is not retried, because the attempt may still be running.
 func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() {
@@ -190,7 +190,7 @@ func (tx *txn) expireAttempt(c *ExpireAttempt) error {
 	return nil
 }
 
-// endAttempt records how an attempt ended, and queues its job again or ends it.
+// endAttempt records an attempt's outcome, then requeues or ends its job.
 func (tx *txn) endAttempt(j *Job, a *Attempt, o Outcome) {
 	tx.recordEnd(j, a, &o)
 	if !tx.requeueForRetry(j, &o) {
@@ -206,7 +206,7 @@ func (tx *txn) recordEnd(j *Job, a *Attempt, o *Outcome) {
 	tx.release(j, a)
 }
 
-// tryAgain queues a job whose attempt has ended once more, where it may.
+// requeueForRetry requeues a job whose attempt has ended, if the retry policy allows it, and reports whether it did.
 func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 	if o.Permanent && o.Cause == CauseEngine && hasUntriedNode(j, tx.Nodes()) {
 		o = &Outcome{Status: o.Status, Cause: o.Cause} // another node's engine may have other settings
@@ -223,7 +223,7 @@ func (tx *txn) requeueForRetry(j *Job, o *Outcome) bool {
 	return true
 }
 
-// conclude ends a job as its last attempt did, unless it was stopped.
+// conclude ends a job with the outcome of its last attempt, or as canceled if a cancellation was requested.
 func (tx *txn) conclude(j *Job, o Outcome) {
 	if j.CanceledBy != "" && (o.Status != Passed || o.Plan != nil) {
 		o = canceledOutcome(j.CanceledBy, j.ReplacedBy)
@@ -237,8 +237,8 @@ func (tx *txn) conclude(j *Job, o Outcome) {
 	tx.endJob(j, o)
 }
 
-// endJob brings a job to its terminal status and sets free, or ends, the jobs
-// that need it, and the build with its last job.
+// endJob sets a job's terminal status and unblocks or ends its dependents. If it was the last open job, endJob also
+// ends the build.
 func (tx *txn) endJob(j *Job, o Outcome) {
 	j.Status, j.Cause, j.Message, j.EndedAt = o.Status, o.Cause, o.Message, tx.now
 	tx.putJob(j)

@@ -14,7 +14,7 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) || (class == "webhook") != (next.Kind == KindWebhook) {
 		return fmt.Errorf("%w: a listener wants a name, a URL and a secret", ErrInvalid)
 	}
-	if tx.version < 3 { // a node of before would not tell it
+	if tx.version < 3 { // older nodes cannot send notifications
 		return ErrVersionTooNew
 	}
 	old, known := tx.targets.Get([]byte(next.Name))
@@ -32,7 +32,8 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	return nil
 }
 
-// forgive has a listener be told what it refused: it was set anew.
+// retryRejected makes the notifications that a target rejected pending again. It is called when the target is
+// reconfigured.
 func (tx *txn) retryRejected(to string) {
 	for _, n := range tx.notificationsTo(to) {
 		if n.Refused {
@@ -71,7 +72,7 @@ func targetAuditEvent(l *NotificationTarget, by string, forge, webhook AuditActi
 	return AuditEvent{Did: forge, By: by, On: l.Short()}
 }
 
-// forgeOf is the forge whose address is the longest that a repository lies below.
+// forgeFor returns the forge whose address is the longest path prefix of a repository's address.
 func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	for address != "" {
 		if l, ok := tx.targets.Get([]byte(ForgeTargetName(address))); ok {
@@ -82,7 +83,7 @@ func (tx *txn) forgeFor(address string) (*NotificationTarget, bool) {
 	return nil, false
 }
 
-// wants reports whether a webhook is to hear of a build.
+// matches reports whether a webhook's filters select a build.
 func (l *NotificationTarget) matches(b *Build, version uint) bool {
 	if len(l.On) > 0 && !slices.Contains(l.On, b.Status) {
 		return false

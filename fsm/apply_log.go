@@ -20,9 +20,9 @@ func (tx *txn) sealLog(c *SealLog) error {
 	case !a.Status.Terminal():
 		return ErrNotEnded
 	case a.Log != nil && a.LogBytes > c.Bytes:
-		return nil // a copy that was cut short
+		return nil // a truncated replica
 	case a.Log != nil && a.LogBytes == c.Bytes && len(a.Log.Holders) >= len(c.Log.Holders):
-		return nil // a repeat
+		return nil // a duplicate
 	}
 	next := *j
 	next.Attempts = slices.Clone(j.Attempts)

@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// moveAttempt asks for the end of an attempt whose node is drained and out of time.
-// Its node has not stopped it yet: until then it holds its place there.
+// moveAttempt requests the stop of an attempt whose node has reached its drain deadline. The attempt keeps its
+// reservation until the node has stopped it.
 func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	j, a, err := tx.attempt(c.Ref)
 	if err != nil || a.Status.Terminal() || a.Moved != "" {
@@ -16,7 +16,7 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	}
 	n, ok := tx.nodes.Get([]byte(a.Node))
 	if !ok || !n.Drained || n.DrainUntil.IsZero() {
-		return ErrNodeChanged // it has been taken back
+		return ErrNodeChanged // the drain or its deadline was canceled
 	}
 	a.Moved = fmt.Sprintf("node %s was to be empty by %s, drained by %s", cmp.Or(n.Name, string(n.ID)), n.DrainUntil.UTC().Format("2006-01-02 15:04:05 MST"), n.DrainedBy)
 	tx.putJob(j)
@@ -25,8 +25,8 @@ func (tx *txn) moveAttempt(c *MoveAttempt) error {
 	return nil
 }
 
-// endMoved is what follows when the node has stopped a moved attempt. That the machine
-// was wanted is not the commit's failure, and no loss of a node: neither is counted.
+// endMoved ends a moved attempt after its node has stopped it. A drain is neither a failure of the commit nor a node
+// loss, so the job is requeued without counting either. A job with on_node_loss: fail ends instead.
 func (tx *txn) endMoved(j *Job, a *Attempt, o Outcome) {
 	o.Message = a.Moved
 	if j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail {

@@ -6,16 +6,16 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// ruling is what the jobs that a job needs say of it.
+// readiness says whether a job's dependencies allow it to run.
 type readiness int
 
 const (
-	needsPending readiness = iota // some have not ended, and it depends on them
+	needsPending readiness = iota // depends on jobs that have not ended
 	runnable
-	unrunnable // whatever comes, its condition can't hold any more
+	unrunnable // its condition can no longer be met
 )
 
-// settle lets a blocked job go as far as what it needs allows.
+// advanceBlocked queues, holds or ends a blocked job, if the state of its dependencies decides that.
 func (tx *txn) advanceBlocked(j *Job) {
 	switch r, o := checkNeeds(tx.jobs.Get, j); {
 	case r == unrunnable:
@@ -31,7 +31,7 @@ func (tx *txn) advanceBlocked(j *Job) {
 	}
 }
 
-// wakeDependents settles the jobs that waited for one that has ended.
+// wakeDependents advances the jobs that were blocked on a job that has ended.
 func (tx *txn) wakeDependents(b *Build, ended *Job) {
 	for seq := range b.Jobs {
 		j, ok := tx.jobs.Get(JobID{Build: b.ID, Seq: seq}.key())
@@ -40,17 +40,17 @@ func (tx *txn) wakeDependents(b *Build, ended *Job) {
 		}
 		next := *j
 		tx.advanceBlocked(&next)
-		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= 5 { // a node of before would not
+		if c, ok := next.Group(); ok && !c.PerBuild && next.Status == Queued && tx.version >= 5 { // added in state version 5
 			tx.cancelInProgress(tx.buildOf(&next), &next)
 		}
 	}
 }
 
-// find looks a job up by its key.
+// jobLookup returns the job with the given key.
 type jobLookup func(key []byte) (*Job, bool)
 
-// rule applies a job's When.On to what has become of its needs. The outcome is
-// the job's where the ruling is never.
+// checkNeeds evaluates a job's When.On against the statuses of its dependencies. If the job is unrunnable, it also
+// returns the job's outcome.
 func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
 	open := false
 	for _, seq := range j.Needs {
@@ -71,7 +71,7 @@ func checkNeeds(get jobLookup, j *Job) (readiness, Outcome) {
 	return runnable, Outcome{}
 }
 
-// unmet is what becomes of a job that wants need to have passed.
+// unmetNeedOutcome returns the outcome of a job that required need to pass.
 func unmetNeedOutcome(need *Job) Outcome {
 	if need.Status == Skipped {
 		return Outcome{Status: Skipped, Message: fmt.Sprintf("it needs %s, which was skipped", need.Name)}
@@ -80,8 +80,8 @@ func unmetNeedOutcome(need *Job) Outcome {
 		Message: fmt.Sprintf("it needs %s, which did not pass (%s)", need.Name, need.Status)}
 }
 
-// anyFailed looks for a failure in all that a job needs, over any number of
-// steps: a job in between may have been canceled for it, or have passed.
+// anyFailed reports whether any direct or transitive dependency of j failed. A job in between may have been canceled
+// because of that failure, or may have passed despite it.
 func anyFailed(get jobLookup, j *Job, seen map[uint32]bool) bool {
 	for _, seq := range j.Needs {
 		if seen[seq] {

@@ -19,7 +19,7 @@ func (tx *txn) upsertNode(c *UpsertNode) error {
 	next.Drained, next.DrainedBy, next.DrainUntil, next.Reserved, next.Placed = false, "", time.Time{}, pipeline.Resources{}, 0
 	if old, ok := tx.nodes.Get(id); ok {
 		if c.Node.Incarnation < old.Incarnation {
-			return ErrNodeChanged // a message of an earlier start came late
+			return ErrNodeChanged // a late message from an earlier incarnation
 		}
 		next.JoinedAt, next.Reserved, next.Placed = old.JoinedAt, old.Reserved, old.Placed
 		next.Drained, next.DrainedBy, next.DrainUntil = old.Drained, old.DrainedBy, old.DrainUntil
@@ -90,11 +90,11 @@ func (tx *txn) ackEvents(c *AckEvents) error {
 	return nil
 }
 
-// reserve books a job's request on a node; sign is 1 to take, -1 to give back.
+// reserve updates a node's reserved resources. sign is 1 to reserve r and -1 to release it.
 func (tx *txn) reserve(id NodeID, r pipeline.Resources, sign int64) {
 	old, ok := tx.nodes.Get([]byte(id))
 	if !ok {
-		return // removed; a node is only removed when nothing is placed on it
+		return // the node was removed, so it had no reservations
 	}
 	next := *old
 	next.Reserved.CPU += sign * r.CPU

@@ -2,7 +2,7 @@ package fsm
 
 import "time"
 
-// notify has everybody told who wants to know how a build stands.
+// notify enqueues a build's status for its forge and for every matching webhook.
 func (tx *txn) notify(b *Build) {
 	if _, _, found := tx.targets.Root().Minimum(); !found {
 		return
@@ -19,7 +19,7 @@ func (tx *txn) notify(b *Build) {
 	}
 }
 
-// notifyForge has only the commit's forge told.
+// notifyForge enqueues a build's status for its forge only.
 func (tx *txn) notifyForge(b *Build) {
 	if forge, ok := tx.forgeFor(b.Commit.Address()); ok && !b.Unreported {
 		tx.notifyTarget(forge, b)
@@ -29,14 +29,14 @@ func (tx *txn) notifyForge(b *Build) {
 func (tx *txn) notifyTarget(l *NotificationTarget, b *Build) {
 	n := &Notification{Seq: tx.nextNotification, To: l.Name, At: tx.now, Build: b}
 	if l.Kind == KindGitLab && tx.version >= sinceRefStatus {
-		tx.dropOutdated(n) // a notice from before the upgrade has no Ref
+		tx.dropOutdated(n) // a notification from before the upgrade has no Ref
 		n.Ref = b.Commit.Ref
 	}
 	tx.enqueueNotification(l, n)
 	tx.nextNotification++
 }
 
-// dropOutdated drops the pending notice for the same place as n, if there is one.
+// dropOutdated drops the pending notification for the same status slot as n, if there is one.
 func (tx *txn) dropOutdated(n *Notification) {
 	if seq, pending := tx.statusSlots.Get(n.slotKey()); pending {
 		if old, ok := tx.notifications.Get(notificationKey(n.To, seq)); ok {
@@ -45,13 +45,14 @@ func (tx *txn) dropOutdated(n *Notification) {
 	}
 }
 
-// addNotice takes the place of what a forge was to show there: only the newest counts.
+// enqueueNotification adds n to a target's queue. For a forge, n replaces the pending notification for the same
+// status slot. If the queue is full, the oldest notification is dropped.
 func (tx *txn) enqueueNotification(l *NotificationTarget, n *Notification) {
 	if l.Kind != KindWebhook {
 		tx.dropOutdated(n)
 	}
 	tx.putNotification(n)
-	next, _ := tx.targets.Get([]byte(n.To)) // without the one that was dropped
+	next, _ := tx.targets.Get([]byte(n.To)) // reload: dropOutdated may have changed Waiting
 	counted := *next
 	counted.Waiting++
 	if counted.Waiting > maxNotifications {
@@ -70,7 +71,7 @@ func (tx *txn) putNotification(n *Notification) {
 	}
 }
 
-// dropNotice forgets a notice that is there.
+// dropNotification deletes a notification, which must exist.
 func (tx *txn) dropNotification(n *Notification) {
 	tx.notifications.Delete(n.key())
 	if seq, ok := tx.statusSlots.Get(n.slotKey()); ok && seq == n.Seq {
@@ -82,13 +83,14 @@ func (tx *txn) dropNotification(n *Notification) {
 	tx.putTarget(&next)
 }
 
-// noticesTo are all that wait for a listener, in a list: the tree may be changed meanwhile.
+// notificationsTo returns a target's pending notifications as a slice, so that the caller can modify the tree while
+// iterating.
 func (tx *txn) notificationsTo(name string) (all []*Notification) {
 	each(tx.notifications.Root(), nameKey(name, ""), func(n *Notification) { all = append(all, n) })
 	return all
 }
 
-// oldestNotice is the one that waits longest for a listener; nil where none does.
+// oldestNotification returns a target's oldest pending notification, or nil.
 func (tx *txn) oldestNotification(to string) *Notification {
 	it := tx.notifications.Root().Iterator()
 	it.SeekPrefix(nameKey(to, ""))
@@ -96,8 +98,8 @@ func (tx *txn) oldestNotification(to string) *Notification {
 	return n
 }
 
-// settleNotice takes a listener's answer. One to a notice that is not there any more, or
-// was answered before, changes nothing.
+// recordDelivery applies the result of a delivery attempt. It ignores the result if the notification no longer
+// exists or that attempt has already been recorded.
 func (tx *txn) recordDelivery(c *RecordDelivery) error {
 	n, pending := tx.notifications.Get(notificationKey(c.To, c.Seq))
 	if !pending || n.Tries != c.Try || n.Refused {
@@ -125,7 +127,7 @@ func (tx *txn) recordDelivery(c *RecordDelivery) error {
 	return nil
 }
 
-// heed keeps a listener's answer, and leaves it alone for a while where it gave none.
+// recordResult stores a target's latest delivery result. After a failure it backs off exponentially.
 func (tx *txn) recordResult(name string, a *DeliveryResult) {
 	l, _ := tx.targets.Get([]byte(name))
 	next := *l
@@ -143,7 +145,7 @@ func (tx *txn) recordResult(name string, a *DeliveryResult) {
 	tx.putTarget(&next)
 }
 
-// giveUp drops what a webhook was to hear of for too long.
+// dropExpiredNotifications drops a webhook's notifications that are older than maxNotificationAge.
 func (tx *txn) dropExpiredNotifications(to string) {
 	for {
 		l, _ := tx.targets.Get([]byte(to))

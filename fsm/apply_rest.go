@@ -2,13 +2,12 @@ package fsm
 
 import "slices"
 
-// sinceRest is the state version from which a build that only waits for people rests: it
-// has no place in a concurrency group, and its commit's status says what came of the
-// others.
+// sinceAwaitingApproval is the state version from which a build that only awaits approval releases its concurrency
+// slots and reports the result of its other jobs as the commit status.
 const sinceAwaitingApproval = 4
 
-// settleRests looks at the builds of which a job has ended or gone on since it was last
-// called, now that all that follows from it has been done.
+// updateAwaitingApproval updates the verdict and concurrency slots of each build in which a job has ended or been
+// approved since the last call. It runs after all other effects of a command have been applied.
 func (tx *txn) updateAwaitingApproval() {
 	slices.Sort(tx.dirtyBuilds)
 	for _, id := range slices.Compact(tx.dirtyBuilds) {
@@ -34,9 +33,8 @@ func (tx *txn) updateBuildAwaitingApproval(b *Build) {
 	}
 }
 
-// standing reports whether a build rests: all that is open of it waits for a person, or
-// for a job that does. soFar is then what came of the others, but for those that a person
-// has not let run.
+// awaitingApproval reports whether every open job of a build is held or is blocked behind a held job. If so, verdict
+// is the combined status of the ended jobs, ignoring those that were rejected.
 func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
 	verdict = Passed
 	for seq := range b.Jobs {
@@ -45,7 +43,7 @@ func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
 		case j.Status == Held || j.Status == Blocked:
 		case !j.Status.Terminal():
 			return false, ""
-		case j.CountsAsPassed() || j.Cause == CauseRejected || j.Cause == CauseNeeds: // what it needs speaks for itself
+		case j.CountsAsPassed() || j.Cause == CauseRejected || j.Cause == CauseNeeds: // the dependency's own status counts instead
 		case severity(j.Status) > severity(verdict):
 			verdict = j.Status
 		}
@@ -53,8 +51,8 @@ func awaitingApproval(get jobLookup, b *Build) (awaiting bool, verdict Status) {
 	return true, verdict
 }
 
-// lastVerdict is what the forge shows of a build that has ended as canceled. What it was
-// told while the build rested stays: nothing has run since.
+// finalVerdict returns the commit status of a build that has ended as canceled. A verdict that was reported while
+// the build awaited approval is kept, because nothing has run since.
 func (tx *txn) finalVerdict(b *Build) Status {
 	if b.Verdict != "" || b.CanceledBy != "" || tx.version < sinceAwaitingApproval {
 		return b.Verdict
@@ -65,8 +63,7 @@ func (tx *txn) finalVerdict(b *Build) Status {
 	return ""
 }
 
-// raiseVersion has what is new since a version be done from here on, also with the builds
-// there are.
+// raiseVersion enables the behavior of a newer state version, also for existing builds.
 func (tx *txn) raiseVersion(c *RaiseVersion) {
 	if tx.version < sinceAwaitingApproval && c.Version >= sinceAwaitingApproval {
 		tx.eachLive(func(b *Build) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// takeSchedules makes what a plan says of its branch's schedules count.
+// updateSchedules replaces the schedules of a build's branch with those in its plan.
 func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 	branch := b.Commit.Branch()
 	if !definesSchedules(b) || b.Unscheduled || strings.ContainsRune(b.Commit.Repo+branch, 0) {
@@ -21,8 +21,8 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 		return
 	}
 	from := tx.now
-	if tx.version >= 3 { // a node of before would not
-		from = tx.at // the calendar's: a leader that was an hour ahead must not silence it for as long
+	if tx.version >= 3 { // added in state version 3
+		from = tx.at // tx.now may be ahead after a leader with a fast clock, which would delay the schedule
 	}
 	last := make(map[string]time.Time, len(old))
 	for _, s := range old {
@@ -44,22 +44,21 @@ func (tx *txn) updateSchedules(b *Build, plan *pipeline.Pipeline) {
 	}
 }
 
-// schedulesCount says whose schedules are its branch's. Only what is in the
-// repository itself may start builds by the clock, no pull request. What the clock
-// started, and a retry, are of a commit that had its say: a newer one may have come
-// since.
+// definesSchedules reports whether a build may define its branch's schedules. Only commits in the repository itself
+// may do so, not pull requests. Scheduled builds and retries may not either: their commit was already considered,
+// and a newer one may have arrived since.
 func definesSchedules(b *Build) bool {
 	c := &b.Commit
 	return !c.Fork && c.Branch() != "" && b.RetryOf == 0 && (c.Event == EventPush || c.Event == EventManual) &&
 		(b.RefState == RefCurrent || b.RefState == RefUnchecked)
 }
 
-// pushed reports whether pushes tell of the branch: then a build that was started by
-// hand, of whichever commit or of changes that are in none, has no say. Where the push's
-// build is forgotten, the schedules that it brought tell of it, or the branch's head,
-// which alone may be built by hand for its schedules then.
+// hasPushes reports whether the branch is known to receive pushes. If so, a manual build must not change its
+// schedules, because it may be of any commit or of uncommitted changes. If the push's build has been pruned, the
+// schedules that it defined or the recorded head serve as evidence. If only the head is recorded, a manual build of
+// that head may define the schedules.
 func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
-	if tx.version >= 4 { // a node of before would not
+	if tx.version >= 4 { // added in state version 4
 		h, ok := tx.heads.Get(nameKey(c.Repo, c.Ref))
 		if ok && h.SHA != c.SHA || len(old) > 0 && old[0].Commit.Event == EventPush {
 			return true
@@ -74,7 +73,7 @@ func (tx *txn) hasPushes(c *Commit, old []*Schedule) bool {
 	return false
 }
 
-// dropSchedules forgets a branch's schedules.
+// dropSchedules deletes a branch's schedules.
 func (tx *txn) dropSchedules(c *DropSchedules) error {
 	all := tx.schedulesOf(c.Repo, c.Branch)
 	if len(all) > 0 {
@@ -83,7 +82,7 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 	for _, s := range all {
 		tx.schedules.Delete(scheduleKey(s.Repo, s.Branch, &s.Spec))
 	}
-	if tx.version >= 2 { // a node of before would not
+	if tx.version >= 2 { // added in state version 2
 		tx.markUnscheduled(c.Repo, c.Branch)
 	}
 	if tx.version >= sinceOrder && c.By == ByWebhook { // the branch was deleted
@@ -92,8 +91,7 @@ func (tx *txn) dropSchedules(c *DropSchedules) error {
 	return nil
 }
 
-// silence takes from the branch's builds that are not planned yet their say on its
-// schedules.
+// markUnscheduled prevents the branch's builds that are not planned yet from defining schedules.
 func (tx *txn) markUnscheduled(repo, branch string) {
 	var pending []*Build
 	it := tx.builds.Root().Iterator()
@@ -122,11 +120,10 @@ func (tx *txn) schedulesOf(repo, branch string) []*Schedule {
 	return found
 }
 
-// plannedSince reports whether a newer build has had its say on the branch's
-// schedules: one of those there are, or one that wanted none.
+// plannedSince reports whether a newer build has already defined the branch's schedules, possibly as none.
 func (tx *txn) plannedSince(b *Build, old []*Schedule) bool {
 	if len(old) > 0 {
-		return old[0].Build > b.ID // all are of one build
+		return old[0].Build > b.ID // all come from the same build
 	}
 	it := tx.builds.Root().ReverseIterator()
 	for _, o, ok := it.Previous(); ok && o.ID > b.ID; _, o, ok = it.Previous() {

@@ -23,7 +23,7 @@ func (tx *txn) removeSecret(c *RemoveSecret) error {
 	return nil
 }
 
-// aboutSecret is a line of the audit log. It names the secret, and no more.
+// secretAuditEvent returns the audit event for a change to a secret. It contains the name but never the value.
 func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
 	d := AuditEvent{Did: action, By: by, On: name, Repo: repo}
 	if host, ok := strings.CutPrefix(name, RegistrySecret("")); ok {
@@ -35,5 +35,5 @@ func secretAuditEvent(action AuditAction, by, repo, name string) AuditEvent {
 	return d
 }
 
-// nameKey joins names, none of which but the last may hold a NUL byte.
+// nameKey joins names into a tree key. Only the last name may contain a NUL byte.
 func nameKey(names ...string) []byte { return []byte(strings.Join(names, "\x00")) }

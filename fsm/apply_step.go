@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// decideStep is a person's word on a manual step of the current attempt, which the
-// node hears with what it should be running.
+// decideStep approves or rejects a manual step of the current attempt. The node receives the decision with its next
+// list of assignments.
 func (tx *txn) decideStep(c *DecideStep) error {
 	old, ok := tx.jobs.Get(c.Job.key())
 	switch {
@@ -19,7 +19,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 		return ErrNotPlaced
 	}
 	a, _ := old.Current()
-	if c.N != 0 && c.N != a.N { // it came late: the attempt that is on its way asks anew
+	if c.N != 0 && c.N != a.N { // for an earlier attempt; each attempt needs its own approval
 		return ErrStale
 	}
 	for _, d := range a.Decisions {
@@ -28,7 +28,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 		case d.Approve != c.Approve:
 			return ErrDecided
 		default:
-			return nil // a repeat is no error
+			return nil // a duplicate is not an error
 		}
 	}
 	j := *old
@@ -39,7 +39,7 @@ func (tx *txn) decideStep(c *DecideStep) error {
 	return nil
 }
 
-// asks refuses a name that none of the job's manual steps has.
+// checkManualStep returns an error unless the job has a manual step with the given name.
 func (j *Job) checkManualStep(step string) error {
 	if j.Spec == nil {
 		return ErrNoStep

@@ -1,6 +1,6 @@
 package fsm
 
-// mayTake finds the build of which a new one is to take over what has passed.
+// rerunSource returns the build whose failed jobs are to be re-run, or an error if it cannot be re-run.
 func (tx *txn) rerunSource(id BuildID) (*Build, error) {
 	old, ok := tx.builds.Get(id.key())
 	switch {
@@ -14,9 +14,9 @@ func (tx *txn) rerunSource(id BuildID) (*Build, error) {
 	return old, nil
 }
 
-// takeOver gives a new build the jobs of one that has ended. What has passed there is
-// taken over with all that is known of it, the rest waits for what it needs, as after a
-// plan. It reports false where not even the plan has passed.
+// reuseJobs copies the jobs of the ended build old into the new build b. Passed jobs are reused with their results.
+// The others wait for their dependencies, as they do after planning. It returns false if the plan job of old did not
+// pass.
 func (tx *txn) reuseJobs(b, old *Build) bool {
 	if plan, ok := tx.jobs.Get(JobID{Build: old.ID}.key()); !ok || plan.Status != Passed {
 		return false
@@ -25,7 +25,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	var reused, open []*Job
 	for seq := range old.Jobs {
 		src, _ := tx.jobs.Get(JobID{Build: old.ID, Seq: seq}.key())
-		if tx.reusable(src, memo) && src.Status != Skipped { // who is skipped comes to the same again
+		if tx.reusable(src, memo) && src.Status != Skipped { // a skipped job is evaluated and skipped again
 			reused = append(reused, src)
 		} else {
 			open = append(open, src)
@@ -36,7 +36,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	next.Warnings = old.Warnings
 	tx.putBuild(&next)
 	tx.recordBuild(&next, TimelinePlanned)
-	for _, src := range reused { // before those that may need them
+	for _, src := range reused { // first, because open jobs may depend on them
 		tx.reuseJob(b.ID, src)
 	}
 	for _, src := range open {
@@ -50,8 +50,7 @@ func (tx *txn) reuseJobs(b, old *Build) bool {
 	return true
 }
 
-// takeJob has a build hold a job as it ended in another. Nobody is told of it: it did not
-// run once more.
+// reuseJob copies an ended job into build b. It emits no event, because the job did not run again.
 func (tx *txn) reuseJob(b BuildID, src *Job) {
 	j := *src
 	j.ID.Build = b
@@ -62,10 +61,9 @@ func (tx *txn) reuseJob(b BuildID, src *Job) {
 	tx.recordJob(&j, TimelineReused)
 }
 
-// stands reports whether a job would come to the same if what failed were run again: it
-// passed, or was skipped, and so it is with all that it needs. A job that ran because
-// another failed does not stand, and neither does one whose artifacts have expired.
-// known is what was found out before.
+// reusable reports whether a job's result stays valid when the failed jobs are re-run: the job and all its
+// dependencies passed or were skipped. A job that ran because another failed is not reusable, and neither is a job
+// whose artifacts have expired. memo caches the results by Seq.
 func (tx *txn) reusable(j *Job, memo map[uint32]bool) bool {
 	if reuse, ok := memo[j.ID.Seq]; ok {
 		return reuse

@@ -5,10 +5,8 @@ import (
 	"fmt"
 )
 
-// takeReport gives what of a report is kept of a job's attempt that has ended: all
-// of it, as long as the reports of its build leave room. What is no failure takes no
-// more than half of that, so that many jobs that pass don't crowd out the one that
-// doesn't.
+// trimReport returns the part of an attempt's test report that fits in the build's budget, MaxBuildReports. Data
+// about passing tests may use only half of the budget, so that many passing jobs leave room for a failing one.
 func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	if r == nil {
 		return nil
@@ -32,7 +30,7 @@ func (tx *txn) trimReport(j *Job, r *TestReport) *TestReport {
 	return &kept
 }
 
-// reported is the size of all reports that a build has.
+// reportBytes returns the total size of a build's test reports.
 func (tx *txn) reportBytes(build BuildID) int {
 	n := 0
 	it := tx.jobs.Root().Iterator()

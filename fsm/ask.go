@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Asks are the steps that wait for a person on whom nobody has decided: the node takes
-// a moment to hear of a decision, and tells what waits until then.
+// PendingApprovals returns the steps that await approval and have no decision yet. Waiting alone is not enough,
+// because the node keeps reporting a step until it has received the decision.
 func (a *Attempt) PendingApprovals() []string {
 	var open []string
 	for _, step := range a.Waiting {
@@ -17,8 +17,7 @@ func (a *Attempt) PendingApprovals() []string {
 	return open
 }
 
-// Approval is what people type to let a job go on that waits for them, or, where it
-// isn't empty, a step of it.
+// ApproveCommand returns the command line that approves a job or, if step is not empty, one of its steps.
 func ApproveCommand(job, step string) string {
 	if step == "" {
 		return "narwhal approve " + job
@@ -26,7 +25,7 @@ func ApproveCommand(job, step string) string {
 	return "narwhal approve " + job + " --step " + ShellQuote(step)
 }
 
-// ShellWord is text as a shell takes it for one word.
+// ShellQuote quotes text, if necessary, so that a shell reads it as one word.
 func ShellQuote(text string) string {
 	plain := func(c rune) bool {
 		return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || strings.ContainsRune("-_./", c)

@@ -6,50 +6,50 @@ import (
 	"time"
 )
 
-// Blob is a file that nodes keep: an artifact, a cache, a report.
+// Blob is a content-addressed file stored on nodes, such as a log, an artifact archive or a cache.
 type Blob struct {
-	Digest  string   `json:"digest"`            // its SHA-256 in hexadecimal digits
+	Digest  string   `json:"digest"`            // SHA-256, in hex
 	Size    int64    `json:"size"`              // bytes
-	Holders []NodeID `json:"holders,omitempty"` // the nodes that were given it, and the bucket: see BucketHolder
+	Holders []NodeID `json:"holders,omitempty"` // the nodes and bucket that store it; see BucketHolder
 }
 
-// bucketPrefix begins what names a bucket; no node's ID has a colon.
+// bucketPrefix marks a holder as a bucket. Node IDs never contain a colon.
 const bucketPrefix = "bucket:"
 
-// BucketHolder is a bucket in the place of a node among a blob's holders. Its ID is the
-// one that the bucket's own mark has.
+// BucketHolder returns the entry in Blob.Holders that stands for a bucket. id is the ID stored in the bucket's
+// marker object.
 func BucketHolder(id string) NodeID { return NodeID(bucketPrefix + id) }
 
 // IsBucket reports whether a holder is a bucket.
 func (id NodeID) IsBucket() bool { return strings.HasPrefix(string(id), bucketPrefix) }
 
-// Artifacts are what an attempt left: one archive of files.
+// Artifacts describes the archive of files that an attempt produced.
 type Artifacts struct {
 	Archive  Blob      `json:"archive"` // tar, zstd
 	Files    int       `json:"files"`
-	Bytes    int64     `json:"bytes"` // of the files
+	Bytes    int64     `json:"bytes"` // total size of the files
 	ExpireAt time.Time `json:"expire_at,omitzero"`
 }
 
-// Expired reports whether what an attempt of a job left may go: its time is up, and its
-// build has no jobs any more that may need it.
+// Expired reports whether an attempt's artifacts may be deleted: their expiry time has passed, and their build has
+// no open jobs that could need them.
 func (s *State) Expired(j JobID, a *Artifacts, now time.Time) bool {
 	b, ok := s.Build(j.Build)
 	return !a.ExpireAt.IsZero() && a.ExpireAt.Before(now) && !(ok && !b.Status.Terminal())
 }
 
-// BlobKind says what a blob is, and so in which of a node's stores.
+// BlobKind is the type of a blob. It determines which of a node's stores holds the blob.
 type BlobKind string
 
-// The kinds.
+// The blob kinds.
 const (
-	BlobLog     BlobKind = "log"     // an attempt's, sealed
+	BlobLog     BlobKind = "log"     // an attempt's sealed log
 	BlobArchive BlobKind = "archive" // an attempt's artifacts
-	BlobCache   BlobKind = "cache"   // of a repository
-	BlobBundle  BlobKind = "bundle"  // what `narwhal push` brought for a build
+	BlobCache   BlobKind = "cache"   // a repository's cache
+	BlobBundle  BlobKind = "bundle"  // a git bundle uploaded by `narwhal push`
 )
 
-// Store is the kind of the blobs that lie in the same store.
+// Store returns the kind that names the store for blobs of kind k. Caches share the store of archives.
 func (k BlobKind) Store() BlobKind {
 	if k == BlobCache {
 		return BlobArchive
@@ -57,18 +57,18 @@ func (k BlobKind) Store() BlobKind {
 	return k
 }
 
-// BlobRef is where the state names a blob.
+// BlobRef identifies the place in the state that references a blob.
 type BlobRef struct {
 	Kind  BlobKind `json:"kind"`
-	Job   JobID    `json:"job"`             // logs and archives; of a bundle only its Build
-	N     int      `json:"n,omitempty"`     // the attempt, of logs and archives
-	Repo  string   `json:"repo,omitempty"`  // caches
-	Scope string   `json:"scope,omitempty"` // caches
-	Key   string   `json:"key,omitempty"`   // caches
+	Job   JobID    `json:"job"`             // for logs and archives; bundles use only Job.Build
+	N     int      `json:"n,omitempty"`     // attempt number, for logs and archives
+	Repo  string   `json:"repo,omitempty"`  // for caches
+	Scope string   `json:"scope,omitempty"` // for caches
+	Key   string   `json:"key,omitempty"`   // for caches
 }
 
-// Needed are the digests of what builds still take that have not ended, or that the clock will
-// start: their bundles, and what their jobs have left for others.
+// Needed returns the digests of the blobs that unfinished builds and schedules still need: their bundles, and the
+// artifacts of their jobs.
 func (s *State) Needed() map[string]bool {
 	needed := make(map[string]bool)
 	for sch := range s.Schedules() {
@@ -89,8 +89,8 @@ func (s *State) Needed() map[string]bool {
 	return needed
 }
 
-// Blobs yields every blob that the state names, the newest builds' first, then the
-// caches, then what schedules build. One that is named twice comes twice.
+// Blobs yields every blob that the state references: those of builds, newest first, then caches, then the bundles of
+// schedules. A blob with two references is yielded twice.
 func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 	return func(yield func(BlobRef, Blob) bool) {
 		for b := range s.Builds(0) {
@@ -114,7 +114,7 @@ func (s *State) Blobs() iter.Seq2[BlobRef, Blob] {
 				return
 			}
 		}
-		for sch := range s.Schedules() { // they outlive the build that brought them
+		for sch := range s.Schedules() { // a schedule outlives the build that defined it
 			if c := sch.Commit; c.Bundle != "" && !yield(BlobRef{Kind: BlobBundle, Job: JobID{Build: sch.Build}}, Blob{Digest: c.Bundle, Holders: c.Holders}) {
 				return
 			}

@@ -9,20 +9,21 @@ import (
 // CacheEntry is a cache that was saved under a key.
 type CacheEntry struct {
 	Repo  string `json:"repo"`
-	Scope string `json:"scope"` // whose builds may read it: see CacheScopes
+	Scope string `json:"scope"` // determines which builds may read it; see CacheScopes
 	Key   string `json:"key"`
 	Blob  Blob   `json:"blob"` // tar, zstd
-	// SavedAt is when its first byte counted; an entry never changes after.
+	// SavedAt is when the entry was created. Its content never changes afterwards.
 	SavedAt time.Time `json:"saved_at"`
-	UsedAt  time.Time `json:"used_at"` // at most an hour behind
+	UsedAt  time.Time `json:"used_at"` // may lag by up to an hour
 }
 
-// CacheScopes are the scopes of a commit's caches: what it may read, and first
-// among them the one that it writes. Each ref has its own and reads the main
-// branch's, a pull request its base's before that, and what was pushed as a bundle its
-// branch's: whoever may push to some branch decides what that one restores, and no other.
+// CacheScopes returns the cache scopes that a commit may read. The commit writes only to the first.
+//
+// Each ref has its own scope and falls back to the default branch. A pull request first falls back to its base
+// branch, and a bundle to the branch it was pushed for. A user who can push to one branch therefore cannot affect
+// what other branches restore.
 func (s *State) CacheScopes(c Commit) []string {
-	if s.version < 4 { // caches are kept where a leader of before looks for them
+	if s.version < 4 { // use the scopes that an older leader searches
 		return sharedScopes(c)
 	}
 	scopes := []string{c.Ref}
@@ -40,8 +41,8 @@ func (s *State) CacheScopes(c Commit) []string {
 	return scopes
 }
 
-// trunk is a repository's main branch: master where that is known and main is not. Which one
-// the forge takes for the default nobody tells.
+// defaultBranch guesses a repository's default branch, which the state does not record. It returns master if master
+// is known and main is not, and main otherwise.
 func (s *State) defaultBranch(repo string) string {
 	const main, master = "refs/heads/main", "refs/heads/master"
 	if _, ok := s.heads.Get(nameKey(repo, main)); ok {
@@ -53,7 +54,7 @@ func (s *State) defaultBranch(repo string) string {
 	return main
 }
 
-// sharedScopes have all but pull requests share one.
+// sharedScopes returns the scopes before state version 4: everything except pull requests shares one scope.
 func sharedScopes(c Commit) []string {
 	const shared = "repo"
 	if c.Event == EventPullRequest {
@@ -62,9 +63,8 @@ func sharedScopes(c Commit) []string {
 	return []string{shared}
 }
 
-// Cache finds what a job restores: the entry of its key in the first scope that
-// has it, else for each restore key in turn the newest whose key begins with it,
-// the scopes again in their order.
+// Cache returns the entry that a job restores. It first looks for the exact key in each scope. Otherwise it tries
+// each restore key in each scope, in order, and returns the newest entry whose key has that prefix.
 func (s *State) Cache(repo string, scopes []string, key string, restore []string) (CacheEntry, bool) {
 	for _, scope := range scopes {
 		if e, ok := s.caches.Get(nameKey(repo, scope, key)); ok {
@@ -92,5 +92,5 @@ func (s *State) newestCache(prefix []byte) (newest *CacheEntry, ok bool) {
 	return newest, newest != nil
 }
 
-// Caches yields all caches, by repository, scope and key.
+// Caches yields all caches, ordered by repository, scope and key.
 func (s *State) Caches() iter.Seq[*CacheEntry] { return values(s.caches) }

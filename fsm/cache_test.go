@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-// TestCacheScopes has nobody write what another branch reads first.
+// TestCacheScopes checks that a commit writes only to its own scope and falls back to more trusted ones.
 func TestCacheScopes(t *testing.T) {
 	const main = "refs/heads/main"
 	for _, tt := range []struct {
 		name     string
 		commit   Commit
-		want, v3 []string // by a state of this version, and of version 3
+		want, v3 []string // for the current state version and for version 3
 	}{
 		{"main", Commit{Ref: main, Event: EventPush}, []string{main}, []string{"repo"}},
 		{"another branch", Commit{Ref: "refs/heads/dev", Event: EventPush}, []string{"refs/heads/dev", main}, []string{"repo"}},
@@ -35,7 +35,7 @@ func TestCacheScopes(t *testing.T) {
 	}
 }
 
-// TestCachesOfMaster goes through what is known of a repository's branches.
+// TestCacheScopesDefaultBranch checks that the fallback scope is chosen from the repository's known branches.
 func TestCacheScopesDefaultBranch(t *testing.T) {
 	const main, master, dev = "refs/heads/main", "refs/heads/master", "refs/heads/dev"
 	for _, tt := range []struct {

@@ -9,9 +9,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The log's and the snapshots' encoding is CBOR (RFC 8949) in its core
-// deterministic form, so that equal states have equal bytes. Decoding is strict:
-// a field that this version does not know is ErrUpgrade, never dropped.
+// Raft log entries and snapshots use the core deterministic encoding of CBOR (RFC 8949), so equal states encode to
+// equal bytes. Decoding is strict: an unknown field causes ErrUpgrade and is never dropped.
 
 var (
 	encMode = must(cbor.EncOptions{Sort: cbor.SortCoreDeterministic, Time: cbor.TimeRFC3339Nano}.EncMode())
@@ -29,8 +28,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// entryVersion changes when entries change in a way that field numbers can't
-// tell.
+// entryVersion must be raised when the entry format changes in a way that field numbers cannot express.
 const entryVersion = 1
 
 type entry struct {
@@ -39,8 +37,8 @@ type entry struct {
 	Commands []Command
 }
 
-// EncodeCommand makes the bytes that JoinEntry takes. Proposers encode each
-// command once, to know its size, and join what travels together.
+// EncodeCommand encodes a command for JoinEntry. A proposer encodes each command once, to learn its size, and then
+// joins a batch of them into one entry.
 func EncodeCommand(c Command) ([]byte, error) {
 	data, err := encMode.Marshal(c)
 	if err != nil {
@@ -49,7 +47,7 @@ func EncodeCommand(c Command) ([]byte, error) {
 	return data, nil
 }
 
-// JoinEntry makes a log entry of encoded commands.
+// JoinEntry builds a Raft log entry from encoded commands.
 func JoinEntry(commands [][]byte) ([]byte, error) {
 	raw := make([]cbor.RawMessage, len(commands))
 	for i := range commands {
@@ -69,8 +67,7 @@ type rawEntry struct {
 	Commands []cbor.RawMessage
 }
 
-// DecodeEntry reads what JoinEntry wrote. It returns ErrUpgrade where the
-// entry comes from a newer version.
+// DecodeEntry decodes an entry built by JoinEntry. It returns ErrUpgrade if a newer version wrote the entry.
 func DecodeEntry(data []byte) ([]Command, error) {
 	var e entry
 	if err := decMode.Unmarshal(data, &e); err != nil {
@@ -101,8 +98,8 @@ func isUnknownField(err error) bool {
 	return errors.As(err, &unknown)
 }
 
-// unpack puts a packed plan in its place. Bytes that are none leave none there, which
-// Apply refuses: what one node has made up must not stop them all.
+// unpack decodes Packed into Plan. If the bytes are malformed it leaves Plan nil, and Apply rejects the command.
+// Returning an error would let one node's bad data stop all nodes.
 func (o *Outcome) unpack() error {
 	if o.Packed == nil || o.Plan != nil {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// An entry of a newer version stops the node: it is never half understood.
+// An entry from a newer version must fail with ErrUpgrade and never be partly decoded.
 func TestNewerEntryIsRejected(t *testing.T) {
 	newer := map[string]any{
 		"unknown command": []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 99: map[string]any{}}}},
@@ -32,7 +32,7 @@ func TestNewerEntryIsRejected(t *testing.T) {
 	}
 }
 
-// Text comparison of fence tokens is comparison of tokens.
+// Fence tokens sort correctly as strings.
 func TestTokenOrder(t *testing.T) {
 	order := []Token{{Index: 9}, {Index: 10}, {Epoch: 1, Index: 2}, {Epoch: 1, Index: 1 << 60}, {Epoch: 10}}
 	for i := 1; i < len(order); i++ {
@@ -42,7 +42,7 @@ func TestTokenOrder(t *testing.T) {
 	}
 }
 
-// BenchmarkApply is one build of one job on its whole road: seven commands.
+// BenchmarkApply measures the seven commands of a complete build with one job.
 func BenchmarkApply(b *testing.B) {
 	s, _ := Apply(New(), 1, 1, []Command{{UpsertNode: &UpsertNode{Node: Node{ID: "n1", Capacity: plan("a", 1<<40, "").Jobs[0].Resources}}}})
 	index := uint64(1)

@@ -6,14 +6,13 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Command is one change of the state. Exactly one of its pointers is set.
-// Applying a command twice changes nothing the second time: each carries an
-// identity, and the ones that report on an attempt carry its token.
+// Command is one change to the state. Exactly one of its pointers is set. Commands are idempotent: each carries an
+// identity, and those that report on an attempt carry its fence token.
 //
-// A field's number is its name on the wire: never use one again. A node that
-// meets a number it does not know stops with ErrUpgrade, it never skips one.
+// Field numbers are part of the wire format and must never be reused. A node that reads an unknown number stops with
+// ErrUpgrade; it never skips the command. Some fields keep the former name of their type, for API compatibility.
 type Command struct {
-	At time.Time `cbor:"1,keyasint"` // the proposer's clock; Apply never lets time go back
+	At time.Time `cbor:"1,keyasint"` // the proposer's clock; Apply never moves time back
 
 	AddBuild      *AddBuild       `cbor:"2,keyasint,omitempty"`
 	AssignJob     *AssignJob      `cbor:"3,keyasint,omitempty"`
@@ -51,47 +50,47 @@ type Command struct {
 	NoteVisit      *RecordShellSession       `cbor:"50,keyasint,omitempty" since:"3"`
 }
 
-// AddBuild accepts a commit. Result.Build is the new build, or the one that its
-// key has already made (Result.Known).
+// AddBuild creates a build for a commit. Result.Build is the new build, or the existing one if the request is a
+// duplicate (Result.Known).
 type AddBuild struct {
-	Key     string  `json:"key"` // Commit.Key(), or a client's own for builds started by hand
+	Key     string  `json:"key"` // Commit.Key(), or a client-chosen key for a manual build
 	Commit  Commit  `json:"commit"`
 	RetryOf BuildID `json:"retry_of,omitempty"`
-	// Inputs are not known to be the file's until it is planned.
+	// Inputs are validated against the pipeline file only when the build is planned.
 	Inputs map[string]string `json:"inputs,omitempty"`
-	// Missed says that nobody told of the push: a look at its remote has found it.
+	// Missed is true if the push was found by polling the remote and no webhook reported it.
 	Missed bool `json:"missed,omitempty" since:"2"`
-	// By is who started it by hand: a grant's name.
+	// By is the name of the API token that started a manual build.
 	By string `json:"by,omitempty" since:"3"`
-	// Failed says that only what did not pass of RetryOf is run again: its plan and what has
-	// passed are taken over. Commit and Inputs are those of RetryOf. Refused with
-	// ErrUnknownBuild, ErrUnfinished or ErrNoneFailed.
+	// Failed re-runs only the jobs of RetryOf that did not pass, and reuses its plan and passed jobs. Commit and
+	// Inputs must be those of RetryOf. The command then fails with ErrUnknownBuild, ErrUnfinished or ErrNoneFailed
+	// if that build cannot be re-run.
 	Failed bool `json:"failed,omitempty" since:"3"`
 }
 
-// AssignJob places a queued job on a node. Refused with ErrNotQueued,
-// ErrUnknownNode, ErrNodeChanged, ErrNoRoom or ErrGroupFull.
+// AssignJob places a queued job on a node. It fails with ErrNotQueued, ErrUnknownNode, ErrNodeChanged, ErrNoRoom or
+// ErrGroupFull.
 type AssignJob struct {
 	Job         JobID  `json:"job"`
-	N           int    `json:"n"` // the new attempt's number: the last one's plus 1
+	N           int    `json:"n"` // number of the new attempt: the last one plus 1
 	Node        NodeID `json:"node"`
 	Incarnation uint64 `json:"incarnation"`
 }
 
-// StartAttempt is the node's word that the attempt is on its disk and runs, and which
-// of its steps wait for a person by now: it is said again whenever that changes.
+// StartAttempt reports that a node has persisted an attempt and is running it. The node sends it again whenever the
+// set of steps that await approval changes.
 type StartAttempt struct {
 	Ref     AttemptRef `json:"ref"`
-	Waiting []string   `json:"waiting,omitempty"` // names of steps
+	Waiting []string   `json:"waiting,omitempty"` // names of the steps that await approval
 }
 
-// FinishAttempt is the node's word on how the attempt ended.
+// FinishAttempt reports the outcome of an attempt.
 type FinishAttempt struct {
 	Ref     AttemptRef `json:"ref"`
 	Outcome Outcome    `json:"outcome"`
 }
 
-// Outcome is how an attempt ended.
+// Outcome describes how an attempt ended.
 type Outcome struct {
 	Status   Status       `json:"status"` // terminal
 	Cause    Cause        `json:"cause,omitempty"`
@@ -100,19 +99,19 @@ type Outcome struct {
 	Steps    []StepResult `json:"steps,omitempty"`
 	LogBytes int64        `json:"log_bytes,omitempty"`
 
-	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, of all its containers; 0 where it isn't known
-	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // of its steps
+	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
+	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
-	// Plan is what a plan job brings: the build's jobs. Set with Passed only.
+	// Plan is the result of a plan job: the build's jobs. It is set only if Status is Passed.
 	Plan *pipeline.Pipeline `json:"plan,omitempty"`
-	// Packed is the same in the log where it is large, see pipeline.Pack. Who applies
-	// the entry finds it in Plan.
+	// Packed replaces Plan in the Raft log if the plan is large; see pipeline.Pack. DecodeEntry unpacks it into
+	// Plan.
 	Packed []byte `json:"packed,omitempty"`
 	// Warnings are those of a packed plan. They travel beside it, so that the leader can drop them for older nodes.
 	Warnings pipeline.Errors `json:"warnings,omitempty" since:"6" optional:"true"`
-	// Text is what the commit says of itself, with a plan, where who told of it did not.
+	// Text is the commit's message and author. A plan job sets it if the push did not include them.
 	Text *CommitText `json:"text,omitempty" since:"2"`
 
 	// Ref is the remote's answer, if the plan job had to check the build's ref.
@@ -126,124 +125,119 @@ type Outcome struct {
 	Permanent bool `json:"permanent,omitempty" since:"6" optional:"true"`
 }
 
-// CommitText is what a commit says of itself.
+// CommitText is the message and author of a commit.
 type CommitText struct {
-	Message string `json:"message,omitempty"` // its first line
+	Message string `json:"message,omitempty"` // first line only
 	Author  string `json:"author,omitempty"`
 }
 
-// LoseAttempt declares that an attempt's node is gone, or knows nothing of it.
+// LoseAttempt declares that an attempt's node is gone or has no record of the attempt.
 type LoseAttempt struct {
 	Ref     AttemptRef `json:"ref"`
 	Message string     `json:"message"`
-	// NeverStarted says that the node has no record of the attempt, and so never
-	// began it: the job is queued again and no loss is counted.
+	// NeverStarted is true if the node has no record of the attempt and so never started it. The job is requeued,
+	// and no node loss is counted.
 	NeverStarted bool `json:"never_started,omitempty"`
 }
 
-// CancelBuild ends a build: what waits is canceled, what runs is told to stop.
+// CancelBuild cancels a build. Waiting jobs end immediately, and nodes are asked to stop running jobs.
 type CancelBuild struct {
 	Build BuildID `json:"build"`
 	By    string  `json:"by"`
 }
 
-// UpsertNode records what a node offers. A new incarnation or another capacity
-// does not touch what is placed on it.
+// UpsertNode registers a node or updates its description. A new incarnation or capacity does not affect the jobs
+// placed on it.
 type UpsertNode struct {
 	Node Node `json:"node"`
 }
 
-// DrainNode stops or resumes giving a node new jobs. The last word counts, also on the
+// DrainNode stops or resumes the placement of new jobs on a node. It overrides any earlier DrainNode, including its
 // deadline.
 type DrainNode struct {
 	Node  NodeID `json:"node"`
 	Drain bool   `json:"drain"`
 	By    string `json:"by"`
-	// Until is when what still runs there is moved; zero is never.
+	// Until is the deadline at which running jobs are moved to other nodes. Zero means no deadline.
 	Until time.Time `json:"until,omitzero"`
 }
 
-// MoveAttempt has a node stop an attempt because the node is to be empty: when it has
-// stopped, the job is queued again, or ended where it may not run twice. What ends by
-// itself before is not moved.
+// MoveAttempt asks a drained node to stop an attempt. Once it has stopped, the job is requeued, or ended if it must
+// not run twice. An attempt that finishes first keeps its result.
 type MoveAttempt struct {
 	Ref AttemptRef `json:"ref"`
 }
 
-// RemoveNode forgets a node that has left. Its attempts must have been lost
-// before: refused with ErrNodeBusy.
+// RemoveNode deletes a node that has left the cluster. It fails with ErrNodeBusy if the node still has attempts, so
+// declare them lost first.
 type RemoveNode struct {
 	Node NodeID `json:"node"`
 }
 
-// SetSinks says who wants to hear of transitions. Without a sink the outbox
-// stays empty.
+// SetSinks selects the consumers of transitions. Without a sink, the outbox stays empty.
 type SetSinks struct {
 	Events bool `json:"events"` // the AMQP exchange narwhal.events
 }
 
-// AckEvents drops the outbox's events up to and including Seq: they are out.
+// AckEvents deletes the published events, up to and including Seq, from the outbox.
 type AckEvents struct {
 	Seq uint64 `json:"seq"`
 }
 
-// RaiseEpoch makes all fence tokens from here on larger than those before. The
-// leader does so after the cluster was recovered from one node: log entries that
-// only the others had are gone, and their indexes are given out again.
+// RaiseEpoch makes all future fence tokens larger than all earlier ones. The leader proposes it after the cluster
+// was recovered from a single node: Raft log entries that only other nodes had are lost, and their indexes will be
+// reused.
 type RaiseEpoch struct {
-	Epoch uint64 `json:"epoch"` // lower ones change nothing
+	Epoch uint64 `json:"epoch"` // ignored unless higher than the current epoch
 }
 
-// RaiseVersion says that every node that holds the log can apply entries of a state
-// version: what is done since that version on entries of before, such as to note where a
-// push has brought its ref, is done from here on, on all nodes alike.
+// RaiseVersion records that every node that stores the Raft log supports a state version. From this entry on, all
+// nodes use that version's behavior, also for commands that older versions know. For example, from version 2 on,
+// AddBuild also records the head of the ref.
 type RaiseVersion struct {
-	Version uint `json:"version"` // lower ones change nothing
+	Version uint `json:"version"` // ignored unless higher than the current version
 }
 
-// SetSecret keeps a secret, in the place of the one of the same repository and
-// name.
+// SetSecret stores a secret, replacing any secret with the same repository and name.
 type SetSecret struct {
 	Secret Secret `json:"secret"`
 }
 
-// RemoveSecret forgets a secret. One that is not there is no error.
+// RemoveSecret deletes a secret. It is not an error if the secret does not exist.
 type RemoveSecret struct {
 	Repo string `json:"repo,omitempty"`
 	Name string `json:"name"`
 	By   string `json:"by,omitempty"`
 }
 
-// DecideJob is a person's word on a job that is Held: it is queued, or ends as
-// Canceled with CauseRejected. Refused with ErrNotHeld.
+// DecideJob approves or rejects a Held job. An approved job is queued, and a rejected job ends as Canceled with
+// CauseRejected. It fails with ErrNotHeld if the job is not held.
 type DecideJob struct {
 	Job     JobID  `json:"job"`
 	Approve bool   `json:"approve"`
 	By      string `json:"by"`
 }
 
-// DecideStep is a person's word on a step that is manual, of the attempt that the job
-// has now. It may come before the step's turn; the first word counts. Refused with
-// ErrNotPlaced, ErrJobEnded, ErrNoStep, ErrNotManual, or ErrDecided where the first
-// word was another one.
+// DecideStep approves or rejects a manual step of a job's current attempt. It may arrive before the step is reached,
+// and the first decision wins. It fails with ErrNotPlaced, ErrJobEnded, ErrNoStep or ErrNotManual, or with
+// ErrDecided if it contradicts the first decision.
 type DecideStep struct {
 	Job     JobID  `json:"job"`
-	Step    string `json:"step"`        // all of that name
-	N       int    `json:"n,omitempty"` // the attempt that was decided on; 0 is the current one
+	Step    string `json:"step"`        // applies to all steps with this name
+	N       int    `json:"n,omitempty"` // attempt number; 0 means the current attempt
 	Approve bool   `json:"approve"`
 	By      string `json:"by"`
 }
 
-// ExpireAttempt declares that an attempt's time is up though its node has not said
-// so: it ends as Failed with CauseTimeout.
+// ExpireAttempt ends an attempt that has exceeded its timeout without a report from its node. The attempt ends as
+// Failed with CauseTimeout.
 type ExpireAttempt struct {
 	Ref     AttemptRef `json:"ref"`
 	Message string     `json:"message"`
 }
 
-// FireSchedule deals with a time of the clock: it starts the schedule's build and
-// notes the time, once. A time that was dealt with, or a schedule that is not there
-// any more, changes nothing and is no error.
+// FireSchedule starts a schedule's build for the time Due and records that time. It does nothing if the schedule has
+// already fired for that time or no longer exists.
 type FireSchedule struct {
 	Repo   string            `json:"repo"`
 	Branch string            `json:"branch"`
@@ -251,46 +245,43 @@ type FireSchedule struct {
 	Due    time.Time         `json:"due"`
 }
 
-// DropSchedules forgets a branch's schedules: it is there no more, or the clock is to
-// leave it alone. Its commits that are known and not planned yet bring none either; the
-// next one on the branch does.
+// DropSchedules deletes a branch's schedules, because the branch was deleted or a user disabled them. Builds that
+// are already accepted but not yet planned do not restore them; the next commit on the branch does.
 type DropSchedules struct {
 	Repo   string `json:"repo"`
 	Branch string `json:"branch"`
 	By     string `json:"by"`
 }
 
-// SeeHeads notes what a look at a remote has shown. Each head counts only where the state
-// still has the SHA that it was compared with: a push that was told of meanwhile is newer.
-// A look at a remote that is not known, or has another URL by now, changes nothing.
+// UpdateRefs records the result of polling a remote. Each update is a compare-and-swap on the stored SHA, so a push
+// that was reported in the meantime wins. The command does nothing if the remote is unknown or its URL has changed.
 type UpdateRefs struct {
 	Repo     string      `json:"repo"`
 	CloneURL string      `json:"clone_url"`
 	Heads    []RefUpdate `json:"heads,omitempty"`
-	Done     bool        `json:"done,omitempty"` // with the last of them
+	Done     bool        `json:"done,omitempty"` // set on the last batch of a poll
 }
 
-// SeenHead is a ref as a look at its remote has shown it. Of a branch that is there no
-// more the schedules go too.
+// RefUpdate is a change to one ref, found by polling its remote. Deleting a branch also deletes its schedules.
 type RefUpdate struct {
 	Ref string `json:"ref"`
-	Was string `json:"was,omitempty"` // in the state that it was compared with; empty for none
-	SHA string `json:"sha,omitempty"` // empty: it is there no more
+	Was string `json:"was,omitempty"` // the SHA expected in the state; empty for a new ref
+	SHA string `json:"sha,omitempty"` // empty if the ref was deleted
 }
 
-// SaveCache keeps a cache. A key that is there in the scope stays as it is.
+// SaveCache stores a cache entry. If the key already exists in the scope, the existing entry is kept.
 type SaveCache struct {
 	Entry CacheEntry `json:"entry"`
 }
 
-// UseCache notes that a cache was restored, for the order in which they go.
+// UseCache records that a cache was restored, for LRU eviction.
 type UseCache struct {
 	Repo  string `json:"repo"`
 	Scope string `json:"scope"`
 	Key   string `json:"key"`
 }
 
-// DropCache forgets a cache whose blob no node has any more.
+// DropCache deletes a cache entry whose blob no node stores any more.
 type DropCache struct {
 	Repo   string `json:"repo"`
 	Scope  string `json:"scope"`
@@ -298,38 +289,38 @@ type DropCache struct {
 	Digest string `json:"digest"`
 }
 
-// SealLog says where the whole log of an attempt that has ended can be had. Where two
-// nodes have one, the longer counts: the other's is a copy that was cut short. Refused
-// with ErrNotEnded, or ErrStale where the attempt is not known.
+// SealLog records the blob that holds the complete job log of an ended attempt. If two nodes seal the same log, the
+// longer one wins, because the other is a truncated replica. It fails with ErrNotEnded, or with ErrStale if the
+// attempt is unknown.
 type SealLog struct {
 	Ref   AttemptRef `json:"ref"`
-	Bytes int64      `json:"bytes"` // of the log as it was written
+	Bytes int64      `json:"bytes"` // uncompressed size
 	Log   Blob       `json:"log"`   // zstd
 }
 
-// RehomeBlob says who holds a blob by now. What is not there any more, or is another
-// blob by now, stays as it is and is no error.
+// SetBlobHolders replaces the list of nodes that store a blob. It does nothing if the reference no longer exists or
+// now has another digest.
 type SetBlobHolders struct {
 	Ref     BlobRef  `json:"ref"`
 	Digest  string   `json:"digest"`
 	Holders []NodeID `json:"holders"`
 }
 
-// SetListener has a forge or a webhook told what becomes of builds, from the next
-// transition on, and of what it has refused so far. Refused with ErrTooMany, or
-// ErrHeldBack where a node would not tell it.
+// SetNotificationTarget adds or reconfigures a forge or webhook. The target is notified from the next transition on,
+// and notifications that it rejected are retried. It fails with ErrTooMany, or with ErrVersionTooNew if some node
+// cannot send notifications.
 type SetNotificationTarget struct {
 	Listener NotificationTarget `json:"listener"`
 }
 
-// RemoveListener has a forge or a webhook told nothing more, also not what waits for it.
+// RemoveNotificationTarget deletes a forge or webhook and its pending notifications.
 type RemoveNotificationTarget struct {
 	Name string `json:"name"`
 	By   string `json:"by,omitempty"`
 }
 
-// SettleNotice says what a listener answered to a notice. Try is the notice's Tries when
-// it was told.
+// RecordDelivery records the result of one attempt to deliver a notification. Try is the value of Notification.Tries
+// when it was sent.
 type RecordDelivery struct {
 	To     string         `json:"to"`
 	Seq    uint64         `json:"seq"`
@@ -337,11 +328,11 @@ type RecordDelivery struct {
 	Answer DeliveryResult `json:"answer"`
 }
 
-// Result is Apply's answer to one command. Err is one of the sentinels in
-// errors.go; then nothing was changed.
+// Result is the result of applying one command. If Err is set, it matches one of the sentinels in errors.go and the
+// state is unchanged.
 type Result struct {
-	Index uint64  // the log entry's
-	Build BuildID // AddBuild
-	Known bool    // AddBuild: the key was known, Build is what it made before. AddGrant: the token was known
+	Index uint64  // index of the Raft log entry
+	Build BuildID // set by AddBuild
+	Known bool    // the build (AddBuild) or token (AddAPIToken) already existed
 	Err   error
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Event names what brought a commit here.
+// Event is the trigger of a build.
 type Event string
 
 // The events.
@@ -18,26 +18,26 @@ const (
 	EventTag         Event = "tag"
 	EventPullRequest Event = "pull_request"
 	EventManual      Event = "manual"   // API or `narwhal push`
-	EventSchedule    Event = "schedule" // the clock
+	EventSchedule    Event = "schedule" // a cron schedule
 )
 
-// Commit is what arrived: a repository at a SHA, and the event that told of it.
+// Commit is the input of a build: a repository at a SHA, and the event that triggered the build.
 type Commit struct {
 	Repo     string `json:"repo"`      // the repository's name, such as "acme/api"
-	CloneURL string `json:"clone_url"` // where git fetches it from
+	CloneURL string `json:"clone_url"` // the URL that git fetches from
 	SHA      string `json:"sha"`       // 40 or 64 hexadecimal digits
 	Ref      string `json:"ref"`       // such as "refs/heads/main"
 	Event    Event  `json:"event"`
-	Message  string `json:"message,omitempty"` // its first line
+	Message  string `json:"message,omitempty"` // first line only
 	Author   string `json:"author,omitempty"`
-	Forge    string `json:"forge,omitempty"` // the kind of forge that told of it, such as "github"; empty where none did
+	Forge    string `json:"forge,omitempty"` // kind of forge that reported it, such as "github", if any
 
-	PullRequest int    `json:"pull_request,omitempty"` // its number, 0 where there is none
-	Fork        bool   `json:"fork,omitempty"`         // the commit comes from another repository than Repo
-	Base        string `json:"base,omitempty"`         // the branch that a pull request is for
-	Before      string `json:"before,omitempty"`       // the SHA that what changed is counted from; empty where it is not known
+	PullRequest int    `json:"pull_request,omitempty"` // number of the pull request, or 0
+	Fork        bool   `json:"fork,omitempty"`         // the commit comes from a fork of Repo
+	Base        string `json:"base,omitempty"`         // target branch of a pull request
+	Before      string `json:"before,omitempty"`       // base SHA for the list of changed files; empty if unknown
 
-	// ReceivedAt is when the webhook came that told of it; zero where none did.
+	// ReceivedAt is when the webhook arrived. It is zero if there was no webhook.
 	ReceivedAt time.Time `json:"received_at,omitzero" since:"4" optional:"true"`
 
 	// Previous is the SHA that Ref pointed to before this push, according to the forge. It is
@@ -51,20 +51,20 @@ type Commit struct {
 	// then checks that the commit is on that ref of the remote.
 	Unverified bool `json:"unverified,omitempty" since:"6" optional:"true"`
 
-	// Bundle and Holders are set for what `narwhal push` brought: the SHA-256 of
-	// a git bundle, and the nodes that hold it. CloneURL is empty then.
+	// Bundle and Holders are set for a commit uploaded by `narwhal push`. They are the SHA-256 of a git bundle and
+	// the nodes that store it. CloneURL is empty in that case.
 	Bundle  string   `json:"bundle,omitempty"`
 	Holders []NodeID `json:"holders,omitempty"`
 }
 
-// Branch is the branch that was pushed, or empty.
+// Branch returns the branch name, or "" if Ref is not a branch.
 func (c Commit) Branch() string { return cutRef(c.Ref, "refs/heads/") }
 
-// Tag is the tag that was pushed, or empty.
+// Tag returns the tag name, or "" if Ref is not a tag.
 func (c Commit) Tag() string { return cutRef(c.Ref, "refs/tags/") }
 
-// Untold reports whether nobody has said what a push's commit says of itself: it was
-// found by a look at its remote, or told of by a script.
+// LacksMetadata reports whether a pushed commit has neither a message nor an author. This happens if the push was
+// found by polling or reported by a script.
 func (c Commit) LacksMetadata() bool {
 	return (c.Event == EventPush || c.Event == EventTag) && c.Message == "" && c.Author == ""
 }
@@ -91,32 +91,32 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// Build is a commit's run.
+// Build is one run of a commit's pipeline.
 type Build struct {
 	ID      BuildID `json:"id"`
 	Key     string  `json:"key"` // Commit.Key() for a push, otherwise unique
 	Commit  Commit  `json:"commit"`
 	Status  Status  `json:"status"`
 	Cause   Cause   `json:"cause,omitempty"`
-	Message string  `json:"message,omitempty"` // why it did not pass, in words
-	Jobs    uint32  `json:"jobs"`              // how many jobs it has, its plan included
-	Open    uint32  `json:"open"`              // how many of them have not ended
+	Message string  `json:"message,omitempty"` // why it did not pass, for display
+	Jobs    uint32  `json:"jobs"`              // number of jobs, including the plan job
+	Open    uint32  `json:"open"`              // number of jobs that have not ended
 	RetryOf BuildID `json:"retry_of,omitempty"`
-	// Inputs are what it was started with by hand, or by a schedule.
+	// Inputs are the inputs given by a user or a schedule.
 	Inputs map[string]string `json:"inputs,omitempty"`
 
-	// By is who started it by hand; empty where that was told by none.
+	// By is the user who started a manual build, if known.
 	By         string `json:"by,omitempty"`
 	CanceledBy string `json:"canceled_by,omitempty"`
-	// ReplacedBy is set where that was a newer build of its concurrency group.
+	// ReplacedBy is the newer build in the same concurrency group that canceled this one, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
-	// Unscheduled says that its plan brings no schedules: its branch was deleted since,
-	// or the clock was told to leave it alone.
+	// Unscheduled is true if the build's plan must not define schedules, because its branch was deleted or its
+	// schedules were disabled after the build was accepted.
 	Unscheduled bool `json:"unscheduled,omitempty"`
-	// Entered are the concurrency groups of which it has taken a place as a whole.
+	// Entered lists the build-level concurrency groups in which the build holds a slot.
 	Entered []string `json:"entered,omitempty"`
-	// Verdict is for the commit's status at a forge, where that is not Status: what came of
-	// all jobs but those that a person has not let run, or not yet.
+	// Verdict, if set, is sent to the forge as the commit status instead of Status. It is the combined status of all
+	// jobs except those that await approval or were rejected.
 	Verdict Status `json:"verdict,omitempty"`
 	// Warnings are the lint warnings of its pipeline file.
 	Warnings pipeline.Errors `json:"warnings,omitempty"`
@@ -132,6 +132,6 @@ type Build struct {
 	Unreported bool `json:"unreported,omitempty"`
 
 	CreatedAt time.Time `json:"created_at"`
-	StartedAt time.Time `json:"started_at,omitzero"` // its plan was placed
+	StartedAt time.Time `json:"started_at,omitzero"` // when its plan job was placed
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 }

@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// Deed is a line of the audit log: what somebody, or the cluster itself, did that is
-// more than a step on a build's road.
+// AuditEvent is one entry in the audit log. It records an action (Did) of a user or of the cluster (By). The normal
+// progress of a build is recorded in its timeline instead.
 type AuditEvent struct {
-	Seq   uint64      `json:"seq"` // from 1, without a gap
+	Seq   uint64      `json:"seq"` // starts at 1 and has no gaps
 	Index uint64      `json:"index"`
 	Term  uint64      `json:"term"`
 	At    time.Time   `json:"at"`
 	Did   AuditAction `json:"did"`
 	By    string      `json:"by"`
-	On    string      `json:"on,omitempty"`   // the node's, build's or job's ID, the secret's or token's name, the registry's host, the branch
-	Repo  string      `json:"repo,omitempty"` // whose that is; empty where it is everybody's
-	// Build is what it is about, or what it made.
+	On    string      `json:"on,omitempty"`   // the object: a node or job ID, secret or token name, registry host or branch
+	Repo  string      `json:"repo,omitempty"` // the object's repository; empty if it is cluster-wide
+	// Build is the build that the action affected or created.
 	Build BuildID `json:"build,omitempty"`
-	// Of a visit to a job: its ID, the attempt's number and, once it is over, its length.
+	// For a shell session: its ID, the attempt number and, once it is closed, its duration.
 	Visit  string        `json:"visit,omitempty"`
 	N      int           `json:"n,omitempty"`
 	Stayed time.Duration `json:"stayed,omitempty"`
 }
 
-// Did names a deed.
+// AuditAction is the type of an audit event.
 type AuditAction string
 
-// The deeds.
+// The audit actions.
 const (
 	AuditNodeDrained      AuditAction = "node_drained"
 	AuditNodeResumed      AuditAction = "node_resumed"
@@ -52,20 +52,20 @@ const (
 	AuditShellClosed      AuditAction = "job_left"
 )
 
-// Who did what no holder of a grant did.
+// The values of AuditEvent.By for actors other than API tokens.
 const (
-	ByAdmin   = "admin"   // who holds the cluster's own token, which is no grant
-	ByCluster = "cluster" // its leader, on what it saw
+	ByAdmin   = "admin"   // a user of the cluster token
+	ByCluster = "cluster" // the leader, acting automatically
 	ByClock   = "clock"   // a schedule
 	ByWebhook = "webhook" // a forge
-	// ByCatchUp is a look at a remote after nobody could be told for a while.
+	// ByCatchUp is the poll of a remote that finds pushes missed during an outage.
 	ByCatchUp = "catch-up"
 )
 
-// maxDeeds bounds the audit log. Beyond it the oldest go.
+// maxAuditEvents limits the audit log. Above it, the oldest events are deleted.
 const maxAuditEvents = 10_000
 
-// did adds a line to the audit log.
+// audit appends an event to the audit log.
 func (tx *txn) audit(d AuditEvent) {
 	d.Seq, d.Index, d.Term, d.At = tx.nextAuditSeq, tx.index, tx.term, tx.now
 	if d.By == "" {
@@ -78,8 +78,8 @@ func (tx *txn) audit(d AuditEvent) {
 	}
 }
 
-// Deeds yields the audit log from the newest to the oldest, starting below before; 0
-// starts at the newest.
+// AuditEvents yields the audit events with a Seq lower than before, newest first. If before is 0, it yields all of
+// them.
 func (s *State) AuditEvents(before uint64) iter.Seq[*AuditEvent] {
 	return func(yield func(*AuditEvent) bool) {
 		it := s.auditEvents.Root().ReverseIterator()

@@ -5,69 +5,64 @@ import (
 	"fmt"
 )
 
-// What a command is refused with, by Apply but for ErrTooLarge and ErrHeldBack. The texts say what to do where there is something.
+// The errors with which commands are rejected.
 var (
-	// ErrUpgrade is returned when an entry holds a command or a field that this
-	// version does not know. The node must stop: skipping it would make its state
-	// differ from the others'.
+	// ErrUpgrade is returned when an entry contains a command or field that this version does not know. The node
+	// must stop, because skipping the entry would make its state diverge.
 	ErrUpgrade = errors.New("the log holds a command that this version does not know: upgrade this node")
-	// ErrUnknownBuild is returned when there is no such build, or no longer.
+	// ErrUnknownBuild is returned when the build does not exist or has been pruned.
 	ErrUnknownBuild = errors.New("no such build")
 	// ErrUnknownJob is returned when there is no such job.
 	ErrUnknownJob = errors.New("no such job")
-	// ErrUnknownNode is returned when the node never said hello, or has left.
+	// ErrUnknownNode is returned when the node has never registered or has been removed.
 	ErrUnknownNode = errors.New("no such node")
-	// ErrEnded is returned when the build has ended: it never changes again.
+	// ErrEnded is returned when the build has ended and can no longer change.
 	ErrEnded = errors.New("the build has ended")
-	// ErrUnfinished is returned when what failed of a build is to be run again before it has
-	// ended.
+	// ErrUnfinished is returned on a request to re-run the failed jobs of a build that has not ended.
 	ErrUnfinished = errors.New("the build has not ended")
-	// ErrNoneFailed is returned when what failed of a build is to be run again and nothing did.
+	// ErrNoneFailed is returned on a request to re-run the failed jobs of a build that passed.
 	ErrNoneFailed = errors.New("nothing of the build failed")
-	// ErrNotEnded is returned when a log is to be sealed that is still written to.
+	// ErrNotEnded is returned on a request to seal the log of an attempt that has not ended.
 	ErrNotEnded = errors.New("the attempt has not ended")
-	// ErrStale is returned when a report is about an attempt that is not the
-	// current one: its result does not count and is to be thrown away.
+	// ErrStale is returned when a report is not about the current attempt. The caller must discard the attempt's
+	// result.
 	ErrStale = errors.New("the attempt has been superseded")
-	// ErrNotQueued is returned when a job that is to be placed is not waiting.
+	// ErrNotQueued is returned when the job to be placed is not queued.
 	ErrNotQueued = errors.New("the job is not queued")
 	// ErrNodeChanged is returned when the node was restarted or drained since the
 	// placement was planned.
 	ErrNodeChanged = errors.New("the node has been restarted or drained")
-	// ErrNoRoom is returned when the node has too little left.
+	// ErrNoRoom is returned when the node has too few free resources.
 	ErrNoRoom = errors.New("the node has no room for the job")
-	// ErrGroupFull is returned when as many of the job's concurrency group run as
-	// may.
+	// ErrGroupFull is returned when the job's concurrency group is at its limit.
 	ErrGroupFull = errors.New("the job's concurrency group is full")
-	// ErrNotHeld is returned when nobody is asked about the job.
+	// ErrNotHeld is returned when the job is not awaiting approval.
 	ErrNotHeld = errors.New("the job does not wait for a person")
-	// ErrJobEnded is returned when a step of a job is decided on that has ended.
+	// ErrJobEnded is returned for a decision on a step of a job that has ended.
 	ErrJobEnded = errors.New("the job has ended")
-	// ErrNotPlaced is returned when a step is decided on before its job has an attempt
-	// under way.
+	// ErrNotPlaced is returned for a decision on a step of a job that has no active attempt.
 	ErrNotPlaced = errors.New("the job is not on a node yet: each attempt asks anew")
 	// ErrNoStep is returned when the job has no step of that name.
 	ErrNoStep = errors.New("the job has no such step")
-	// ErrNotManual is returned when nobody is asked about the step.
+	// ErrNotManual is returned when the step does not require approval.
 	ErrNotManual = errors.New("the step does not wait for a person: its when does not say manual, or it is left out")
-	// ErrDecided is returned when somebody has said the opposite of the step before.
+	// ErrDecided is returned when the step already has the opposite decision.
 	ErrDecided = errors.New("the step has been decided on otherwise")
-	// ErrTaken is returned when a name is another token's, or there is no room for one
-	// more.
+	// ErrTokenConflict is returned when a token's name or value is in use, or the token limit is reached.
 	ErrTokenConflict = errors.New("there is such a token")
-	// ErrNodeBusy is returned when a node that is to be forgotten still has jobs.
+	// ErrNodeBusy is returned when the node to be removed still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
-	// ErrTooMany is returned when there is no room for one more forge or webhook.
+	// ErrTooMany is returned when the limit on forges and webhooks is reached.
 	ErrTooMany = errors.New("there are 100 forges and webhooks already: remove one that is not needed")
-	// ErrHeldBack is returned when a command is newer than a node that holds the log: it
-	// was not even proposed.
+	// ErrVersionTooNew is returned when a command needs a state version that some node with a copy of the Raft log
+	// does not support.
 	ErrVersionTooNew = errors.New("not every node knows this yet")
-	// ErrTooLarge is returned when a command is larger than a log entry may be: it
-	// was not even proposed.
+	// ErrTooLarge is returned by a proposer when a command does not fit in a Raft log entry. The command was not
+	// proposed.
 	ErrTooLarge = errors.New("the command is larger than a log entry may be (256 KiB)")
-	// ErrNotRunning is returned when a person wants into a job that neither runs nor has failed.
+	// ErrNotRunning is returned on a request to open a shell in a job that is neither running nor failed.
 	ErrNotRunning = errors.New("the job does not run")
-	// ErrInvalid is returned when a command makes no sense: a bug of its proposer.
+	// ErrInvalid is returned when a command is malformed.
 	ErrInvalid = errors.New("invalid command")
 )
 

@@ -9,70 +9,66 @@ import (
 	"time"
 )
 
-// Grant is what the holder of an API token may do. The state never has the token, but its
-// SHA-256: it is 32 random bytes, which nobody finds by trying.
+// APIToken describes an API token and its permissions. The state stores only the token's SHA-256. That is safe
+// because a token is 32 random bytes and cannot be guessed.
 type APIToken struct {
 	Digest []byte `json:"digest"`
-	Name   string `json:"name"` // one grant a name: it is what timelines and the audit log tell
+	Name   string `json:"name"` // unique; shown in timelines and the audit log
 	Role   Role   `json:"role"`
-	// Repos are the repositories that it is good for: names, or all of an owner's, as
-	// "acme/*" or "acme/**", which both include subgroups. If it is empty, the grant
-	// is for all repositories and for the cluster.
+	// Repos limits the token to these repositories. An entry is a name, or all repositories of an owner as "acme/*"
+	// or "acme/**", which both include subgroups. If Repos is empty, the token is valid for all repositories and for
+	// cluster operations.
 	Repos   []string  `json:"repos,omitempty"`
 	By      string    `json:"by"`
-	At      time.Time `json:"at"`               // Apply's
-	Expires time.Time `json:"expires,omitzero"` // zero is never
+	At      time.Time `json:"at"`               // set by Apply
+	Expires time.Time `json:"expires,omitzero"` // zero means never
 }
 
-// AddGrant makes an API token good. Refused with ErrTaken where its name is another's, or
-// there are too many; the same one once more is Known, and changes nothing.
+// AddAPIToken creates an API token. It fails with ErrTokenConflict if the name is in use or the token limit is
+// reached. Adding the same token again changes nothing and sets Result.Known.
 type AddAPIToken struct {
 	Grant APIToken `json:"grant"`
 }
 
-// RemoveGrant makes a token, and all sessions that were opened with it, good for nothing.
-// One that is not there is no error.
+// RemoveAPIToken revokes a token and all sessions opened with it. It is not an error if the token does not exist.
 type RemoveAPIToken struct {
 	ID string `json:"id"`
 	By string `json:"by"`
 }
 
-// Role is how much may be done. Each may do what the one before it may.
+// Role is a permission level. Each role includes the permissions of the roles before it.
 type Role string
 
 // The roles.
 const (
-	RoleReader    Role = "reader"    // sees builds, logs and nodes
-	RoleDeveloper Role = "developer" // starts, stops and decides on builds
-	RoleAdmin     Role = "admin"     // secrets, tokens, nodes
+	RoleReader    Role = "reader"    // views builds, logs and nodes
+	RoleDeveloper Role = "developer" // starts, cancels and approves builds
+	RoleAdmin     Role = "admin"     // manages secrets, tokens and nodes
 )
 
-// Roles are all there are, from the least.
+// Roles lists all roles, least privileged first.
 var Roles = []Role{RoleReader, RoleDeveloper, RoleAdmin}
 
-// May reports whether a role may do what wants another one. One that is not known may
-// nothing, and nothing is enough for one that is not known.
+// Allows reports whether r includes the permissions of want. It returns false if either role is unknown.
 func (r Role) Allows(want Role) bool {
 	need := slices.Index(Roles, want)
 	return need >= 0 && slices.Index(Roles, r) >= need
 }
 
-// ID names a grant for as long as its token is good: another token of the same name has
-// another one.
+// ID returns an identifier derived from the token's digest. A later token with the same name has a different ID.
 func (g *APIToken) ID() string { return hex.EncodeToString(g.Digest[:tokenIDLen]) }
 
 const (
-	tokenIDLen     = 8 // bytes of a digest
+	tokenIDLen     = 8 // bytes of the digest
 	tokenDigestLen = 32
 	maxAPITokens   = 1000
-	maxTokenRepos  = 100 // repositories of a grant
+	maxTokenRepos  = 100 // entries in APIToken.Repos
 )
 
-// Covers reports whether a grant is good for a repository.
+// Covers reports whether the token is valid for a repository.
 func (g *APIToken) Covers(repo string) bool { return Covers(g.Repos, repo) }
 
-// Covers reports whether a repository is among those that a scope names; all are where it
-// names none.
+// Covers reports whether scope includes a repository. An empty scope includes all repositories.
 func Covers(scope []string, repo string) bool {
 	return len(scope) == 0 || slices.ContainsFunc(scope, func(s string) bool {
 		owner := strings.TrimRight(s, "*")
@@ -80,7 +76,7 @@ func Covers(scope []string, repo string) bool {
 	})
 }
 
-// Expired reports whether a grant is good no more at a time.
+// Expired reports whether the token has expired at the given time.
 func (g *APIToken) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now.Before(g.Expires) }
 
 var (
@@ -88,11 +84,10 @@ var (
 	tokenScopePattern = regexp.MustCompile(`^[^\x00-\x20*]+(/\*\*?)?$`)
 )
 
-// reserved are the names of those who do what no grant's holder did.
+// reservedTokenNames are the names that the audit log uses for actors other than API tokens.
 var reservedTokenNames = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatchUp}
 
-// wrong says what is wrong with a grant, in words for whoever asked for it; empty where
-// nothing is.
+// problem returns a message for the user if the token is invalid, and "" otherwise.
 func (g *APIToken) problem() string {
 	switch {
 	case len(g.Digest) != tokenDigestLen:
@@ -114,11 +109,11 @@ func (g *APIToken) problem() string {
 	return ""
 }
 
-// ScopeOf reports whether a text names a repository, or all of an owner's.
+// ValidScope reports whether text is a repository name or a pattern for all repositories of an owner.
 func ValidScope(text string) bool { return len(text) <= 200 && tokenScopePattern.MatchString(text) }
 
-// Grant finds what a token may do by its SHA-256, or by the first 8 bytes of that, which
-// are the grant's ID; whether it has expired or not.
+// APIToken looks up a token by its SHA-256, or by the first 8 bytes of it, which are the token's ID. It also returns
+// expired tokens.
 func (s *State) APIToken(digest []byte) (*APIToken, bool) {
 	if len(digest) < tokenIDLen {
 		return nil, false
@@ -129,7 +124,7 @@ func (s *State) APIToken(digest []byte) (*APIToken, bool) {
 	return g, ok
 }
 
-// GrantNamed finds a grant by its name.
+// APITokenByName looks up a token by its name.
 func (s *State) APITokenByName(name string) (*APIToken, bool) {
 	for g := range s.APITokens() {
 		if g.Name == name {
@@ -139,5 +134,5 @@ func (s *State) APITokenByName(name string) (*APIToken, bool) {
 	return nil, false
 }
 
-// Grants yields all grants, in no order that means something.
+// APITokens yields all tokens in unspecified order.
 func (s *State) APITokens() iter.Seq[*APIToken] { return values(s.apiTokens) }

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// TestExpiredGrantsGoBesideOthers: a log entry may bring a grant after it has removed one, and
-// those that have expired are dropped on the way.
+// Adding a token deletes the expired ones, even if the same entry has already revoked a token.
 func TestExpiredTokensAreDeletedAfterRevoke(t *testing.T) {
 	digest := func(first byte) []byte { return append([]byte{first}, make([]byte, 31)...) }
 	s := New()

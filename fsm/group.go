@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Group is the job's concurrency group; ok is false where it is in none.
+// Group returns the job's concurrency group. ok is false if it has none.
 func (j *Job) Group() (c *pipeline.Concurrency, ok bool) {
 	if j.Spec == nil || j.Spec.Concurrency == nil {
 		return nil, false
@@ -18,21 +18,19 @@ func (j *Job) Group() (c *pipeline.Concurrency, ok bool) {
 	return j.Spec.Concurrency, true
 }
 
-// Slots are a concurrency group's places that are taken, as the state has it or
-// as a round of placements would have it.
+// Slots tracks the occupied slots of a concurrency group, either in the state or during a round of placement.
 type Slots struct {
-	Holders []JobID   // one a place: a job that lies on a node, or the first open job of a build that shares its place
-	builds  []BuildID // those that share a place
+	Holders []JobID   // one per slot: a placed job, or the first open job of a build that holds a slot
+	builds  []BuildID // the builds that hold a build-level slot
 }
 
-// Admits reports whether j, which is of the group, may be placed beside who is
-// there.
+// Admits reports whether j, which must belong to the group, can be placed without exceeding the limit.
 func (s *Slots) Admits(j *Job) bool {
 	c, _ := j.Group()
 	return len(s.Holders) < c.Limit || s.shares(j)
 }
 
-// Add counts j in.
+// Add records that j has been placed.
 func (s *Slots) Add(j *Job) {
 	if s.shares(j) {
 		return
@@ -43,22 +41,22 @@ func (s *Slots) Add(j *Job) {
 	}
 }
 
-// shares reports whether j's build has its place already, for all of its jobs.
+// shares reports whether j's build already holds a slot for all of its jobs.
 func (s *Slots) shares(j *Job) bool {
 	c, _ := j.Group()
 	return c.PerBuild && slices.Contains(s.builds, j.ID.Build)
 }
 
-// Slots counts who holds a place in a concurrency group.
+// Slots returns the occupied slots of a concurrency group.
 func (s *State) Slots(group string) Slots {
 	return slots(s.groups.Root(), group, s.builds.Get)
 }
 
-// slots goes over a group's open jobs. A build that shares a place holds it from
-// the first placement of one of them until none is open, or it rests.
+// slots computes the occupied slots from a group's open jobs. A build holds a build-level slot from the first
+// placement of one of its jobs in the group until none is open or the build only awaits approval.
 func slots(groups *iradix.Node[*Job], group string, build func([]byte) (*Build, bool)) Slots {
 	var s Slots
-	var outside BuildID // the last one that was seen to hold none: its jobs follow each other
+	var outside BuildID // the last build found to hold no slot; a build's jobs are adjacent
 	for j := range inGroup(groups, group) {
 		c, _ := j.Group()
 		switch {
@@ -89,8 +87,7 @@ func inGroup(groups *iradix.Node[*Job], group string) iter.Seq[*Job] {
 	}
 }
 
-// groupKey indexes a group's jobs. The name may hold any byte, so its length
-// goes before it.
+// groupKey returns a job's key in the group index. The name can contain any byte, so it is prefixed with its length.
 func groupKey(group string, id JobID) []byte { return append(groupPrefix(group), id.key()...) }
 
 func groupPrefix(group string) []byte {

@@ -5,43 +5,42 @@ import (
 	"time"
 )
 
-// Remote is a git server's repository that pushes were told of. What was pushed while
-// nobody could be told is found by comparing its heads with those that it has.
+// Remote is a repository on a git server for which pushes have been reported. Comparing the stored heads with the
+// server's finds the pushes that were missed during an outage.
 type Remote struct {
 	Repo     string    `json:"repo"`
-	CloneURL string    `json:"clone_url"` // as the newest push told it
+	CloneURL string    `json:"clone_url"` // from the latest push
 	Forge    string    `json:"forge,omitempty"`
-	PushedAt time.Time `json:"pushed_at"` // when the newest push that was told of was
-	// Looked says that all its refs are known, but for those beyond MaxRepoHeads: one that
-	// is not is new.
+	PushedAt time.Time `json:"pushed_at"` // time of the latest reported push
+	// Looked is true once the remote has been fully polled. All its refs, up to MaxRepoHeads, are then stored, so an
+	// unknown ref is a new one.
 	Looked bool `json:"looked,omitempty"`
 }
 
-// Head is what a branch or tag of a remote was seen to point at.
+// Head is the last known commit of a branch or tag on a remote.
 type Head struct {
 	Repo string `json:"repo"`
 	Ref  string `json:"ref"` // such as "refs/heads/main"
-	SHA  string `json:"sha"` // the commit's, also for an annotated tag
+	SHA  string `json:"sha"` // the commit's SHA, even for an annotated tag
 	// Doubtful is true if the next push must be checked against the remote.
 	Doubtful bool `json:"doubtful,omitempty"`
 }
 
-// How many are kept. Beyond it the remotes that were not pushed to for longest go, with
-// their heads.
+// Limits on remotes and heads. Above them, the least recently pushed remotes are evicted with their heads.
 const (
 	maxRemotes = 1_000
 	maxHeads   = 50_000
-	// MaxRepoHeads is how many heads of one remote are kept.
+	// MaxRepoHeads is the maximum number of heads stored for one remote.
 	MaxRepoHeads = 5_000
 )
 
-// Remotes yields all remotes, by repository.
+// Remotes yields all remotes, ordered by repository.
 func (s *State) Remotes() iter.Seq[*Remote] { return values(s.remotes) }
 
 // Remote finds the remote of a repository.
 func (s *State) Remote(repo string) (*Remote, bool) { return s.remotes.Get(nameKey(repo)) }
 
-// Heads yields what is known of a repository's refs, by their name.
+// Heads yields the stored heads of a repository, ordered by ref.
 func (s *State) Heads(repo string) iter.Seq[*Head] {
 	return func(yield func(*Head) bool) {
 		it := s.heads.Root().Iterator()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestHeadsAreBounded fills a repository, and then all that there is room for: the remotes
-// that were not pushed to for longest go, and never the one that was just now.
+// TestHeadsAreBounded exceeds the limit per repository and then the global limits. The least recently pushed remotes
+// must be evicted, and never the one that was just pushed to.
 func TestHeadsAreBounded(t *testing.T) {
 	s := newCurrentState()
 	do := func(c Command) {
@@ -48,7 +48,7 @@ func TestHeadsAreBounded(t *testing.T) {
 	if _, ok := s.Remote("r0"); ok || heads("r0") > 0 || heads("r1") != MaxRepoHeads {
 		t.Errorf("the first has %d heads, the second %d", heads("r0"), heads("r1"))
 	}
-	push("r5", "refs/heads/one-more") // there is no room for it, and no harm done
+	push("r5", "refs/heads/one-more") // over the limit, so the head is ignored
 	if heads("r5") != MaxRepoHeads {
 		t.Errorf("%d heads", heads("r5"))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// held has a world with n builds of a branch whose job waits for a person.
+// worldWithHeldJobs returns a world with n builds, each with one job that awaits approval.
 func worldWithHeldJobs(t *testing.T, n int, ref func(i int) string) *world {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	w.apply([]Command{{At: w.at, UpsertNode: &UpsertNode{Node: Node{ID: "n1", Incarnation: 1, Capacity: pipeline.Resources{CPU: 4000}}}}})
@@ -40,7 +40,7 @@ func (w *world) statuses() string {
 	return strings.Join(out, " ")
 }
 
-// TestFewJobsOfARefAreHeld: each push brings one that nobody decides on.
+// Every push adds a held job. Above maxHeld on one ref, the oldest is canceled.
 func TestHeldJobsPerRefAreBounded(t *testing.T) {
 	w := worldWithHeldJobs(t, maxHeld+2, func(i int) string {
 		if i == 1 {
@@ -58,7 +58,7 @@ func TestHeldJobsPerRefAreBounded(t *testing.T) {
 	}
 }
 
-// TestLiveBuildKeepsArtifacts: who approves late finds what the job is to deploy.
+// Artifacts do not expire while a job that may need them awaits approval.
 func TestLiveBuildKeepsArtifacts(t *testing.T) {
 	w := &world{t: t, state: newCurrentState(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
 	w.block("node n1\npush r a\nassign 1.0 n1\nfinish 1.0 passed jobs=build,deploy:build;manual\nassign 1.1 n1\nfinish 1.1 passed left=d/1h")
@@ -75,7 +75,7 @@ func TestLiveBuildKeepsArtifacts(t *testing.T) {
 	}
 }
 
-// TestHeldJobsExpire when the next build comes after a month.
+// Held jobs older than approvalTimeout are canceled when the next build is added.
 func TestHeldJobsExpire(t *testing.T) {
 	w := worldWithHeldJobs(t, 2, func(int) string { return "refs/heads/main" })
 	w.at = w.at.Add(approvalTimeout / 2)

@@ -7,28 +7,28 @@ import (
 	"strings"
 )
 
-// BuildID numbers builds across the cluster, from 1, in the order of the log.
+// BuildID numbers builds across the cluster, starting at 1, in Raft log order.
 type BuildID uint64
 
 // NodeID is the identity that a node keeps in its data directory.
 type NodeID string
 
-// JobID names a job by its build and its place in it. Seq 0 is the plan.
+// JobID identifies a job by its build and its position in that build. Seq 0 is the plan job.
 type JobID struct {
 	_     struct{} `cbor:",toarray"`
 	Build BuildID
 	Seq   uint32
 }
 
-// String gives the form that people type: "42.1".
+// String returns the ID as users type it, such as "42.1".
 func (id JobID) String() string {
 	return strconv.FormatUint(uint64(id.Build), 10) + "." + strconv.FormatUint(uint64(id.Seq), 10)
 }
 
-// MarshalText lets JSON carry the form that people type.
+// MarshalText encodes the ID in the form of String.
 func (id JobID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
-// UnmarshalText reads what MarshalText wrote.
+// UnmarshalText parses the output of MarshalText.
 func (id *JobID) UnmarshalText(text []byte) error {
 	parsed, err := ParseJobID(string(text))
 	if err != nil {
@@ -38,7 +38,7 @@ func (id *JobID) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ParseJobID reads "42.1".
+// ParseJobID parses an ID such as "42.1".
 func ParseJobID(text string) (JobID, error) {
 	build, seq, found := strings.Cut(text, ".")
 	b, errB := strconv.ParseUint(build, 10, 64)
@@ -49,7 +49,7 @@ func ParseJobID(text string) (JobID, error) {
 	return JobID{Build: BuildID(b), Seq: uint32(s)}, nil
 }
 
-// key orders jobs in the indexes: by build, then by place in it.
+// key returns the job's index key, which sorts by build and then by position.
 func (id JobID) key() []byte {
 	k := make([]byte, 12)
 	binary.BigEndian.PutUint64(k, uint64(id.Build))
@@ -61,8 +61,8 @@ func (id BuildID) key() []byte {
 	return binary.BigEndian.AppendUint64(nil, uint64(id))
 }
 
-// placedKey indexes the jobs that lie on a node. Node IDs hold no NUL byte:
-// UpsertNode refuses one that does.
+// placedKey returns a job's key in the index of placed jobs. It relies on UpsertNode rejecting node IDs that contain
+// a NUL byte.
 func placedKey(node NodeID, id JobID) []byte {
 	return append(placedPrefix(node), id.key()...)
 }
@@ -71,23 +71,23 @@ func placedPrefix(node NodeID) []byte {
 	return append([]byte(node), 0)
 }
 
-// Token fences attempts off from each other: the epoch and the index of
-// the log entry that placed the attempt. Tokens of one job only ever grow, also
-// over a restored snapshot, so a system outside can refuse the smaller one.
+// Token is the fence token of an attempt: the epoch and the index of the Raft log entry that placed it. The tokens
+// of a job always increase, even after a snapshot is restored, so an external system can reject requests with an
+// older token.
 type Token struct {
 	_     struct{} `cbor:",toarray"`
 	Epoch uint64
 	Index uint64
 }
 
-// String gives the form that steps see as NARWHAL_FENCE_TOKEN: fixed width, so
-// that comparing text compares tokens.
+// String returns the token as steps see it in NARWHAL_FENCE_TOKEN. It has a fixed width, so tokens can be compared
+// as strings.
 func (t Token) String() string { return fmt.Sprintf("%08d-%020d", t.Epoch, t.Index) }
 
-// MarshalText lets JSON carry the form that steps see.
+// MarshalText encodes the token in the form of String.
 func (t Token) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
 
-// UnmarshalText reads what MarshalText wrote.
+// UnmarshalText parses the output of MarshalText.
 func (t *Token) UnmarshalText(text []byte) error {
 	if _, err := fmt.Sscanf(string(text), "%d-%d", &t.Epoch, &t.Index); err != nil {
 		return fmt.Errorf("fence token %q: %w", text, err)

@@ -7,16 +7,16 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// JobKind tells a build's plan from the jobs that the plan brought.
+// JobKind distinguishes a build's plan job from the jobs that it creates.
 type JobKind string
 
-// The kinds.
+// The job kinds.
 const (
 	KindPlan JobKind = "plan" // fetch the commit, read narwhal.yml, propose the jobs
 	KindRun  JobKind = "run"  // run the steps
 )
 
-// PlanName is the name under which a build's plan is shown.
+// PlanName is the display name of a build's plan job.
 const PlanName = "plan"
 
 // Job is the unit of placement: one node, one workspace.
@@ -25,7 +25,7 @@ type Job struct {
 	Name     string        `json:"name"`
 	Kind     JobKind       `json:"kind"`
 	Repo     string        `json:"repo"`
-	Spec     *pipeline.Job `json:"spec"`            // never changed once it is here
+	Spec     *pipeline.Job `json:"spec"`            // immutable
 	Needs    []uint32      `json:"needs,omitempty"` // Seq of the jobs it needs
 	Priority int           `json:"priority,omitempty"`
 
@@ -34,28 +34,27 @@ type Job struct {
 	Message  string    `json:"message,omitempty"`
 	Attempts []Attempt `json:"attempts,omitempty"` // the last one is the current one
 
-	// CanceledBy is set once somebody asked for its end; the node that runs it
-	// stops it then and says so.
+	// CanceledBy is set when a cancellation is requested. If the job is placed, its node then stops it and reports
+	// the result.
 	CanceledBy string `json:"canceled_by,omitempty"`
-	// ReplacedBy is set where that was a newer build of its concurrency group.
+	// ReplacedBy is the newer build in the same concurrency group that canceled the job, if any.
 	ReplacedBy BuildID `json:"replaced_by,omitempty"`
-	// ApprovedBy let it go on from Held.
+	// ApprovedBy is the user who approved the held job.
 	ApprovedBy string `json:"approved_by,omitempty"`
-	// RejectedBy ended it there.
+	// RejectedBy is the user who rejected the held job.
 	RejectedBy string `json:"rejected_by,omitempty"`
 
-	// TakenFrom is the job that ran in its place, in a build of which this one runs again
-	// only what failed; nil where it is this one itself. Until the logs of its attempts are
-	// sealed, they go by that name.
+	// TakenFrom is the job of an earlier build whose result was reused when only the failed jobs were re-run. It is
+	// nil if the job was not reused. Until the logs of its attempts are sealed, they are stored under that job's ID.
 	TakenFrom *JobID `json:"taken_from,omitempty"`
 
-	NotBefore time.Time `json:"not_before,omitzero"` // a retry waits until then
+	NotBefore time.Time `json:"not_before,omitzero"` // earliest start of a retry
 	QueuedAt  time.Time `json:"queued_at,omitzero"`
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 }
 
-// Current is the newest attempt; ok is false where there is none.
+// Current returns the latest attempt. ok is false if there is none.
 func (j *Job) Current() (a Attempt, ok bool) {
 	if len(j.Attempts) == 0 {
 		return Attempt{}, false
@@ -80,9 +79,9 @@ func (j *Job) countEnded(cause Cause) int {
 
 // Attempt is one placement of a job.
 type Attempt struct {
-	N           int    `json:"n"` // from 1
+	N           int    `json:"n"` // starts at 1
 	Node        NodeID `json:"node"`
-	Incarnation uint64 `json:"incarnation"` // the node's start that it was given to
+	Incarnation uint64 `json:"incarnation"` // the node's incarnation at assignment
 	Token       Token  `json:"token"`
 
 	Status   Status       `json:"status"`
@@ -91,37 +90,37 @@ type Attempt struct {
 	Message  string       `json:"message,omitempty"`
 	Steps    []StepResult `json:"steps,omitempty"`
 	LogBytes int64        `json:"log_bytes,omitempty"`
-	Log      *Blob        `json:"log,omitempty"` // nil until it is sealed: its node, and one that has a copy, have it until then
+	Log      *Blob        `json:"log,omitempty"` // nil until sealed; until then the node and one replica store the log
 
-	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, of all its containers; 0 where it isn't known
-	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // of its steps
+	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, across all containers; 0 if unknown
+	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // total of all steps
 	Tests      *TestReport   `json:"tests,omitempty"`
 	Artifacts  *Artifacts    `json:"artifacts,omitempty"`
 
-	Moved string `json:"moved,omitempty"` // why its node is to stop it, so that the job runs elsewhere
+	Moved string `json:"moved,omitempty"` // why its node must stop it so that the job can run elsewhere
 
-	Waiting   []string       `json:"waiting,omitempty"`   // steps that wait for a person; none once it has ended
-	Decisions []StepDecision `json:"decisions,omitempty"` // on its manual steps, in their order
+	Waiting   []string       `json:"waiting,omitempty"`   // steps that await approval; empty once the attempt has ended
+	Decisions []StepDecision `json:"decisions,omitempty"` // decisions on its manual steps, oldest first
 
 	AssignedAt time.Time `json:"assigned_at"`
 	StartedAt  time.Time `json:"started_at,omitzero"`
 	EndedAt    time.Time `json:"ended_at,omitzero"`
 }
 
-// Ref names the attempt in reports and records.
+// Ref returns the reference that identifies attempt a in reports and records.
 func (j *Job) Ref(a Attempt) AttemptRef { return AttemptRef{Job: j.ID, N: a.N, Token: a.Token} }
 
-// AttemptRef names an attempt and proves, by its token, that it is meant.
+// AttemptRef identifies an attempt. The token distinguishes it from any other attempt with the same number.
 type AttemptRef struct {
 	Job   JobID `json:"job"`
 	N     int   `json:"n"`
 	Token Token `json:"token"`
 }
 
-// String gives "42.1#2": job 42.1, attempt 2.
+// String returns a form such as "42.1#2", which is attempt 2 of job 42.1.
 func (r AttemptRef) String() string { return attemptName(r.Job, r.N) }
 
-// StepDecision is a person's word on the steps of a name, for one attempt.
+// StepDecision approves or rejects all steps with one name, for one attempt.
 type StepDecision struct {
 	Step    string    `json:"step"`
 	Approve bool      `json:"approve"`
@@ -129,7 +128,7 @@ type StepDecision struct {
 	At      time.Time `json:"at"`
 }
 
-// StepResult is what became of a step.
+// StepResult is the result of a step.
 type StepResult struct {
 	Name      string    `json:"name"`
 	Status    Status    `json:"status"`
@@ -138,10 +137,10 @@ type StepResult struct {
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 
-	Tries      int           `json:"tries,omitempty"`       // how often it was run; 0 is once, or not at all
-	Allowed    bool          `json:"allowed,omitempty"`     // it failed, and may: the job goes on
-	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, of its largest process; 0 where that had no more than its supervisor, whose own peak hides it
-	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // user and system, of all its processes that were waited for
+	Tries      int           `json:"tries,omitempty"`       // number of runs; 0 if it ran at most once
+	Allowed    bool          `json:"allowed,omitempty"`     // it failed with allow_failure, so the job continued
+	PeakMemory int64         `json:"peak_memory,omitempty"` // bytes, of its largest process; 0 if not above the supervisor's own peak
+	CPUTime    time.Duration `json:"cpu_time,omitempty"`    // user and system time of all reaped processes
 
 	// Title is the masked command of an unnamed step. It is set only in jobs that have secrets.
 	Title string `json:"title,omitempty" since:"6" optional:"true"`

@@ -7,36 +7,35 @@ import (
 	"time"
 )
 
-// Listener is somebody outside who is told what becomes of builds: a forge, which shows
-// it beside the commit, or a webhook.
+// NotificationTarget is an external receiver of build statuses: a forge, which shows them as commit statuses, or an
+// outgoing webhook.
 type NotificationTarget struct {
-	Name string     `json:"name"` // ForgeListener or WebhookListener make it
+	Name string     `json:"name"` // from ForgeTargetName or WebhookTargetName
 	Kind TargetKind `json:"kind"`
-	URL  string     `json:"url"` // of the forge's API, or what a webhook is posted to
-	// Sealed is the forge's token, or the key that signs what a webhook is told. It opens
-	// as SealedFor says.
+	URL  string     `json:"url"` // the forge's API URL or the webhook's endpoint
+	// Sealed is the encrypted forge token or webhook signing key. It is bound to the name that SealedFor returns.
 	Sealed []byte `json:"sealed"`
-	// Repos has a webhook told only of repositories that it matches, as MatchRepo does.
+	// Repos limits a webhook to the repositories that match this pattern; see MatchRepo.
 	Repos string `json:"repos,omitempty"`
-	// On has a webhook told only of builds that came to one of these.
+	// On limits a webhook to builds that reach one of these statuses.
 	On []Status  `json:"on,omitempty"`
 	By string    `json:"by"`
-	At time.Time `json:"at"` // Apply's, and so is all below
+	At time.Time `json:"at"` // set by Apply, like all fields below
 
-	Waiting int    `json:"waiting,omitempty"` // notices that it has not taken
-	Dropped uint64 `json:"dropped,omitempty"` // notices that it will never be told, being too many or too old
-	// Fails counts what failed since it last answered. Until RestUntil nothing is tried
-	// once more; where it asked to be Spared, nothing is tried at all.
+	Waiting int    `json:"waiting,omitempty"` // number of pending notifications
+	Dropped uint64 `json:"dropped,omitempty"` // notifications dropped because they were too many or too old
+	// Fails counts consecutive failed deliveries. Failed notifications are not retried before RestUntil. Spared is
+	// true if the target asked for a delay (Retry-After); then nothing at all is sent before RestUntil.
 	Fails     int             `json:"fails,omitempty"`
 	RestUntil time.Time       `json:"rest_until,omitzero"`
 	Spared    bool            `json:"spared,omitempty"`
-	Last      *DeliveryResult `json:"last,omitempty"` // to the newest try
+	Last      *DeliveryResult `json:"last,omitempty"` // result of the latest delivery attempt
 }
 
-// ListenerKind is how a listener is spoken to.
+// TargetKind is the protocol of a notification target.
 type TargetKind string
 
-// The kinds. Forgejo is spoken to as Gitea is.
+// The target kinds. Forgejo uses KindGitea.
 const (
 	KindGitHub  TargetKind = "github"
 	KindGitLab  TargetKind = "gitlab"
@@ -44,103 +43,104 @@ const (
 	KindWebhook TargetKind = "webhook"
 )
 
-// ForgeListener names the forge of all repositories that lie below an address, such as
-// "github.com" or "git.example.com/acme".
+// ForgeTargetName returns the target name of the forge for all repositories under an address, such as "github.com"
+// or "git.example.com/acme".
 func ForgeTargetName(address string) string { return "forge/" + strings.ToLower(address) }
 
-// WebhookListener names a webhook.
+// WebhookTargetName returns the target name of a webhook.
 func WebhookTargetName(name string) string { return "webhook/" + name }
 
-// Short is the name as people give it.
+// Short returns the name without its "forge/" or "webhook/" prefix, as users type it.
 func (l *NotificationTarget) Short() string {
 	_, name, _ := strings.Cut(l.Name, "/")
 	return name
 }
 
-// SealedFor is the name that Sealed is bound to. The URL is in it, so that a token is
-// never sent elsewhere than where it was meant for.
+// SealedFor returns the name that Sealed is bound to. It includes the URL, so that a token can never be sent to a
+// different URL.
 func (l *NotificationTarget) SealedFor() string { return l.Name + " " + l.URL }
 
-// Answer is what a listener said to a notice.
+// DeliveryResult is the result of one attempt to deliver a notification.
 type DeliveryResult struct {
-	At    time.Time      `json:"at"` // Apply's
+	At    time.Time      `json:"at"` // set by Apply
 	Build BuildID        `json:"build,omitempty"`
 	Fate  DeliveryStatus `json:"fate"`
-	Code  int            `json:"code,omitempty"` // HTTP's; 0 where there was no answer
-	Text  string         `json:"text,omitempty"` // why it was not taken
-	// Spare is how long it asked to be left alone.
+	Code  int            `json:"code,omitempty"` // HTTP status; 0 if there was no response
+	Text  string         `json:"text,omitempty"` // why the delivery failed
+	// Spare is the delay that the target requested, as with Retry-After.
 	Spare time.Duration `json:"spare,omitempty"`
 }
 
-// Fate is what became of a notice.
+// DeliveryStatus classifies a DeliveryResult.
 type DeliveryStatus string
 
-// The fates.
+// The delivery statuses.
 const (
 	Delivered      DeliveryStatus = "taken"
-	DeliveryFailed DeliveryStatus = "failed"  // it is tried again
-	Rejected       DeliveryStatus = "refused" // trying again would not help: it waits until the listener is set anew
+	DeliveryFailed DeliveryStatus = "failed"  // temporary failure; the delivery is retried
+	Rejected       DeliveryStatus = "refused" // permanent failure; retried only after the target is reconfigured
 )
 
-// Notice is what a listener is to be told, and has not taken yet.
+// Notification is a build status that has not been delivered to a target yet.
 type Notification struct {
-	Seq     uint64    `json:"seq"` // grows; its identity, over all tries
-	To      string    `json:"to"`  // the listener's name
+	Seq     uint64    `json:"seq"` // increasing ID, the same for all retries
+	To      string    `json:"to"`  // the target's name
 	At      time.Time `json:"at"`
-	Build   *Build    `json:"build"` // as it stood then
+	Build   *Build    `json:"build"` // the build as it was at that time
 	Tries   int       `json:"tries,omitempty"`
 	Refused bool      `json:"refused,omitempty"`
 	// Ref is the commit's ref if the forge keeps a separate status for each ref, as GitLab does.
 	Ref string `json:"ref,omitempty"`
 }
 
-// Place is where a forge shows the notice: it has room for one, the newest.
+// StatusSlot identifies the commit status that the notification sets on a forge. A forge shows only the newest
+// status in each slot.
 func (n *Notification) StatusSlot() string {
 	c := &n.Build.Commit
 	return string(nameKey(c.Address(), c.SHA, string(c.Event))) + n.Ref
 }
 
-// sinceRefStatus is the state version from which notices to GitLab have a Ref.
+// sinceRefStatus is the state version from which notifications to GitLab have a Ref.
 const sinceRefStatus = 6
 
 const (
 	maxTargets = 100
-	// maxNotices is how many wait for a listener. Beyond it the oldest are dropped.
+	// maxNotifications limits the pending notifications of one target. Above it, the oldest are dropped.
 	maxNotifications = 5_000
-	// maxNoticeAge is when a webhook is not told any more. A forge is told until it
-	// listens: what it shows would be wrong for ever.
+	// maxNotificationAge is the age at which an undelivered webhook notification is dropped. Notifications to a
+	// forge never expire, because its commit status would stay wrong.
 	maxNotificationAge = 24 * time.Hour
-	// A listener that fails is tried again after restFirst, and twice as late each time.
+	// firstNotifyBackoff is the delay after a target's first failure. It doubles with each further failure.
 	firstNotifyBackoff = time.Second
-	// MaxRest is how long a listener is left alone at most, unless it asks for more.
+	// MaxBackoff is the longest delay between deliveries to a failing target, unless the target requests more.
 	MaxBackoff = 2 * time.Minute
-	// MaxSpare is how long it may ask for.
+	// MaxRetryAfter is the longest delay that a target can request.
 	MaxRetryAfter = time.Hour
 )
 
-// Address is where a commit's repository lies on its git server, such as
-// "github.com/acme/api"; empty where it came without one.
+// Address returns the host and path of the commit's repository, such as "github.com/acme/api". It returns "" if
+// CloneURL has no host.
 func (c Commit) Address() string {
 	u, err := url.Parse(c.CloneURL)
 	if err != nil || u.Host == "" {
 		return ""
 	}
 	host := u.Host
-	if u.Scheme == "ssh" { // another port than that of the forge's pages
+	if u.Scheme == "ssh" { // the SSH port differs from the forge's web port
 		host = u.Hostname()
 	}
 	return strings.ToLower(host + "/" + strings.TrimSuffix(strings.Trim(u.Path, "/"), ".git"))
 }
 
-// Listeners yields all listeners, forges first, by name.
+// NotificationTargets yields all targets ordered by name, which puts forges first.
 func (s *State) NotificationTargets() iter.Seq[*NotificationTarget] { return values(s.targets) }
 
-// Listener finds a listener.
+// NotificationTarget looks up a target by its name.
 func (s *State) NotificationTarget(name string) (*NotificationTarget, bool) {
 	return s.targets.Get([]byte(name))
 }
 
-// Notices yields what waits for a listener, the oldest first.
+// Notifications yields a target's pending notifications, oldest first.
 func (s *State) Notifications(to string) iter.Seq[*Notification] {
 	return func(yield func(*Notification) bool) {
 		it := s.notifications.Root().Iterator()
@@ -150,8 +150,8 @@ func (s *State) Notifications(to string) iter.Seq[*Notification] {
 	}
 }
 
-// SameNotices reports whether nothing that listeners are to be told has changed since
-// another state.
+// SameNotifications reports whether the targets and their pending notifications are unchanged between the two
+// states.
 func (s *State) SameNotifications(other *State) bool {
 	return s.notifications.Root() == other.notifications.Root() && s.targets.Root() == other.targets.Root()
 }

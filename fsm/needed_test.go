@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestNeeded: what a build has been given and its jobs have left is needed until it has ended.
+// A build's bundle and artifacts are needed until the build has ended.
 func TestNeeded(t *testing.T) {
 	s := New()
 	do := func(c Command) {
@@ -22,7 +22,7 @@ func TestNeeded(t *testing.T) {
 	want := func(digests ...string) {
 		t.Helper()
 		needed := s.Needed()
-		delete(needed, "") // of what has no bundle
+		delete(needed, "") // added by builds without a bundle
 		if got := slices.Sorted(maps.Keys(needed)); !slices.Equal(got, digests) {
 			t.Errorf("%q are needed, want %q", got, digests)
 		}

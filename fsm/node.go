@@ -10,21 +10,21 @@ import (
 type Node struct {
 	ID          NodeID             `json:"id"`
 	Name        string             `json:"name"`
-	Incarnation uint64             `json:"incarnation"` // counts its starts
+	Incarnation uint64             `json:"incarnation"` // incremented each time the node starts
 	Capacity    pipeline.Resources `json:"capacity"`
-	Labels      map[string]string  `json:"labels,omitempty"` // os, arch and node are among them
+	Labels      map[string]string  `json:"labels,omitempty"` // includes os, arch and node
 	Executor    string             `json:"executor"`         // "docker" or "process"
 	Version     string             `json:"version"`
-	Drained     bool               `json:"drained,omitempty"` // gets no new job
+	Drained     bool               `json:"drained,omitempty"` // receives no new jobs
 	DrainedBy   string             `json:"drained_by,omitempty"`
-	DrainUntil  time.Time          `json:"drain_until,omitzero"` // what still runs there then is moved; zero: never
+	DrainUntil  time.Time          `json:"drain_until,omitzero"` // deadline at which running jobs are moved; zero means none
 	JoinedAt    time.Time          `json:"joined_at"`
 
-	Reserved pipeline.Resources `json:"reserved"` // by the jobs placed on it
-	Placed   int                `json:"placed"`   // how many those are, plans included
+	Reserved pipeline.Resources `json:"reserved"` // total requests of the jobs placed on it
+	Placed   int                `json:"placed"`   // number of placed jobs, including plan jobs
 }
 
-// Free is what is left of its capacity.
+// Free returns the node's unreserved capacity.
 func (n *Node) Free() pipeline.Resources {
 	return pipeline.Resources{
 		CPU:    n.Capacity.CPU - n.Reserved.CPU,
@@ -33,13 +33,13 @@ func (n *Node) Free() pipeline.Resources {
 	}
 }
 
-// Fits reports whether a request r is within what is left of the node.
+// Fits reports whether r fits in the node's unreserved capacity.
 func (n *Node) Fits(r pipeline.Resources) bool {
 	free := n.Free()
 	return r.CPU <= free.CPU && r.Memory <= free.Memory && r.Disk <= free.Disk
 }
 
-// Matches reports whether the node has every label that is wanted.
+// Matches reports whether the node has every label in want.
 func (n *Node) Matches(want map[string]string) bool {
 	for k, v := range want {
 		if n.Labels[k] != v {
@@ -49,8 +49,8 @@ func (n *Node) Matches(want map[string]string) bool {
 	return true
 }
 
-// SameOffer reports whether two announcements of a node say the same, so that a
-// hello that brings no news costs no log entry.
+// SameRegistration reports whether n and o describe a node identically. If so, registering it again needs no Raft
+// log entry.
 func (n *Node) SameRegistration(o *Node) bool {
 	if n.Name != o.Name || n.Incarnation != o.Incarnation || n.Capacity != o.Capacity ||
 		n.Executor != o.Executor || n.Version != o.Version || len(n.Labels) != len(o.Labels) {

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// commandNotice is command for who is told of builds.
+// notificationCommand parses the script commands for notification targets.
 func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOptions) (Command, bool) {
 	switch f[0] {
 	case "listen": // listen NAME KIND [repos=PATTERN] [on=STATUS/…]
@@ -23,7 +23,7 @@ func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOp
 		return Command{SetListener: &SetNotificationTarget{Listener: l}}, true
 	case "unlisten": // unlisten NAME
 		return Command{RemoveListener: &RemoveNotificationTarget{Name: arg(1), By: "somebody"}}, true
-	case "settle": // settle NAME SEQ FATE [try=N] [code=HTTP] [spare=D]
+	case "settle": // settle NAME SEQ STATUS [try=N] [code=HTTP] [spare=RETRY_AFTER]
 		var seq uint64
 		_, err := fmt.Sscan(arg(2), &seq)
 		w.check(err)
@@ -35,7 +35,7 @@ func (w *world) notificationCommand(f []string, arg func(int) string, opt lineOp
 	return Command{}, false
 }
 
-// notices shows the listeners, and what waits for them.
+// notifications prints each target and its pending notifications.
 func (w *world) notifications() string {
 	var b strings.Builder
 	for l := range w.state.NotificationTargets() {
@@ -58,7 +58,7 @@ func (w *world) notifications() string {
 	return b.String()
 }
 
-// verdict is what a build's forge is told, where that is not its status.
+// verdict formats a build's verdict, if it has one.
 func verdict(b *Build) string {
 	if b.Verdict == "" {
 		return ""
@@ -66,7 +66,7 @@ func verdict(b *Build) string {
 	return fmt.Sprintf(" (forge: %s)", b.Verdict)
 }
 
-// drawNotice has somebody listen, or answer to what waits for it.
+// drawNotificationCommand draws a command that sets or removes a target, or records a delivery.
 func drawNotificationCommand(t *rapid.T, s *State) Command {
 	l := rapid.SampledFrom([]NotificationTarget{
 		{Name: ForgeTargetName("a"), Kind: KindGitHub}, {Name: WebhookTargetName("w"), Kind: KindWebhook}, {Name: WebhookTargetName("v"), Kind: KindWebhook, On: []Status{Passed}},
@@ -84,7 +84,7 @@ func drawNotificationCommand(t *rapid.T, s *State) Command {
 	return Command{SetListener: &SetNotificationTarget{Listener: l}}
 }
 
-// A listener that takes nothing holds a bounded number of notices, the newest.
+// A target that accepts nothing keeps only its newest maxNotifications notifications.
 func TestNotificationsAreBounded(t *testing.T) {
 	s := newCurrentState()
 	do := func(c Command) error {
@@ -130,7 +130,7 @@ func TestNotificationsAreBounded(t *testing.T) {
 	}
 }
 
-// A node that can't tell a listener would not know of it.
+// A target cannot be added while some nodes are too old to send notifications.
 func TestTargetsRequireStateVersion(t *testing.T) {
 	_, results := Apply(New(), 1, 1, []Command{{SetListener: &SetNotificationTarget{Listener: NotificationTarget{Name: ForgeTargetName("x"), Kind: KindGitea, URL: "http://x", Sealed: []byte("s")}}}})
 	if !errors.Is(results[0].Err, ErrVersionTooNew) {

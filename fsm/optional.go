@@ -20,7 +20,7 @@ func Downgrade(c Command, version uint) Command {
 		return c // Apply rejects it
 	}
 	reflect.ValueOf(&plan).Elem().Set(withoutOptional(reflect.ValueOf(plan), version))
-	if packed, err := plan.Pack(); err == nil { // otherwise the command stays held back
+	if packed, err := plan.Pack(); err == nil { // otherwise the command still needs the newer version
 		finish := *f
 		finish.Outcome.Packed = packed
 		c.FinishAttempt = &finish

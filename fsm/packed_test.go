@@ -14,8 +14,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// square is a plan of 256 jobs, which is larger than a log entry may be unless it
-// is packed.
+// matrixPlan returns a plan of 256 jobs, which fits in a Raft log entry only if it is packed.
 func matrixPlan() *pipeline.Pipeline {
 	p := &pipeline.Pipeline{}
 	for i := range 256 {
@@ -48,8 +47,7 @@ func roundTrip(t *testing.T, o Outcome) (Outcome, error) {
 	return commands[0].FinishAttempt.Outcome, nil
 }
 
-// A plan in the log is the same whether it is packed, as large ones are, or not, as
-// all of them were before.
+// A plan decodes to the same value whether or not it was packed.
 func TestPackedPlan(t *testing.T) {
 	p := matrixPlan()
 	packed, err := p.Pack()
@@ -65,7 +63,7 @@ func TestPackedPlan(t *testing.T) {
 	}
 }
 
-// shared sees that jobs of a matrix keep what they have in common once.
+// checkInterned checks that two jobs of a matrix share the memory of equal values.
 func checkInterned(t *testing.T, name string, one, two *pipeline.Job) {
 	t.Helper()
 	if unsafe.StringData(one.Steps[0].Command[0]) != unsafe.StringData(two.Steps[0].Command[0]) {
@@ -79,7 +77,7 @@ func checkInterned(t *testing.T, name string, one, two *pipeline.Job) {
 	}
 }
 
-// A state that comes from a snapshot keeps it once too.
+// The jobs of a restored state also share memory.
 func TestRestoredPlanIsInterned(t *testing.T) {
 	s, _ := Apply(New(), 1, 1, []Command{
 		{UpsertNode: &UpsertNode{Node: Node{ID: "n1"}}},
@@ -109,8 +107,8 @@ func TestRestoredPlanIsInterned(t *testing.T) {
 	}
 }
 
-// What can't be unpacked is refused, and does not stop who reads the log; what a newer
-// version has packed does.
+// A malformed packed plan is rejected by Apply and does not stop the node. A plan packed by a newer version does
+// stop it.
 func TestMalformedPackedPlan(t *testing.T) {
 	enc, err := zstd.NewWriter(nil)
 	if err != nil {

@@ -11,10 +11,9 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestAnyLog applies logs of any commands, mostly such as make sense: the
-// invariants hold after every entry, an entry applied twice changes nothing
-// more, a snapshot taken anywhere restores to the same state, and what comes
-// after gives the same on both. In the end all builds can be brought to an end.
+// TestRandomLogs applies random logs of mostly valid commands. The invariants must hold after every entry, ended
+// builds must not change, and a replica that is restored from snapshots at random points must stay equal to the
+// original. Finally, every build must be able to finish.
 func TestRandomLogs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -62,7 +61,7 @@ func drawEntry(t *rapid.T, s *State, at time.Time) []Command {
 	return entry
 }
 
-// drawNext takes some open job one step on.
+// drawNext draws a command that advances a random open job by one step.
 func drawNext(t *rapid.T, s *State) (Command, bool) {
 	var open []*Job
 	for b := range s.Builds(0) {
@@ -161,8 +160,7 @@ func drawOutcome(t *rapid.T, job JobID) Outcome {
 	}
 }
 
-// drawPlan makes a file of three jobs that need each other, wait for persons,
-// fail, and stand in each other's way.
+// drawPlan draws a plan of three jobs with random dependencies, conditions, retries and concurrency groups.
 func drawPlan(t *rapid.T) *pipeline.Pipeline {
 	traits := []string{"", "", "", "skip=tag", "manual", "on_failure", "always", "allow", "retry=1", "retry=3/failure/1/1m",
 		"group=g/1/cancel", "group=g/1", "group=h/2", "group=p/1/build", "group=p/1/build/cancel"}
@@ -212,7 +210,7 @@ func drawUpdateRefs(t *rapid.T) *UpdateRefs {
 	return c
 }
 
-// finishAll gives every job what it waits for: then no build may stay open.
+// finishAll approves, places and passes every open job, and checks that all builds end.
 func finishAll(t *rapid.T, s *State) {
 	do := func(c Command) { s, _ = Apply(s, s.Index()+1, 1, []Command{c}) }
 	do(Command{UpsertNode: &UpsertNode{Node: Node{ID: "big", Incarnation: 1, Capacity: pipeline.Resources{CPU: 1 << 40, Memory: 1 << 60}}}})

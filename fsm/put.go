@@ -1,8 +1,8 @@
 package fsm
 
-// The roads into the trees: each write keeps the indexes true.
+// This file has the functions that write builds, jobs and transitions and keep the indexes consistent.
 
-// queue makes a job wait for a node.
+// queue sets a job's status to Queued, so that the scheduler can place it.
 func (tx *txn) queue(j *Job) {
 	j.Status = Queued
 	if j.QueuedAt.IsZero() {
@@ -17,7 +17,7 @@ func (tx *txn) queue(j *Job) {
 	}
 }
 
-// release gives back what an ended attempt had reserved.
+// release frees the resources that an ended attempt had reserved.
 func (tx *txn) release(j *Job, a *Attempt) {
 	tx.placed.Delete(placedKey(a.Node, j.ID))
 	tx.reserve(a.Node, j.Request(), -1)
@@ -58,7 +58,7 @@ func (tx *txn) indexBuild(b *Build) {
 	tx.live.Insert(b.ID.key(), struct{}{})
 }
 
-// buildOf is the build of a job. It is there: builds go only with their jobs.
+// buildOf returns a job's build. It always exists, because a build and its jobs are pruned together.
 func (tx *txn) buildOf(j *Job) *Build {
 	b, _ := tx.builds.Get(j.ID.Build.key())
 	return b

@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// Rank orders nodes for a key, each key in an order of its own, so that what the keys
-// stand for is spread over them, and moves little when one comes or goes: rendezvous
-// hashing (Thaler and Ravishankar, 1998).
+// Rank orders nodes for a key by rendezvous hashing (Thaler and Ravishankar, 1998). Keys are spread evenly over the
+// nodes, and few of them move when a node joins or leaves.
 func Rank(key string, nodes []NodeID) []NodeID {
 	weights := make(map[NodeID]uint64, len(nodes))
 	for _, id := range nodes {
@@ -21,5 +20,5 @@ func Rank(key string, nodes []NodeID) []NodeID {
 	})
 }
 
-// LogKey is what the nodes that may have a copy of an attempt's log are ranked by.
+// LogKey returns the key for Rank that selects the nodes that replicate an attempt's log.
 func LogKey(job JobID, attempt int) string { return AttemptRef{Job: job, N: attempt}.String() }

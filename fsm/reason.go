@@ -1,36 +1,34 @@
 package fsm
 
-// Reason says why a job is not on a node now. Without a Node it is about the job
-// itself.
+// Reason explains why a job is not being placed. If Node is empty, the reason concerns the job itself.
 type Reason struct {
 	Node    NodeID     `json:"node,omitempty"`
-	Name    string     `json:"name,omitempty"` // the node's
+	Name    string     `json:"name,omitempty"` // name of the node
 	Code    ReasonCode `json:"code"`
-	Message string     `json:"message"` // in words, with the numbers
-	// Never says that waiting alone won't help: no node has, even when empty, what
-	// the job asks for.
+	Message string     `json:"message"` // for display
+	// Never is true if waiting cannot help, because no node could run the job even when idle.
 	Never bool `json:"never,omitempty"`
 }
 
-// ReasonCode names a reason for programs.
+// ReasonCode is the machine-readable type of a Reason.
 type ReasonCode string
 
-// The reasons.
+// The reason codes.
 const (
-	ReasonBlocked  ReasonCode = "blocked"  // needs jobs that have not passed
-	ReasonHeld     ReasonCode = "held"     // waits for a person to approve it
-	ReasonGroup    ReasonCode = "group"    // waits for its turn in its concurrency group
-	ReasonBackoff  ReasonCode = "backoff"  // a retry waits for its time
-	ReasonPlaced   ReasonCode = "placed"   // it has a node
-	ReasonEnded    ReasonCode = "ended"    // it has ended
-	ReasonNoNodes  ReasonCode = "no_nodes" // no node is there at all
+	ReasonBlocked  ReasonCode = "blocked"  // its dependencies have not passed
+	ReasonHeld     ReasonCode = "held"     // awaiting approval
+	ReasonGroup    ReasonCode = "group"    // its concurrency group is full
+	ReasonBackoff  ReasonCode = "backoff"  // waiting for the retry delay
+	ReasonPlaced   ReasonCode = "placed"   // already placed
+	ReasonEnded    ReasonCode = "ended"    // already ended
+	ReasonNoNodes  ReasonCode = "no_nodes" // the cluster has no nodes
 	ReasonLabels   ReasonCode = "labels"
 	ReasonCPU      ReasonCode = "cpu"
 	ReasonMemory   ReasonCode = "memory"
 	ReasonDisk     ReasonCode = "disk"
 	ReasonDrained  ReasonCode = "drained"
 	ReasonSilent   ReasonCode = "silent"   // no heartbeat
-	ReasonBusy     ReasonCode = "busy"     // as many plans as it may make at a time
-	ReasonReserved ReasonCode = "reserved" // room is kept for a bigger job that has waited longer
-	ReasonFits     ReasonCode = "fits"     // it will be placed there next, or others go first
+	ReasonBusy     ReasonCode = "busy"     // the node is at its limit of concurrent plan jobs
+	ReasonReserved ReasonCode = "reserved" // the node is reserved for a larger job that has waited longer
+	ReasonFits     ReasonCode = "fits"     // the job fits; it is next, or other jobs are ahead of it
 )

@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	maxNodeLosses = 2 // a job that has lost so many nodes is quarantined
-	maxRetries    = 2 // of image_pull, checkout and engine each, where the file says nothing
+	maxNodeLosses = 2 // a job is quarantined after this many node losses
+	maxRetries    = 2 // default for each of image_pull, checkout and engine
 
-	firstBackoff      = 5 * time.Second // and four times as long before the second retry
+	firstBackoff      = 5 * time.Second // the second retry waits four times as long
 	maxDefaultBackoff = 10 * time.Minute
-	// maxBackoff is what a file may ask for, and what doubling comes to at most.
+	// maxRetryBackoff limits the backoff that a pipeline file can set, also after doubling.
 	maxRetryBackoff = 24 * time.Hour
 )
 
-// retry says whether a job whose attempt ended as o is tried again, and after
-// how long, by a state of a version. The attempt counts already.
+// retry reports whether a job whose attempt ended with o is retried under the given state version, and after what
+// delay. j.Attempts must already include that attempt.
 func retry(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
 	hasPolicy := j.Spec != nil && policyApplies(j.Spec.Retry, o.Cause)
 	if o.Cause == CauseNodeLost {
@@ -29,7 +29,7 @@ func retry(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
 		}
 	}
 	switch {
-	case o.Cause == CauseRejected: // the answer would be asked for again
+	case o.Cause == CauseRejected: // a retry would only ask for approval again
 		return 0, false
 	case hasPolicy && o.Cause != CauseEngine: // a file has no retry class for engine errors
 		return retryByPolicy(j, o, version)
@@ -54,9 +54,9 @@ func hasUntriedNode(j *Job, nodes iter.Seq[*Node]) bool {
 	return false
 }
 
-// speaksOf reports whether a file's retry has a say on a cause. On the
-// infrastructure's it has one only where it means them: whoever has tests tried
-// again, or not, has not said that a dead node is to fail them.
+// policyApplies reports whether a job's retry policy decides on failures with this cause. For infrastructure
+// failures it does so only if it covers them, so that a policy about failing tests does not turn off the retry after
+// a node loss.
 func policyApplies(r *pipeline.Retry, cause Cause) bool {
 	switch {
 	case r == nil:
@@ -70,8 +70,8 @@ func policyApplies(r *pipeline.Retry, cause Cause) bool {
 	}
 }
 
-// names reports whether r lists the class of a cause. A file has no word for a
-// checkout that failed: it is the same trouble as an image that can't be had.
+// listsClass reports whether r.When includes the class of a cause. The pipeline format has no class for a failed
+// checkout, so that counts as image_pull.
 func listsClass(r *pipeline.Retry, cause Cause) bool {
 	if cause == CauseCheckout {
 		cause = CauseImagePull
@@ -79,7 +79,7 @@ func listsClass(r *pipeline.Retry, cause Cause) bool {
 	return slices.Contains(r.When, pipeline.ClassAlways) || slices.Contains(r.When, pipeline.Class(cause))
 }
 
-// retryAsAsked goes by the file.
+// retryByPolicy applies the job's own retry policy.
 func retryByPolicy(j *Job, o *Outcome, version uint) (wait time.Duration, again bool) {
 	r := j.Spec.Retry
 	n := j.countTries(version)
@@ -87,12 +87,12 @@ func retryByPolicy(j *Job, o *Outcome, version uint) (wait time.Duration, again 
 		return 0, false
 	}
 	if r.Backoff == 0 && (o.Cause == CauseImagePull || o.Cause == CauseCheckout) {
-		return defaultBackoff(n), true // at once, it would be no better
+		return defaultBackoff(n), true // an immediate retry would fail again
 	}
 	return exponentialBackoff(r.Backoff, n, maxRetryBackoff), true
 }
 
-// covers reports whether r names the class of an attempt's end.
+// policyCovers reports whether r retries an attempt that ended with this cause and exit code.
 func policyCovers(r *pipeline.Retry, cause Cause, exitCode int) bool {
 	switch cause {
 	case CauseFailure:
@@ -101,7 +101,7 @@ func policyCovers(r *pipeline.Retry, cause Cause, exitCode int) bool {
 		}
 	case CauseTimeout, CauseOOM, CauseImagePull, CauseCheckout, CauseNodeLost:
 	default:
-		return false // canceled and config come out the same again
+		return false // a retry cannot fix a cancellation or a config error
 	}
 	return len(r.When) == 0 || listsClass(r, cause)
 }
@@ -110,7 +110,8 @@ func defaultBackoff(n int) time.Duration {
 	return exponentialBackoff(firstBackoff, 2*n-1, maxDefaultBackoff)
 } // 5 s, 20 s
 
-// doubled is backoff before the n-th retry, from 1; most is its bound.
+// exponentialBackoff returns the delay before the n-th retry, counting from 1. It doubles backoff for each retry, up
+// to limit.
 func exponentialBackoff(backoff time.Duration, n int, limit time.Duration) time.Duration {
 	for range n - 1 {
 		if backoff >= limit {
@@ -121,13 +122,13 @@ func exponentialBackoff(backoff time.Duration, n int, limit time.Duration) time.
 	return min(backoff, limit)
 }
 
-// tries counts the attempts that came to an end of their own, by what the file's retry
-// covers; one that never began, or was moved, is none.
+// countTries counts the ended attempts that the job's retry policy covers. Attempts that never started or were moved
+// do not count.
 func (j *Job) countTries(version uint) int {
 	n := 0
 	for _, a := range j.Attempts {
 		ended := a.Status.Terminal() && a.Cause != "" && a.Status != Canceled
-		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // a node of before counts them all
+		if ended && (version < 4 || policyCovers(j.Spec.Retry, a.Cause, a.ExitCode)) { // before version 4, every cause counts
 			n++
 		}
 	}

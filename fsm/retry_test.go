@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestRetryByVersion has nodes of different versions decide alike: the state's says
-// whether a lost node takes one of the retries that are there for failures.
+// The state version decides whether a node loss uses up a retry that is meant for failures, so that nodes of
+// different versions agree.
 func TestRetryByVersion(t *testing.T) {
 	j := &Job{
 		Spec:     &pipeline.Job{Retry: &pipeline.Retry{Max: 1, When: []pipeline.Class{pipeline.ClassFailure}}},

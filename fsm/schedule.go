@@ -8,28 +8,26 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Schedule is a line of a file's schedule, as the newest commit of its branch has
-// it.
+// Schedule is one entry under "schedule" in the pipeline file of a branch's newest commit.
 type Schedule struct {
 	Repo   string            `json:"repo"`
 	Branch string            `json:"branch"`
 	Spec   pipeline.Schedule `json:"spec"`
-	Build  BuildID           `json:"build"`  // the newest that brought it
-	Commit Commit            `json:"commit"` // what is built: Build's
-	// Last is the newest time of the clock that was dealt with; those up to it never
-	// start a build again.
+	Build  BuildID           `json:"build"`  // the newest build that defined it
+	Commit Commit            `json:"commit"` // the commit to build, which is that of Build
+	// Last is the latest due time that was handled. Times up to Last never start another build.
 	Last time.Time `json:"last"`
 }
 
-// Schedules yields all schedules, by repository and branch.
+// Schedules yields all schedules, ordered by repository and branch.
 func (s *State) Schedules() iter.Seq[*Schedule] { return values(s.schedules) }
 
-// ScheduleCount counts them.
+// ScheduleCount returns the number of schedules.
 func (s *State) ScheduleCount() int { return s.schedules.Len() }
 
-// Overtaken reports whether a branch was pushed again after the newest push of sha to
-// it: what is told of sha is old news then. Where no such push is known it is none.
-// Builds of late pushes and of commits that are not on the branch are ignored.
+// Superseded reports whether a branch was pushed to again after the latest push of sha, which makes reports about
+// sha outdated. It returns false if no push of sha is known. Builds of late pushes and of commits that are not on
+// the branch are ignored.
 func (s *State) Superseded(repo, branch, sha string) bool {
 	pushedAgain := false
 	for b := range s.Builds(0) {
@@ -44,13 +42,13 @@ func (s *State) Superseded(repo, branch, sha string) bool {
 	return false
 }
 
-// scheduleKey tells schedules apart by all that a file says of them. The spec
-// comes last, since its bytes may be any.
+// scheduleKey returns a key that includes every field of a schedule's spec. The spec comes last, because its
+// encoding can contain NUL bytes.
 func scheduleKey(repo, branch string, spec *pipeline.Schedule) []byte {
 	return nameKey(repo, branch, string(must(encMode.Marshal(spec))))
 }
 
-// Key is the identity of the build that a time of the clock starts.
+// Key returns the idempotency key of the build for this schedule and due time.
 func (c *FireSchedule) Key() string {
 	return fmt.Sprintf("schedule-%s", digest(string(scheduleKey(c.Repo, c.Branch, &c.Spec)), c.Due.UTC().Format(time.RFC3339)))
 }

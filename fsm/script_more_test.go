@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// commandMore is command for what came with the whole of the format.
+// extendedCommand parses the script commands for approvals, schedules, secrets, tokens, caches and blobs.
 func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOptions) Command {
 	switch f[0] {
 	case "approve", "reject": // approve JOB [step=NAME] [n=ATTEMPT]
@@ -22,7 +22,7 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 			return Command{DecideStep: &DecideStep{Job: w.job(arg(1)), Step: step, N: n, Approve: f[0] == "approve", By: "somebody"}}
 		}
 		return Command{DecideJob: &DecideJob{Job: w.job(arg(1)), Approve: f[0] == "approve", By: "somebody"}}
-	case "enter", "leave": // enter JOB VISIT, leave JOB VISIT STAYED
+	case "enter", "leave": // enter JOB SESSION, leave JOB SESSION DURATION
 		c := &RecordShellSession{Job: w.job(arg(1)), ID: arg(2), N: w.ref(arg(1), opt).N, By: "somebody", Left: f[0] == "leave"}
 		if c.Left {
 			stayed, err := time.ParseDuration(arg(3))
@@ -34,7 +34,7 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 		return Command{MoveAttempt: &MoveAttempt{Ref: w.ref(arg(1), opt)}}
 	case "expire": // expire JOB [n=N] [token=I]
 		return Command{ExpireAttempt: &ExpireAttempt{Ref: w.ref(arg(1), opt), Message: "its time was up"}}
-	case "fire": // fire REPO BRANCH EXPR DUE: the clock shows 2026-01-02 at DUE
+	case "fire": // fire REPO BRANCH EXPR DUE; DUE is a time on 2026-01-02
 		due, err := time.Parse("2006-01-02 15:04:05", "2026-01-02 "+arg(4))
 		w.check(err)
 		return Command{FireSchedule: &FireSchedule{Repo: arg(1), Branch: arg(2), Spec: cron(arg(3), arg(2)), Due: due}}
@@ -42,7 +42,7 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: "somebody"}}
 	case "delete": // delete REPO BRANCH: a webhook reports the deletion of a branch
 		return Command{DropSchedules: &DropSchedules{Repo: arg(1), Branch: arg(2), By: ByWebhook}}
-	case "see": // see REPO [url=U] [done=1] [pending=1] +REF=SHA new, REF=WAS/SHA moved, -REF=WAS gone; REF is a branch or tags/T
+	case "see": // see REPO [url=U] [done=1] [pending=1] +REF=SHA (new), REF=OLD/SHA (moved), -REF=OLD (deleted); REF is a branch or tags/T
 		c := &UpdateRefs{Repo: arg(1), CloneURL: opt.get("url", "git://"+arg(1)), Done: opt["done"] != ""}
 		for _, field := range f[2:] {
 			if name, value, ok := strings.Cut(field, "="); ok && !slices.Contains([]string{"url", "done", "pending"}, name) {
@@ -52,7 +52,7 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 		return Command{SeeHeads: c}
 	case "secret": // secret REPO NAME VALUE; "-" is for all repositories
 		return Command{SetSecret: &SetSecret{Secret: Secret{Repo: repo(arg(1)), Name: arg(2), Sealed: []byte(arg(3)), By: "somebody"}}}
-	case "forget": // forget REPO NAME: of a secret
+	case "forget": // forget REPO NAME: removes a secret
 		return Command{RemoveSecret: &RemoveSecret{Repo: repo(arg(1)), Name: arg(2), By: "somebody"}}
 	case "grant": // grant NAME ROLE [repo=R,…] [for=D] [token=OTHER]
 		g := APIToken{Digest: tokenDigest(opt.get("token", arg(1))), Name: arg(1), Role: Role(arg(2)), By: "somebody"}
@@ -107,7 +107,7 @@ func parseRefUpdate(name, value string) RefUpdate {
 	return RefUpdate{Ref: ref, Was: was, SHA: sha}
 }
 
-// metaStore is meta for questions about what is kept beside builds.
+// storeDirective parses the script lines that query stored data or change the test's settings.
 func (w *world) storeDirective(f []string) (func() string, bool) {
 	switch f[0] {
 	case "secret?": // secret? REPO NAME
@@ -130,7 +130,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 			}
 			return fmt.Sprintf("%s %s: %s\n", e.Scope, e.Key, e.Blob.Digest)
 		}, true
-	case "logs": // logs JOB: of its attempts
+	case "logs": // logs JOB: prints the log of each attempt
 		return func() string {
 			j, ok := w.state.Job(w.job(f[1]))
 			if !ok {
@@ -209,7 +209,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "keep": // keep BUILDS: of those that have ended, from here on
+	case "keep": // keep N: sets the history limit
 		return func() string {
 			n, err := strconv.Atoi(f[1])
 			w.check(err)
@@ -218,7 +218,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 			w.state = &next
 			return ""
 		}, true
-	case "elect": // another leader: entries are of the next term from here on
+	case "elect": // elect: later entries have the next term
 		return func() string { w.term++; return "" }, true
 	case "overtaken": // overtaken REPO BRANCH [SHA]
 		return func() string {
@@ -235,7 +235,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 	return nil, false
 }
 
-// trait reads what a job is beside its name and needs.
+// applyJobOption applies one option from a script's job list to j.
 func applyJobOption(j *pipeline.Job, text string) {
 	name, value, _ := strings.Cut(text, "=")
 	parts := strings.Split(value, "/")
@@ -245,7 +245,7 @@ func applyJobOption(j *pipeline.Job, text string) {
 		j.Skip = "its when asks for " + value
 	case "manual":
 		j.When.Manual = true
-	case "steps": // steps=NAME/…; a ? behind a name asks a person, a - leaves it out too
+	case "steps": // steps=NAME/…; the suffix ? makes a step manual, and - skips it
 		for _, p := range parts {
 			s := pipeline.Step{Name: strings.TrimRight(p, "?-"), When: pipeline.When{Manual: strings.Contains(p, "?")}}
 			if strings.HasSuffix(p, "-") {
@@ -255,7 +255,7 @@ func applyJobOption(j *pipeline.Job, text string) {
 		}
 	case "on_failure", "always":
 		j.When.On = pipeline.RunOn(name)
-	case "allow": // allow=failure is what plans of older versions say
+	case "allow": // allow=failure mimics the plans of older versions
 		j.AllowFailure, j.AllowErrors = true, value == ""
 	case "group": // group=NAME/LIMIT[/cancel][/build]
 		j.Concurrency = &pipeline.Concurrency{Group: parts[0]}
@@ -334,7 +334,7 @@ func tests(w *world, text string) *TestReport {
 	return r
 }
 
-// left reads what an attempt has left, and for how long it is kept.
+// parseArtifacts parses DIGEST[/RETENTION].
 func (w *world) parseArtifacts(text string) *Artifacts {
 	if text == "" {
 		return nil
@@ -361,7 +361,7 @@ func repo(text string) string {
 	return text
 }
 
-// drain makes a drain's command; within is empty where it has no deadline.
+// drain returns a DrainNode command. duration is empty for a drain without a deadline.
 func (w *world) drain(id NodeID, on bool, duration string) Command {
 	c := DrainNode{Node: id, Drain: on, By: "somebody"}
 	if duration != "" {

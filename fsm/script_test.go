@@ -16,9 +16,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
 
-// TestScripts runs testdata/*.txt: blocks of commands, "----", and what they
-// print. Every line of a block is a log entry of its own, unless it begins with
-// "+", which joins it to the entry before it.
+// TestScripts runs the scripts in testdata/*.txt. A script consists of blocks: commands, "----", and the expected
+// output. Each command is its own Raft log entry, unless it starts with "+", which adds it to the previous entry.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -58,7 +57,7 @@ func runScript(t *testing.T, script string) string {
 	return out.String()
 }
 
-// world is a state and a log to drive it with.
+// world holds the state under test and the clock, index and term for the next entry.
 type world struct {
 	t     *testing.T
 	state *State
@@ -99,10 +98,10 @@ func (w *world) block(input string) string {
 	return out.String()
 }
 
-// meta runs the lines that are no commands.
+// directive parses the script lines that are not commands.
 func (w *world) directive(f []string) (func() string, bool) {
 	switch f[0] {
-	case "pass": // pass 20s: the clock goes on
+	case "pass": // pass DURATION: advances the clock
 		d, err := time.ParseDuration(f[1])
 		w.check(err)
 		return func() string { w.at = w.at.Add(d); return "" }, true
@@ -120,7 +119,7 @@ func (w *world) directive(f []string) (func() string, bool) {
 			}
 			return b.String()
 		}, true
-	case "again": // the last entry once more: nothing may change
+	case "again": // applies the last entry again, which must change nothing
 		return func() string { return w.apply(w.last) }, true
 	case "snapshot":
 		return w.snapshot, true
@@ -158,7 +157,7 @@ func (w *world) apply(entry []Command) string {
 	return out.String()
 }
 
-// diff tells what an entry changed, build by build and job by job.
+// diff prints the builds, jobs and nodes that differ between two states.
 func diff(a, b *State) string {
 	var out strings.Builder
 	for id := BuildID(1); id < b.nextBuild; id++ {
@@ -240,7 +239,7 @@ func (w *world) show() string {
 		w.state.Index(), w.state.QueuedCount(), w.state.PlacedCount(), w.state.LiveBuilds())
 }
 
-// snapshot replaces the state by its own restored snapshot.
+// snapshot writes a snapshot and replaces the state with the restored copy.
 func (w *world) snapshot() string {
 	var buf bytes.Buffer
 	_, err := w.state.WriteTo(&buf)
@@ -265,7 +264,7 @@ func (w *world) check(err error) {
 	}
 }
 
-// command reads a script's line; what it means stands beside each case.
+// command parses a script line. The comment on each case gives its syntax.
 func (w *world) command(f []string) Command {
 	arg := func(i int) string {
 		if i >= len(f) {
@@ -371,7 +370,7 @@ func (w *world) job(text string) JobID {
 	return id
 }
 
-// ref is the current attempt's, unless n or token say otherwise.
+// ref returns a reference to the job's current attempt. The options n and token override its fields.
 func (w *world) ref(job string, opt lineOptions) AttemptRef {
 	id := w.job(job)
 	ref := AttemptRef{Job: id, N: 1}
@@ -385,8 +384,8 @@ func (w *world) ref(job string, opt lineOptions) AttemptRef {
 	return ref
 }
 
-// plan reads "a,b:a;manual": two jobs, of which b needs a; what stands after a
-// semicolon is read by trait.
+// plan parses a job list. "a,b:a;manual" is two jobs, where b needs a. The options after a semicolon are parsed by
+// applyJobOption.
 func plan(text string, cpu int64, loss pipeline.NodeLoss) *pipeline.Pipeline {
 	p := &pipeline.Pipeline{Name: "p"}
 	for _, field := range strings.Split(text, ",") {

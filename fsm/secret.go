@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Secret is a value that jobs can name. It is sealed with the cluster's key: the
-// state never holds it in the clear.
+// Secret is a value that jobs can reference by name. It is encrypted with the cluster key; the state never contains
+// the plaintext.
 type Secret struct {
 	Repo   string    `json:"repo,omitempty"` // a repository, a group such as "acme/**", or empty for all
-	Name   string    `json:"name"`           // of an environment variable, or RegistrySecret of a host
+	Name   string    `json:"name"`           // an environment variable name, or RegistrySecret(host)
 	Sealed []byte    `json:"sealed"`
 	By     string    `json:"by"`
-	At     time.Time `json:"at"` // Apply's
+	At     time.Time `json:"at"` // set by Apply
 }
 
-// RegistrySecret names the credentials of an image registry.
+// RegistrySecret returns the name of the secret that holds an image registry's credentials.
 func RegistrySecret(host string) string { return "registry/" + host }
 
 // Secret returns the secret that a repository's jobs get for a name. It tries the repository's

@@ -6,7 +6,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// shareAll has the jobs of a plan that was decoded share what they can.
+// internPlan makes the jobs of a decoded plan share the memory of equal values.
 func internPlan(plan *pipeline.Pipeline) {
 	if plan == nil {
 		return
@@ -16,9 +16,8 @@ func internPlan(plan *pipeline.Pipeline) {
 	}
 }
 
-// share has a job keep only once what it has in common with the one before it in its
-// plan: the jobs of a matrix are all but the same, and a build may have 256. Both
-// were only just decoded: nobody else has them.
+// internJob makes spec share equal values with prev, the preceding job in its plan. This saves memory, because a
+// matrix can have 256 nearly identical jobs. Both must be freshly decoded and not yet visible to other goroutines.
 func internJob(spec, prev *pipeline.Job) {
 	if spec == nil || prev == nil {
 		return
@@ -30,7 +29,7 @@ func internJob(spec, prev *pipeline.Job) {
 	intern(&spec.Cache, prev.Cache)
 	intern(&spec.Artifacts, prev.Artifacts)
 	intern(&spec.Env, prev.Env)
-	for name, value := range spec.Env { // where it differs, it is by little
+	for name, value := range spec.Env { // if the maps differ, most values are still equal
 		if prevValue := prev.Env[name]; prevValue == value {
 			spec.Env[name] = prevValue
 		}

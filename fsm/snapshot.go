@@ -12,14 +12,13 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// snapshotVersion is the first item of a snapshot. Older ones stay readable:
-// version 1 had no secrets, caches and schedules, version 2 no timelines and audit log,
-// version 3 no remotes and heads, version 4 no grants, listeners and notices, version 5 no
-// verdicts, version 6 no push order.
+// snapshotVersion is the newest snapshot format. Older formats remain readable. Version 2 added secrets, caches and
+// schedules; 3 timelines and the audit log; 4 remotes and heads; 5 API tokens, notification targets and
+// notifications; 6 verdicts; and 7 push order.
 const snapshotVersion = 7
 
-// head is a snapshot's first item; the counts say how many items of each kind
-// follow, in the order of the fields.
+// snapshotHeader is the first item of a snapshot. Its counts give the number of items of each kind that follow, in
+// field order.
 type snapshotHeader struct {
 	Version   uint      `json:"version"`
 	Index     uint64    `json:"index"`
@@ -54,9 +53,8 @@ type snapshotHeader struct {
 	StateVersion uint `json:"state_version,omitempty"`
 }
 
-// written is the oldest version of a snapshot that can say all that the state has: nodes
-// of before take it, as long as the state is theirs. What is newer comes with a
-// State.Version of its own.
+// snapshotFormat returns the oldest snapshot version that can represent the state, so that older nodes can read the
+// snapshot until the state version is raised. Any new snapshot content requires a new state version.
 func (s *State) snapshotFormat() (version, stateVersion uint) {
 	switch s.version {
 	case 0, 1:
@@ -69,10 +67,9 @@ func (s *State) snapshotFormat() (version, stateVersion uint) {
 	return snapshotVersion, s.version
 }
 
-// WriteTo streams the state as a snapshot: a head, then nodes, builds,
-// jobs, the outbox, secrets, caches, schedules, timelines, the audit log,
-// remotes, heads, grants, listeners and notices, one CBOR item each.
-// Indexes are left out; Restore makes them.
+// WriteTo streams the state as a snapshot, one CBOR item per value: a header, then nodes, builds, jobs, the outbox,
+// secrets, caches, schedules, timelines, the audit log, remotes, heads, API tokens, notification targets and
+// notifications. Indexes are omitted; Restore rebuilds them.
 func (s *State) WriteTo(w io.Writer) (int64, error) {
 	cw := &countingWriter{w: w}
 	enc := encMode.NewEncoder(cw)
@@ -159,7 +156,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Restore reads what WriteTo wrote and makes the indexes anew.
+// Restore reads a snapshot written by WriteTo and rebuilds the indexes.
 func Restore(r io.Reader) (*State, error) {
 	dec := decMode.NewDecoder(r)
 	var h snapshotHeader
@@ -190,7 +187,7 @@ func (tx *txn) readAll(decode func(any) error, h *snapshotHeader) error {
 	}
 	if err == nil {
 		var before *pipeline.Job
-		err = readItems(decode, h.Jobs, func(j *Job) { // in the order of their plans
+		err = readItems(decode, h.Jobs, func(j *Job) { // jobs are stored in plan order
 			internJob(j.Spec, before)
 			before = j.Spec
 			tx.putJob(j)
@@ -251,8 +248,7 @@ func readItems[T any](decode func(any) error, n int, add func(*T)) error {
 	return nil
 }
 
-// Hash is the SHA-256 of the state's snapshot: equal on all nodes at an equal
-// index.
+// Hash returns the SHA-256 of the state's snapshot. It is equal on all nodes at the same index.
 func (s *State) Hash() (string, error) {
 	h := sha256.New()
 	if _, err := s.WriteTo(h); err != nil {

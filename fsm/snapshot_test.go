@@ -9,33 +9,32 @@ import (
 	"time"
 )
 
-// A snapshot that a version before secrets, caches and schedules wrote is read,
-// and what it holds goes on from there.
+// Version 1 has no secrets, caches or schedules. Its builds continue after the restore.
 func TestSnapshotOfVersion1IsRead(t *testing.T) {
 	restoreAndRun(t, "v1", "resume n2\nfinish 2.1 passed\nassign 2.2 n2 start=2\nassign 3.1 n2 start=2\nassign 5.0 n1\n"+
 		"secret - A x\nfinish 5.0 passed jobs=a;manual cron=x\napprove 5.1\nsnapshot\nschedules")
 }
 
-// One of before timelines has them from there on, and an audit log.
+// Version 2 has no timelines or audit log. Both start at the restore.
 func TestSnapshotOfVersion2IsRead(t *testing.T) {
 	restoreAndRun(t, "v2", "resume n2\nfinish 1.1 passed\nassign 1.2 n2\nassign 3.1 n2\nassign 4.0 n1\nreject 1.3\n"+
 		"finish 4.0 passed jobs=a\nsnapshot\ntimeline 1\ntimeline 2\ntimeline 4\naudit")
 }
 
-// One of before remotes begins to know them from there on.
+// Version 3 has no remotes. They are recorded once the state version is raised.
 func TestSnapshotOfVersion3IsRead(t *testing.T) {
 	restoreAndRun(t, "v3", "push acme/old dddd branch=dev\nraise\nheads\npush acme/web eeee branch=dev\npush acme/api ffff branch=next\nresume n1\nfinish 1.1 passed\napprove 1.2\n"+
 		"see acme/api +old=1111 done=1\nsnapshot\nheads\nschedules\ntimeline 1\naudit")
 }
 
-// One of before grants can be given some once the state is raised.
+// Version 4 has no API tokens. They can be added once the state version is raised.
 func TestSnapshotOfVersion4IsRead(t *testing.T) {
 	restoreAndRun(t, "v4", "grants\nheads\nresume n2\nfinish 1.1 passed\napprove 1.2\nraise\ngrant ci reader repo=acme/api\npush acme/api dddd event=manual hand=ci\n"+
 		"snapshot\ngrants\nheads\nschedules\ntimeline 1\ntimeline 4\naudit")
 }
 
-// One of before builds rested has those rest that only wait for people, once the state is
-// raised: the place in their group is free, and their forge hears what came of the others.
+// Version 5 has no verdicts. Once the state version is raised, builds that only await approval release their
+// concurrency slots and report the result of their other jobs to the forge.
 func TestSnapshotOfVersion5IsRead(t *testing.T) {
 	restoreAndRun(t, "v5", "notices\nassign 2.1 n1\nraise\nassign 2.1 n1\nnotices\nslots all")
 }
@@ -51,8 +50,8 @@ heads
 notices`)
 }
 
-// A snapshot of before is written as it was until the state's version is raised: a node of
-// before may be given it.
+// A restored snapshot is written back byte for byte until the state version is raised, because it may be sent to an
+// older node.
 func TestSnapshotKeepsOldFormat(t *testing.T) {
 	for _, version := range []string{"v3", "v4", "v5", "v7"} {
 		data, err := os.ReadFile("testdata/" + version + ".snapshot")
@@ -73,7 +72,7 @@ func TestSnapshotKeepsOldFormat(t *testing.T) {
 	}
 }
 
-// goOn restores a version's snapshot, and runs a script from there.
+// restoreAndRun restores the snapshot of a version, runs a script and compares the output with the golden file.
 func restoreAndRun(t *testing.T, version, script string) {
 	data, err := os.ReadFile("testdata/" + version + ".snapshot")
 	if err != nil {
@@ -100,7 +99,7 @@ func restoreAndRun(t *testing.T, version, script string) {
 	}
 }
 
-// A snapshot of a newer version is refused, and so is none.
+// A snapshot with a newer version, or with version 0, is rejected.
 func TestNewerSnapshotIsRejected(t *testing.T) {
 	for _, version := range []uint{0, snapshotVersion + 1} {
 		data, err := encMode.Marshal(snapshotHeader{Version: version})
@@ -113,7 +112,7 @@ func TestNewerSnapshotIsRejected(t *testing.T) {
 	}
 }
 
-// One pull request doesn't have the repository's own caches go.
+// A pull request cannot evict the repository's own caches.
 func TestCachesOfAPullRequestAreBounded(t *testing.T) {
 	s, _ := Apply(New(), 1, 1, []Command{{RaiseVersion: &RaiseVersion{Version: StateVersion}}})
 	save := func(scope string, n int) {
@@ -128,11 +127,11 @@ func TestCachesOfAPullRequestAreBounded(t *testing.T) {
 	}
 }
 
-// Caches are bounded, by repository and in all; the least recently used go.
+// Caches are limited per repository and in total. The least recently used are evicted.
 func TestCachesAreBounded(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	tx := begin(New(), 1)
-	for i := range maxCaches { // in ten repositories, the oldest first
+	for i := range maxCaches { // fills ten repositories, oldest first
 		tx.advanceTime(start.Add(time.Duration(i)))
 		repo := fmt.Sprint("r", i/maxRepoCaches)
 		tx.putCache(&CacheEntry{Repo: repo, Scope: "repo", Key: key(i), Blob: Blob{Digest: "d"}, SavedAt: tx.now, UsedAt: tx.now})
@@ -155,11 +154,11 @@ func TestCachesAreBounded(t *testing.T) {
 		}
 	}
 	do(Command{UseCache: &UseCache{Repo: "r0", Scope: "repo", Key: key(0)}})
-	save("r1", maxCaches) // its own oldest goes, and nobody else's
+	save("r1", maxCaches) // evicts only the oldest cache of r1
 	has("r1", maxRepoCaches, false)
 	has("r1", maxCaches, true)
 	has("r0", 1, true)
-	save("other", maxCaches) // the oldest of all goes
+	save("other", maxCaches) // evicts the least recently used cache overall
 	has("r0", 0, true)
 	has("r0", 1, false)
 	has("other", maxCaches, true)

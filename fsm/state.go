@@ -7,33 +7,32 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// DefaultHistory is how many ended builds are kept, unless State says otherwise.
+// DefaultHistory is the default number of ended builds that a State keeps.
 const DefaultHistory = 10_000
 
-// State is everything that survives a node. It is immutable: Apply makes a new
-// one. All methods may be called from any goroutine, and what they return must
-// not be changed.
+// State is the replicated state: everything that must survive the loss of a node. It is immutable, and Apply returns
+// a new one. All methods are safe for concurrent use. Callers must not modify the values they return.
 type State struct {
-	index   uint64    // of the last log entry in it
-	now     time.Time // the latest At seen: time in the state never goes back
-	epoch   uint64    // the first part of fence tokens; RaiseEpoch lifts it
-	history int       // how many ended builds are kept
+	index   uint64    // index of the last applied Raft log entry
+	now     time.Time // the latest Command.At seen; never decreases
+	epoch   uint64    // first part of fence tokens; see RaiseEpoch
+	history int       // maximum number of ended builds
 	version uint      // see Version
-	ended   int       // how many there are
+	ended   int       // current number of ended builds
 
 	nextBuild    BuildID
 	sinks        SetSinks
 	nextEvent    uint64 // Seq of the next transition
 	waiting      int    // transitions in the outbox
-	dropped      uint64 // transitions that the full outbox lost
-	cached       int    // caches
-	nextAuditSeq uint64 // Seq of the audit log's next line
+	dropped      uint64 // transitions dropped because the outbox was full
+	cached       int    // number of caches
+	nextAuditSeq uint64 // Seq of the next audit event
 
 	remoteCount, headCount int
 
-	nextNotification uint64 // Seq of the next notice
+	nextNotification uint64 // Seq of the next notification
 
-	changedBuilds []BuildID // whose timelines the last entry went on with
+	changedBuilds []BuildID // builds whose timelines the last entry extended
 
 	builds *iradix.Tree[*Build]     // by BuildID
 	jobs   *iradix.Tree[*Job]       // by JobID
@@ -48,24 +47,24 @@ type State struct {
 	timelines     *iradix.Tree[*timeline]           // by BuildID
 	remotes       *iradix.Tree[*Remote]             // by repository
 	heads         *iradix.Tree[*Head]               // by repository and ref
-	apiTokens     *iradix.Tree[*APIToken]           // by their tokens' SHA-256
+	apiTokens     *iradix.Tree[*APIToken]           // by SHA-256
 	targets       *iradix.Tree[*NotificationTarget] // by name
-	notifications *iradix.Tree[*Notification]       // by listener and Seq
+	notifications *iradix.Tree[*Notification]       // by target and Seq
 
-	// Indexes, made anew by Restore. Each holds what its name says and no more.
+	// Indexes. They are not in snapshots; Restore rebuilds them.
 	live        *iradix.Tree[struct{}] // builds that have not ended, by BuildID
 	queued      *iradix.Tree[*Job]     // jobs with status Queued, by JobID
-	placed      *iradix.Tree[*Job]     // jobs that lie on a node, by node and JobID
+	placed      *iradix.Tree[*Job]     // assigned and running jobs, by node and JobID
 	groups      *iradix.Tree[*Job]     // jobs of a concurrency group that have not ended, by group and JobID
-	statusSlots *iradix.Tree[uint64]   // forges' notices, by listener and Place: their Seq
+	statusSlots *iradix.Tree[uint64]   // Seq of each pending forge notification, by target and StatusSlot
 	pushes      *iradix.Tree[BuildID]  // builds that pushes created, by repository, host, ref and BuildID
 }
 
-// New is the state before the first entry.
+// New returns the empty state that precedes the first Raft log entry.
 func New() *State { return NewWithHistory(DefaultHistory) }
 
-// NewKeeping is New for a state that keeps that many builds that have ended. Its
-// snapshot says so, and so does who restores it.
+// NewWithHistory is like New, but the state keeps the given number of ended builds. The limit is stored in
+// snapshots, so a restored state has it too.
 func NewWithHistory(builds int) *State {
 	return &State{
 		history:      builds,
@@ -100,16 +99,16 @@ func NewWithHistory(builds int) *State {
 	}
 }
 
-// Index is the log index of the last entry that the state holds.
+// Index returns the index of the last applied Raft log entry.
 func (s *State) Index() uint64 { return s.index }
 
-// Now is the latest time that a command brought.
+// Now returns the latest time of any applied command.
 func (s *State) Now() time.Time { return s.now }
 
-// Epoch is the first part of every fence token: the cluster's generation.
+// Epoch returns the cluster's generation, which is the first part of every fence token.
 func (s *State) Epoch() uint64 { return s.epoch }
 
-// Build finds a build.
+// Build looks up a build.
 func (s *State) Build(id BuildID) (*Build, bool) { return s.builds.Get(id.key()) }
 
 // BuildByKey returns the newest build with the given key.
@@ -121,8 +120,7 @@ func (s *State) BuildByKey(key string) (*Build, bool) {
 	return s.Build(id)
 }
 
-// Builds yields builds from the newest to the oldest, starting below before;
-// 0 starts at the newest.
+// Builds yields the builds with an ID lower than before, newest first. If before is 0, it yields all of them.
 func (s *State) Builds(before BuildID) iter.Seq[*Build] {
 	return func(yield func(*Build) bool) {
 		it := s.builds.Root().ReverseIterator()
@@ -141,13 +139,13 @@ func (s *State) Builds(before BuildID) iter.Seq[*Build] {
 // LiveBuilds counts the builds that have not ended.
 func (s *State) LiveBuilds() int { return s.live.Len() }
 
-// BuildCount counts all builds that are kept.
+// BuildCount counts all stored builds.
 func (s *State) BuildCount() int { return s.builds.Len() }
 
-// Job finds a job.
+// Job looks up a job.
 func (s *State) Job(id JobID) (*Job, bool) { return s.jobs.Get(id.key()) }
 
-// Jobs yields a build's jobs in their order, the plan first.
+// Jobs yields a build's jobs in order, starting with the plan job.
 func (s *State) Jobs(build BuildID) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
 		it := s.jobs.Root().Iterator()
@@ -164,7 +162,7 @@ func (s *State) Queued() iter.Seq[*Job] {
 // QueuedCount counts the jobs that wait for a node.
 func (s *State) QueuedCount() int { return s.queued.Len() }
 
-// Placed yields the jobs that lie on a node.
+// Placed yields the jobs that are placed on a node.
 func (s *State) Placed(node NodeID) iter.Seq[*Job] {
 	return func(yield func(*Job) bool) {
 		it := s.placed.Root().Iterator()
@@ -173,24 +171,24 @@ func (s *State) Placed(node NodeID) iter.Seq[*Job] {
 	}
 }
 
-// AllPlaced yields the jobs that lie on any node, node by node.
+// AllPlaced yields all placed jobs, grouped by node.
 func (s *State) AllPlaced() iter.Seq[*Job] {
 	return func(yield func(*Job) bool) { eachJob(s.placed.Root().Iterator(), yield) }
 }
 
-// PlacedCount counts the jobs that lie on a node.
+// PlacedCount counts the placed jobs on all nodes.
 func (s *State) PlacedCount() int { return s.placed.Len() }
 
-// Node finds a node.
+// Node looks up a node.
 func (s *State) Node(id NodeID) (*Node, bool) { return s.nodes.Get([]byte(id)) }
 
-// Nodes yields all nodes by their ID.
+// Nodes yields all nodes, ordered by ID.
 func (s *State) Nodes() iter.Seq[*Node] { return values(s.nodes) }
 
-// Sinks says who wants to hear of transitions.
+// Sinks returns the enabled consumers of transitions.
 func (s *State) Sinks() SetSinks { return s.sinks }
 
-// Outbox yields the transitions after seq that have not been acknowledged.
+// Outbox yields the unacknowledged transitions with a Seq greater than after.
 func (s *State) Outbox(after uint64) iter.Seq[Transition] {
 	return func(yield func(Transition) bool) {
 		it := s.outbox.Root().Iterator()
@@ -200,10 +198,10 @@ func (s *State) Outbox(after uint64) iter.Seq[Transition] {
 	}
 }
 
-// OutboxLen counts the transitions that wait, and those that a full outbox lost.
+// OutboxLen returns the number of pending transitions, and the number dropped because the outbox was full.
 func (s *State) OutboxLen() (waiting int, dropped uint64) { return s.waiting, s.dropped }
 
-// values yields what a tree holds, in the order of its keys.
+// values yields the values of a tree in key order.
 func values[T any](tree *iradix.Tree[T]) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it := tree.Root().Iterator()

@@ -1,47 +1,47 @@
 package fsm
 
-// Status is where a build, job or attempt stands.
+// Status is the state of a build, job or attempt.
 type Status string
 
 // The statuses. Passed, Failed, Errored, Canceled and Skipped are terminal.
 const (
-	Blocked  Status = "blocked"  // waits for the jobs it needs
-	Held     Status = "held"     // waits for a person to approve it
-	Queued   Status = "queued"   // waits for a node
-	Assigned Status = "assigned" // placed, the node has not confirmed yet
+	Blocked  Status = "blocked"  // waiting for its dependencies
+	Held     Status = "held"     // awaiting approval
+	Queued   Status = "queued"   // waiting for a node
+	Assigned Status = "assigned" // placed, but not yet confirmed by the node
 	Running  Status = "running"
 	Passed   Status = "passed"
-	Failed   Status = "failed"   // the user's commands said no
-	Errored  Status = "errored"  // it could not be run, or not to its end
-	Canceled Status = "canceled" // by a person, or because a job it needs did not pass
-	Skipped  Status = "skipped"  // its when did not ask for it
+	Failed   Status = "failed"   // the user's commands failed
+	Errored  Status = "errored"  // it could not be started or completed
+	Canceled Status = "canceled" // by a user or a newer build, or because a dependency did not pass
+	Skipped  Status = "skipped"  // its "when" condition was not met
 )
 
-// Terminal reports whether nothing follows on s.
+// Terminal reports whether s is a final status.
 func (s Status) Terminal() bool {
 	return s == Passed || s == Failed || s == Errored || s == Canceled || s == Skipped
 }
 
-// Placed reports whether a job of status s lies on a node.
+// Placed reports whether a job with status s is placed on a node.
 func (s Status) Placed() bool { return s == Assigned || s == Running }
 
 // Cause says why a job or attempt did not pass.
 type Cause string
 
-// The causes. ImagePull, Checkout, Engine and NodeLost are the infrastructure's and are
-// retried; the others are the user's and are retried only where the file says so.
+// The causes. ImagePull, Checkout, Engine and NodeLost are infrastructure failures and are retried by default. The
+// others are retried only if the job's retry policy covers them.
 const (
-	CauseFailure   Cause = "failure"    // a step exited with another status than 0
-	CauseTimeout   Cause = "timeout"    // the job's or a step's time was up
-	CauseOOM       Cause = "oom"        // it used more memory than its limit
-	CauseImagePull Cause = "image_pull" // the image could not be had
+	CauseFailure   Cause = "failure"    // a step exited with a non-zero code
+	CauseTimeout   Cause = "timeout"    // the job or a step timed out
+	CauseOOM       Cause = "oom"        // it exceeded its memory limit
+	CauseImagePull Cause = "image_pull" // the image could not be pulled
 	CauseCheckout  Cause = "checkout"   // the commit could not be fetched
 	CauseEngine    Cause = "engine"     // the container engine refused to create or start a container
-	CauseNodeLost  Cause = "node_lost"  // the node went away with it
-	CauseCanceled  Cause = "canceled"   // a person stopped it
-	CauseConfig    Cause = "config"     // narwhal.yml is missing or wrong
-	CauseNeeds     Cause = "needs"      // a job that it needs did not pass
-	CauseRejected  Cause = "rejected"   // a person did not approve it
-	CauseReplaced  Cause = "replaced"   // a newer build has taken its concurrency group, or its ref
+	CauseNodeLost  Cause = "node_lost"  // the node was lost during the attempt
+	CauseCanceled  Cause = "canceled"   // a user canceled it
+	CauseConfig    Cause = "config"     // narwhal.yml is missing or invalid
+	CauseNeeds     Cause = "needs"      // a dependency did not pass
+	CauseRejected  Cause = "rejected"   // approval was denied or expired
+	CauseReplaced  Cause = "replaced"   // a newer build in its concurrency group or on its ref replaced it
 	CauseSkipped   Cause = "skipped"    // the commit message has a marker such as [skip ci]
 )

@@ -10,7 +10,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// reporting is a build of n jobs that are placed, and how to end one.
+// newReportingBuild creates a build of n jobs. It returns a function that places a job and fails it with a test
+// report.
 func newReportingBuild(t *testing.T, n int) (finish func(seq int, r *TestReport) *Job) {
 	t.Helper()
 	s := New()
@@ -65,8 +66,8 @@ func failingReport(size int) *TestReport {
 	return r
 }
 
-// The reports of a build have a bound together, its jobs' earlier attempts included:
-// beyond it the counts stay.
+// The reports of a build, including those of earlier attempts, share one size limit. Above it, only the totals are
+// kept.
 func TestReportsOfABuildAreBounded(t *testing.T) {
 	finish := newReportingBuild(t, 40)
 	kept, size := 0, 0
@@ -93,7 +94,7 @@ func TestReportsOfABuildAreBounded(t *testing.T) {
 	}
 }
 
-// A report that is larger than those of this version's nodes can be is not kept.
+// A report larger than MaxReport is reduced to its totals.
 func TestReportIsBounded(t *testing.T) {
 	finish := newReportingBuild(t, 2)
 	if r := finish(1, failingReport(MaxReport)).Attempts[0].Tests; len(r.Failures) != 1 {
@@ -104,7 +105,7 @@ func TestReportIsBounded(t *testing.T) {
 	}
 }
 
-// Jobs that pass leave room for one that doesn't.
+// The reports of passing jobs leave room for the report of a failing job.
 func TestPassingReportsLeaveRoomForFailures(t *testing.T) {
 	finish := newReportingBuild(t, 201)
 	for i := range 200 {
@@ -119,8 +120,7 @@ func TestPassingReportsLeaveRoomForFailures(t *testing.T) {
 	}
 }
 
-// What is known of tests that passed is cut where a build has no room for more, and
-// comes back from a snapshot.
+// The hashes of passed tests are truncated at the build's limit, and survive CBOR encoding.
 func TestPassesAreBounded(t *testing.T) {
 	finish := newReportingBuild(t, 6)
 	size := 0

@@ -7,31 +7,31 @@ import (
 	"time"
 )
 
-// Turn is what happened to a build or a job, as its timeline has it. Its number is
-// what snapshots hold: never use one again.
+// TimelineKind is the type of an event in a build's timeline. The numbers are stored in snapshots and must never be
+// reused.
 type TimelineKind uint8
 
-// The turns.
+// The kinds of timeline events.
 const (
-	TimelineAccepted       TimelineKind = 1  // the build: its commit is on a majority's disks
-	TimelinePlanned        TimelineKind = 2  // the build: its jobs are known
-	TimelineQueued         TimelineKind = 3  // the job waits for a node
-	TimelineHeld           TimelineKind = 4  // the job waits for a person
-	TimelineApproved       TimelineKind = 5  // a person let it go on
-	TimelineRejected       TimelineKind = 6  // a person ended it, or nobody decided in time
-	TimelineAssigned       TimelineKind = 7  // attempt N was given to a node
-	TimelineStarted        TimelineKind = 8  // its node confirmed
-	TimelineFinished       TimelineKind = 9  // its node said how it ended
-	TimelineLost           TimelineKind = 10 // its node is gone
-	TimelineReturned       TimelineKind = 11 // its node never began it
-	TimelineExpired        TimelineKind = 12 // its time was up, and its node did not say so
-	TimelineRetried        TimelineKind = 13 // the job is queued once more, after attempt N
-	TimelineCanceled       TimelineKind = 14 // somebody asked for the end
-	TimelineReplaced       TimelineKind = 15 // a newer build asked for the end
-	TimelineEnded          TimelineKind = 16 // nothing follows
-	TimelineMoved          TimelineKind = 17 // its node is to be empty: attempt N is to stop, and the job to run elsewhere
-	TimelineReused         TimelineKind = 18 // the job did not run: it had passed in the build that this one is a retry of
-	TimelineNotifyRejected TimelineKind = 40 // the build has ended, and its forge, or a webhook, refused to hear it: with HTTP's status N
+	TimelineAccepted       TimelineKind = 1  // the build is stored on a majority of voters
+	TimelinePlanned        TimelineKind = 2  // the build's jobs are known
+	TimelineQueued         TimelineKind = 3  // the job is waiting for a node
+	TimelineHeld           TimelineKind = 4  // the job is awaiting approval
+	TimelineApproved       TimelineKind = 5  // a user approved the job
+	TimelineRejected       TimelineKind = 6  // a user rejected the job, or the approval expired
+	TimelineAssigned       TimelineKind = 7  // attempt N was assigned to a node
+	TimelineStarted        TimelineKind = 8  // the node confirmed the start
+	TimelineFinished       TimelineKind = 9  // the node reported the outcome
+	TimelineLost           TimelineKind = 10 // the node was lost
+	TimelineReturned       TimelineKind = 11 // the node never started the attempt
+	TimelineExpired        TimelineKind = 12 // the attempt timed out without a report from its node
+	TimelineRetried        TimelineKind = 13 // the job was requeued after attempt N
+	TimelineCanceled       TimelineKind = 14 // a user requested cancellation
+	TimelineReplaced       TimelineKind = 15 // a newer build requested cancellation
+	TimelineEnded          TimelineKind = 16 // the job or build reached its final status
+	TimelineMoved          TimelineKind = 17 // attempt N must stop because its node is being drained
+	TimelineReused         TimelineKind = 18 // the job's result was reused from the build being retried
+	TimelineNotifyRejected TimelineKind = 40 // a forge or webhook rejected the final status with HTTP status N
 )
 
 var timelineKindNames = [...]string{
@@ -41,7 +41,7 @@ var timelineKindNames = [...]string{
 	TimelineReplaced: "replaced", TimelineEnded: "ended", TimelineMoved: "moved", TimelineReused: "taken", TimelineNotifyRejected: "untold",
 }
 
-// String gives the word that people see.
+// String returns the kind's name, as used in the API.
 func (t TimelineKind) String() string {
 	if int(t) < len(timelineKindNames) {
 		return timelineKindNames[t]
@@ -49,31 +49,31 @@ func (t TimelineKind) String() string {
 	return ""
 }
 
-// wholeBuild is the Seq of a mark that is of no single job.
+// wholeBuild is the Seq of a record that concerns the build and not one of its jobs.
 const wholeBuild = ^uint32(0)
 
-// mark is a line of a timeline, in 32 bytes: thousands of builds are kept. Who, where
-// and why stand with the build, its jobs and their attempts; Timeline joins them.
+// timelineRecord is the stored form of a timeline event. It takes only 32 bytes, because thousands of builds are
+// kept. Timeline adds the user, node and cause from the build, its jobs and their attempts.
 type timelineRecord struct {
 	_     struct{} `cbor:",toarray"`
 	Index uint64
 	Term  uint64
 	At    int64  // nanoseconds since 1970
-	Seq   uint32 // the job's, or wholeBuild
-	N     uint16 // the attempt's, 0 where it is of none; HTTP's status with TurnUntold
+	Seq   uint32 // the job's Seq, or wholeBuild
+	N     uint16 // attempt number or 0; the HTTP status for TimelineNotifyRejected
 	Kind  TimelineKind
 }
 
-// timeline is what happened to a build.
+// timeline is the stored history of a build.
 type timeline struct {
 	_       struct{} `cbor:",toarray"`
 	Build   BuildID
-	Omitted uint32 // how many lines are left out, after the first GapAt of Marks
+	Omitted uint32 // number of records omitted after the first GapAt
 	Records []timelineRecord
 }
 
-// maxMarks bounds a build's timeline. Of a longer one the beginning and the end are
-// kept: how it came here and what it came to. GapAt is how many lines the beginning is.
+// maxTimelineRecords limits a build's timeline. A longer timeline keeps its first GapAt records and its latest
+// records, and omits the middle.
 const (
 	maxTimelineRecords = 512
 	GapAt              = maxTimelineRecords / 2
@@ -88,14 +88,14 @@ func (t *timeline) add(m timelineRecord) {
 	t.Records = append(t.Records, m)
 }
 
-// mark notes what happened to a job, or to a build where seq is wholeBuild.
+// record appends an event to the timeline of build b. seq is a job's Seq, or wholeBuild.
 func (tx *txn) record(b BuildID, seq uint32, n int, kind TimelineKind) {
 	t, ok := tx.dirtyTimelines[b]
 	if !ok {
 		t = &timeline{Build: b}
 		if old, kept := tx.timelines.Get(b.key()); kept {
 			t.Omitted = old.Omitted
-			t.Records = append(make([]timelineRecord, 0, len(old.Records)+4), old.Records...) // readers hold the old ones
+			t.Records = append(make([]timelineRecord, 0, len(old.Records)+4), old.Records...) // copy: older states share the slice
 		}
 		if tx.dirtyTimelines == nil {
 			tx.dirtyTimelines = make(map[BuildID]*timeline)
@@ -110,12 +110,12 @@ func (tx *txn) recordBuild(b *Build, kind TimelineKind) { tx.record(b.ID, wholeB
 
 func (tx *txn) recordJob(j *Job, kind TimelineKind) { tx.record(j.ID.Build, j.ID.Seq, 0, kind) }
 
-// markAttempt notes what happened to a job's current attempt.
+// recordAttempt records an event of a job's current attempt.
 func (tx *txn) recordAttempt(j *Job, kind TimelineKind) {
 	tx.record(j.ID.Build, j.ID.Seq, len(j.Attempts), kind)
 }
 
-// markStop notes that somebody, or a newer build, asked for the end.
+// recordCancel records that a user or a newer build requested cancellation.
 func (tx *txn) recordCancel(b BuildID, seq uint32, replaced BuildID) {
 	kind := TimelineCanceled
 	if replaced != 0 {
@@ -124,46 +124,45 @@ func (tx *txn) recordCancel(b BuildID, seq uint32, replaced BuildID) {
 	tx.record(b, seq, 0, kind)
 }
 
-// forgetTimeline goes with its build.
+// deleteTimeline deletes the timeline of a pruned build.
 func (tx *txn) deleteTimeline(b BuildID) {
 	tx.timelines.Delete(b.key())
 	delete(tx.dirtyTimelines, b)
 }
 
-// LastTerm is the highest term that timelines and the audit log tell of; 0 where they
-// are empty. A log that is made anew around the state has to go on from it.
+// LastTerm returns the highest Raft term in the timelines and the audit log, or 0 if they are empty. A new Raft log
+// that is created from this state must continue from that term.
 func (s *State) LastTerm() uint64 {
 	term := uint64(0)
 	it := s.timelines.Root().Iterator()
 	for _, t, ok := it.Next(); ok; _, t, ok = it.Next() {
 		term = max(term, t.Records[len(t.Records)-1].Term)
 	}
-	for d := range s.AuditEvents(0) { // the newest first
+	for d := range s.AuditEvents(0) { // the first event is the newest
 		return max(term, d.Term)
 	}
 	return term
 }
 
-// Moment is a line of a build's timeline: a transition of the build, or of one of its
-// jobs.
+// TimelineEvent is an event in a build's timeline: a transition of the build or of one of its jobs. Turn is its
+// kind.
 type TimelineEvent struct {
-	Index      uint64    // of the log entry that brought it
-	Term       uint64    // of that entry: another one is another leader's
+	Index      uint64    // index of the Raft log entry
+	Term       uint64    // term of that entry; a new term means a new leader
 	At         time.Time // the proposer's clock
 	Turn       TimelineKind
-	Job        *Job // nil where it is of the build as a whole
-	N          int  // the attempt's, 0 where it is of none
+	Job        *Job // nil for an event of the build itself
+	N          int  // attempt number, or 0
 	Node       NodeID
-	Status     Status // what it came to, with TurnEnded and the ends of attempts
+	Status     Status // set for TimelineEnded and when an attempt ends
 	Cause      Cause
 	Message    string
-	By         string // who asked for it; with TurnAccepted, the event that did where it was nobody
+	By         string // the requesting user; for TimelineAccepted, the trigger event if there was none
 	ReplacedBy BuildID
 }
 
-// Timeline yields what happened to a build, in the order of the log; left lines are
-// missing after the first GapAt. A build that was accepted before timelines were kept
-// has only what came since, or nothing.
+// Timeline returns a build's events in Raft log order, and the number of events omitted after the first GapAt. A
+// build from a version without timelines has only the events since the upgrade, if any.
 func (s *State) Timeline(b *Build) (omitted int, events iter.Seq[TimelineEvent]) {
 	t, ok := s.timelines.Get(b.ID.key())
 	if !ok {
@@ -178,15 +177,15 @@ func (s *State) Timeline(b *Build) (omitted int, events iter.Seq[TimelineEvent])
 	}
 }
 
-// Turns yields what the log entry at Index has done to builds. A state that was restored
-// from a snapshot has none.
+// LastEntryEvents yields the timeline events that the last applied entry added. It yields nothing for a state that
+// was just restored from a snapshot.
 func (s *State) LastEntryEvents() iter.Seq2[*Build, TimelineEvent] {
 	return func(yield func(*Build, TimelineEvent) bool) {
 		for _, id := range s.changedBuilds {
 			b, ok := s.Build(id)
 			t, hasTimeline := s.timelines.Get(id.key())
 			if !ok || !hasTimeline {
-				continue // forgotten by the same entry
+				continue // pruned by the same entry
 			}
 			first := len(t.Records)
 			for first > 0 && t.Records[first-1].Index == s.index {
@@ -201,7 +200,7 @@ func (s *State) LastEntryEvents() iter.Seq2[*Build, TimelineEvent] {
 	}
 }
 
-// moment joins a mark with what the build, its jobs and their attempts hold.
+// timelineEvent expands a record with details from the build, its jobs and their attempts.
 func (s *State) timelineEvent(b *Build, m *timelineRecord) TimelineEvent {
 	v := TimelineEvent{Index: m.Index, Term: m.Term, At: time.Unix(0, m.At).UTC(), Turn: m.Kind, N: int(m.N)}
 	if m.Seq == wholeBuild {

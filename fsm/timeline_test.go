@@ -39,13 +39,12 @@ func (w *world) timeline(build string) string {
 	return out.String()
 }
 
-// A job whose node is lost over and over, without a loss that counts, fills its
-// timeline: the beginning and the end stay.
+// A job that is requeued many times fills its timeline. The beginning and the end are kept.
 func TestTimelinesAreBounded(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	w.block("node n1\npush r a")
 	const times = maxTimelineRecords
-	for range times { // three lines each
+	for range times { // adds three events each time
 		w.block("assign 1.0 n1\nlose 1.0 never=1")
 	}
 	w.block("snapshot\ncancel 1")
@@ -63,7 +62,7 @@ func TestTimelinesAreBounded(t *testing.T) {
 	}
 }
 
-// The audit log keeps the newest, also over a snapshot.
+// The audit log keeps its newest events, also across a snapshot.
 func TestAuditLogIsBounded(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	const more = 7
@@ -90,14 +89,14 @@ func TestAuditLogIsBounded(t *testing.T) {
 	}
 }
 
-// Who reads a state sees its timeline, whatever is made of the state after that.
+// Applying entries to a state does not change the timelines that its readers see.
 func TestTimelinesAreImmutable(t *testing.T) {
 	w := &world{t: t, state: New(), at: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC), term: 1}
 	w.block("node n1\npush r a")
 	before := *w
 	want := before.timeline("1")
 	w.block("assign 1.0 n1")
-	other := before // a second future of the same state
+	other := before // a second branch from the same state
 	other.block("cancel 1")
 	if got := before.timeline("1"); got != want {
 		t.Errorf("now it has\n%s, had\n%s", got, want)

@@ -7,8 +7,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Verify checks the state against its invariants, by the slow road: it counts
-// everything anew. Tests and simulations call it after each step.
+// Verify checks the state's invariants. It is slow, because it recomputes all counts and indexes. Tests and
+// simulations call it after each step.
 func (s *State) Verify() error {
 	return errors.Join(s.verifyBuilds(), s.verifyJobs(), s.verifyNodes(), s.verifyGroups(), s.verifyStores(), s.verifyTimelines(), s.verifyAuditLog(), s.verifyNotifications())
 }
@@ -93,8 +93,8 @@ func (s *State) verifyJobs() error {
 	return nil
 }
 
-// verifyWaiting finds a job that waits for nothing, or that waits though it was
-// placed.
+// verifyWaiting checks that a blocked or held job has a reason to wait, and that a blocked, held or skipped job has
+// no attempts.
 func (s *State) verifyWaiting(j *Job) error {
 	switch j.Status {
 	case Blocked:
@@ -115,8 +115,7 @@ func (s *State) verifyWaiting(j *Job) error {
 	return nil
 }
 
-// ascending reports whether each attempt's token is above the one before: the
-// promise to whoever checks tokens outside.
+// ascending reports whether the fence tokens of the attempts strictly increase. External systems rely on this.
 func ascending(attempts []Attempt) bool {
 	for i := 1; i < len(attempts); i++ {
 		a, b := attempts[i-1].Token, attempts[i].Token

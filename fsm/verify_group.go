@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// verifyGroups holds the index of concurrency groups against the jobs, and who
-// holds their places against the limits.
+// verifyGroups checks the index of concurrency groups against the jobs, and the occupied slots against the limits.
 func (s *State) verifyGroups() error {
 	open := 0
 	limits := make(map[string]int)
@@ -37,9 +36,9 @@ func (s *State) verifyGroups() error {
 	return s.verifyReplaced()
 }
 
-// verifyReplaced finds what should have given way to a newer build.
+// verifyReplaced checks that no job survives that a newer build should have canceled.
 func (s *State) verifyReplaced() error {
-	newest := make(map[string]*Job) // that cancels what is in progress, by group, repository and event
+	newest := make(map[string]*Job) // with cancel_in_progress, by group, repository and event
 	it := s.groups.Root().ReverseIterator()
 	for _, j, ok := it.Previous(); ok; _, j, ok = it.Previous() {
 		c, _ := j.Group()
@@ -62,7 +61,7 @@ func (s *State) verifyReplaced() error {
 	return nil
 }
 
-// verifyStores checks what is kept beside builds and nodes.
+// verifyStores checks secrets, caches, heads, API tokens and schedules.
 func (s *State) verifyStores() error {
 	it := s.secrets.Root().Iterator()
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
@@ -104,7 +103,7 @@ func (s *State) verifyCaches() error {
 	return nil
 }
 
-// verifyHeads finds a head whose remote is not known, and counts anew.
+// verifyHeads checks that every head has a remote, and that the counters and limits hold.
 func (s *State) verifyHeads() error {
 	remotes, heads := 0, 0
 	for r := range s.Remotes() {
@@ -127,7 +126,7 @@ func (s *State) verifyHeads() error {
 	return nil
 }
 
-// verifyGrants checks that a name, and an ID, means one token.
+// verifyAPITokens checks that all tokens are valid and that their names and IDs are unique.
 func (s *State) verifyAPITokens() error {
 	names, ids := make(map[string]bool), make(map[string]bool)
 	it := s.apiTokens.Root().Iterator()

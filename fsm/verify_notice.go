@@ -2,8 +2,8 @@ package fsm
 
 import "fmt"
 
-// verifyNotices counts what waits for each listener, and finds a place at a forge with
-// two notices.
+// verifyNotifications checks each target's count of pending notifications, and that no status slot of a forge has
+// two notifications.
 func (s *State) verifyNotifications() error {
 	all, placed := 0, 0
 	for l := range s.NotificationTargets() {

@@ -2,7 +2,7 @@ package fsm
 
 import "fmt"
 
-// verifyTimelines holds what timelines end with against the builds and jobs.
+// verifyTimelines checks that the last events in each timeline match the statuses of the build and its jobs.
 func (s *State) verifyTimelines() error {
 	it := s.timelines.Root().Iterator()
 	for _, t, ok := it.Next(); ok; _, t, ok = it.Next() {
@@ -28,8 +28,8 @@ func (s *State) verifyTimelines() error {
 	return nil
 }
 
-// verifyTurns checks the last line of each job. A job without one has waited for
-// others since it came, where the timeline is whole.
+// verifyJobRecords checks the last record of each job. In a complete timeline, only a job that has always been
+// blocked has no record.
 func (s *State) verifyJobRecords(b *Build, t *timeline) error {
 	complete := t.Records[0].Kind == TimelineAccepted && t.Omitted == 0
 	for j := range s.Jobs(b.ID) {
@@ -44,8 +44,7 @@ func (s *State) verifyJobRecords(b *Build, t *timeline) error {
 	return nil
 }
 
-// end is the last line of the build's own road: that nobody wanted to hear of its end may
-// follow.
+// end returns the last record, ignoring the rejected notifications that can follow the end of a build.
 func (t *timeline) end() timelineRecord {
 	i := len(t.Records) - 1
 	for i > 0 && t.Records[i].Kind == TimelineNotifyRejected {
@@ -54,8 +53,8 @@ func (t *timeline) end() timelineRecord {
 	return t.Records[i]
 }
 
-// last is the last turn of a job, or of the build itself; 0 where it has none, or none
-// behind the gap.
+// last returns the kind of the last record of a job or of the build. It returns 0 if there is none, or none after
+// the omitted records.
 func (t *timeline) last(seq uint32) TimelineKind {
 	from := 0
 	if t.Omitted > 0 {
@@ -69,7 +68,7 @@ func (t *timeline) last(seq uint32) TimelineKind {
 	return 0
 }
 
-// leaves reports whether a job has status s after the turn.
+// resultsIn reports whether a job can have status s after an event of this kind.
 func (t TimelineKind) resultsIn(s Status) bool {
 	switch t {
 	case TimelineQueued, TimelineRetried:
@@ -81,15 +80,15 @@ func (t TimelineKind) resultsIn(s Status) bool {
 	case TimelineStarted:
 		return s == Running
 	case TimelineReplaced, TimelineMoved:
-		return s.Placed() // its node stops it
+		return s.Placed() // until its node has stopped it
 	case TimelineEnded, TimelineReused:
 		return s.Terminal()
 	default:
-		return false // another turn follows in the same entry
+		return false // another event follows in the same entry
 	}
 }
 
-// verifyDeeds checks that the audit log has no gap and is bounded.
+// verifyAuditLog checks that the audit log has no gaps and is within its limit.
 func (s *State) verifyAuditLog() error {
 	next := s.nextAuditSeq - min(s.nextAuditSeq-1, maxAuditEvents)
 	for d := range values(s.auditEvents) {

@@ -8,24 +8,24 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// StateVersion is what log entries this version can apply: all whose commands Need no
-// more. It is raised with the first field that is added to a command, or to what a
-// command carries, after others run the version before; the field says so by its tag,
-// `since:"2"`. The leader proposes nothing that Needs more than what every node that
-// holds the log has: an older one would have to stop. What is done otherwise on
-// entries that older versions know has no tag to say so: Apply does it only where
-// State.Version, which the leader raises when all can, is that high.
+// StateVersion is the highest state version that this binary can apply.
+//
+// Raise it when you add the first field since the last release to a command or to a type that a command contains,
+// and tag the field with the new version, as in `since:"2"`. The leader never proposes a command whose
+// MinStateVersion exceeds the version of any node that stores the Raft log, because that node would have to stop.
+//
+// A change in how existing commands are applied has no tag. Apply must make it conditional on State.Version, which
+// the leader raises once all nodes support it.
 const StateVersion = 6
 
-// Version is the state version that all nodes which hold the log had when the state was
-// raised to it.
+// Version returns the active state version. All nodes that stored the Raft log supported it when it was raised.
 func (s *State) Version() uint { return s.version }
 
-// Needs is the lowest StateVersion that can apply a command.
+// MinStateVersion returns the lowest state version that can apply a command.
 func MinStateVersion(c Command) uint {
 	version := commandVersions.minVersion(reflect.ValueOf(c))
 	if f := c.FinishAttempt; f != nil && f.Outcome.Packed != nil && f.Outcome.Plan == nil && commandVersions.tagged[reflect.TypeFor[pipeline.Pipeline]()] {
-		if plan, err := pipeline.Unpack(f.Outcome.Packed); err == nil { // bytes that are none are refused by Apply
+		if plan, err := pipeline.Unpack(f.Outcome.Packed); err == nil { // Apply rejects a malformed plan
 			version = max(version, commandVersions.minVersion(reflect.ValueOf(plan)))
 		}
 	}
@@ -34,19 +34,19 @@ func MinStateVersion(c Command) uint {
 
 var commandVersions = newVersionedTypes(reflect.TypeFor[Command]())
 
-// needs knows which types have fields that not every version knows.
+// versionedTypes is the set of types that contain a field with a "since" tag, at any depth.
 type versionedTypes struct{ tagged map[reflect.Type]bool }
 
 func newVersionedTypes(root reflect.Type) versionedTypes {
 	n := versionedTypes{make(map[reflect.Type]bool)}
-	for before := -1; before != len(n.tagged); { // until nothing more has been found: types may hold themselves
+	for before := -1; before != len(n.tagged); { // iterate to a fixed point, because types can be recursive
 		before = len(n.tagged)
 		n.mark(root, make(map[reflect.Type]bool))
 	}
 	return n
 }
 
-// mark finds the types that have a tag somewhere in them.
+// mark adds t and the types it contains to the set if they have a tagged field. It reports whether t has one.
 func (n versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return n.tagged[t]
@@ -69,7 +69,7 @@ func (n versionedTypes) mark(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return found
 }
 
-// since is the version that brought a field.
+// since returns the state version that introduced a field.
 func since(f reflect.StructField) uint {
 	text, ok := f.Tag.Lookup("since")
 	if !ok {
@@ -82,7 +82,7 @@ func since(f reflect.StructField) uint {
 	return uint(v)
 }
 
-// of is the newest version that brought a field which is set in v.
+// minVersion returns the highest version that introduced any non-zero field in v.
 func (n versionedTypes) minVersion(v reflect.Value) uint {
 	newest := uint(1)
 	if !v.IsValid() || !n.tagged[v.Type()] {

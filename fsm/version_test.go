@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// TestFieldsSaySinceWhen holds the commands, and all that they carry, to what is known
-// of them: a field that came later says since when, so that no old node is sent one.
+// TestFieldVersions compares the fields of all commands with a golden file. A new field must have a "since" tag, so
+// that it is never sent to an older node.
 func TestFieldVersions(t *testing.T) {
 	const path = "testdata/fields.golden"
 	now := make(map[string]uint)
@@ -56,8 +56,8 @@ func TestFieldVersions(t *testing.T) {
 	}
 }
 
-// fields lists what is encoded, as PACKAGE.TYPE.FIELD=NAME, and since when: what lies in a
-// field that is new is as new.
+// fields maps each encoded field, as PACKAGE.TYPE.FIELD=NAME, to the version that introduced it. A nested field is
+// at least as new as the field that contains it.
 func fields(t reflect.Type, version uint, out map[string]uint, seen map[reflect.Type]uint) {
 	if was, ok := seen[t]; ok && was <= version {
 		return
@@ -85,15 +85,15 @@ func fields(t reflect.Type, version uint, out map[string]uint, seen map[reflect.
 	}
 }
 
-// newest is New on nodes that all have this version.
+// newCurrentState returns an empty state with the current state version.
 func newCurrentState() *State {
 	s := New()
 	s.version = StateVersion
 	return s
 }
 
-// TestVersionIsRaised has what is new be done from the entry on that says so, not before
-// and not by who restores a snapshot of before; and one that is too new stop a node.
+// TestVersionIsRaised checks that new behavior starts with the RaiseVersion entry, and not earlier or on restoring
+// an older snapshot. An unsupported version must stop the node.
 func TestVersionIsRaised(t *testing.T) {
 	s := New()
 	do := func(c Command) {
@@ -129,7 +129,7 @@ func TestVersionIsRaised(t *testing.T) {
 			t.Errorf("restored to another state: %v", err)
 		}
 	}
-	// silenced: a branch that is forgotten takes its say from the newest build.
+	// unscheduled drops the branch's schedules and reports whether that marked the newest build.
 	unscheduled := func() bool {
 		do(Command{DropSchedules: &DropSchedules{Repo: "acme/api", Branch: "main"}})
 		for b := range s.Builds(0) {
@@ -190,7 +190,7 @@ type versionedInner struct {
 	Newer bool `since:"3"`
 }
 
-// TestNeeds tells what is set from what is only there to be set, however deep it lies.
+// TestMinStateVersion checks that only non-zero fields raise the required version, at any depth.
 func TestMinStateVersion(t *testing.T) {
 	n := newVersionedTypes(reflect.TypeFor[versionedOuter]())
 	for want, all := range map[uint][]versionedOuter{

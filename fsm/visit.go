@@ -6,16 +6,17 @@ import (
 	"time"
 )
 
-// NoteVisit writes down that a person has entered an attempt, to look around among its
-// steps, or has left it. Only what runs can be entered, and what has failed, where its node
-// keeps that: refused with ErrUnknownJob, ErrStale or ErrNotRunning. Who leaves may do so after the job, or even its build, is gone.
+// RecordShellSession records in the audit log that a user opened or closed a shell in an attempt. A shell can be
+// opened only in a running attempt, or in a failed one that its node retains; otherwise the command fails with
+// ErrUnknownJob, ErrStale or ErrNotRunning. Closing is recorded even if the job has ended or its build has been
+// pruned.
 type RecordShellSession struct {
-	ID   string `json:"id"` // the visit's, the same for both
+	ID   string `json:"id"` // session ID, the same for opening and closing
 	Job  JobID  `json:"job"`
-	N    int    `json:"n"` // the attempt's
+	N    int    `json:"n"` // attempt number
 	By   string `json:"by"`
 	Left bool   `json:"left,omitempty"`
-	// Stayed is how long they were there, with Left.
+	// Stayed is the duration of the session. It is set if Left is true, which means that the shell was closed.
 	Stayed time.Duration `json:"stayed,omitempty"`
 }
 
@@ -34,14 +35,14 @@ func (tx *txn) recordShellSession(c *RecordShellSession) error {
 	}
 	for known := range tx.shellEventsSince(tx.now.Add(-c.Stayed - shellDedupWindow)) {
 		if known.Visit == c.ID && known.Did == d.Did {
-			return nil // it was not known whether the first word had arrived
+			return nil // a retry of a command that was already applied
 		}
 	}
 	tx.audit(d)
 	return nil
 }
 
-// visitSlack is more than a command is on its way, and more than clocks differ.
+// shellDedupWindow is how far back to search for a duplicate. It exceeds any command delay plus clock skew.
 const shellDedupWindow = time.Hour
 
 func (tx *txn) checkShellAllowed(c *RecordShellSession) error {
@@ -58,12 +59,11 @@ func (tx *txn) checkShellAllowed(c *RecordShellSession) error {
 	return nil
 }
 
-// Enterable reports whether a person may look into the attempt: its node says whether they
-// can.
+// AllowsShell reports whether the attempt's status permits opening a shell. Its node decides whether that is
+// actually possible.
 func (a Attempt) AllowsShell() bool { return a.Status == Running || a.Status == Failed }
 
-// Visits are the lines of the audit log that tell who entered a build's jobs and left
-// them, the oldest first.
+// ShellSessions returns the audit events for the shells opened and closed in a build's jobs, oldest first.
 func (s *State) ShellSessions(b *Build) []*AuditEvent {
 	var list []*AuditEvent
 	for d := range s.shellEventsSince(b.CreatedAt) {
@@ -75,7 +75,7 @@ func (s *State) ShellSessions(b *Build) []*AuditEvent {
 	return list
 }
 
-// visits yields those since a time, the newest first.
+// shellEventsSince yields the audit events of shell sessions since the given time, newest first.
 func (s *State) shellEventsSince(since time.Time) func(func(*AuditEvent) bool) {
 	return func(yield func(*AuditEvent) bool) {
 		for d := range s.AuditEvents(0) {

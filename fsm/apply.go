@@ -207,6 +207,6 @@ func (tx *txn) applyStore(c *Command) error {
 	case c.SettleNotice != nil:
 		return tx.recordDelivery(c.SettleNotice)
 	default:
-		return fmt.Errorf("%w: it is empty", ErrInvalid)
+		return fmt.Errorf("%w: no operation is set", ErrInvalid)
 	}
 }

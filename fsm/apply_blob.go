@@ -7,7 +7,7 @@ import (
 
 func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 	if c.Digest == "" || len(c.Holders) == 0 {
-		return fmt.Errorf("%w: a blob wants a name and somebody who holds it", ErrInvalid)
+		return fmt.Errorf("%w: a blob requires a digest and at least one holder", ErrInvalid)
 	}
 	switch c.Ref.Kind {
 	case BlobCache:
@@ -29,7 +29,7 @@ func (tx *txn) setBlobHolders(c *SetBlobHolders) error {
 	case BlobLog, BlobArchive:
 		tx.setAttemptHolders(c)
 	default:
-		return fmt.Errorf("%w: there is no blob of kind %q", ErrInvalid, c.Ref.Kind)
+		return fmt.Errorf("%w: unknown blob kind %q", ErrInvalid, c.Ref.Kind)
 	}
 	return nil
 }

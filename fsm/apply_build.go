@@ -8,7 +8,7 @@ import (
 
 func (tx *txn) addBuild(c *AddBuild) Result {
 	if c.Key == "" || c.Commit.Repo == "" || c.Commit.SHA == "" {
-		return Result{Err: fmt.Errorf("%w: a build wants a key, a repository and a SHA", ErrInvalid)}
+		return Result{Err: fmt.Errorf("%w: a build requires a key, a repository and a SHA", ErrInvalid)}
 	}
 	if b := tx.duplicateOf(c); b != nil {
 		return Result{Build: b.ID, Known: true}

@@ -19,7 +19,7 @@ const (
 func (tx *txn) saveCache(c *SaveCache) error {
 	e := c.Entry
 	if e.Repo == "" || e.Scope == "" || e.Key == "" || e.Blob.Digest == "" || strings.ContainsRune(e.Repo+e.Scope+e.Key, 0) {
-		return fmt.Errorf("%w: a cache wants a repository, a scope, a key and a blob", ErrInvalid)
+		return fmt.Errorf("%w: a cache requires a repository, a scope, a key and a blob", ErrInvalid)
 	}
 	key := nameKey(e.Repo, e.Scope, e.Key)
 	if _, ok := tx.caches.Get(key); ok {

@@ -16,7 +16,7 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	}
 	if existing, ok := tx.apiTokens.Get(g.Digest); ok {
 		if existing.Name != g.Name {
-			return Result{Err: fmt.Errorf("%w: the token is that of %s", ErrTokenConflict, existing.Name)}
+			return Result{Err: fmt.Errorf("%w: its value is in use under the name %s", ErrTokenConflict, existing.Name)}
 		}
 		return Result{Known: true}
 	}
@@ -24,11 +24,11 @@ func (tx *txn) addAPIToken(c *AddAPIToken) Result {
 	it, count := tx.apiTokens.Root().Iterator(), 0
 	for _, existing, ok := it.Next(); ok; _, existing, ok = it.Next() {
 		if count++; existing.Name == g.Name || bytes.Equal(existing.Digest[:tokenIDLen], g.Digest[:tokenIDLen]) {
-			return Result{Err: fmt.Errorf("%w: revoke %s first, or take another name", ErrTokenConflict, existing.Name)}
+			return Result{Err: fmt.Errorf("%w: revoke %s first, or choose another name", ErrTokenConflict, existing.Name)}
 		}
 	}
 	if count >= maxAPITokens {
-		return Result{Err: fmt.Errorf("%w: revoke some: there are %d tokens", ErrTokenConflict, count)}
+		return Result{Err: fmt.Errorf("%w: the limit of %d tokens is reached; revoke some first", ErrTokenConflict, count)}
 	}
 	g.At = tx.now
 	tx.apiTokens.Insert(g.Digest, &g)

@@ -132,11 +132,11 @@ func checkOutcome(c *FinishAttempt) error {
 	isPlan := c.Ref.Job.Seq == 0
 	switch {
 	case !o.Status.Terminal():
-		return fmt.Errorf("%w: attempt %s ended as %q", ErrInvalid, c.Ref, o.Status)
+		return fmt.Errorf("%w: attempt %s finished with the non-terminal status %q", ErrInvalid, c.Ref, o.Status)
 	case o.Plan != nil && (!isPlan || o.Status != Passed):
-		return fmt.Errorf("%w: attempt %s brings jobs", ErrInvalid, c.Ref)
+		return fmt.Errorf("%w: attempt %s returned jobs but is not a passed plan job", ErrInvalid, c.Ref)
 	case isPlan && o.Status == Passed && (o.Plan == nil || len(o.Plan.Jobs) == 0):
-		return fmt.Errorf("%w: plan %s brings no jobs", ErrInvalid, c.Ref)
+		return fmt.Errorf("%w: plan job %s returned no jobs", ErrInvalid, c.Ref)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ func (tx *txn) setTarget(c *SetNotificationTarget) error {
 	next := c.Listener
 	class, short, _ := strings.Cut(next.Name, "/")
 	if short == "" || next.URL == "" || len(next.Sealed) == 0 || strings.ContainsRune(next.Name, 0) || (class == "webhook") != (next.Kind == KindWebhook) {
-		return fmt.Errorf("%w: a listener wants a name, a URL and a secret", ErrInvalid)
+		return fmt.Errorf("%w: a notification target requires a name, a URL and a secret", ErrInvalid)
 	}
 	if tx.version < 3 { // older nodes cannot send notifications
 		return ErrVersionTooNew

@@ -7,7 +7,7 @@ import (
 
 func (tx *txn) sealLog(c *SealLog) error {
 	if c.Log.Digest == "" || len(c.Log.Holders) == 0 || c.Bytes < 0 {
-		return fmt.Errorf("%w: a sealed log wants a blob that a node holds", ErrInvalid)
+		return fmt.Errorf("%w: a sealed log requires a blob with at least one holder", ErrInvalid)
 	}
 	j, ok := tx.jobs.Get(c.Ref.Job.key())
 	if !ok || c.Ref.N < 1 || c.Ref.N > len(j.Attempts) {

@@ -8,7 +8,7 @@ import (
 func (tx *txn) setSecret(c *SetSecret) error {
 	s := c.Secret
 	if s.Name == "" || len(s.Sealed) == 0 || strings.ContainsRune(s.Repo+s.Name, 0) {
-		return fmt.Errorf("%w: a secret wants a name and a value", ErrInvalid)
+		return fmt.Errorf("%w: a secret requires a name and a value", ErrInvalid)
 	}
 	s.At = tx.now
 	tx.secrets.Insert(nameKey(s.Repo, s.Name), &s)

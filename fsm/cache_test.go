@@ -16,13 +16,13 @@ func TestCacheScopes(t *testing.T) {
 	}{
 		{"main", Commit{Ref: main, Event: EventPush}, []string{main}, []string{"repo"}},
 		{"another branch", Commit{Ref: "refs/heads/dev", Event: EventPush}, []string{"refs/heads/dev", main}, []string{"repo"}},
-		{"the clock", Commit{Ref: "refs/heads/dev", Event: EventSchedule}, []string{"refs/heads/dev", main}, []string{"repo"}},
+		{"a schedule", Commit{Ref: "refs/heads/dev", Event: EventSchedule}, []string{"refs/heads/dev", main}, []string{"repo"}},
 		{"a tag", Commit{Ref: "refs/tags/v1", Event: EventTag}, []string{"refs/tags/v1", main}, []string{"repo"}},
-		{"a checkout", Commit{Ref: "refs/heads/dev", Event: EventManual, Bundle: "aa"}, []string{"bundle/refs/heads/dev", "refs/heads/dev", main}, []string{"repo"}},
-		{"a checkout of main", Commit{Ref: main, Event: EventManual, Bundle: "aa"}, []string{"bundle/" + main, main}, []string{"repo"}},
+		{"a bundle", Commit{Ref: "refs/heads/dev", Event: EventManual, Bundle: "aa"}, []string{"bundle/refs/heads/dev", "refs/heads/dev", main}, []string{"repo"}},
+		{"a bundle for main", Commit{Ref: main, Event: EventManual, Bundle: "aa"}, []string{"bundle/" + main, main}, []string{"repo"}},
 		{"a pull request", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "dev"}, []string{"pull/refs/pull/7/head", "refs/heads/dev", main}, []string{"pull/refs/pull/7/head", "repo"}},
 		{"a pull request for main", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest, Base: "main"}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
-		{"a fork, by hand", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
+		{"a pull request without a base", Commit{Ref: "refs/pull/7/head", Event: EventPullRequest}, []string{"pull/refs/pull/7/head", main}, []string{"pull/refs/pull/7/head", "repo"}},
 	} {
 		if got := newCurrentState().CacheScopes(tt.commit); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
@@ -30,7 +30,7 @@ func TestCacheScopes(t *testing.T) {
 		older := newCurrentState()
 		older.version = 3
 		if got := older.CacheScopes(tt.commit); !slices.Equal(got, tt.v3) {
-			t.Errorf("%s, before: %q, want %q", tt.name, got, tt.v3)
+			t.Errorf("%s, version 3: %q, want %q", tt.name, got, tt.v3)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestCacheScopesDefaultBranch(t *testing.T) {
 		heads []string
 		want  string
 	}{
-		{"nothing is known", nil, main},
+		{"no known branches", nil, main},
 		{"main", []string{dev, main}, main},
 		{"master", []string{dev, master}, master},
 		{"both", []string{main, master}, main},

@@ -78,7 +78,7 @@ func DecodeEntry(data []byte) ([]Command, error) {
 	}
 	for i := range e.Commands {
 		if r := e.Commands[i].RaiseVersion; r != nil && r.Version > StateVersion {
-			return nil, fmt.Errorf("%w (state version %d, this node has %d)", ErrUpgrade, r.Version, StateVersion)
+			return nil, fmt.Errorf("%w (state version %d, this node supports up to %d)", ErrUpgrade, r.Version, StateVersion)
 		}
 		if f := e.Commands[i].FinishAttempt; f != nil {
 			if err := f.Outcome.unpack(); err != nil {

@@ -14,7 +14,7 @@ func TestNewerEntryIsRejected(t *testing.T) {
 	newer := map[string]any{
 		"unknown command": []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 99: map[string]any{}}}},
 		"unknown field":   []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 7: map[string]any{"build": 1, "why": "x"}}}},
-		"unknown in a plan": []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 5: map[string]any{"outcome": map[string]any{
+		"unknown field in a plan": []any{1, []any{map[int]any{1: time.Now().Format(time.RFC3339), 5: map[string]any{"outcome": map[string]any{
 			"plan": map[string]any{"jobs": []any{map[string]any{"name": "a", "allow_all": true}}}}}}}},
 		"version": []any{2, []any{}},
 	}
@@ -24,11 +24,11 @@ func TestNewerEntryIsRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := DecodeEntry(data); !errors.Is(err, ErrUpgrade) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrUpgrade", name, err)
 		}
 	}
 	if _, err := DecodeEntry([]byte("garbage")); err == nil || errors.Is(err, ErrUpgrade) {
-		t.Errorf("garbage: %v", err)
+		t.Errorf("garbage: got %v, want a decoding error", err)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestTokenOrder(t *testing.T) {
 	order := []Token{{Index: 9}, {Index: 10}, {Epoch: 1, Index: 2}, {Epoch: 1, Index: 1 << 60}, {Epoch: 10}}
 	for i := 1; i < len(order); i++ {
 		if order[i-1].String() >= order[i].String() {
-			t.Errorf("%s is not before %s", order[i-1], order[i])
+			t.Errorf("%s does not sort before %s", order[i-1], order[i])
 		}
 	}
 }

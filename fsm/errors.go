@@ -9,7 +9,7 @@ import (
 var (
 	// ErrUpgrade is returned when an entry contains a command or field that this version does not know. The node
 	// must stop, because skipping the entry would make its state diverge.
-	ErrUpgrade = errors.New("the log holds a command that this version does not know: upgrade this node")
+	ErrUpgrade = errors.New("the Raft log contains a command that this version does not support: upgrade this node")
 	// ErrUnknownBuild is returned when the build does not exist or has been pruned.
 	ErrUnknownBuild = errors.New("no such build")
 	// ErrUnknownJob is returned when there is no such job.
@@ -21,7 +21,7 @@ var (
 	// ErrUnfinished is returned on a request to re-run the failed jobs of a build that has not ended.
 	ErrUnfinished = errors.New("the build has not ended")
 	// ErrNoneFailed is returned on a request to re-run the failed jobs of a build that passed.
-	ErrNoneFailed = errors.New("nothing of the build failed")
+	ErrNoneFailed = errors.New("the build has no failed jobs")
 	// ErrNotEnded is returned on a request to seal the log of an attempt that has not ended.
 	ErrNotEnded = errors.New("the attempt has not ended")
 	// ErrStale is returned when a report is not about the current attempt. The caller must discard the attempt's
@@ -33,35 +33,35 @@ var (
 	// placement was planned.
 	ErrNodeChanged = errors.New("the node has been restarted or drained")
 	// ErrNoRoom is returned when the node has too few free resources.
-	ErrNoRoom = errors.New("the node has no room for the job")
+	ErrNoRoom = errors.New("the node has too few free resources for the job")
 	// ErrGroupFull is returned when the job's concurrency group is at its limit.
 	ErrGroupFull = errors.New("the job's concurrency group is full")
 	// ErrNotHeld is returned when the job is not awaiting approval.
-	ErrNotHeld = errors.New("the job does not wait for a person")
+	ErrNotHeld = errors.New("the job is not awaiting approval")
 	// ErrJobEnded is returned for a decision on a step of a job that has ended.
 	ErrJobEnded = errors.New("the job has ended")
 	// ErrNotPlaced is returned for a decision on a step of a job that has no active attempt.
-	ErrNotPlaced = errors.New("the job is not on a node yet: each attempt asks anew")
+	ErrNotPlaced = errors.New("the job is not assigned to a node yet; steps are approved separately for each attempt")
 	// ErrNoStep is returned when the job has no step of that name.
 	ErrNoStep = errors.New("the job has no such step")
 	// ErrNotManual is returned when the step does not require approval.
-	ErrNotManual = errors.New("the step does not wait for a person: its when does not say manual, or it is left out")
+	ErrNotManual = errors.New("the step does not require approval: it is skipped or does not have \"when: manual\"")
 	// ErrDecided is returned when the step already has the opposite decision.
-	ErrDecided = errors.New("the step has been decided on otherwise")
+	ErrDecided = errors.New("the step already has the opposite decision")
 	// ErrTokenConflict is returned when a token's name or value is in use, or the token limit is reached.
-	ErrTokenConflict = errors.New("there is such a token")
+	ErrTokenConflict = errors.New("cannot create the token")
 	// ErrNodeBusy is returned when the node to be removed still has jobs.
 	ErrNodeBusy = errors.New("the node still has jobs placed on it")
 	// ErrTooMany is returned when the limit on forges and webhooks is reached.
-	ErrTooMany = errors.New("there are 100 forges and webhooks already: remove one that is not needed")
+	ErrTooMany = errors.New("the limit of 100 forges and webhooks is reached: remove one first")
 	// ErrVersionTooNew is returned when a command needs a state version that some node with a copy of the Raft log
 	// does not support.
-	ErrVersionTooNew = errors.New("not every node knows this yet")
+	ErrVersionTooNew = errors.New("not all nodes support this feature yet")
 	// ErrTooLarge is returned by a proposer when a command does not fit in a Raft log entry. The command was not
 	// proposed.
-	ErrTooLarge = errors.New("the command is larger than a log entry may be (256 KiB)")
+	ErrTooLarge = errors.New("the command exceeds the size limit of a Raft log entry (256 KiB)")
 	// ErrNotRunning is returned on a request to open a shell in a job that is neither running nor failed.
-	ErrNotRunning = errors.New("the job does not run")
+	ErrNotRunning = errors.New("the job is not running")
 	// ErrInvalid is returned when a command is malformed.
 	ErrInvalid = errors.New("invalid command")
 )

@@ -91,19 +91,19 @@ var reservedTokenNames = []string{ByAdmin, ByCluster, ByClock, ByWebhook, ByCatc
 func (g *APIToken) problem() string {
 	switch {
 	case len(g.Digest) != tokenDigestLen:
-		return "a grant wants the SHA-256 of its token"
+		return "a token requires a SHA-256 digest"
 	case !tokenNamePattern.MatchString(g.Name):
-		return "a name is of 1 to 63 letters, digits and . _ @ + -, and begins with a letter or digit"
+		return "a token name must have 1 to 63 letters, digits or . _ @ + - and start with a letter or digit"
 	case slices.Contains(reservedTokenNames, g.Name):
-		return "the name " + g.Name + " means somebody else in the audit log"
+		return "the name " + g.Name + " is reserved for the audit log"
 	case !slices.Contains(Roles, g.Role):
-		return "a role is reader, developer or admin"
+		return "the role must be reader, developer or admin"
 	case len(g.Repos) > maxTokenRepos:
-		return "a token is for 100 repositories at most: name their owner, as acme/*"
+		return "a token can list at most 100 repositories; use an owner pattern such as acme/*"
 	}
 	for _, repo := range g.Repos {
 		if !ValidScope(repo) {
-			return "a token is for repositories such as acme/api, or for all of an owner's, as acme/*"
+			return "a token's repository must be a name such as acme/api or an owner pattern such as acme/*"
 		}
 	}
 	return ""

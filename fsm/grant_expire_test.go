@@ -35,6 +35,6 @@ func TestExpiredTokensAreDeletedAfterRevoke(t *testing.T) {
 	apply(time.Second, add(0, 0), add(1, time.Minute), add(2, 0), add(3, 0), add(4, time.Minute))
 	apply(time.Hour, Command{RemoveGrant: &RemoveAPIToken{ID: (&APIToken{Digest: digest(0)}).ID()}}, add(5, 0))
 	if n := s.apiTokens.Len(); n != 3 {
-		t.Errorf("%d grants are left, want 3", n)
+		t.Errorf("%d tokens remain, want 3", n)
 	}
 }

@@ -42,15 +42,15 @@ func TestHeadsAreBounded(t *testing.T) {
 		push(repo, "refs/heads/main")
 		poll(repo, MaxRepoHeads+10)
 		if n := heads(repo); n != MaxRepoHeads {
-			t.Fatalf("%s has %d heads", repo, n)
+			t.Fatalf("%s has %d heads, want MaxRepoHeads", repo, n)
 		}
 	}
 	if _, ok := s.Remote("r0"); ok || heads("r0") > 0 || heads("r1") != MaxRepoHeads {
-		t.Errorf("the first has %d heads, the second %d", heads("r0"), heads("r1"))
+		t.Errorf("r0 has %d heads and r1 has %d, want r0 evicted and r1 full", heads("r0"), heads("r1"))
 	}
 	push("r5", "refs/heads/one-more") // over the limit, so the head is ignored
 	if heads("r5") != MaxRepoHeads {
-		t.Errorf("%d heads", heads("r5"))
+		t.Errorf("r5 has %d heads, want MaxRepoHeads", heads("r5"))
 	}
 
 	tx := begin(s, s.Index()+1)
@@ -63,10 +63,10 @@ func TestHeadsAreBounded(t *testing.T) {
 		t.Error(err)
 	}
 	if _, ok := s.Remote("r10"); ok {
-		t.Error("one that was not pushed to for longest is there")
+		t.Error("the least recently pushed remote was not evicted")
 	}
 	if _, ok := s.Remote("s0"); !ok {
-		t.Error("one that there is room for is gone")
+		t.Error("a remote within the limit was evicted")
 	}
 }
 

@@ -50,7 +50,7 @@ func TestHeldJobsPerRefAreBounded(t *testing.T) {
 	})
 	want := "canceled " + strings.TrimSpace(strings.Repeat("held ", maxHeld+1))
 	if got := w.statuses(); got != want {
-		t.Errorf("%s, want %s", got, want)
+		t.Errorf("got %s, want %s", got, want)
 	}
 	b, _ := w.state.Build(1)
 	if b.Status != Canceled || !strings.Contains(b.Message, "20 newer builds") {
@@ -67,11 +67,11 @@ func TestLiveBuildKeepsArtifacts(t *testing.T) {
 		return w.state.Expired(j.ID, j.Attempts[0].Artifacts, w.at.Add(after))
 	}
 	if expired(2 * time.Hour) {
-		t.Error("they expire before the job that waits for a person can have them")
+		t.Error("the artifacts expired while a job was awaiting approval")
 	}
 	w.block("reject 1.2")
 	if !expired(2*time.Hour) || expired(0) {
-		t.Error("of a build that has ended they don't expire in their time")
+		t.Error("the artifacts of an ended build did not expire at their expiry time")
 	}
 }
 
@@ -90,6 +90,6 @@ func TestHeldJobsExpire(t *testing.T) {
 		t.Errorf("%s: %s", j.Cause, j.Message)
 	}
 	if w.state.LiveBuilds() != 2 {
-		t.Errorf("%d builds live", w.state.LiveBuilds())
+		t.Errorf("%d live builds, want 2", w.state.LiveBuilds())
 	}
 }

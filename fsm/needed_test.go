@@ -24,7 +24,7 @@ func TestNeeded(t *testing.T) {
 		needed := s.Needed()
 		delete(needed, "") // added by builds without a bundle
 		if got := slices.Sorted(maps.Keys(needed)); !slices.Equal(got, digests) {
-			t.Errorf("%q are needed, want %q", got, digests)
+			t.Errorf("Needed() = %q, want %q", got, digests)
 		}
 	}
 	run := func(seq uint32, o Outcome) {

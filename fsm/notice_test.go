@@ -41,7 +41,7 @@ func (w *world) notifications() string {
 	for l := range w.state.NotificationTargets() {
 		fmt.Fprintf(&b, "%s: waiting %d, dropped %d", l.Name, l.Waiting, l.Dropped)
 		if l.Fails > 0 {
-			fmt.Fprintf(&b, ", failed %d times, rests %s, spared: %v", l.Fails, l.RestUntil.Sub(w.state.Now()), l.Spared)
+			fmt.Fprintf(&b, ", failed %d times, backoff %s, retry-after: %v", l.Fails, l.RestUntil.Sub(w.state.Now()), l.Spared)
 		}
 		if l.Last != nil {
 			fmt.Fprintf(&b, ", last %s of build %d", l.Last.Fate, l.Last.Build)
@@ -50,7 +50,7 @@ func (w *world) notifications() string {
 		for n := range w.state.Notifications(l.Name) {
 			fmt.Fprintf(&b, "  %d. build %d %s%s, tries %d", n.Seq, n.Build.ID, n.Build.Status, verdict(n.Build), n.Tries)
 			if n.Refused {
-				b.WriteString(", refused")
+				b.WriteString(", rejected")
 			}
 			b.WriteString("\n")
 		}
@@ -109,11 +109,11 @@ func TestNotificationsAreBounded(t *testing.T) {
 	}
 	l, _ := s.NotificationTarget(WebhookTargetName("a"))
 	if l.Waiting != maxNotifications || l.Dropped != 10 {
-		t.Errorf("%d wait, %d were dropped", l.Waiting, l.Dropped)
+		t.Errorf("%d pending and %d dropped, want maxNotifications and 10", l.Waiting, l.Dropped)
 	}
 	for n := range s.Notifications(l.Name) {
 		if n.Build.ID != 11 {
-			t.Errorf("the oldest is of build %d", n.Build.ID)
+			t.Errorf("the oldest notification is for build %d, want 11", n.Build.ID)
 		}
 		break
 	}
@@ -123,10 +123,10 @@ func TestNotificationsAreBounded(t *testing.T) {
 		}
 	}
 	if err := addTarget("one more"); !errors.Is(err, ErrTooMany) {
-		t.Errorf("one more than %d: %v", maxTargets, err)
+		t.Errorf("adding more than %d targets: got %v, want ErrTooMany", maxTargets, err)
 	}
 	if err := addTarget("a"); err != nil {
-		t.Errorf("one that is there is not set anew: %v", err)
+		t.Errorf("updating an existing target at the limit: %v", err)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestNotificationsAreBounded(t *testing.T) {
 func TestTargetsRequireStateVersion(t *testing.T) {
 	_, results := Apply(New(), 1, 1, []Command{{SetListener: &SetNotificationTarget{Listener: NotificationTarget{Name: ForgeTargetName("x"), Kind: KindGitea, URL: "http://x", Sealed: []byte("s")}}}})
 	if !errors.Is(results[0].Err, ErrVersionTooNew) {
-		t.Errorf("state version 1: %v", results[0].Err)
+		t.Errorf("state version 1: got %v, want ErrVersionTooNew", results[0].Err)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestAddress(t *testing.T) {
 		"https://user:secret@git.example.com/a/b.git": "git.example.com/a/b",
 	} {
 		if got := (Commit{CloneURL: url}).Address(); got != want {
-			t.Errorf("%s lies at %q, want %q", url, got, want)
+			t.Errorf("address of %s = %q, want %q", url, got, want)
 		}
 	}
 }

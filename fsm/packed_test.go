@@ -34,7 +34,7 @@ func roundTrip(t *testing.T, o Outcome) (Outcome, error) {
 		t.Fatal(err)
 	}
 	if o.Packed != nil && len(data) > 64<<10 {
-		t.Errorf("a packed plan has %d bytes in the log", len(data))
+		t.Errorf("a packed plan takes %d bytes, want at most 64 KiB", len(data))
 	}
 	entry, err := JoinEntry([][]byte{data})
 	if err != nil {
@@ -57,7 +57,7 @@ func TestPackedPlan(t *testing.T) {
 	for name, o := range map[string]Outcome{"plain": {Status: Passed, Plan: p}, "packed": {Status: Passed, Packed: packed}} {
 		got, err := roundTrip(t, o)
 		if err != nil || got.Packed != nil || got.Plan == nil || got.Plan.String() != matrixPlan().String() {
-			t.Fatalf("%s: another plan, or none: %v", name, err)
+			t.Fatalf("%s: the decoded plan is missing or differs: %v", name, err)
 		}
 		checkInterned(t, name, &got.Plan.Jobs[0], &got.Plan.Jobs[255])
 	}
@@ -73,7 +73,7 @@ func checkInterned(t *testing.T, name string, one, two *pipeline.Job) {
 		t.Errorf("%s: each job has its own copy of a variable's value", name)
 	}
 	if one.Env["MATRIX_N"] == two.Env["MATRIX_N"] || one.Steps[1].Name == two.Steps[1].Name {
-		t.Errorf("%s: %+v has become %+v", name, one, two)
+		t.Errorf("%s: distinct values were merged: %+v and %+v", name, one, two)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestRestoredPlanIsInterned(t *testing.T) {
 	a, err := s.Hash()
 	b, err2 := back.Hash()
 	if err != nil || err2 != nil || a != b {
-		t.Errorf("the restored state is another: %s %v, %s %v", a, err, b, err2)
+		t.Errorf("the restored state has a different hash: %s %v, %s %v", a, err, b, err2)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestMalformedPackedPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := roundTrip(t, Outcome{Status: Passed, Packed: enc.EncodeAll(newer, nil)}); !errors.Is(err, ErrUpgrade) {
-		t.Errorf("a newer plan: %v", err)
+		t.Errorf("plan from a newer version: got %v, want ErrUpgrade", err)
 	}
 	for name, packed := range map[string][]byte{"garbage": []byte("garbage"), "bomb": enc.EncodeAll(make([]byte, 64<<20), nil)} {
 		o, err := roundTrip(t, Outcome{Status: Passed, Packed: packed})
@@ -127,7 +127,7 @@ func TestMalformedPackedPlan(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, o.Plan, err)
 		}
 		if err := checkOutcome(&FinishAttempt{Outcome: o}); !errors.Is(err, ErrInvalid) {
-			t.Errorf("%s: applied with %v", name, err)
+			t.Errorf("%s: got %v, want ErrInvalid", name, err)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func TestRandomLogs(t *testing.T) {
 				}
 			}
 			if x, y := hash(t, a), hash(t, b); x != y {
-				t.Fatalf("entry %d: two nodes differ", index)
+				t.Fatalf("entry %d: the replicas diverged", index)
 			}
 		}
 		finishAll(t, a)
@@ -89,7 +89,7 @@ func drawNext(t *rapid.T, s *State) (Command, bool) {
 	case j.Status == Assigned && rapid.Bool().Draw(t, "starts"):
 		return Command{StartAttempt: &StartAttempt{Ref: j.Ref(a)}}, true
 	case j.Status == Running && rapid.IntRange(0, 4).Draw(t, "expires") == 0:
-		return Command{ExpireAttempt: &ExpireAttempt{Ref: j.Ref(a), Message: "its time was up"}}, true
+		return Command{ExpireAttempt: &ExpireAttempt{Ref: j.Ref(a), Message: "timed out"}}, true
 	}
 	return Command{FinishAttempt: &FinishAttempt{Ref: j.Ref(a), Outcome: drawOutcome(t, j.ID)}}, true
 }
@@ -188,7 +188,7 @@ func drawStoreCommand(t *rapid.T, s *State, ref AttemptRef) Command {
 	scope := rapid.SampledFrom([]string{"repo", "pull/1"}).Draw(t, "scope")
 	due := s.Now().Add(time.Duration(rapid.IntRange(-3, 3).Draw(t, "due")) * time.Second)
 	return rapid.SampledFrom([]Command{
-		{ExpireAttempt: &ExpireAttempt{Ref: ref, Message: "its time was up"}},
+		{ExpireAttempt: &ExpireAttempt{Ref: ref, Message: "timed out"}},
 		{SeeHeads: drawUpdateRefs(t)}, {SeeHeads: drawUpdateRefs(t)},
 		{FireSchedule: &FireSchedule{Repo: "r", Branch: "main", Spec: cron(rapid.SampledFrom([]string{"x", "y"}).Draw(t, "spec"), "main"), Due: due}},
 		{SetSecret: &SetSecret{Secret: Secret{Repo: "r", Name: name, Sealed: []byte(scope)}}}, {RemoveSecret: &RemoveSecret{Repo: "r", Name: name}},
@@ -234,7 +234,7 @@ func finishAll(t *rapid.T, s *State) {
 			}
 		}
 	}
-	t.Fatalf("%d builds do not come to an end", s.LiveBuilds())
+	t.Fatalf("%d builds never end", s.LiveBuilds())
 }
 
 func endedBuilds(s *State) map[BuildID]string {

@@ -16,7 +16,7 @@ func TestRetryByVersion(t *testing.T) {
 	}
 	for version, want := range map[uint]bool{1: false, 2: false, 3: false, 4: true} {
 		if _, again := retry(j, &Outcome{Status: Failed, Cause: CauseFailure, ExitCode: 1}, version); again != want {
-			t.Errorf("version %d tries again: %v, want %v", version, again, want)
+			t.Errorf("version %d: retried %v, want %v", version, again, want)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (w *world) extendedCommand(f []string, arg func(int) string, opt lineOption
 	case "move": // move JOB [n=N] [token=I]
 		return Command{MoveAttempt: &MoveAttempt{Ref: w.ref(arg(1), opt)}}
 	case "expire": // expire JOB [n=N] [token=I]
-		return Command{ExpireAttempt: &ExpireAttempt{Ref: w.ref(arg(1), opt), Message: "its time was up"}}
+		return Command{ExpireAttempt: &ExpireAttempt{Ref: w.ref(arg(1), opt), Message: "timed out"}}
 	case "fire": // fire REPO BRANCH EXPR DUE; DUE is a time on 2026-01-02
 		due, err := time.Parse("2006-01-02 15:04:05", "2026-01-02 "+arg(4))
 		w.check(err)
@@ -158,7 +158,7 @@ func (w *world) storeDirective(f []string) (func() string, bool) {
 		return func() string {
 			var b strings.Builder
 			for r := range w.state.Remotes() {
-				fmt.Fprintf(&b, "%s at %s, pushed %s, looked at: %v\n", r.Repo, r.CloneURL, r.PushedAt.Format(time.TimeOnly), r.Looked)
+				fmt.Fprintf(&b, "%s at %s, pushed %s, polled: %v\n", r.Repo, r.CloneURL, r.PushedAt.Format(time.TimeOnly), r.Looked)
 				for h := range w.state.Heads(r.Repo) {
 					fmt.Fprintf(&b, "  %s %s\n", h.Ref, h.SHA)
 				}
@@ -242,14 +242,14 @@ func applyJobOption(j *pipeline.Job, text string) {
 	switch name {
 	case "":
 	case "skip":
-		j.Skip = "its when asks for " + value
+		j.Skip = "its when condition requires " + value
 	case "manual":
 		j.When.Manual = true
 	case "steps": // steps=NAME/…; the suffix ? makes a step manual, and - skips it
 		for _, p := range parts {
 			s := pipeline.Step{Name: strings.TrimRight(p, "?-"), When: pipeline.When{Manual: strings.Contains(p, "?")}}
 			if strings.HasSuffix(p, "-") {
-				s.Skip = "left out"
+				s.Skip = "skipped"
 			}
 			j.Steps = append(j.Steps, s)
 		}
@@ -267,7 +267,7 @@ func applyJobOption(j *pipeline.Job, text string) {
 	case "retry": // retry=MAX[/CLASS+…][/EXIT+…][/BACKOFF]
 		j.Retry = parseRetry(parts)
 	default:
-		panic("unknown trait " + text)
+		panic("unknown job option " + text)
 	}
 }
 

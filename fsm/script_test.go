@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
+var rewrite = flag.Bool("rewrite", false, "update the expected output in testdata")
 
 // TestScripts runs the scripts in testdata/*.txt. A script consists of blocks: commands, "----", and the expected
 // output. Each command is its own Raft log entry, unless it starts with "+", which adds it to the previous entry.
@@ -148,7 +148,7 @@ func (w *world) apply(entry []Command) string {
 	for _, r := range results {
 		switch {
 		case r.Err != nil:
-			fmt.Fprintf(&out, "refused: %v\n", r.Err)
+			fmt.Fprintf(&out, "rejected: %v\n", r.Err)
 		case r.Known:
 			fmt.Fprintf(&out, "known: build %d\n", r.Build)
 		}
@@ -164,7 +164,7 @@ func diff(a, b *State) string {
 		nb, ok := b.Build(id)
 		if !ok {
 			if _, had := a.Build(id); had {
-				fmt.Fprintf(&out, "build %d: forgotten\n", id)
+				fmt.Fprintf(&out, "build %d: pruned\n", id)
 			}
 			continue
 		}
@@ -184,7 +184,7 @@ func diff(a, b *State) string {
 	}
 	for n := range a.Nodes() {
 		if _, has := b.Node(n.ID); !has {
-			fmt.Fprintf(&out, "node %s: forgotten\n", n.ID)
+			fmt.Fprintf(&out, "node %s: removed\n", n.ID)
 		}
 	}
 	return out.String()
@@ -251,7 +251,7 @@ func (w *world) snapshot() string {
 	b, err := restored.Hash()
 	w.check(err)
 	if a != b {
-		return "restored to another hash\n"
+		return "restored to a different hash\n"
 	}
 	w.state = restored
 	return "restored to the same hash\n"

@@ -161,7 +161,7 @@ func Restore(r io.Reader) (*State, error) {
 	dec := decMode.NewDecoder(r)
 	var h snapshotHeader
 	if err := dec.Decode(&h); err != nil {
-		return nil, fmt.Errorf("read snapshot head: %w", err)
+		return nil, fmt.Errorf("read snapshot header: %w", err)
 	}
 	if h.Version < 1 || h.Version > snapshotVersion {
 		return nil, fmt.Errorf("%w (snapshot version %d, this node reads up to %d)", ErrUpgrade, h.Version, snapshotVersion)

@@ -67,7 +67,7 @@ func TestSnapshotKeepsOldFormat(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(again.Bytes(), data) {
-			t.Errorf("%s is written as %d other bytes, of %d", version, again.Len(), len(data))
+			t.Errorf("%s was written back differently: %d bytes, originally %d", version, again.Len(), len(data))
 		}
 	}
 }
@@ -95,7 +95,7 @@ func restoreAndRun(t *testing.T, version, script string) {
 	}
 	want, err := os.ReadFile(path)
 	if err != nil || got != string(want) {
-		t.Errorf("%v; it differs from %s (-rewrite accepts it):\n%s", err, path, got)
+		t.Errorf("%v; the output differs from %s (-rewrite accepts it):\n%s", err, path, got)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestNewerSnapshotIsRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Restore(bytes.NewReader(data)); !errors.Is(err, ErrUpgrade) {
-			t.Errorf("version %d: %v", version, err)
+			t.Errorf("version %d: got %v, want ErrUpgrade", version, err)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestCachesOfAPullRequestAreBounded(t *testing.T) {
 		save("pull/refs/pull/7/head", i)
 	}
 	if _, ok := s.Cache("r", []string{"refs/heads/main"}, key(0), nil); !ok || s.caches.Len() != 1+maxUntrustedScopeCaches {
-		t.Errorf("of %d caches the main branch has its own: %v", s.caches.Len(), ok)
+		t.Errorf("%d caches remain; the main branch's cache exists: %v", s.caches.Len(), ok)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestCachesAreBounded(t *testing.T) {
 	has("r0", 1, false)
 	has("other", maxCaches, true)
 	if n := s.caches.Len(); n != maxCaches {
-		t.Errorf("%d caches are kept", n)
+		t.Errorf("%d caches remain, want maxCaches", n)
 	}
 }
 

@@ -83,14 +83,14 @@ func TestReportsOfABuildAreBounded(t *testing.T) {
 		case full && kept == i:
 			kept++
 		case full || len(a.Tests.Broken) != 1 || !strings.Contains(a.Tests.Broken[0], "128 KiB"):
-			t.Errorf("report %d, after %d whole ones: %d failures, %q", i, kept, len(a.Tests.Failures), a.Tests.Broken)
+			t.Errorf("report %d, after %d complete reports: %d failures, %q", i, kept, len(a.Tests.Failures), a.Tests.Broken)
 		}
 		if len(r.Failures) != 1 {
-			t.Error("what the command brought was changed")
+			t.Error("Apply modified the command's report")
 		}
 	}
 	if kept != 6 || size > MaxBuildReports+40*200 {
-		t.Errorf("%d reports were kept, of %d bytes", kept, size)
+		t.Errorf("%d reports were kept, with %d bytes in total", kept, size)
 	}
 }
 
@@ -98,10 +98,10 @@ func TestReportsOfABuildAreBounded(t *testing.T) {
 func TestReportIsBounded(t *testing.T) {
 	finish := newReportingBuild(t, 2)
 	if r := finish(1, failingReport(MaxReport)).Attempts[0].Tests; len(r.Failures) != 1 {
-		t.Errorf("the largest one is not kept: %q", r.Broken)
+		t.Errorf("a report of MaxReport bytes was trimmed: %q", r.Broken)
 	}
 	if r := finish(2, failingReport(MaxReport+1)).Attempts[0].Tests; len(r.Failures) > 0 || r.Failed != 1 || len(r.Broken) != 1 {
-		t.Errorf("one that is larger is kept: %d failures, %q", len(r.Failures), r.Broken)
+		t.Errorf("an oversized report was not trimmed: %d failures, %q", len(r.Failures), r.Broken)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestPassingReportsLeaveRoomForFailures(t *testing.T) {
 		finish(1+i, r)
 	}
 	if r := finish(201, failingReport(30<<10)).Attempts[0].Tests; len(r.Failures) != 1 {
-		t.Errorf("the failure is left out: %q", r.Broken)
+		t.Errorf("the failure was omitted: %q", r.Broken)
 	}
 }
 
@@ -127,11 +127,11 @@ func TestPassesAreBounded(t *testing.T) {
 	for i := range 6 {
 		r := finish(1+i, &TestReport{Passed: MaxPasses, Passes: bytes.Repeat([]byte("pass"), MaxPasses)}).Attempts[0].Tests
 		if size += len(r.Passes); len(r.Passes)%4 != 0 || len(r.Broken) > 0 || (i < 4) != (len(r.Passes) == 4*MaxPasses) {
-			t.Errorf("of report %d %d bytes are kept: %q", i, len(r.Passes), r.Broken)
+			t.Errorf("report %d kept %d bytes of hashes: %q", i, len(r.Passes), r.Broken)
 		}
 	}
 	if size != MaxBuildReports/2 {
-		t.Errorf("%d bytes are kept", size)
+		t.Errorf("%d bytes of hashes were kept, want MaxBuildReports/2", size)
 	}
 	data, err := encMode.Marshal(TestReport{Passes: []byte("pass")})
 	if err != nil {
@@ -139,6 +139,6 @@ func TestPassesAreBounded(t *testing.T) {
 	}
 	var r TestReport
 	if err := decMode.Unmarshal(data, &r); err != nil || string(r.Passes) != "pass" {
-		t.Errorf("%q came back, %v", r.Passes, err)
+		t.Errorf("decoded %q, %v", r.Passes, err)
 	}
 }

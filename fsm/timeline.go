@@ -223,7 +223,7 @@ func (v *TimelineEvent) fillFromBuild(b *Build) {
 	case TimelineEnded:
 		v.Status, v.Cause, v.Message = b.Status, b.Cause, b.Message
 	case TimelineNotifyRejected:
-		v.N, v.Message = 0, fmt.Sprintf("who was to be told of its end refused it (HTTP %d)", v.N)
+		v.N, v.Message = 0, fmt.Sprintf("a forge or webhook rejected the final status (HTTP %d)", v.N)
 	}
 }
 

@@ -34,7 +34,7 @@ func (w *world) timeline(build string) string {
 		out.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
 	}
 	if omitted > 0 {
-		fmt.Fprintf(&out, "%d left out\n", omitted)
+		fmt.Fprintf(&out, "%d omitted\n", omitted)
 	}
 	return out.String()
 }
@@ -52,13 +52,13 @@ func TestTimelinesAreBounded(t *testing.T) {
 	omitted, events := w.state.Timeline(b)
 	all := slices.Collect(events)
 	if want := 2 + 3*times + 3; len(all) != maxTimelineRecords || omitted+len(all) != want {
-		t.Fatalf("%d lines, %d left out: want %d in all", len(all), omitted, want)
+		t.Fatalf("%d events and %d omitted, want %d in total", len(all), omitted, want)
 	}
 	if first, last := all[0], all[maxTimelineRecords-1]; first.Turn != TimelineAccepted || last.Turn != TimelineEnded || last.Status != Canceled || last.Job != nil {
-		t.Errorf("from %+v to %+v", first, last)
+		t.Errorf("the first event is %+v and the last is %+v", first, last)
 	}
 	if gap := all[GapAt].Index - all[GapAt-1].Index; gap < 100 {
-		t.Errorf("%d entries are between the halves", gap)
+		t.Errorf("the gap spans %d entries, want at least 100", gap)
 	}
 }
 
@@ -79,11 +79,11 @@ func TestAuditLogIsBounded(t *testing.T) {
 		}
 	}
 	if n != maxAuditEvents || newest != "99999" {
-		t.Errorf("%d lines, the newest of epoch %s", n, newest)
+		t.Errorf("got %d events, the newest for epoch %s", n, newest)
 	}
 	for d := range w.state.AuditEvents(maxAuditEvents) {
 		if d.Seq != maxAuditEvents-1 {
-			t.Errorf("the page begins with line %d", d.Seq)
+			t.Errorf("the page starts with event %d", d.Seq)
 		}
 		break
 	}
@@ -99,9 +99,9 @@ func TestTimelinesAreImmutable(t *testing.T) {
 	other := before // a second branch from the same state
 	other.block("cancel 1")
 	if got := before.timeline("1"); got != want {
-		t.Errorf("now it has\n%s, had\n%s", got, want)
+		t.Errorf("the old state's timeline changed to\n%s, was\n%s", got, want)
 	}
 	if got := w.timeline("1"); !strings.HasSuffix(got, "assigned #1 n1\n") {
-		t.Errorf("the first has\n%s", got)
+		t.Errorf("the first branch has the timeline\n%s", got)
 	}
 }

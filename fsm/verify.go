@@ -25,12 +25,12 @@ func (s *State) verifyBuilds() error {
 		}
 		switch {
 		case open != b.Open:
-			return fmt.Errorf("build %d says %d open jobs, has %d", b.ID, b.Open, open)
+			return fmt.Errorf("build %d has Open = %d, but %d open jobs", b.ID, b.Open, open)
 		case b.Status.Terminal() != (open == 0):
 			return fmt.Errorf("build %d is %s with %d open jobs", b.ID, b.Status, open)
 		}
 		if awaiting, verdict := awaitingApproval(s.jobs.Get, b); s.version >= sinceAwaitingApproval && !b.Status.Terminal() && (verdict != b.Verdict || awaiting && len(b.Entered) > 0) {
-			return fmt.Errorf("build %d rests: %v, so far %s, and says %q and has places in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
+			return fmt.Errorf("build %d: awaiting approval is %v and the verdict should be %s, but it has verdict %q and slots in %q", b.ID, awaiting, verdict, b.Verdict, b.Entered)
 		}
 		if got, ok := s.keys.Get([]byte(b.Key)); !ok || (got == b.ID) == keys[b.Key] {
 			return fmt.Errorf("the key of build %d does not lead to the newest build with that key", b.ID)
@@ -49,7 +49,7 @@ func (s *State) verifyBuilds() error {
 		}
 	}
 	if live != s.live.Len() || ended != s.ended || len(keys) != s.keys.Len() {
-		return fmt.Errorf("%d live and %d ended builds, the indexes say %d, %d and %d keys", live, ended, s.live.Len(), s.ended, s.keys.Len())
+		return fmt.Errorf("%d live and %d ended builds, but the indexes have %d live, %d ended and %d keys", live, ended, s.live.Len(), s.ended, s.keys.Len())
 	}
 	if pushes != s.pushes.Len() {
 		return fmt.Errorf("%d builds of pushes, the index has %d", pushes, s.pushes.Len())
@@ -63,13 +63,13 @@ func (s *State) verifyJobs() error {
 	for _, j, ok := it.Next(); ok; _, j, ok = it.Next() {
 		a, tried := j.Current()
 		if tried && a.N != len(j.Attempts) {
-			return fmt.Errorf("job %s: attempt %d is number %d", j.ID, len(j.Attempts), a.N)
+			return fmt.Errorf("job %s: attempt %d has the number %d", j.ID, len(j.Attempts), a.N)
 		}
 		if j.Status.Placed() != (tried && a.Status.Placed()) {
-			return fmt.Errorf("job %s is %s, its attempt %s", j.ID, j.Status, a.Status)
+			return fmt.Errorf("job %s is %s, but its attempt is %s", j.ID, j.Status, a.Status)
 		}
 		if !ascending(j.Attempts) {
-			return fmt.Errorf("job %s: its tokens do not grow", j.ID)
+			return fmt.Errorf("job %s: fence tokens do not increase", j.ID)
 		}
 		if err := s.verifyWaiting(j); err != nil {
 			return err
@@ -83,12 +83,12 @@ func (s *State) verifyJobs() error {
 		if j.Status.Placed() {
 			placed++
 			if got, ok := s.placed.Get(placedKey(a.Node, j.ID)); !ok || got != j {
-				return fmt.Errorf("job %s is not found on node %s", j.ID, a.Node)
+				return fmt.Errorf("job %s is missing from the index of node %s", j.ID, a.Node)
 			}
 		}
 	}
 	if queued != s.queued.Len() || placed != s.placed.Len() {
-		return fmt.Errorf("%d queued and %d placed jobs, the indexes say %d and %d", queued, placed, s.queued.Len(), s.placed.Len())
+		return fmt.Errorf("%d queued and %d placed jobs, but the indexes have %d and %d", queued, placed, s.queued.Len(), s.placed.Len())
 	}
 	return nil
 }
@@ -99,18 +99,18 @@ func (s *State) verifyWaiting(j *Job) error {
 	switch j.Status {
 	case Blocked:
 		if r, _ := checkNeeds(s.jobs.Get, j); r != needsPending {
-			return fmt.Errorf("job %s is blocked, and what it needs has ended", j.ID)
+			return fmt.Errorf("job %s is blocked, but its dependencies have ended", j.ID)
 		}
 	case Held:
 		if r, _ := checkNeeds(s.jobs.Get, j); r != runnable || j.ApprovedBy != "" || !j.Spec.When.Manual {
-			return fmt.Errorf("job %s is held, and waits for nobody", j.ID)
+			return fmt.Errorf("job %s is held, but is not awaiting approval", j.ID)
 		}
 	case Skipped:
 	default:
 		return nil
 	}
 	if len(j.Attempts) > 0 {
-		return fmt.Errorf("job %s is %s, and has %d attempts", j.ID, j.Status, len(j.Attempts))
+		return fmt.Errorf("job %s is %s, but has %d attempts", j.ID, j.Status, len(j.Attempts))
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (s *State) verifyNodes() error {
 			placed++
 		}
 		if sum != n.Reserved || placed != n.Placed {
-			return fmt.Errorf("node %s says %+v reserved by %d jobs, has %+v by %d", n.ID, n.Reserved, n.Placed, sum, placed)
+			return fmt.Errorf("node %s records %+v reserved by %d jobs, want %+v by %d", n.ID, n.Reserved, n.Placed, sum, placed)
 		}
 	}
 	return nil

@@ -19,18 +19,18 @@ func (s *State) verifyGroups() error {
 		open++
 		limits[c.Group] = max(limits[c.Group], c.Limit)
 		if got, ok := s.groups.Get(groupKey(c.Group, j.ID)); !ok || got != j {
-			return fmt.Errorf("job %s is not found in its group %q", j.ID, c.Group)
+			return fmt.Errorf("job %s is missing from the index of group %q", j.ID, c.Group)
 		}
 		if b, _ := s.Build(j.ID.Build); c.PerBuild && j.Status.Placed() && !slices.Contains(b.Entered, c.Group) {
-			return fmt.Errorf("job %s is placed, and its build has not entered group %q", j.ID, c.Group)
+			return fmt.Errorf("job %s is placed, but its build holds no slot in group %q", j.ID, c.Group)
 		}
 	}
 	if open != s.groups.Len() {
-		return fmt.Errorf("%d open jobs in groups, the index says %d", open, s.groups.Len())
+		return fmt.Errorf("%d open jobs in groups, but the index has %d", open, s.groups.Len())
 	}
 	for group, limit := range limits {
 		if taken := s.Slots(group); len(taken.Holders) > limit {
-			return fmt.Errorf("group %q has %d places, %v hold one", group, limit, taken.Holders)
+			return fmt.Errorf("group %q has %d slots, but the holders are %v", group, limit, taken.Holders)
 		}
 	}
 	return s.verifyReplaced()
@@ -66,7 +66,7 @@ func (s *State) verifyStores() error {
 	it := s.secrets.Root().Iterator()
 	for k, v, ok := it.Next(); ok; k, v, ok = it.Next() {
 		if string(k) != string(nameKey(v.Repo, v.Name)) {
-			return fmt.Errorf("secret %s of %q is kept elsewhere", v.Name, v.Repo)
+			return fmt.Errorf("secret %s of %q is stored under the wrong key", v.Name, v.Repo)
 		}
 	}
 	if err := errors.Join(s.verifyCaches(), s.verifyHeads(), s.verifyAPITokens()); err != nil {
@@ -75,11 +75,11 @@ func (s *State) verifyStores() error {
 	builds := make(map[string]BuildID)
 	for v := range s.Schedules() {
 		if got, ok := s.schedules.Get(scheduleKey(v.Repo, v.Branch, &v.Spec)); !ok || got != v || v.Spec.Branch != v.Branch || v.Commit.Branch() != v.Branch {
-			return fmt.Errorf("schedule %q of %s %s is kept elsewhere", v.Spec.Cron, v.Repo, v.Branch)
+			return fmt.Errorf("schedule %q of %s %s is stored under the wrong key or branch", v.Spec.Cron, v.Repo, v.Branch)
 		}
 		branch := string(nameKey(v.Repo, v.Branch))
 		if was, ok := builds[branch]; ok && was != v.Build {
-			return fmt.Errorf("the schedules of %s %s are of builds %d and %d", v.Repo, v.Branch, was, v.Build)
+			return fmt.Errorf("the schedules of %s %s come from two builds, %d and %d", v.Repo, v.Branch, was, v.Build)
 		}
 		builds[branch] = v.Build
 	}
@@ -91,14 +91,14 @@ func (s *State) verifyCaches() error {
 	it := s.caches.Root().Iterator()
 	for k, e, ok := it.Next(); ok; k, e, ok = it.Next() {
 		if string(k) != string(nameKey(e.Repo, e.Scope, e.Key)) || e.UsedAt.Before(e.SavedAt) {
-			return fmt.Errorf("cache %s of %s is kept elsewhere", e.Key, e.Repo)
+			return fmt.Errorf("cache %s of %s is stored under the wrong key or was used before it was saved", e.Key, e.Repo)
 		}
 		if repos[e.Repo]++; repos[e.Repo] > maxRepoCaches {
 			return fmt.Errorf("repository %s has more than %d caches", e.Repo, maxRepoCaches)
 		}
 	}
 	if s.cached != s.caches.Len() || s.cached > maxCaches {
-		return fmt.Errorf("%d caches, counted %d", s.caches.Len(), s.cached)
+		return fmt.Errorf("%d caches, but the counter is %d", s.caches.Len(), s.cached)
 	}
 	return nil
 }
@@ -111,17 +111,17 @@ func (s *State) verifyHeads() error {
 		n := 0
 		for h := range s.Heads(r.Repo) {
 			if got, ok := s.heads.Get(nameKey(r.Repo, h.Ref)); !ok || got != h || h.Repo != r.Repo || h.SHA == "" {
-				return fmt.Errorf("head %s of %s is kept elsewhere", h.Ref, r.Repo)
+				return fmt.Errorf("head %s of %s is stored under the wrong key or has no SHA", h.Ref, r.Repo)
 			}
 			n++
 		}
 		if n > MaxRepoHeads {
-			return fmt.Errorf("%s has %d heads", r.Repo, n)
+			return fmt.Errorf("%s has too many heads: %d", r.Repo, n)
 		}
 		heads += n
 	}
 	if remotes != s.remoteCount || heads != s.headCount || heads != s.heads.Len() || remotes > maxRemotes || heads > maxHeads+MaxRepoHeads {
-		return fmt.Errorf("%d remotes with %d heads, the counts are %d and %d of %d", remotes, heads, s.remoteCount, s.headCount, s.heads.Len())
+		return fmt.Errorf("%d remotes with %d heads, but the counters are %d and %d and the tree has %d heads", remotes, heads, s.remoteCount, s.headCount, s.heads.Len())
 	}
 	return nil
 }
@@ -132,12 +132,12 @@ func (s *State) verifyAPITokens() error {
 	it := s.apiTokens.Root().Iterator()
 	for k, g, ok := it.Next(); ok; k, g, ok = it.Next() {
 		if string(k) != string(g.Digest) || g.problem() != "" || names[g.Name] || ids[g.ID()] {
-			return fmt.Errorf("grant %s is kept elsewhere, twice, or makes no sense: %s", g.Name, g.problem())
+			return fmt.Errorf("token %s is stored under the wrong key, duplicated or invalid: %s", g.Name, g.problem())
 		}
 		names[g.Name], ids[g.ID()] = true, true
 	}
 	if len(names) > maxAPITokens {
-		return fmt.Errorf("there are %d grants", len(names))
+		return fmt.Errorf("too many tokens: %d", len(names))
 	}
 	return nil
 }

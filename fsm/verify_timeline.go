@@ -8,18 +8,18 @@ func (s *State) verifyTimelines() error {
 	for _, t, ok := it.Next(); ok; _, t, ok = it.Next() {
 		b, ok := s.Build(t.Build)
 		if !ok || len(t.Records) == 0 {
-			return fmt.Errorf("the timeline of build %d is of none, or empty", t.Build)
+			return fmt.Errorf("the timeline of build %d is empty or has no build", t.Build)
 		}
 		if len(t.Records) > maxTimelineRecords || t.Omitted > 0 && len(t.Records) < maxTimelineRecords {
-			return fmt.Errorf("the timeline of build %d has %d lines, and left out %d", b.ID, len(t.Records), t.Omitted)
+			return fmt.Errorf("the timeline of build %d has %d records and omits %d", b.ID, len(t.Records), t.Omitted)
 		}
 		for i := 1; i < len(t.Records); i++ {
 			if a, z := t.Records[i-1], t.Records[i]; a.Index > z.Index || a.Term > z.Term || a.At > z.At {
-				return fmt.Errorf("the timeline of build %d goes back at line %d", b.ID, i)
+				return fmt.Errorf("the timeline of build %d is out of order at record %d", b.ID, i)
 			}
 		}
 		if end := t.end(); b.Status.Terminal() != (end.Seq == wholeBuild && end.Kind == TimelineEnded) {
-			return fmt.Errorf("build %d is %s, its timeline ends with %q", b.ID, b.Status, end.Kind)
+			return fmt.Errorf("build %d is %s, but its timeline ends with %q", b.ID, b.Status, end.Kind)
 		}
 		if err := s.verifyJobRecords(b, t); err != nil {
 			return err
@@ -38,7 +38,7 @@ func (s *State) verifyJobRecords(b *Build, t *timeline) error {
 			continue
 		}
 		if !kind.resultsIn(j.Status) {
-			return fmt.Errorf("job %s is %s, its timeline ends with %q", j.ID, j.Status, kind)
+			return fmt.Errorf("job %s is %s, but its timeline ends with %q", j.ID, j.Status, kind)
 		}
 	}
 	return nil
@@ -93,12 +93,12 @@ func (s *State) verifyAuditLog() error {
 	next := s.nextAuditSeq - min(s.nextAuditSeq-1, maxAuditEvents)
 	for d := range values(s.auditEvents) {
 		if d.Seq != next {
-			return fmt.Errorf("the audit log has line %d, want %d", d.Seq, next)
+			return fmt.Errorf("the audit log has event %d, want %d", d.Seq, next)
 		}
 		next++
 	}
 	if next != s.nextAuditSeq {
-		return fmt.Errorf("the audit log ends before line %d, want %d", next, s.nextAuditSeq)
+		return fmt.Errorf("the audit log ends before event %d, want %d", next, s.nextAuditSeq)
 	}
 	return nil
 }

@@ -77,7 +77,7 @@ func since(f reflect.StructField) uint {
 	}
 	v, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || v < 2 {
-		panic(fmt.Sprintf("field %s: since:%q is no version from 2", f.Name, text)) // tags are constants
+		panic(fmt.Sprintf("field %s: since:%q must be a version of at least 2", f.Name, text)) // tags are constants
 	}
 	return uint(v)
 }

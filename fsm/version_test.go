@@ -31,18 +31,19 @@ func TestFieldVersions(t *testing.T) {
 		version, ok := known[name]
 		switch {
 		case now[name] > StateVersion:
-			t.Errorf("%s is since %d: raise StateVersion", name, now[name])
+			t.Errorf("%s has since:%d: raise StateVersion", name, now[name])
 		case !ok && len(known) > 0 && now[name] == 1:
-			t.Errorf("%s is new: a node of before can't read it; raise StateVersion where that is not done since the last release, and tag the field with it, as since:\"%d\"", name, max(2, StateVersion))
+			t.Errorf("%s is new, and older nodes cannot read it: raise StateVersion if it was not raised since the last release, "+
+				"and tag the field since:\"%d\"", name, max(2, StateVersion))
 		case !ok && !*rewrite:
 			t.Errorf("%s is not in %s: -rewrite adds it", name, path)
 		case ok && version != fmt.Sprint(now[name]):
-			t.Errorf("%s was since %s and is since %d by now: versions don't change", name, version, now[name])
+			t.Errorf("%s changed from version %s to %d: a field's version must not change", name, version, now[name])
 		}
 	}
 	for name := range known {
 		if _, ok := now[name]; !ok {
-			t.Errorf("%s is gone: entries that have it are in logs", name)
+			t.Errorf("%s was removed, but existing Raft logs may contain it", name)
 		}
 	}
 	if *rewrite && !t.Failed() {
@@ -126,7 +127,7 @@ func TestVersionIsRaised(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after, err := s.Hash(); err != nil || after != before {
-			t.Errorf("restored to another state: %v", err)
+			t.Errorf("the restored state has a different hash: %v", err)
 		}
 	}
 	// unscheduled drops the branch's schedules and reports whether that marked the newest build.
@@ -140,21 +141,21 @@ func TestVersionIsRaised(t *testing.T) {
 	}
 	push("1")
 	if unscheduled() {
-		t.Error("version 1 silences what is not planned")
+		t.Error("version 1 marked an unplanned build as Unscheduled")
 	}
 	restore(3)
 	if _, ok := s.Remote("acme/api"); ok || s.Version() != 1 {
-		t.Errorf("version %d notes remotes", s.Version())
+		t.Errorf("version %d recorded a remote", s.Version())
 	}
 	do(Command{RaiseVersion: &RaiseVersion{Version: 2}})
 	do(Command{RaiseVersion: &RaiseVersion{Version: 1}})
 	push("2")
 	if !unscheduled() {
-		t.Error("version 2 does not silence what is not planned")
+		t.Error("version 2 did not mark an unplanned build as Unscheduled")
 	}
 	restore(4)
 	if _, ok := s.Remote("acme/api"); !ok || s.Version() != 2 {
-		t.Errorf("version %d notes no remotes", s.Version())
+		t.Errorf("version %d did not record the remote", s.Version())
 	}
 	do(Command{RaiseVersion: &RaiseVersion{Version: 3}})
 	restore(5)
@@ -171,7 +172,7 @@ func TestVersionIsRaised(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := DecodeEntry(entry); !errors.Is(err, ErrUpgrade) {
-		t.Errorf("a version that is not known here: %v", err)
+		t.Errorf("unsupported state version: got %v, want ErrUpgrade", err)
 	}
 }
 
@@ -205,11 +206,11 @@ func TestMinStateVersion(t *testing.T) {
 		}
 	}
 	if n.tagged[reflect.TypeFor[struct{ Old string }]()] {
-		t.Error("a type without tags is looked into")
+		t.Error("a type without tags is marked as versioned")
 	}
 	for want, c := range map[uint]Command{1: {AddBuild: &AddBuild{}}, 2: {AddBuild: &AddBuild{Missed: true}}} {
 		if got := MinStateVersion(c); got != want {
-			t.Errorf("a command of version %d needs %d", want, got)
+			t.Errorf("a command of version %d needs version %d", want, got)
 		}
 	}
 }

@@ -22,7 +22,7 @@ type RecordShellSession struct {
 
 func (tx *txn) recordShellSession(c *RecordShellSession) error {
 	if c.ID == "" || c.N < 1 {
-		return fmt.Errorf("%w: a visit needs an ID and an attempt", ErrInvalid)
+		return fmt.Errorf("%w: a shell session requires an ID and an attempt", ErrInvalid)
 	}
 	d := AuditEvent{Did: AuditShellOpened, By: c.By, On: c.Job.String(), Build: c.Job.Build, Visit: c.ID, N: c.N}
 	if b, ok := tx.builds.Get(c.Job.Build.key()); ok {

@@ -70,7 +70,7 @@ func (tx *txn) pullRefLags(c *Commit, head string) bool {
 	})
 }
 
-// awaitsCheck reports whether a build's plan job has yet to report the remote's answer.
+// awaitsCheck reports whether a build's plan job has yet to report the remote's response.
 func (b *Build) awaitsCheck() bool { return b.RefState == RefUnchecked && !b.Status.Terminal() }
 
 // supersedeEarlier ends the wait of the pushes that arrived before b and are not head. The remote showed

@@ -114,7 +114,7 @@ type Outcome struct {
 	// Text is the commit's message and author. A plan job sets it if the push did not include them.
 	Text *CommitText `json:"text,omitempty" since:"2"`
 
-	// Ref is the remote's answer, if the plan job had to check the build's ref.
+	// Ref is the remote's response, if the plan job had to check the build's ref.
 	Ref *RefCheck `json:"ref,omitempty" since:"6" optional:"true"`
 	// SkipMarker is the marker, such as "[skip ci]", that a plan job found in the commit message.
 	SkipMarker string `json:"skip_marker,omitempty" since:"6" optional:"true"`

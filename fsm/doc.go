@@ -63,6 +63,8 @@
 //     only the newest notification is pending.
 //   - A published State never changes, so readers need no lock and taking a snapshot
 //     only copies a pointer.
+//   - Messages that Apply stores, such as "canceled by NAME", are replicated state. Rewording
+//     one requires a new state version, or nodes of two releases would diverge.
 //
 // Start reading at State (state.go), then Command (command.go) and Apply
 // (apply.go).

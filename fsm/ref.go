@@ -28,7 +28,7 @@ const (
 	RefSuperseded RefState = "superseded"
 )
 
-// RefCheck is the remote's answer about a build's ref.
+// RefCheck is the remote's response about a build's ref.
 type RefCheck struct {
 	// Head is the commit that the ref points to. It is empty if the remote has no such ref.
 	Head string `json:"head,omitempty"`

@@ -16,7 +16,7 @@ import (
 
 // TestEveryRouteSaysWhoMayAsk fails for a route that api/access.go does not have: it is
 // closed to everybody. The document tells the same.
-func TestEveryRouteSaysWhoMayAsk(t *testing.T) {
+func TestEveryRouteHasAnAccessRule(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	if list := n.Server.UnlistedRoutes(); len(list) > 0 {
 		t.Errorf("api/access.go does not say who may ask for %s", strings.Join(list, ", "))
@@ -44,7 +44,7 @@ func token(w *apitest.World, name string, role fsm.Role, repos ...string) []stri
 }
 
 // of adds a build of a repository, planned into one job.
-func of(w *apitest.World, repo string) fsm.BuildID {
+func addPlannedBuild(w *apitest.World, repo string) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: repo + strconv.FormatUint(w.Index, 10), Commit: fsm.Commit{
 		Repo: repo, CloneURL: "https://example.org/" + repo, SHA: sha, Ref: "refs/heads/main", Event: fsm.EventPush,
@@ -63,31 +63,31 @@ func TestRoles(t *testing.T) {
 	for _, role := range fsm.Roles {
 		roles[role] = token(w, string(role)+"-1", role)
 	}
-	asked := 0
+	requests := 0
 	for path, methods := range readDocument(t, n).Paths {
 		for method, op := range methods {
 			if strings.HasSuffix(path, "/events") || strings.HasSuffix(path, "/stream") || path == "/api/v1/leave" || path == "/api/v1/nodes/{id}/crash" {
 				continue // streams don't end, and these end the node
 			}
-			for role, shown := range roles {
-				a := n.Bare(strings.ToUpper(method), fill(path), "", shown...)
-				may := strings.Contains(op.Role, string(role)) || op.Role == "no token"
-				if refused := a.Status == 403 || a.Status == 401; refused == may {
+			for role, auth := range roles {
+				a := n.Bare(strings.ToUpper(method), fillPath(path), "", auth...)
+				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
+				if denied := a.Status == 403 || a.Status == 401; denied == allowed {
 					t.Errorf("%s %s as %s: %d, and it takes %s", method, path, role, a.Status, op.Role)
-				} else if refused && !strings.Contains(a.Body, "this takes the role") {
+				} else if denied && !strings.Contains(a.Body, "this takes the role") {
 					t.Errorf("%s %s as %s: %s", method, path, role, a.Body)
 				}
-				asked++
+				requests++
 			}
 		}
 	}
-	for role, shown := range roles {
-		if a := n.Bare("GET", "/debug/pprof/heap", "", shown...); a.Status == 200 != (role == fsm.RoleAdmin) {
+	for role, auth := range roles {
+		if a := n.Bare("GET", "/debug/pprof/heap", "", auth...); a.Status == 200 != (role == fsm.RoleAdmin) {
 			t.Errorf("a heap profile for %s: %d", role, a.Status)
 		}
 	}
-	if asked < 100 {
-		t.Errorf("%d times asked only", asked)
+	if requests < 100 {
+		t.Errorf("%d times asked only", requests)
 	}
 }
 
@@ -95,54 +95,54 @@ func TestRoles(t *testing.T) {
 // not in lists, pages and by the jobs' numbers, and nothing of theirs can be done.
 func TestScope(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	mine, theirs := of(w, "acme/api"), of(w, "other/secret")
+	mine, theirs := addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/secret")
 	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "other/secret", Name: "HIDDEN_NAME", Sealed: []byte("x")}}})
-	shown := token(w, "acme", fsm.RoleAdmin, "acme/*")
+	auth := token(w, "acme", fsm.RoleAdmin, "acme/*")
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
 		for _, path := range []string{"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml"} {
-			if a := n.Bare("GET", path, "", shown...).Want(200); strings.Contains(a.Body, "other") || strings.Contains(a.Body, "HIDDEN") {
+			if a := n.Bare("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") || strings.Contains(a.Body, "HIDDEN") {
 				t.Errorf("%s tells of another's: %s", path, a.Body)
 			}
 		}
 		for _, path := range []string{"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log"} {
-			n.Bare("GET", strings.Replace(path, "@", itoa(theirs), 1), "", shown...).Want(404)
+			n.Bare("GET", strings.Replace(path, "@", itoa(theirs), 1), "", auth...).Want(404)
 			if strings.Contains(path, "/builds/@") && !strings.HasSuffix(path, "events") {
-				n.Bare("GET", strings.Replace(path, "@", itoa(mine), 1), "", shown...).Want(200)
+				n.Bare("GET", strings.Replace(path, "@", itoa(mine), 1), "", auth...).Want(200)
 			}
 		}
 	}
 	n := w.Nodes["a"]
-	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/cancel", "", shown...).Want(404)
-	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", shown...).Want(404)
+	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/cancel", "", auth...).Want(404)
+	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", auth...).Want(404)
 	body := `{"repo": "other/secret", "clone_url": "https://example.org/x", "sha": "` + sha + `"}`
-	n.Bare("POST", "/api/v1/builds", body, shown...).WantProblem(403, api.CodeForbidden)
+	n.Bare("POST", "/api/v1/builds", body, auth...).WantProblem(403, api.CodeForbidden)
 	for url, status := range map[string]int{
 		"https://example.org/other/secret.git": 403, "https://example.org/x/acme/api": 403, "https://example.org/acme/api.git": 201, "https://example.org/Acme/api": 201,
 	} {
-		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, shown...).Want(status)
+		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, auth...).Want(status)
 	}
-	n.Bare("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, shown...).WantProblem(403, api.CodeForbidden)
+	n.Bare("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, auth...).WantProblem(403, api.CodeForbidden)
 	for _, repo := range []string{"", "other/secret"} {
-		n.Bare("PUT", "/api/v1/secrets/TOKEN?repo="+repo, `{"value": "x"}`, shown...).WantProblem(403, api.CodeForbidden)
-		n.Bare("DELETE", "/api/v1/secrets/HIDDEN_NAME?repo="+repo, "", shown...).WantProblem(403, api.CodeForbidden)
+		n.Bare("PUT", "/api/v1/secrets/TOKEN?repo="+repo, `{"value": "x"}`, auth...).WantProblem(403, api.CodeForbidden)
+		n.Bare("DELETE", "/api/v1/secrets/HIDDEN_NAME?repo="+repo, "", auth...).WantProblem(403, api.CodeForbidden)
 	}
-	n.Bare("PUT", "/api/v1/secrets/TOKEN?repo=acme/api", `{"value": "x"}`, shown...).Want(204)
-	n.Bare("GET", "/api/v1/nodes", "", shown...).WantProblem(403, api.CodeForbidden)
-	n.Bare("POST", "/api/v1/tokens", `{"name": "more", "role": "admin"}`, shown...).WantProblem(403, api.CodeForbidden)
+	n.Bare("PUT", "/api/v1/secrets/TOKEN?repo=acme/api", `{"value": "x"}`, auth...).Want(204)
+	n.Bare("GET", "/api/v1/nodes", "", auth...).WantProblem(403, api.CodeForbidden)
+	n.Bare("POST", "/api/v1/tokens", `{"name": "more", "role": "admin"}`, auth...).WantProblem(403, api.CodeForbidden)
 }
 
 // TestPublicRead opens a project: who shows nothing reads its builds and logs, and nothing
 // else, and what is said of them has no address of a node.
 func TestPublicRead(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
-	shown, hidden := of(w, "oss/tool"), of(w, "acme/api")
-	id := job(shown, 1)
+	public, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api")
+	id := job(public, 1)
 	w.Assign(id, "a")
 	w.Start(id)
 	w.Nodes["a"].Logs.Write(t, id, 1, "hello")
 	n := w.Nodes["b"]
 	for _, path := range []string{"/", "/builds/@", "/jobs/@.1/log", "/api/v1/builds", "/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/jobs", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/badges/oss/tool.svg", "/cc.xml"} {
-		a := n.Bare("GET", strings.Replace(path, "@", itoa(shown), 1), "", "Accept", "text/html").Want(200)
+		a := n.Bare("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
 		for _, secret := range []string{"acme", "127.0.0.1", "api_addr"} {
 			if strings.Contains(a.Body, secret) {
 				t.Errorf("%s tells anybody of %s: %s", path, secret, a.Body)
@@ -154,12 +154,12 @@ func TestPublicRead(t *testing.T) {
 	}
 	for _, path := range []string{
 		"/api/v1/nodes", "/nodes", "/api/v1/status", "/api/v1/leader", "/api/v1/secrets", "/api/v1/hooks", "/api/v1/schedules", "/api/v1/audit", "/api/v1/tokens",
-		"/api/v1/jobs/" + itoa(shown) + ".1/artifacts/archive", "/metrics", "/api/v1/snapshot",
+		"/api/v1/jobs/" + itoa(public) + ".1/artifacts/archive", "/metrics", "/api/v1/snapshot",
 	} {
 		n.Bare("GET", path, "").Want(401)
 	}
 	for _, path := range []string{"/api/v1/builds/@/cancel", "/builds/@/cancel", "/api/v1/builds/@/retry"} {
-		n.Bare("POST", strings.Replace(path, "@", itoa(shown), 1), "").Want(401)
+		n.Bare("POST", strings.Replace(path, "@", itoa(public), 1), "").Want(401)
 	}
 	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized) // a wrong token is told, and not passed over
 }
@@ -169,75 +169,75 @@ func TestPublicRead(t *testing.T) {
 func TestPublicReadWithAToken(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
 	w.Nodes["b"].Follows = false
-	shown, own, hidden := of(w, "oss/tool"), of(w, "acme/api"), of(w, "other/app")
-	held := token(w, "ci", fsm.RoleDeveloper, "acme/*")
+	public, own, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/app")
+	auth := token(w, "ci", fsm.RoleDeveloper, "acme/*")
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
-		for id, want := range map[fsm.BuildID]int{shown: 200, own: 200, hidden: 404} {
-			n.Bare("GET", "/api/v1/builds/"+itoa(id), "", held...).Want(want)
+		for id, want := range map[fsm.BuildID]int{public: 200, own: 200, hidden: 404} {
+			n.Bare("GET", "/api/v1/builds/"+itoa(id), "", auth...).Want(want)
 		}
 	}
-	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(shown)+"/cancel", "", held...).Want(404)
-	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", held...).Want(200)
+	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(public)+"/cancel", "", auth...).Want(404)
+	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", auth...).Want(200)
 }
 
 // TestPublicReadAfterASession has a browser keep the cookie of a session whose token was
 // revoked: it is anybody again, and sees what is open.
-func TestPublicReadAfterASession(t *testing.T) {
+func TestPublicReadWithARevokedSession(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a")
 	n := w.Nodes["a"]
-	shown, hidden := of(w, "oss/tool"), of(w, "acme/api")
+	public, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api")
 	_, secret, _ := strings.Cut(token(w, "ci", fsm.RoleReader)[1], " ")
 	in := n.Post("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	cookie, _, _ := strings.Cut(in.Header.Get("Set-Cookie"), ";")
 	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(200)
 	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
-	n.Bare("GET", "/builds/"+itoa(shown), "", "Cookie", cookie).Want(200)
+	n.Bare("GET", "/builds/"+itoa(public), "", "Cookie", cookie).Want(200)
 	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(404)
 	n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(401)
 }
 
 // TestTokensOverTheAPI makes a token, loses the answer, and ends it; another node hears of
 // it, also one that has no state of its own.
-func TestTokensOverTheAPI(t *testing.T) {
+func TestTokenLifecycle(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	w.Nodes["c"].Follows = false
 	n := w.Nodes["a"]
 	body := `{"name": "ci", "role": "reader", "repos": ["acme/*"], "expires_in": "1h"}`
-	var made, again api.CreatedToken
-	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&made)
+	var created, again api.CreatedToken
+	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&created)
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&again)
-	if made.Secret != again.Secret || made.ID != again.ID || !strings.HasPrefix(made.Secret, access.TokenPrefix) || made.By != "admin" || made.Expires.IsZero() {
-		t.Errorf("%+v, and again %+v", made, again)
+	if created.Secret != again.Secret || created.ID != again.ID || !strings.HasPrefix(created.Secret, access.TokenPrefix) || created.By != "admin" || created.Expires.IsZero() {
+		t.Errorf("%+v, and again %+v", created, again)
 	}
 	n.Call("POST", "/api/v1/tokens", body).WantProblem(409, api.CodeConflict)
 	n.Call("POST", "/api/v1/tokens", strings.Replace(body, "reader", "admin", 1), "Idempotency-Key", "k").WantProblem(409, api.CodeConflict)
 	for _, wrong := range []string{`{"name": "x", "role": "owner"}`, `{"name": "x/y", "role": "reader"}`, `{"name": "x", "role": "reader", "expires_in": "soon"}`, `{"name": "x", "role": "reader", "repos": ["*"]}`} {
 		n.Call("POST", "/api/v1/tokens", wrong).WantProblem(422, api.CodeInvalid)
 	}
-	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, made.Secret) || !strings.Contains(a.Body, made.ID) {
+	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, created.Secret) || !strings.Contains(a.Body, created.ID) {
 		t.Errorf("the list has %s", a.Body)
 	}
-	shown := []string{"Authorization", "Bearer " + made.Secret}
+	auth := []string{"Authorization", "Bearer " + created.Secret}
 	for _, id := range []fsm.NodeID{"a", "b", "c"} {
-		w.Nodes[id].Bare("GET", "/api/v1/builds", "", shown...).Want(200)
+		w.Nodes[id].Bare("GET", "/api/v1/builds", "", auth...).Want(200)
 	}
 	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
 	n.Call("DELETE", "/api/v1/tokens/ci", "").WantProblem(404, api.CodeNotFound)
 	for _, id := range []fsm.NodeID{"a", "b"} {
-		w.Nodes[id].Bare("GET", "/api/v1/builds", "", shown...).WantProblem(401, api.CodeUnauthorized)
+		w.Nodes[id].Bare("GET", "/api/v1/builds", "", auth...).WantProblem(401, api.CodeUnauthorized)
 	}
 }
 
 // stopped gives a node a clock that stands still: limits are to be the same on a machine
 // that is busy.
-func stopped(c *api.Config) {
+func frozenClock(c *api.Config) {
 	now := time.Now()
 	c.Now = func() time.Time { return now }
 }
 
 // TestSignInIsBounded guesses until the address has to wait; who has a session goes on.
-func TestSignInIsBounded(t *testing.T) {
-	n := newWorld(t, stopped, "a").Nodes["a"]
+func TestSignInIsRateLimited(t *testing.T) {
+	n := newWorld(t, frozenClock, "a").Nodes["a"]
 	cookie := n.Browser()
 	guess := func(token string) *apitest.Answer {
 		return n.Post("", "/login", url.Values{"token": {token}}, "Sec-Fetch-Site", "same-origin")
@@ -253,21 +253,21 @@ func TestSignInIsBounded(t *testing.T) {
 
 // TestRateLimit has one token ask too often: others go on.
 func TestRateLimit(t *testing.T) {
-	w := newWorld(t, func(c *api.Config) { stopped(c); c.RateLimit = 5 }, "a")
+	w := newWorld(t, func(c *api.Config) { frozenClock(c); c.RateLimit = 5 }, "a")
 	n := w.Nodes["a"]
 	one, other := token(w, "one", fsm.RoleReader), token(w, "other", fsm.RoleReader)
-	refused := 0
+	denied := 0
 	for range 50 {
 		if a := n.Bare("GET", "/api/v1/leader", "", one...); a.Status == 429 {
-			refused++
+			denied++
 			a.WantProblem(429, api.CodeTooMany)
 			if a.Header.Get("Retry-After") != "1" {
 				t.Errorf("Retry-After: %s", a.Header.Get("Retry-After"))
 			}
 		}
 	}
-	if refused != 45 {
-		t.Errorf("of fifty at once %d are refused, want all but five", refused)
+	if denied != 45 {
+		t.Errorf("of fifty at once %d are refused, want all but five", denied)
 	}
 	n.Bare("GET", "/api/v1/leader", "", other...).Want(200)
 	n.Bare("GET", "/healthz", "").Want(200)

@@ -50,13 +50,13 @@ func (h *artifactHandler) register(reg *registrar) {
 }
 
 // registerDownload documents a route that answers with bytes.
-func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, more ...*huma.Param) {
+func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, extra ...*huma.Param) {
 	params := []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
 		{Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"}, Description: "By default the newest one that left something"},
 	}
 	reg.handle(&huma.Operation{
-		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"}, Summary: summary, Parameters: append(params, more...),
+		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"}, Summary: summary, Parameters: append(params, extra...),
 		Responses: map[string]*huma.Response{"200": {Description: "The bytes", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},

@@ -18,7 +18,7 @@ import (
 )
 
 // leave has a job pass with these files as artifacts, which a node then holds.
-func leave(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire time.Time, files map[string]string) fsm.Artifacts {
+func finishWithArtifacts(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire time.Time, files map[string]string) fsm.Artifacts {
 	w.T.Helper()
 	dir := w.T.TempDir()
 	for name, text := range files {
@@ -38,10 +38,10 @@ func leave(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire time.Time, file
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	left := fsm.Artifacts{Archive: fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at}}, Files: sum.Files, Bytes: sum.Bytes, ExpireAt: expire}
+	artifacts := fsm.Artifacts{Archive: fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at}}, Files: sum.Files, Bytes: sum.Bytes, ExpireAt: expire}
 	w.Assign(id, at)
-	w.Finish(id, fsm.Outcome{Status: fsm.Passed, Artifacts: &left})
-	return left
+	w.Finish(id, fsm.Outcome{Status: fsm.Passed, Artifacts: &artifacts})
+	return artifacts
 }
 
 func TestArtifacts(t *testing.T) {
@@ -49,8 +49,8 @@ func TestArtifacts(t *testing.T) {
 	n := w.Nodes["a"]
 	id := w.Build("dist", "old", "nothing")
 	const page = "<script>alert(1)</script>"
-	left := leave(w, job(id, 1), "b", time.Time{}, map[string]string{"dist/app": "program", "dist/in dex\".html": page})
-	leave(w, job(id, 2), "b", time.Now().Add(-time.Hour), map[string]string{"x": "y"})
+	artifacts := finishWithArtifacts(w, job(id, 1), "b", time.Time{}, map[string]string{"dist/app": "program", "dist/in dex\".html": page})
+	finishWithArtifacts(w, job(id, 2), "b", time.Now().Add(-time.Hour), map[string]string{"x": "y"})
 
 	var list api.ArtifactList
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
@@ -67,8 +67,8 @@ func TestArtifacts(t *testing.T) {
 		!strings.HasPrefix(html.Header.Get("Content-Disposition"), "attachment") {
 		t.Errorf("%q, %v", html.Body, html.Header)
 	}
-	if all := n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Want(200); int64(len(all.Body)) != left.Archive.Size {
-		t.Errorf("the archive has %d bytes, want %d", len(all.Body), left.Archive.Size)
+	if all := n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Want(200); int64(len(all.Body)) != artifacts.Archive.Size {
+		t.Errorf("the archive has %d bytes, want %d", len(all.Body), artifacts.Archive.Size)
 	}
 	for _, path := range []string{"nothing", "../dist/app", "/etc/passwd", "dist", ""} {
 		n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path="+path, "").WantProblem(404, api.CodeNotFound)
@@ -94,7 +94,7 @@ func TestManyArtifacts(t *testing.T) {
 	for i := range 10_003 {
 		files[strconv.Itoa(i)] = ""
 	}
-	leave(w, job(w.Build("many"), 1), "a", time.Time{}, files)
+	finishWithArtifacts(w, job(w.Build("many"), 1), "a", time.Time{}, files)
 	var list api.ArtifactList
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
 	if len(list.Files) != 10_000 || !list.More || list.Artifacts.Files != 10_003 {
@@ -136,9 +136,9 @@ func TestBuildTests(t *testing.T) {
 	n.Call("GET", "/api/v1/builds/9/tests", "").WantProblem(404, api.CodeNotFound)
 }
 
-func TestCachesOfNodes(t *testing.T) {
+func TestPeerCacheRoute(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	ask := func(at fsm.NodeID, body string) (int, string) {
+	post := func(at fsm.NodeID, body string) (int, string) {
 		resp, err := apitest.Client.Post(w.Nodes[at].Private.URL+api.CachePath, "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
@@ -151,20 +151,20 @@ func TestCachesOfNodes(t *testing.T) {
 		return resp.StatusCode, text.String()
 	}
 	find := `{"find":{"repo":"acme/api","scopes":["repo"],"key":"k-2","restore":["k-"]}}`
-	if status, _ := ask("a", find); status != 204 {
+	if status, _ := post("a", find); status != 204 {
 		t.Errorf("nothing: status %d", status)
 	}
 	save := `{"save":{"entry":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` + strings.Repeat("ab", 32) + `","size":7}}}}`
-	if status, text := ask("a", save); status != 204 {
+	if status, text := post("a", save); status != 204 {
 		t.Errorf("save: status %d %s", status, text)
 	}
-	if status, text := ask("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
+	if status, text := post("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
 		t.Errorf("found: status %d %s", status, text)
 	}
-	if status, _ := ask("b", find); status != 503 {
+	if status, _ := post("b", find); status != 503 {
 		t.Errorf("at a node that does not lead: status %d", status)
 	}
-	if status, _ := ask("a", `{`); status != 422 {
+	if status, _ := post("a", `{`); status != 422 {
 		t.Errorf("bad body: status %d", status)
 	}
 	if status := w.Nodes["a"].Call("POST", api.CachePath, find).Status; status != 404 {

@@ -45,7 +45,7 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 			"a session is good for narwhal's own pages only, and this request is not shown to come from one: use an API token instead").write(w)
 	}
 	csrf.SetDenyHandler(http.HandlerFunc(deny))
-	bySite := csrf.Handler(next)
+	csrfChecked := csrf.Handler(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer a.recoverPanic(w, r)
 		setSecurityHeaders(w.Header())
@@ -56,10 +56,10 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 			return
 		}
 		r = a.barrier.attach(r)
-		caller, refused := a.authorize(r, need)
+		caller, denied := a.authorize(r, need)
 		r = r.WithContext(context.WithValue(r.Context(), callerKey, caller))
-		if refused != nil {
-			a.deny(w, r, need, refused)
+		if denied != nil {
+			a.deny(w, r, need, denied)
 			return
 		}
 		if caller.Origin != "" {
@@ -74,7 +74,7 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 		case !safeMethod(r.Method) && r.Header.Get("Origin") == "" && r.Header.Get("Sec-Fetch-Site") == "":
 			deny(w, r)
 		default:
-			bySite.ServeHTTP(w, r)
+			csrfChecked.ServeHTTP(w, r)
 		}
 	})
 }
@@ -94,9 +94,9 @@ func (a *authenticator) accessFor(pattern string) access.Need {
 
 // authorize finds out who sent a request, and what speaks against them.
 func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Caller, *Problem) {
-	caller, refused := a.identify(r, need)
-	if refused != nil {
-		return caller, refused
+	caller, denied := a.identify(r, need)
+	if denied != nil {
+		return caller, denied
 	}
 	if caller.Open = nil; need.Role == "" { // who shows a token sees no less than who shows none
 		caller.Open = a.publicRead
@@ -157,14 +157,14 @@ func tooManyRequests(wait time.Duration) *Problem {
 
 // deny answers who is not let in: programs with a problem, people with a page.
 func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
-	people := wantsHTML(r)
+	browser := wantsHTML(r)
 	switch {
 	case need.Password && p.Status == http.StatusUnauthorized:
 		w.Header().Add("WWW-Authenticate", `Basic realm="narwhal: the password is an API token"`)
 		p.write(w)
-	case people && p.Status == http.StatusUnauthorized:
+	case browser && p.Status == http.StatusUnauthorized:
 		a.pages.SignIn(w, http.StatusUnauthorized, SignIn{Back: ReturnPath(r)})
-	case people:
+	case browser:
 		a.pages.Problem(w, r, p)
 	default:
 		p.write(w)
@@ -194,10 +194,10 @@ const reauthInterval = 5 * time.Second
 // known now, they are not thrown out.
 func (a *authenticator) stillAuthorized(r *http.Request) bool {
 	need := a.accessFor(r.Pattern)
-	caller, refused := a.identify(withoutBarrier(r), need)
-	if refused != nil {
-		return refused.Status == http.StatusServiceUnavailable
+	caller, denied := a.identify(withoutBarrier(r), need)
+	if denied != nil {
+		return denied.Status == http.StatusServiceUnavailable
 	}
-	was := callerOf(r.Context())
-	return need.Refuses(caller) == "" && caller.Name == was.Name && caller.Grant == was.Grant
+	original := callerOf(r.Context())
+	return need.Refuses(caller) == "" && caller.Name == original.Name && caller.Grant == original.Grant
 }

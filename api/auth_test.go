@@ -18,7 +18,7 @@ import (
 type document struct {
 	OpenAPI string                          `json:"openapi"`
 	Paths   map[string]map[string]operation `json:"paths"`
-	whole   map[string]any
+	raw     map[string]any
 }
 
 type operation struct {
@@ -46,17 +46,17 @@ func readDocument(t *testing.T, n *apitest.Node) document {
 	a := n.Call("GET", "/api/v1/openapi.json", "").Want(200)
 	var d document
 	a.Into(&d)
-	a.Into(&d.whole)
+	a.Into(&d.raw)
 	return d
 }
 
 // fill puts something into the path's parameters.
-func fill(path string) string {
+func fillPath(path string) string {
 	r := strings.NewReplacer("/builds/{id}", "/builds/1", "/jobs/{id}", "/jobs/1.0", "/nodes/{id}", "/nodes/a", "/hooks/{id}", "/hooks/0123456789ABCDEF")
 	return r.Replace(path)
 }
 
-func TestEveryRouteIsClosed(t *testing.T) {
+func TestEveryRouteRequiresAuth(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
 	n := w.Nodes["a"]
@@ -78,7 +78,7 @@ func TestEveryRouteIsClosed(t *testing.T) {
 				}
 				continue
 			}
-			routes = append(routes, [2]string{strings.ToUpper(method), fill(path)})
+			routes = append(routes, [2]string{strings.ToUpper(method), fillPath(path)})
 		}
 	}
 	if seen < 20 {
@@ -150,7 +150,7 @@ func TestSignInByToken(t *testing.T) {
 
 // TestSignInLeadsBack shows the page that was asked for, once somebody has signed in, and
 // takes nobody to another site.
-func TestSignInLeadsBack(t *testing.T) {
+func TestSignInRedirectsBack(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	for back, want := range map[string]string{
 		"": "/", "/builds/7": "/builds/7", "/?repo=acme%2Fapi&q=a+b": "/?repo=acme%2Fapi&q=a+b", "/repos/a%20b": "/repos/a%20b",
@@ -204,9 +204,9 @@ func TestSignIn(t *testing.T) {
 	first := n.Bare("GET", link.RequestURI(), "").Want(303)
 	n.Bare("GET", link.RequestURI(), "").Want(403) // once only
 	raw := first.Header.Get("Set-Cookie")
-	for _, word := range []string{"HttpOnly", "SameSite=Lax", "Path=/"} {
-		if !strings.Contains(raw, word) {
-			t.Errorf("cookie %q is not %s", raw, word)
+	for _, attr := range []string{"HttpOnly", "SameSite=Lax", "Path=/"} {
+		if !strings.Contains(raw, attr) {
+			t.Errorf("cookie %q is not %s", raw, attr)
 		}
 	}
 	cookie, _, _ := strings.Cut(raw, ";")
@@ -287,7 +287,7 @@ func TestCrossSiteWrites(t *testing.T) {
 // TestEveryWriteIsGuarded sends all that changes something from another site's page. A
 // browser sends the session's cookie with a link from there: the guard alone stands
 // between that site and what the person may do.
-func TestEveryWriteIsGuarded(t *testing.T) {
+func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	cookie := n.Browser()
 	writes := [][2]string{
@@ -297,7 +297,7 @@ func TestEveryWriteIsGuarded(t *testing.T) {
 	for path, ops := range readDocument(t, n).Paths {
 		for method, op := range ops {
 			if method != "get" && !(len(op.Security) == 1 && len(op.Security[0]) == 0) { // what takes no token takes no session
-				writes = append(writes, [2]string{strings.ToUpper(method), fill(path)})
+				writes = append(writes, [2]string{strings.ToUpper(method), fillPath(path)})
 			}
 		}
 	}

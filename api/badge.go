@@ -109,11 +109,11 @@ const numRanks = 4 // that speaks gives, from 0
 
 // branchRank says how much a build of a branch speaks for its repository: one that was asked
 // for alone, else main before master before all.
-func branchRank(branch, asked string) []int {
+func branchRank(branch, requested string) []int {
 	switch {
-	case asked != "" && branch != asked:
+	case requested != "" && branch != requested:
 		return nil
-	case asked != "":
+	case requested != "":
 		return []int{3}
 	case branch == "main":
 		return []int{0, 2}
@@ -124,7 +124,7 @@ func branchRank(branch, asked string) []int {
 }
 
 // badgeText is how a branch stands, in one word and its colour.
-func (s branchStatus) badgeText() (word, color string) {
+func (s branchStatus) badgeText() (text, color string) {
 	switch {
 	case s.ended == nil && s.running:
 		return "running", "#4c6a92"
@@ -146,22 +146,22 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 	}
 	caller := callerOf(r.Context())
 	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) }, r.URL.Query().Get("branch"))
-	word, color := found[repo].badgeText()
+	text, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // proxies of images would show last week's
-	_, _ = w.Write(drawBadge("narwhal", word, color))
+	_, _ = w.Write(drawBadge("narwhal", text, color))
 }
 
 // drawBadge makes two fields side by side. Letters are taken for 7 wide, which is enough
 // for each font that may come to be used; what is written is narwhal's own.
-func drawBadge(label, word, color string) []byte {
+func drawBadge(label, text, color string) []byte {
 	const letter, margin = 7, 12
-	left, right := len(label)*letter+margin, len(word)*letter+margin
+	left, right := len(label)*letter+margin, len(text)*letter+margin
 	var b bytes.Buffer
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, word)
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, text)
 	fmt.Fprintf(&b, `<rect width="%d" height="20" rx="3" fill="#3a3a3a"/><path d="M%d 0h%dq3 0 3 3v14q0 3-3 3h-%[3]dz" fill="%s"/>`, left+right, left, right-3, color)
 	fmt.Fprintf(&b, `<g fill="#fff" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" text-anchor="middle"><text x="%d" y="14">%s</text><text x="%d" y="14">%s</text></g></svg>`,
-		left/2, label, left+right/2, word)
+		left/2, label, left+right/2, text)
 	return b.Bytes()
 }
 

@@ -12,7 +12,7 @@ import (
 
 // branch builds a branch of a repository, or a pull request, and has its plan come to an
 // end; an empty one leaves it queued.
-func branch(w *apitest.World, repo, name string, event fsm.Event, status fsm.Status) {
+func addBranchBuild(w *apitest.World, repo, name string, event fsm.Event, status fsm.Status) {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
 		Repo: repo, CloneURL: "https://example.org/" + repo, SHA: sha, Ref: "refs/heads/" + name, Event: event,
@@ -32,7 +32,7 @@ func branch(w *apitest.World, repo, name string, event fsm.Event, status fsm.Sta
 }
 
 // pushed builds what somebody has brought from their machine for a branch.
-func pushed(w *apitest.World, repo, name string, status fsm.Status) {
+func addPushedBuild(w *apitest.World, repo, name string, status fsm.Status) {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
 		Repo: repo, SHA: sha, Ref: "refs/heads/" + name, Event: fsm.EventManual, Bundle: strings.Repeat("b", 64), Holders: []fsm.NodeID{"a"},
@@ -43,20 +43,20 @@ func pushed(w *apitest.World, repo, name string, status fsm.Status) {
 
 // TestFeedsOfWhatWasPushed: uncommitted work speaks for a branch, or a repository, that has
 // no other builds, and for no other.
-func TestFeedsOfWhatWasPushed(t *testing.T) {
+func TestFeedsOfPushedBuilds(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	branch(w, "r/main", "main", fsm.EventPush, fsm.Passed)
-	pushed(w, "r/main", "main", fsm.Failed)
-	branch(w, "r/trunk", "trunk", fsm.EventPush, fsm.Passed)
-	pushed(w, "r/trunk", "main", fsm.Failed)
-	pushed(w, "r/local", "main", fsm.Failed)
-	pushed(w, "r/local", "next", fsm.Errored)
+	addBranchBuild(w, "r/main", "main", fsm.EventPush, fsm.Passed)
+	addPushedBuild(w, "r/main", "main", fsm.Failed)
+	addBranchBuild(w, "r/trunk", "trunk", fsm.EventPush, fsm.Passed)
+	addPushedBuild(w, "r/trunk", "main", fsm.Failed)
+	addPushedBuild(w, "r/local", "main", fsm.Failed)
+	addPushedBuild(w, "r/local", "next", fsm.Errored)
 	n := w.Nodes["a"]
-	for path, word := range map[string]string{
+	for path, status := range map[string]string{
 		"r/main.svg": "passed", "r/main.svg?branch=main": "passed", "r/trunk.svg": "passed", "r/trunk.svg?branch=main": "failed", "r/local.svg": "failed", "r/local.svg?branch=next": "errored",
 	} {
-		if a := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(a.Body, ">narwhal: "+word+"<") {
-			t.Errorf("%s: want %s, got %s", path, word, a.Body)
+		if a := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(a.Body, ">narwhal: "+status+"<") {
+			t.Errorf("%s: want %s, got %s", path, status, a.Body)
 		}
 	}
 	feed := n.Call("GET", "/cc.xml", "").Want(200).Body
@@ -69,23 +69,23 @@ func TestFeedsOfWhatWasPushed(t *testing.T) {
 // build that has ended counts, of the branch that speaks for the repository.
 func TestFeeds(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	branch(w, "r/main", "main", fsm.EventPush, fsm.Failed)
-	branch(w, "r/main", "main", fsm.EventPush, fsm.Passed)
-	branch(w, "r/main", "main", fsm.EventPush, "")
-	branch(w, "r/main", "next", fsm.EventPush, fsm.Failed)
-	branch(w, "r/main", "main", fsm.EventPullRequest, fsm.Errored)
-	branch(w, "r/master", "master", fsm.EventPush, fsm.Errored)
-	branch(w, "r/master", "next", fsm.EventPush, fsm.Passed)
-	branch(w, "r/other", "trunk", fsm.EventPush, fsm.Canceled)
-	branch(w, "r/new", "main", fsm.EventPush, "")
+	addBranchBuild(w, "r/main", "main", fsm.EventPush, fsm.Failed)
+	addBranchBuild(w, "r/main", "main", fsm.EventPush, fsm.Passed)
+	addBranchBuild(w, "r/main", "main", fsm.EventPush, "")
+	addBranchBuild(w, "r/main", "next", fsm.EventPush, fsm.Failed)
+	addBranchBuild(w, "r/main", "main", fsm.EventPullRequest, fsm.Errored)
+	addBranchBuild(w, "r/master", "master", fsm.EventPush, fsm.Errored)
+	addBranchBuild(w, "r/master", "next", fsm.EventPush, fsm.Passed)
+	addBranchBuild(w, "r/other", "trunk", fsm.EventPush, fsm.Canceled)
+	addBranchBuild(w, "r/new", "main", fsm.EventPush, "")
 	n := w.Nodes["a"]
-	for path, word := range map[string]string{
+	for path, status := range map[string]string{
 		"r/main.svg": "passed", "r/main.svg?branch=next": "failed", "r/main.svg?branch=none": "unknown", "r/master.svg": "errored", "r/other.svg": "canceled",
 		"r/new.svg": "running", "r/none.svg": "unknown", "<x>.svg": "unknown",
 	} {
 		a := n.Call("GET", "/badges/"+strings.NewReplacer("<", "%3C", ">", "%3E").Replace(path), "").Want(200)
-		if xml.Unmarshal([]byte(a.Body), new(struct{ XMLName xml.Name })) != nil || !strings.Contains(a.Body, ">narwhal: "+word+"<") || a.Header.Get("Content-Type") != "image/svg+xml" {
-			t.Errorf("%s: want %s, got %s", path, word, a.Body)
+		if xml.Unmarshal([]byte(a.Body), new(struct{ XMLName xml.Name })) != nil || !strings.Contains(a.Body, ">narwhal: "+status+"<") || a.Header.Get("Content-Type") != "image/svg+xml" {
+			t.Errorf("%s: want %s, got %s", path, status, a.Body)
 		}
 	}
 	n.Call("GET", "/badges/r/main", "").Want(404)

@@ -27,7 +27,7 @@ type BucketHealth struct {
 // bucketMismatch says in words which nodes that are there have which bucket, where it is
 // not the same one; empty where it is.
 func bucketMismatch(members []Member) string {
-	with := make(map[string][]string)
+	byBucket := make(map[string][]string)
 	for _, m := range members {
 		if !m.Alive {
 			continue
@@ -36,19 +36,19 @@ func bucketMismatch(members []Member) string {
 		if m.Bucket != nil {
 			id = m.Bucket.ID
 		}
-		with[id] = append(with[id], cmp.Or(m.Name, string(m.ID)))
+		byBucket[id] = append(byBucket[id], cmp.Or(m.Name, string(m.ID)))
 	}
-	if len(with) < 2 {
+	if len(byBucket) < 2 {
 		return ""
 	}
-	var parts []string
-	for _, id := range slices.Sorted(maps.Keys(with)) {
-		names := strings.Join(slices.Sorted(slices.Values(with[id])), ", ")
+	var paged []string
+	for _, id := range slices.Sorted(maps.Keys(byBucket)) {
+		names := strings.Join(slices.Sorted(slices.Values(byBucket[id])), ", ")
 		if id == "" {
-			parts = append(parts, names+" without one")
+			paged = append(paged, names+" without one")
 			continue
 		}
-		parts = append(parts, fmt.Sprintf("%s with %s", names, id))
+		paged = append(paged, fmt.Sprintf("%s with %s", names, id))
 	}
-	return "the nodes don't have the same bucket: " + strings.Join(parts, "; ") + ": start all with the same --blob-bucket"
+	return "the nodes don't have the same bucket: " + strings.Join(paged, "; ") + ": start all with the same --blob-bucket"
 }

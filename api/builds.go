@@ -175,21 +175,21 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	}
 	commit := b.Commit
 	commit.ReceivedAt = time.Time{} // no webhook asks for this one
-	again := fsm.AddBuild{
+	retry := fsm.AddBuild{
 		Key: buildKey(ctx, h.state, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
 		Failed: in.Body != nil && in.Body.Failed,
 	}
 	if in.Body != nil && in.Body.Inputs != nil {
 		err := checkInputs(in.Body.Inputs)
-		if again.Failed {
+		if retry.Failed {
 			err = errors.New("inputs: what has passed of the build had others: leave them out, or run all of it again")
 		}
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 		}
-		again.Inputs = in.Body.Inputs
+		retry.Inputs = in.Body.Inputs
 	}
-	return h.addBuild(ctx, again)
+	return h.addBuild(ctx, retry)
 }
 
 // addBuild proposes a build and shows what came of it.
@@ -254,11 +254,11 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	}
 	// Where what failed is run again, the plan is taken over, unless that has failed itself.
 	plan, ok := s.Job(fsm.JobID{Build: b.ID})
-	if taken := ok && plan.TakenFrom != nil; taken == c.Failed {
+	if reused := ok && plan.TakenFrom != nil; reused == c.Failed {
 		return true
 	}
-	was, ok := s.Job(fsm.JobID{Build: c.RetryOf})
-	return c.Failed && !(ok && was.Status == fsm.Passed)
+	originalPlan, ok := s.Job(fsm.JobID{Build: c.RetryOf})
+	return c.Failed && !(ok && originalPlan.Status == fsm.Passed)
 }
 
 // What inputs may come to: they are kept with the build.

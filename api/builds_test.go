@@ -202,7 +202,7 @@ func TestIdempotency(t *testing.T) {
 }
 
 // TestPullRequestByHand has somebody build what anybody may have written.
-func TestPullRequestByHand(t *testing.T) {
+func TestManualBuildOfAPullRequestRef(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for ref, want := range map[string]fsm.Commit{
 		"refs/heads/pull/7": {Event: fsm.EventManual}, "refs/tags/v1": {Event: fsm.EventManual},
@@ -213,8 +213,8 @@ func TestPullRequestByHand(t *testing.T) {
 	} {
 		var b api.Build
 		w.Nodes["a"].Call("POST", "/api/v1/builds", strings.Replace(newBuild, `"message"`, `"ref":"`+ref+`","message"`, 1)).Want(201).Into(&b)
-		made, _ := w.Nodes["a"].State().Build(b.ID)
-		if c := made.Commit; c.Event != want.Event || c.Fork != want.Fork || c.PullRequest != want.PullRequest {
+		created, _ := w.Nodes["a"].State().Build(b.ID)
+		if c := created.Commit; c.Event != want.Event || c.Fork != want.Fork || c.PullRequest != want.PullRequest {
 			t.Errorf("%s is built as %+v", ref, c)
 		}
 	}
@@ -340,8 +340,8 @@ func TestWhy(t *testing.T) {
 	if len(all.Jobs) != 1 || all.Jobs[0].Job != job(id, 1) || len(all.Jobs[0].Reasons) != 1 {
 		t.Errorf("of one job and one that is not there it explains %+v", all.Jobs)
 	}
-	narrow := token(w, "narrow", fsm.RoleReader, "other/*")
-	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", narrow...).Want(200); strings.Contains(a.Body, "too little") {
+	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
+	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body, "too little") {
 		t.Errorf("who may not see the repository is told %s", a.Body)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)

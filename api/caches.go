@@ -29,16 +29,16 @@ type FindCache struct {
 }
 
 func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
-	var call CacheRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
+	var req CacheRequest
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&req); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	if call.Find != nil {
-		h.findCache(w, r, call.Find)
+	if req.Find != nil {
+		h.findCache(w, r, req.Find)
 		return
 	}
-	c := fsm.Command{SaveCache: call.Save, UseCache: call.Use, DropCache: call.Drop}
+	c := fsm.Command{SaveCache: req.Save, UseCache: req.Use, DropCache: req.Drop}
 	if _, err := h.proposer.Propose(r.Context(), c); err != nil {
 		h.writeError(w, err)
 		return

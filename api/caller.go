@@ -50,7 +50,7 @@ func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
 	if !ok {
 		return nil
 	}
-	if b, there := state.Build(id); !there || !caller.Sees(b.Commit.Repo) {
+	if b, exists := state.Build(id); !exists || !caller.Sees(b.Commit.Repo) {
 		return buildNotFound(id)
 	}
 	return nil
@@ -67,11 +67,11 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 // outOfScope refuses what is about a repository that the caller's token is not for.
 func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
-	of := "the repository " + repo
+	target := "the repository " + repo
 	if repo == "" {
-		of = "all repositories"
+		target = "all repositories"
 	}
-	return problem(http.StatusForbidden, CodeForbidden, "this is about %.200s, and the token %s is for %s only", of, c.Name, strings.Join(c.Scope, ", "))
+	return problem(http.StatusForbidden, CodeForbidden, "this is about %.200s, and the token %s is for %s only", target, c.Name, strings.Join(c.Scope, ", "))
 }
 
 // MayPush reports whether an unsigned POST /commit has a token that may start any build.

@@ -19,18 +19,18 @@ import (
 )
 
 // caller is the Go client on a world, and what it asked for.
-type caller struct {
+type recordingClient struct {
 	*client.Client
 	mu    sync.Mutex
-	asked map[string]bool // method and path
+	calls map[string]bool // method and path
 }
 
-func newCaller(t *testing.T, token string, at ...*apitest.Node) *caller {
+func newRecordingClient(t *testing.T, token string, at ...*apitest.Node) *recordingClient {
 	t.Helper()
-	c := &caller{asked: map[string]bool{}}
+	c := &recordingClient{calls: map[string]bool{}}
 	config := client.Config{Token: token, Transport: apitest.RoundTrip(func(r *http.Request) (*http.Response, error) {
 		c.mu.Lock()
-		c.asked[r.Method+" "+r.URL.Path] = true
+		c.calls[r.Method+" "+r.URL.Path] = true
 		c.mu.Unlock()
 		return http.DefaultTransport.RoundTrip(r)
 	})}
@@ -48,7 +48,7 @@ func newCaller(t *testing.T, token string, at ...*apitest.Node) *caller {
 func TestClient(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	n := w.Nodes["b"]
-	c := newCaller(t, n.Auth.Token(), n)
+	c := newRecordingClient(t, n.Auth.Token(), n)
 	ctx := t.Context()
 	ok := func(what string, good bool, err error) {
 		t.Helper()
@@ -57,10 +57,10 @@ func TestClient(t *testing.T) {
 		}
 	}
 	key := client.NewKey()
-	made := api.NewBuild{Repo: "acme/api", CloneURL: "https://example.org/acme/api.git", SHA: sha, Ref: "refs/heads/main"}
-	b, err := c.CreateBuild(ctx, made, key)
+	req := api.NewBuild{Repo: "acme/api", CloneURL: "https://example.org/acme/api.git", SHA: sha, Ref: "refs/heads/main"}
+	b, err := c.CreateBuild(ctx, req, key)
 	ok("create", b.ID == 1 && b.Repo == "acme/api", err)
-	again, err := c.CreateBuild(ctx, made, key)
+	again, err := c.CreateBuild(ctx, req, key)
 	ok("create again", again.ID == 1, err)
 	b, err = c.RetryBuild(ctx, 1, client.NewKey())
 	ok("retry", b.ID == 2 && b.RetryOf == 1, err)
@@ -132,31 +132,31 @@ func TestClient(t *testing.T) {
 	if !errors.As(err, &p) || p.Code != api.CodeNotFound || p.Status != 404 {
 		t.Errorf("no such build: %v", err)
 	}
-	_, err = newCaller(t, "nwa_wrong", n).Status(ctx)
+	_, err = newRecordingClient(t, "nwa_wrong", n).Status(ctx)
 	if !errors.As(err, &p) || p.Code != api.CodeUnauthorized || !strings.Contains(p.Detail, "not this cluster's") {
 		t.Errorf("another cluster's token: %v", err)
 	}
-	c.documented(t, n)
+	c.checkDocumented(t, n)
 }
 
 // TestRetryWithoutInputs: none is not the same as those that there were.
 func TestRetryWithoutInputs(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
-	c := newCaller(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"])
+	c := newRecordingClient(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"])
 	id := fsm.BuildID(1)
 	for i, want := range []string{"map[target:prod]", "map[target:prod]", "map[]"} {
-		how := api.Retry{Inputs: []map[string]string{{"target": "prod"}, nil, {}}[i]}
-		b, err := c.RetryOtherwise(t.Context(), id, how, client.NewKey())
+		retry := api.Retry{Inputs: []map[string]string{{"target": "prod"}, nil, {}}[i]}
+		b, err := c.RetryOtherwise(t.Context(), id, retry, client.NewKey())
 		if err != nil || fmt.Sprint(b.Inputs) != want {
-			t.Errorf("with %#v it has %v, want %s; %v", how.Inputs, b.Inputs, want, err)
+			t.Errorf("with %#v it has %v, want %s; %v", retry.Inputs, b.Inputs, want, err)
 		}
 		id = b.ID
 	}
 }
 
 // documented holds what the client asked for against the OpenAPI document.
-func (c *caller) documented(t *testing.T, n *apitest.Node) {
+func (c *recordingClient) checkDocumented(t *testing.T, n *apitest.Node) {
 	t.Helper()
 	var known []*regexp.Regexp
 	for path, ops := range readDocument(t, n).Paths {
@@ -165,10 +165,10 @@ func (c *caller) documented(t *testing.T, n *apitest.Node) {
 			known = append(known, regexp.MustCompile(pattern))
 		}
 	}
-	if len(c.asked) < 15 {
-		t.Errorf("the client made %d different calls only", len(c.asked))
+	if len(c.calls) < 15 {
+		t.Errorf("the client made %d different calls only", len(c.calls))
 	}
-	for call := range c.asked {
+	for call := range c.calls {
 		if !slices.ContainsFunc(known, func(r *regexp.Regexp) bool { return r.MatchString(call) }) {
 			t.Errorf("%s is not in the document", call)
 		}
@@ -176,9 +176,9 @@ func (c *caller) documented(t *testing.T, n *apitest.Node) {
 }
 
 // TestClientOutlivesTheLeader asks for builds while the leader goes.
-func TestClientOutlivesTheLeader(t *testing.T) {
+func TestClientSurvivesLeaderFailure(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
-	c := newCaller(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"], w.Nodes["b"])
+	c := newRecordingClient(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"], w.Nodes["b"])
 	w.Nodes["a"].Public.CloseClientConnections()
 	w.Nodes["a"].Public.Close() // and gossip still names it
 	w.Nodes["b"].Asked = make(chan struct{}, 1)

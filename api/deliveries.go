@@ -84,14 +84,14 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 		return nil, badCursor()
 	}
 	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope} // one more, to know whether there are
-	own, err := h.deliveries.List(f)
+	all, err := h.deliveries.List(f)
 	if err != nil {
 		return nil, h.asProblem(err)
 	}
 	names := h.peers.names()
-	at := make(map[string]fsm.NodeID)
-	for _, d := range own {
-		at[d.ID] = h.cluster.Self()
+	nodeOf := make(map[string]fsm.NodeID)
+	for _, d := range all {
+		nodeOf[d.ID] = h.cluster.Self()
 	}
 	found, missing := gather(ctx, h.peers, func(ctx context.Context, id fsm.NodeID) ([]inbox.Delivery, error) {
 		var list []inbox.Delivery
@@ -100,17 +100,17 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	})
 	for id, list := range found {
 		for _, d := range list {
-			at[d.ID] = id
+			nodeOf[d.ID] = id
 		}
-		own = append(own, list...)
+		all = append(all, list...)
 	}
 	out := &struct{ Body DeliveryList }{DeliveryList{Deliveries: []Delivery{}, Missing: missing}}
-	for _, d := range inbox.Newest(own, in.Limit+1) {
+	for _, d := range inbox.Newest(all, in.Limit+1) {
 		if n := len(out.Body.Deliveries); n == in.Limit {
 			out.Body.Next = out.Body.Deliveries[n-1].ID
 			break
 		}
-		out.Body.Deliveries = append(out.Body.Deliveries, Delivery{Delivery: d, Node: at[d.ID], NodeName: names[at[d.ID]]})
+		out.Body.Deliveries = append(out.Body.Deliveries, Delivery{Delivery: d, Node: nodeOf[d.ID], NodeName: names[nodeOf[d.ID]]})
 	}
 	return out, nil
 }
@@ -132,12 +132,12 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 	if d.Node != h.cluster.Self() {
 		ctx, cancel := context.WithTimeout(ctx, peerBodyTimeout)
 		defer cancel()
-		var held storedDelivery
-		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &held); err != nil {
+		var stored storedDelivery
+		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &stored); err != nil {
 			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 				"could not read the webhook's body from %s (%s): try again", d.NodeName, err)
 		}
-		d = deliveryBody(held.Delivery, held.Body, d.Node, h.peers.names())
+		d = deliveryBody(stored.Delivery, stored.Body, d.Node, h.peers.names())
 	}
 	return &struct{ Body DeliveryBody }{*d}, nil
 }
@@ -170,17 +170,17 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 		return nil, h.asProblem(err)
 	}
 	found, missing := gather(ctx, h.peers, func(ctx context.Context, node fsm.NodeID) (*storedDelivery, error) {
-		var held storedDelivery
-		err := h.peers.call(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &held)
+		var stored storedDelivery
+		err := h.peers.call(ctx, node, http.MethodGet, hookPath(id)+"?body=false", &stored)
 		var p *Problem
 		if errors.As(err, &p) && p.Status == http.StatusNotFound {
 			return nil, nil
 		}
-		return &held, err
+		return &stored, err
 	})
-	for node, held := range found {
-		if held != nil {
-			return deliveryBody(held.Delivery, held.Body, node, names), nil
+	for node, stored := range found {
+		if stored != nil {
+			return deliveryBody(stored.Delivery, stored.Body, node, names), nil
 		}
 	}
 	if len(missing) > 0 {
@@ -208,17 +208,17 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	again := ""
+	forceKey := ""
 	if in.Force {
-		again = buildKey(ctx, h.state, in.Idempotency)
+		forceKey = buildKey(ctx, h.state, in.Idempotency)
 	}
 	out := &struct{ Body Delivery }{d.Delivery}
 	if d.Node == h.cluster.Self() {
-		out.Body.Delivery, err = h.deliveries.Replay(ctx, in.ID, again)
+		out.Body.Delivery, err = h.deliveries.Replay(ctx, in.ID, forceKey)
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 		defer cancel()
-		err = h.peers.call(ctx, d.Node, http.MethodPost, replayPath(in.ID, again), &out.Body.Delivery)
+		err = h.peers.call(ctx, d.Node, http.MethodPost, replayPath(in.ID, forceKey), &out.Body.Delivery)
 	}
 	var p *Problem
 	switch {

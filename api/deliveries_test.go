@@ -10,7 +10,7 @@ import (
 )
 
 // kept puts a delivery into a node's inbox.
-func kept(n *apitest.Node, repo string, o inbox.Outcome) string {
+func storeDelivery(n *apitest.Node, repo string, o inbox.Outcome) string {
 	n.World.T.Helper()
 	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: repo}
 	if err := n.Inbox.Keep(&d, []byte(`{"of": "`+repo+`"}`)); err != nil {
@@ -26,10 +26,10 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	a, b := w.Nodes["a"], w.Nodes["b"]
 	w.Elect("") // nobody has to lead
-	first := kept(a, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 1})
-	second := kept(b, "acme/web", inbox.Outcome{Status: inbox.Ignored, Reason: "ping"})
-	stranger := inbox.Delivery{Path: "/hooks/github", Repo: "acme/api"}
-	if err := b.Inbox.Refuse(&stranger, "not signed"); err != nil {
+	first := storeDelivery(a, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 1})
+	second := storeDelivery(b, "acme/web", inbox.Outcome{Status: inbox.Ignored, Reason: "ping"})
+	unsigned := inbox.Delivery{Path: "/hooks/github", Repo: "acme/api"}
+	if err := b.Inbox.Refuse(&unsigned, "not signed"); err != nil {
 		t.Fatal(err)
 	}
 	list := func(n *apitest.Node, query string) (ids []string, l api.DeliveryList) {
@@ -46,7 +46,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 			t.Fatalf("at %s: %+v", n.ID, l)
 		}
 		for _, d := range l.Deliveries {
-			if want := map[string]string{first: "a", second: "b", stranger.ID: "b"}[d.ID]; string(d.Node) != want || d.NodeName != "host-"+want {
+			if want := map[string]string{first: "a", second: "b", unsigned.ID: "b"}[d.ID]; string(d.Node) != want || d.NodeName != "host-"+want {
 				t.Errorf("at %s: %s is said to be at %s (%s)", n.ID, d.ID, d.Node, d.NodeName)
 			}
 		}
@@ -83,7 +83,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 func TestReplayAtAnyNode(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	a, b := w.Nodes["a"], w.Nodes["b"]
-	id := kept(b, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 7})
+	id := storeDelivery(b, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 7})
 	for _, n := range w.Nodes {
 		var d api.Delivery
 		n.Call("POST", "/api/v1/hooks/"+id+"/replay", "").Want(200).Into(&d)
@@ -100,12 +100,12 @@ func TestReplayAtAnyNode(t *testing.T) {
 	if len(b.Again) != 4 || b.Again[0] != b.Again[1] || b.Again[1] == b.Again[2] || b.Again[2] != b.Again[3] {
 		t.Errorf("replayed with the words %q", b.Again)
 	}
-	stranger := inbox.Delivery{Path: "/hooks/github"}
-	if err := b.Inbox.Refuse(&stranger, "not signed"); err != nil {
+	unsigned := inbox.Delivery{Path: "/hooks/github"}
+	if err := b.Inbox.Refuse(&unsigned, "not signed"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range w.Nodes {
-		n.Call("POST", "/api/v1/hooks/"+stranger.ID+"/replay?force=true", "").WantProblem(409, api.CodeConflict)
+		n.Call("POST", "/api/v1/hooks/"+unsigned.ID+"/replay?force=true", "").WantProblem(409, api.CodeConflict)
 		n.Bare("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(401, api.CodeUnauthorized)
 	}
 	b.Deaf = true

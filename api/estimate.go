@@ -22,14 +22,14 @@ type Estimate struct {
 }
 
 // Describe say it to people, with times as span writes them.
-func (e Estimate) Describe(span func(time.Duration) string) string {
+func (e Estimate) Describe(format func(time.Duration) string) string {
 	switch {
 	case e.BeginsIn > 0:
-		return "begins in about " + span(e.BeginsIn)
+		return "begins in about " + format(e.BeginsIn)
 	case e.Left > 0:
-		return "about " + span(e.Left) + " to go, as it usually takes " + span(e.Usual)
+		return "about " + format(e.Left) + " to go, as it usually takes " + format(e.Usual)
 	case e.Usual > 0:
-		return "usually takes " + span(e.Usual)
+		return "usually takes " + format(e.Usual)
 	}
 	return ""
 }
@@ -143,13 +143,13 @@ func (f *forecast) computeEnd(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Status.Terminal() {
 		return 0, true
 	}
-	takes, known := f.medians[j.Name]
+	duration, known := f.medians[j.Name]
 	if !known || j.Status == fsm.Held {
 		return 0, false
 	}
 	if j.Status == fsm.Running {
-		return max(0, takes-f.now.Sub(j.StartedAt)), true
+		return max(0, duration-f.now.Sub(j.StartedAt)), true
 	}
 	begins, known := f.startsIn(j)
-	return begins + takes, known
+	return begins + duration, known
 }

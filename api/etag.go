@@ -32,9 +32,9 @@ const (
 // INDEX-REQUEST-ANSWER: the index of the state that it was first made from, and digests of
 // who asked for what, and of the answer. The tag of an answer that is the same at a later
 // index stays as it was.
-func (reg *registrar) withETag(from dataSource) huma.Middlewares {
+func (reg *registrar) withETag(source dataSource) huma.Middlewares {
 	policy := onReplica
-	if from == fromAllNodes {
+	if source == fromAllNodes {
 		policy = onThisNode
 	}
 	return huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) {
@@ -45,26 +45,26 @@ func (reg *registrar) withETag(from dataSource) huma.Middlewares {
 		}
 		w.Header().Set("Cache-Control", "private, no-cache")
 		w.Header().Set("Vary", "Authorization, Cookie")
-		q := reg.cacheKey(r)
-		known := clientETags(r, q.short())
-		if tag, ok := known.byIndex(q.index); ok && from == fromState {
+		key := reg.cacheKey(r)
+		known := clientETags(r, key.short())
+		if tag, ok := known.byIndex(key.index); ok && source == fromState {
 			notModified(w, tag)
 			return
 		}
-		a, ok := reg.cache.get(q)
+		resp, ok := reg.cache.get(key)
 		if !ok {
-			a = &bufferedResponse{header: w.Header(), status: http.StatusOK}
-			next(humago.NewContext(ctx.Operation(), r, a))
-			a.contentType, a.digest = w.Header().Get("Content-Type"), shortDigest(a.body.Bytes())
-			if from == fromState {
-				reg.cache.put(q, a)
+			resp = &bufferedResponse{header: w.Header(), status: http.StatusOK}
+			next(humago.NewContext(ctx.Operation(), r, resp))
+			resp.contentType, resp.digest = w.Header().Get("Content-Type"), shortDigest(resp.body.Bytes())
+			if source == fromState {
+				reg.cache.put(key, resp)
 			}
 		}
-		if tag, ok := known.byDigest(a.digest); ok && a.status == http.StatusOK {
+		if tag, ok := known.byDigest(resp.digest); ok && resp.status == http.StatusOK {
 			notModified(w, tag)
 			return
 		}
-		a.send(w, fmt.Sprintf(`"%d-%s-%s"`, q.index, q.short(), a.digest))
+		resp.send(w, fmt.Sprintf(`"%d-%s-%s"`, key.index, key.short(), resp.digest))
 	}}
 }
 
@@ -84,8 +84,8 @@ func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
-	parts := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
-	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(parts, "\x00")))}
+	paged := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
+	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(paged, "\x00")))}
 }
 
 func shortDigest(body []byte) string {
@@ -101,11 +101,11 @@ func notModified(w http.ResponseWriter, tag string) {
 // etags are those of If-None-Match that are about this request.
 type etags []string
 
-func clientETags(r *http.Request, about string) etags {
+func clientETags(r *http.Request, requestDigest string) etags {
 	var out etags
 	for _, text := range strings.Split(r.Header.Get("If-None-Match"), ",") {
 		text = strings.TrimPrefix(strings.TrimSpace(text), "W/") // a proxy that compresses makes it weak
-		if strings.Contains(text, "-"+about+"-") {
+		if strings.Contains(text, "-"+requestDigest+"-") {
 			out = append(out, text)
 		}
 	}
@@ -122,9 +122,9 @@ func (t etags) byDigest(digest string) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasSuffix(tag, "-"+digest+`"`) })
 }
 
-func (t etags) find(is func(string) bool) (string, bool) {
+func (t etags) find(match func(string) bool) (string, bool) {
 	for _, tag := range t {
-		if is(tag) {
+		if match(tag) {
 			return tag, true
 		}
 	}

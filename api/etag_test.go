@@ -12,55 +12,55 @@ import (
 
 // TestTags asks again with the tag of the answer before: it is told to be the same for as
 // long as it is, whatever else happens, and never to who would be told something else.
-func TestTags(t *testing.T) {
+func TestETags(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := w.Build("test")
 	w.Build("other")
 	path := "/api/v1/builds/" + itoa(id)
 	n := w.Nodes["a"]
 	tag := n.Call("GET", path, "").Want(200).Header.Get("ETag")
-	same := func(at fsm.NodeID, path, tag string, want int, shown ...string) {
+	check := func(at fsm.NodeID, path, tag string, want int, auth ...string) {
 		t.Helper()
-		if shown == nil {
-			shown = []string{"Authorization", "Bearer " + n.Auth.Token()}
+		if auth == nil {
+			auth = []string{"Authorization", "Bearer " + n.Auth.Token()}
 		}
-		a := w.Nodes[at].Bare("GET", path, "", append(shown, "If-None-Match", tag)...).Want(want)
+		a := w.Nodes[at].Bare("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
 		if want == 304 && (a.Body != "" || !strings.HasSuffix(tag, a.Header.Get("ETag"))) {
 			t.Errorf("%s: tag %s, was %s, with %q", path, a.Header.Get("ETag"), tag, a.Body)
 		}
 	}
-	same("a", path, tag, 304)
-	same("b", path, tag, 304) // at any node
-	same("a", path, "W/"+tag, 304)
-	same("a", path+"?index=1", tag, 304)
+	check("a", path, tag, 304)
+	check("b", path, tag, 304) // at any node
+	check("a", path, "W/"+tag, 304)
+	check("a", path+"?index=1", tag, 304)
 	w.Build("more") // not of this build
-	same("a", path, tag, 304)
-	same("a", path, `"x", `+tag, 304)     // among others
-	same("a", "/api/v1/builds", tag, 200) // another question
-	same("a", "/api/v1/builds/2", tag, 200)
+	check("a", path, tag, 304)
+	check("a", path, `"x", `+tag, 304)     // among others
+	check("a", "/api/v1/builds", tag, 200) // another question
+	check("a", "/api/v1/builds/2", tag, 200)
 	w.Assign(job(id, 1), "a")
-	same("a", path, tag, 200)
+	check("a", path, tag, 200)
 
 	list := n.Call("GET", "/api/v1/builds", "").Want(200).Header.Get("ETag")
-	same("a", "/api/v1/builds", list, 200, token(w, "narrow", fsm.RoleReader, "other/*")...)
-	same("a", "/api/v1/builds?limit=1", list, 200)
+	check("a", "/api/v1/builds", list, 200, token(w, "narrow", fsm.RoleReader, "other/*")...)
+	check("a", "/api/v1/builds?limit=1", list, 200)
 	if a := n.Call("GET", "/api/v1/builds/99", "").Want(404); a.Header.Get("ETag") != "" {
 		t.Error("a problem has a tag")
 	}
-	listen(w)
+	addNotificationTargets(w)
 	for _, path := range []string{"forges", "webhooks", "hooks", "secrets", "schedules", "tokens", "nodes/a"} {
 		path = "/api/v1/" + path
-		same("b", path, n.Call("GET", path, "").Want(200).Header.Get("ETag"), 304)
+		check("b", path, n.Call("GET", path, "").Want(200).Header.Get("ETag"), 304)
 	}
 	// Gossip is no part of the state: what is made of it is looked at anew.
 	nodes := n.Call("GET", "/api/v1/nodes", "").Want(200).Header.Get("ETag")
-	same("a", "/api/v1/nodes", nodes, 304)
+	check("a", "/api/v1/nodes", nodes, 304)
 	w.Nodes["b"].Full = true
-	same("a", "/api/v1/nodes", nodes, 200)
+	check("a", "/api/v1/nodes", nodes, 200)
 }
 
 // TestPages reads each list to its end, one by one: nothing is there twice or left out.
-func TestPages(t *testing.T) {
+func TestPagination(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	for i := range 3 {
 		w.Build("test")
@@ -68,19 +68,19 @@ func TestPages(t *testing.T) {
 		_, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
 		w.Must(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: fmt.Sprint("t", i), Role: fsm.RoleReader}}})
 	}
-	listen(w)
+	addNotificationTargets(w)
 	n := w.Nodes["a"]
 	for list, key := range map[string]string{"forges": "address", "webhooks": "name", "builds": "id", "jobs": "id", "nodes": "id", "secrets": "name", "tokens": "name", "audit": "seq"} {
-		whole, parts := pages(n, list, key, 200), pages(n, list, key, 1)
-		if len(whole) < 3 || strings.Join(whole, " ") != strings.Join(parts, " ") {
-			t.Errorf("%s: %q, one by one %q", list, whole, parts)
+		onePage, paged := listKeys(n, list, key, 200), listKeys(n, list, key, 1)
+		if len(onePage) < 3 || strings.Join(onePage, " ") != strings.Join(paged, " ") {
+			t.Errorf("%s: %q, one by one %q", list, onePage, paged)
 		}
 		n.Call("GET", "/api/v1/"+list+"?cursor=!", "").Want(422)
 	}
 }
 
 // listen sets three forges and three webhooks.
-func listen(w *apitest.World) {
+func addNotificationTargets(w *apitest.World) {
 	w.T.Helper()
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 3 {
@@ -92,7 +92,7 @@ func listen(w *apitest.World) {
 }
 
 // pages are the keys of what a list has, read so many at a time.
-func pages(n *apitest.Node, list, key string, limit int) (keys []string) {
+func listKeys(n *apitest.Node, list, key string, limit int) (keys []string) {
 	cursor := ""
 	for range 100 {
 		var page map[string]any

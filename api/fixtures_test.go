@@ -52,4 +52,4 @@ func yieldAll(resp *http.Response) error {
 }
 
 // replace puts a handler in the place of what other nodes reach.
-func replace(n *apitest.Node, h http.Handler) { n.Private.Config.Handler = h }
+func replaceNodeHandler(n *apitest.Node, h http.Handler) { n.Private.Config.Handler = h }

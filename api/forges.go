@@ -159,9 +159,9 @@ func (h *notificationHandler) removeForge(ctx context.Context, in *struct {
 	return h.removeTarget(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
 }
 
-func (h *notificationHandler) removeTarget(ctx context.Context, name, missing string) (*indexOutput, error) {
+func (h *notificationHandler) removeTarget(ctx context.Context, name, notFoundDetail string) (*indexOutput, error) {
 	if _, ok := stateOf(ctx).Listener(name); !ok {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", missing)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", notFoundDetail)
 	}
 	return h.proposer.change(ctx, fsm.Command{RemoveListener: &fsm.RemoveListener{Name: name, By: callerOf(ctx).Name}})
 }

@@ -21,8 +21,8 @@ type RemoteHead struct {
 }
 
 func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
-	var call HeadsRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
+	var req HeadsRequest
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&req); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
@@ -30,7 +30,7 @@ func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
 		problem(http.StatusNotFound, CodeNotFound, "this node runs no jobs, and so no git").write(w)
 		return
 	}
-	heads, err := h.heads(r.Context(), call.CloneURL)
+	heads, err := h.heads(r.Context(), req.CloneURL)
 	if err != nil {
 		problem(http.StatusBadGateway, CodeNodeUnreachable, "%s", err).write(w)
 		return

@@ -25,17 +25,17 @@ type repoHistory struct {
 // repoHistories are all repositories' builds, the one that was built last first. keep bounds
 // how many of a repository's are remembered.
 func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
-	of := make(map[string]*repoHistory)
+	byRepo := make(map[string]*repoHistory)
 	var all []*repoHistory
 	scanned := 0
 	for b := range builds {
 		if scanned++; scanned > maxHistory {
 			break
 		}
-		p := of[b.Commit.Repo]
+		p := byRepo[b.Commit.Repo]
 		if p == nil {
 			p = &repoHistory{newest: b}
-			of[b.Commit.Repo] = p
+			byRepo[b.Commit.Repo] = p
 			all = append(all, p)
 		}
 		p.builds++
@@ -69,7 +69,7 @@ func median(all []time.Duration) time.Duration {
 func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	type key struct{ suite, name string }
 	slowest, flakiest := make(map[key]*RepoTest), make(map[key]*RepoTest)
-	note := func(in map[key]*RepoTest, c *fsm.TestCase, b fsm.BuildID) {
+	record := func(in map[key]*RepoTest, c *fsm.TestCase, b fsm.BuildID) {
 		k := key{c.Suite, c.Name}
 		if in[k] == nil {
 			in[k] = &RepoTest{Suite: c.Suite, Name: c.Name, Build: b}
@@ -86,13 +86,13 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 					continue
 				}
 				for i := range report.Slowest {
-					note(slowest, &report.Slowest[i], b.ID)
+					record(slowest, &report.Slowest[i], b.ID)
 				}
 				r := run{b.Commit.SHA, j.Name}
 				plain := *report
 				plain.Flaky = nil // or the run after this one would count them again
 				for _, c := range slices.Concat(report.Flaky, junit.Flaky(plain, before[r])) {
-					note(flakiest, &c, b.ID)
+					record(flakiest, &c, b.ID)
 				}
 				before[r] = plain
 			}
@@ -103,9 +103,9 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 }
 
 // topTests are the first of them in an order; equal ones are ordered by name.
-func topTests[K comparable](of map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
+func topTests[K comparable](tests map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
 	var all []RepoTest
-	for _, t := range of {
+	for _, t := range tests {
 		all = append(all, *t)
 	}
 	slices.SortFunc(all, func(a, b RepoTest) int {

@@ -45,11 +45,11 @@ type cachedIndex struct {
 	errAt time.Time
 }
 
-func (c *logIndexCache) entry(of logKey) *cachedIndex {
+func (c *logIndexCache) entry(key logKey) *cachedIndex {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := &cachedIndex{key: of, lock: make(chan struct{}, 1)}
-	if i := slices.IndexFunc(c.entries, func(r *cachedIndex) bool { return r.key == of }); i >= 0 {
+	r := &cachedIndex{key: key, lock: make(chan struct{}, 1)}
+	if i := slices.IndexFunc(c.entries, func(r *cachedIndex) bool { return r.key == key }); i >= 0 {
 		r = c.entries[i]
 		c.entries = slices.Delete(c.entries, i, i+1)
 	}
@@ -62,9 +62,9 @@ func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r.size = size
-	room := maxIndexCacheBytes
+	remaining := maxIndexCacheBytes
 	for i := len(c.entries) - 1; i >= 0; i-- {
-		if room -= c.entries[i].size; room < 0 {
+		if remaining -= c.entries[i].size; remaining < 0 {
 			c.entries = slices.Delete(c.entries, 0, min(i+1, len(c.entries)-1))
 			return
 		}
@@ -80,18 +80,18 @@ func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upT
 
 // index implements Server.Book.
 func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
-	of := logKey{job: job, attempt: a.N}
+	key := logKey{job: job, attempt: a.N}
 	if a.Log != nil {
-		of.sealed = a.Log.Digest
+		key.sealed = a.Log.Digest
 	}
-	r, asked := c.entry(of), time.Now()
+	r, start := c.entry(key), time.Now()
 	select {
 	case r.lock <- struct{}{}:
 		defer func() { <-r.lock }()
 	case <-ctx.Done():
 		return &book.Book{}, ctx.Err()
 	}
-	if r.err != nil && r.errAt.After(asked) { // who waited meanwhile does not have to try again
+	if r.err != nil && r.errAt.After(start) { // who waited meanwhile does not have to try again
 		return r.index.Now(), r.err
 	}
 	if r.complete || upTo > 0 && r.index.Lines() >= upTo {

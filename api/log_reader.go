@@ -58,8 +58,8 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 					return
 				}
 			}
-			whole := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
-			if err == nil && whole {
+			onePage := from.sealed != nil || from.node == a.Node || !follow && a.LogBytes > 0 && offset >= a.LogBytes
+			if err == nil && onePage {
 				return
 			}
 			if err == nil {
@@ -84,8 +84,8 @@ func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attem
 	if !ok || j.TakenFrom == nil {
 		return job, a
 	}
-	if was, kept := s.Job(*j.TakenFrom); kept {
-		a = was.Attempts[a.N-1]
+	if original, exists := s.Job(*j.TakenFrom); exists {
+		a = original.Attempts[a.N-1]
 	}
 	return *j.TakenFrom, a
 }
@@ -113,23 +113,23 @@ func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 		list = append(list, logSource{sealed: a.Log})
 	}
 	var others []fsm.NodeID
-	away := true
+	offline := true
 	for _, m := range lr.cluster.Members() {
 		switch {
 		case !m.Alive:
 		case m.ID == a.Node:
-			away = false
+			offline = false
 		default:
 			others = append(others, m.ID)
 		}
 	}
-	if !away {
+	if !offline {
 		list = append(list, logSource{node: a.Node})
 	}
 	for _, id := range fsm.Rank(fsm.LogKey(job, a.N), others) {
 		list = append(list, logSource{node: id})
 	}
-	if away {
+	if offline {
 		list = append(list, logSource{node: a.Node})
 	}
 	return list
@@ -223,12 +223,12 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 	if err != nil {
 		return fmt.Errorf("read log at node %s: %w", node, err)
 	}
-	away := problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+	unreachable := problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
 		"the log is on node %s, which does not answer: it can be read when the node is back", lr.peers.nodeName(node))
 	resp, err := lr.peers.roundTrip(node, req)
 	if err != nil {
 		lr.log.Debug("read log at another node", "node", node, "err", err)
-		return away
+		return unreachable
 	}
 	defer func() { _ = resp.Body.Close() }()
 	switch resp.StatusCode {
@@ -236,7 +236,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 	case http.StatusNotFound:
 		return fmt.Errorf("%w on node %s", errNoLog, lr.peers.nodeName(node))
 	default:
-		return away
+		return unreachable
 	}
 	scan := bufio.NewScanner(resp.Body)
 	scan.Buffer(nil, maxLogLine)
@@ -247,7 +247,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 		var line joblog.Line
 		if err := json.Unmarshal(scan.Bytes(), &line); err != nil {
 			if scan.Err() != nil {
-				return away // the connection broke in the middle of a line
+				return unreachable // the connection broke in the middle of a line
 			}
 			return fmt.Errorf("read log at node %s: %w", node, err)
 		}
@@ -256,7 +256,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 		}
 	}
 	if scan.Err() != nil {
-		return away
+		return unreachable
 	}
 	return nil
 }

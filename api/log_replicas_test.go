@@ -74,27 +74,27 @@ func TestLogOfADeadNode(t *testing.T) {
 
 // TestNewestCopyIsRead, wherever it is: the node that copies go to changes when one joins, or
 // did not answer for a moment.
-func TestNewestCopyIsRead(t *testing.T) {
+func TestNewestReplicaIsRead(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c", "d", "e", "f", "g", "h")
 	w.Nodes["b"].Down = true
-	for i, has := range []fsm.NodeID{"c", "d", "e", "f", "g", "h"} {
+	for i, newest := range []fsm.NodeID{"c", "d", "e", "f", "g", "h"} {
 		id := job(w.Build("test"), 1)
 		w.Assign(id, "b")
 		w.Start(id)
 		for _, at := range []fsm.NodeID{"c", "f", "h"} {
-			if at != has {
+			if at != newest {
 				w.Nodes[at].Logs.Write(t, id, 1, "one") // older ones
 			}
 		}
-		w.Nodes[has].Logs.Write(t, id, 1, "one", "two")
+		w.Nodes[newest].Logs.Write(t, id, 1, "one", "two")
 		if a := w.Nodes["a"].Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1/logs", i+1), "").Want(200); a.Body != "one\ntwo\n" {
-			t.Errorf("with the newest copy on %s: %q", has, a.Body)
+			t.Errorf("with the newest copy on %s: %q", newest, a.Body)
 		}
 	}
 }
 
 // TestGoneLogSaysHowLongLogsAreKept.
-func TestGoneLogSaysHowLongLogsAreKept(t *testing.T) {
+func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.LogsKept = ": nodes keep logs for 30 days" }, "a", "b")
 	id := job(w.Build("test"), 1)
 	w.Assign(id, "b")
@@ -110,7 +110,7 @@ func TestGoneLogSaysHowLongLogsAreKept(t *testing.T) {
 
 // TestFollowIsCarriedToACopy has the node die that a job runs on: whoever follows goes
 // on with what the copy has, and with the next attempt, no line missing or twice.
-func TestFollowIsCarriedToACopy(t *testing.T) {
+func TestFollowFailsOverToAReplica(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	id := job(w.Build("test"), 1)
 	w.Assign(id, "b")

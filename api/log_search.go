@@ -43,9 +43,9 @@ func (h *logHandler) searchLog(ctx context.Context, in *searchInput) (*struct{ B
 	if err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	a, ok, bad := logRequest{job: id, attempt: in.Attempt}.find(stateOf(ctx))
-	if bad != nil {
-		return nil, bad
+	a, ok, prob := logRequest{job: id, attempt: in.Attempt}.find(stateOf(ctx))
+	if prob != nil {
+		return nil, prob
 	}
 	out := FoundLines{Lines: []int{}}
 	if !ok {

@@ -117,27 +117,27 @@ func (f *logStream) current(j *fsm.Job) fsm.Attempt {
 
 // follow sends lines as they come, until the attempt has ended.
 func (f *logStream) follow(ctx context.Context) error {
-	running, ended := context.WithCancel(ctx)
+	running, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
-	defer ended()
+	defer cancel()
 	watch.Go(func() {
-		defer ended()
+		defer cancel()
 		f.h.awaitJob(running, f.job, func(j *fsm.Job) bool { return f.current(j).Status.Terminal() })
 	})
 	j, ok := f.h.state.State().Job(f.job)
 	if !ok {
 		return nil
 	}
-	complained := false
+	reported := false
 	for running.Err() == nil {
 		err := f.sendAndTail(running, f.current(j))
 		var p *Problem
 		switch {
 		case err == nil || running.Err() != nil:
 			return nil // it has ended there; the state says so soon
-		case errors.As(err, &p) && !complained:
-			complained = true
+		case errors.As(err, &p) && !reported:
+			reported = true
 			if err := f.out.event("problem", "", p); err != nil {
 				return err
 			}
@@ -224,8 +224,8 @@ func (f *logStream) position() string { return eventID(f.n, f.offset) }
 // sendRemaining sends what was written before the attempt ended and has not been sent. Where only a
 // copy can be had, which lacks the end, it waits for the node for a while.
 func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
-	waiting, enough := context.WithTimeout(ctx, f.h.logTimeout)
-	defer enough()
+	waiting, cancel := context.WithTimeout(ctx, f.h.logTimeout)
+	defer cancel()
 	err := f.sendStored(ctx, a)
 	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
 		select {

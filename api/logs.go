@@ -117,17 +117,17 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 
 // readLog serves what there is of a log now.
 func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
-	q, bad := parseLogRequest(r)
-	if bad == nil && q.html {
-		bad = problem(http.StatusUnprocessableEntity, CodeInvalid, "format: want text or ndjson; html is for streams")
+	q, prob := parseLogRequest(r)
+	if prob == nil && q.html {
+		prob = problem(http.StatusUnprocessableEntity, CodeInvalid, "format: want text or ndjson; html is for streams")
 	}
-	if bad != nil {
-		bad.write(w)
+	if prob != nil {
+		prob.write(w)
 		return
 	}
-	a, ok, bad := q.find(stateOf(r.Context()))
-	if bad != nil {
-		bad.write(w)
+	a, ok, prob := q.find(stateOf(r.Context()))
+	if prob != nil {
+		prob.write(w)
 		return
 	}
 	out := logWriter{w: w, next: q.offset, ndjson: q.ndjson, running: !a.Status.Terminal()}
@@ -193,11 +193,11 @@ func (o *logWriter) line(l joblog.Line) error {
 }
 
 func (o *logWriter) begin() {
-	kind := "text/plain; charset=utf-8"
+	contentType := "text/plain; charset=utf-8"
 	if o.ndjson {
-		kind = "application/x-ndjson"
+		contentType = "application/x-ndjson"
 	}
-	o.w.Header().Set("Content-Type", kind)
+	o.w.Header().Set("Content-Type", contentType)
 	o.w.WriteHeader(http.StatusOK)
 	o.headerSent = true
 }

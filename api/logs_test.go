@@ -65,7 +65,7 @@ func TestReadLog(t *testing.T) {
 	n.Call("GET", "/api/v1/jobs/1.7/logs", "").WantProblem(404, api.CodeNotFound)
 }
 
-func TestLogThatCannotBeHad(t *testing.T) {
+func TestUnavailableLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build("test", "lint")
 	n := w.Nodes["a"]
@@ -116,7 +116,7 @@ func TestLongLog(t *testing.T) {
 
 // TestLogCutShort has the node with the log break off in the middle of a line: that
 // must not pass for the whole log, nor for a mistake of narwhal's.
-func TestLogCutShort(t *testing.T) {
+func TestTruncatedLog(t *testing.T) {
 	for name, size := range map[string]int{"before the answer's head": 10, "after it": 3 << 20} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b")
@@ -124,7 +124,7 @@ func TestLogCutShort(t *testing.T) {
 			w.Assign(id, "b")
 			w.Start(id)
 			line := `{"time":"2026-11-24T09:00:00Z","step":0,"text":"` + strings.Repeat("x", 1000) + `","offset":9}` + "\n"
-			replace(w.Nodes["b"], http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			replaceNodeHandler(w.Nodes["b"], http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				for range size/len(line) + 1 {
 					_, _ = w.Write([]byte(line))
 				}

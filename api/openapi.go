@@ -66,9 +66,9 @@ func normalizePaths(doc *huma.OpenAPI) {
 
 // annotateRoles has the document say what each operation takes.
 func annotateRoles(doc *huma.OpenAPI) {
-	of := make(map[string]access.Need, len(routeAccess))
+	byPattern := make(map[string]access.Need, len(routeAccess))
 	for pattern, need := range routeAccess {
-		of[documentedPattern(pattern)] = need
+		byPattern[documentedPattern(pattern)] = need
 	}
 	for path, item := range doc.Paths {
 		for method, op := range map[string]*huma.Operation{
@@ -80,7 +80,7 @@ func annotateRoles(doc *huma.OpenAPI) {
 			if op.Extensions == nil {
 				op.Extensions = make(map[string]any)
 			}
-			op.Extensions["x-role"] = of[method+" "+path].String()
+			op.Extensions["x-role"] = byPattern[method+" "+path].String()
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestDocument(t *testing.T) {
 		}
 	}
 	checkReferences(t, d)
-	schemas, _ := d.whole["components"].(map[string]any)["schemas"].(map[string]any)
+	schemas, _ := d.raw["components"].(map[string]any)["schemas"].(map[string]any)
 	for name := range schemas {
 		if strings.HasSuffix(name, "Response") {
 			t.Errorf("schema %s is named as generators name their own: give what the route answers a type with a name", name)
@@ -89,8 +89,8 @@ func TestDocumentedRoutesAreServed(t *testing.T) {
 	for _, op := range operations {
 		method, path, _ := strings.Cut(op, " ")
 		if strings.HasSuffix(path, "/stream") || strings.HasSuffix(path, "/events") {
-			n.Stream(fill(path))
-		} else if a := n.Call(method, fill(path), ""); strings.Contains(a.Body, "there is nothing at") {
+			n.Stream(fillPath(path))
+		} else if a := n.Call(method, fillPath(path), ""); strings.Contains(a.Body, "there is nothing at") {
 			t.Errorf("%s: %s", op, a.Body)
 		}
 	}
@@ -106,7 +106,7 @@ func checkReferences(t *testing.T, d document) {
 		case map[string]any:
 			if ref, ok := v["$ref"].(string); ok {
 				refs++
-				at := any(d.whole)
+				at := any(d.raw)
 				for _, key := range strings.Split(strings.TrimPrefix(ref, "#/"), "/") {
 					m, _ := at.(map[string]any)
 					at = m[key]
@@ -124,7 +124,7 @@ func checkReferences(t *testing.T, d document) {
 			}
 		}
 	}
-	walk(d.whole)
+	walk(d.raw)
 	if refs < 20 {
 		t.Errorf("the document has %d references only", refs)
 	}

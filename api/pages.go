@@ -106,14 +106,14 @@ func (s *Server) PageFailover(r *http.Request) PageFailover {
 	if !caller.Session || !strings.HasPrefix(origin, "http:") {
 		return PageFailover{}
 	}
-	server := s.deps.Cluster.Self()
+	servedBy := s.deps.Cluster.Self()
 	if from := r.Header.Get(headerForwardedBy); from != "" {
-		server = fsm.NodeID(from)
+		servedBy = fsm.NodeID(from)
 	}
 	var nodes []string
 	for _, m := range s.deps.Cluster.Members() {
 		_, _, err := net.SplitHostPort(m.APIAddr)
-		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == server {
+		if err != nil || strings.ContainsAny(m.APIAddr, " ;,/'\"") || !m.Alive || m.ID == servedBy {
 			continue
 		}
 		if nodes = append(nodes, "http://"+m.APIAddr); len(nodes) == maxFailoverNodes {
@@ -151,8 +151,8 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		req.URL.RawQuery = q.Encode()
 	}
 	req.Header, req.Host, req.TLS, req.RemoteAddr = r.Header.Clone(), r.Host, r.TLS, r.RemoteAddr
-	for _, own := range []string{"Accept", "Accept-Encoding", "Content-Length", "Content-Type", "If-None-Match"} {
-		req.Header.Del(own)
+	for _, name := range []string{"Accept", "Accept-Encoding", "Content-Length", "Content-Type", "If-None-Match"} {
+		req.Header.Del(name)
 	}
 	if c.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -160,17 +160,17 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	if c.Key != "" {
 		req.Header.Set("Idempotency-Key", c.Key)
 	}
-	a := &responseRecorder{header: http.Header{}}
-	s.authn.guard(s.reg.public).ServeHTTP(a, req) // it is a part of the page's request, which is measured
-	if a.status >= http.StatusMultipleChoices {
+	rec := &responseRecorder{header: http.Header{}}
+	s.authn.guard(s.reg.public).ServeHTTP(rec, req) // it is a part of the page's request, which is measured
+	if rec.status >= http.StatusMultipleChoices {
 		p := &Problem{}
-		if json.Unmarshal(a.body.Bytes(), p) != nil || p.Detail == "" {
-			p = problem(a.status, CodeInternal, "%s", http.StatusText(a.status))
+		if json.Unmarshal(rec.body.Bytes(), p) != nil || p.Detail == "" {
+			p = problem(rec.status, CodeInternal, "%s", http.StatusText(rec.status))
 		}
 		return 0, p
 	}
-	index, _ = strconv.ParseUint(a.header.Get(HeaderIndex), 10, 64) // it is there where the call has changed something
-	if err := json.Unmarshal(a.body.Bytes(), out); err != nil {
+	index, _ = strconv.ParseUint(rec.header.Get(HeaderIndex), 10, 64) // it is there where the call has changed something
+	if err := json.Unmarshal(rec.body.Bytes(), out); err != nil {
 		return 0, problem(http.StatusInternalServerError, CodeInternal, "read what the API answers: %s", err)
 	}
 	return index, nil

@@ -52,7 +52,7 @@ func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path strin
 }
 
 // gather asks all other nodes at once. What is missing says who could not be asked.
-func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
+func gather[T any](ctx context.Context, c *peerClient, request func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
 	found, missing = make(map[fsm.NodeID]T), []UnreachableNode{}
 	var mu sync.Mutex
 	var requests sync.WaitGroup
@@ -72,7 +72,7 @@ func gather[T any](ctx context.Context, c *peerClient, ask func(context.Context,
 			}
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)
 			defer cancel()
-			v, err := ask(ctx, m.ID)
+			v, err := request(ctx, m.ID)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -13,24 +13,24 @@ import (
 )
 
 // probed is a cluster for a prober, in virtual time.
-type probed struct {
+type fakeCluster struct {
 	Cluster
 
-	mu      sync.Mutex
-	leader  fsm.NodeID
-	changed chan struct{}
-	index   uint64
-	frozen  fsm.NodeID // never responds
-	asked   int
+	mu       sync.Mutex
+	leader   fsm.NodeID
+	changed  chan struct{}
+	index    uint64
+	frozen   fsm.NodeID // never responds
+	requests int
 }
 
 // roundTrip is how long a leader's response takes to arrive.
 const roundTrip = 10 * time.Millisecond
 
 // probeTest runs test with a prober that has contacted leader "a".
-func probeTest(t *testing.T, test func(*testing.T, *probed, *prober)) {
+func probeTest(t *testing.T, test func(*testing.T, *fakeCluster, *prober)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &probed{leader: "a", changed: make(chan struct{}), index: 1}
+		c := &fakeCluster{leader: "a", changed: make(chan struct{}), index: 1}
 		p := &prober{cluster: c, state: replica.New(), config: Config{}.withDefaults(), ask: c.ask}
 		wantProbe(t, p, 1, nil, roundTrip)
 		test(t, c, p)
@@ -38,13 +38,13 @@ func probeTest(t *testing.T, test func(*testing.T, *probed, *prober)) {
 	})
 }
 
-func (c *probed) Leader() (Leader, <-chan struct{}) {
+func (c *fakeCluster) Leader() (Leader, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return Leader{ID: c.leader}, c.changed
 }
 
-func (c *probed) update(change func()) {
+func (c *fakeCluster) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
@@ -52,10 +52,10 @@ func (c *probed) update(change func()) {
 	c.changed = make(chan struct{})
 }
 
-func (c *probed) ask(ctx context.Context, leader fsm.NodeID) (uint64, error) {
+func (c *fakeCluster) ask(ctx context.Context, leader fsm.NodeID) (uint64, error) {
 	c.mu.Lock()
 	index, frozen := c.index, c.frozen == leader
-	c.asked++
+	c.requests++
 	c.mu.Unlock()
 	if frozen {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -77,23 +77,23 @@ func wantProbe(t *testing.T, p *prober, want uint64, wantErr error, wantTook tim
 }
 
 func TestProbeStartsAfterItsCallersAndIsShared(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		var readers sync.WaitGroup
 		readers.Go(func() { wantProbe(t, p, 1, nil, roundTrip) })
 		synctest.Wait() // that probe has read index 1
-		c.update(func() { c.index, c.asked = 2, 0 })
+		c.update(func() { c.index, c.requests = 2, 0 })
 		for range 100 {
 			readers.Go(func() { wantProbe(t, p, 2, nil, 2*roundTrip) })
 		}
 		readers.Wait()
-		if c.asked != 1 {
-			t.Errorf("100 concurrent callers sent %d requests, want 1", c.asked)
+		if c.requests != 1 {
+			t.Errorf("100 concurrent callers sent %d requests, want 1", c.requests)
 		}
 	})
 }
 
 func TestFrozenLeaderDelaysOnlyTheFirstReads(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		c.update(func() { c.frozen = "a" })
 		var readers sync.WaitGroup
 		readers.Go(func() { wantProbe(t, p, 0, context.DeadlineExceeded, probeTimeout) })
@@ -108,7 +108,7 @@ func TestFrozenLeaderDelaysOnlyTheFirstReads(t *testing.T) {
 }
 
 func TestProbeNoticesThatTheLeaderIsBack(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		outage := func() {
 			c.update(func() { c.frozen = "a" })
 			wantProbe(t, p, 0, context.DeadlineExceeded, probeTimeout)
@@ -130,7 +130,7 @@ func TestProbeNoticesThatTheLeaderIsBack(t *testing.T) {
 }
 
 func TestProbeFollowsAFailover(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		c.update(func() { c.frozen = "a" })
 		time.AfterFunc(time.Second, func() { c.update(func() { c.leader = "" }) })
 		time.AfterFunc(2500*time.Millisecond, func() { c.update(func() { c.leader, c.index = "b", 2 }) })
@@ -139,7 +139,7 @@ func TestProbeFollowsAFailover(t *testing.T) {
 }
 
 func TestProbeWaitsOncePerElection(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		c.update(func() { c.leader = "" })
 		wantProbe(t, p, 0, errNoLeader, probeTimeout)
 		time.Sleep(time.Hour)
@@ -159,13 +159,13 @@ func TestProbeWaitsOncePerElection(t *testing.T) {
 
 func TestFirstProbeWaitsLongerForALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &prober{cluster: &probed{}, state: replica.New(), config: Config{}.withDefaults()}
+		p := &prober{cluster: &fakeCluster{}, state: replica.New(), config: Config{}.withDefaults()}
 		wantProbe(t, p, 0, errNoLeader, p.config.HoldWithoutLeader)
 	})
 }
 
 func TestStopCancelsAProbe(t *testing.T) {
-	probeTest(t, func(t *testing.T, c *probed, p *prober) {
+	probeTest(t, func(t *testing.T, c *fakeCluster, p *prober) {
 		c.update(func() { c.frozen = "a" })
 		time.AfterFunc(time.Second, p.stop)
 		wantProbe(t, p, 0, context.Canceled, time.Second)

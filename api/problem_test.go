@@ -38,18 +38,18 @@ func TestProblems(t *testing.T) {
 		if fields["title"] == "" || !strings.Contains(fields["detail"].(string), tt.detail) {
 			t.Errorf("%s %s: %s", tt.method, tt.path, a.Body)
 		}
-		if again := a.Header.Get("Retry-After") != ""; again != (tt.status == 503) {
+		if retryable := a.Header.Get("Retry-After") != ""; retryable != (tt.status == 503) {
 			t.Errorf("%s %s: Retry-After %q with status %d", tt.method, tt.path, a.Header.Get("Retry-After"), tt.status)
 		}
 	}
 	a := n.Call("POST", "/api/v1/builds", `{"repo":7}`).Want(422)
 	var p api.Problem
 	a.Into(&p)
-	where := map[string]bool{}
+	locations := map[string]bool{}
 	for _, e := range p.Errors {
-		where[e.Location] = true
+		locations[e.Location] = true
 	}
-	if !where["body.repo"] || !where["body"] && !where["body.sha"] {
+	if !locations["body.repo"] || !locations["body"] && !locations["body.sha"] {
 		t.Errorf("it does not say which fields are wrong: %s", a.Body)
 	}
 	if got := n.Bare("GET", "/api/v1/builds", "").WantProblem(401, api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {

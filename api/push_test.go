@@ -28,10 +28,10 @@ func push(n *apitest.Node, q url.Values, body string, headers ...string) *apites
 func TestPush(t *testing.T) {
 	sum := sha256.Sum256([]byte(bundle))
 	digest := hex.EncodeToString(sum[:])
-	for _, asked := range []string{"a", "b"} { // the leader and another node
-		t.Run(asked, func(t *testing.T) {
+	for _, node := range []string{"a", "b"} { // the leader and another node
+		t.Run(node, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
-			a := push(w.Nodes[fsm.NodeID(asked)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
+			a := push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
 			var p api.PushResult
 			a.Into(&p)
 			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 || p.Nodes[0] != "a" || p.Nodes[1] == "a" {
@@ -50,7 +50,7 @@ func TestPush(t *testing.T) {
 				t.Error("the answer names no index")
 			}
 			var again api.PushResult
-			push(w.Nodes[fsm.NodeID(asked)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Into(&again)
+			push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Into(&again)
 			if again.Build.ID != p.Build.ID {
 				t.Errorf("pushed again with the same key it is build %d, was %d", again.Build.ID, p.Build.ID)
 			}
@@ -58,7 +58,7 @@ func TestPush(t *testing.T) {
 	}
 }
 
-func TestPushIsRefused(t *testing.T) {
+func TestPushRejectsInvalidRequests(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["a"]
 	with := func(key, value string) url.Values {
@@ -85,7 +85,7 @@ func TestPushIsRefused(t *testing.T) {
 	}
 }
 
-func TestPushWantsTwoCopies(t *testing.T) {
+func TestPushReplicatesTheBundle(t *testing.T) {
 	t.Run("one that does not answer is passed over", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b", "c")
 		w.Nodes["b"].Deaf = true // gossip has not noticed yet

@@ -24,16 +24,16 @@ type ReplicateRequest struct {
 func HoldersPath(kind, digest string) string { return nodePrefix + "/holders/" + kind + "/" + digest }
 
 func (h *peerHandler) replicateBlob(w http.ResponseWriter, r *http.Request) {
-	var call ReplicateRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&call); err != nil {
+	var req ReplicateRequest
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&req); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	switch err := h.replicator.Give(r.Context(), call.Kind, call.Digest, call.To); {
+	switch err := h.replicator.Give(r.Context(), req.Kind, req.Digest, req.To); {
 	case errors.Is(err, ErrNoBlob):
 		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
 	case err != nil:
-		h.log.Warn("give a copy to another node", "kind", call.Kind, "digest", call.Digest, "to", call.To, "err", err)
+		h.log.Warn("give a copy to another node", "kind", req.Kind, "digest", req.Digest, "to", req.To, "err", err)
 		problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s", err).write(w)
 	default:
 		w.WriteHeader(http.StatusNoContent)

@@ -96,14 +96,14 @@ func ReposOf(ctx context.Context) []Repo {
 
 // RepoOf is one of them, with its tests.
 func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
-	own := func(yield func(*fsm.Build) bool) {
+	builds := func(yield func(*fsm.Build) bool) {
 		for b := range BuildsOf(ctx, 0) {
 			if b.Commit.Repo == name && !yield(b) {
 				return
 			}
 		}
 	}
-	found := repoHistories(own, repoTrendLen)
+	found := repoHistories(builds, repoTrendLen)
 	if len(found) == 0 {
 		return Repo{}, problem(http.StatusNotFound, CodeNotFound, "no build of a repository %.100q is known: its first one brings it; the page /repos has the address for its webhook", name)
 	}
@@ -151,9 +151,9 @@ func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 	Repo string `path:"repo" example:"acme/api" doc:"Its name; a slash in it may be written as it is, or as %2F"`
 },
 ) (*struct{ Body Repo }, error) {
-	v, none := RepoOf(ctx, in.Repo)
-	if none != nil {
-		return nil, none
+	v, prob := RepoOf(ctx, in.Repo)
+	if prob != nil {
+		return nil, prob
 	}
 	base := h.address.forOrigin(in.origin)
 	v.Webhooks, v.Badge = ForgeHookURLs(base), BadgeURL(base, v.Name)

@@ -15,15 +15,15 @@ func TestRepos(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Now, c.PublicRead = func() time.Time { return now }, []string{"oss/*"} }, "a")
 	n := w.Nodes["a"]
 	for _, repo := range []string{"oss/b", "acme/c", "oss/a", "plain"} {
-		of(w, repo)
+		addPlannedBuild(w, repo)
 	}
-	whole, parts := pages(n, "repos", "name", 200), pages(n, "repos", "name", 1)
-	if got := strings.Join(whole, " "); got != "acme/c oss/a oss/b plain" || got != strings.Join(parts, " ") {
-		t.Errorf("the list is %q, one by one %q", whole, parts)
+	onePage, paged := listKeys(n, "repos", "name", 200), listKeys(n, "repos", "name", 1)
+	if got := strings.Join(onePage, " "); got != "acme/c oss/a oss/b plain" || got != strings.Join(paged, " ") {
+		t.Errorf("the list is %q, one by one %q", onePage, paged)
 	}
 	test := fsm.TestCase{Suite: "lens", Name: "TestShines", Time: time.Second}
 	for i, status := range []fsm.Status{fsm.Failed, fsm.Passed, fsm.Passed} {
-		id := of(w, "oss/a")
+		id := addPlannedBuild(w, "oss/a")
 		w.Assign(job(id, 1), "a")
 		w.Start(job(id, 1))
 		now = now.Add(time.Duration(i+1) * time.Minute)
@@ -54,10 +54,10 @@ func TestRepos(t *testing.T) {
 	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") || !strings.Contains(body, "oss/b") {
 		t.Errorf("anybody is told of %s", body)
 	}
-	for name, of := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // and of what is open
-		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, of)...).Want(200).Body
+	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // and of what is open
+		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, scope)...).Want(200).Body
 		if strings.Contains(body, "acme/c") != (name == "told") || !strings.Contains(body, "oss/b") {
-			t.Errorf("a token for %s is told of %s", of, body)
+			t.Errorf("a token for %s is told of %s", scope, body)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leade
 // proxy passes a request on to another node, body and answer as they stream. The
 // other node looks at its token or session again. It does so once: nodes that
 // disagree about who leads would send a request around between them.
-func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, who string) {
+func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, rolePrefix string) {
 	if from := r.Header.Get(headerForwardedBy); from != "" {
 		problem(http.StatusServiceUnavailable, CodeLoop,
 			"node %q forwarded the request, but this node cannot serve it either: leadership is changing, try again", from).write(w)
@@ -230,7 +230,7 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, w
 				return // the client has gone
 			}
 			rt.log.Warn("pass request on", "node", to, "path", r.URL.Path, "err", err)
-			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s, does not answer: try again", who, rt.peers.nodeName(to)))
+			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s, does not answer: try again", rolePrefix, rt.peers.nodeName(to)))
 		},
 	}
 	p.ServeHTTP(w, r)

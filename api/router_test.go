@@ -40,7 +40,7 @@ func TestWritesAtAFollowerAreSentToTheLeader(t *testing.T) {
 	}
 }
 
-func TestForwardCarriesWrites(t *testing.T) {
+func TestForwardProxiesWrites(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Forward = true }, "a", "b")
 	w.Build()
 	for _, write := range writes {
@@ -58,7 +58,7 @@ func TestForwardCarriesWrites(t *testing.T) {
 }
 
 // TestHooks takes them wherever they come, also while nobody leads.
-func TestHooks(t *testing.T) {
+func TestWebhooksAreServedByAnyNode(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	for _, leader := range []fsm.NodeID{"a", ""} {
 		w.Elect(leader)
@@ -74,7 +74,7 @@ func TestHooks(t *testing.T) {
 }
 
 // TestOneHopOnly has two nodes believe of each other that they lead.
-func TestOneHopOnly(t *testing.T) {
+func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Forward = true }, "a", "b")
 	w.Nodes["a"].Believes = "b"
 	w.Nodes["b"].Believes = "a"
@@ -155,7 +155,7 @@ func TestReadYourWrite(t *testing.T) {
 }
 
 // TestHeldUntilThereIsALeader asks for what the leader alone can say, during an election.
-func TestHeldUntilThereIsALeader(t *testing.T) {
+func TestRequestWaitsForAnElection(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldWithoutLeader = 10 * time.Second }, "a", "b")
 	w.Elect("")
 	n := w.Nodes["b"]
@@ -170,7 +170,7 @@ func TestHeldUntilThereIsALeader(t *testing.T) {
 }
 
 // TestHoldEnds is in virtual time: no leader for as long as the default says.
-func TestHoldEnds(t *testing.T) {
+func TestWaitForLeaderTimesOut(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	synctest.Test(t, func(t *testing.T) {
@@ -255,7 +255,7 @@ func TestStatusAndHealth(t *testing.T) {
 
 // TestLeaderThatIsBehind asks one that has only just come to lead: it answers once all that
 // was committed before is applied.
-func TestLeaderThatIsBehind(t *testing.T) {
+func TestNewLeaderCatchesUpBeforeReads(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Build("test")
 	a := w.Nodes["a"]

@@ -51,8 +51,8 @@ func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 	if !callerOf(ctx).Sees(in.Repo) {
 		return nil, outOfScope(ctx, in.Repo)
 	}
-	for line := range stateOf(ctx).Schedules() {
-		if line.Repo == in.Repo && line.Branch == in.Branch {
+	for entry := range stateOf(ctx).Schedules() {
+		if entry.Repo == in.Repo && entry.Branch == in.Branch {
 			return h.proposer.change(ctx, fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name}})
 		}
 	}
@@ -74,9 +74,9 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 ) (out *scheduleList, err error) {
 	state, now, caller := stateOf(ctx), time.Now(), callerOf(ctx)
 	var all []Schedule
-	for line := range state.Schedules() {
-		if caller.Sees(line.Repo) && (in.Repo == "" || line.Repo == in.Repo) {
-			all = append(all, scheduleView(state, line, now))
+	for entry := range state.Schedules() {
+		if caller.Sees(entry.Repo) && (in.Repo == "" || entry.Repo == in.Repo) {
+			all = append(all, scheduleView(state, entry, now))
 		}
 	}
 	out = &scheduleList{}
@@ -86,19 +86,19 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	return out, err
 }
 
-func scheduleView(s *fsm.State, line *fsm.Schedule, now time.Time) Schedule {
+func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	v := Schedule{
-		Repo: line.Repo, Branch: line.Branch, Cron: line.Spec.Cron, Timezone: line.Spec.Timezone, Inputs: line.Spec.Inputs,
-		SHA: line.Commit.SHA, From: line.Build,
+		Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone, Inputs: entry.Spec.Inputs,
+		SHA: entry.Commit.SHA, From: entry.Build,
 	}
-	if next := nextTime(&line.Spec, now); !next.IsZero() {
+	if next := nextTime(&entry.Spec, now); !next.IsZero() {
 		v.Next = &next
 	}
 	// What has dealt with the newest time has started a build, but for a line that is
 	// new: its time is that of the commit that brought it.
-	fired := fsm.FireSchedule{Repo: line.Repo, Branch: line.Branch, Spec: line.Spec, Due: line.Last}
+	fired := fsm.FireSchedule{Repo: entry.Repo, Branch: entry.Branch, Spec: entry.Spec, Due: entry.Last}
 	if b, ok := s.BuildByKey(fired.Key()); ok {
-		v.Last, v.Build = &line.Last, b.ID
+		v.Last, v.Build = &entry.Last, b.ID
 	}
 	return v
 }

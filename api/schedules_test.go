@@ -13,7 +13,7 @@ import (
 type schedulePage struct{ Schedules []api.Schedule }
 
 // scheduled plans a build of main whose file has these lines.
-func scheduled(w *apitest.World, repo string, lines ...pipeline.Schedule) fsm.BuildID {
+func addScheduledBuild(w *apitest.World, repo string, schedules ...pipeline.Schedule) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "of " + repo, Commit: fsm.Commit{
 		Repo: repo, CloneURL: "https://example.org/x.git", SHA: sha, Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: time.Now(),
@@ -21,7 +21,7 @@ func scheduled(w *apitest.World, repo string, lines ...pipeline.Schedule) fsm.Bu
 	plan := fsm.JobID{Build: id}
 	w.Assign(plan, w.Order[0])
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{
-		Schedules: lines,
+		Schedules: schedules,
 		Jobs: []pipeline.Job{{
 			Name: "test", Image: "alpine", Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20}, Steps: []pipeline.Step{{Name: "step"}},
 		}},
@@ -32,8 +32,8 @@ func scheduled(w *apitest.World, repo string, lines ...pipeline.Schedule) fsm.Bu
 func TestSchedules(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	nightly := pipeline.Schedule{Cron: "30 3 * * *", Timezone: "Asia/Kolkata", Branch: "main", Inputs: map[string]string{"suite": "full"}}
-	from := scheduled(w, "acme/api", nightly)
-	scheduled(w, "acme/web",
+	from := addScheduledBuild(w, "acme/api", nightly)
+	addScheduledBuild(w, "acme/web",
 		pipeline.Schedule{Cron: "@hourly", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "@daily", Timezone: "UTC", Branch: "release"}) // not of this branch
 
@@ -71,8 +71,8 @@ func TestSchedules(t *testing.T) {
 	}
 	var again api.Build
 	w.Nodes["a"].Call("POST", "/api/v1/builds/"+itoa(from)+"/retry", "").Want(201).Into(&again)
-	for id, told := range map[fsm.BuildID]bool{from: true, started: false, again.ID: false} {
-		if b, ok := n.State().Build(id); !ok || b.Commit.ReceivedAt.IsZero() == told {
+	for id, fromWebhook := range map[fsm.BuildID]bool{from: true, started: false, again.ID: false} {
+		if b, ok := n.State().Build(id); !ok || b.Commit.ReceivedAt.IsZero() == fromWebhook {
 			t.Errorf("a webhook came for build %d at %v", id, b)
 		}
 	}

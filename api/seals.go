@@ -40,17 +40,17 @@ func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, err)
 		return
 	}
-	answers := make([]SealResult, len(results))
+	resp := make([]SealResult, len(results))
 	for i, result := range results {
 		switch {
 		case result.Err == nil:
-			answers[i] = SealRecorded
+			resp[i] = SealRecorded
 		case errors.Is(result.Err, fsm.ErrNotEnded):
-			answers[i] = SealEarly
+			resp[i] = SealEarly
 		default:
-			answers[i] = SealRejected
+			resp[i] = SealRejected
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answers) // the node has gone: it tells again
+	_ = json.NewEncoder(w).Encode(resp) // the node has gone: it tells again
 }

@@ -146,16 +146,16 @@ func (h *secretHandler) removeSecret(ctx context.Context, in *struct {
 	return h.deleteSecret(ctx, in.Repo, in.Name, "secret "+in.Name)
 }
 
-func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, what string) (*indexOutput, error) {
+func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label string) (*indexOutput, error) {
 	if !callerOf(ctx).Sees(repo) {
 		return nil, outOfScope(ctx, repo)
 	}
-	if kept, ok := stateOf(ctx).Secret(repo, name); !ok || kept.Repo != repo {
-		where := "for all repositories"
+	if stored, ok := stateOf(ctx).Secret(repo, name); !ok || stored.Repo != repo {
+		scope := "for all repositories"
 		if repo != "" {
-			where = "of " + repo
+			scope = "of " + repo
 		}
-		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no %s %s: see `narwhal secret list`", what, where)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no %s %s: see `narwhal secret list`", label, scope)
 	}
 	return h.proposer.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
 }

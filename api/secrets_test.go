@@ -34,11 +34,11 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("acme/web can name %+v", page.Secrets)
 	}
 
-	kept, ok := w.Nodes["b"].State().Secret("acme/api", "TOKEN")
-	if !ok || strings.Contains(string(kept.Sealed), value) {
-		t.Fatalf("kept as %+v", kept)
+	stored, ok := w.Nodes["b"].State().Secret("acme/api", "TOKEN")
+	if !ok || strings.Contains(string(stored.Sealed), value) {
+		t.Fatalf("kept as %+v", stored)
 	}
-	if got, err := apitest.Box(t).Open("acme/api", "TOKEN", kept.Sealed); err != nil || got != value {
+	if got, err := apitest.Box(t).Open("acme/api", "TOKEN", stored.Sealed); err != nil || got != value {
 		t.Errorf("opens as %q, %v", got, err)
 	}
 
@@ -53,7 +53,7 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-func TestSecretsThatAreRefused(t *testing.T) {
+func TestInvalidSecretsAreRejected(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	for path, body := range map[string]string{
@@ -137,7 +137,7 @@ func TestDecideStep(t *testing.T) {
 		t.Errorf("decisions are %+v", d)
 	}
 	n.Call("POST", "/api/v1/jobs/1.1/reject?step=de+ploy", "").WantProblem(409, api.CodeConflict)
-	c := newCaller(t, n.Auth.Token(), w.Nodes["b"])
+	c := newRecordingClient(t, n.Auth.Token(), w.Nodes["b"])
 	if _, err := c.DecideStep(t.Context(), job, 2, "de ploy", true); err == nil || !strings.Contains(err.Error(), "another attempt") {
 		t.Errorf("a decision of the client's on another attempt: %v", err)
 	}
@@ -151,7 +151,7 @@ func TestDecideStep(t *testing.T) {
 
 // TestBuildPageSaysWhatWaits: for a person there is a line to type, until somebody has
 // decided.
-func TestBuildPageSaysWhatWaits(t *testing.T) {
+func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	plan := fsm.JobID{Build: w.Build()}
@@ -200,7 +200,7 @@ func TestInputs(t *testing.T) {
 }
 
 // TestRefusedSecretsAreNotShown: what was sent wrongly is a secret all the same.
-func TestRefusedSecretsAreNotShown(t *testing.T) {
+func TestErrorsDoNotEchoSecrets(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for name, body := range map[string]string{
 		"another field": `{"valeu":"hunter22"}`, "another type": `{"value":["hunter22"]}`, "a number": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,

@@ -20,7 +20,7 @@ import (
 
 // TestRunEnds stops a server that streams to a client: the stream ends, the request
 // that is under way is answered, and Run returns.
-func TestRunEnds(t *testing.T) {
+func TestRunShutsDownGracefully(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build()
 	n := w.Nodes["a"]
@@ -44,8 +44,8 @@ func TestRunEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var work sync.WaitGroup
-	var ended error
-	work.Go(func() { ended = server.Run(ctx, listeners[0], listeners[1]) })
+	var runErr error
+	work.Go(func() { runErr = server.Run(ctx, listeners[0], listeners[1]) })
 	base := "http://" + listeners[0].Addr().String()
 	get, err := http.NewRequestWithContext(t.Context(), "GET", base+"/api/v1/builds/1/events", nil)
 	if err != nil {
@@ -80,8 +80,8 @@ func TestRunEnds(t *testing.T) {
 	}
 	close(release)
 	work.Wait()
-	if took := time.Since(start); ended != nil || status != http.StatusAccepted || took >= 5*time.Second {
-		t.Errorf("Run: %v after %s, the request under way was answered %d", ended, took, status)
+	if took := time.Since(start); runErr != nil || status != http.StatusAccepted || took >= 5*time.Second {
+		t.Errorf("Run: %v after %s, the request under way was answered %d", runErr, took, status)
 	}
 	if _, err := net.DialTimeout("tcp", listeners[1].Addr().String(), time.Second); err == nil {
 		t.Error("the nodes' port still takes connections")
@@ -89,7 +89,7 @@ func TestRunEnds(t *testing.T) {
 }
 
 // TestPanic is one of a request's, and none of the node's.
-func TestPanic(t *testing.T) {
+func TestPanicIsRecovered(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	deps := n.Deps()
 	deps.Hooks = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("hunter2") })
@@ -113,9 +113,9 @@ func TestMeasure(t *testing.T) {
 	var seen []string
 	deps.Measure = func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			answer := httptest.NewRecorder()
-			next.ServeHTTP(answer, r)
-			seen = append(seen, fmt.Sprint(r.Pattern, " ", answer.Code))
+			rec := httptest.NewRecorder()
+			next.ServeHTTP(rec, r)
+			seen = append(seen, fmt.Sprint(r.Pattern, " ", rec.Code))
 		})
 	}
 	var server *api.Server

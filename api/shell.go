@@ -89,9 +89,9 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, err)
 		return
 	}
-	began := time.Now()
+	start := time.Now()
 	h.runSession(w, r, shell)
-	session.Left, session.Stayed = true, time.Since(began).Round(time.Second)
+	session.Left, session.Stayed = true, time.Since(start).Round(time.Second)
 	if err := h.recordSession(context.WithoutCancel(r.Context()), session); err != nil {
 		h.log.Warn("note that somebody has left a job", "job", j.ID, "by", session.By, "stayed", session.Stayed, "err", err)
 	}
@@ -180,30 +180,30 @@ func (h *shellHandler) servePeerShell(w http.ResponseWriter, r *http.Request) {
 
 // runSession carries a conversation for as long as its person may hold it.
 func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser) {
-	var typed atomic.Int64 // when, in nanoseconds
-	typed.Store(time.Now().UnixNano())
+	var lastInput atomic.Int64 // when, in nanoseconds
+	lastInput.Store(time.Now().UnixNano())
 	watched := struct {
 		io.Reader
 		io.Writer
 		io.Closer
 	}{shell, writerFunc(func(p []byte) (int, error) {
-		typed.Store(time.Now().UnixNano())
+		lastInput.Store(time.Now().UnixNano())
 		return shell.Write(p)
 	}), shell}
-	h.relay(w, r, watched, func(over <-chan struct{}, cut func()) {
-		look := time.NewTicker(min(reauthInterval, h.idleTimeout))
-		defer look.Stop()
+	h.relay(w, r, watched, func(done <-chan struct{}, disconnect func()) {
+		ticker := time.NewTicker(min(reauthInterval, h.idleTimeout))
+		defer ticker.Stop()
 		for {
 			select {
-			case <-over:
+			case <-done:
 				return
 			case <-r.Context().Done(): // this node goes down
-				cut()
+				disconnect()
 				return
-			case <-look.C:
+			case <-ticker.C:
 			}
-			if time.Since(time.Unix(0, typed.Load())) > h.idleTimeout || !h.authn.stillAuthorized(r) {
-				cut()
+			if time.Since(time.Unix(0, lastInput.Load())) > h.idleTimeout || !h.authn.stillAuthorized(r) {
+				disconnect()
 				return
 			}
 		}
@@ -217,7 +217,7 @@ func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 
 // relay takes over the request's connection and carries what comes from either end to the
 // other, until one has gone. Beside it watch runs, which may cut it.
-func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(over <-chan struct{}, cut func())) {
+func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(done <-chan struct{}, disconnect func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		h.writeError(w, fmt.Errorf("take over connection: %w", err))
@@ -228,26 +228,26 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 	if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", ShellProtocol); err != nil {
 		return
 	}
-	over := make(chan struct{})
-	var ends sync.WaitGroup
-	ends.Go(func() {
-		watch(over, func() {
+	done := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		watch(done, func() {
 			_ = conn.Close()
 			_ = shell.Close()
 		})
 	})
-	ends.Go(func() {
+	wg.Go(func() {
 		_, _ = io.Copy(shell, buffered) // the person has gone, or the job
 		_ = shell.Close()
 		_, _ = io.Copy(io.Discard, buffered) // what is not read would take the last words with it
 	})
 	_, _ = io.Copy(conn, shell)
-	close(over)
+	close(done)
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(lingerTimeout))
-	ends.Wait()
+	wg.Wait()
 }
 
 // lingerTimeout is how long the other end has to take the last words.

@@ -91,7 +91,7 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 }
 
 // withShellSessions puts who entered a build's jobs and left them into its timeline.
-func withShellSessions(s *fsm.State, b *fsm.Build, moments []TimelineEvent) []TimelineEvent {
+func withShellSessions(s *fsm.State, b *fsm.Build, events []TimelineEvent) []TimelineEvent {
 	for _, d := range s.Visits(b) {
 		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}
 		if d.Did == fsm.DidLeave {
@@ -103,8 +103,8 @@ func withShellSessions(s *fsm.State, b *fsm.Build, moments []TimelineEvent) []Ti
 				v.Name = j.Name
 			}
 		}
-		moments = append(moments, v)
+		events = append(events, v)
 	}
-	slices.SortStableFunc(moments, func(a, b TimelineEvent) int { return cmp.Compare(a.Index, b.Index) })
-	return moments
+	slices.SortStableFunc(events, func(a, b TimelineEvent) int { return cmp.Compare(a.Index, b.Index) })
+	return events
 }

@@ -152,18 +152,18 @@ func healthy() *healthOutput {
 // versionMismatch says in words which nodes that are there have which version; empty where they
 // all have the same.
 func versionMismatch(members []Member) string {
-	with := make(map[string][]string)
+	byVersion := make(map[string][]string)
 	for _, m := range members {
 		if m.Alive {
-			with[m.Version] = append(with[m.Version], cmp.Or(m.Name, string(m.ID)))
+			byVersion[m.Version] = append(byVersion[m.Version], cmp.Or(m.Name, string(m.ID)))
 		}
 	}
-	if len(with) < 2 {
+	if len(byVersion) < 2 {
 		return ""
 	}
-	var parts []string
-	for _, version := range slices.Sorted(maps.Keys(with)) {
-		parts = append(parts, fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(with[version])), ", ")))
+	var paged []string
+	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
+		paged = append(paged, fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
 	}
-	return strings.Join(parts, "; ") + ": finish the upgrade; what only the newer know is held back until all nodes can apply it"
+	return strings.Join(paged, "; ") + ": finish the upgrade; what only the newer know is held back until all nodes can apply it"
 }

@@ -49,16 +49,16 @@ func (h *streamHandler) register(reg *registrar) {
 }
 
 func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
-	q, bad := parseLogRequest(r)
+	q, prob := parseLogRequest(r)
 	var state *fsm.State
-	if bad == nil {
-		state, bad = h.awaitPlan(r.Context(), q.job)
+	if prob == nil {
+		state, prob = h.awaitPlan(r.Context(), q.job)
 	}
-	if bad == nil {
-		_, _, bad = q.find(state)
+	if prob == nil {
+		_, _, prob = q.find(state)
 	}
-	if bad != nil {
-		bad.write(w)
+	if prob != nil {
+		prob.write(w)
 		return
 	}
 	if q.ndjson {
@@ -98,7 +98,7 @@ func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.Stat
 			state = next
 		}
 		plan, ok := state.Job(fsm.JobID{Build: job.Build})
-		if _, there := state.Job(job); there || !ok || plan.Status.Terminal() {
+		if _, exists := state.Job(job); exists || !ok || plan.Status.Terminal() {
 			return state, nil
 		}
 		select {

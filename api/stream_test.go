@@ -159,7 +159,7 @@ func TestFollowBuild(t *testing.T) {
 
 // TestQuietStreams sends a sign of life where nothing happens, so that a proxy in
 // front keeps the connection.
-func TestQuietStreams(t *testing.T) {
+func TestIdleStreamsSendPings(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a")
 	w.Build()
 	s := w.Nodes["a"].Stream("/api/v1/builds/1/events")
@@ -170,7 +170,7 @@ func TestQuietStreams(t *testing.T) {
 
 // TestStreamsEndWithTheLog takes a node out of the log while clients follow there: its state
 // never changes again, so they have to ask anew, and are passed on to the leader.
-func TestStreamsEndWithTheLog(t *testing.T) {
+func TestStreamsEndWhenReplicationStops(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a", "b")
 	w.Build("test")
 	w.Assign(job(1, 1), "a")

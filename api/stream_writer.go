@@ -25,21 +25,21 @@ type streamWriter struct {
 
 // newStreamWriter sends the headers. While nothing comes, what ping gives is written at each
 // pause. close must be called before the handler returns.
-func newStreamWriter(w http.ResponseWriter, ping func() string, pause time.Duration) *streamWriter {
+func newStreamWriter(w http.ResponseWriter, ping func() string, interval time.Duration) *streamWriter {
 	l := &streamWriter{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	w.WriteHeader(http.StatusOK)
-	l.loop.Go(func() { l.run(ping, pause) })
+	l.loop.Go(func() { l.run(ping, interval) })
 	l.requestFlush()
 	return l
 }
 
-func (l *streamWriter) run(ping func() string, pause time.Duration) {
-	ticker := time.NewTicker(pause)
+func (l *streamWriter) run(ping func() string, interval time.Duration) {
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-l.wake:
-			ticker.Reset(pause)
+			ticker.Reset(interval)
 		case <-ticker.C:
 			_ = l.write([]byte(ping())) // an error is remembered, and ends the stream with the next write
 		case <-l.done:
@@ -129,10 +129,10 @@ func (l *streamWriter) close() {
 // more: its state would never change again. Clients connect anew by themselves, and are passed on
 // to the leader.
 func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*streamWriter, context.Context) {
-	ctx, end := context.WithCancel(r.Context())
+	ctx, cancel := context.WithCancel(r.Context())
 	ping := func() string {
 		if !h.cluster.HasLog() {
-			end()
+			cancel()
 		}
 		return "event: ping\ndata: {}\n\n" // scripts of pages would not see a comment
 	}
@@ -140,13 +140,13 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy in front is not to hold it back
 	l := newStreamWriter(w, ping, h.pingInterval)
 	l.loop.Go(func() {
-		look := time.NewTicker(min(reauthInterval, h.pingInterval))
-		defer look.Stop()
+		ticker := time.NewTicker(min(reauthInterval, h.pingInterval))
+		defer ticker.Stop()
 		for {
 			select {
-			case <-look.C:
+			case <-ticker.C:
 				if !h.authn.stillAuthorized(r) {
-					end()
+					cancel()
 				}
 			case <-l.done:
 				return

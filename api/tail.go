@@ -65,48 +65,48 @@ type eventEnd struct {
 
 // join gives the tail of an attempt's log, which begins at offset where there is none yet.
 // Who joins has to leave; the last one ends it.
-func (all *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, of tailKey, color ansi.Colours) (f *tail, leave func()) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	f = all.open[of]
-	if f == nil || f.ended() {
+func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key tailKey, color ansi.Colours) (t *tail, leave func()) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t = ts.open[key]
+	if t == nil || t.ended() {
 		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // it outlives who came first
-		f = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
-		f.loop.Go(func() {
-			said := lineEncoder{html: of.html, colours: color}
-			f.run(all.reader.lines(ctx, of.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return said.event(of.attempt, l) })
+		t = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
+		t.loop.Go(func() {
+			encoder := lineEncoder{html: key.html, colours: color}
+			t.run(ts.reader.lines(ctx, key.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return encoder.event(key.attempt, l) })
 		})
-		if all.open == nil {
-			all.open = make(map[tailKey]*tail)
+		if ts.open == nil {
+			ts.open = make(map[tailKey]*tail)
 		}
-		all.open[of] = f
+		ts.open[key] = t
 	}
-	f.users++
-	return f, func() { all.leave(of, f) }
+	t.users++
+	return t, func() { ts.leave(key, t) }
 }
 
-func (all *tailSet) leave(of tailKey, f *tail) {
-	all.mu.Lock()
-	f.users--
-	last := f.users == 0
-	if last && all.open[of] == f {
-		delete(all.open, of)
+func (ts *tailSet) leave(key tailKey, t *tail) {
+	ts.mu.Lock()
+	t.users--
+	last := t.users == 0
+	if last && ts.open[key] == t {
+		delete(ts.open, key)
 	}
-	all.mu.Unlock()
+	ts.mu.Unlock()
 	if last {
-		f.stop()
-		f.loop.Wait()
+		t.stop()
+		t.loop.Wait()
 	}
 }
 
-func (f *tail) ended() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err != nil
+func (t *tail) ended() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.err != nil
 }
 
 // run makes events of lines until there are no more.
-func (f *tail) run(lines func(func(joblog.Line, error) bool), event func(joblog.Line) ([]byte, error)) {
+func (t *tail) run(lines func(func(joblog.Line, error) bool), event func(joblog.Line) ([]byte, error)) {
 	failed := io.EOF
 	for line, err := range lines {
 		var e []byte
@@ -117,57 +117,57 @@ func (f *tail) run(lines func(func(joblog.Line, error) bool), event func(joblog.
 			failed = err
 			break
 		}
-		f.add(e, line.Offset)
+		t.add(e, line.Offset)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.err = failed
-	close(f.changed)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.err = failed
+	close(t.changed)
 }
 
-func (f *tail) add(event []byte, offset int64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.events) > maxTail {
-		f.dropOlderHalf()
+func (t *tail) add(event []byte, offset int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.events) > maxTail {
+		t.dropOlderHalf()
 	}
-	f.events = append(f.events, event...)
-	f.ends = append(f.ends, eventEnd{offset, len(f.events)})
-	close(f.changed)
-	f.changed = make(chan struct{})
+	t.events = append(t.events, event...)
+	t.ends = append(t.ends, eventEnd{offset, len(t.events)})
+	close(t.changed)
+	t.changed = make(chan struct{})
 }
 
 // dropOlderHalf forgets the older half. Followers may be sending it: the newer one is copied.
-func (f *tail) dropOlderHalf() {
-	n := len(f.ends) / 2
-	gone := f.ends[n]
-	f.begin = gone.offset
-	f.events = append(make([]byte, 0, maxTail+maxTail/4), f.events[gone.at:]...)
-	f.ends = slices.Clone(f.ends[n+1:])
-	for i := range f.ends {
-		f.ends[i].at -= gone.at
+func (t *tail) dropOlderHalf() {
+	n := len(t.ends) / 2
+	lastDropped := t.ends[n]
+	t.begin = lastDropped.offset
+	t.events = append(make([]byte, 0, maxTail+maxTail/4), t.events[lastDropped.at:]...)
+	t.ends = slices.Clone(t.ends[n+1:])
+	for i := range t.ends {
+		t.ends[i].at -= lastDropped.at
 	}
 }
 
 // after gives the events behind an offset, and the offset behind them. Where there are
 // none yet, changed is closed when that may be otherwise. The error is errBehind, or why
 // the tail has ended.
-func (f *tail) after(offset int64) (events []byte, next int64, changed <-chan struct{}, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if offset < f.begin {
+func (t *tail) after(offset int64) (events []byte, next int64, changed <-chan struct{}, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if offset < t.begin {
 		return nil, 0, nil, errBehind
 	}
-	i, _ := slices.BinarySearchFunc(f.ends, offset+1, func(e eventEnd, want int64) int { return int(e.offset - want) })
-	if i == len(f.ends) {
-		return nil, 0, f.changed, f.err
+	i, _ := slices.BinarySearchFunc(t.ends, offset+1, func(e eventEnd, want int64) int { return int(e.offset - want) })
+	if i == len(t.ends) {
+		return nil, 0, t.changed, t.err
 	}
 	from := 0
 	if i > 0 {
-		from = f.ends[i-1].at
+		from = t.ends[i-1].at
 	}
-	last := f.ends[len(f.ends)-1]
-	return f.events[from:last.at:last.at], last.offset, nil, nil
+	last := t.ends[len(t.ends)-1]
+	return t.events[from:last.at:last.at], last.offset, nil, nil
 }
 
 // lineEncoder makes events of an attempt's lines.

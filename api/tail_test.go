@@ -11,7 +11,7 @@ import (
 
 // TestManyFollowLog has followers come while a log is written, faster than what is kept for
 // them allows: each gets every line once, in its order.
-func TestManyFollowLog(t *testing.T) {
+func TestConcurrentLogStreams(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := job(w.Build("test"), 1)
 	w.Assign(id, "b")

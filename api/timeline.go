@@ -52,9 +52,9 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	left, moments := state.Timeline(b)
-	out := Timeline{Build: b.ID, LeftOut: left, Moments: []TimelineEvent{}}
-	for m := range moments {
+	omitted, events := state.Timeline(b)
+	out := Timeline{Build: b.ID, LeftOut: omitted, Moments: []TimelineEvent{}}
+	for m := range events {
 		v := TimelineEvent{
 			Index: m.Index, Term: m.Term, At: m.At, What: m.Turn.String(), Attempt: m.N, Node: m.Node,
 			Status: m.Status, Cause: m.Cause, Reason: m.Message, By: m.By, ReplacedBy: m.ReplacedBy,

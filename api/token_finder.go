@@ -52,14 +52,14 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func()
 		return g, nil
 	}
 	leader, _ := f.cluster.Leader()
-	leads := leader.ID == f.cluster.Self()
-	if !known && !leads {
+	isLeader := leader.ID == f.cluster.Self()
+	if !known && !isLeader {
 		if p := checkLimit(); p != nil {
 			return nil, p
 		}
 	}
 	if f.cluster.HasLog() {
-		if fresh := f.barrier.wait(ctx); fresh != lagging || leads && known {
+		if fresh := f.barrier.wait(ctx); fresh != lagging || isLeader && known {
 			return f.findLocal(digest, fresh)
 		}
 	}
@@ -148,22 +148,22 @@ const (
 	maxCachedTokens = 1000
 )
 
-func (a *tokenCache) get(key tokenLookup, now time.Time, ask func() (*fsm.Grant, error)) (*fsm.Grant, error) {
-	a.mu.Lock()
-	was, ok := a.entries[key]
-	a.mu.Unlock()
-	if ok && now.Before(was.expires) {
-		return was.token, nil
+func (c *tokenCache) get(key tokenLookup, now time.Time, fetch func() (*fsm.Grant, error)) (*fsm.Grant, error) {
+	c.mu.Lock()
+	cached, ok := c.entries[key]
+	c.mu.Unlock()
+	if ok && now.Before(cached.expires) {
+		return cached.token, nil
 	}
-	g, err := ask()
+	g, err := fetch()
 	if err != nil {
 		return nil, err
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.entries == nil || len(a.entries) >= maxCachedTokens {
-		a.entries = make(map[tokenLookup]cachedToken)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.entries == nil || len(c.entries) >= maxCachedTokens {
+		c.entries = make(map[tokenLookup]cachedToken)
 	}
-	a.entries[key] = cachedToken{g, now.Add(tokenCacheTTL)}
+	c.entries[key] = cachedToken{g, now.Add(tokenCacheTTL)}
 	return g, nil
 }

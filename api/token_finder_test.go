@@ -20,7 +20,7 @@ func cutOff(w *apitest.World) *apitest.Node {
 }
 
 // A voter that is cut off may not know that a token was revoked.
-func TestNodeWithoutLogTrustsAVotersGrantForReadsOnly(t *testing.T) {
+func TestNodeWithoutLogTrustsAVotersTokenForReadsOnly(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	admin := token(w, "operator", fsm.RoleAdmin)
 	c := cutOff(w)

@@ -55,8 +55,8 @@ func TestIdempotencyKeysArePerToken(t *testing.T) {
 		"/api/v1/builds": newBuild, "/api/v1/builds/1/retry": "", "/api/v1/push?repo=acme/api&sha=" + sha: bundle,
 	} {
 		before := n.State().BuildCount()
-		for _, shown := range slices.Concat(tokens, tokens) {
-			n.Bare("POST", path, body, slices.Concat(shown, []string{"Idempotency-Key", path})...).Want(201)
+		for _, auth := range slices.Concat(tokens, tokens) {
+			n.Bare("POST", path, body, slices.Concat(auth, []string{"Idempotency-Key", path})...).Want(201)
 		}
 		if got := n.State().BuildCount() - before; got != len(tokens) {
 			t.Errorf("POST %s created %d builds, want one for each of %d tokens", path, got, len(tokens))

@@ -5,41 +5,41 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What routes take. Where a need has Repos, the handler answers with what is of the
-// caller's repositories alone; builds and jobs that a path names are looked at before it.
+// Access requirements of routes. If Repos is set, the handler returns only data from the caller's repositories, and
+// the router checks the scope of any build or job in the path before the handler runs.
 var (
 	noAuth           = access.Need{Free: true}
-	publicFeed       = access.Need{Repos: true, Password: true} // publicRead, for what shows images and feeds
-	publicRead       = access.Need{Repos: true}                 // what --public-read opens to anybody, else a reader's
-	publicWithTicket = access.Need{Repos: true, Ticket: true}   // the same, and a page that another node has served
+	publicFeed       = access.Need{Repos: true, Password: true} // publicRead, also with Basic auth
+	publicRead       = access.Need{Repos: true}                 // reader, or anyone under --public-read
+	publicWithTicket = access.Need{Repos: true, Ticket: true}   // publicRead, also with a page ticket
 	reader           = access.Need{Role: fsm.RoleReader, Repos: true}
-	readerWithTicket = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // the same, for a page that another node has served: it asks the leader
+	readerWithTicket = access.Need{Role: fsm.RoleReader, Repos: true, Ticket: true} // reader, also with a page ticket
 	developer        = access.Need{Role: fsm.RoleDeveloper, Repos: true}
 	admin            = access.Need{Role: fsm.RoleAdmin, Repos: true}
 
-	// Of the cluster as a whole: not for a token that is for some repositories.
+	// Cluster-wide routes. Tokens that are scoped to repositories cannot use them.
 	clusterReader = access.Need{Role: fsm.RoleReader}
 	clusterAdmin  = access.Need{Role: fsm.RoleAdmin}
 )
 
-// routeAccess says who may ask for what: every route that people and programs reach, by its
-// method and path. One that is not here is answered to nobody, and a test fails for it.
+// routeAccess gives the access requirement of every public route, by method and path. A route that is missing here
+// rejects every caller, and a test fails.
 var routeAccess = map[string]access.Need{
-	// Signs of life, the way in, and what is signed instead.
+	// Health checks, sign-in, static files, and webhooks, which are authenticated by signature.
 	"GET /healthz":              noAuth,
 	"GET /readyz":               noAuth,
 	"GET " + prefix + "/health": noAuth,
 	"GET /login":                noAuth,
 	"POST /login":               noAuth,
-	"POST /ticket":              noAuth, // a page shows its pass
-	"GET " + AssetPrefix:        noAuth, // they say nothing that is not in the source
+	"POST /ticket":              noAuth, // authenticated by the page's pass
+	"GET " + AssetPrefix:        noAuth, // static files from the public source
 	"GET " + SchemaPath:         noAuth,
 	"POST /hooks/github":        noAuth,
 	"POST /hooks/gitlab":        noAuth,
 	"POST /hooks/gitea":         noAuth,
 	"POST /commit":              noAuth,
 
-	// Builds, and what they print and leave.
+	// Builds, jobs, logs and artifacts.
 	"GET " + prefix + "/builds":                      publicRead,
 	"GET " + prefix + "/builds/events":               publicWithTicket,
 	"GET " + prefix + "/builds/{id}":                 publicRead,
@@ -52,7 +52,7 @@ var routeAccess = map[string]access.Need{
 	"GET " + prefix + "/jobs/{id}/logs":              publicRead,
 	"GET " + prefix + "/jobs/{id}/logs/search":       publicWithTicket,
 	"GET " + prefix + "/jobs/{id}/logs/stream":       publicWithTicket,
-	"GET " + prefix + "/jobs/{id}/artifacts":         publicRead, // their names
+	"GET " + prefix + "/jobs/{id}/artifacts":         publicRead, // file names only
 	"GET " + prefix + "/jobs/{id}/artifacts/archive": reader,
 	"GET " + prefix + "/jobs/{id}/artifacts/file":    reader,
 	"GET " + prefix + "/jobs/{id}/why":               reader,
@@ -72,24 +72,24 @@ var routeAccess = map[string]access.Need{
 	"POST " + prefix + "/push":               developer,
 	"DELETE " + prefix + "/schedules":        developer,
 
-	// What a repository's people set up.
+	// Repository settings and incoming webhooks.
 	"GET " + prefix + "/hooks":                developer,
 	"GET " + prefix + "/hooks/{id}":           developer,
 	"POST " + prefix + "/hooks/{id}/replay":   developer,
-	"GET " + prefix + "/secrets":              developer, // their names
+	"GET " + prefix + "/secrets":              developer, // names only
 	"PUT " + prefix + "/secrets/{name}":       admin,
 	"DELETE " + prefix + "/secrets/{name}":    admin,
 	"PUT " + prefix + "/registries/{host}":    admin,
 	"DELETE " + prefix + "/registries/{host}": admin,
 
-	// The cluster.
+	// Cluster administration.
 	"GET " + prefix + "/leader":                reader,
 	"GET " + prefix + "/status":                clusterReader,
 	"GET " + prefix + "/nodes":                 clusterReader,
 	"GET " + prefix + "/nodes/{id}":            clusterReader,
 	"GET /metrics":                             clusterReader,
 	"GET /debug/status":                        clusterAdmin,
-	"GET /debug/pprof/":                        clusterAdmin, // a heap has secrets in it
+	"GET /debug/pprof/":                        clusterAdmin, // heap profiles contain secrets
 	"GET " + prefix + "/audit":                 clusterAdmin,
 	"GET " + prefix + "/snapshot":              clusterAdmin,
 	"POST " + prefix + "/nodes/{id}/drain":     clusterAdmin,
@@ -99,7 +99,7 @@ var routeAccess = map[string]access.Need{
 	"GET " + prefix + "/forges":                clusterAdmin,
 	"PUT " + prefix + "/forges/{address}":      clusterAdmin,
 	"DELETE " + prefix + "/forges/{address}":   clusterAdmin,
-	"GET " + prefix + "/webhooks":              clusterAdmin, // their addresses may open doors elsewhere
+	"GET " + prefix + "/webhooks":              clusterAdmin, // webhook URLs can contain credentials
 	"PUT " + prefix + "/webhooks/{name}":       clusterAdmin,
 	"DELETE " + prefix + "/webhooks/{name}":    clusterAdmin,
 	"POST " + prefix + "/webhooks/{name}/test": clusterAdmin,
@@ -107,12 +107,12 @@ var routeAccess = map[string]access.Need{
 	"POST " + prefix + "/tokens":               clusterAdmin,
 	"DELETE " + prefix + "/tokens/{name}":      clusterAdmin,
 
-	// What this API is.
+	// The OpenAPI document, and unknown paths.
 	"GET " + prefix + "/openapi.json": reader,
 	"GET " + prefix + "/openapi.yaml": reader,
-	"/":                               reader, // what is not there: strangers are not told so
+	"/":                               reader, // anonymous callers get 401, not 404
 
-	// The web pages, and their buttons. What they show and do goes through the routes above.
+	// Web pages and their forms. They read and write through the routes above.
 	"GET /{$}":                     publicWithTicket,
 	"GET /builds/{id}":             publicWithTicket,
 	"GET /jobs/{id}/log":           publicRead,

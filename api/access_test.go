@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestEveryRouteSaysWhoMayAsk fails for a route that api/access.go does not have: it is
-// closed to everybody. The document tells the same.
+// A route that is missing from access.go rejects every caller. The OpenAPI document must also give the role of each
+// operation.
 func TestEveryRouteHasAnAccessRule(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	if list := n.Server.UnlistedRoutes(); len(list) > 0 {
@@ -35,7 +35,7 @@ func TestEveryRouteHasAnAccessRule(t *testing.T) {
 	}
 }
 
-// token makes one in the state, and gives the header that shows it.
+// token creates an API token in the state and returns its Authorization header.
 func token(w *apitest.World, name string, role fsm.Role, repos ...string) []string {
 	w.T.Helper()
 	text, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
@@ -43,7 +43,7 @@ func token(w *apitest.World, name string, role fsm.Role, repos ...string) []stri
 	return []string{"Authorization", "Bearer " + text}
 }
 
-// of adds a build of a repository, planned into one job.
+// addPlannedBuild adds a build of repo that is planned with one job.
 func addPlannedBuild(w *apitest.World, repo string) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: repo + strconv.FormatUint(w.Index, 10), Commit: fsm.Commit{
@@ -53,8 +53,8 @@ func addPlannedBuild(w *apitest.World, repo string) fsm.BuildID {
 	return id
 }
 
-// TestRoles asks for each operation of the document with a token of each role: who may not
-// is told which role it takes, and who may is not told so.
+// TestRoles calls every documented operation with a token of each role. Exactly the roles in x-role must be allowed,
+// and a denial must name the required role.
 func TestRoles(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
@@ -67,7 +67,7 @@ func TestRoles(t *testing.T) {
 	for path, methods := range readDocument(t, n).Paths {
 		for method, op := range methods {
 			if strings.HasSuffix(path, "/events") || strings.HasSuffix(path, "/stream") || path == "/api/v1/leave" || path == "/api/v1/nodes/{id}/crash" {
-				continue // streams don't end, and these end the node
+				continue // streams never end, and the other two stop the node
 			}
 			for role, auth := range roles {
 				a := n.Bare(strings.ToUpper(method), fillPath(path), "", auth...)
@@ -91,8 +91,8 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestScope shows a token of one owner's repositories: what is of others is not there, also
-// not in lists, pages and by the jobs' numbers, and nothing of theirs can be done.
+// TestScope uses a token that is scoped to one owner. Other repositories must be invisible in lists, in pages and by
+// job ID, and writes to them must fail.
 func TestScope(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	mine, theirs := addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/secret")
@@ -131,8 +131,8 @@ func TestScope(t *testing.T) {
 	n.Bare("POST", "/api/v1/tokens", `{"name": "more", "role": "admin"}`, auth...).WantProblem(403, api.CodeForbidden)
 }
 
-// TestPublicRead opens a project: who shows nothing reads its builds and logs, and nothing
-// else, and what is said of them has no address of a node.
+// With PublicRead, anonymous callers can read the builds and logs of public repositories and nothing else. Responses
+// must not contain node addresses.
 func TestPublicRead(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
 	public, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api")
@@ -161,11 +161,10 @@ func TestPublicRead(t *testing.T) {
 	for _, path := range []string{"/api/v1/builds/@/cancel", "/builds/@/cancel", "/api/v1/builds/@/retry"} {
 		n.Bare("POST", strings.Replace(path, "@", itoa(public), 1), "").Want(401)
 	}
-	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized) // a wrong token is told, and not passed over
+	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized) // an invalid token is an error, not anonymous access
 }
 
-// TestPublicReadWithAToken: who shows a token for something else sees no less than who shows
-// none, and may do no more.
+// A token for other repositories can still read public ones, but cannot write to them.
 func TestPublicReadWithAToken(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a", "b")
 	w.Nodes["b"].Follows = false
@@ -180,8 +179,8 @@ func TestPublicReadWithAToken(t *testing.T) {
 	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", auth...).Want(200)
 }
 
-// TestPublicReadAfterASession has a browser keep the cookie of a session whose token was
-// revoked: it is anybody again, and sees what is open.
+// A browser whose session belongs to a revoked token is treated as anonymous, and can still read public
+// repositories.
 func TestPublicReadWithARevokedSession(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.PublicRead = []string{"oss/*"} }, "a")
 	n := w.Nodes["a"]
@@ -196,8 +195,8 @@ func TestPublicReadWithARevokedSession(t *testing.T) {
 	n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(401)
 }
 
-// TestTokensOverTheAPI makes a token, loses the answer, and ends it; another node hears of
-// it, also one that has no state of its own.
+// TestTokenLifecycle creates a token, repeats the request, and revokes the token. Other nodes must accept the new
+// token, including a node without the Raft log.
 func TestTokenLifecycle(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	w.Nodes["c"].Follows = false
@@ -228,14 +227,13 @@ func TestTokenLifecycle(t *testing.T) {
 	}
 }
 
-// stopped gives a node a clock that stands still: limits are to be the same on a machine
-// that is busy.
+// frozenClock stops the node's clock, so that rate limits do not depend on the speed of the machine.
 func frozenClock(c *api.Config) {
 	now := time.Now()
 	c.Now = func() time.Time { return now }
 }
 
-// TestSignInIsBounded guesses until the address has to wait; who has a session goes on.
+// Failed sign-ins block further attempts from the address, but not existing sessions.
 func TestSignInIsRateLimited(t *testing.T) {
 	n := newWorld(t, frozenClock, "a").Nodes["a"]
 	cookie := n.Browser()
@@ -251,7 +249,7 @@ func TestSignInIsRateLimited(t *testing.T) {
 	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
 }
 
-// TestRateLimit has one token ask too often: others go on.
+// The rate limit of one token does not affect other tokens.
 func TestRateLimit(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { frozenClock(c); c.RateLimit = 5 }, "a")
 	n := w.Nodes["a"]

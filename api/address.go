@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// Origin is the address that a browser has sent a request to.
+// Origin returns the scheme and host to which the client sent r.
 func Origin(r *http.Request) string {
 	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
 		return "https://" + r.Host
@@ -18,7 +18,7 @@ func Origin(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// Address is where forges and readers of a README are to find the cluster.
+// Address returns the base URL of the cluster for webhook and badge URLs.
 func (s *Server) Address(r *http.Request) string { return s.address.forOrigin(Origin(r)) }
 
 // publicAddress is the URL at which forges and users reach the cluster.
@@ -27,8 +27,8 @@ type publicAddress struct {
 	detected bool // the operator did not set url
 }
 
-// forOrigin is what the operator has said, else the address that a request came to: who asks
-// at this machine's own, which nobody else can reach, gets the one that the node has told others.
+// forOrigin returns the configured URL if the operator set one, and otherwise the origin of the request. Other hosts
+// cannot reach a loopback origin, so the node's advertised URL replaces it.
 func (a publicAddress) forOrigin(origin string) string {
 	if a.detected && !isLoopback(origin) {
 		return origin
@@ -45,7 +45,7 @@ func isLoopback(address string) bool {
 	return ip.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost")
 }
 
-// OriginInput has an operation know the address that it was asked at.
+// OriginInput gives an operation the origin of its request.
 type OriginInput struct{ origin string }
 
 // Resolve implements huma.Resolver.
@@ -55,16 +55,16 @@ func (a *OriginInput) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// ForgeHook is where a forge is to send its webhooks.
+// ForgeHook is the URL to which a forge should send webhooks.
 type ForgeHook struct {
 	Forge string `json:"forge" example:"GitHub"`
 	URL   string `json:"url"`
 }
 
-// forgeNames are those whose webhooks are taken.
+// forgeNames lists the forges whose webhooks narwhal accepts.
 var forgeNames = []string{"GitHub", "GitLab", "Gitea"}
 
-// ForgeHookURLs are the addresses for webhooks at a cluster's address.
+// ForgeHookURLs returns the webhook URL of each forge, given the base URL of the cluster.
 func ForgeHookURLs(base string) (list []ForgeHook) {
 	for _, forge := range forgeNames {
 		list = append(list, ForgeHook{forge, base + "/hooks/" + strings.ToLower(forge)})
@@ -72,7 +72,7 @@ func ForgeHookURLs(base string) (list []ForgeHook) {
 	return list
 }
 
-// BadgeURL is the address of a repository's badge.
+// BadgeURL returns the URL of a repository's status badge.
 func BadgeURL(base, repo string) string {
 	return base + (&url.URL{Path: "/badges/" + repo + ".svg"}).String()
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ArtifactList is what a job left.
+// ArtifactList describes the artifacts of one attempt of a job.
 type ArtifactList struct {
 	Job       fsm.JobID     `json:"job"`
 	Name      string        `json:"name"`
@@ -26,7 +26,7 @@ type ArtifactList struct {
 	More      bool          `json:"more,omitempty" doc:"There are more files than these; the archive has them all"`
 }
 
-// Artifact is a file that a job left.
+// Artifact is one file in an artifact archive.
 type Artifact struct {
 	Path string `json:"path"`
 	Size int64  `json:"size" doc:"Bytes"`
@@ -49,7 +49,7 @@ func (h *artifactHandler) register(reg *registrar) {
 		&huma.Param{Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "As the list has it"})
 }
 
-// registerDownload documents a route that answers with bytes.
+// registerDownload registers a route that responds with binary data.
 func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, extra ...*huma.Param) {
 	params := []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
@@ -63,8 +63,7 @@ func registerDownload(reg *registrar, id, path, summary string, handle http.Hand
 	}, onReplica, handle)
 }
 
-// artifactsOf finds what an attempt of a job left; n of 0 is the newest that left
-// something.
+// artifactsOf returns the artifacts of attempt n of a job. If n is 0, it uses the latest attempt that has artifacts.
 func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 	j, err := findJob(s, id)
 	if err != nil {
@@ -112,12 +111,12 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 	return &struct{ Body ArtifactList }{*list}, nil
 }
 
-// maxListedFiles is how many files a list has at most.
+// maxListedFiles limits the length of an artifact list.
 const maxListedFiles = 10_000
 
 var errListFull = errors.New("there are more")
 
-// archiveLimits bound what is read of an archive, which a job has made.
+// archiveLimits limits the reading of archives, which are untrusted because jobs create them.
 var archiveLimits = archive.Limits{}
 
 func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) (io.ReadCloser, error) {
@@ -132,8 +131,7 @@ func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) 
 	return f, nil
 }
 
-// openRequested reads what a download asks for, and finds its archive. Otherwise it has
-// answered.
+// openRequested parses a download request and opens its archive. If ok is false, it has written an error response.
 func (h *artifactHandler) openRequested(w http.ResponseWriter, r *http.Request) (list *ArtifactList, f io.ReadCloser, ok bool) {
 	n := 0
 	var err error
@@ -185,16 +183,16 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 	setDownloadHeaders(w, path.Base(entry.Path), entry.Size)
 	if _, err := io.Copy(w, file); err != nil {
 		h.log.Debug("send artifact", "job", list.Job, "err", err)
-		panic(http.ErrAbortHandler) // what merely ends would pass for whole
+		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated file as complete
 	}
 }
 
-// attachment is the header's value for a file name (RFC 6266).
+// attachment returns the Content-Disposition value for a file name (RFC 6266).
 func attachment(name string) string {
 	return mime.FormatMediaType("attachment", map[string]string{"filename": name})
 }
 
-// setDownloadHeaders keeps a browser from showing what a job wrote as a page of ours.
+// setDownloadHeaders forces a download, so that a browser never renders job output in narwhal's origin.
 func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
@@ -204,7 +202,7 @@ func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 	h.Set("Content-Security-Policy", "sandbox")
 }
 
-// artifactsInput says whose artifacts.
+// artifactsInput selects a job and an attempt.
 type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/junit"
 )
 
-// leave has a job pass with these files as artifacts, which a node then holds.
+// finishWithArtifacts finishes a job on node at, which stores files as the job's artifacts.
 func finishWithArtifacts(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire time.Time, files map[string]string) fsm.Artifacts {
 	w.T.Helper()
 	dir := w.T.TempDir()
@@ -61,7 +61,7 @@ func TestArtifacts(t *testing.T) {
 	if file.Body != "program" || file.Header.Get("Content-Length") != "7" {
 		t.Errorf("%q, %v", file.Body, file.Header)
 	}
-	// What a job wrote is never shown as a page of ours.
+	// A browser must never render job output in narwhal's origin.
 	html := n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path=dist/in%20dex%22.html", "").Want(200)
 	if html.Body != page || html.Header.Get("Content-Type") != "application/octet-stream" || html.Header.Get("X-Content-Type-Options") != "nosniff" ||
 		!strings.HasPrefix(html.Header.Get("Content-Disposition"), "attachment") {
@@ -87,7 +87,7 @@ func TestArtifacts(t *testing.T) {
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").WantProblem(503, api.CodeNodeUnreachable)
 }
 
-// TestManyArtifacts are listed up to a bound, which the list tells of.
+// The artifact list is truncated at its limit, and reports that.
 func TestManyArtifacts(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	files := make(map[string]string)
@@ -102,7 +102,7 @@ func TestManyArtifacts(t *testing.T) {
 	}
 }
 
-// report is one of tests that passed and those that failed.
+// report returns a test report with the given passed and failed tests.
 func report(passed, failed []string) *fsm.TestReport {
 	var r junit.Reports
 	for _, name := range passed {

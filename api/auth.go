@@ -15,11 +15,11 @@ import (
 type contextKey int
 
 const (
-	callerKey   contextKey = iota // an access.Caller: who it is from
-	stateKey                      // a *fsm.State: what a read goes by
-	fromPageKey                   // a bool: an internal request of a page, which cannot follow a redirect
-	fromNodeKey                   // a bool: another node has passed it on
-	barrierKey                    // a func() freshness: the barrier of a read request
+	callerKey   contextKey = iota // access.Caller: the authenticated caller
+	stateKey                      // *fsm.State: the state to read from
+	fromPageKey                   // bool: an internal request of a page, which cannot follow a redirect
+	fromNodeKey                   // bool: another node forwarded the request
+	barrierKey                    // func() freshness: the barrier of a read request
 )
 
 // authenticator identifies the caller of each request and checks it against the route's entry in access.go.
@@ -36,8 +36,7 @@ type authenticator struct {
 	rateLimiter *access.Limiter // requests, by token, or by client address if there is no token
 }
 
-// guard stands before all routes, of both ports: it finds out who asks, and whether they
-// may.
+// guard is the middleware in front of all public routes, on both ports. It authenticates and authorizes the caller.
 func (a *authenticator) guard(next http.Handler) http.Handler {
 	csrf := http.NewCrossOriginProtection()
 	deny := func(w http.ResponseWriter, _ *http.Request) {
@@ -49,7 +48,7 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer a.recoverPanic(w, r)
 		setSecurityHeaders(w.Header())
-		_, r.Pattern = a.mux.mux.Handler(r) // for who measures, too: the mux sees a copy of the request, or none
+		_, r.Pattern = a.mux.mux.Handler(r) // Deps.Measure needs it too; the mux sees only a copy of r, if any
 		need := a.accessFor(r.Pattern)
 		if need.Free {
 			next.ServeHTTP(w, r)
@@ -69,8 +68,8 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 		switch {
 		case !caller.Session:
 			next.ServeHTTP(w, r)
-		// Go's protection lets requests pass that no browser made; a session is a
-		// browser's, so here the headers that browsers send have to be there.
+		// CrossOriginProtection allows requests that have no browser headers. Only browsers have sessions, so a
+		// write with a session must carry those headers.
 		case !safeMethod(r.Method) && r.Header.Get("Origin") == "" && r.Header.Get("Sec-Fetch-Site") == "":
 			deny(w, r)
 		default:
@@ -83,7 +82,7 @@ func safeMethod(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
-// accessFor is what a route takes; one that access.go does not have is closed.
+// accessFor returns the access requirement of a route. No caller can use a route that is missing from access.go.
 func (a *authenticator) accessFor(pattern string) access.Need {
 	if need, ok := routeAccess[pattern]; ok {
 		return need
@@ -92,13 +91,14 @@ func (a *authenticator) accessFor(pattern string) access.Need {
 	return access.Need{Role: "nobody"}
 }
 
-// authorize finds out who sent a request, and what speaks against them.
+// authorize identifies the caller and applies the route's requirement and the rate limit. It returns a Problem if
+// the request is denied.
 func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Caller, *Problem) {
 	caller, denied := a.identify(r, need)
 	if denied != nil {
 		return caller, denied
 	}
-	if caller.Open = nil; need.Role == "" { // who shows a token sees no less than who shows none
+	if caller.Open = nil; need.Role == "" { // a token never hides public repositories
 		caller.Open = a.publicRead
 	}
 	if why := need.Refuses(caller); why != "" {
@@ -108,7 +108,7 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 		return caller, problem(http.StatusForbidden, CodeForbidden, "%s", why)
 	}
 	if r.Context().Value(fromPageKey) != nil || r.Context().Value(fromNodeKey) != nil {
-		return caller, nil // it is a part of one that was counted
+		return caller, nil // the original request was already counted
 	}
 	key := caller.Name
 	if !caller.Known() {
@@ -117,8 +117,8 @@ func (a *authenticator) authorize(r *http.Request, need access.Need) (access.Cal
 	return caller, tooManyRequests(a.rateLimiter.Take(key))
 }
 
-// identify says who sent a request. What a page reads is for who was let in to the page,
-// however they were: a ticket is in the page's own address alone.
+// identify authenticates the caller. An internal read of a page inherits the page's caller, because a ticket appears
+// only in the URL of the page itself.
 func (a *authenticator) identify(r *http.Request, need access.Need) (access.Caller, *Problem) {
 	if r.Method == http.MethodGet && r.Context().Value(fromPageKey) != nil {
 		return callerOf(r.Context()), nil
@@ -145,7 +145,7 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 	return caller, problem(http.StatusServiceUnavailable, CodeNoLeader, "whether the token is good can't be known now (%s): try again", err)
 }
 
-// tooManyRequests is nil where there is nothing to wait for.
+// tooManyRequests returns a 429 Problem that tells the client to wait, or nil if wait is not positive.
 func tooManyRequests(wait time.Duration) *Problem {
 	if wait <= 0 {
 		return nil
@@ -155,7 +155,7 @@ func tooManyRequests(wait time.Duration) *Problem {
 	return p
 }
 
-// deny answers who is not let in: programs with a problem, people with a page.
+// deny responds to a denied request: with a page for browsers, and with a Problem for other clients.
 func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access.Need, p *Problem) {
 	browser := wantsHTML(r)
 	switch {
@@ -171,15 +171,15 @@ func (a *authenticator) deny(w http.ResponseWriter, r *http.Request, need access
 	}
 }
 
-// pagePolicy lets pages load what is narwhal's own, and nothing that is written in them.
+// pagePolicy is the Content-Security-Policy. It allows narwhal's own resources, and no inline scripts or styles.
 const pagePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 func setSecurityHeaders(h http.Header) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
-	// Stricter than this, and browsers would keep the origin of narwhal's own forms to
-	// themselves, by which they are told from other sites' where there is no TLS.
+	// With a stricter policy, browsers would omit the Origin header from narwhal's own forms. Without TLS, that
+	// header is the only way to distinguish them from cross-site forms.
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
@@ -187,11 +187,11 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// reauthInterval is how often it is looked whether somebody may still be there.
+// reauthInterval is how often streams and shells check that their caller is still authorized.
 const reauthInterval = 5 * time.Second
 
-// stillAuthorized reports whether who was let in still would be, and as the same. Where that can't be
-// known now, they are not thrown out.
+// stillAuthorized reports whether the credentials of r are still valid and identify the same caller. If they cannot
+// be verified at the moment, it returns true.
 func (a *authenticator) stillAuthorized(r *http.Request) bool {
 	need := a.accessFor(r.Pattern)
 	caller, denied := a.identify(withoutBarrier(r), need)

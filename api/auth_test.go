@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// document is what is looked at of the OpenAPI document.
+// document holds the parts of the OpenAPI document that tests check.
 type document struct {
 	OpenAPI string                          `json:"openapi"`
 	Paths   map[string]map[string]operation `json:"paths"`
@@ -50,7 +50,7 @@ func readDocument(t *testing.T, n *apitest.Node) document {
 	return d
 }
 
-// fill puts something into the path's parameters.
+// fillPath replaces path parameters with sample values.
 func fillPath(path string) string {
 	r := strings.NewReplacer("/builds/{id}", "/builds/1", "/jobs/{id}", "/jobs/1.0", "/nodes/{id}", "/nodes/a", "/hooks/{id}", "/hooks/0123456789ABCDEF")
 	return r.Replace(path)
@@ -103,7 +103,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 		for name, headers := range credentials {
 			for _, port := range []string{n.Public.URL, n.Private.URL} {
 				if port == n.Private.URL && strings.HasPrefix(r[1], "/node/v1/") {
-					continue // what nodes hand each other needs the cluster's certificate
+					continue // peer routes are protected by mutual TLS instead
 				}
 				req, err := http.NewRequestWithContext(t.Context(), r[0], port+r[1], nil)
 				if err != nil {
@@ -128,7 +128,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	}
 }
 
-// TestSignInByToken is for whom the link has expired.
+// Users whose sign-in link has expired can sign in with a token.
 func TestSignInByToken(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
@@ -148,8 +148,7 @@ func TestSignInByToken(t *testing.T) {
 	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
 }
 
-// TestSignInLeadsBack shows the page that was asked for, once somebody has signed in, and
-// takes nobody to another site.
+// After sign-in the browser returns to the requested page, but never to another site.
 func TestSignInRedirectsBack(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	for back, want := range map[string]string{
@@ -165,8 +164,7 @@ func TestSignInRedirectsBack(t *testing.T) {
 	}
 }
 
-// TestSignInBehindAProxy has one person guess tokens: it is they who have to wait, and not
-// everybody whom the proxy stands before.
+// Behind a trusted proxy, failed sign-ins block only the client that made them, not every client of the proxy.
 func TestSignInBehindAProxy(t *testing.T) {
 	for name, trusted := range map[string]bool{"trusted": true, "a stranger": false} {
 		w := newWorld(t, func(c *api.Config) {
@@ -179,7 +177,7 @@ func TestSignInBehindAProxy(t *testing.T) {
 			return n.Bare("POST", "/login", url.Values{"token": {token}}.Encode(),
 				"Content-Type", "application/x-www-form-urlencoded", "X-Forwarded-For", hops, "X-Forwarded-Proto", "https")
 		}
-		for i := range 10 { // what they write themselves is before what the proxies have noted
+		for i := range 10 { // the client can forge only the entries before those of the proxies
 			from("198.51.100."+strconv.Itoa(i)+", 203.0.113.7, 10.0.0.1", "nwa_wrong").Want(403)
 		}
 		from("203.0.113.7, 10.0.0.1", n.Auth.Token()).Want(429)
@@ -200,9 +198,9 @@ func TestSignIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Nodes["b"].Bare("GET", link.RequestURI(), "").Want(403) // codes are one node's
+	w.Nodes["b"].Bare("GET", link.RequestURI(), "").Want(403) // a code is valid on one node only
 	first := n.Bare("GET", link.RequestURI(), "").Want(303)
-	n.Bare("GET", link.RequestURI(), "").Want(403) // once only
+	n.Bare("GET", link.RequestURI(), "").Want(403) // a code works only once
 	raw := first.Header.Get("Set-Cookie")
 	for _, attr := range []string{"HttpOnly", "SameSite=Lax", "Path=/"} {
 		if !strings.Contains(raw, attr) {
@@ -210,13 +208,13 @@ func TestSignIn(t *testing.T) {
 		}
 	}
 	cookie, _, _ := strings.Cut(raw, ";")
-	for _, id := range []string{"a", "b"} { // sessions are all nodes'
+	for _, id := range []string{"a", "b"} { // a session is valid on every node
 		if body := w.Nodes[fsmID(id)].Bare("GET", "/", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "narwhal push") {
 			t.Errorf("node %s: %s", id, body)
 		}
 	}
 	w.Nodes["b"].Bare("GET", "/nodes", "", "Cookie", cookie).Want(200)
-	for i := range cookie[len("narwhal_session="):] { // no byte of it can be changed
+	for i := range cookie[len("narwhal_session="):] { // changing any byte must invalidate the cookie
 		at := len("narwhal_session=") + i
 		c := byte('A')
 		if cookie[at] == c {
@@ -224,7 +222,7 @@ func TestSignIn(t *testing.T) {
 		}
 		forged := cookie[:at] + string(c) + cookie[at+1:]
 		if a := n.Bare("GET", "/", "", "Cookie", forged); a.Status == 200 {
-			// the last character of base64 has bits that mean nothing
+			// The last base64 character has unused bits.
 			if at != len(cookie)-1 {
 				t.Fatalf("session forged at byte %d is taken", i)
 			}
@@ -279,14 +277,13 @@ func TestCrossSiteWrites(t *testing.T) {
 		} {
 			n.Bare("POST", path, "", append(headers, "Cookie", cookie)...).WantProblem(403, api.CodeCrossOrigin)
 		}
-		// From our own page it works, at a follower too, where a redirect would lose the cookie.
+		// A same-origin request succeeds, even on a follower, where a redirect would lose the cookie.
 		n.Bare("POST", path, "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin", "Origin", n.Public.URL).Want(200)
 	}
 }
 
-// TestEveryWriteIsGuarded sends all that changes something from another site's page. A
-// browser sends the session's cookie with a link from there: the guard alone stands
-// between that site and what the person may do.
+// Every write must reject a cross-site request. Browsers can attach the session cookie to such requests, so only the
+// cross-origin check stops another site from acting as the user.
 func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	cookie := n.Browser()
@@ -296,7 +293,7 @@ func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	}
 	for path, ops := range readDocument(t, n).Paths {
 		for method, op := range ops {
-			if method != "get" && !(len(op.Security) == 1 && len(op.Security[0]) == 0) { // what takes no token takes no session
+			if method != "get" && !(len(op.Security) == 1 && len(op.Security[0]) == 0) { // routes without a token ignore sessions too
 				writes = append(writes, [2]string{strings.ToUpper(method), fillPath(path)})
 			}
 		}

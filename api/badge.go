@@ -20,7 +20,6 @@ type badgeHandler struct {
 	url string
 }
 
-// register are what images and desktop tools read.
 func (h *badgeHandler) register(reg *registrar) {
 	text := &huma.Schema{Type: "string"}
 	branch := &huma.Param{Name: "branch", In: "query", Description: "By default main, else master, else whatever was built last", Schema: &huma.Schema{Type: "string"}}
@@ -44,14 +43,13 @@ func (h *badgeHandler) register(reg *registrar) {
 	}, onReplica, h.ccTray)
 }
 
-// branchStatus is how a branch stands: its newest build that has ended, and whether another
-// one is on its way.
+// branchStatus holds the latest finished build of a branch, and whether a newer build is in progress.
 type branchStatus struct {
 	ended   *fsm.Build
 	running bool
 }
 
-// countsForBadge reports whether a build says anything about the state of its branch.
+// countsForBadge reports whether a build reflects the status of its branch.
 func countsForBadge(b *fsm.Build) bool {
 	switch b.RefState {
 	case fsm.RefOff, fsm.RefSuperseded:
@@ -66,7 +64,7 @@ func countsForBadge(b *fsm.Build) bool {
 // branchStatuses returns the state of the given branch, or the main branch, of each repository. Builds
 // from "narwhal push" and builds of older commits count only if there are no others.
 func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) map[string]branchStatus {
-	type found struct{ at [2 * numRanks]branchStatus } // by how much the branch speaks; what was pushed from a machine comes first
+	type found struct{ at [2 * numRanks]branchStatus } // by rank; the lower half is for pushed bundles and older commits
 	all := make(map[string]*found)
 	for b := range s.Builds(0) {
 		c := &b.Commit
@@ -105,10 +103,11 @@ func branchStatuses(s *fsm.State, wanted func(repo string) bool, branch string) 
 	return out
 }
 
-const numRanks = 4 // that speaks gives, from 0
+const numRanks = 4 // branchRank returns ranks from 0 to numRanks-1
 
-// branchRank says how much a build of a branch speaks for its repository: one that was asked
-// for alone, else main before master before all.
+// branchRank returns the ranks at which a build of branch represents its repository; the highest rank that has a
+// build wins. If a branch was requested, only that branch counts. Otherwise main outranks master, which outranks all
+// other branches.
 func branchRank(branch, requested string) []int {
 	switch {
 	case requested != "" && branch != requested:
@@ -123,7 +122,7 @@ func branchRank(branch, requested string) []int {
 	return []int{0}
 }
 
-// badgeText is how a branch stands, in one word and its colour.
+// badgeText returns the text and the color of the badge.
 func (s branchStatus) badgeText() (text, color string) {
 	switch {
 	case s.ended == nil && s.running:
@@ -148,12 +147,12 @@ func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) }, r.URL.Query().Get("branch"))
 	text, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
-	w.Header().Set("Cache-Control", "no-cache") // proxies of images would show last week's
+	w.Header().Set("Cache-Control", "no-cache") // image proxies would serve a stale badge
 	_, _ = w.Write(drawBadge("narwhal", text, color))
 }
 
-// drawBadge makes two fields side by side. Letters are taken for 7 wide, which is enough
-// for each font that may come to be used; what is written is narwhal's own.
+// drawBadge renders two adjacent fields as SVG. It assumes 7 pixels per letter, which is enough for every fallback
+// font. The strings are not escaped, because they never come from users.
 func drawBadge(label, text, color string) []byte {
 	const letter, margin = 7, 12
 	left, right := len(label)*letter+margin, len(text)*letter+margin
@@ -165,7 +164,7 @@ func drawBadge(label, text, color string) []byte {
 	return b.Bytes()
 }
 
-// ccProject is a line of the feed, as CruiseControl has had it since 2006.
+// ccProject is one entry of the feed, in the CruiseControl format.
 type ccProject struct {
 	Name     string `xml:"name,attr"`
 	Activity string `xml:"activity,attr"`

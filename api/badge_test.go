@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// branch builds a branch of a repository, or a pull request, and has its plan come to an
-// end; an empty one leaves it queued.
+// addBranchBuild adds a build of a branch or pull request and finishes it with status. If status is empty, the build
+// stays queued.
 func addBranchBuild(w *apitest.World, repo, name string, event fsm.Event, status fsm.Status) {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
@@ -31,7 +31,7 @@ func addBranchBuild(w *apitest.World, repo, name string, event fsm.Event, status
 	}
 }
 
-// pushed builds what somebody has brought from their machine for a branch.
+// addPushedBuild adds a build as "narwhal push" does, and finishes it with status.
 func addPushedBuild(w *apitest.World, repo, name string, status fsm.Status) {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
@@ -41,8 +41,7 @@ func addPushedBuild(w *apitest.World, repo, name string, status fsm.Status) {
 	w.Finish(job(id, 0), fsm.Outcome{Status: status, Cause: fsm.CauseConfig})
 }
 
-// TestFeedsOfWhatWasPushed: uncommitted work speaks for a branch, or a repository, that has
-// no other builds, and for no other.
+// A pushed build determines the status of a branch or repository only if there are no other builds.
 func TestFeedsOfPushedBuilds(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	addBranchBuild(w, "r/main", "main", fsm.EventPush, fsm.Passed)
@@ -65,8 +64,8 @@ func TestFeedsOfPushedBuilds(t *testing.T) {
 	}
 }
 
-// TestFeeds reads badges and the feed of repositories that stand in each way: the newest
-// build that has ended counts, of the branch that speaks for the repository.
+// TestFeeds checks badges and the CCTray feed for each status. They show the latest finished build of the
+// repository's main branch.
 func TestFeeds(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	addBranchBuild(w, "r/main", "main", fsm.EventPush, fsm.Failed)

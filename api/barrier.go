@@ -14,10 +14,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// The read barrier implements one rule: a read sees everything that the leader had applied
-// when the request arrived. It is Raft's ReadIndex without the quorum round: get the
-// leader's index, wait until the local state has it, and serve locally. docs/concepts.md
-// lists the limits.
+// The read barrier implements one rule: a read sees everything that the leader had applied when the request arrived.
+// It is Raft's ReadIndex without the quorum round: get the leader's index, wait until the local state has it, and
+// serve locally.
 
 // catchUpTimeout is how long a follower waits for the leader's index before it forwards the
 // read. Even without an announcement, a healthy follower learns of a commit within 200 ms.
@@ -137,8 +136,8 @@ func (b *readBarrier) ownLeaderIndex() (uint64, error) {
 	return b.state.State().Index(), nil
 }
 
-// leaderParam is the query of IndexPath that only a leader without a backlog responds to with
-// an index. Its value is the caller's own index. Older versions ignore it.
+// leaderParam is a query parameter of IndexPath. If it is present, only a leader without a backlog responds with an
+// index. Its value is the caller's own index. Older versions ignore it.
 const leaderParam = "leader"
 
 // serveIndex serves IndexPath.
@@ -170,7 +169,7 @@ func (b *readBarrier) announce(index uint64, callerIndex string) {
 	}
 }
 
-// requestLeaderIndex is one request of a probe.
+// requestLeaderIndex sends one request for a probe.
 func (b *readBarrier) requestLeaderIndex(ctx context.Context, leader fsm.NodeID) (uint64, error) {
 	if leader == b.cluster.Self() {
 		return b.ownLeaderIndex()

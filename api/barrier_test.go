@@ -94,7 +94,7 @@ func TestLaggingFollowerForwardsReads(t *testing.T) {
 	}
 }
 
-// Comparing the voters' states must not compare the leader's with itself.
+// Tools that compare the states of voters need each node's own state, not the leader's.
 func TestStaleReadsShowTheNodesOwnState(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	b, applied := w.Nodes["b"], w.Index
@@ -206,8 +206,8 @@ func TestTokensAreReadBehindTheBarrier(t *testing.T) {
 	b.Bare("POST", "/api/v1/builds", newBuild, created...).Want(307)
 }
 
-// A stream that began without a leader must not keep its barrier's result: the token's
-// revocation would count as unconfirmed for ever.
+// A stream that began without a leader must not keep the result of its barrier. Otherwise the revocation of its
+// token would stay unconfirmed forever.
 func TestStreamFromAnOutageEndsWithItsToken(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a", "b")
 	reader := token(w, "reader", fsm.RoleReader)

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// NodeBucket is a node's bucket as it tells by gossip.
+// NodeBucket is the state of a node's bucket, as the node reports it by gossip.
 type NodeBucket struct {
 	ID      string `json:"id" doc:"As the bucket's own mark says"`
 	Down    bool   `json:"down,omitempty" doc:"The node can't use it now"`
 	Waiting int    `json:"waiting,omitempty" doc:"How many blobs stay on the node until they are there; more than 1,000 are told as 1,000"`
 }
 
-// BucketHealth is how the bucket stands, as the node that answers sees it.
+// BucketHealth is the state of the bucket, as seen by the responding node.
 type BucketHealth struct {
 	URL   string    `json:"url" doc:"Without its query"`
 	ID    string    `json:"id" doc:"As the bucket's own mark says"`
@@ -24,8 +24,7 @@ type BucketHealth struct {
 	Since time.Time `json:"since,omitzero" doc:"When that began"`
 }
 
-// bucketMismatch says in words which nodes that are there have which bucket, where it is
-// not the same one; empty where it is.
+// bucketMismatch describes which live nodes use which bucket. It returns "" if they all use the same one.
 func bucketMismatch(members []Member) string {
 	byBucket := make(map[string][]string)
 	for _, m := range members {

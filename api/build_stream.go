@@ -10,9 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// followBuild tells a client how a build stands, each time that it stands
-// differently. Only the newest state counts: a slow client misses steps, never the
-// end.
+// followBuild sends an event each time a build or one of its jobs changes. It sends only the latest state, so a slow
+// client can miss intermediate states but never the final one.
 func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	number, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
 	if err != nil {
@@ -32,10 +31,10 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 		state, changed := h.state.Watch()
 		b, ok := state.Build(id)
 		if !ok {
-			return // forgotten
+			return // the build was pruned
 		}
 		now := slices.Collect(state.Jobs(id))
-		if b != build || !slices.Equal(now, jobs) { // a job that changed is another pointer
+		if b != build || !slices.Equal(now, jobs) { // jobs are immutable, so comparing pointers is enough
 			build, jobs = b, now
 			name := "build"
 			if b.Status.Terminal() {
@@ -56,12 +55,12 @@ func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 const (
 	buildsEventsPath  = "/builds/events"
 	maxFollowedBuilds = 200
-	// followInterval is the least pause between two looks: a busy cluster's state changes
-	// far more often than a list of builds can be read.
+	// followInterval is the minimum time between two scans of the builds. The state of a busy cluster changes much
+	// more often than a client can use.
 	followInterval = 50 * time.Millisecond
 )
 
-// newestBuilds are the newest builds, by their numbers.
+// newestBuilds returns the newest maxFollowedBuilds builds, by ID.
 func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 	out := make(map[fsm.BuildID]*fsm.Build, maxFollowedBuilds)
 	for b := range s.Builds(0) {
@@ -73,8 +72,8 @@ func newestBuilds(s *fsm.State) map[fsm.BuildID]*fsm.Build {
 	return out
 }
 
-// followBuilds tells a client of builds that are new, or stand differently than before,
-// among the newest. Like followBuild it may leave out steps between.
+// followBuilds sends an event each time one of the newest builds is created or changes. Like followBuild, it can
+// skip intermediate states.
 func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 	sees := callerOf(r.Context()).Sees
 	last := newestBuilds(stateOf(r.Context()))
@@ -86,7 +85,7 @@ func (h *streamHandler) followBuilds(w http.ResponseWriter, r *http.Request) {
 		state, changed := h.state.Watch()
 		now := newestBuilds(state)
 		for _, id := range slices.Sorted(maps.Keys(now)) {
-			if now[id] == last[id] || !sees(now[id].Commit.Repo) { // a build that changed is another pointer
+			if now[id] == last[id] || !sees(now[id].Commit.Repo) { // builds are immutable
 				continue
 			}
 			if out.event("build", strconv.FormatUint(state.Index(), 10), buildView(now[id])) != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxBody     = 1 << 20 // of JSON, bytes
+	maxBody     = 1 << 20 // bytes of JSON
 	bodyTimeout = 30 * time.Second
 	maxList     = 200
 )
@@ -53,8 +53,8 @@ func (h *buildHandler) register(reg *registrar) {
 	}, h.retryBuild)
 }
 
-// ReadInput is what every read takes; route looks at it. It is exported, like all
-// that is embedded in an input, since huma overlooks embedded fields that aren't.
+// ReadInput holds the consistency options that every read accepts. The router applies them. Like all structs that
+// inputs embed, it is exported because huma ignores unexported embedded fields.
 type ReadInput struct {
 	Consistent bool   `query:"consistent" doc:"Ask the leader, which makes sure that it still is"`
 	Index      uint64 `query:"index" doc:"Wait until the answer holds this index, such as an earlier write's X-Narwhal-Index"`
@@ -116,7 +116,7 @@ func buildNotFound(id fsm.BuildID) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
 }
 
-// NewBuild is what a build is started by hand with.
+// NewBuild is a request to start a build manually.
 type NewBuild struct {
 	Repo     string `json:"repo" doc:"The repository's name" example:"acme/api"`
 	CloneURL string `json:"clone_url" doc:"Where git fetches it from. For a known repository, it must have the known host and path" example:"https://github.com/acme/api.git"`
@@ -140,7 +140,7 @@ func (h *buildHandler) createBuild(ctx context.Context, in *struct {
 	}), Inputs: b.Inputs})
 }
 
-// pullRef is where forges keep a pull request's commits.
+// pullRef matches the refs under which forges store pull requests.
 var pullRef = regexp.MustCompile(`^refs/(?:pull|merge-requests)/([0-9]{1,9})/`)
 
 // manualCommit sets the event of a commit that a request names, and marks its ref as unverified.
@@ -151,13 +151,13 @@ func manualCommit(c fsm.Commit) fsm.Commit {
 	if c.Branch() == "" && c.Tag() == "" {
 		c.Event, c.Fork = fsm.EventPullRequest, true
 		if found := pullRef.FindStringSubmatch(c.Ref); found != nil {
-			c.PullRequest, _ = strconv.Atoi(found[1]) // it has digits only
+			c.PullRequest, _ = strconv.Atoi(found[1]) // the pattern matches only digits
 		}
 	}
 	return c
 }
 
-// Retry is how a build is run again otherwise than before.
+// Retry holds the options for retrying a build.
 type Retry struct {
 	Inputs map[string]string `json:"inputs,omitzero" doc:"Instead of those that it had: {} is none. Absent: the same"`
 	Failed bool              `json:"failed,omitempty" doc:"Run again only what did not pass: the new build takes over the plan, the jobs that passed and their artifacts. Not with other inputs"`
@@ -174,7 +174,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 		return nil, buildNotFound(in.ID)
 	}
 	commit := b.Commit
-	commit.ReceivedAt = time.Time{} // no webhook asks for this one
+	commit.ReceivedAt = time.Time{} // no webhook triggered the retry
 	retry := fsm.AddBuild{
 		Key: buildKey(ctx, h.state, in.Idempotency), Commit: commit, RetryOf: b.ID, Inputs: b.Inputs,
 		Failed: in.Body != nil && in.Body.Failed,
@@ -192,7 +192,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	return h.addBuild(ctx, retry)
 }
 
-// addBuild proposes a build and shows what came of it.
+// addBuild validates and proposes a build, and returns the build that was created or already existed.
 func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutput, error) {
 	if !callerOf(ctx).Sees(c.Commit.Repo) {
 		return nil, outOfScope(ctx, c.Commit.Repo)
@@ -229,8 +229,8 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }
 
-// checkOrigin rejects a clone URL that is not the repository's: the nodes can read other
-// repositories too. A token for some repositories can create one only from a URL with its name.
+// checkOrigin rejects a clone URL that does not belong to the repository, because the nodes can read other
+// repositories too. A scoped token can create a repository only from a URL that contains the repository's name.
 func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 	if c.Bundle != "" {
 		return nil
@@ -247,12 +247,12 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 	return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 }
 
-// matchesRequest reports whether a build is what a command asks for.
+// matchesRequest reports whether the existing build b is the build that c requests.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref || b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
-	// Where what failed is run again, the plan is taken over, unless that has failed itself.
+	// A rerun of failed jobs reuses the plan, unless the plan itself failed.
 	plan, ok := s.Job(fsm.JobID{Build: b.ID})
 	if reused := ok && plan.TakenFrom != nil; reused == c.Failed {
 		return true
@@ -261,14 +261,14 @@ func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
 	return c.Failed && !(ok && originalPlan.Status == fsm.Passed)
 }
 
-// What inputs may come to: they are kept with the build.
+// Limits on inputs, which are stored with the build.
 const (
 	maxInputs     = 100
 	maxInputName  = 100
 	maxInputValue = 4 << 10 // bytes
 )
 
-// checkInputs bounds inputs; whether they are the file's is seen when it is planned.
+// checkInputs checks the size of inputs. Whether the pipeline file declares them is checked during planning.
 func checkInputs(inputs map[string]string) error {
 	if len(inputs) > maxInputs {
 		return fmt.Errorf("inputs: %d of them: at most %d are taken", len(inputs), maxInputs)
@@ -297,7 +297,8 @@ func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	if !ok {
 		return nil, buildNotFound(in.ID)
 	}
-	// Who was not told that a build is canceled asks once more, and it may have ended by then.
+	// A client that missed the response repeats the request, and the canceled build may have finished by then. That
+	// is not an error.
 	if err != nil && b.CanceledBy == "" {
 		return nil, problem(http.StatusConflict, CodeConflict, "build %d has ended; it never changes again", in.ID)
 	}

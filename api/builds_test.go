@@ -188,7 +188,7 @@ func TestIdempotency(t *testing.T) {
 	} {
 		n.Call("POST", "/api/v1/builds", body, key, "k1").WantProblem(409, api.CodeConflict)
 	}
-	// A retry is another thing than the build that it repeats.
+	// A retry is a different request from the original build.
 	n.Call("POST", "/api/v1/builds/1/retry", "", key, "k1").WantProblem(409, api.CodeConflict)
 	retried := id(n.Call("POST", "/api/v1/builds/1/retry", "", key, "k3"))
 	if again := id(n.Call("POST", "/api/v1/builds/1/retry", "", key, "k3")); again != retried {
@@ -196,12 +196,13 @@ func TestIdempotency(t *testing.T) {
 	}
 	n.Call("POST", "/api/v1/builds", newBuild, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
 	n.Call("POST", "/api/v1/push?"+pushQuery().Encode(), bundle, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
-	// A client's key is no forge's: nobody can take a commit's place in advance.
+	// Client keys and webhook keys have separate namespaces, so a client cannot claim the key of a commit in
+	// advance.
 	w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "k9", Commit: fsm.Commit{Repo: "x/y", SHA: sha}}})
 	id(n.Call("POST", "/api/v1/builds", newBuild, key, "k9"))
 }
 
-// TestPullRequestByHand has somebody build what anybody may have written.
+// A ref that is neither a branch nor a tag can hold untrusted code, so it is built as a pull request from a fork.
 func TestManualBuildOfAPullRequestRef(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for ref, want := range map[string]fsm.Commit{
@@ -232,9 +233,9 @@ func TestCancelAndRetry(t *testing.T) {
 	if b.CanceledBy == "" || b.Status.Terminal() || b.Jobs[1].CanceledBy == "" {
 		t.Errorf("a build that runs is %+v after it was canceled; its node is to stop it first", b)
 	}
-	n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200) // again does no harm
+	n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200) // canceling is idempotent
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
-	if n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200).Into(&b); b.Status != fsm.Canceled { // nor once it has ended
+	if n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200).Into(&b); b.Status != fsm.Canceled { // even after the build has finished
 		t.Errorf("a build that was canceled is %s", b.Status)
 	}
 	n.Call("POST", "/api/v1/builds/8/cancel", "").WantProblem(404, api.CodeNotFound)
@@ -254,7 +255,7 @@ func TestCancelAndRetry(t *testing.T) {
 	n.Call("POST", "/api/v1/builds/"+itoa(id)+"/cancel", "").WantProblem(409, api.CodeConflict)
 }
 
-// TestRetryFailed runs one of two jobs again; the other is there as it ended.
+// TestRetryFailed reruns the failed job of a build and reuses the job that passed.
 func TestRetryFailed(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
@@ -327,7 +328,7 @@ func TestNodes(t *testing.T) {
 func TestWhy(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := w.Build("test")
-	for _, n := range w.Nodes { // both answer what the leader says
+	for _, n := range w.Nodes { // both return the leader's explanation
 		var e api.Explanation
 		n.Call("GET", "/api/v1/jobs/"+job(id, 1).String()+"/why", "").Want(200).Into(&e)
 		if e.Job != job(id, 1) || e.Status != fsm.Queued || len(e.Reasons) != 1 || e.Reasons[0].Node != "a" {

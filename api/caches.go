@@ -7,11 +7,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// CachePath is where a node asks the leader for caches, and tells it of them, by
-// POST with a CacheCall.
+// CachePath is the peer route on which the leader looks up and records caches. It accepts a POST with a
+// CacheRequest.
 const CachePath = nodePrefix + "/caches"
 
-// CacheRequest is what a node wants of the caches; exactly one field is set.
+// CacheRequest is one cache operation. Exactly one field is set.
 type CacheRequest struct {
 	Find *FindCache     `json:"find,omitempty"`
 	Save *fsm.SaveCache `json:"save,omitempty"`
@@ -19,8 +19,8 @@ type CacheRequest struct {
 	Drop *fsm.DropCache `json:"drop,omitempty"`
 }
 
-// FindCache looks for a key in the scopes, in order, and then for the newest one
-// that begins with one of Restore. Without any the answer is 204.
+// FindCache looks for Key in each scope in order, and then for the newest key that starts with one of the Restore
+// prefixes. If nothing matches, the response is 204.
 type FindCache struct {
 	Repo    string   `json:"repo"`
 	Scopes  []string `json:"scopes"`
@@ -46,8 +46,8 @@ func (h *peerHandler) serveCaches(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// findCache answers at the leader only: a copy that is behind would miss what
-// another job has just saved.
+// findCache responds only on the leader, because a lagging replica could miss a cache that another job has just
+// saved.
 func (h *peerHandler) findCache(w http.ResponseWriter, _ *http.Request, f *FindCache) {
 	if leader, _ := h.cluster.Leader(); leader.ID != h.cluster.Self() {
 		h.writeError(w, ErrNotLeader)
@@ -59,5 +59,5 @@ func (h *peerHandler) findCache(w http.ResponseWriter, _ *http.Request, f *FindC
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(entry) // the node has gone: it asks again
+	_ = json.NewEncoder(w).Encode(entry) // on a write error, the peer retries
 }

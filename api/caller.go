@@ -11,14 +11,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// callerOf is who the guard has let in.
+// callerOf returns the authenticated caller of a request.
 func callerOf(ctx context.Context) access.Caller {
 	c, _ := ctx.Value(callerKey).(access.Caller)
 	return c
 }
 
-// BuildsOf yields the builds that the sender of a request may see, from the newest to the
-// oldest, starting below before; 0 starts at the newest.
+// BuildsOf yields the builds that the caller may see, newest first. If before is not 0, it yields only builds with a
+// lower ID.
 func BuildsOf(ctx context.Context, before fsm.BuildID) iter.Seq[*fsm.Build] {
 	caller := callerOf(ctx)
 	return func(yield func(*fsm.Build) bool) {
@@ -30,7 +30,7 @@ func BuildsOf(ctx context.Context, before fsm.BuildID) iter.Seq[*fsm.Build] {
 	}
 }
 
-// startedBy is what a build notes of who has started it, once all nodes can read that.
+// startedBy returns the caller's name to record in a new build, or "" if the state version is too old to store it.
 func startedBy(ctx context.Context, s *fsm.State) string {
 	if s.Version() < 3 {
 		return ""
@@ -38,9 +38,9 @@ func startedBy(ctx context.Context, s *fsm.State) string {
 	return callerOf(ctx).Name
 }
 
-// checkBuildScope says that a build, or the build of a job, which a path names, is none of the
-// caller's business: as if it were not there. It is nil where it is. One that is not there
-// yet is nobody's: it may turn out to be another's while the handler waits for it.
+// checkBuildScope returns a 404 Problem if the path names a build, or a job of a build, that is outside the caller's
+// scope. A build that does not exist yet also counts as outside, because the handler may wait for it and it may then
+// belong to another repository.
 func checkBuildScope(r *http.Request, state *fsm.State) *Problem {
 	caller := callerOf(r.Context())
 	if caller.Whole() {
@@ -64,7 +64,7 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 	return fsm.BuildID(id), err == nil && (strings.HasPrefix(path, "/builds/") || strings.HasPrefix(path, "/jobs/"))
 }
 
-// outOfScope refuses what is about a repository that the caller's token is not for.
+// outOfScope returns a 403 Problem for a repository that the caller's token does not cover.
 func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
 	target := "the repository " + repo

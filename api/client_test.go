@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// caller is the Go client on a world, and what it asked for.
+// recordingClient is a Go client that records its requests.
 type recordingClient struct {
 	*client.Client
 	mu    sync.Mutex
@@ -44,7 +44,7 @@ func newRecordingClient(t *testing.T, token string, at ...*apitest.Node) *record
 	return c
 }
 
-// TestClient makes every call of the client's at a follower, against the real API.
+// TestClient calls the client's methods against the real API of a follower.
 func TestClient(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	n := w.Nodes["b"]
@@ -139,7 +139,7 @@ func TestClient(t *testing.T) {
 	c.checkDocumented(t, n)
 }
 
-// TestRetryWithoutInputs: none is not the same as those that there were.
+// Empty inputs clear the original inputs, and nil inputs keep them.
 func TestRetryWithoutInputs(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
@@ -155,7 +155,7 @@ func TestRetryWithoutInputs(t *testing.T) {
 	}
 }
 
-// documented holds what the client asked for against the OpenAPI document.
+// checkDocumented checks that every recorded request is in the OpenAPI document.
 func (c *recordingClient) checkDocumented(t *testing.T, n *apitest.Node) {
 	t.Helper()
 	var known []*regexp.Regexp
@@ -175,12 +175,12 @@ func (c *recordingClient) checkDocumented(t *testing.T, n *apitest.Node) {
 	}
 }
 
-// TestClientOutlivesTheLeader asks for builds while the leader goes.
+// TestClientSurvivesLeaderFailure creates a build during a failover.
 func TestClientSurvivesLeaderFailure(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	c := newRecordingClient(t, w.Nodes["a"].Auth.Token(), w.Nodes["a"], w.Nodes["b"])
 	w.Nodes["a"].Public.CloseClientConnections()
-	w.Nodes["a"].Public.Close() // and gossip still names it
+	w.Nodes["a"].Public.Close() // gossip still lists the node
 	w.Nodes["b"].Asked = make(chan struct{}, 1)
 	var electing sync.WaitGroup
 	electing.Go(func() {

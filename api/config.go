@@ -10,58 +10,54 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config is how a node's API is set up. Zero values take the default that their
-// comment names.
+// Config configures the API of a node. Zero values select the defaults given below.
 type Config struct {
-	// URL is what people open, such as "http://host:9797". LoginURL is made of it.
+	// URL is the base URL for users, such as "http://host:9797". LoginURL uses it.
 	URL string
-	// Found is set where nobody has said the URL: pages then name the address that who
-	// looks at them has found.
+	// Found is true if URL was detected rather than configured. Pages then show the origin of the request instead.
 	Found bool
-	// Forward carries writes to the leader instead of answering 307.
+	// Forward makes followers proxy writes to the leader instead of responding with 307.
 	Forward bool
-	// Version is this binary's.
+	// Version is the version of this binary.
 	Version string
-	// Jobs is how this node runs them, for people to know.
+	// Jobs describes how this node runs jobs. It is for display only.
 	Jobs JobSettings
-	// BundleLimit bounds what one push brings, in bytes; default 512 MiB.
+	// BundleLimit is the maximum size of a pushed bundle in bytes; default 512 MiB.
 	BundleLimit int64
-	// BlobLimit bounds one blob that another node hands over, in bytes; default 4 GiB.
+	// BlobLimit is the maximum size in bytes of a blob received from another node; default 4 GiB.
 	BlobLimit int64
-	// LogsKept says how long nodes keep logs, such as ": they are kept for 30 days". It
-	// is told to who asks for one that is gone. Default: nothing.
+	// LogsKept describes log retention, such as ": logs are kept for 30 days". It is appended to the error for a log
+	// that no longer exists. It is empty by default.
 	LogsKept string
 	// HoldWithoutLeader is how long a request waits for an election; default 5s.
 	HoldWithoutLeader time.Duration
-	// HoldForIndex is how long a read waits for the index that it asks for;
-	// default 5s.
+	// HoldForIndex is how long a read waits for the index that it requests; default 5s.
 	HoldForIndex time.Duration
-	// HoldForLog is how long who follows a log waits at its end for lines that only a node
-	// has that does not answer; default 10s.
+	// HoldForLog is how long a log stream waits for final lines that exist only on an unreachable node; default 10s.
 	HoldForLog time.Duration
-	// AskWithin is how long another node has to say what it holds; default 3s.
+	// AskWithin is the timeout for lookups on other nodes; default 3s.
 	AskWithin time.Duration
-	// StreamPing is the pause between signs of life on a quiet stream; default 15s.
+	// StreamPing is the interval between keep-alive messages on an idle stream; default 15s.
 	StreamPing time.Duration
-	// ShellIdle is after how long without a key pressed a shell in a job ends; default 30m.
+	// ShellIdle is how long a shell stays open without input; default 30m.
 	ShellIdle time.Duration
-	// PublicRead are the repositories that anybody may read without a token, as a grant has
-	// them, or * for all.
+	// PublicRead lists the repositories that anyone may read without a token. Entries have the syntax of token
+	// scopes, and * means all repositories.
 	PublicRead []string
-	// TrustedProxies are the proxies whose X-Forwarded-For is used for limits by address. Writes
-	// that come from them are forwarded to the leader, not redirected.
+	// TrustedProxies lists the proxies whose X-Forwarded-For header is used for per-address rate limits. Writes that
+	// come through them are forwarded to the leader, not redirected.
 	TrustedProxies []netip.Prefix
-	// RateLimit is how many requests a second one token may make, and one address without a
-	// token; 0 is no limit.
+	// RateLimit is the number of requests per second allowed for each token, and for each address without a token. 0
+	// means no limit.
 	RateLimit int
-	// Check says what is wrong with a commit from outside: its names, sizes, and
-	// the clone URL's protocol. The text is shown to the sender.
+	// Check validates a commit from a client: its names, its sizes and the protocol of its clone URL. The error is
+	// shown to the client.
 	Check func(fsm.Commit) error
-	// Now is the clock of sessions, sign-in codes and deadlines; default time.Now.
+	// Now is the clock for sessions, sign-in codes and deadlines; default time.Now.
 	Now func() time.Time
 }
 
-// JobSettings is how a node runs jobs, as it was started.
+// JobSettings holds the job-related options with which a node was started.
 type JobSettings struct {
 	DefaultImage string `json:"default_image" doc:"Of jobs that name none"`
 	Forks        bool   `json:"build_forks" doc:"Pull requests from forks are built"`
@@ -98,7 +94,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate says what is wrong with the configuration.
+// Validate returns an error if the configuration is invalid.
 func (c Config) Validate() error {
 	u, err := url.Parse(c.URL)
 	switch {

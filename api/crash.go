@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// MaxCrashDowntime is the longest that a node stays away after a crash that was asked for.
+// MaxCrashDowntime is the longest downtime that a crash request can ask for.
 const MaxCrashDowntime = 5 * time.Minute
 
 // crashHandler crashes nodes for drills.
@@ -61,15 +61,15 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Length", "0")
 	w.WriteHeader(http.StatusAccepted)
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		h.log.Warn("answer a drill", "err", err) // it asked for the end, and gets it
+		h.log.Warn("answer a drill", "err", err) // crash anyway
 	}
 	if err := h.crash(down); err != nil {
 		h.log.Error("end this process for a drill", "err", err)
 	}
 }
 
-// memberNamed finds a node by its ID or its name, among those that gossip knows: a drill
-// wants one that is there, not one that the log remembers.
+// memberNamed finds a node by ID or name. It searches the gossip members rather than the replicated state, because a
+// drill needs a node that is present.
 func (h *crashHandler) memberNamed(text string) (fsm.NodeID, *Problem) {
 	var found fsm.NodeID
 	for _, m := range h.cluster.Members() {

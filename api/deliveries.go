@@ -13,27 +13,27 @@ import (
 	"github.com/codepr/narwhal/inbox"
 )
 
-// Delivery is a webhook that came in, and the node that took it: its record lies there.
+// Delivery is an incoming webhook and the node that received and stores it.
 type Delivery struct {
 	inbox.Delivery
 	Node     fsm.NodeID `json:"node"`
 	NodeName string     `json:"node_name"`
 }
 
-// DeliveryBody is a delivery with what was sent.
+// DeliveryBody is a delivery with its payload.
 type DeliveryBody struct {
 	Delivery
 	Body string `json:"body,omitempty" doc:"What was sent; absent where it was not signed, or is no text"`
 }
 
-// UnreachableNode is a node that could not be asked, so that what it holds is missing.
+// UnreachableNode is a node that did not respond, so its data is missing from a result.
 type UnreachableNode struct {
 	Node     fsm.NodeID `json:"node"`
 	NodeName string     `json:"node_name"`
 	Reason   string     `json:"reason"`
 }
 
-// DeliveryList is a list of deliveries, the newest first.
+// DeliveryList is a page of deliveries, newest first.
 type DeliveryList struct {
 	Deliveries []Delivery        `json:"deliveries"`
 	Next       string            `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
@@ -67,10 +67,10 @@ func (h *deliveryHandler) register(reg *registrar) {
 	h.registerPeerRoutes(reg)
 }
 
-// peerBodyTimeout is how long another node has to send a webhook's body, which can have 25 MiB.
+// peerBodyTimeout is how long another node has to send a webhook payload, which can be up to 25 MiB.
 const peerBodyTimeout = time.Minute
 
-// replayTimeout is how long another node has to replay: it looks for a leader meanwhile.
+// replayTimeout is how long another node has to replay a webhook, including the wait for a leader.
 const replayTimeout = 15 * time.Second
 
 func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
@@ -83,7 +83,7 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	if in.Cursor != "" && !inbox.IDPattern.MatchString(in.Cursor) {
 		return nil, badCursor()
 	}
-	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope} // one more, to know whether there are
+	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope} // one extra, to detect a next page
 	all, err := h.deliveries.List(f)
 	if err != nil {
 		return nil, h.asProblem(err)
@@ -115,7 +115,7 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	return out, nil
 }
 
-// HookInput names a delivery.
+// HookInput identifies a delivery.
 type HookInput struct {
 	ID string `path:"id" maxLength:"64"`
 }
@@ -146,7 +146,7 @@ func hookNotFound(id string) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "there is no webhook %s: it never was, or it is older than those that are kept", id)
 }
 
-// findHook finds a delivery of one of the caller's repositories.
+// findHook finds a delivery within the caller's scope.
 func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	d, err := h.findAnyHook(ctx, id)
 	if c := callerOf(ctx); err == nil && !c.Whole() && (d.Repo == "" || !c.Sees(d.Repo)) {

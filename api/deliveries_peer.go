@@ -24,7 +24,7 @@ func replayPath(id, again string) string {
 	return hookPath(id) + "/replay?" + url.Values{"again": {again}}.Encode()
 }
 
-// storedDelivery is a delivery as its node gives it to another one.
+// storedDelivery is the response when a node requests a delivery from another node.
 type storedDelivery struct {
 	Delivery inbox.Delivery `json:"delivery"`
 	Body     []byte         `json:"body"`
@@ -66,6 +66,6 @@ func (h *deliveryHandler) respondToPeer(w http.ResponseWriter, v any, err error)
 		h.writeError(w, err)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(v) // the node has gone: it asks again
+		_ = json.NewEncoder(w).Encode(v) // on a write error, the peer retries
 	}
 }

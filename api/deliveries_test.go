@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// kept puts a delivery into a node's inbox.
+// storeDelivery adds a delivery to a node's inbox and returns its ID.
 func storeDelivery(n *apitest.Node, repo string, o inbox.Outcome) string {
 	n.World.T.Helper()
 	d := inbox.Delivery{Path: "/hooks/github", Event: "push", Repo: repo}
@@ -25,7 +25,7 @@ func storeDelivery(n *apitest.Node, repo string, o inbox.Outcome) string {
 func TestDeliveriesOfAllNodes(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	a, b := w.Nodes["a"], w.Nodes["b"]
-	w.Elect("") // nobody has to lead
+	w.Elect("") // listing needs no leader
 	first := storeDelivery(a, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 1})
 	second := storeDelivery(b, "acme/web", inbox.Outcome{Status: inbox.Ignored, Reason: "ping"})
 	unsigned := inbox.Delivery{Path: "/hooks/github", Repo: "acme/api"}
@@ -90,7 +90,7 @@ func TestReplayAtAnyNode(t *testing.T) {
 		if d.Status != inbox.Known || d.Build != 7 || d.Node != "b" {
 			t.Errorf("at %s: %+v", n.ID, d)
 		}
-		for range 2 { // once, and sent again without an answer
+		for range 2 { // the second request is a retry
 			n.Call("POST", "/api/v1/hooks/"+id+"/replay?force=true", "", "Idempotency-Key", string(n.ID)).Want(200).Into(&d)
 			if d.Status != inbox.Accepted || d.Build != 8 {
 				t.Errorf("at %s, anew: %+v", n.ID, d)

@@ -15,62 +15,61 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// What the interfaces below answer with; cmd puts these in the place of the
-// errors of the packages behind them.
+// Errors that implementations of the interfaces below must return. The adapters that wire the API translate the
+// errors of other packages into these.
 var (
-	// ErrNotLeader is returned by a Proposer when this node does not lead, or not
-	// any more.
+	// ErrNotLeader is returned by a Proposer if this node is not, or no longer, the leader.
 	ErrNotLeader = errors.New("this node is not the leader")
 	// ErrUncertain is returned by a Proposer when the command may or may not have
 	// been committed.
 	ErrUncertain = errors.New("it is not known whether the command was committed")
 	// ErrNoBundle is returned when this node does not hold the bundle.
 	ErrNoBundle = errors.New("no such bundle is here")
-	// ErrNoBlob is returned when no node that can be reached holds the blob.
+	// ErrNoBlob is returned when no reachable node holds the blob.
 	ErrNoBlob = errors.New("no such blob is here")
-	// ErrBucket is returned when the blob is in a bucket that can't be read now.
+	// ErrBucket is returned when the blob is in a bucket that is unavailable.
 	ErrBucket = errors.New("the bucket can't be read now")
 )
 
-// State is this node's copy of the replicated state. replica.Replica is one.
+// State is this node's copy of the replicated state. replica.Replica implements it.
 type State interface {
 	State() *fsm.State
 	Watch() (*fsm.State, <-chan struct{})
 	Wait(ctx context.Context, index uint64) (*fsm.State, error)
 }
 
-// Proposer carries a command to the log and waits until it has been applied
-// here. The error is ErrNotLeader, ErrUncertain, or what Apply refused with.
+// Proposer appends a command to the Raft log and waits until this node has applied it. The error is ErrNotLeader,
+// ErrUncertain, or the error with which Apply rejected the command.
 type Proposer interface {
 	Propose(ctx context.Context, c fsm.Command) (fsm.Result, error)
-	// ProposeAll carries several; what Apply refused one with is in its Result.
+	// ProposeAll proposes several commands. If Apply rejects one, the error is in its Result.
 	ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result, error)
 }
 
-// Cluster is who is here and who leads.
+// Cluster reports membership and leadership.
 type Cluster interface {
 	Self() fsm.NodeID
-	// Leader is the node that leads; its ID is empty while none does. The channel
-	// is closed when that may have changed.
+	// Leader returns the current leader; its ID is empty if there is none. The channel is closed when the leader may
+	// have changed.
 	Leader() (Leader, <-chan struct{})
 	Members() []Member
-	// HasLog reports whether the replica here follows the log.
+	// HasLog reports whether this node replicates the Raft log.
 	HasLog() bool
-	// VerifyLeader asks a majority whether this node still leads, and returns once all
-	// that was committed before is applied here.
+	// VerifyLeader confirms with a quorum that this node is still the leader. It returns after this node has applied
+	// all entries committed before the call.
 	VerifyLeader(ctx context.Context) error
-	// Leave takes this node out of the cluster for good; the process ends after it.
+	// Leave removes this node from the cluster permanently. The process then exits.
 	Leave(ctx context.Context) error
 	Health() Health
 }
 
-// Leader is the node that leads.
+// Leader identifies the leader of the cluster.
 type Leader struct {
 	ID      fsm.NodeID
 	APIAddr string // host:port
 }
 
-// Member is a node as the cluster knows it.
+// Member is a node in the cluster's membership list.
 type Member struct {
 	ID      fsm.NodeID `json:"id"`
 	Name    string     `json:"name"`
@@ -83,106 +82,105 @@ type Member struct {
 	Hangs   bool       `json:"disk_hangs,omitempty" doc:"Its disk does not answer: it takes no jobs, and those that it had run elsewhere"`
 	Open    bool       `json:"ports_open,omitempty" doc:"Nothing keeps its jobs' containers off the ports of other nodes"`
 	Version string     `json:"version"`
-	// Protocol and StateVersion are 0 and 1 on a node of before they were told.
+	// Protocol is 0 and StateVersion is 1 for old nodes that do not report them.
 	Protocol     uint32 `json:"protocol" doc:"Of the messages between nodes, the newest that it speaks"`
 	StateVersion uint32 `json:"state_version" doc:"Of the log's entries, the newest that it can apply"`
-	// Used is nil until a node has told.
+	// Used is nil until the node has reported its usage.
 	Used *NodeUsage `json:"used,omitempty"`
-	// Bucket is nil on a node that has none.
+	// Bucket is nil if the node has no bucket.
 	Bucket *NodeBucket `json:"bucket,omitempty"`
 	// Engine is nil unless the node's container engine has warnings.
 	Engine *NodeEngine `json:"engine,omitempty"`
 }
 
-// NodeEngine is the result of the check that a node makes of its container engine when it starts.
+// NodeEngine is the result of a node's startup check of its container engine.
 type NodeEngine struct {
 	Warnings []string `json:"warnings" doc:"Limits or isolation that the engine does not enforce, each with its fix"`
 }
 
-// Health is how the cluster stands.
+// Health summarizes the health of the cluster.
 type Health struct {
 	ClusterID   string `json:"cluster_id"`
 	Voters      int    `json:"voters"`
 	AliveVoters int    `json:"alive_voters"`
 	Tolerance   string `json:"tolerance" doc:"How many deaths the cluster stands, in words"`
-	// Bucket is nil where the node has none.
+	// Bucket is nil if the node has no bucket.
 	Bucket *BucketHealth `json:"bucket,omitempty"`
 }
 
 // Transport reaches other nodes over the cluster's mutual TLS.
 type Transport interface {
-	// Node gives the road to a node. Requests on it have URLs of the form
-	// http://<node id>/…; it dials with TLS by itself.
+	// Node returns the transport to a node. Request URLs have the form http://<node id>/…; the transport adds TLS
+	// itself.
 	Node(id fsm.NodeID) http.RoundTripper
 }
 
-// Logs are the logs that this node writes, and its copies of others'. Both fail where
-// there is none, or none yet. Copies are not followed.
+// Logs reads the job logs that this node writes and its replicas of other nodes' logs. Both methods fail if the log
+// does not exist, or not yet. Replicas cannot be followed.
 type Logs interface {
-	// Open reads from offset to what the log's end is now.
+	// Open reads from offset to the current end of the log.
 	Open(job fsm.JobID, attempt int, offset int64) (*joblog.Reader, error)
-	// Follow yields the lines from offset on, and then each as it is written, until
-	// ctx ends, or the attempt has ended here.
+	// Follow yields the lines from offset on, and then each new line, until ctx is done or the attempt ends on this
+	// node.
 	Follow(ctx context.Context, job fsm.JobID, attempt int, offset int64) (iter.Seq2[joblog.Line, error], error)
 }
 
-// Explainer says of each job why it is not placed. It is asked at the leader only.
+// Explainer reports why jobs are not placed. It is called only on the leader.
 type Explainer interface {
 	Why(ctx context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, error)
 }
 
-// Bundles are what `narwhal push` brought to this node.
+// Bundles stores the git bundles that "narwhal push" uploads.
 type Bundles interface {
-	// Put stores what r brings, durably, and names it by its SHA-256.
+	// Put durably stores the contents of r under their SHA-256 digest.
 	Put(ctx context.Context, r io.Reader, limit int64) (digest string, size int64, err error)
-	// Open is ErrNoBundle where it is not here.
+	// Open returns ErrNoBundle if this node does not have the bundle.
 	Open(digest string) (io.ReadCloser, int64, error)
 }
 
-// Blobs are the archives of caches and artifacts on this node.
+// Blobs stores cache and artifact archives on this node.
 type Blobs interface {
-	// Put stores what r brings, durably, and names it by its SHA-256.
+	// Put durably stores the contents of r under their SHA-256 digest.
 	Put(ctx context.Context, r io.Reader, limit int64) (digest string, size int64, err error)
-	// Open is ErrNoBlob where it is not here.
+	// Open returns ErrNoBlob if this node does not have the blob.
 	Open(digest string) (io.ReadCloser, int64, error)
-	// Fetch opens a blob, which it brings here from one of its holders where it has
-	// to. It is ErrNoBlob where none can give it.
+	// Fetch opens a blob, first copying it from one of its holders if necessary. It returns ErrNoBlob if no holder
+	// can supply it.
 	Fetch(ctx context.Context, b fsm.Blob) (io.ReadCloser, error)
 }
 
-// SealedLogs are the logs of attempts that have ended, which nodes keep as blobs.
+// SealedLogs stores the logs of finished attempts as blobs.
 type SealedLogs interface {
 	Blobs
-	// Read reads from offset on, brought here from one of the blob's holders where it
-	// has to be, and compared with its name. It is ErrNoBlob where none can give it.
+	// Read reads a log from offset on. If necessary, it first copies the blob from one of its holders and verifies
+	// the digest. It returns ErrNoBlob if no holder can supply it.
 	Read(ctx context.Context, b fsm.Blob, offset int64) (*joblog.Reader, error)
 }
 
-// BlobReplicator gives blobs of this node to others, at the leader's word.
+// BlobReplicator copies blobs from this node to other nodes when the leader requests it.
 type BlobReplicator interface {
-	// Give is ErrNoBlob where it is not here.
+	// Give copies a blob to another node. It returns ErrNoBlob if this node does not have the blob.
 	Give(ctx context.Context, kind fsm.BlobKind, digest string, to fsm.NodeID) error
 }
 
-// Sealer encrypts secrets with the cluster's key. Its error is the value's fault.
+// Sealer encrypts secrets with the cluster key. An error means that the value is invalid.
 type Sealer interface {
 	Seal(repo, name, value string) ([]byte, error)
 }
 
-// Deliveries are the webhooks that came to this node.
+// Deliveries stores the webhooks that this node received.
 type Deliveries interface {
 	List(f inbox.Filter) ([]inbox.Delivery, error)
-	// Find is inbox.ErrNotFound where there is none; the body is nil where it was not
-	// kept.
+	// Find returns inbox.ErrNotFound if the delivery does not exist. The body is nil if it was not stored.
 	Find(id string) (inbox.Delivery, []byte, error)
-	// Replay hands a delivery in once more. With again, its commit is built anew; the
-	// same word makes one build. What comes of it is the delivery's outcome; the error is
-	// inbox.ErrNotFound, inbox.ErrUnverified, or the disk's.
+	// Replay submits a delivery again and returns it with the new outcome. If again is not empty, it starts a new
+	// build and uses again as the idempotency key. The error is inbox.ErrNotFound, inbox.ErrUnverified or a disk
+	// error.
 	Replay(ctx context.Context, id, again string) (inbox.Delivery, error)
 }
 
-// Deps is what the API stands on. All are needed but Rooms, Hooks, Heads, Inputs, Metrics, Measure,
-// Debug, Crash, BacklogApplied, Voters and AnnounceCommit.
+// Deps holds the dependencies of the API. Rooms, Hooks, Heads, Inputs, Metrics, Measure, Debug, Crash,
+// BacklogApplied, Voters and AnnounceCommit are optional; the rest are required.
 type Deps struct {
 	State     State
 	Proposer  Proposer
@@ -194,35 +192,35 @@ type Deps struct {
 	Blobs     Blobs
 	Sealed    SealedLogs
 	Giver     BlobReplicator
-	// Copies takes what other nodes send of their logs, at CopiesPath.
+	// Copies receives log replicas from other nodes, at CopiesPath.
 	Copies http.Handler
 	Sealer Sealer
 	Auth   *access.Auth
-	// TestWebhook sends a test to a webhook, once.
+	// TestWebhook sends one test event to an outgoing webhook, without retries.
 	TestWebhook func(ctx context.Context, l *fsm.Listener) fsm.Answer
-	// Hooks takes webhooks, at /hooks/{forge} and /commit, at every node. It verifies
-	// signatures by itself.
+	// Hooks receives incoming webhooks at /hooks/{forge} and /commit, on every node. It verifies their signatures
+	// itself.
 	Hooks http.Handler
-	// Deliveries are those that it took.
+	// Deliveries holds the webhooks that Hooks received.
 	Deliveries Deliveries
 	// Commits takes what other nodes hand to the leader, at CommitsPath.
 	Commits http.Handler
-	// Heads asks a remote for its branches and tags; nil where this node can't.
+	// Heads lists the branches and tags of a remote. It is nil if this node has no git.
 	Heads func(ctx context.Context, cloneURL string) ([]RemoteHead, error)
-	// Inputs reads which inputs a commit's file declares, where this node has the commit; nil
-	// where it has no git.
+	// Inputs returns the inputs that the pipeline file of a commit declares, if this node has the commit. It is nil
+	// if this node has no git.
 	Inputs func(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error)
-	// Metrics answers /metrics.
+	// Metrics serves /metrics.
 	Metrics http.Handler
-	// Rooms are the jobs here that people can look into; nil on a node that runs none.
+	// Rooms opens shells in the jobs on this node. It is nil if the node runs no jobs.
 	Rooms ShellOpener
-	// Measure stands around all that the API answers, refusals too; nil for nothing. The
-	// request's Pattern is set when it has been answered.
+	// Measure, if not nil, wraps every public request, including denied ones. The Pattern of the request is set when
+	// the wrapped handler returns.
 	Measure func(http.Handler) http.Handler
-	// Debug answers below /debug/: what each loop does, and Go's profiles; nil for nothing.
+	// Debug, if not nil, serves /debug/: the status of each loop, and Go profiles.
 	Debug http.Handler
-	// Crash ends the process, which stays away for down, at least. It returns only
-	// where that fails. nil: this node takes no part in drills.
+	// Crash kills the process and keeps the node offline for at least down. It returns only on failure. It is nil if
+	// this node does not allow drills.
 	Crash func(down time.Duration) error
 	// BacklogApplied reports whether this node, in its current term as leader, has applied
 	// all entries of earlier terms. If it is nil, a leader is assumed to have.

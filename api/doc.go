@@ -1,14 +1,13 @@
-// Package api is what people and programs talk to: REST with its OpenAPI
-// document, live streams by server-sent events, and sign-in, on every
-// node. It owns URLs, their answers, and which node
-// answers; it owns no state: reads come from the replica, writes are proposed,
-// logs and bundles are files that others keep.
+// Package api is the HTTP interface of every node: the REST API with its OpenAPI document, server-sent event
+// streams, sign-in, and the routes that nodes call on each other. It decides which node serves a request. It owns no
+// durable state: reads come from the replica, writes are proposed to the Raft log, and other packages store logs and
+// blobs.
 //
-// Invariant: nothing is answered without a token or a session but /healthz,
-// /readyz, /api/v1/health, /login, /ticket, the style sheet, and the webhooks, which are
-// signed.
-// What is not in that list (guard.go) is closed, also when it was added later.
+// Invariant: every public route requires a token or a session unless access.go opens it. Only health checks,
+// sign-in, static files, the pipeline schema and signed webhooks are always open; --public-read also opens reads of
+// the listed repositories. A route that is missing from access.go rejects every caller.
 //
-// Start reading at Server.routes (server.go): it has every URL. Who answers is in
-// route.go, the rule for reads in barrier.go, the dependencies in deps.go.
+// A request passes through the authenticator (auth.go) and the router (router.go), which applies the read barrier
+// (barrier.go) or forwards the request to the leader. It then reaches the handler for its resource, such as
+// buildHandler (builds.go). Start reading at routes.go, which creates all handlers. The dependencies are in deps.go.
 package api

@@ -9,19 +9,18 @@ import (
 )
 
 const (
-	maxEstimateScan   = 500 // builds of any repository that are looked at for those of one
-	maxEstimateBuilds = 10  // builds whose jobs are measured
+	maxEstimateScan   = 500 // builds to scan, across all repositories
+	maxEstimateBuilds = 10  // builds of the repository to measure
 )
 
-// Estimate is what history says of a job that has not ended. What it does not know is
-// zero, and so is all where that is everything.
+// Estimate predicts the timing of an unfinished job from earlier builds. Unknown values are zero.
 type Estimate struct {
 	Usual    time.Duration `json:"usual,omitempty" doc:"How long the job usually takes, in nanoseconds: the middle of its newest runs that passed"`
 	BeginsIn time.Duration `json:"begins_in,omitempty" doc:"In how long all that a blocked job needs will have ended, in nanoseconds, if there is a node for each at once"`
 	Left     time.Duration `json:"left,omitempty" doc:"How long a job that runs will still take, in nanoseconds"`
 }
 
-// Describe say it to people, with times as span writes them.
+// Describe returns the estimate as text, using format for durations.
 func (e Estimate) Describe(format func(time.Duration) string) string {
 	switch {
 	case e.BeginsIn > 0:
@@ -34,8 +33,7 @@ func (e Estimate) Describe(format func(time.Duration) string) string {
 	return ""
 }
 
-// Estimates are those of a build's jobs, from the builds before it that the sender of a
-// request may see.
+// Estimates returns an estimate for each job of a build, based on the earlier builds that the caller may see.
 func (s *Server) Estimates(ctx context.Context, b *fsm.Build) map[fsm.JobID]Estimate {
 	return estimates(ctx, b, s.config.Now)
 }
@@ -56,8 +54,7 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 	return out
 }
 
-// medianDurations is how long the jobs of a repository usually take, by their names: the middle of
-// their newest runs that passed.
+// medianDurations returns the median duration of the latest passed runs of each job of a repository, by job name.
 func medianDurations(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map[string]time.Duration {
 	took := make(map[string][]time.Duration)
 	scanned, measured := 0, 0
@@ -82,18 +79,18 @@ func medianDurations(s *fsm.State, builds iter.Seq[*fsm.Build], repo string) map
 	return out
 }
 
-// forecast says when a build's jobs can begin and end, if there is a node for each at once.
+// forecast predicts when the jobs of a build start and end, assuming that no job waits for a node.
 type forecast struct {
 	jobs    map[string]*fsm.Job
 	medians map[string]time.Duration
 	now     time.Time
-	memo    map[fsm.JobID]forecastEnd // many ways may lead to a job
+	memo    map[fsm.JobID]forecastEnd // many dependency paths can lead to one job
 }
 
-// forecastEnd is in how long a job will have ended.
+// forecastEnd is the time until a job ends.
 type forecastEnd struct {
 	in time.Duration
-	ok bool // it can be known
+	ok bool // false if it cannot be predicted
 }
 
 func (f *forecast) estimate(j *fsm.Job) (e Estimate) {
@@ -110,8 +107,8 @@ func (f *forecast) estimate(j *fsm.Job) (e Estimate) {
 	return e
 }
 
-// startsIn is how long it takes until all that a job needs has ended. It is not ok where
-// that can't be known: a person has to decide, or there is no history.
+// startsIn returns the time until all dependencies of j have finished. ok is false if a dependency is awaiting
+// approval or has no history.
 func (f *forecast) startsIn(j *fsm.Job) (in time.Duration, ok bool) {
 	if j.Spec == nil {
 		return 0, true

@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestEstimates asks why jobs wait that have run before: the answer says when they will
-// probably begin and end.
+// The explanation of a job that has run before estimates its start and end.
 func TestEstimates(t *testing.T) {
 	now := time.Now()
 	w := newWorld(t, func(c *api.Config) { c.Now = func() time.Time { return now } }, "a")
@@ -44,7 +43,7 @@ func TestEstimates(t *testing.T) {
 	want(2, api.Estimate{Usual: time.Minute})
 }
 
-// TestEstimatesOfADeepGraph has 2^40 ways from the last job to the first.
+// The graph has 2^40 paths from the last job to the first, so estimates must be memoized.
 func TestEstimatesOfADeepGraph(t *testing.T) {
 	now := time.Now()
 	w := newWorld(t, func(c *api.Config) { c.Now = func() time.Time { return now } }, "a")

@@ -15,23 +15,23 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 )
 
-// dataSource is what an answer is made of.
+// dataSource says which data a response depends on.
 type dataSource int
 
 const (
-	// fromState is made of the replicated state and the request alone: as long as the state
-	// has the same index it is the same answer, and need not be made to know that.
+	// fromState responses depend only on the replicated state and the request. The same index gives the same
+	// response, so an ETag can be validated without running the handler.
 	fromState dataSource = iota
-	// fromStateAndNode is made of gossip, files, the clock or the address of the request too: it has to be made.
+	// fromStateAndNode responses also depend on gossip, files, the clock or the request's origin, so the handler
+	// must run.
 	fromStateAndNode
-	// fromAllNodes is made of what each node holds, by any that is asked, also without a leader.
+	// fromAllNodes responses combine data from every node. Any node serves them, even without a leader.
 	fromAllNodes
 )
 
-// withETag is placed(onReplica) for answers that the client may have already. Their ETag is
-// INDEX-REQUEST-ANSWER: the index of the state that it was first made from, and digests of
-// who asked for what, and of the answer. The tag of an answer that is the same at a later
-// index stays as it was.
+// withETag is like routed, and adds support for If-None-Match. The ETag has the form INDEX-REQUEST-RESPONSE: the
+// state index at which the response was first generated, a digest of the request and the caller's scope, and a
+// digest of the body. If the body is unchanged at a later index, the client keeps its ETag.
 func (reg *registrar) withETag(source dataSource) huma.Middlewares {
 	policy := onReplica
 	if source == fromAllNodes {
@@ -68,9 +68,9 @@ func (reg *registrar) withETag(source dataSource) huma.Middlewares {
 	}}
 }
 
-// cacheKey is what an answer depends on: the state, by its index, and a digest of all
-// else: what is asked, whose repositories may be told of, this version's way to tell, and
-// the history that the index counts in.
+// cacheKey identifies a response. It holds the state index and a digest of everything else that the response depends
+// on: the path and query, the caller's role and scope, the version of the binary, and the epoch to which the index
+// belongs.
 type cacheKey struct {
 	index   uint64
 	request [sha256.Size]byte
@@ -80,7 +80,7 @@ func (q cacheKey) short() string { return hex.EncodeToString(q.request[:8]) }
 
 func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params := r.URL.Query()
-	params.Del("index") // these say how new the state has to be, and not what is asked
+	params.Del("index") // these options affect freshness, not content
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
@@ -98,13 +98,13 @@ func notModified(w http.ResponseWriter, tag string) {
 	w.WriteHeader(http.StatusNotModified)
 }
 
-// etags are those of If-None-Match that are about this request.
+// etags holds the If-None-Match values that belong to this request.
 type etags []string
 
 func clientETags(r *http.Request, requestDigest string) etags {
 	var out etags
 	for _, text := range strings.Split(r.Header.Get("If-None-Match"), ",") {
-		text = strings.TrimPrefix(strings.TrimSpace(text), "W/") // a proxy that compresses makes it weak
+		text = strings.TrimPrefix(strings.TrimSpace(text), "W/") // compressing proxies weaken ETags
 		if strings.Contains(text, "-"+requestDigest+"-") {
 			out = append(out, text)
 		}
@@ -112,12 +112,12 @@ func clientETags(r *http.Request, requestDigest string) etags {
 	return out
 }
 
-// byIndex finds the tag of an answer that was made from the state of an index.
+// byIndex finds the ETag of a response that was generated at the given index.
 func (t etags) byIndex(index uint64) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasPrefix(tag, `"`+strconv.FormatUint(index, 10)+"-") })
 }
 
-// byDigest finds the tag of an answer by its digest.
+// byDigest finds the ETag of a response with the given body digest.
 func (t etags) byDigest(digest string) (string, bool) {
 	return t.find(func(tag string) bool { return strings.HasSuffix(tag, "-"+digest+`"`) })
 }
@@ -131,13 +131,13 @@ func (t etags) find(match func(string) bool) (string, bool) {
 	return "", false
 }
 
-// bufferedResponse is an answer that is held back until it is whole.
+// bufferedResponse is an http.ResponseWriter that holds a response until it is complete.
 type bufferedResponse struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
 
-	contentType string // its Content-Type
+	contentType string
 	digest      string // of the body
 }
 
@@ -145,7 +145,7 @@ func (m *bufferedResponse) Header() http.Header         { return m.header }
 func (m *bufferedResponse) WriteHeader(status int)      { m.status = status }
 func (m *bufferedResponse) Write(p []byte) (int, error) { return m.body.Write(p) }
 
-// send sends it, with its tag where it is one that can be had again.
+// send writes the response to w. Only successful responses get the ETag.
 func (m *bufferedResponse) send(w http.ResponseWriter, tag string) {
 	h := w.Header()
 	if m.status == http.StatusOK {
@@ -156,17 +156,17 @@ func (m *bufferedResponse) send(w http.ResponseWriter, tag string) {
 	h.Set("Content-Type", m.contentType)
 	h.Set("Content-Length", strconv.Itoa(m.body.Len()))
 	w.WriteHeader(m.status)
-	_, _ = w.Write(m.body.Bytes()) // the client has gone: there is nobody to tell
+	_, _ = w.Write(m.body.Bytes()) // an error means that the client has disconnected
 }
 
-// responseCache are those that were made last: a thousand clients that ask the same are told the
-// same, as long as nothing happens.
+// responseCache holds recent responses, so that many clients that send the same request share one response until the
+// state changes.
 type responseCache struct {
 	mu      sync.Mutex
 	entries map[cacheKey]*bufferedResponse
 }
 
-// What is kept of answers at most: 4 MiB in all.
+// Limits of responseCache, which holds at most 4 MiB.
 const (
 	maxCachedResponses = 32
 	maxCachedBody      = 128 << 10

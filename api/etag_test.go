@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestTags asks again with the tag of the answer before: it is told to be the same for as
-// long as it is, whatever else happens, and never to who would be told something else.
+// TestETags sends If-None-Match. The response must be 304 for as long as the body is unchanged, despite other
+// writes, and never for a caller who would get a different body.
 func TestETags(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := w.Build("test")
@@ -30,13 +30,13 @@ func TestETags(t *testing.T) {
 		}
 	}
 	check("a", path, tag, 304)
-	check("b", path, tag, 304) // at any node
+	check("b", path, tag, 304) // on any node
 	check("a", path, "W/"+tag, 304)
 	check("a", path+"?index=1", tag, 304)
-	w.Build("more") // not of this build
+	w.Build("more") // an unrelated write
 	check("a", path, tag, 304)
-	check("a", path, `"x", `+tag, 304)     // among others
-	check("a", "/api/v1/builds", tag, 200) // another question
+	check("a", path, `"x", `+tag, 304)     // in a list of ETags
+	check("a", "/api/v1/builds", tag, 200) // a different request
 	check("a", "/api/v1/builds/2", tag, 200)
 	w.Assign(job(id, 1), "a")
 	check("a", path, tag, 200)
@@ -52,14 +52,14 @@ func TestETags(t *testing.T) {
 		path = "/api/v1/" + path
 		check("b", path, n.Call("GET", path, "").Want(200).Header.Get("ETag"), 304)
 	}
-	// Gossip is no part of the state: what is made of it is looked at anew.
+	// Gossip is not part of the state, so responses that depend on it are regenerated.
 	nodes := n.Call("GET", "/api/v1/nodes", "").Want(200).Header.Get("ETag")
 	check("a", "/api/v1/nodes", nodes, 304)
 	w.Nodes["b"].Full = true
 	check("a", "/api/v1/nodes", nodes, 200)
 }
 
-// TestPages reads each list to its end, one by one: nothing is there twice or left out.
+// TestPagination reads each list one item at a time. No item may be repeated or skipped.
 func TestPagination(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	for i := range 3 {
@@ -79,7 +79,7 @@ func TestPagination(t *testing.T) {
 	}
 }
 
-// listen sets three forges and three webhooks.
+// addNotificationTargets adds three forges and three outgoing webhooks.
 func addNotificationTargets(w *apitest.World) {
 	w.T.Helper()
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
@@ -91,7 +91,7 @@ func addNotificationTargets(w *apitest.World) {
 	}
 }
 
-// pages are the keys of what a list has, read so many at a time.
+// listKeys returns the key field of every item in a list, reading limit items per page.
 func listKeys(n *apitest.Node, list, key string, limit int) (keys []string) {
 	cursor := ""
 	for range 100 {

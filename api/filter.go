@@ -6,8 +6,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// BuildFilter says which builds are listed, here and on the page of builds. What is empty
-// is not looked at.
+// BuildFilter selects builds, in the API and in the web UI. Empty fields match every build.
 type BuildFilter struct {
 	Repo   string     `query:"repo"`
 	Branch string     `query:"branch"`
@@ -17,13 +16,13 @@ type BuildFilter struct {
 	Text   string     `query:"q" doc:"A part of the commit's message or its author, in any case of letters, or the beginning of its SHA"`
 }
 
-// The values of a filter that are one of a few.
+// The valid values of BuildFilter.Status and BuildFilter.Event.
 var (
 	BuildStatuses = []fsm.Status{fsm.Queued, fsm.Running, fsm.Passed, fsm.Failed, fsm.Errored, fsm.Canceled}
 	BuildEvents   = []fsm.Event{fsm.EventPush, fsm.EventTag, fsm.EventPullRequest, fsm.EventManual, fsm.EventSchedule}
 )
 
-// Matches reports whether a build is listed.
+// Matches reports whether b passes the filter.
 func (f BuildFilter) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {

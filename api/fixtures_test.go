@@ -45,11 +45,11 @@ func serveMethod(h http.Handler, method, path, cookie string) *http.Response {
 	return rec.Result()
 }
 
-// yieldAll reads the rest of an answer. It is an error where the connection was cut.
+// discardBody reads the rest of a response. It returns an error if the connection was aborted.
 func yieldAll(resp *http.Response) error {
 	_, err := io.Copy(io.Discard, resp.Body)
 	return err
 }
 
-// replace puts a handler in the place of what other nodes reach.
+// replaceNodeHandler replaces the handler that other nodes reach on n.
 func replaceNodeHandler(n *apitest.Node, h http.Handler) { n.Private.Config.Handler = h }

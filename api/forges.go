@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// DeliveryStats is how it stands with a forge, or with a webhook.
+// DeliveryStats is the delivery state of a forge or an outgoing webhook.
 type DeliveryStats struct {
 	By        string      `json:"by"`
 	At        time.Time   `json:"at"`
@@ -33,7 +33,7 @@ func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
 	return t
 }
 
-// Forge is where a commit's status is shown.
+// Forge is a git host that receives commit statuses.
 type Forge struct {
 	Address string           `json:"address" doc:"What lies below it is told there, such as github.com or git.example.com/acme"`
 	Kind    fsm.ListenerKind `json:"kind"`
@@ -41,7 +41,7 @@ type Forge struct {
 	Told
 }
 
-// NewForge says how a forge is told.
+// NewForge is a request to configure a forge.
 type NewForge struct {
 	Kind  fsm.ListenerKind `json:"kind,omitempty" enum:"github,gitlab,gitea" doc:"Needed but for github.com, gitlab.com and codeberg.org. Forgejo is gitea"`
 	URL   string           `json:"url,omitempty" maxLength:"2048" doc:"Of its API; default: where the kind has it on that host, by https"`
@@ -95,13 +95,13 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 	return out, err
 }
 
-// knownForges need no more than their name.
+// knownForges gives the kind of well-known hosts.
 var knownForges = map[string]fsm.ListenerKind{"github.com": fsm.KindGitHub, "gitlab.com": fsm.KindGitLab, "codeberg.org": fsm.KindGitea}
 
-// forgePaths are where the kinds have their API on a host of their own.
+// forgePaths gives the API path of each kind of self-hosted forge.
 var forgePaths = map[fsm.ListenerKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
 
-// forgeAddress is a host, and perhaps a part of the path of its repositories.
+// forgeAddress matches a host, optionally followed by a prefix of repository paths.
 var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
 
 func (h *notificationHandler) setForge(ctx context.Context, in *struct {
@@ -128,7 +128,7 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 	return h.setTarget(ctx, l, in.Body.Token)
 }
 
-// setTarget keeps a listener with its secret, which opens for its URL only.
+// setTarget stores a notification target with its secret. The encrypted secret is bound to the target's URL.
 func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, secret string) (*indexOutput, error) {
 	if err := checkTargetURL(l.URL); err != nil {
 		return nil, err

@@ -5,16 +5,16 @@ import (
 	"net/http"
 )
 
-// HeadsPath is where the leader has a node ask a remote for its branches and tags, where
-// it can't itself, by POST with a HeadsCall. The answer is a list of RemoteHead.
+// HeadsPath is the peer route that lists the branches and tags of a remote. The leader uses it if it cannot run git
+// itself. It accepts a POST with a HeadsRequest and returns a list of RemoteHead.
 const HeadsPath = nodePrefix + "/heads"
 
-// HeadsRequest names a remote.
+// HeadsRequest identifies a remote.
 type HeadsRequest struct {
 	CloneURL string `json:"clone_url"`
 }
 
-// RemoteHead is what a branch or tag of a remote points at.
+// RemoteHead is a branch or tag of a remote, and the commit that it points to.
 type RemoteHead struct {
 	Ref string `json:"ref"`
 	SHA string `json:"sha"`
@@ -36,5 +36,5 @@ func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(heads) // the node has gone: it asks again
+	_ = json.NewEncoder(w).Encode(heads) // on a write error, the peer retries
 }

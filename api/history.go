@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	maxHistory = 10_000 // builds that are looked at
-	maxTests   = 10     // slowest and flaky ones that are listed, of each
+	maxHistory = 10_000 // builds to scan
+	maxTests   = 10     // length of the lists of slowest and flaky tests
 )
 
-// repoHistory is what is known of a repository's builds.
+// repoHistory summarizes the builds of a repository.
 type repoHistory struct {
 	newest *fsm.Build
 	builds int
-	ended  []*fsm.Build // the newest that passed or did not, from the newest on
+	ended  []*fsm.Build // the latest builds that have a verdict, newest first
 }
 
-// repoHistories are all repositories' builds, the one that was built last first. keep bounds
-// how many of a repository's are remembered.
+// repoHistories groups builds by repository, with the most recently built repository first. It keeps at most keep
+// finished builds per repository.
 func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
 	byRepo := make(map[string]*repoHistory)
 	var all []*repoHistory
@@ -46,7 +46,7 @@ func repoHistories(builds iter.Seq[*fsm.Build], keep int) []*repoHistory {
 	return all
 }
 
-// hasVerdict reports whether a build says something of its commit.
+// hasVerdict reports whether a build passed, failed or errored.
 func hasVerdict(b *fsm.Build) bool {
 	return b.Status == fsm.Passed || b.Status == fsm.Failed || b.Status == fsm.Errored
 }
@@ -58,14 +58,14 @@ func buildDuration(b *fsm.Build) time.Duration {
 	return b.EndedAt.Sub(b.StartedAt)
 }
 
-// median is the middle one; there must be one.
+// median sorts all and returns its median. all must not be empty.
 func median(all []time.Duration) time.Duration {
 	slices.Sort(all)
 	return all[len(all)/2]
 }
 
-// notableTests are the slowest and the flakiest tests of builds: those that failed and passed
-// at the same commit.
+// notableTests returns the slowest and the flakiest tests of builds. A test is flaky if it both failed and passed at
+// the same commit.
 func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	type key struct{ suite, name string }
 	slowest, flakiest := make(map[key]*RepoTest), make(map[key]*RepoTest)
@@ -82,7 +82,7 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 		for j := range s.Jobs(b.ID) {
 			for i := range j.Attempts {
 				report := j.Attempts[i].Tests
-				if report == nil || j.TakenFrom != nil { // it counts where it ran
+				if report == nil || j.TakenFrom != nil { // a reused job counts in the build that ran it
 					continue
 				}
 				for i := range report.Slowest {
@@ -90,7 +90,7 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 				}
 				r := run{b.Commit.SHA, j.Name}
 				plain := *report
-				plain.Flaky = nil // or the run after this one would count them again
+				plain.Flaky = nil // otherwise the next run would count them again
 				for _, c := range slices.Concat(report.Flaky, junit.Flaky(plain, before[r])) {
 					record(flakiest, &c, b.ID)
 				}
@@ -102,7 +102,7 @@ func notableTests(s *fsm.State, builds []*fsm.Build) (slow, flaky []RepoTest) {
 	return slow, topTests(flakiest, func(a, b *RepoTest) int { return cmp.Compare(b.Times, a.Times) })
 }
 
-// topTests are the first of them in an order; equal ones are ordered by name.
+// topTests returns the first maxTests tests in the given order. Ties are ordered by name.
 func topTests[K comparable](tests map[K]*RepoTest, order func(a, b *RepoTest) int) []RepoTest {
 	var all []RepoTest
 	for _, t := range tests {

@@ -23,8 +23,8 @@ func buildKey(ctx context.Context, state State, i Idempotency) string {
 	if i.Key == "" {
 		return keyNamespace + rand.Text()
 	}
-	// The cluster's own token has no grant. Older versions used its form of key for every token,
-	// so a request that is repeated after an upgrade finds its build there.
+	// The cluster's built-in token has no entry in the state. Older versions used its key format for every token, so
+	// a request that is repeated after an upgrade finds its build under that key.
 	caller, shared := callerOf(ctx), hashKey(i.Key)
 	b, found := state.State().BuildByKey(shared)
 	if found && b.By == caller.Name || caller.Grant == "" && (!found || b.By == "") {

@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// DeclaredInputs are what a build's file asks for when a build is started by hand.
+// DeclaredInputs lists the inputs that a pipeline file accepts for manual builds.
 type DeclaredInputs struct {
 	Inputs []pipeline.Input `json:"inputs" doc:"In the order of the file"`
 }
@@ -26,11 +26,11 @@ type DeclaredInputs struct {
 const (
 	inputsPath      = nodePrefix + "/inputs"
 	inputsTimeout   = 10 * time.Second
-	inputsErrorTTL  = time.Minute // until it is tried again to read a file that could not be read
-	maxCachedInputs = 1000        // files of which this is remembered
+	inputsErrorTTL  = time.Minute // how long a failure to read a file is cached
+	maxCachedInputs = 1000
 )
 
-// inputCache remembers what files declare: that of a commit never changes.
+// inputCache caches the declared inputs of builds. The file of a commit never changes.
 type inputCache struct {
 	mu      sync.Mutex
 	entries map[fsm.BuildID]cachedInputs
@@ -39,7 +39,7 @@ type inputCache struct {
 type cachedInputs struct {
 	inputs  []pipeline.Input
 	err     error
-	expires time.Time // zero for ever
+	expires time.Time // zero means never
 }
 
 // inputHandler finds the inputs that the pipeline file of a build declares.
@@ -70,7 +70,7 @@ func (h *inputHandler) register(reg *registrar) {
 		return &struct{ Body DeclaredInputs }{DeclaredInputs{append([]pipeline.Input{}, inputs...)}}, nil
 	})
 	reg.peer.HandleFunc("POST "+inputsPath, func(w http.ResponseWriter, r *http.Request) {
-		var c fsm.Commit // one that runs jobs need not follow the log, and know the build
+		var c fsm.Commit // not a build ID: a node without the Raft log does not know the build
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&c); err != nil {
 			problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 			return
@@ -85,7 +85,7 @@ func (h *inputHandler) register(reg *registrar) {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(DeclaredInputs{inputs}) // the node has gone: it asks again
+		_ = json.NewEncoder(w).Encode(DeclaredInputs{inputs}) // on a write error, the peer retries
 	})
 }
 
@@ -106,8 +106,8 @@ func inputsProblem(b *fsm.Build, err error) *Problem {
 	return p
 }
 
-// Inputs are those that a build's file declares. The node that has planned the build is asked,
-// since it has the commit.
+// Inputs returns the inputs that the pipeline file of a build declares. It asks the node that planned the build,
+// because that node has the commit.
 func (s *Server) Inputs(ctx context.Context, b *fsm.Build) ([]pipeline.Input, error) {
 	return s.inputs.inputsOf(ctx, b)
 }
@@ -143,7 +143,7 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 		d.expires, d.err = now.Add(inputsErrorTTL), cachedError{d.err}
 	}
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // by who asked; another may have longer
+		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // not cached: another caller may have more time
 	}
 	h.cache.mu.Lock()
 	defer h.cache.mu.Unlock()

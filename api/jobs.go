@@ -57,8 +57,7 @@ type jobList struct {
 	}
 }
 
-// listJobs ends a page after the build that fills it, so that a page is a little
-// longer than its limit, and no build's jobs are on two.
+// listJobs never splits the jobs of a build across pages, so a page can be slightly longer than its limit.
 func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
@@ -94,7 +93,7 @@ func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 	return out, nil
 }
 
-// nodeID finds the node that people mean by its ID or its name.
+// nodeID resolves a node ID or name to an ID.
 func nodeID(s *fsm.State, text string) fsm.NodeID {
 	if _, ok := s.Node(fsm.NodeID(text)); ok {
 		return fsm.NodeID(text)
@@ -133,7 +132,7 @@ func findJob(s *fsm.State, text string) (*fsm.Job, error) {
 	return j, nil
 }
 
-// Explanation is why a job does not run.
+// Explanation says why a job is not running.
 type Explanation struct {
 	Job      fsm.JobID    `json:"job"`
 	Status   fsm.Status   `json:"status"`
@@ -157,7 +156,7 @@ func (h *jobHandler) explainJob(ctx context.Context, in *jobInput) (*struct{ Bod
 	return &struct{ Body Explanation }{e}, nil
 }
 
-// MaxExplained is how many jobs one request may ask about; the document says it too.
+// MaxExplained is the maximum number of jobs in one explain-jobs request. It must match the maxItems tag below.
 const MaxExplained = 100
 
 type explanationList struct {
@@ -201,7 +200,7 @@ type decisionInput struct {
 	Step    string `query:"step" maxLength:"100" doc:"Decide on this manual step of the job's current attempt, instead of on the job"`
 }
 
-// decisionProblem says why a decision was refused.
+// decisionProblem converts the error of a rejected approval or rejection to a Problem.
 func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
 	case errors.Is(err, fsm.ErrNotHeld):
@@ -249,8 +248,8 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 	return &jobOutput{Index: result.Index, Body: jobView(state, j)}, nil
 }
 
-// decisionRecorded reports whether a decision on a step has counted. Who was not told so sends it
-// again, and its attempt may have ended by then.
+// decisionRecorded reports whether the decision on a step is already recorded. A client that missed the response
+// repeats the request, and the attempt may have ended by then.
 func decisionRecorded(j *fsm.Job, c *fsm.DecideStep) bool {
 	for _, a := range j.Attempts {
 		for _, d := range a.Decisions {

@@ -12,36 +12,36 @@ import (
 	"github.com/codepr/narwhal/joblog/book"
 )
 
-// maxIndexCacheBytes bounds, in bytes, the logs that a node keeps at hand for who looks at them.
+// maxIndexCacheBytes limits the total size of the cached log indexes.
 const maxIndexCacheBytes = 24 << 20
 
-// logIndexCache are the logs that were looked at here last: who scrolls or searches asks for the
-// same one again and again.
+// logIndexCache is an LRU cache of line-indexed logs. Scrolling and searching request the same log repeatedly.
 type logIndexCache struct {
 	reader    *logReader
 	retention string // see Config.LogsKept
 
 	mu      sync.Mutex
-	entries []*cachedIndex // the last one was asked for last
+	entries []*cachedIndex // least recently used first
 }
 
-// logKey names a log. One that was sealed is read anew: until then it may have been cut.
+// logKey identifies a log. Sealing changes the key, so the log is read again: the earlier copy may have been
+// incomplete.
 type logKey struct {
 	job     fsm.JobID
 	attempt int
 	sealed  string
 }
 
-// cachedIndex is a book, as far as it has been read.
+// cachedIndex holds the part of a log that has been read so far.
 type cachedIndex struct {
 	key  logKey
-	size int // under the mutex of books
+	size int // guarded by logIndexCache.mu
 
-	lock     chan struct{} // who holds it reads on
+	lock     chan struct{} // held while reading more lines; guards the fields below
 	index    book.Book
-	complete bool // nothing will follow
+	complete bool // no more lines will follow
 
-	err   error // of the last time that it was read on
+	err   error // result of the last read
 	errAt time.Time
 }
 
@@ -57,7 +57,8 @@ func (c *logIndexCache) entry(key logKey) *cachedIndex {
 	return r
 }
 
-// setSize drops the books that there is no room for beside a newer one.
+// setSize records the size of r and evicts the least recently used entries that exceed the limit. It always keeps
+// the newest entry.
 func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,14 +72,14 @@ func (c *logIndexCache) setSize(r *cachedIndex, size int) {
 	}
 }
 
-// LogIndex is an attempt's log with all that there is of it now, wherever that is; where it
-// has upTo lines, and upTo is not 0, what came after them may be missing. The error says
-// to people what can't be had: the book has what can.
+// LogIndex returns the log of an attempt, indexed by line, from whichever node has it. If upTo is not 0, lines after
+// the first upTo may be missing. If part of the log is unavailable, it returns the available lines and an error that
+// can be shown to users.
 func (s *Server) LogIndex(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
 	return s.indexes.index(ctx, job, a, upTo)
 }
 
-// index implements Server.Book.
+// index implements Server.LogIndex.
 func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt, upTo int) (*book.Book, error) {
 	key := logKey{job: job, attempt: a.N}
 	if a.Log != nil {
@@ -91,7 +92,7 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	case <-ctx.Done():
 		return &book.Book{}, ctx.Err()
 	}
-	if r.err != nil && r.errAt.After(start) { // who waited meanwhile does not have to try again
+	if r.err != nil && r.errAt.After(start) { // a read failed while this caller waited; do not repeat it
 		return r.index.Now(), r.err
 	}
 	if r.complete || upTo > 0 && r.index.Lines() >= upTo {
@@ -108,12 +109,12 @@ func (c *logIndexCache) index(ctx context.Context, job fsm.JobID, a fsm.Attempt,
 	c.setSize(r, r.index.Size())
 	if errors.Is(failed, errNoLog) {
 		if a.LogBytes == 0 {
-			return r.index.Now(), nil // there never was one
+			return r.index.Now(), nil // the attempt wrote nothing
 		}
 		failed = fmt.Errorf("%w%s", failed, c.retention)
 	}
 	r.err, r.errAt = failed, time.Now()
-	// Of an attempt whose node was lost nobody has told how long its log is: it may grow until it is sealed.
+	// The length of the log is unknown if the attempt's node was lost, so the log may grow until it is sealed.
 	r.complete = failed == nil && a.Status.Terminal() && (a.Log != nil || a.LogBytes > 0 && r.index.Offset() >= a.LogBytes)
 	return r.index.Now(), failed
 }

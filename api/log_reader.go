@@ -16,11 +16,11 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// errNoLog is returned when no node that should have the attempt's log has it.
+// errNoLog is returned when no node has the log of an attempt.
 var errNoLog = errors.New("there is no log of this attempt")
 
-// errOnlyCopy is returned when all that a copy has was read, and the log may have more, or
-// has: copies are made once a second.
+// errOnlyCopy is returned when a replica was read to its end but the log may have more lines. Replicas are updated
+// once a second.
 var errOnlyCopy = errors.New("only a copy of the log could be read")
 
 // logReader reads job logs from wherever they are stored: this node, another node, or a sealed blob.
@@ -35,17 +35,16 @@ type logReader struct {
 	retention string
 }
 
-// lines yields an attempt's log from offset on, from whoever has it: sealed from any
-// node, or as it is written from the node that runs the attempt, or from a copy. With
-// follow it waits for more, until ctx ends or the attempt has ended on its node. It
-// ends with errNoLog, errOnlyCopy, a Problem that names the node, or ctx's error.
+// lines yields the log of an attempt from offset on. It reads the sealed blob, the live log on the attempt's node,
+// or a replica. If follow is true, it waits for more lines until ctx is done or the attempt ends on its node. The
+// final error, if any, is errNoLog, errOnlyCopy, a Problem that names the unreachable node, or the error of ctx.
 func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, offset int64, follow bool) iter.Seq2[joblog.Line, error] {
 	job, a = logOrigin(lr.state.State(), job, a)
 	return func(yield func(joblog.Line, error) bool) {
 		var failed error
 		for _, from := range lr.sources(job, a) {
 			if !follow && from.node == a.Node && errors.Is(failed, errOnlyCopy) {
-				break // it is the last since it is away: nobody is to wait for it
+				break // the attempt's node comes last only if it is offline; do not wait for it
 			}
 			ref := logRef{job, a.N, offset, follow && from.node == a.Node}
 			var err error
@@ -77,8 +76,8 @@ func (lr *logReader) lines(ctx context.Context, job fsm.JobID, a fsm.Attempt, of
 	}
 }
 
-// logOrigin is the job and the attempt as which a log was written: of a job that was taken
-// over, those of the build where it ran, as long as that is kept.
+// logOrigin returns the job and attempt under which a log was written. For a reused job, they belong to the build
+// that ran it; if that build was pruned, a is returned unchanged.
 func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attempt) {
 	j, ok := s.Job(job)
 	if !ok || j.TakenFrom == nil {
@@ -90,8 +89,8 @@ func logOrigin(s *fsm.State, job fsm.JobID, a fsm.Attempt) (fsm.JobID, fsm.Attem
 	return *j.TakenFrom, a
 }
 
-// preferredError is the error that says more: that there is no log anywhere is only known
-// where all could be asked, and where there was a copy nobody had more.
+// preferredError returns the more informative of an earlier error a and a later error b. errNoLog is conclusive only
+// if every source responded, and errOnlyCopy stands unless another source has the whole log.
 func preferredError(a, b error) error {
 	if a != nil && errors.Is(b, errNoLog) || errors.Is(a, errOnlyCopy) {
 		return a
@@ -99,14 +98,14 @@ func preferredError(a, b error) error {
 	return b
 }
 
-// logSource is where an attempt's log may be had: sealed, or from a node.
+// logSource is a place that may have a log: a sealed blob or a node.
 type logSource struct {
 	sealed *fsm.Blob
 	node   fsm.NodeID
 }
 
-// sources are where the log may be, the best first, and any node may have a copy, or a newer
-// one than another. A node that gossip does not see is asked last.
+// sources returns the places that may have a log, best first. It includes every live node, because any of them may
+// have the newest replica. The attempt's node comes last if gossip reports it as down.
 func (lr *logReader) sources(job fsm.JobID, a fsm.Attempt) []logSource {
 	var list []logSource
 	if a.Log != nil {
@@ -162,7 +161,7 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 	}
 }
 
-// yieldAll yields all that a reader has, and closes it.
+// yieldAll yields the remaining lines of reader and closes it.
 func yieldAll(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line, error) bool) {
 	defer func() { _ = reader.Close() }()
 	for ctx.Err() == nil {
@@ -177,7 +176,7 @@ func yieldAll(ctx context.Context, reader *joblog.Reader, yield func(joblog.Line
 	yield(joblog.Line{}, ctx.Err())
 }
 
-// logRef is a place in an attempt's log, and whether to wait for more.
+// logRef is a position in the log of an attempt, and whether to wait for more lines.
 type logRef struct {
 	job     fsm.JobID
 	attempt int
@@ -242,7 +241,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 	scan.Buffer(nil, maxLogLine)
 	for scan.Scan() {
 		if len(scan.Bytes()) == 0 {
-			continue // a sign of life
+			continue // keep-alive
 		}
 		var line joblog.Line
 		if err := json.Unmarshal(scan.Bytes(), &line); err != nil {
@@ -261,16 +260,16 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 	return nil
 }
 
-// maxLogLine holds a log line as JSON, which may be six times as long as its text.
+// maxLogLine is large enough for a log line in JSON, where escapes can make the text six times as long.
 const maxLogLine = 8 * joblog.MaxLine
 
-// logNotFound says that the log of an attempt that has ended is nowhere.
+// logNotFound returns the Problem for a finished attempt whose log no node has.
 func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
 	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, is on no node any more%s",
 		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
 }
 
-// logIncomplete says that what comes after offset is on no other node than the attempt's.
+// logIncomplete returns the Problem for a log whose bytes after offset exist only on the attempt's node.
 func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
 	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are on node %s only, which does not answer: they can be read when it is back",
 		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// seal has a node keep the sealed log of an attempt that is on from.
+// seal seals the log of attempt n, which is on node from, and stores the blob on node to.
 func seal(w *apitest.World, id fsm.JobID, n int, from, to *apitest.Node) fsm.Blob {
 	w.T.Helper()
 	sealer, err := joblog.NewSealer()
@@ -37,7 +37,7 @@ func seal(w *apitest.World, id fsm.JobID, n int, from, to *apitest.Node) fsm.Blo
 	return b
 }
 
-// TestLogOfADeadNode is read from whoever has a copy, or has it sealed.
+// The log of a dead node is read from a replica or from the sealed blob.
 func TestLogOfADeadNode(t *testing.T) {
 	for name, down := range map[string]func(*apitest.Node){
 		"gossip says so":         func(n *apitest.Node) { n.Down = true },
@@ -49,7 +49,7 @@ func TestLogOfADeadNode(t *testing.T) {
 			w.Assign(id, "b")
 			w.Start(id)
 			w.Nodes["b"].Logs.Write(t, id, 1, "one", "two", "three")
-			w.Nodes["d"].Logs.Write(t, id, 1, "one", "two") // its copy is behind
+			w.Nodes["d"].Logs.Write(t, id, 1, "one", "two") // this replica is behind
 			down(w.Nodes["b"])
 			const path = "/api/v1/jobs/1.1/logs"
 			for _, at := range []string{"a", "c", "d"} {
@@ -64,7 +64,7 @@ func TestLogOfADeadNode(t *testing.T) {
 					t.Errorf("at %s, sealed: %q", at, a.Body)
 				}
 			}
-			w.Nodes["c"].Down = true // nobody has it sealed, and the copy is better than nothing
+			w.Nodes["c"].Down = true // the sealed blob is unavailable, so fall back to the replica
 			if a := w.Nodes["a"].Call("GET", path, "").Want(200); a.Body != "one\ntwo\n" {
 				t.Errorf("without its holder: %q", a.Body)
 			}
@@ -72,8 +72,8 @@ func TestLogOfADeadNode(t *testing.T) {
 	}
 }
 
-// TestNewestCopyIsRead, wherever it is: the node that copies go to changes when one joins, or
-// did not answer for a moment.
+// The newest replica can be on any node, because the replication target changes when a node joins or is briefly
+// unreachable.
 func TestNewestReplicaIsRead(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c", "d", "e", "f", "g", "h")
 	w.Nodes["b"].Down = true
@@ -83,7 +83,7 @@ func TestNewestReplicaIsRead(t *testing.T) {
 		w.Start(id)
 		for _, at := range []fsm.NodeID{"c", "f", "h"} {
 			if at != newest {
-				w.Nodes[at].Logs.Write(t, id, 1, "one") // older ones
+				w.Nodes[at].Logs.Write(t, id, 1, "one") // older replicas
 			}
 		}
 		w.Nodes[newest].Logs.Write(t, id, 1, "one", "two")
@@ -93,7 +93,6 @@ func TestNewestReplicaIsRead(t *testing.T) {
 	}
 }
 
-// TestGoneLogSaysHowLongLogsAreKept.
 func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.LogsKept = ": nodes keep logs for 30 days" }, "a", "b")
 	id := job(w.Build("test"), 1)
@@ -108,8 +107,8 @@ func TestMissingLogErrorStatesRetention(t *testing.T) {
 	}
 }
 
-// TestFollowIsCarriedToACopy has the node die that a job runs on: whoever follows goes
-// on with what the copy has, and with the next attempt, no line missing or twice.
+// When the node of a job dies, a stream continues from a replica and then with the next attempt. No line may be lost
+// or repeated.
 func TestFollowFailsOverToAReplica(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	id := job(w.Build("test"), 1)
@@ -122,7 +121,7 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	w.Nodes["b"].Cut()
 	w.Nodes["c"].Logs.Write(t, id, 1, "one", "two")
 	if e := s.Next().Short(t); e != "line 1 two" {
-		if e != "problem "+api.CodeNodeUnreachable { // it has looked before the copy was there
+		if e != "problem "+api.CodeNodeUnreachable { // the stream looked before the replica existed
 			t.Fatalf("event %q", e)
 		}
 		s.WantNext("line 1 two")
@@ -142,8 +141,8 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	}
 }
 
-// TestEndOfALogOnADeadNode: a copy may lack the last second. Who follows waits for the rest
-// of the log, or is told of it; who reads is told at once.
+// A replica can lack the last second of a log. A stream waits for the rest and reports a problem if it does not
+// arrive. A plain read reports the missing part immediately.
 func TestEndOfALogOnADeadNode(t *testing.T) {
 	for name, back := range map[string]bool{"it comes back": true, "it stays away": false} {
 		t.Run(name, func(t *testing.T) {

@@ -10,18 +10,18 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxSearches leaves a node something to do its work with.
+// maxSearches limits concurrent searches, to leave CPU for the node's other work.
 const maxSearches = 2
 
-// maxSearchResults is how many lines an answer names.
+// maxSearchResults limits the line numbers in a response.
 const maxSearchResults = 10_000
 
-// FoundLines are those of a log in which a text was found.
+// FoundLines is the result of a log search.
 type FoundLines struct {
 	Lines    []int `json:"lines" doc:"Their numbers, from 1: the first 10,000"`
 	Total    int   `json:"total" doc:"How many there are"`
 	Searched int   `json:"searched" doc:"How many lines the log has now"`
-	// Missing is for people.
+	// Missing is a message for users.
 	Missing string `json:"missing,omitempty" doc:"Why a part of the log could not be searched"`
 }
 
@@ -69,7 +69,7 @@ func (h *logHandler) searchLog(ctx context.Context, in *searchInput) (*struct{ B
 	}
 	found, total, err := log.Find(ctx, in.Text, maxSearchResults)
 	if err != nil {
-		return nil, err // who asked has gone
+		return nil, err // the client has disconnected
 	}
 	out.Lines, out.Total, out.Searched = append(out.Lines, found...), total, log.Lines()
 	return &struct{ Body FoundLines }{out}, nil

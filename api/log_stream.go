@@ -13,11 +13,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// logRetryInterval is the pause before a log that can't be had is asked for again. No event
-// tells when another node's file comes about or the node comes back.
+// logRetryInterval is the delay before an unavailable log is requested again. Polling is necessary because no event
+// signals that another node has created the file or is reachable again.
 const logRetryInterval = 250 * time.Millisecond
 
-// LogStatus is how a job or attempt stands, on a log's stream.
+// LogStatus is the status of a job or attempt in a log stream.
 type LogStatus struct {
 	Status  fsm.Status `json:"status"`
 	Cause   fsm.Cause  `json:"cause,omitempty"`
@@ -26,13 +26,13 @@ type LogStatus struct {
 	Node    fsm.NodeID `json:"node,omitempty"`
 }
 
-// LogLine is a line on a log's stream.
+// LogLine is a line in a log stream.
 type LogLine struct {
 	Attempt int       `json:"attempt"`
 	Time    time.Time `json:"time"`
 	Step    int       `json:"step"`
-	Text    string    `json:"text"`           // empty where HTML was asked for
-	HTML    string    `json:"html,omitempty"` // text, and spans with the classes of terminal-to-html
+	Text    string    `json:"text"`           // empty if HTML was requested
+	HTML    string    `json:"html,omitempty"` // escaped text, and spans with terminal-to-html classes
 	Offset  int64     `json:"offset"`
 	// Partial is set if the step paused in the middle of the line. The step's next event continues the line.
 	Partial bool `json:"partial,omitempty"`
@@ -43,20 +43,19 @@ type LogLine struct {
 	CommandStep int  `json:"command_step,omitempty"`
 }
 
-// logStream is one client that follows a job.
+// logStream streams the log of a job to one client.
 type logStream struct {
 	h          *streamHandler
 	out        *streamWriter
 	job        fsm.JobID
-	pinned     bool // only this attempt
-	n          int  // the attempt that is followed, or awaited
+	pinned     bool // stream only attempt n
+	n          int  // the attempt being streamed or awaited
 	offset     int64
-	lastStatus LogStatus // the last one sent
+	lastStatus LogStatus // the last status sent
 	encoder    lineEncoder
 }
 
-// resume reads the ID of the last event that the client saw: ATTEMPT/OFFSET, or
-// OFFSET alone.
+// resume continues after the last event that the client received. id is ATTEMPT/OFFSET or OFFSET.
 func (f *logStream) resume(id string) error {
 	if id == "" {
 		return nil
@@ -79,8 +78,7 @@ func (f *logStream) resume(id string) error {
 	return nil
 }
 
-// streamAttempt follows one attempt to its end. It reports whether the next one is to be
-// followed.
+// streamAttempt streams attempt n to its end. It reports whether the stream should continue with the next attempt.
 func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
 	j, ok := f.await(ctx, func(j *fsm.Job) bool {
 		return j.Status.Terminal() || len(j.Attempts) >= f.n && f.current(j).Status != fsm.Assigned
@@ -107,7 +105,7 @@ func (f *logStream) streamAttempt(ctx context.Context) (more bool) {
 	return true
 }
 
-// current is the attempt that is followed; the zero one while it is not there.
+// current returns attempt n of j, or the zero Attempt if it does not exist yet.
 func (f *logStream) current(j *fsm.Job) fsm.Attempt {
 	if len(j.Attempts) < f.n {
 		return fsm.Attempt{}
@@ -115,7 +113,7 @@ func (f *logStream) current(j *fsm.Job) fsm.Attempt {
 	return j.Attempts[f.n-1]
 }
 
-// follow sends lines as they come, until the attempt has ended.
+// follow sends new lines until the attempt ends.
 func (f *logStream) follow(ctx context.Context) error {
 	running, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -135,7 +133,7 @@ func (f *logStream) follow(ctx context.Context) error {
 		var p *Problem
 		switch {
 		case err == nil || running.Err() != nil:
-			return nil // it has ended there; the state says so soon
+			return nil // the attempt ended on its node; the state will show that soon
 		case errors.As(err, &p) && !reported:
 			reported = true
 			if err := f.out.event("problem", "", p); err != nil {
@@ -153,9 +151,8 @@ func (f *logStream) follow(ctx context.Context) error {
 	return nil
 }
 
-// sendAndTail sends what is there for this client alone, and what comes with all others that
-// follow the attempt here. It ends as the tail does, with no error where the attempt has
-// ended.
+// sendAndTail sends the existing lines, and then new lines from the tail that all local clients of the attempt
+// share. It returns the error of the tail, or nil if the attempt has ended.
 func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 	for {
 		if err := f.sendStored(ctx, a); err != nil {
@@ -173,7 +170,7 @@ func (f *logStream) sendAndTail(ctx context.Context, a fsm.Attempt) error {
 	}
 }
 
-// sendFromTail sends what a tail has, and gets.
+// sendFromTail sends events from a tail until the tail ends or the stream falls behind it.
 func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 	for {
 		events, next, changed, err := from.after(f.offset)
@@ -200,7 +197,7 @@ func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 	}
 }
 
-// sendStored writes the lines that are there, from where the stream stands.
+// sendStored sends the existing lines after the stream's offset.
 func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
 	for line, err := range f.h.reader.lines(ctx, f.job, a, f.offset, false) {
 		if err != nil {
@@ -218,11 +215,11 @@ func (f *logStream) sendStored(ctx context.Context, a fsm.Attempt) error {
 	return nil
 }
 
-// position is where the stream stands, as an event's ID.
+// position returns the position of the stream as an event ID.
 func (f *logStream) position() string { return eventID(f.n, f.offset) }
 
-// sendRemaining sends what was written before the attempt ended and has not been sent. Where only a
-// copy can be had, which lacks the end, it waits for the node for a while.
+// sendRemaining sends the unsent lines of a finished attempt. If only an incomplete replica is available, it waits
+// up to logTimeout for the rest.
 func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	waiting, cancel := context.WithTimeout(ctx, f.h.logTimeout)
 	defer cancel()
@@ -233,7 +230,7 @@ func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 		case <-waiting.Done():
 		}
 		if j, ok := f.h.state.State().Job(f.job); ok {
-			a = f.current(j) // by now it may be sealed
+			a = f.current(j) // the log may be sealed by now
 		}
 		err = f.sendStored(ctx, a)
 	}
@@ -252,14 +249,14 @@ func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	return err
 }
 
-// await waits for the job and tells the client of each status on the way. It is not
-// ok when the client has gone or the build has been forgotten.
+// await waits until ready returns true for the job, and sends each status change to the client. It returns false if
+// the client has disconnected or the build was pruned.
 func (f *logStream) await(ctx context.Context, ready func(*fsm.Job) bool) (*fsm.Job, bool) {
 	return f.h.awaitJob(ctx, f.job, func(j *fsm.Job) bool {
 		if now := f.status(j); now != f.lastStatus {
 			f.lastStatus = now
 			if f.out.event("status", f.position(), now) != nil {
-				return true // the next write fails too, and ends the stream
+				return true // the next write also fails and ends the stream
 			}
 		}
 		return ready(j)
@@ -278,6 +275,6 @@ func (f *logStream) end(j *fsm.Job) (more bool) {
 	if f.pinned {
 		v = f.status(j)
 	}
-	_ = f.out.event("end", f.position(), v) // it is the last one in any case
+	_ = f.out.event("end", f.position(), v) // the stream ends either way
 	return false
 }

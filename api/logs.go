@@ -15,12 +15,12 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// HeaderNextOffset says where to go on reading a log. It is a header, or a trailer
-// where the answer is longer than maxBufferedLog.
+// HeaderNextOffset gives the offset at which to continue reading a log. It is a trailer if the response is longer
+// than 1 MiB.
 const HeaderNextOffset = "X-Narwhal-Next-Offset"
 
-// HeaderMissing says why the end of a log is not in the answer, where it is not. It is a
-// header or a trailer, as HeaderNextOffset is.
+// HeaderMissing, if present, explains why the response lacks the end of the log. Like HeaderNextOffset, it is a
+// header or a trailer.
 const HeaderMissing = "X-Narwhal-Missing"
 
 const maxBufferedLog = 1 << 20 // bytes
@@ -58,10 +58,10 @@ func logParams() []*huma.Param {
 	}
 }
 
-// logRequest is what both log routes take.
+// logRequest holds the parameters of the routes that read and stream logs.
 type logRequest struct {
 	job     fsm.JobID
-	attempt int // 0 for the current one, or all
+	attempt int // 0 means the current attempt; a stream then continues with later ones
 	offset  int64
 	ndjson  bool
 	html    bool
@@ -95,8 +95,7 @@ func parseLogRequest(r *http.Request) (logRequest, *Problem) {
 	return q, nil
 }
 
-// find gives the job and the attempt that is meant; ok is false where the job has
-// none yet.
+// find returns the requested attempt. ok is false if the job has no attempts yet.
 func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 	j, found := s.Job(q.job)
 	if !found {
@@ -115,7 +114,7 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 	return j.Attempts[n-1], true, nil
 }
 
-// readLog serves what there is of a log now.
+// readLog serves the current contents of a log.
 func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 	q, prob := parseLogRequest(r)
 	if prob == nil && q.html {
@@ -149,20 +148,21 @@ func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 	out.end()
 }
 
-// mayLackLog tells an attempt whose log need not be there: it has not begun, or has
-// ended before it wrote anything.
+// mayLackLog reports whether a missing log is normal for a: the attempt is unfinished and may not have started, or
+// it finished without output.
 func mayLackLog(a fsm.Attempt) bool { return !a.Status.Terminal() || a.LogBytes == 0 }
 
-// logWriter holds an answer's head back until it is known whether all fits in it.
+// logWriter buffers up to maxBufferedLog bytes before it sends the response header. Short logs can then report their
+// next offset in a header, and their errors as a Problem.
 type logWriter struct {
 	w          http.ResponseWriter
 	ndjson     bool
 	next       int64
 	buf        bytes.Buffer
-	headerSent bool // the head is out
+	headerSent bool
 	running    bool // the attempt has not ended
-	unfinished bool // the last line was written without a line end
-	// missing is why the log's end can't be had now.
+	unfinished bool // the last line was written without a newline
+	// missing explains why the end of the log is unavailable.
 	missing string
 }
 
@@ -209,18 +209,18 @@ func (o *logWriter) flush() error {
 }
 
 func (o *logWriter) end() {
-	o.w.Header().Set(HeaderNextOffset, strconv.FormatInt(o.next, 10)) // a trailer, where the head is out
+	o.w.Header().Set(HeaderNextOffset, strconv.FormatInt(o.next, 10)) // becomes a trailer if the header was sent
 	if o.missing != "" {
 		o.w.Header().Set(HeaderMissing, o.missing)
 	}
 	if !o.headerSent {
 		o.begin()
 	}
-	_ = o.flush() // the client has gone: there is nobody to tell
+	_ = o.flush() // an error means that the client has disconnected
 }
 
-// fail answers with the problem, or, where part of the log is out, cuts the
-// connection: a log that merely ends would pass for a whole one.
+// fail responds with a Problem. If part of the log was already sent, it aborts the connection instead, so that the
+// client does not take the truncated log as complete.
 func (o *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) {
 	if o.headerSent {
 		panic(http.ErrAbortHandler)
@@ -232,7 +232,7 @@ func (o *logWriter) fail(h *logHandler, q logRequest, a fsm.Attempt, err error) 
 	h.writeError(o.w, err)
 }
 
-// sendLog gives another node the lines that are here.
+// sendLog serves this node's copy of a log to another node.
 func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 	job, err := fsm.ParseJobID(r.PathValue("job"))
 	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
@@ -242,8 +242,7 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
 	}
-	// An answer needs its status before its first line: whether there is a log at
-	// all is found out first.
+	// The status code must be sent before the first line, so check first that the log exists.
 	probe, err := h.logs.Open(job, attempt, offset)
 	if err != nil {
 		problem(http.StatusNotFound, CodeNotFound, "%s", errNoLog).write(w)
@@ -258,7 +257,7 @@ func (h *logHandler) sendLog(w http.ResponseWriter, r *http.Request) {
 			if !errors.Is(err, context.Canceled) {
 				h.log.Warn("send log to another node", "job", job, "attempt", attempt, "err", err)
 			}
-			panic(http.ErrAbortHandler) // a log that merely ends would pass for a whole one
+			panic(http.ErrAbortHandler) // abort, so that the peer does not take the truncated log as complete
 		}
 		if out.json(line) != nil {
 			return

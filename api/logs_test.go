@@ -18,7 +18,7 @@ func TestReadLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	id := job(w.Build("test"), 1)
 	const path = "/api/v1/jobs/1.1/logs"
-	for _, n := range w.Nodes { // nothing yet is an empty log, and no error
+	for _, n := range w.Nodes { // a job without a log yet has an empty log, not an error
 		if a := n.Call("GET", path, "").Want(200); a.Body != "" || a.Header.Get(api.HeaderNextOffset) != "0" {
 			t.Errorf("before it is placed: %q %v", a.Body, a.Header)
 		}
@@ -31,7 +31,7 @@ func TestReadLog(t *testing.T) {
 		}
 	}
 	w.Nodes["b"].Logs.Write(t, id, 1, "one", "ünïcode \x1b[31mred", "three")
-	for _, n := range w.Nodes { // the one that runs it, and the others
+	for _, n := range w.Nodes { // the job's node and the others
 		a := n.Call("GET", path, "").Want(200)
 		if a.Body != "one\nünïcode \x1b[31mred\nthree\n" || !strings.HasPrefix(a.Header.Get("Content-Type"), "text/plain") {
 			t.Errorf("at %s: %s %q", n.ID, a.Header.Get("Content-Type"), a.Body)
@@ -87,7 +87,7 @@ func TestUnavailableLog(t *testing.T) {
 	}
 }
 
-// TestLongLog is longer than a head can wait for: its end is in a trailer.
+// A log that is longer than the response buffer reports its next offset in a trailer.
 func TestLongLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := job(w.Build("test"), 1)
@@ -114,8 +114,8 @@ func TestLongLog(t *testing.T) {
 	}
 }
 
-// TestLogCutShort has the node with the log break off in the middle of a line: that
-// must not pass for the whole log, nor for a mistake of narwhal's.
+// The node that has the log disconnects in the middle of a line. The client must get neither an apparently complete
+// log nor an internal error.
 func TestTruncatedLog(t *testing.T) {
 	for name, size := range map[string]int{"before the answer's head": 10, "after it": 3 << 20} {
 		t.Run(name, func(t *testing.T) {

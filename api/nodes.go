@@ -62,7 +62,7 @@ func (h *nodeHandler) listNodes(ctx context.Context, in *struct {
 	return out, err
 }
 
-// NodeInput names a node.
+// NodeInput identifies a node by ID or name.
 type NodeInput struct {
 	ID string `path:"id" maxLength:"128"`
 }

@@ -16,8 +16,8 @@ import (
 // openAPIConfig returns the huma configuration of the API.
 func openAPIConfig(version string) huma.Config {
 	config := huma.DefaultConfig("narwhal", version)
-	// The document is served by us, with the streams in it; huma's page about it
-	// would load scripts from elsewhere.
+	// serveOpenAPI serves the document instead of huma, so that it includes the streams. huma's documentation page
+	// is disabled because it loads third-party scripts.
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath = "", "", ""
 	config.CreateHooks = nil
 	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
@@ -29,7 +29,7 @@ func openAPIConfig(version string) huma.Config {
 	return config
 }
 
-// noToken is how the document says that an operation needs none.
+// noToken is the OpenAPI security requirement of an operation that needs no token.
 var noToken = []map[string][]string{{}}
 
 // serveOpenAPI serves the OpenAPI document. It must be called after all other routes are added.
@@ -53,10 +53,10 @@ func (reg *registrar) serveOpenAPI() {
 	serve("yaml", reg.openAPI.YAML)
 }
 
-// documentedPattern is a pattern as the document has it, which has no word for the rest of a path.
+// documentedPattern converts a ServeMux pattern to OpenAPI syntax, which has no {name...} wildcard.
 func documentedPattern(pattern string) string { return strings.Replace(pattern, "...}", "}", 1) }
 
-// normalizePaths has the document name its paths as it can.
+// normalizePaths converts all paths in doc to OpenAPI syntax.
 func normalizePaths(doc *huma.OpenAPI) {
 	for path, item := range maps.Clone(doc.Paths) {
 		delete(doc.Paths, path)
@@ -64,7 +64,7 @@ func normalizePaths(doc *huma.OpenAPI) {
 	}
 }
 
-// annotateRoles has the document say what each operation takes.
+// annotateRoles adds the required role to each operation, as x-role.
 func annotateRoles(doc *huma.OpenAPI) {
 	byPattern := make(map[string]access.Need, len(routeAccess))
 	for pattern, need := range routeAccess {

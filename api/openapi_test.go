@@ -14,8 +14,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// operations are all that people and programs may call, pages and the document
-// itself left out.
+// operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
 	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules", "DELETE /api/v1/secrets/{name}",
 	"DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}", "GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events",
@@ -80,8 +79,7 @@ func TestDocument(t *testing.T) {
 	}
 }
 
-// TestDocumentedRoutesAreServed asks for each: that something answers which is not
-// the one that says that there is nothing.
+// TestDocumentedRoutesAreServed checks that no documented operation reaches the handler for unknown routes.
 func TestDocumentedRoutesAreServed(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
@@ -144,7 +142,7 @@ func TestDocumentAsYAML(t *testing.T) {
 	}
 }
 
-// TestSchemaIsServed asks without a token, as editors do.
+// The pipeline schema needs no token, because editors do not send one.
 func TestSchemaIsServed(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	a := w.Nodes["a"].Bare(http.MethodGet, api.SchemaPath, "").Want(http.StatusOK)

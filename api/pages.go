@@ -14,21 +14,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Pages are what people are shown where programs get JSON. Package web has them; what
-// it needs of the API is in this file, beside the types that JSON shows.
+// Pages renders HTML for browsers in the cases where other clients get JSON. Package web implements it. This file
+// has the rest of the API that package web uses, apart from the response types.
 type Pages interface {
-	// SignIn asks for the API token.
+	// SignIn renders the sign-in form.
 	SignIn(w http.ResponseWriter, status int, ask SignIn)
 	Problem(w http.ResponseWriter, r *http.Request, p *Problem)
 }
 
-// SignIn is what the page to sign in has.
+// SignIn is the data of the sign-in page.
 type SignIn struct {
-	Wrong string // why what was given is not taken; empty where nothing was
-	Back  string // the page that comes after it: a path of narwhal's
+	Wrong string // why the last attempt failed; empty if there was none
+	Back  string // local path to return to after signing in
 }
 
-// ReturnPath is the path of the page that a request asks for, to come back to after signing in.
+// ReturnPath returns the path to which the client of r should return after signing in.
 func ReturnPath(r *http.Request) string {
 	if r.Method != http.MethodGet {
 		return "/"
@@ -36,8 +36,8 @@ func ReturnPath(r *http.Request) string {
 	return safeReturnPath(r.URL.RequestURI())
 }
 
-// safeReturnPath is a path that a form or a link has brought. What leads elsewhere is the first
-// page: a link to sign in is not to take anybody to another site.
+// safeReturnPath validates a return path from a form or link. It returns "/" for anything but a local path, to
+// prevent open redirects.
 func safeReturnPath(path string) string {
 	u, err := url.Parse(path)
 	if err != nil || len(path) > maxReturnPath || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") || strings.Contains(u.Path, `\`) {
@@ -48,7 +48,7 @@ func safeReturnPath(path string) string {
 
 const maxReturnPath = 2 << 10 // bytes
 
-// noPages answers people as it does programs.
+// noPages is the default Pages. It responds with JSON to browsers too.
 type noPages struct{}
 
 func (noPages) SignIn(w http.ResponseWriter, status int, _ SignIn) {
@@ -57,50 +57,49 @@ func (noPages) SignIn(w http.ResponseWriter, status int, _ SignIn) {
 
 func (noPages) Problem(w http.ResponseWriter, _ *http.Request, p *Problem) { p.write(w) }
 
-// AssetPrefix is where the pages' style sheet and scripts lie. They say nothing that
-// is not in the source, and the page to sign in needs them: nobody has to be signed in.
+// AssetPrefix is the path of the style sheet and scripts of the web UI. They need no authentication, because they
+// are public source code and the sign-in page uses them.
 const AssetPrefix = "/assets/"
 
-// SetPages has people be shown pages. It is called before the server runs.
+// SetPages installs the web UI. It must be called before the server runs.
 func (s *Server) SetPages(pages Pages, assets http.Handler) {
 	s.responder.pages = pages
 	s.reg.public.Handle("GET "+AssetPrefix, assets)
 }
 
-// HandlePage adds a page or a form of one. Any node that follows the log answers it, from the
-// state that StateOf gives.
+// HandlePage registers a page or form handler. Any node that has the Raft log serves it, from the state that StateOf
+// returns.
 func (s *Server) HandlePage(pattern string, handle http.HandlerFunc) {
 	s.reg.public.HandleFunc(pattern, s.reg.routedFunc(onReplica, handle))
 }
 
-// StateOf is the state that a request is to be answered from.
+// StateOf returns the state from which a request must be served.
 func StateOf(ctx context.Context) *fsm.State { return stateOf(ctx) }
 
-// Allowed reports whether the sender of a request may ask for what a route does, such as
-// "POST /api/v1/nodes/{id}/drain".
+// Allowed reports whether the caller may use a route, such as "POST /api/v1/nodes/{id}/drain".
 func Allowed(ctx context.Context, route string) bool {
 	need, ok := routeAccess[route]
 	return ok && need.Refuses(callerOf(ctx)) == ""
 }
 
-// ViewBuild is a build as the API shows it in a list.
+// ViewBuild returns the API representation of a build, without its jobs.
 func ViewBuild(b *fsm.Build) Build { return buildWithWarnings(b) }
 
-// ViewJob is a job as the API shows it.
+// ViewJob returns the API representation of a job.
 func ViewJob(s *fsm.State, j *fsm.Job) Job { return jobView(s, j) }
 
-// maxFailoverNodes is how many other nodes a page knows.
+// maxFailoverNodes limits the number of nodes in a PageFailover.
 const maxFailoverNodes = 4
 
-// PageFailover is where a page reads on when the node that served it is away.
+// PageFailover lets a page keep updating from other nodes if the node that served it fails.
 type PageFailover struct {
-	Nodes  []string // URLs
-	Ticket string   // opens them, for a while
-	Pass   string   // gets new tickets
+	Nodes  []string // base URLs
+	Ticket string   // short-lived credential for those nodes
+	Pass   string   // credential for renewing the ticket
 }
 
-// PageFailover is for who has signed in: addresses of nodes are not open to others. A page that came over TLS gets none: it could not reach
-// nodes that have none.
+// PageFailover returns the failover data for the page that r requests. It is empty without a session, because node
+// addresses are not public. It is also empty over TLS, because an HTTPS page cannot call nodes over plain HTTP.
 func (s *Server) PageFailover(r *http.Request) PageFailover {
 	caller, origin := callerOf(r.Context()), Origin(r)
 	if !caller.Session || !strings.HasPrefix(origin, "http:") {
@@ -123,19 +122,19 @@ func (s *Server) PageFailover(r *http.Request) PageFailover {
 	return PageFailover{nodes, s.deps.Auth.NewTicket(caller, origin), s.deps.Auth.NewPass(caller, origin)}
 }
 
-// Call is a request that a page makes to the API in the name of who looks at it.
+// Call is an API request that a page makes on behalf of its user.
 type Call struct {
-	Method, Path string // with its query
+	Method, Path string // Path includes the query
 	Key          string // Idempotency-Key
-	Body         any    // as JSON; nil sends none
+	Body         any    // sent as JSON; nil means no body
 }
 
-// Do carries a call out, at the leader where it has to be, and reads the answer into
-// out. r is the page's own request: what its sender may not do is refused here too. The
-// index is that of the state which the call has made; the error is a *Problem.
+// Do performs c, on the leader if necessary, and decodes the response into out. r is the request of the page; the
+// call has the same caller and permissions. For a write, index is the state index that includes it. The error is a
+// *Problem.
 func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) {
 	ctx := context.WithValue(r.Context(), fromPageKey, true)
-	ctx = context.WithValue(ctx, http.ServerContextKey, nil) // a broken answer is an error, and not the page's end
+	ctx = context.WithValue(ctx, http.ServerContextKey, nil) // a broken proxied response must not abort the page
 	var body bytes.Buffer
 	if c.Body != nil {
 		if err := json.NewEncoder(&body).Encode(c.Body); err != nil {
@@ -146,7 +145,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	if err != nil {
 		return 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	if q := req.URL.Query(); callerOf(ctx).Origin != "" { // the leader may be another node, and looks for itself
+	if q := req.URL.Query(); callerOf(ctx).Origin != "" { // another node may serve the call and check the ticket again
 		q.Set(access.TicketParam, r.URL.Query().Get(access.TicketParam))
 		req.URL.RawQuery = q.Encode()
 	}
@@ -161,7 +160,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		req.Header.Set("Idempotency-Key", c.Key)
 	}
 	rec := &responseRecorder{header: http.Header{}}
-	s.authn.guard(s.reg.public).ServeHTTP(rec, req) // it is a part of the page's request, which is measured
+	s.authn.guard(s.reg.public).ServeHTTP(rec, req) // not measured separately from the page
 	if rec.status >= http.StatusMultipleChoices {
 		p := &Problem{}
 		if json.Unmarshal(rec.body.Bytes(), p) != nil || p.Detail == "" {
@@ -169,14 +168,14 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 		}
 		return 0, p
 	}
-	index, _ = strconv.ParseUint(rec.header.Get(HeaderIndex), 10, 64) // it is there where the call has changed something
+	index, _ = strconv.ParseUint(rec.header.Get(HeaderIndex), 10, 64) // always present after a write
 	if err := json.Unmarshal(rec.body.Bytes(), out); err != nil {
 		return 0, problem(http.StatusInternalServerError, CodeInternal, "read what the API answers: %s", err)
 	}
 	return index, nil
 }
 
-// responseRecorder is an answer that does not leave the process.
+// responseRecorder records the response to an in-process request.
 type responseRecorder struct {
 	header http.Header
 	status int

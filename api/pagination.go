@@ -8,15 +8,14 @@ import (
 	"strconv"
 )
 
-// PageInput is how every list is read: page by page, each from where the one before
-// ended. What comes or goes meanwhile is neither told twice nor left out, if it was there
-// all the time.
+// PageInput holds the cursor pagination parameters that every list accepts. An item that exists during the whole
+// listing appears exactly once, even if other items are added or removed.
 type PageInput struct {
 	Cursor string `query:"cursor" maxLength:"1024" doc:"next, of the page before; absent: the first page"`
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
-// number reads the cursor of a list whose items are numbered; 0 is the first page.
+// number parses the cursor of a list of numbered items. It returns 0 for the first page.
 func (in PageInput) number() (uint64, error) {
 	if in.Cursor == "" {
 		return 0, nil
@@ -32,8 +31,7 @@ func badCursor() *Problem {
 	return problem(http.StatusUnprocessableEntity, CodeInvalid, "cursor: want next as the page before had it")
 }
 
-// pageOf cuts the caller's page out of a list that is in order of its keys. No two items
-// have the same key.
+// pageOf sorts all by key and returns the requested page and the next cursor. Keys must be unique.
 func pageOf[T any](all []T, in PageInput, key func(T) string) (page []T, next string, err error) {
 	after, err := base64.RawURLEncoding.DecodeString(in.Cursor)
 	if err != nil {

@@ -25,11 +25,11 @@ func (c *peerClient) roundTrip(to fsm.NodeID, req *http.Request) (*http.Response
 	return c.transport.Node(to).RoundTrip(req)
 }
 
-// maxPeerResponse limits another node's response, in bytes. A webhook of 25 MiB fits, in base64.
+// maxPeerResponse limits the response of another node, in bytes. It fits a 25 MiB webhook in base64.
 const maxPeerResponse = 40 << 20
 
-// call asks another node and reads its answer into out. The error is a *Problem where
-// that is what it answered.
+// call sends a request to another node and decodes the JSON response into out. If the node responds with a Problem,
+// the error is that *Problem.
 func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path string, out any) error {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+string(to)+path, nil)
 	if err != nil {
@@ -51,7 +51,8 @@ func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path strin
 	return json.NewDecoder(io.LimitReader(resp.Body, maxPeerResponse)).Decode(out)
 }
 
-// gather asks all other nodes at once. What is missing says who could not be asked.
+// gather calls request concurrently for every other node. It returns the results by node, and the nodes that were
+// offline or failed.
 func gather[T any](ctx context.Context, c *peerClient, request func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
 	found, missing = make(map[fsm.NodeID]T), []UnreachableNode{}
 	var mu sync.Mutex
@@ -87,7 +88,7 @@ func gather[T any](ctx context.Context, c *peerClient, request func(context.Cont
 	return found, missing
 }
 
-// names are the nodes' names, by ID.
+// names returns the names of all nodes, by ID.
 func (c *peerClient) names() map[fsm.NodeID]string {
 	names := make(map[fsm.NodeID]string)
 	for _, m := range c.cluster.Members() {
@@ -96,7 +97,7 @@ func (c *peerClient) names() map[fsm.NodeID]string {
 	return names
 }
 
-// nodeName is a node's name for people, with its ID.
+// nodeName formats a node for messages, as "name (ID)".
 func (c *peerClient) nodeName(id fsm.NodeID) string {
 	for _, m := range c.cluster.Members() {
 		if m.ID == id && m.Name != "" {
@@ -106,8 +107,8 @@ func (c *peerClient) nodeName(id fsm.NodeID) string {
 	return string(id)
 }
 
-// rankedPeers are the other live nodes, in an order of the digest's own, so that copies
-// are spread.
+// rankedPeers returns the other live nodes in an order that depends on digest, which spreads replicas across the
+// cluster.
 func (c *peerClient) rankedPeers(digest string) []fsm.NodeID {
 	var ids []fsm.NodeID
 	for _, m := range c.cluster.Members() {

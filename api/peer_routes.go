@@ -8,23 +8,22 @@ import (
 	"strconv"
 )
 
-// nodePrefix is where nodes hand each other logs and bundles, on NodeHandler only.
+// nodePrefix is the path prefix of the peer routes, which nodes call on each other. Only NodeHandler serves them.
 const nodePrefix = "/node/v1"
 
-// BlobPath is the path of a blob on another node's NodeHandler, for GET and PUT.
+// BlobPath returns the peer route of a blob, for GET and PUT.
 func BlobPath(digest string) string { return nodePrefix + "/blobs/" + digest }
 
-// CopiesPath is where a node takes what others send of their logs, on NodeHandler, by
-// POST.
+// CopiesPath is the peer route that receives log replicas, by POST.
 const CopiesPath = nodePrefix + "/copies"
 
-// SealedPath is the path of a sealed log on another node's NodeHandler, for GET and PUT.
+// SealedPath returns the peer route of a sealed log, for GET and PUT.
 func SealedPath(digest string) string { return nodePrefix + "/sealed/" + digest }
 
-// BundlePath is the path of a bundle on another node's NodeHandler, for GET.
+// BundlePath returns the peer route of a bundle, for GET and PUT.
 func BundlePath(digest string) string { return nodePrefix + "/bundles/" + digest }
 
-// IndexPath answers with the index of the node's state, in HeaderIndex.
+// IndexPath is the peer route that returns the node's state index, in HeaderIndex.
 const IndexPath = nodePrefix + "/index"
 
 // peerHandler serves the node-to-node routes for blobs, caches, logs, tokens and the read barrier.
@@ -65,8 +64,6 @@ func (h *peerHandler) register(reg *registrar) {
 	reg.peer.HandleFunc("POST "+CachePath, h.serveCaches)
 }
 
-// A node's stores as other nodes reach them.
-
 func (h *peerHandler) sendBundle(w http.ResponseWriter, r *http.Request) {
 	f, size, err := h.bundles.Open(r.PathValue("digest"))
 	h.sendStored(w, f, size, err)
@@ -91,7 +88,7 @@ func (h *peerHandler) receiveBlob(to Blobs) http.HandlerFunc {
 	}
 }
 
-// sendStored sends what a store has opened.
+// sendStored responds with the result of a store's Open method.
 func (h *peerHandler) sendStored(w http.ResponseWriter, f io.ReadCloser, size int64, err error) {
 	if errors.Is(err, ErrNoBundle) || errors.Is(err, ErrNoBlob) {
 		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
@@ -109,7 +106,7 @@ func (h *peerHandler) sendStored(w http.ResponseWriter, f io.ReadCloser, size in
 	}
 }
 
-// confirmStored says whether what came is what the sender meant.
+// confirmStored responds to an upload, and checks that the stored digest matches the path.
 func (h *peerHandler) confirmStored(w http.ResponseWriter, r *http.Request, digest string, err error) {
 	switch {
 	case err != nil:

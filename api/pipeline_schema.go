@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// SchemaPath is where every node serves the JSON Schema of narwhal.yml, for editors. It
-// needs no token: editors have none, and the file is in the repository too.
+// SchemaPath is where every node serves the JSON Schema of narwhal.yml. It needs no token, because editors cannot
+// send one and the schema is public.
 const SchemaPath = "/narwhal.schema.json"
 
 func (reg *registrar) servePipelineSchema() {
@@ -23,7 +23,7 @@ func (reg *registrar) servePipelineSchema() {
 		}}},
 	}, onThisNode, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/schema+json")
-		w.Header().Set("Access-Control-Allow-Origin", "*") // editors in browsers fetch it too
-		_, _ = w.Write(schema)                             // the client has gone: there is nobody to tell
+		w.Header().Set("Access-Control-Allow-Origin", "*") // for browser-based editors
+		_, _ = w.Write(schema)                             // an error means that the client has disconnected
 	})
 }

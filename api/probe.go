@@ -12,7 +12,7 @@ import (
 const (
 	// probeTimeout is how long a probe waits for one leader to respond, or for an election.
 	probeTimeout = 2 * time.Second
-	// probeRetry is the pause after a failed request.
+	// probeRetry is the delay after a failed request.
 	probeRetry = 25 * time.Millisecond
 	// probeLeaders is how many leaders a probe tries. A failover takes three: the old
 	// leader, none, and the new leader.
@@ -154,8 +154,8 @@ func (p *prober) run(ctx context.Context) {
 	}
 }
 
-// record notes a probe's outcome. A failure also releases the callers of the next probe,
-// so that no caller waits for two timeouts.
+// record stores the outcome of a probe. A failure also releases the callers of the next probe, so that no caller
+// waits for two timeouts.
 func (p *prober) record(leader fsm.NodeID, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,8 +199,8 @@ func (p *prober) try(ctx context.Context, timeout time.Duration) (fsm.NodeID, ui
 	}
 }
 
-// retry asks a leader until it returns its index or patience has passed. Without a leader
-// it only waits.
+// retry requests the index from a leader until it succeeds or timeout has passed. If there is no leader, it only
+// waits.
 func (p *prober) retry(ctx context.Context, leader fsm.NodeID, timeout time.Duration) (uint64, error) {
 	deadline := time.Now().Add(timeout)
 	for {

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/replica"
 )
 
-// probed is a cluster for a prober, in virtual time.
+// fakeCluster is a Cluster for testing a prober in virtual time.
 type fakeCluster struct {
 	Cluster
 

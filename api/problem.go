@@ -10,8 +10,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// Problem is the body of every answer that is not 2xx or 3xx, after RFC 9457. Code
-// is for programs and never changes its meaning.
+// Problem is the body of every error response, in the format of RFC 9457. Clients should use Code, whose meaning
+// never changes.
 type Problem struct {
 	Title  string              `json:"title"`
 	Status int                 `json:"status"`
@@ -19,10 +19,10 @@ type Problem struct {
 	Detail string              `json:"detail" doc:"What went wrong and what to do"`
 	Errors []*huma.ErrorDetail `json:"errors,omitempty"`
 
-	retryAfter string // seconds; empty where trying again is of no use
+	retryAfter string // seconds; empty if a retry cannot help
 }
 
-// The codes of problems.
+// Values of Problem.Code.
 const (
 	CodeInvalid         = "invalid"
 	CodeUnauthorized    = "unauthorized"
@@ -78,13 +78,13 @@ func (p *Problem) write(w http.ResponseWriter) {
 		h.Set("Retry-After", p.retryAfter)
 	}
 	if p.Status == http.StatusUnauthorized {
-		h.Add("WWW-Authenticate", `Bearer realm="narwhal"`) // beside Basic, where that will do
+		h.Add("WWW-Authenticate", `Bearer realm="narwhal"`) // some routes also offer Basic
 	}
 	w.WriteHeader(p.Status)
-	_ = json.NewEncoder(w).Encode(p) // the client has gone: there is nobody to tell
+	_ = json.NewEncoder(w).Encode(p) // an error means that the client has disconnected
 }
 
-// statusCodes names the problems that huma finds by itself.
+// statusCodes gives the codes for errors that huma generates.
 var statusCodes = map[int]string{
 	http.StatusNotFound:              CodeNotFound,
 	http.StatusConflict:              CodeConflict,
@@ -93,8 +93,8 @@ var statusCodes = map[int]string{
 	http.StatusServiceUnavailable:    CodeNoLeader,
 }
 
-// useProblems makes huma's own errors Problems. That is a global of huma's: it is
-// set once, before the first API is made.
+// useProblems makes huma return its errors as Problems. It sets a global variable of huma, so it runs once, before
+// the first API is created.
 var useProblems = sync.OnceFunc(func() {
 	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
 		code, ok := statusCodes[status]
@@ -103,13 +103,13 @@ var useProblems = sync.OnceFunc(func() {
 		}
 		p := problem(status, code, "%s", message)
 		if status == http.StatusInternalServerError {
-			return p // what is behind it is for the log only
+			return p // do not expose internal errors
 		}
 		for _, err := range errs {
 			var d huma.ErrorDetailer
 			if errors.As(err, &d) {
 				detail := *d.ErrorDetail()
-				detail.Value = nil // what was sent may be a secret
+				detail.Value = nil // the value may be a secret
 				p.Errors = append(p.Errors, &detail)
 			} else if err != nil {
 				p.Errors = append(p.Errors, &huma.ErrorDetail{Message: err.Error()})

@@ -8,8 +8,8 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// TestProblems holds every kind of refusal to RFC 9457: its type, its members, and
-// the status in both places.
+// TestProblems checks that error responses follow RFC 9457: the media type, the members, and the same status in the
+// header and the body.
 func TestProblems(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]

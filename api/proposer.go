@@ -16,7 +16,7 @@ type indexOutput struct {
 	Index uint64 `header:"X-Narwhal-Index"`
 }
 
-// change proposes a command whose answer is its index.
+// change proposes a command for an operation whose response has only the resulting index.
 func (p *proposer) change(ctx context.Context, c fsm.Command) (*indexOutput, error) {
 	result, err := p.Propose(ctx, c)
 	if err != nil {

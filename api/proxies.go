@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// trustedProxies are the networks whose X-Forwarded-For headers are believed.
+// trustedProxies lists the networks whose X-Forwarded-For headers are trusted.
 type trustedProxies []netip.Prefix
 
 func (t trustedProxies) contains(addr netip.Addr) bool {
 	return slices.ContainsFunc(t, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// clientAddr names where a request comes from, for limits: an address, or the network that is
-// given to one customer. Of those that it went through, each has noted the one before it,
-// and what an operator's proxies have noted is believed.
+// clientAddr returns the client of r as a key for rate limits: an IPv4 address, or an IPv6 /64 network, which is
+// what one customer usually gets. Each proxy appends its own client to X-Forwarded-For, so clientAddr walks the
+// header backwards for as long as the hop is a trusted proxy.
 func (t trustedProxies) clientAddr(r *http.Request) string {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/oneline"
 )
 
-// PushResult is the answer to a push.
+// PushResult is the response to a push.
 type PushResult struct {
 	Build  Build        `json:"build"`
 	Bundle string       `json:"bundle" doc:"The SHA-256 of what was pushed"`
@@ -71,7 +71,7 @@ func (h *pushHandler) push(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set(HeaderIndex, strconv.FormatUint(index, 10))
 	w.WriteHeader(http.StatusCreated)
-	_ = json.NewEncoder(w).Encode(pushed) // the client has gone: its key finds the build
+	_ = json.NewEncoder(w).Encode(pushed) // if this fails, a retry with the same key finds the build
 }
 
 func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResult, uint64, error) {
@@ -82,7 +82,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	}
 	commit := fsm.Commit{
 		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"), Author: q.Get("author"),
-		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // stand-ins: what else is wrong is said before it is all sent
+		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // placeholders, to validate before the upload
 	}
 	if commit.Ref == "" {
 		commit.Ref = "refs/heads/main"
@@ -121,7 +121,7 @@ func withShortText(c fsm.Commit) fsm.Commit {
 	return c
 }
 
-// parseInputs reads name=value pairs.
+// parseInputs parses name=value pairs.
 func parseInputs(pairs []string) (map[string]string, error) {
 	inputs := make(map[string]string, len(pairs))
 	for _, pair := range pairs {
@@ -134,10 +134,10 @@ func parseInputs(pairs []string) (map[string]string, error) {
 	return inputs, checkInputs(inputs)
 }
 
-// store keeps the body here.
+// store saves the request body in this node's bundle store.
 func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest string, size int64, err error) {
 	body := bufio.NewReader(http.MaxBytesReader(w, r.Body, h.bundleLimit))
-	const magic = "# v2 git bundle\n" // or v3, of the same length
+	const magic = "# v2 git bundle\n" // or v3, which has the same length
 	head, err := body.Peek(len(magic))
 	if text := string(head); err == nil && text != magic && text != strings.Replace(magic, "2", "3", 1) || errors.Is(err, io.EOF) {
 		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "the body is not a git bundle: make one with `git bundle create`")
@@ -158,8 +158,8 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	return digest, size, nil
 }
 
-// copyBundle brings the bundle to a second node, so that the build survives this
-// one's death. It answers with the nodes that hold it.
+// copyBundle replicates the bundle to a second node, so that the build survives the loss of this one. It returns the
+// nodes that hold the bundle.
 func (h *pushHandler) copyBundle(ctx context.Context, digest string) ([]fsm.NodeID, error) {
 	self := h.cluster.Self()
 	others := h.peers.rankedPeers(digest)

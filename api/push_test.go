@@ -113,7 +113,7 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 	})
 }
 
-// TestBundlesBetweenNodes is about the port that only nodes reach.
+// TestBundlesBetweenNodes tests the bundle routes on the cluster port.
 func TestBundlesBetweenNodes(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["a"]
@@ -139,7 +139,7 @@ func TestBundlesBetweenNodes(t *testing.T) {
 	if status, text := send("GET", digest, ""); status != 200 || text != bundle {
 		t.Errorf("get: %d %q", status, text)
 	}
-	// The public port knows nothing of it, token or not.
+	// The public port does not serve the route, even with a token.
 	n.Call("GET", api.BundlePath(digest), "").WantProblem(404, api.CodeNotFound)
 }
 

@@ -11,9 +11,9 @@ import (
 // handler in the routing that selects the node and the state to respond from.
 type registrar struct {
 	*responder
-	api     huma.API // adds to public
+	api     huma.API // registers on public
 	openAPI *huma.OpenAPI
-	public  *recordingMux  // for users and programs, behind the authenticator
+	public  *recordingMux  // for clients, behind the authenticator
 	peer    *http.ServeMux // for other nodes only
 	router  *router
 	version string
@@ -27,7 +27,7 @@ func newRegistrar(rs *responder, rt *router, version string) *registrar {
 	return reg
 }
 
-// routed is huma's form of route.
+// routed returns huma middleware that routes requests according to policy.
 func (reg *registrar) routed(policy routePolicy) huma.Middlewares {
 	return huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
@@ -37,7 +37,7 @@ func (reg *registrar) routed(policy routePolicy) huma.Middlewares {
 	}}
 }
 
-// routedFunc makes a plain handler of the same kind.
+// routedFunc is like routed, for a plain handler.
 func (reg *registrar) routedFunc(policy routePolicy, handle http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r, ok := reg.router.route(policy, w, r); ok {
@@ -46,14 +46,14 @@ func (reg *registrar) routedFunc(policy routePolicy, handle http.HandlerFunc) ht
 	}
 }
 
-// handle adds a route that huma does not serve to the OpenAPI document.
+// handle registers a plain handler and adds its operation to the OpenAPI document.
 func (reg *registrar) handle(op *huma.Operation, policy routePolicy, handle http.HandlerFunc) {
 	reg.openAPI.AddOperation(op)
 	reg.public.HandleFunc(op.Method+" "+op.Path, reg.routedFunc(policy, handle))
 }
 
-// recordingMux is the mux of all that people and programs reach. It knows which patterns it has
-// been given, so that tests find those that access.go says nothing of.
+// recordingMux is a ServeMux that records its patterns, so that tests can find routes that are missing from
+// access.go.
 type recordingMux struct {
 	mux      *http.ServeMux
 	patterns []string
@@ -61,12 +61,12 @@ type recordingMux struct {
 
 func newRecordingMux() *recordingMux { return &recordingMux{mux: http.NewServeMux()} }
 
-// HandleFunc is http.ServeMux's.
+// HandleFunc is like http.ServeMux.HandleFunc.
 func (m *recordingMux) HandleFunc(pattern string, handle func(http.ResponseWriter, *http.Request)) {
 	m.Handle(pattern, http.HandlerFunc(handle))
 }
 
-// Handle is http.ServeMux's.
+// Handle is like http.ServeMux.Handle.
 func (m *recordingMux) Handle(pattern string, handle http.Handler) {
 	m.patterns = append(m.patterns, pattern)
 	m.mux.Handle(pattern, handle)
@@ -75,7 +75,7 @@ func (m *recordingMux) Handle(pattern string, handle http.Handler) {
 // ServeHTTP implements http.Handler.
 func (m *recordingMux) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.mux.ServeHTTP(w, r) }
 
-// UnlistedRoutes are the routes that access.go says nothing of. They are closed to everybody.
+// UnlistedRoutes returns the routes that are missing from access.go. They reject every caller.
 func (s *Server) UnlistedRoutes() []string {
 	var out []string
 	for _, pattern := range s.reg.public.patterns {

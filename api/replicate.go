@@ -8,19 +8,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ReplicatePath is where the leader has a node give a blob to another one, by POST with a
-// GiveCall. The answer is 204, or 404 where the node does not have it.
+// ReplicatePath is the peer route on which the leader tells a node to copy a blob to another node. It accepts a POST
+// with a ReplicateRequest. The response is 204, or 404 if the node does not have the blob.
 const ReplicatePath = nodePrefix + "/give"
 
-// ReplicateRequest asks for a copy.
+// ReplicateRequest names a blob and the node to copy it to.
 type ReplicateRequest struct {
 	Kind   fsm.BlobKind `json:"kind"`
 	Digest string       `json:"digest"`
 	To     fsm.NodeID   `json:"to"`
 }
 
-// HoldersPath is where a node asks who else holds a blob; the answer is an fsm.Blob, or
-// 404 where the state does not name it.
+// HoldersPath returns the peer route that lists the holders of a blob. The response is an fsm.Blob, or 404 if the
+// blob is not in the state.
 func HoldersPath(kind, digest string) string { return nodePrefix + "/holders/" + kind + "/" + digest }
 
 func (h *peerHandler) replicateBlob(w http.ResponseWriter, r *http.Request) {
@@ -45,7 +45,7 @@ func (h *peerHandler) blobHolders(w http.ResponseWriter, r *http.Request) {
 	for ref, b := range h.state.State().Blobs() {
 		if ref.Kind.Store() == kind.Store() && b.Digest == digest {
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(b) // the node has gone: it asks again
+			_ = json.NewEncoder(w).Encode(b) // on a write error, the peer retries
 			return
 		}
 	}

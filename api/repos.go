@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Repo is what the history tells of a repository.
+// Repo summarizes the build history of a repository.
 type Repo struct {
 	Name   string        `json:"name" example:"acme/api"`
 	Newest Build         `json:"newest" doc:"Its newest build"`
@@ -25,10 +25,10 @@ type Repo struct {
 	Badge    string      `json:"badge,omitempty" doc:"The address of its badge; with a single repository only"`
 }
 
-// Trend are builds that have passed or failed, from the newest on.
+// Trend lists builds that passed, failed or errored, newest first.
 type Trend []TrendBuild
 
-// TrendBuild is how one of them ended.
+// TrendBuild is the result of one build in a Trend.
 type TrendBuild struct {
 	Build   fsm.BuildID   `json:"build"`
 	Status  fsm.Status    `json:"status" enum:"passed,failed,errored"`
@@ -36,7 +36,7 @@ type TrendBuild struct {
 	EndedAt time.Time     `json:"ended_at"`
 }
 
-// RepoTest is a test that stands out among a repository's.
+// RepoTest is a slow or flaky test of a repository.
 type RepoTest struct {
 	Suite string        `json:"suite,omitempty"`
 	Name  string        `json:"name"`
@@ -46,11 +46,11 @@ type RepoTest struct {
 }
 
 const (
-	listTrendLen = 30  // builds of a repository that a list tells of
-	repoTrendLen = 120 // that are told of a single one
+	listTrendLen = 30  // builds per repository in a list
+	repoTrendLen = 120 // builds for a single repository
 )
 
-// Passed is how many in a hundred have passed; 0 where there are none.
+// Passed returns the percentage of builds that passed, or 0 if t is empty.
 func (t Trend) Passed() int {
 	passed := 0
 	for _, b := range t {
@@ -61,7 +61,7 @@ func (t Trend) Passed() int {
 	return 100 * passed / max(1, len(t))
 }
 
-// medianDuration is the middle of those that passed.
+// medianDuration returns the median duration of the passed builds, or 0 if there are none.
 func (t Trend) medianDuration() time.Duration {
 	var all []time.Duration
 	for _, b := range t {
@@ -84,8 +84,7 @@ func repoView(p *repoHistory) Repo {
 	return v
 }
 
-// ReposOf are the repositories that the sender of a request may see, the one that was
-// built last first.
+// ReposOf returns the repositories that the caller may see, most recently built first.
 func ReposOf(ctx context.Context) []Repo {
 	var all []Repo
 	for _, p := range repoHistories(BuildsOf(ctx, 0), listTrendLen) {
@@ -94,7 +93,7 @@ func ReposOf(ctx context.Context) []Repo {
 	return all
 }
 
-// RepoOf is one of them, with its tests.
+// RepoOf returns one repository that the caller may see, with its slowest and flaky tests.
 func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	builds := func(yield func(*fsm.Build) bool) {
 		for b := range BuildsOf(ctx, 0) {

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestRepos lists repositories with how their builds went, to who may see them.
+// TestRepos checks repository statistics, and that callers see only the repositories in their scope.
 func TestRepos(t *testing.T) {
 	now := time.Now()
 	w := newWorld(t, func(c *api.Config) { c.Now, c.PublicRead = func() time.Time { return now }, []string{"oss/*"} }, "a")
@@ -54,7 +54,7 @@ func TestRepos(t *testing.T) {
 	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") || !strings.Contains(body, "oss/b") {
 		t.Errorf("anybody is told of %s", body)
 	}
-	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // and of what is open
+	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // both also see the public repositories
 		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, scope)...).Want(200).Body
 		if strings.Contains(body, "acme/c") != (name == "told") || !strings.Contains(body, "oss/b") {
 			t.Errorf("a token for %s is told of %s", scope, body)

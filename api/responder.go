@@ -14,13 +14,14 @@ import (
 // responder writes error responses and logs the errors that clients must not see. Handlers embed it.
 type responder struct {
 	log   *slog.Logger
-	pages Pages // replaced by Server.Show before the server runs
+	pages Pages // replaced by Server.SetPages before the server runs
 }
 
-// uncertainAdvice is the way out for who does not know whether a write was done.
+// uncertainAdvice tells a client what to do if the outcome of a write is unknown.
 const uncertainAdvice = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
 
-// asProblem says what a failed proposal means to who asked for it.
+// asProblem converts an error, usually from a proposal, to a Problem. It logs unexpected errors and hides them from
+// the client.
 func (rs *responder) asProblem(err error) *Problem {
 	var p *Problem
 	switch {
@@ -49,7 +50,7 @@ func (rs *responder) asProblem(err error) *Problem {
 
 func (rs *responder) writeError(w http.ResponseWriter, err error) { rs.asProblem(err).write(w) }
 
-// reject says why a request is not answered: to people on a page, to programs as JSON.
+// reject responds with p: as a page for browsers, and as JSON for other clients.
 func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) {
 	if wantsHTML(r) {
 		w.Header().Set("Retry-After", p.retryAfter)
@@ -59,7 +60,7 @@ func (rs *responder) reject(w http.ResponseWriter, r *http.Request, p *Problem) 
 	p.write(w)
 }
 
-// wantsHTML reports whether a browser asks for a page.
+// wantsHTML reports whether r is a browser's request for a page.
 func wantsHTML(r *http.Request) bool {
 	return !strings.HasPrefix(r.URL.Path, "/api/") && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
@@ -70,7 +71,7 @@ func (rs *responder) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
-		panic(p) // net/http's own word for "cut the connection"
+		panic(p) // net/http handles it by closing the connection
 	}
 	rs.log.Error("answer request", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 	problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it").write(w)

@@ -13,21 +13,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Headers of our own.
+// narwhal's HTTP headers.
 const (
-	HeaderIndex       = "X-Narwhal-Index"  // of the state that was answered from, or that the write made
-	HeaderLeader      = "X-Narwhal-Leader" // host:port of the leader's API, with a 307
-	headerForwardedBy = "X-Narwhal-Passed" // the name of the node that has passed the request on
+	HeaderIndex       = "X-Narwhal-Index"  // index of the state that was read, or that includes the write
+	HeaderLeader      = "X-Narwhal-Leader" // host:port of the leader's API, in a 307 response
+	headerForwardedBy = "X-Narwhal-Passed" // ID of the node that forwarded the request
 )
 
-// routePolicy says which node answers a request.
+// routePolicy says which node serves a request.
 type routePolicy int
 
 const (
-	onThisNode    routePolicy = iota // the node that was asked
-	onReplica                        // a node with the log, after the read barrier; others forward it
-	proxyToLeader                    // the leader; others pass it on
-	leaderWrite                      // the leader; others answer 307, unless they forward or can't
+	onThisNode    routePolicy = iota // the node that received it
+	onReplica                        // a node with the Raft log, after the read barrier; others forward it
+	proxyToLeader                    // the leader; others forward it
+	leaderWrite                      // the leader; others redirect with 307 if they can, or forward it
 )
 
 // router decides which node serves a request, and forwards or redirects the request if that is
@@ -46,15 +46,15 @@ type router struct {
 	proxies       trustedProxies
 }
 
-// route reports whether this node is to answer a request of the kind; the request
-// it returns carries the state to read. Otherwise it has answered.
+// route reports whether this node should serve r. If so, the returned request carries the state to read. Otherwise
+// route has already responded, by forwarding, redirecting or failing the request.
 func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
 	opts, err := parseReadOptions(r)
 	if err != nil {
 		rt.reject(w, r, err)
 		return nil, false
 	}
-	if policy == onThisNode { // whatever is asked for, it is not the state
+	if policy == onThisNode { // the response does not depend on a fresh state
 		return rt.attachState(w, r, 0)
 	}
 	if policy == onReplica && !opts.Consistent {
@@ -99,8 +99,8 @@ func (rt *router) routeToLeader(policy routePolicy, w http.ResponseWriter, r *ht
 	return nil, false
 }
 
-// mayRedirect reports whether the client can follow a redirect to the leader. A session's cookie
-// is not sent to another host, and the client of a proxy or of another node may reach only that.
+// mayRedirect reports whether the client can follow a redirect to the leader. A browser does not send the session
+// cookie to another host, and a client that came through a proxy or another node may be unable to reach the leader.
 func (rt *router) mayRedirect(r *http.Request, leader Leader) bool {
 	indirect := r.Context().Value(fromPageKey) != nil || r.Header.Get(headerForwardedBy) != "" || rt.viaProxy(r)
 	return !rt.forward && leader.APIAddr != "" && !callerOf(r.Context()).Session && !indirect
@@ -144,7 +144,8 @@ func boolOption(q url.Values, name string) (bool, *Problem) {
 	return v, nil
 }
 
-// attachState waits until the state here holds index, and has the request carry it.
+// attachState waits until the local state has reached index, checks the caller's scope, and adds the state to the
+// request's context.
 func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint64) (*http.Request, bool) {
 	state := rt.state.State()
 	if state.Index() < index {
@@ -165,13 +166,13 @@ func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint
 	return r.WithContext(context.WithValue(r.Context(), stateKey, state)), true
 }
 
-// stateOf is the state that route chose.
+// stateOf returns the state that route selected for a request.
 func stateOf(ctx context.Context) *fsm.State {
 	state, _ := ctx.Value(stateKey).(*fsm.State)
 	return state
 }
 
-// awaitLeader gives the leader, after an election if there has to be one.
+// awaitLeader returns the leader. If there is none, it waits up to leaderTimeout for an election.
 func (rt *router) awaitLeader(ctx context.Context) (Leader, bool) {
 	leader, changed := rt.cluster.Leader()
 	if leader.ID != "" {
@@ -191,8 +192,8 @@ func (rt *router) awaitLeader(ctx context.Context) (Leader, bool) {
 	}
 }
 
-// redirectToLeader answers 307: method and body stay. Clients drop the token when the
-// host is another one; narwhal's own adds it again for the host named here.
+// redirectToLeader responds with 307, which preserves the method and body. HTTP clients drop the token when the host
+// changes; narwhal's client adds it again for the host in HeaderLeader.
 func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leader Leader) {
 	target := url.URL{Scheme: "http", Host: leader.APIAddr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
 	w.Header().Set(HeaderLeader, leader.APIAddr)
@@ -200,9 +201,9 @@ func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leade
 	w.WriteHeader(http.StatusTemporaryRedirect)
 }
 
-// proxy passes a request on to another node, body and answer as they stream. The
-// other node looks at its token or session again. It does so once: nodes that
-// disagree about who leads would send a request around between them.
+// proxy forwards a request to another node and streams both bodies. The other node authenticates the request again.
+// A request is forwarded at most once, because nodes that disagree about the leader would otherwise forward it in a
+// loop. rolePrefix describes the node in error messages.
 func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, rolePrefix string) {
 	if from := r.Header.Get(headerForwardedBy); from != "" {
 		problem(http.StatusServiceUnavailable, CodeLoop,
@@ -211,23 +212,23 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 	}
 	p := httputil.ReverseProxy{
 		Transport:     rt.transport.Node(to),
-		FlushInterval: -1, // streams
+		FlushInterval: -1, // flush immediately, for streams
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.Out.URL.Scheme, pr.Out.URL.Host = "http", string(to)
-			pr.Out.Host = pr.In.Host // what the other node compares the origin with
+			pr.Out.Host = pr.In.Host // the other node compares it with Origin
 			scheme, _, _ := strings.Cut(Origin(pr.In), ":")
 			pr.Out.Header.Set("X-Forwarded-Proto", scheme)
 			pr.Out.Header.Set(headerForwardedBy, string(rt.cluster.Self()))
 		},
 		ModifyResponse: func(resp *http.Response) error {
 			for key := range resp.Header {
-				w.Header().Del(key) // each header once: the other node has set them too
+				w.Header().Del(key) // the other node sets the same headers
 			}
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
 			if r.Context().Err() != nil {
-				return // the client has gone
+				return // the client has disconnected
 			}
 			rt.log.Warn("pass request on", "node", to, "path", r.URL.Path, "err", err)
 			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s, does not answer: try again", rolePrefix, rt.peers.nodeName(to)))
@@ -236,5 +237,5 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 	p.ServeHTTP(w, r)
 }
 
-// writeTimeout bounds how long a client may take to read what is written next.
+// writeTimeout limits how long one write to a streaming client may block.
 const writeTimeout = 30 * time.Second

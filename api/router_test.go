@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// writes are all that changes something and goes to the leader.
+// writes lists the paths and bodies of write requests, which the leader must serve.
 var writes = [][2]string{
 	{"/api/v1/builds", newBuild}, {"/api/v1/builds/1/retry", ""}, {"/api/v1/nodes/a/drain", ""}, {"/api/v1/nodes/a/resume", ""}, {"/api/v1/builds/1/cancel", ""},
 }
@@ -52,12 +52,12 @@ func TestForwardProxiesWrites(t *testing.T) {
 	if got := w.Nodes["b"].State().BuildCount(); got != 3 {
 		t.Errorf("%d builds, want 3", got)
 	}
-	w.Nodes["b"].Call("POST", "/api/v1/builds", `{}`).WantProblem(422, api.CodeInvalid) // as the leader says it
+	w.Nodes["b"].Call("POST", "/api/v1/builds", `{}`).WantProblem(422, api.CodeInvalid) // the leader's error is passed through
 	w.Nodes["a"].Down = true
 	w.Nodes["b"].Call("POST", "/api/v1/builds", newBuild).WantProblem(503, api.CodeNodeUnreachable)
 }
 
-// TestHooks takes them wherever they come, also while nobody leads.
+// Any node accepts webhooks, even while there is no leader.
 func TestWebhooksAreServedByAnyNode(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	for _, leader := range []fsm.NodeID{"a", ""} {
@@ -73,7 +73,7 @@ func TestWebhooksAreServedByAnyNode(t *testing.T) {
 	w.Nodes["b"].Call("GET", "/hooks/github", "").WantProblem(404, api.CodeNotFound)
 }
 
-// TestOneHopOnly has two nodes believe of each other that they lead.
+// Two nodes each believe that the other is the leader.
 func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.Forward = true }, "a", "b")
 	w.Nodes["a"].Believes = "b"
@@ -94,8 +94,8 @@ func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 			}
 		}
 	}
-	// One that was passed on is not sent elsewhere either: who passed it on would
-	// hand the redirect to a forge.
+	// A forwarded request is not redirected either, because the first node would pass the redirect on to a client,
+	// such as a forge, that cannot follow it.
 	w = newWorld(t, nil, "a", "b", "c")
 	w.Elect("c")
 	w.Nodes["a"].Believes = "b"
@@ -115,7 +115,7 @@ func TestIndexAndConsistentReads(t *testing.T) {
 	n.Call("GET", "/api/v1/builds/1?index="+at, "").Want(200)
 	n.Call("GET", fmt.Sprintf("/api/v1/builds/1?index=%d", w.Index+1), "").WantProblem(503, api.CodeIndexTimeout)
 
-	// A consistent read is the leader's, which asks a majority first.
+	// The leader serves a consistent read after confirming its leadership with a quorum.
 	for _, query := range []string{"consistent", "consistent=true", "consistent=1"} {
 		before := w.Nodes["a"].Verified
 		n.Call("GET", "/api/v1/builds?"+query, "").Want(200)
@@ -132,10 +132,10 @@ func TestIndexAndConsistentReads(t *testing.T) {
 	n.Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeNotLeader)
 	w.Elect("")
 	n.Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeNoLeader)
-	n.Call("GET", "/api/v1/builds", "").Want(200) // a plain read needs nobody
+	n.Call("GET", "/api/v1/builds", "").Want(200) // a plain read works without a leader
 }
 
-// TestReadYourWrite reads at a follower that has not come to the write yet.
+// TestReadYourWrite reads from a follower that has not applied the write yet.
 func TestReadYourWrite(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldForIndex = 10 * time.Second }, "a", "b")
 	n := w.Nodes["b"]
@@ -154,7 +154,7 @@ func TestReadYourWrite(t *testing.T) {
 	}
 }
 
-// TestHeldUntilThereIsALeader asks for what the leader alone can say, during an election.
+// A request that needs the leader waits for an election in progress.
 func TestRequestWaitsForAnElection(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.HoldWithoutLeader = 10 * time.Second }, "a", "b")
 	w.Elect("")
@@ -169,7 +169,7 @@ func TestRequestWaitsForAnElection(t *testing.T) {
 	electing.Wait()
 }
 
-// TestHoldEnds is in virtual time: no leader for as long as the default says.
+// Without a leader, a request fails after the default timeout. The test uses virtual time.
 func TestWaitForLeaderTimesOut(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
@@ -199,8 +199,7 @@ type leaderless struct {
 
 func (l leaderless) Leader() (api.Leader, <-chan struct{}) { return api.Leader{}, l.never }
 
-// TestNodeWithoutLog has a node that is none of the voters: what it is asked, the
-// leader answers.
+// A node without the Raft log forwards reads to the leader.
 func TestNodeWithoutLog(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	n := w.Nodes["b"]
@@ -248,13 +247,12 @@ func TestStatusAndHealth(t *testing.T) {
 	for _, path := range []string{"/readyz", "/api/v1/health"} {
 		n.Bare("GET", path, "").WantProblem(503, api.CodeNoLeader)
 	}
-	n.Bare("GET", "/healthz", "").Want(200) // the process lives: to start it again would help nobody
+	n.Bare("GET", "/healthz", "").Want(200) // the process is alive, and a restart would not help
 	n.Call("GET", "/api/v1/leader", "").WantProblem(503, api.CodeNoLeader)
 	n.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
 }
 
-// TestLeaderThatIsBehind asks one that has only just come to lead: it answers once all that
-// was committed before is applied.
+// A new leader serves reads only after it has applied all earlier commits.
 func TestNewLeaderCatchesUpBeforeReads(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	id := w.Build("test")

@@ -128,7 +128,7 @@ func (s *Server) addClusterRoutes() {
 	peers.register(s.reg)
 }
 
-// addDelegatedRoutes are those that others answer.
+// addDelegatedRoutes registers the routes whose handlers come from Deps. Incoming webhooks enter here.
 func (s *Server) addDelegatedRoutes() {
 	if s.deps.Hooks != nil {
 		for path, summary := range map[string]string{

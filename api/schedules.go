@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Schedule is a line of a file's schedule, with its times.
+// Schedule is one schedule entry of a pipeline file, with its last and next run.
 type Schedule struct {
 	Repo     string            `json:"repo"`
 	Branch   string            `json:"branch"`
@@ -81,7 +81,7 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	}
 	out = &scheduleList{}
 	out.Body.Schedules, out.Body.Next, err = pageOf(all, in.PageInput, func(v Schedule) string {
-		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs)}, "\x00") // a map is printed in the order of its keys
+		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs)}, "\x00") // fmt prints maps in key order
 	})
 	return out, err
 }
@@ -94,8 +94,8 @@ func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	if next := nextTime(&entry.Spec, now); !next.IsZero() {
 		v.Next = &next
 	}
-	// What has dealt with the newest time has started a build, but for a line that is
-	// new: its time is that of the commit that brought it.
+	// Last is the due time of the last run, except for a new entry, where it is the time of the commit that added
+	// the entry. Report it only if it started a build.
 	fired := fsm.FireSchedule{Repo: entry.Repo, Branch: entry.Branch, Spec: entry.Spec, Due: entry.Last}
 	if b, ok := s.BuildByKey(fired.Key()); ok {
 		v.Last, v.Build = &entry.Last, b.ID
@@ -103,7 +103,7 @@ func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	return v
 }
 
-// nextTime is the first time after now, in UTC; zero where the line can't be read.
+// nextTime returns the first run after now, in UTC, or the zero time if the schedule cannot be parsed.
 func nextTime(spec *pipeline.Schedule, now time.Time) time.Time {
 	times, err := pipeline.ParseCron(spec.Cron)
 	if err != nil {

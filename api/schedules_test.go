@@ -12,7 +12,7 @@ import (
 
 type schedulePage struct{ Schedules []api.Schedule }
 
-// scheduled plans a build of main whose file has these lines.
+// addScheduledBuild plans a build of main whose pipeline file has the given schedules.
 func addScheduledBuild(w *apitest.World, repo string, schedules ...pipeline.Schedule) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "of " + repo, Commit: fsm.Commit{
@@ -35,9 +35,9 @@ func TestSchedules(t *testing.T) {
 	from := addScheduledBuild(w, "acme/api", nightly)
 	addScheduledBuild(w, "acme/web",
 		pipeline.Schedule{Cron: "@hourly", Timezone: "UTC", Branch: "main"},
-		pipeline.Schedule{Cron: "@daily", Timezone: "UTC", Branch: "release"}) // not of this branch
+		pipeline.Schedule{Cron: "@daily", Timezone: "UTC", Branch: "release"}) // for another branch
 
-	// At another node, which follows the log.
+	// Read from a follower.
 	n := w.Nodes["b"]
 	list := func(query string) []api.Schedule {
 		var page schedulePage
@@ -55,7 +55,7 @@ func TestSchedules(t *testing.T) {
 	if len(got) != 1 || got[0].Cron != nightly.Cron || got[0].Timezone != nightly.Timezone || got[0].Branch != "main" || got[0].Inputs["suite"] != "full" || got[0].From != from || got[0].SHA != sha {
 		t.Fatalf("listed as %+v", got)
 	}
-	// Half past three in the zone, five and a half hours ahead, is 22:00 UTC.
+	// 03:30 in Asia/Kolkata (UTC+5:30) is 22:00 UTC.
 	if next := got[0].Next; next == nil || next.Format("15:04 MST") != "22:00 UTC" || !next.After(before) || next.After(before.Add(24*time.Hour+time.Minute)) {
 		t.Errorf("next at %v", next)
 	}

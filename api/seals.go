@@ -8,21 +8,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// SealsPath is where a node tells the leader of logs that were sealed, by POST with a
-// list of fsm.SealLog. The answer is a list of SealAnswer.
+// SealsPath is the peer route on which nodes report sealed logs to the leader. It accepts a POST with a list of
+// fsm.SealLog and returns a list of SealResult.
 const SealsPath = nodePrefix + "/seals"
 
-// maxSealsBody bounds one call, in bytes.
+// maxSealsBody limits the request body, in bytes.
 const maxSealsBody = 16 << 20
 
-// SealResult says what became of one seal.
+// SealResult is the outcome of recording one sealed log.
 type SealResult string
 
-// The answers.
+// Values of SealResult.
 const (
 	SealRecorded SealResult = "entered"
 	SealEarly    SealResult = "early"   // the attempt has not ended yet
-	SealRejected SealResult = "refused" // the attempt is not known any more
+	SealRejected SealResult = "refused" // the attempt is no longer in the state
 )
 
 func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
@@ -52,5 +52,5 @@ func (h *peerHandler) recordSeals(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(resp) // the node has gone: it tells again
+	_ = json.NewEncoder(w).Encode(resp) // on a write error, the peer retries
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Secret is a secret as the API shows it: never its value.
+// Secret describes a secret. The API never returns its value.
 type Secret struct {
 	Repo     string    `json:"repo,omitempty" doc:"Empty: for all repositories"`
 	Name     string    `json:"name,omitempty" doc:"Of the environment variable"`
@@ -85,7 +85,7 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 	return out, err
 }
 
-// RepoInput is what a secret is for.
+// RepoInput holds the scope of a secret.
 type RepoInput struct {
 	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
 }
@@ -106,7 +106,7 @@ func (h *secretHandler) setSecret(ctx context.Context, in *struct {
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,254}$`)
 
-// reservedPrefixes begin the names of variables that narwhal itself sets.
+// reservedPrefixes lists the prefixes of the environment variables that narwhal sets.
 var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
 
 func checkSecretName(name string) error {
@@ -160,13 +160,13 @@ func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label stri
 	return h.proposer.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
 }
 
-// Credentials are a registry's.
+// Credentials holds the login for an image registry.
 type Credentials struct {
 	Username string `json:"username" minLength:"1"`
 	Password string `json:"password" minLength:"1" doc:"Or an access token"`
 }
 
-// host of a registry, with its port, as it stands before an image's name.
+// registryHost matches the host and optional port at the start of an image reference.
 var registryHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:[0-9]{1,5})?$`)
 
 func (h *secretHandler) setRegistry(ctx context.Context, in *struct {

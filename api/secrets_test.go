@@ -21,7 +21,7 @@ func TestSecrets(t *testing.T) {
 	n.Call("PUT", "/api/v1/secrets/TOKEN", `{"value":"of all"}`).Want(204)
 	n.Call("PUT", "/api/v1/registries/r.example.org:5000?repo=acme/web", `{"username":"ci","password":"`+value+`"}`).Want(204)
 
-	// At another node, which follows the log.
+	// Read from a follower.
 	var page secretPage
 	listed := w.Nodes["b"].Call("GET", "/api/v1/secrets", "").Want(200)
 	listed.Into(&page)
@@ -100,7 +100,7 @@ func TestApproveAndReject(t *testing.T) {
 	if j.Status != fsm.Queued || j.ApprovedBy == "" {
 		t.Errorf("approved job is %+v", j)
 	}
-	n.Call("POST", "/api/v1/jobs/1.1/approve", "").Want(200) // said again it counts once
+	n.Call("POST", "/api/v1/jobs/1.1/approve", "").Want(200) // approving is idempotent
 	n.Call("POST", "/api/v1/jobs/1.1/reject", "").WantProblem(409, api.CodeConflict)
 	n.Call("POST", "/api/v1/jobs/1.2/reject", "").Want(200).Into(&j)
 	if j.Status != fsm.Canceled || j.Cause != fsm.CauseRejected || !strings.Contains(j.Reason, "rejected") {
@@ -122,7 +122,7 @@ func TestDecideStep(t *testing.T) {
 	}}
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{spec}}})
 	const deploy = "/api/v1/jobs/1.1/approve?step=de+ploy"
-	n.Call("POST", deploy, "").WantProblem(409, api.CodeConflict) // it is not placed yet
+	n.Call("POST", deploy, "").WantProblem(409, api.CodeConflict) // the job is not placed yet
 	w.Assign(job, "a")
 	w.Nodes["b"].Call("POST", deploy, "").Want(307)
 	n.Call("POST", "/api/v1/jobs/1.1/approve?step=test", "").WantProblem(409, api.CodeConflict)
@@ -145,12 +145,11 @@ func TestDecideStep(t *testing.T) {
 		t.Errorf("the client repeats the decision: %+v, %v", j, err)
 	}
 	w.Finish(job, fsm.Outcome{Status: fsm.Passed})
-	n.Call("POST", deploy, "").Want(200) // said again, it changes nothing
+	n.Call("POST", deploy, "").Want(200) // repeating the decision is harmless
 	n.Call("POST", "/api/v1/jobs/1.1/reject?step=de+ploy", "").WantProblem(409, api.CodeConflict)
 }
 
-// TestBuildPageSaysWhatWaits: for a person there is a line to type, until somebody has
-// decided.
+// The build page shows the approval command for each job and step until someone decides on it.
 func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
@@ -199,7 +198,7 @@ func TestInputs(t *testing.T) {
 	n.Call("POST", "/api/v1/builds", with(`{"a":"`+strings.Repeat("x", 5000)+`"}`)).WantProblem(422, api.CodeInvalid)
 }
 
-// TestRefusedSecretsAreNotShown: what was sent wrongly is a secret all the same.
+// The body of an invalid request can still contain a secret, so errors must not echo it.
 func TestErrorsDoNotEchoSecrets(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for name, body := range map[string]string{

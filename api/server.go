@@ -42,7 +42,7 @@ type Server struct {
 	inputs    *inputHandler
 }
 
-// What an address may be wrong about in a minute, until it is told to wait.
+// Authentication failures allowed per client address before it is rate limited.
 const (
 	signInFailuresPerMinute = 10
 	badTokensPerMinute      = 600
@@ -88,7 +88,7 @@ func New(config Config, deps Deps, log *slog.Logger) (*Server, error) {
 	return s, nil
 }
 
-// Handler is for the public port.
+// Handler returns the handler for the public port.
 func (s *Server) Handler() http.Handler {
 	if s.deps.Measure != nil {
 		return s.deps.Measure(s.authn.guard(s.reg.public))
@@ -96,9 +96,8 @@ func (s *Server) Handler() http.Handler {
 	return s.authn.guard(s.reg.public)
 }
 
-// NodeHandler is for the port that only nodes of the cluster reach, over mutual
-// TLS: all of Handler, whose requests still need a token, and the bundles and
-// logs that nodes hand each other.
+// NodeHandler returns the handler for the cluster port, which only nodes can reach, over mutual TLS. It serves the
+// peer routes and all routes of Handler; the latter still require a token.
 func (s *Server) NodeHandler() http.Handler {
 	public := s.Handler()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -108,13 +107,14 @@ func (s *Server) NodeHandler() http.Handler {
 			return
 		}
 		r = r.WithContext(context.WithValue(r.Context(), fromNodeKey, true))
-		r.TLS = nil // it is the nodes': how the client came is in a header
+		r.TLS = nil // this TLS is between nodes; the client's scheme is in X-Forwarded-Proto
 		public.ServeHTTP(w, r)
 	})
 }
 
-// Run serves the public port and the nodes' until ctx ends, and returns when all
-// requests have: streams end at once, others have five seconds.
+// Run serves the public port and the cluster port until ctx is done, and returns after all requests have ended. On
+// shutdown, request contexts are canceled after half a second, which ends streams, and connections are closed after
+// five seconds.
 func (s *Server) Run(ctx context.Context, public, nodes net.Listener) error {
 	defer s.barrier.prober.stop()
 	group, ctx := errgroup.WithContext(ctx)
@@ -141,7 +141,7 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, handler http.Handle
 		}
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
-		stop := time.AfterFunc(shutdownTimeout/10, endStreams) // short requests are let finish first
+		stop := time.AfterFunc(shutdownTimeout/10, endStreams) // let short requests finish first
 		defer stop.Stop()
 		if err := srv.Shutdown(grace); err != nil {
 			return srv.Close()
@@ -159,8 +159,7 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, handler http.Handle
 	return nil
 }
 
-// LoginURL makes a URL that signs a browser in: once, within ten minutes, at this
-// node.
+// LoginURL returns a URL that signs a browser in. It works once, within ten minutes, and only on this node.
 func (s *Server) LoginURL() string {
 	return s.config.URL + "/login?code=" + s.deps.Auth.NewCode()
 }

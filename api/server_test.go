@@ -18,8 +18,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestRunEnds stops a server that streams to a client: the stream ends, the request
-// that is under way is answered, and Run returns.
+// On shutdown, streams end, a request in progress completes, and Run returns.
 func TestRunShutsDownGracefully(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build()
@@ -88,7 +87,7 @@ func TestRunShutsDownGracefully(t *testing.T) {
 	}
 }
 
-// TestPanic is one of a request's, and none of the node's.
+// A panic fails only its request, and its value is not sent to the client.
 func TestPanicIsRecovered(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	deps := n.Deps()
@@ -105,8 +104,8 @@ func TestPanicIsRecovered(t *testing.T) {
 	}
 }
 
-// TestMeasure sees what clients are answered, once a request: who is turned away and what
-// panics too, and not what a page asks the API in between.
+// Measure sees each client request once, including denied requests and panics. It does not see the internal calls of
+// pages.
 func TestMeasure(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	deps := n.Deps()

@@ -31,15 +31,15 @@ func (h *sessionHandler) register(reg *registrar) {
 	reg.public.HandleFunc("POST /ticket", h.renewTicket)
 }
 
-// loginMethod is a way to sign in: it says who the person at the browser is, or what is wrong, in
-// words for them. A forge's sign-in is one more: it finds the grant that the person has,
-// and their session is as good as that.
+// loginMethod authenticates a sign-in request. It returns the caller, or a failure message for the user. A session
+// has the permissions of the caller's token, so another method, such as sign-in through a forge, only has to find
+// that token.
 type loginMethod func(*http.Request) (caller access.Caller, failure string)
 
-const maxSignInBody = 16 << 10 // bytes of a form
+const maxSignInBody = 16 << 10 // bytes
 
-// signIn opens a session for who comes through a door, and shows the page that they came
-// for. How often an address may be wrong is bounded.
+// signIn creates a session if method accepts the request, and redirects to the page that the user wanted. Failures
+// are rate limited by client address.
 func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method loginMethod) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBody)
 	from, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
@@ -58,8 +58,8 @@ func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method l
 	http.Redirect(w, r, back, http.StatusSeeOther)
 }
 
-// byCode is for who brings the link that a node printed. It is a GET because it is opened
-// from a terminal; the code is void after the first.
+// byCode authenticates with the sign-in link that a node printed. The request is a GET because users open the link
+// from a terminal; each code works only once.
 func (h *sessionHandler) byCode(r *http.Request) (access.Caller, string) {
 	caller, err := h.auth.ByCode(r.URL.Query().Get("code"))
 	if err != nil {
@@ -68,7 +68,7 @@ func (h *sessionHandler) byCode(r *http.Request) (access.Caller, string) {
 	return caller, ""
 }
 
-// byToken is for who types an API token in.
+// byToken authenticates with an API token from the sign-in form.
 func (h *sessionHandler) byToken(r *http.Request) (access.Caller, string) {
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
 		return access.Caller{}, "Another site sent this form."
@@ -83,7 +83,7 @@ func (h *sessionHandler) byToken(r *http.Request) (access.Caller, string) {
 	return caller, ""
 }
 
-// renewTicket gives a page that is watched a new ticket, at whatever node it has come to.
+// renewTicket exchanges the pass of an open page for a new ticket. It works on any node.
 func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxSignInBody)
 	origin := r.Header.Get("Origin")
@@ -94,7 +94,7 @@ func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Access-Control-Allow-Origin", origin)
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	_, _ = io.WriteString(w, h.auth.NewTicket(caller, origin)) // the page has gone: there is nobody to tell
+	_, _ = io.WriteString(w, h.auth.NewTicket(caller, origin)) // an error means that the client has disconnected
 }
 
 func (h *sessionHandler) logout(w http.ResponseWriter, r *http.Request) {

@@ -19,14 +19,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ShellProtocol is what a connection to a job is upgraded to: what package supervise's
-// Visit speaks with the job, which nodes between them only carry.
+// ShellProtocol is the protocol to which a shell connection is upgraded. Package supervise defines it; nodes only
+// relay the bytes.
 const ShellProtocol = "narwhal-shell"
 
-// ShellOpener lets people in among the steps of the jobs that run on this node.
+// ShellOpener opens shells in the jobs that run on this node.
 type ShellOpener interface {
-	// Enter opens a way in, which ends with the attempt. It fails where that does not run
-	// here.
+	// Enter opens a connection into an attempt, which closes when the attempt ends. It fails if the attempt is not
+	// running on this node.
 	Enter(ctx context.Context, job fsm.JobID, attempt int) (io.ReadWriteCloser, error)
 }
 
@@ -59,7 +59,7 @@ func (h *shellHandler) register(reg *registrar) {
 	reg.peer.HandleFunc("POST "+ShellSessionsPath, h.serveRecordSession)
 }
 
-// enterJob lets a person into a job, on whichever node that is.
+// enterJob connects the client to a shell in a job, which may run on another node.
 func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), ShellProtocol) {
 		problem(http.StatusUpgradeRequired, CodeInvalid, "this is for `narwhal shell`: ask for the protocol %s", ShellProtocol).write(w)
@@ -82,7 +82,7 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer func() { _ = shell.Close() }()
-	if err := h.recordSession(r.Context(), session); err != nil { // nobody is in there unseen
+	if err := h.recordSession(r.Context(), session); err != nil { // every session must be audited
 		if errors.Is(err, fsm.ErrNotRunning) || errors.Is(err, fsm.ErrStale) {
 			err = shellUnavailable(j.ID, "not running any more")
 		}
@@ -97,8 +97,8 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitStart finds a job. One that a node has been given is waited for a moment: its first step
-// may run before that is known here.
+// awaitStart finds a job. If the job is assigned but not yet running, it waits briefly, because the first step can
+// start before the local state shows it.
 func (h *shellHandler) awaitStart(ctx context.Context, id string) (*fsm.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.indexTimeout)
 	defer cancel()
@@ -120,7 +120,7 @@ func shellUnavailable(id fsm.JobID, status fsm.Status) *Problem {
 	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell opens only in one that runs, or has just failed; `narwhal logs %s` has what it printed", id, status, id)
 }
 
-// openShell opens the way into an attempt.
+// openShell connects to an attempt on this node or on another one.
 func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attempt) (io.ReadWriteCloser, error) {
 	if a.Node == h.cluster.Self() {
 		return h.openLocalShell(ctx, job, a.N)
@@ -160,8 +160,7 @@ func (h *shellHandler) openLocalShell(ctx context.Context, job fsm.JobID, attemp
 	return shell, nil
 }
 
-// servePeerShell is the way into a job on this node for another one, which has looked at who
-// wants in.
+// servePeerShell connects another node to a job on this node. The other node has already authorized the user.
 func (h *shellHandler) servePeerShell(w http.ResponseWriter, r *http.Request) {
 	job, err := fsm.ParseJobID(r.PathValue("job"))
 	attempt, errN := strconv.Atoi(r.PathValue("attempt"))
@@ -178,9 +177,9 @@ func (h *shellHandler) servePeerShell(w http.ResponseWriter, r *http.Request) {
 	h.relay(w, r, shell, func(<-chan struct{}, func()) {})
 }
 
-// runSession carries a conversation for as long as its person may hold it.
+// runSession relays a shell until it closes, becomes idle, or its user is no longer authorized.
 func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser) {
-	var lastInput atomic.Int64 // when, in nanoseconds
+	var lastInput atomic.Int64 // Unix nanoseconds
 	lastInput.Store(time.Now().UnixNano())
 	watched := struct {
 		io.Reader
@@ -197,7 +196,7 @@ func (h *shellHandler) runSession(w http.ResponseWriter, r *http.Request, shell 
 			select {
 			case <-done:
 				return
-			case <-r.Context().Done(): // this node goes down
+			case <-r.Context().Done(): // this node is shutting down
 				disconnect()
 				return
 			case <-ticker.C:
@@ -215,8 +214,8 @@ type writerFunc func(p []byte) (int, error)
 // Write implements io.Writer.
 func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 
-// relay takes over the request's connection and carries what comes from either end to the
-// other, until one has gone. Beside it watch runs, which may cut it.
+// relay hijacks the connection and copies data between it and shell until either side closes. watch runs
+// concurrently, and can end the session by calling disconnect.
 func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(done <-chan struct{}, disconnect func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -224,7 +223,7 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 		return
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Time{}) // of the request
+	_ = conn.SetDeadline(time.Time{}) // clear the deadline of the HTTP request
 	if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", ShellProtocol); err != nil {
 		return
 	}
@@ -237,9 +236,9 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 		})
 	})
 	wg.Go(func() {
-		_, _ = io.Copy(shell, buffered) // the person has gone, or the job
+		_, _ = io.Copy(shell, buffered) // ends when the user or the job disconnects
 		_ = shell.Close()
-		_, _ = io.Copy(io.Discard, buffered) // what is not read would take the last words with it
+		_, _ = io.Copy(io.Discard, buffered) // closing with unread input could discard the final output
 	})
 	_, _ = io.Copy(conn, shell)
 	close(done)
@@ -250,5 +249,5 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 	wg.Wait()
 }
 
-// lingerTimeout is how long the other end has to take the last words.
+// lingerTimeout is how long the client has to read the final output.
 const lingerTimeout = 2 * time.Second

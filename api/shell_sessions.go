@@ -15,14 +15,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ShellSessionsPath is where the leader writes down who enters jobs and leaves them, on
-// NodeHandler, by POST.
+// ShellSessionsPath is the peer route on which the leader records the start and end of shell sessions, by POST.
 const ShellSessionsPath = nodePrefix + "/visits"
 
-// recordTimeout is how long it may take to write a visit down: an election may be on.
+// recordTimeout limits recordSession. It allows time for an election.
 const recordTimeout = 15 * time.Second
 
-// recordSession has the leader write a visit down.
+// recordSession records the start or end of a shell session through the leader, and retries if the leader changes.
 func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
@@ -72,7 +71,7 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 	}
 }
 
-// serveRecordSession writes down what another node saw.
+// serveRecordSession serves ShellSessionsPath.
 func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request) {
 	var v fsm.NoteVisit
 	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&v); err != nil {
@@ -90,7 +89,7 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 	}
 }
 
-// withShellSessions puts who entered a build's jobs and left them into its timeline.
+// withShellSessions merges the shell sessions of a build into its timeline.
 func withShellSessions(s *fsm.State, b *fsm.Build, events []TimelineEvent) []TimelineEvent {
 	for _, d := range s.Visits(b) {
 		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}

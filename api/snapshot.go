@@ -22,6 +22,6 @@ func (h *clusterHandler) sendSnapshot(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if _, err := stateOf(r.Context()).WriteTo(w); err != nil {
 		h.log.Debug("send snapshot", "err", err)
-		panic(http.ErrAbortHandler) // what merely ends would pass for whole
+		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated snapshot as complete
 	}
 }

@@ -50,13 +50,13 @@ func (h *clusterHandler) register(reg *registrar) {
 	}, func(context.Context, *struct{}) (*healthOutput, error) { return healthy(), nil })
 }
 
-// LeaderView is the node that leads.
+// LeaderView describes the leader.
 type LeaderView struct {
 	ID      fsm.NodeID `json:"id"`
 	Name    string     `json:"name,omitempty"`
 	APIAddr string     `json:"api_addr"`
 	Self    bool       `json:"self" doc:"It is the node that answers"`
-	// Others is for who follows a stream, with a token for some repositories too.
+	// Others lets clients of streams fail over. Unlike the node list, it is visible to scoped tokens.
 	Others []string `json:"others,omitempty" doc:"Where the API of the nodes that are there answers, host:port, but for this one: any of them goes on where this one dies"`
 }
 
@@ -81,7 +81,7 @@ func (h *clusterHandler) leaderView(leader Leader) LeaderView {
 	return v
 }
 
-// Status is how the cluster stands.
+// Status describes the cluster, as seen by the responding node.
 type Status struct {
 	Health
 	Node     fsm.NodeID  `json:"node" doc:"The node that answers"`
@@ -92,9 +92,9 @@ type Status struct {
 	Drill    bool        `json:"drill" doc:"The node that answers takes part in drills"`
 	Settings JobSettings `json:"settings" doc:"How the node that answers runs jobs"`
 	Members  []Member    `json:"members"`
-	// Mixed is empty where all nodes that are there have one version.
+	// Mixed is empty if all live nodes run the same version.
 	Mixed string `json:"mixed_versions,omitempty" doc:"Says which nodes have which version, where there are several"`
-	// Disagreement is empty where all is well.
+	// Disagreement is empty if all live nodes use the same bucket.
 	Disagreement string `json:"disagreement,omitempty" doc:"Says which nodes have which bucket, where it is not the same one"`
 	Builds       struct {
 		Kept int `json:"kept"`
@@ -127,7 +127,7 @@ func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{
 	return &struct{ Body Status }{v}, nil
 }
 
-// JobSettings is how this node runs jobs.
+// JobSettings returns the job settings of this node.
 func (s *Server) JobSettings() JobSettings { return s.config.Jobs }
 
 type healthOutput struct {
@@ -149,8 +149,7 @@ func healthy() *healthOutput {
 	return out
 }
 
-// versionMismatch says in words which nodes that are there have which version; empty where they
-// all have the same.
+// versionMismatch describes which live nodes run which version. It returns "" if they all run the same one.
 func versionMismatch(members []Member) string {
 	byVersion := make(map[string][]string)
 	for _, m := range members {

@@ -82,12 +82,12 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// planTimeout is how long a stream waits for its build's plan before it has the client
-// ask again: what is between them may not wait longer for an answer.
+// planTimeout is how long a stream waits for its build to be planned before it tells the client to retry. Proxies
+// may not wait longer for a response.
 const planTimeout = 20 * time.Second
 
-// awaitPlan waits until the job's build is planned, where that is still to come: who
-// has just started a build knows the names of its jobs, and narwhal does not yet.
+// awaitPlan waits until the job exists or its build is planned. A client that has just started a build may request a
+// job before planning has created it.
 func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.State, *Problem) {
 	timer := time.NewTimer(planTimeout)
 	defer timer.Stop()
@@ -111,8 +111,7 @@ func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.Stat
 	}
 }
 
-// awaitJob waits until the job is as wanted. It is not ok when ctx has ended or the
-// job's build has been forgotten.
+// awaitJob waits until ready returns true for the job. It returns false if ctx is done or the build was pruned.
 func (h *streamHandler) awaitJob(ctx context.Context, id fsm.JobID, ready func(*fsm.Job) bool) (*fsm.Job, bool) {
 	var last *fsm.Job
 	for {

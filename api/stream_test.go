@@ -13,8 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestFollowLog follows a job from before it is placed to its end, at the node
-// that runs it and at others.
+// TestFollowLog streams a log from before the job is placed until it ends, on the job's node and on other nodes.
 func TestFollowLog(t *testing.T) {
 	for _, at := range []fsm.NodeID{"a", "b", "c"} {
 		t.Run("at "+string(at), func(t *testing.T) {
@@ -43,8 +42,7 @@ func TestFollowLog(t *testing.T) {
 	}
 }
 
-// TestFollowLogOverAttempts has a node die under a job: the stream goes on with the
-// next attempt, and says that the first one's log can't be had.
+// When the node of a job dies, the stream reports that the log is unavailable and continues with the next attempt.
 func TestFollowLogOverAttempts(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := job(w.Build("test"), 1)
@@ -76,7 +74,7 @@ func TestFollowLogOverAttempts(t *testing.T) {
 	}
 }
 
-// TestFollowLogBeforeThePlan follows a job that is not known yet.
+// TestFollowLogBeforeThePlan streams the log of a job that does not exist yet.
 func TestFollowLogBeforeThePlan(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Build()
@@ -93,7 +91,7 @@ func TestFollowLogBeforeThePlan(t *testing.T) {
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.2/logs/stream", "").WantProblem(404, api.CodeNotFound)
 }
 
-// TestFollowLogResumes reads what a stream's IDs and offsets promise.
+// TestFollowLogResumes resumes a stream from an event ID and from an offset.
 func TestFollowLogResumes(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := job(w.Build("test"), 1)
@@ -147,7 +145,7 @@ func TestFollowBuild(t *testing.T) {
 	if err := json.Unmarshal([]byte(e.Data), &b); err != nil || e.Name != "build" || b.Jobs[1].Status != fsm.Assigned || e.ID != fmt.Sprint(w.Index) {
 		t.Errorf("event %+v: %v", e, err)
 	}
-	w.Build() // another build's news are none of this one's
+	w.Build() // another build must not cause an event
 	w.Start(job(1, 1))
 	s.WantNext("build 0 running")
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
@@ -157,8 +155,7 @@ func TestFollowBuild(t *testing.T) {
 	w.Nodes["b"].Stream("/api/v1/builds/1/events").WantNext("end 0 passed")
 }
 
-// TestQuietStreams sends a sign of life where nothing happens, so that a proxy in
-// front keeps the connection.
+// An idle stream sends pings, so that proxies keep the connection open.
 func TestIdleStreamsSendPings(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a")
 	w.Build()
@@ -168,8 +165,8 @@ func TestIdleStreamsSendPings(t *testing.T) {
 	}
 }
 
-// TestStreamsEndWithTheLog takes a node out of the log while clients follow there: its state
-// never changes again, so they have to ask anew, and are passed on to the leader.
+// When a node stops replicating the Raft log, its state never changes again. Its streams must end, so that clients
+// reconnect and are forwarded to the leader.
 func TestStreamsEndWhenReplicationStops(t *testing.T) {
 	w := newWorld(t, func(c *api.Config) { c.StreamPing = 10 * time.Millisecond }, "a", "b")
 	w.Build("test")

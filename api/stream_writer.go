@@ -9,22 +9,21 @@ import (
 	"time"
 )
 
-// streamWriter is an answer that is written while it comes about. What is written in quick
-// succession is flushed together, so that a long log costs few packets, and a
-// client that does not read for writeTimeout is given up.
+// streamWriter writes a streaming response. Writes in quick succession share one flush, so that a long log needs few
+// packets. The stream fails if the client does not read for writeTimeout.
 type streamWriter struct {
 	control *http.ResponseController
 	w       http.ResponseWriter
-	wake    chan struct{} // something is to be flushed, one slot
+	wake    chan struct{} // signals that a flush is needed; capacity 1
 	done    chan struct{}
 	loop    sync.WaitGroup
 
-	mu  sync.Mutex // over w
+	mu  sync.Mutex // guards w and err
 	err error
 }
 
-// newStreamWriter sends the headers. While nothing comes, what ping gives is written at each
-// pause. close must be called before the handler returns.
+// newStreamWriter sends the response header. While the stream is idle, it writes the result of ping at each
+// interval. The handler must call close before it returns.
 func newStreamWriter(w http.ResponseWriter, ping func() string, interval time.Duration) *streamWriter {
 	l := &streamWriter{control: http.NewResponseController(w), w: w, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	w.WriteHeader(http.StatusOK)
@@ -41,7 +40,7 @@ func (l *streamWriter) run(ping func() string, interval time.Duration) {
 		case <-l.wake:
 			ticker.Reset(interval)
 		case <-ticker.C:
-			_ = l.write([]byte(ping())) // an error is remembered, and ends the stream with the next write
+			_ = l.write([]byte(ping())) // l.err keeps the error for the next write
 		case <-l.done:
 			l.flush()
 			return
@@ -56,14 +55,14 @@ func (l *streamWriter) flush() {
 	if l.err != nil {
 		return
 	}
-	_ = l.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // a writer without deadlines, such as a test's
+	_ = l.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // some writers, as in tests, have no deadlines
 	l.err = l.control.Flush()
 }
 
 func (l *streamWriter) requestFlush() {
 	select {
 	case l.wake <- struct{}{}:
-	default: // a flush is due already
+	default: // a flush is already pending
 	}
 }
 
@@ -78,7 +77,7 @@ func (l *streamWriter) write(data []byte) error {
 	return l.err
 }
 
-// json writes a value as a line.
+// json writes v as one line of JSON.
 func (l *streamWriter) json(v any) error {
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(v); err != nil {
@@ -97,15 +96,15 @@ func (l *streamWriter) event(name, id string, v any) error {
 	return l.send(event)
 }
 
-// send writes events that are made already.
+// send writes events that are already encoded.
 func (l *streamWriter) send(events []byte) error {
 	defer l.requestFlush()
 	return l.write(events)
 }
 
-// encodeEvent is a server-sent event as it is sent.
+// encodeEvent returns a server-sent event in wire format.
 func encodeEvent(name, id string, v any) ([]byte, error) {
-	data, err := json.Marshal(v) // one line: JSON escapes line feeds
+	data, err := json.Marshal(v) // always one line, because JSON escapes newlines
 	if err != nil {
 		return nil, err
 	}
@@ -124,20 +123,19 @@ func (l *streamWriter) close() {
 	l.loop.Wait()
 }
 
-// startEvents begins a stream of server-sent events, which is to end with the context. That
-// ends with the request, with the rights of who follows, and where this node follows the log no
-// more: its state would never change again. Clients connect anew by themselves, and are passed on
-// to the leader.
+// startEvents starts a stream of server-sent events. The handler must end the stream when the returned context is
+// done. That happens when the request ends, when the caller loses access, or when this node stops replicating the
+// Raft log, because its state would never change again. Clients then reconnect and are forwarded to the leader.
 func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*streamWriter, context.Context) {
 	ctx, cancel := context.WithCancel(r.Context())
 	ping := func() string {
 		if !h.cluster.HasLog() {
 			cancel()
 		}
-		return "event: ping\ndata: {}\n\n" // scripts of pages would not see a comment
+		return "event: ping\ndata: {}\n\n" // browser scripts cannot see SSE comments
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // a proxy in front is not to hold it back
+	w.Header().Set("X-Accel-Buffering", "no") // disable buffering in reverse proxies
 	l := newStreamWriter(w, ping, h.pingInterval)
 	l.loop.Go(func() {
 		ticker := time.NewTicker(min(reauthInterval, h.pingInterval))
@@ -153,6 +151,6 @@ func (h *streamHandler) startEvents(w http.ResponseWriter, r *http.Request) (*st
 			}
 		}
 	})
-	_ = l.write([]byte("retry: 500\n\n")) // browsers would wait some seconds; an error ends the stream with the next write
+	_ = l.write([]byte("retry: 500\n\n")) // the browser default is seconds; the next write reports errors
 	return l, ctx
 }

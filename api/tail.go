@@ -15,19 +15,18 @@ import (
 	"github.com/codepr/narwhal/joblog/ansi"
 )
 
-// errBehind is returned to a follower that the tail has left behind.
+// errBehind is returned to a reader whose next event was already dropped from the tail.
 var errBehind = errors.New("the tail has dropped what comes next")
 
 const (
-	// maxTail is how much of events a tail keeps, in bytes, for followers that are slower
-	// than the log.
+	// maxTail is how many bytes of events a tail buffers for readers that are slower than the log.
 	maxTail = 1 << 20
-	// batchDelay is how long a follower lets lines gather after it has sent some: two hundred
-	// that send each line by itself keep a node busy with that alone.
+	// batchDelay is how long a stream waits after a send, to batch lines. Without it, a few hundred streams that
+	// send each line separately would saturate the node.
 	batchDelay = 25 * time.Millisecond
 )
 
-// tailSet are those of the logs that are followed at this node, while somebody does.
+// tailSet holds the tails that have at least one reader on this node.
 type tailSet struct {
 	reader *logReader
 
@@ -35,42 +34,42 @@ type tailSet struct {
 	open map[tailKey]*tail
 }
 
-// tailKey is what followers of one tail have in common.
+// tailKey identifies a tail. Streams with the same key share it.
 type tailKey struct {
 	job     fsm.JobID
 	attempt int
 	html    bool
 }
 
-// tail is the end of an attempt's log as events, while it is written. One reader makes
-// them, for however many follow.
+// tail buffers the newest lines of a running attempt as encoded events. One goroutine reads and encodes the log for
+// all streams.
 type tail struct {
 	stop  context.CancelFunc
 	loop  sync.WaitGroup
-	users int // under the mutex of tails
+	users int // guarded by tailSet.mu
 
 	mu      sync.Mutex
-	begin   int64      // where in the log the events begin
-	events  []byte     // what is there stays as it is while followers send it: more is only appended
-	ends    []eventEnd // of each
+	begin   int64      // log offset at which events starts
+	events  []byte     // append-only, because readers use it without the lock
+	ends    []eventEnd // one per event
 	changed chan struct{}
-	err     error // why there are no more; io.EOF where the attempt has ended
+	err     error // why the tail ended; io.EOF if the attempt ended
 }
 
-// eventEnd is where an event ends, in the log and among the events.
+// eventEnd is the end of an event, as a log offset and as an index into tail.events.
 type eventEnd struct {
 	offset int64
 	at     int
 }
 
-// join gives the tail of an attempt's log, which begins at offset where there is none yet.
-// Who joins has to leave; the last one ends it.
+// join returns the tail of an attempt's log, and starts it at offset if it does not exist. The caller must call
+// leave. The tail stops when its last reader leaves.
 func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key tailKey, color ansi.Colours) (t *tail, leave func()) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	t = ts.open[key]
 	if t == nil || t.ended() {
-		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // it outlives who came first
+		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // the tail outlives its first reader
 		t = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
 		t.loop.Go(func() {
 			encoder := lineEncoder{html: key.html, colours: color}
@@ -105,7 +104,7 @@ func (t *tail) ended() bool {
 	return t.err != nil
 }
 
-// run makes events of lines until there are no more.
+// run encodes lines and appends them until the sequence ends.
 func (t *tail) run(lines func(func(joblog.Line, error) bool), event func(joblog.Line) ([]byte, error)) {
 	failed := io.EOF
 	for line, err := range lines {
@@ -137,7 +136,8 @@ func (t *tail) add(event []byte, offset int64) {
 	t.changed = make(chan struct{})
 }
 
-// dropOlderHalf forgets the older half. Followers may be sending it: the newer one is copied.
+// dropOlderHalf discards the older half of the events. It copies the newer half, because readers may still be using
+// the old buffer.
 func (t *tail) dropOlderHalf() {
 	n := len(t.ends) / 2
 	lastDropped := t.ends[n]
@@ -149,9 +149,8 @@ func (t *tail) dropOlderHalf() {
 	}
 }
 
-// after gives the events behind an offset, and the offset behind them. Where there are
-// none yet, changed is closed when that may be otherwise. The error is errBehind, or why
-// the tail has ended.
+// after returns the events after offset, and the offset at their end. If there are none yet, changed is closed when
+// there may be more. The error is errBehind or the reason why the tail ended.
 func (t *tail) after(offset int64) (events []byte, next int64, changed <-chan struct{}, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -170,7 +169,7 @@ func (t *tail) after(offset int64) (events []byte, next int64, changed <-chan st
 	return t.events[from:last.at:last.at], last.offset, nil, nil
 }
 
-// lineEncoder makes events of an attempt's lines.
+// lineEncoder encodes the lines of an attempt as server-sent events.
 type lineEncoder struct {
 	html    bool
 	colours ansi.Colours
@@ -191,7 +190,7 @@ func (w *lineEncoder) event(attempt int, l joblog.Line) ([]byte, error) {
 	return encodeEvent("line", eventID(attempt, l.Offset), out)
 }
 
-// eventID is where a stream stands.
+// eventID formats a stream position as ATTEMPT/OFFSET.
 func eventID(attempt int, offset int64) string {
 	return strconv.Itoa(attempt) + "/" + strconv.FormatInt(offset, 10)
 }

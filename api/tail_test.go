@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestManyFollowLog has followers come while a log is written, faster than what is kept for
-// them allows: each gets every line once, in its order.
+// Streams join while a log grows faster than the tail can buffer. Each must get every line once, in order.
 func TestConcurrentLogStreams(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	id := job(w.Build("test"), 1)

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/junit"
 )
 
-// BuildTests are what a build's jobs told of their tests.
+// BuildTests holds the test results of the jobs of a build.
 type BuildTests struct {
 	Build   fsm.BuildID `json:"build"`
 	Passed  int         `json:"passed"`
@@ -19,14 +19,13 @@ type BuildTests struct {
 	Jobs    []JobTests  `json:"jobs"`
 }
 
-// JobTests are those of a job's newest attempt that has reports.
+// JobTests holds the test results of the latest attempt of a job that has reports.
 type JobTests struct {
 	Job     fsm.JobID      `json:"job"`
 	Name    string         `json:"name"`
 	Attempt int            `json:"attempt"`
 	Report  fsm.TestReport `json:"report"`
-	// Flaky failed in one run of the job at this commit, and passed in another.
-	Flaky []fsm.TestCase `json:"flaky,omitempty" doc:"Failed in one run of this job at the same commit, and passed in another"`
+	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Failed in one run of this job at the same commit, and passed in another"`
 }
 
 func registerTests(reg *registrar) {

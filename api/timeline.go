@@ -10,14 +10,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Timeline is what happened to a build and its jobs, in the order of the log.
+// Timeline lists the events of a build and its jobs, in Raft log order.
 type Timeline struct {
 	Build   fsm.BuildID     `json:"build"`
 	LeftOut int             `json:"left_out,omitempty" doc:"How many moments of the middle are left out, after the first 256: a timeline is bounded"`
 	Moments []TimelineEvent `json:"moments" doc:"What came before narwhal kept timelines is missing"`
 }
 
-// TimelineEvent is one transition of a build or of a job.
+// TimelineEvent is one state transition of a build or job.
 type TimelineEvent struct {
 	Index      uint64      `json:"index" doc:"Of the log entry that brought it"`
 	Term       uint64      `json:"term" doc:"Of that entry: each leader has another"`
@@ -71,7 +71,7 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 	return &struct{ Body Timeline }{out}, nil
 }
 
-// AuditLog is a page of who did what.
+// AuditLog is a page of audit events.
 type AuditLog struct {
 	Deeds []fsm.Deed `json:"deeds"`
 	Next  uint64     `json:"next,omitempty,string" doc:"The cursor of the next page; absent on the last one"`

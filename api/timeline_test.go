@@ -8,8 +8,7 @@ import (
 	"github.com/codepr/narwhal/api"
 )
 
-// TestAuditPages: the newest deed comes first, each is on one page, and the last page
-// names no next one, also where it is full.
+// Audit events are listed newest first, each on exactly one page. The last page has no cursor, even if it is full.
 func TestAuditPages(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]

@@ -28,8 +28,8 @@ type tokenFinder struct {
 	cache           tokenCache
 }
 
-// lookupFor looks up the grant of a request's token. Lookups of unknown tokens are rate
-// limited by address, because each can cost a request to the leader.
+// lookupFor returns the function that looks up the token of r. Lookups of unknown tokens are rate limited by
+// address, because each can cost a request to the leader.
 func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 	from := f.proxies.clientAddr(r)
 	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
@@ -42,8 +42,8 @@ func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 	}
 }
 
-// find reads a grant like any other state: behind the read barrier, or from another node.
-// It returns nil if there is none.
+// find reads a token like any other state: behind the read barrier, or from another node. It returns nil if the
+// token does not exist.
 func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.Grant, error) {
 	g, known := f.state.State().Grant(digest)
 	known = known && f.cluster.HasLog()
@@ -67,7 +67,7 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func()
 	return f.cache.get(lookup, f.now(), func() (*fsm.Grant, error) { return f.findRemote(ctx, lookup) })
 }
 
-// findLocal reads the local state. Only an up-to-date state proves that a grant does not exist.
+// findLocal reads the local state. Only an up-to-date state proves that a token does not exist.
 func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, error) {
 	if g, ok := f.state.State().Grant(digest); ok {
 		return g, nil
@@ -78,7 +78,7 @@ func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, err
 	return nil, nil
 }
 
-// findRemote asks the leader or a voter for a grant.
+// findRemote requests a token from the leader or a voter.
 func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.Grant, error) {
 	fresh := f.barrier.wait(ctx)
 	leader, _ := f.cluster.Leader()
@@ -117,13 +117,13 @@ func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(g) // the node has gone: it asks again
+	_ = json.NewEncoder(w).Encode(g) // on a write error, the peer retries
 }
 
-// tokenPath is where a node asks another one for a grant, on NodeHandler.
+// tokenPath returns the peer route that looks up a token by its digest.
 func tokenPath(digest string) string { return nodePrefix + "/grants/" + digest }
 
-// tokenLookup is a request for a grant to another node.
+// tokenLookup is a token lookup on another node.
 type tokenLookup struct {
 	digest string // hexadecimal
 	// anyVoter allows asking a voter if no leader responds. Only reads do, because that voter
@@ -131,19 +131,19 @@ type tokenLookup struct {
 	anyVoter bool
 }
 
-// tokenCache are what the leader has said of tokens a moment ago.
+// tokenCache caches the results of recent lookups on other nodes.
 type tokenCache struct {
 	mu      sync.Mutex
 	entries map[tokenLookup]cachedToken
 }
 
 type cachedToken struct {
-	token   *fsm.Grant // nil: there is none
+	token   *fsm.Grant // nil if the token does not exist
 	expires time.Time
 }
 
 const (
-	// tokenCacheTTL is how long a node without the log may let a token in that was revoked.
+	// tokenCacheTTL is how long a node without the Raft log may still accept a revoked token.
 	tokenCacheTTL   = 2 * time.Second
 	maxCachedTokens = 1000
 )

@@ -24,7 +24,7 @@ func TestNodeWithoutLogTrustsAVotersTokenForReadsOnly(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	admin := token(w, "operator", fsm.RoleAdmin)
 	c := cutOff(w)
-	c.Bare("GET", "/api/v1/builds", "", admin...).Want(200) // also fills the cache of grants
+	c.Bare("GET", "/api/v1/builds", "", admin...).Want(200) // also fills the token cache
 	push, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "/commit", nil)
 	if err != nil {
 		t.Fatal(err)

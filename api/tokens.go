@@ -14,8 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Token is an API token as the API shows it. Its text is in the answer that makes it, and
-// nowhere else.
+// Token describes an API token. The secret appears only in the response that creates the token.
 type Token struct {
 	ID      string    `json:"id" doc:"Names this token, and no later one of its name"`
 	Name    string    `json:"name" doc:"What timelines and the audit log tell"`
@@ -78,7 +77,7 @@ func (h *tokenHandler) listTokens(ctx context.Context, in *struct {
 	return out, err
 }
 
-// NewToken is what a token is made with.
+// NewToken is a request to create a token.
 type NewToken struct {
 	Name      string   `json:"name" maxLength:"63" example:"dashboard"`
 	Role      fsm.Role `json:"role" enum:"reader,developer,admin"`
@@ -86,7 +85,7 @@ type NewToken struct {
 	ExpiresIn string   `json:"expires_in,omitempty" example:"720h" doc:"How long it is good; absent: until it is revoked"`
 }
 
-// CreatedToken is a token with its text.
+// CreatedToken is a new token with its secret.
 type CreatedToken struct {
 	Token
 	Secret string `json:"token" doc:"What is sent as Authorization: Bearer. It can't be had again"`

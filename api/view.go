@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Build is a build as the API shows it.
+// Build is the API representation of a build.
 type Build struct {
 	ID          fsm.BuildID       `json:"id"`
 	Repo        string            `json:"repo"`
@@ -41,7 +41,7 @@ type Warning pipeline.Error
 // String formats w as file:line:column: message.
 func (w Warning) String() string { return pipeline.Error(w).Error() }
 
-// Job is a job as the API shows it.
+// Job is the API representation of a job.
 type Job struct {
 	ID         fsm.JobID           `json:"id" example:"42.1"`
 	Build      fsm.BuildID         `json:"build"`
@@ -74,7 +74,7 @@ type Job struct {
 	EndedAt    time.Time           `json:"ended_at,omitzero"`
 }
 
-// Attempt is one placement of a job.
+// Attempt is one run of a job on a node.
 type Attempt struct {
 	N          int                `json:"n"`
 	Node       fsm.NodeID         `json:"node"`
@@ -95,8 +95,7 @@ type Attempt struct {
 	EndedAt    time.Time          `json:"ended_at,omitzero"`
 }
 
-// Node is a node as the API shows it: what the cluster knows of it, and what it
-// offers to jobs.
+// Node is the API representation of a node: its membership status and its capacity for jobs.
 type Node struct {
 	ID           fsm.NodeID          `json:"id"`
 	Name         string              `json:"name"`
@@ -122,8 +121,8 @@ type Node struct {
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 }
 
-// NodeUsage is how busy a node's machine is, with jobs and with all else, as it told some
-// seconds ago. Jobs are placed by what is reserved.
+// NodeUsage is the total resource usage of a node's host, as reported a few seconds ago. The scheduler uses
+// reservations, not these values.
 type NodeUsage struct {
 	CPU      int64 `json:"cpu" doc:"Milli-CPUs"`
 	Memory   int64 `json:"memory" doc:"Bytes"`
@@ -147,7 +146,7 @@ func buildWithWarnings(b *fsm.Build) Build {
 	return v
 }
 
-// buildWithJobs is what is shown of a single build.
+// buildWithJobs returns the detailed representation of a build.
 func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
 	v := buildWithWarnings(b)
 	for j := range s.Jobs(b.ID) {
@@ -188,7 +187,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	return v
 }
 
-// nodeViews joins the cluster's members with the nodes of the state.
+// nodeViews merges the gossip members with the nodes in the replicated state.
 func nodeViews(s *fsm.State, members []Member) []Node {
 	var out []Node
 	seen := make(map[fsm.NodeID]bool)
@@ -204,7 +203,7 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 		out = append(out, v)
 	}
 	for n := range s.Nodes() {
-		if !seen[n.ID] { // its gossip is silent, its books are not closed
+		if !seen[n.ID] { // gone from gossip, but not yet removed from the state
 			v := Node{ID: n.ID, Role: "none"}
 			v.fillFromState(n)
 			out = append(out, v)

@@ -19,19 +19,19 @@ import (
 func TestEveryRouteHasAnAccessRule(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	if list := n.Server.UnlistedRoutes(); len(list) > 0 {
-		t.Errorf("api/access.go does not say who may ask for %s", strings.Join(list, ", "))
+		t.Errorf("api/access.go has no rule for %s", strings.Join(list, ", "))
 	}
 	for path, methods := range readDocument(t, n).Paths {
 		for method, op := range methods {
 			if op.Role == "" || strings.Contains(op.Role, "nobody") {
-				t.Errorf("the document does not say what %s %s takes: %q", method, path, op.Role)
+				t.Errorf("the OpenAPI document has no valid role for %s %s: %q", method, path, op.Role)
 			}
 		}
 	}
 	n.Server.HandlePage("GET /new", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	n.Call("GET", "/new", "").WantProblem(403, api.CodeForbidden)
 	if list := n.Server.UnlistedRoutes(); len(list) != 1 {
-		t.Errorf("a route that nobody has listed is not told: %q", list)
+		t.Errorf("unlisted routes %q, want exactly the new one", list)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestRoles(t *testing.T) {
 				a := n.Bare(strings.ToUpper(method), fillPath(path), "", auth...)
 				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
 				if denied := a.Status == 403 || a.Status == 401; denied == allowed {
-					t.Errorf("%s %s as %s: %d, and it takes %s", method, path, role, a.Status, op.Role)
+					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, a.Status, op.Role)
 				} else if denied && !strings.Contains(a.Body, "this takes the role") {
 					t.Errorf("%s %s as %s: %s", method, path, role, a.Body)
 				}
@@ -83,11 +83,11 @@ func TestRoles(t *testing.T) {
 	}
 	for role, auth := range roles {
 		if a := n.Bare("GET", "/debug/pprof/heap", "", auth...); a.Status == 200 != (role == fsm.RoleAdmin) {
-			t.Errorf("a heap profile for %s: %d", role, a.Status)
+			t.Errorf("heap profile as %s: status %d", role, a.Status)
 		}
 	}
 	if requests < 100 {
-		t.Errorf("%d times asked only", requests)
+		t.Errorf("only %d requests were made", requests)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestScope(t *testing.T) {
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
 		for _, path := range []string{"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml"} {
 			if a := n.Bare("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") || strings.Contains(a.Body, "HIDDEN") {
-				t.Errorf("%s tells of another's: %s", path, a.Body)
+				t.Errorf("%s leaks another repository: %s", path, a.Body)
 			}
 		}
 		for _, path := range []string{"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log"} {
@@ -145,7 +145,7 @@ func TestPublicRead(t *testing.T) {
 		a := n.Bare("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
 		for _, secret := range []string{"acme", "127.0.0.1", "api_addr"} {
 			if strings.Contains(a.Body, secret) {
-				t.Errorf("%s tells anybody of %s: %s", path, secret, a.Body)
+				t.Errorf("%s leaks %s to anonymous callers: %s", path, secret, a.Body)
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func TestTokenLifecycle(t *testing.T) {
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&created)
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&again)
 	if created.Secret != again.Secret || created.ID != again.ID || !strings.HasPrefix(created.Secret, access.TokenPrefix) || created.By != "admin" || created.Expires.IsZero() {
-		t.Errorf("%+v, and again %+v", created, again)
+		t.Errorf("created %+v, repeated request returned %+v", created, again)
 	}
 	n.Call("POST", "/api/v1/tokens", body).WantProblem(409, api.CodeConflict)
 	n.Call("POST", "/api/v1/tokens", strings.Replace(body, "reader", "admin", 1), "Idempotency-Key", "k").WantProblem(409, api.CodeConflict)
@@ -214,7 +214,7 @@ func TestTokenLifecycle(t *testing.T) {
 		n.Call("POST", "/api/v1/tokens", wrong).WantProblem(422, api.CodeInvalid)
 	}
 	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, created.Secret) || !strings.Contains(a.Body, created.ID) {
-		t.Errorf("the list has %s", a.Body)
+		t.Errorf("token list must have the ID but not the secret: %s", a.Body)
 	}
 	auth := []string{"Authorization", "Bearer " + created.Secret}
 	for _, id := range []fsm.NodeID{"a", "b", "c"} {
@@ -244,7 +244,7 @@ func TestSignInIsRateLimited(t *testing.T) {
 		guess("nwa_guess").Want(403)
 	}
 	if a := guess(n.Auth.Token()); a.Status != 429 || a.Header.Get("Retry-After") == "" {
-		t.Errorf("after ten wrong ones: %d %v", a.Status, a.Header)
+		t.Errorf("after ten failures: status %d, header %v; want 429 with Retry-After", a.Status, a.Header)
 	}
 	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
 }
@@ -265,7 +265,7 @@ func TestRateLimit(t *testing.T) {
 		}
 	}
 	if denied != 45 {
-		t.Errorf("of fifty at once %d are refused, want all but five", denied)
+		t.Errorf("%d of 50 requests were denied, want 45", denied)
 	}
 	n.Bare("GET", "/api/v1/leader", "", other...).Want(200)
 	n.Bare("GET", "/healthz", "").Want(200)

@@ -22,14 +22,14 @@ type ArtifactList struct {
 	Name      string        `json:"name"`
 	Attempt   int           `json:"attempt"`
 	Artifacts fsm.Artifacts `json:"artifacts"`
-	Files     []Artifact    `json:"files" doc:"In the archive's order, folders left out; 10,000 at most"`
-	More      bool          `json:"more,omitempty" doc:"There are more files than these; the archive has them all"`
+	Files     []Artifact    `json:"files" doc:"Files in archive order, without directories; at most 10,000"`
+	More      bool          `json:"more,omitempty" doc:"True if the list is truncated; the archive contains all files"`
 }
 
 // Artifact is one file in an artifact archive.
 type Artifact struct {
 	Path string `json:"path"`
-	Size int64  `json:"size" doc:"Bytes"`
+	Size int64  `json:"size" doc:"Size in bytes"`
 	Mode string `json:"mode" example:"-rw-r--r--"`
 }
 
@@ -42,22 +42,22 @@ type artifactHandler struct {
 func (h *artifactHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-artifacts", Method: http.MethodGet, Path: prefix + "/jobs/{id}/artifacts", Tags: []string{"artifacts"},
-		Summary: "List the files that a job left", Middlewares: reg.withETag(fromStateAndNode),
+		Summary: "List the artifacts of a job", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listArtifacts)
-	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive", "Download all that a job left, as tar under zstd", h.sendArchive)
-	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one file that a job left", h.sendArtifact,
-		&huma.Param{Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "As the list has it"})
+	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive", "Download all artifacts of a job as a tar.zst archive", h.sendArchive)
+	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one artifact of a job", h.sendArtifact,
+		&huma.Param{Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "File path, as in the artifact list"})
 }
 
 // registerDownload registers a route that responds with binary data.
 func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, extra ...*huma.Param) {
 	params := []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
-		{Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"}, Description: "By default the newest one that left something"},
+		{Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"}, Description: "Attempt number; defaults to the latest attempt that has artifacts"},
 	}
 	reg.handle(&huma.Operation{
 		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"}, Summary: summary, Parameters: append(params, extra...),
-		Responses: map[string]*huma.Response{"200": {Description: "The bytes", Content: map[string]*huma.MediaType{
+		Responses: map[string]*huma.Response{"200": {Description: "File contents", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
 	}, onReplica, handle)
@@ -76,7 +76,7 @@ func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 		}
 	}
 	if found == nil {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "job %s, %s, left no artifacts: its narwhal.yml names them", j.ID, j.Name)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "job %s (%s) has no artifacts: declare them in narwhal.yml", j.ID, j.Name)
 	}
 	if s.Expired(j.ID, &found.Artifacts, s.Now()) {
 		return nil, problem(http.StatusGone, CodeGone, "the artifacts of job %s expired at %s", j.ID, found.Artifacts.ExpireAt.Format("2006-01-02 15:04:05 MST"))
@@ -114,7 +114,7 @@ func (h *artifactHandler) listArtifacts(ctx context.Context, in *artifactsInput)
 // maxListedFiles limits the length of an artifact list.
 const maxListedFiles = 10_000
 
-var errListFull = errors.New("there are more")
+var errListFull = errors.New("artifact list is full")
 
 // archiveLimits limits the reading of archives, which are untrusted because jobs create them.
 var archiveLimits = archive.Limits{}
@@ -123,7 +123,7 @@ func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) 
 	f, err := h.blobs.Fetch(ctx, list.Artifacts.Archive)
 	if errors.Is(err, ErrNoBlob) && !errors.Is(err, ErrBucket) {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"no node that can be reached has the artifacts of job %s: they can be read when one of %v is back (%s)", list.Job, list.Artifacts.Archive.Holders, err)
+			"no reachable node has the artifacts of job %s: try again when one of %v is back (%s)", list.Job, list.Artifacts.Archive.Holders, err)
 	}
 	if err != nil {
 		return nil, h.asProblem(err)
@@ -137,7 +137,7 @@ func (h *artifactHandler) openRequested(w http.ResponseWriter, r *http.Request) 
 	var err error
 	if text := r.URL.Query().Get("attempt"); text != "" {
 		if n, err = strconv.Atoi(text); err != nil || n < 1 {
-			problem(http.StatusUnprocessableEntity, CodeInvalid, "attempt: want a number from 1").write(w)
+			problem(http.StatusUnprocessableEntity, CodeInvalid, "attempt: must be a positive number").write(w)
 			return nil, nil, false
 		}
 	}
@@ -159,7 +159,7 @@ func (h *artifactHandler) sendArchive(w http.ResponseWriter, r *http.Request) {
 	defer func() { _ = f.Close() }()
 	setDownloadHeaders(w, fmt.Sprintf("%s-%d.tar.zst", list.Job, list.Attempt), list.Artifacts.Archive.Size)
 	if _, err := io.Copy(w, f); err != nil {
-		h.log.Debug("send artifacts", "job", list.Job, "err", err)
+		h.log.Debug("sending artifact archive failed", "job", list.Job, "err", err)
 	}
 }
 
@@ -172,7 +172,7 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("path")
 	file, entry, err := archive.Open(r.Context(), f, name, archiveLimits)
 	if errors.Is(err, archive.ErrNotFound) {
-		problem(http.StatusNotFound, CodeNotFound, "job %s left no file %q: see its list", list.Job, name).write(w)
+		problem(http.StatusNotFound, CodeNotFound, "job %s has no artifact %q: check its artifact list", list.Job, name).write(w)
 		return
 	}
 	if err != nil {
@@ -182,7 +182,7 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 	defer func() { _ = file.Close() }()
 	setDownloadHeaders(w, path.Base(entry.Path), entry.Size)
 	if _, err := io.Copy(w, file); err != nil {
-		h.log.Debug("send artifact", "job", list.Job, "err", err)
+		h.log.Debug("sending artifact failed", "job", list.Job, "err", err)
 		panic(http.ErrAbortHandler) // abort, so that the client does not take the truncated file as complete
 	}
 }
@@ -206,5 +206,5 @@ func setDownloadHeaders(w http.ResponseWriter, name string, size int64) {
 type artifactsInput struct {
 	ReadInput
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
-	Attempt int    `query:"attempt" minimum:"0" doc:"By default the newest one that left something"`
+	Attempt int    `query:"attempt" minimum:"0" doc:"Attempt number; defaults to the latest attempt that has artifacts"`
 }

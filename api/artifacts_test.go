@@ -55,7 +55,7 @@ func TestArtifacts(t *testing.T) {
 	var list api.ArtifactList
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
 	if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || list.Files[0].Size != 7 || list.Attempt != 1 || list.Artifacts.Files != 2 {
-		t.Errorf("listed as %+v", list)
+		t.Errorf("artifact list %+v", list)
 	}
 	file := n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path=dist/app", "").Want(200)
 	if file.Body != "program" || file.Header.Get("Content-Length") != "7" {
@@ -81,7 +81,7 @@ func TestArtifacts(t *testing.T) {
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive?attempt=2", "").WantProblem(404, api.CodeNotFound)
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive?attempt=x", "").WantProblem(422, api.CodeInvalid)
 	if n.Bare("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Status != 401 {
-		t.Error("a stranger could download")
+		t.Error("download succeeded without a token")
 	}
 	w.Nodes["b"].Down = true
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").WantProblem(503, api.CodeNodeUnreachable)
@@ -130,7 +130,7 @@ func TestBuildTests(t *testing.T) {
 			t.Fatalf("build %s: %+v", id, got)
 		}
 		if f := got.Jobs[0].Flaky; len(f) != 1 || f[0].Name != "one" {
-			t.Errorf("build %s: flaky are %+v, want one", id, f)
+			t.Errorf("build %s: flaky tests %+v, want only the test named one", id, f)
 		}
 	}
 	n.Call("GET", "/api/v1/builds/9/tests", "").WantProblem(404, api.CodeNotFound)
@@ -152,17 +152,17 @@ func TestPeerCacheRoute(t *testing.T) {
 	}
 	find := `{"find":{"repo":"acme/api","scopes":["repo"],"key":"k-2","restore":["k-"]}}`
 	if status, _ := post("a", find); status != 204 {
-		t.Errorf("nothing: status %d", status)
+		t.Errorf("find in an empty cache: status %d", status)
 	}
 	save := `{"save":{"entry":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` + strings.Repeat("ab", 32) + `","size":7}}}}`
 	if status, text := post("a", save); status != 204 {
 		t.Errorf("save: status %d %s", status, text)
 	}
 	if status, text := post("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
-		t.Errorf("found: status %d %s", status, text)
+		t.Errorf("find after save: status %d %s", status, text)
 	}
 	if status, _ := post("b", find); status != 503 {
-		t.Errorf("at a node that does not lead: status %d", status)
+		t.Errorf("find on a follower: status %d", status)
 	}
 	if status, _ := post("a", `{`); status != 422 {
 		t.Errorf("bad body: status %d", status)

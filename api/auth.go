@@ -41,7 +41,7 @@ func (a *authenticator) guard(next http.Handler) http.Handler {
 	csrf := http.NewCrossOriginProtection()
 	deny := func(w http.ResponseWriter, _ *http.Request) {
 		problem(http.StatusForbidden, CodeCrossOrigin,
-			"a session is good for narwhal's own pages only, and this request is not shown to come from one: use an API token instead").write(w)
+			"cross-origin request rejected: session cookies are valid only on narwhal's own pages; use an API token instead").write(w)
 	}
 	csrf.SetDenyHandler(http.HandlerFunc(deny))
 	csrfChecked := csrf.Handler(next)
@@ -87,7 +87,7 @@ func (a *authenticator) accessFor(pattern string) access.Need {
 	if need, ok := routeAccess[pattern]; ok {
 		return need
 	}
-	a.log.Error("a route is in no list of who may ask: it is closed", "route", pattern)
+	a.log.Error("route has no access rule; denying the request", "route", pattern)
 	return access.Need{Role: "nobody"}
 }
 
@@ -132,17 +132,17 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 		return access.Anybody(a.publicRead), nil
 	case errors.Is(err, access.ErrNothing):
 		return caller, problem(http.StatusUnauthorized, CodeUnauthorized,
-			"this needs an API token, as `Authorization: Bearer nwa_…`: an admin makes one by `narwhal token create`; the first is in the file api-token in a node's data directory")
+			"API token required: send `Authorization: Bearer nwa_…`; an admin can create one with `narwhal token create`, and the initial token is in the file api-token in each node's data directory")
 	case errors.Is(err, access.ErrUnknown):
-		detail := "the API token is not this cluster's, or it was revoked, or has expired: `narwhal token list` has those that are good"
+		detail := "API token is unknown, revoked or expired: see `narwhal token list` for the valid tokens of this cluster"
 		if given, ok := access.Bearer(r); ok && !strings.HasPrefix(given, access.TokenPrefix) {
-			detail = "that is not an API token, which begins with " + access.TokenPrefix
+			detail = "malformed API token: it must start with " + access.TokenPrefix
 		}
 		return caller, problem(http.StatusUnauthorized, CodeUnauthorized, "%s", detail)
 	case errors.As(err, &p):
 		return caller, p
 	}
-	return caller, problem(http.StatusServiceUnavailable, CodeNoLeader, "whether the token is good can't be known now (%s): try again", err)
+	return caller, problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err)
 }
 
 // tooManyRequests returns a 429 Problem that tells the client to wait, or nil if wait is not positive.
@@ -150,7 +150,7 @@ func tooManyRequests(wait time.Duration) *Problem {
 	if wait <= 0 {
 		return nil
 	}
-	p := problem(http.StatusTooManyRequests, CodeTooMany, "too many requests: go on in %s, and see --rate-limit", wait.Round(time.Millisecond))
+	p := problem(http.StatusTooManyRequests, CodeTooMany, "too many requests: retry in %s, or raise --rate-limit", wait.Round(time.Millisecond))
 	p.retryAfter = strconv.Itoa(int(math.Ceil(wait.Seconds())))
 	return p
 }

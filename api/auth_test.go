@@ -74,7 +74,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 			if open[path] {
 				n.Bare(strings.ToUpper(method), path, "").Want(200)
 				if len(op.Security) != 1 || len(op.Security[0]) != 0 {
-					t.Errorf("%s says that it needs a token", path)
+					t.Errorf("%s is documented as requiring a token", path)
 				}
 				continue
 			}
@@ -82,7 +82,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 		}
 	}
 	if seen < 20 {
-		t.Fatalf("the document has %d operations only", seen)
+		t.Fatalf("the document has only %d operations", seen)
 	}
 	other, err := access.NewAuth([]byte("another secret of another cluster"), time.Now)
 	if err != nil {
@@ -91,13 +91,13 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	credentials := map[string][]string{
 		"none":                    nil,
 		"empty":                   {"Authorization", "Bearer "},
-		"another cluster's":       {"Authorization", "Bearer " + other.Token()},
+		"from another cluster":    {"Authorization", "Bearer " + other.Token()},
 		"cut":                     {"Authorization", "Bearer " + n.Auth.Token()[:20]},
 		"longer":                  {"Authorization", "Bearer " + n.Auth.Token() + "x"},
-		"another scheme":          {"Authorization", "Basic " + n.Auth.Token()},
+		"wrong scheme":            {"Authorization", "Basic " + n.Auth.Token()},
 		"no scheme":               {"Authorization", n.Auth.Token()},
-		"a made-up session":       {"Cookie", "narwhal_session=9999999999-x.AAAA"},
-		"the token for a session": {"Cookie", "narwhal_session=" + n.Auth.Token()},
+		"forged session":          {"Cookie", "narwhal_session=9999999999-x.AAAA"},
+		"token as session cookie": {"Cookie", "narwhal_session=" + n.Auth.Token()},
 	}
 	for _, r := range routes {
 		for name, headers := range credentials {
@@ -124,7 +124,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 		}
 	}
 	if n.Left {
-		t.Error("a stranger made the node leave")
+		t.Error("an unauthenticated request made the node leave")
 	}
 }
 
@@ -142,7 +142,7 @@ func TestSignInByToken(t *testing.T) {
 		}
 	}
 	if a := form(n.Auth.Token(), "Sec-Fetch-Site", "cross-site").Want(403); a.Header.Get("Set-Cookie") != "" {
-		t.Error("another site signed in")
+		t.Error("a cross-site form signed in")
 	}
 	cookie, _, _ := strings.Cut(form(n.Auth.Token(), "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Set-Cookie"), ";")
 	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
@@ -159,14 +159,14 @@ func TestSignInRedirectsBack(t *testing.T) {
 		form := url.Values{"token": {n.Auth.Token()}, "back": {back}}.Encode()
 		a := n.Bare("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
 		if got := a.Header.Get("Location"); got != want {
-			t.Errorf("from %q it goes on to %q, want %q", back, got, want)
+			t.Errorf("back=%q redirects to %q, want %q", back, got, want)
 		}
 	}
 }
 
 // Behind a trusted proxy, failed sign-ins block only the client that made them, not every client of the proxy.
 func TestSignInBehindAProxy(t *testing.T) {
-	for name, trusted := range map[string]bool{"trusted": true, "a stranger": false} {
+	for name, trusted := range map[string]bool{"trusted": true, "untrusted": false} {
 		w := newWorld(t, func(c *api.Config) {
 			if trusted {
 				c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("10.0.0.0/8")}
@@ -183,10 +183,10 @@ func TestSignInBehindAProxy(t *testing.T) {
 		from("203.0.113.7, 10.0.0.1", n.Auth.Token()).Want(429)
 		other := from("203.0.113.8, 10.0.0.1", n.Auth.Token())
 		if got := other.Status == 303; got != trusted {
-			t.Errorf("behind %s, another person gets status %d", name, other.Status)
+			t.Errorf("%s proxy: another client got status %d", name, other.Status)
 		}
 		if cookie := other.Header.Get("Set-Cookie"); trusted && !strings.Contains(cookie, "; Secure") {
-			t.Errorf("over TLS the cookie is %q", cookie)
+			t.Errorf("cookie %q is not Secure over TLS", cookie)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestSignIn(t *testing.T) {
 	raw := first.Header.Get("Set-Cookie")
 	for _, attr := range []string{"HttpOnly", "SameSite=Lax", "Path=/"} {
 		if !strings.Contains(raw, attr) {
-			t.Errorf("cookie %q is not %s", raw, attr)
+			t.Errorf("cookie %q lacks %s", raw, attr)
 		}
 	}
 	cookie, _, _ := strings.Cut(raw, ";")
@@ -224,7 +224,7 @@ func TestSignIn(t *testing.T) {
 		if a := n.Bare("GET", "/", "", "Cookie", forged); a.Status == 200 {
 			// The last base64 character has unused bits.
 			if at != len(cookie)-1 {
-				t.Fatalf("session forged at byte %d is taken", i)
+				t.Fatalf("cookie with byte %d changed was accepted", i)
 			}
 		}
 	}
@@ -248,17 +248,17 @@ func TestSessionAndCodeExpire(t *testing.T) {
 	old := strings.TrimPrefix(server.LoginURL(), "http://x")
 	now = now.Add(10 * time.Minute)
 	if resp := get(old, ""); resp.StatusCode != 403 {
-		t.Errorf("a code of ten minutes ago: status %d", resp.StatusCode)
+		t.Errorf("expired code: status %d", resp.StatusCode)
 	}
 	resp := get(strings.TrimPrefix(server.LoginURL(), "http://x"), "")
 	cookie, _, _ := strings.Cut(resp.Header.Get("Set-Cookie"), ";")
 	now = now.Add(7*24*time.Hour - time.Second)
 	if resp := get("/api/v1/builds", cookie); resp.StatusCode != 200 {
-		t.Errorf("a session before its end: status %d", resp.StatusCode)
+		t.Errorf("session just before expiry: status %d", resp.StatusCode)
 	}
 	now = now.Add(time.Second)
 	if resp := get("/api/v1/builds", cookie); resp.StatusCode != 401 {
-		t.Errorf("a session after its end: status %d", resp.StatusCode)
+		t.Errorf("expired session: status %d", resp.StatusCode)
 	}
 }
 
@@ -299,7 +299,7 @@ func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 		}
 	}
 	if len(writes) < 25 {
-		t.Fatalf("there are %d writes only", len(writes))
+		t.Fatalf("found only %d write routes", len(writes))
 	}
 	for _, write := range writes {
 		for _, headers := range [][]string{{}, {"Sec-Fetch-Site", "cross-site"}, {"Origin", "https://evil.example"}} {

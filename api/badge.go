@@ -22,22 +22,22 @@ type badgeHandler struct {
 
 func (h *badgeHandler) register(reg *registrar) {
 	text := &huma.Schema{Type: "string"}
-	branch := &huma.Param{Name: "branch", In: "query", Description: "By default main, else master, else whatever was built last", Schema: &huma.Schema{Type: "string"}}
+	branch := &huma.Param{Name: "branch", In: "query", Description: "Branch name; defaults to main, then master, then the most recently built branch", Schema: &huma.Schema{Type: "string"}}
 	reg.openAPI.AddOperation(&huma.Operation{
-		OperationID: "badge", Method: http.MethodGet, Path: "/badges/{repo}", Tags: []string{"feeds"}, Summary: "Show how a branch stands, as an image",
-		Description: "The repository's name and .svg, such as /badges/acme/api.svg. One that is not there, or none of the caller's business, reads unknown. " +
-			"The token may be the password of HTTP's Basic.",
+		OperationID: "badge", Method: http.MethodGet, Path: "/badges/{repo}", Tags: []string{"feeds"}, Summary: "Get the status badge of a branch",
+		Description: "The path is the repository name plus .svg, such as /badges/acme/api.svg. The badge shows unknown if the repository does not exist or the caller cannot see it. " +
+			"The token can be sent as the password in HTTP Basic authentication.",
 		Parameters: []*huma.Param{{Name: "repo", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "acme/api.svg"}, branch},
-		Responses: map[string]*huma.Response{"200": {Description: "The image", Content: map[string]*huma.MediaType{
+		Responses: map[string]*huma.Response{"200": {Description: "SVG image", Content: map[string]*huma.MediaType{
 			"image/svg+xml": {Schema: text},
 		}}},
 	})
 	reg.public.HandleFunc("GET /badges/{repo...}", reg.routedFunc(onReplica, h.badge))
 	reg.handle(&huma.Operation{
-		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"}, Summary: "Show how repositories stand, as CCTray reads it",
-		Description: "For CCMenu, CCTray and the like. The token may be the password of HTTP's Basic.",
+		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"}, Summary: "Get the status of repositories as a CCTray feed",
+		Description: "For CCMenu, CCTray and similar clients. The token can be sent as the password in HTTP Basic authentication.",
 		Parameters:  []*huma.Param{branch},
-		Responses: map[string]*huma.Response{"200": {Description: "The feed", Content: map[string]*huma.MediaType{
+		Responses: map[string]*huma.Response{"200": {Description: "CCTray XML feed", Content: map[string]*huma.MediaType{
 			"application/xml": {Schema: text},
 		}}},
 	}, onReplica, h.ccTray)
@@ -140,7 +140,7 @@ func (s branchStatus) badgeText() (text, color string) {
 func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 	repo, ok := strings.CutSuffix(r.PathValue("repo"), ".svg")
 	if !ok {
-		problem(http.StatusNotFound, CodeNotFound, "want the repository's name and .svg, such as /badges/acme/api.svg").write(w)
+		problem(http.StatusNotFound, CodeNotFound, "the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
 		return
 	}
 	caller := callerOf(r.Context())

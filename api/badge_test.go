@@ -60,7 +60,7 @@ func TestFeedsOfPushedBuilds(t *testing.T) {
 	}
 	feed := n.Call("GET", "/cc.xml", "").Want(200).Body
 	if strings.Count(feed, `lastBuildStatus="Success"`) != 2 || strings.Count(feed, `lastBuildStatus="Failure"`) != 1 {
-		t.Errorf("the feed has %s", feed)
+		t.Errorf("unexpected feed: %s", feed)
 	}
 }
 
@@ -101,10 +101,10 @@ func TestFeeds(t *testing.T) {
 	}
 	const want = "[{r/main Building Success 2} {r/master Sleeping Exception 6} {r/new Building Unknown } {r/other Sleeping Unknown 8}]"
 	if got := fmt.Sprint(feed.Project); got != want {
-		t.Errorf("the feed has %s, want %s", got, want)
+		t.Errorf("feed %s, want %s", got, want)
 	}
 	if a := n.Bare("GET", "/cc.xml", "").Want(401); !strings.HasPrefix(a.Header.Get("WWW-Authenticate"), "Basic ") {
-		t.Errorf("a program is not asked for its password: %v", a.Header)
+		t.Errorf("no Basic challenge in the response: %v", a.Header)
 	}
 }
 

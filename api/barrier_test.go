@@ -134,9 +134,9 @@ func TestOneProbePerRequest(t *testing.T) {
 
 func TestReadsWithoutALeader(t *testing.T) {
 	for name, fail := range map[string]func(*apitest.World){
-		"none is elected":   func(w *apitest.World) { w.Elect("") },
-		"it is unreachable": func(w *apitest.World) { w.Nodes["a"].Cut() },
-		"it was deposed":    func(w *apitest.World) { w.Elect(""); w.Nodes["b"].Believes = "a" },
+		"no leader elected":  func(w *apitest.World) { w.Elect("") },
+		"leader unreachable": func(w *apitest.World) { w.Nodes["a"].Cut() },
+		"leader deposed":     func(w *apitest.World) { w.Elect(""); w.Nodes["b"].Believes = "a" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")

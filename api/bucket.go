@@ -11,17 +11,17 @@ import (
 
 // NodeBucket is the state of a node's bucket, as the node reports it by gossip.
 type NodeBucket struct {
-	ID      string `json:"id" doc:"As the bucket's own mark says"`
-	Down    bool   `json:"down,omitempty" doc:"The node can't use it now"`
-	Waiting int    `json:"waiting,omitempty" doc:"How many blobs stay on the node until they are there; more than 1,000 are told as 1,000"`
+	ID      string `json:"id" doc:"Bucket ID, read from the marker in the bucket"`
+	Down    bool   `json:"down,omitempty" doc:"True if the node cannot use the bucket at the moment"`
+	Waiting int    `json:"waiting,omitempty" doc:"Number of blobs on the node that are waiting for upload; capped at 1,000"`
 }
 
 // BucketHealth is the state of the bucket, as seen by the responding node.
 type BucketHealth struct {
-	URL   string    `json:"url" doc:"Without its query"`
-	ID    string    `json:"id" doc:"As the bucket's own mark says"`
-	Error string    `json:"error,omitempty" doc:"Why it can't be used now"`
-	Since time.Time `json:"since,omitzero" doc:"When that began"`
+	URL   string    `json:"url" doc:"Bucket URL, without the query string"`
+	ID    string    `json:"id" doc:"Bucket ID, read from the marker in the bucket"`
+	Error string    `json:"error,omitempty" doc:"Why the bucket is unavailable"`
+	Since time.Time `json:"since,omitzero" doc:"When the bucket became unavailable"`
 }
 
 // bucketMismatch describes which live nodes use which bucket. It returns "" if they all use the same one.
@@ -44,10 +44,10 @@ func bucketMismatch(members []Member) string {
 	for _, id := range slices.Sorted(maps.Keys(byBucket)) {
 		names := strings.Join(slices.Sorted(slices.Values(byBucket[id])), ", ")
 		if id == "" {
-			paged = append(paged, names+" without one")
+			paged = append(paged, names+" without a bucket")
 			continue
 		}
 		paged = append(paged, fmt.Sprintf("%s with %s", names, id))
 	}
-	return "the nodes don't have the same bucket: " + strings.Join(paged, "; ") + ": start all with the same --blob-bucket"
+	return "nodes use different buckets: " + strings.Join(paged, "; ") + "; start all nodes with the same --blob-bucket"
 }

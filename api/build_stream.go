@@ -15,7 +15,7 @@ import (
 func (h *streamHandler) followBuild(w http.ResponseWriter, r *http.Request) {
 	number, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
 	if err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "build %q: want a number", r.PathValue("id")).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "build %q: must be a number", r.PathValue("id")).write(w)
 		return
 	}
 	id := fsm.BuildID(number)

@@ -33,32 +33,32 @@ type buildHandler struct {
 func (h *buildHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-builds", Method: http.MethodGet, Path: prefix + "/builds", Tags: []string{"builds"},
-		Summary: "List builds, the newest first", Middlewares: reg.withETag(fromState),
+		Summary: "List builds, newest first", Middlewares: reg.withETag(fromState),
 	}, h.listBuilds)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-build", Method: http.MethodGet, Path: prefix + "/builds/{id}", Tags: []string{"builds"},
-		Summary: "Show a build with its jobs", Middlewares: reg.withETag(fromState),
+		Summary: "Get a build and its jobs", Middlewares: reg.withETag(fromState),
 	}, h.showBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build a commit", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary: "Start a build of a commit", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel", Tags: []string{"builds"},
-		Summary: "Cancel a build", Description: "What waits ends at once; what runs is told to stop. Sent again, it changes nothing.", Middlewares: reg.routed(leaderWrite),
+		Summary: "Cancel a build", Description: "Waiting jobs are canceled immediately, and running jobs are told to stop. Repeating the request has no further effect.", Middlewares: reg.routed(leaderWrite),
 	}, h.cancelBuild)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "retry-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/retry", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Build the same commit again", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary: "Retry a build", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.retryBuild)
 }
 
 // ReadInput holds the consistency options that every read accepts. The router applies them. Like all structs that
 // inputs embed, it is exported because huma ignores unexported embedded fields.
 type ReadInput struct {
-	Consistent bool   `query:"consistent" doc:"Ask the leader, which makes sure that it still is"`
-	Index      uint64 `query:"index" doc:"Wait until the answer holds this index, such as an earlier write's X-Narwhal-Index"`
-	Stale      bool   `query:"stale" doc:"Respond from the state of this node, without waiting for the index of the leader"`
+	Consistent bool   `query:"consistent" doc:"Read from the leader, after it has confirmed its leadership with a quorum"`
+	Index      uint64 `query:"index" doc:"Wait until the state has reached this index, such as the X-Narwhal-Index of an earlier write"`
+	Stale      bool   `query:"stale" doc:"Read the state of this node without waiting for it to catch up with the leader"`
 }
 
 type buildList struct {
@@ -113,20 +113,20 @@ func (h *buildHandler) showBuild(ctx context.Context, in *buildInput) (*buildOut
 }
 
 func buildNotFound(id fsm.BuildID) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "there is no build %d: it never was, or it is older than the history that is kept", id)
+	return problem(http.StatusNotFound, CodeNotFound, "build %d not found: it does not exist or was pruned from the history", id)
 }
 
 // NewBuild is a request to start a build manually.
 type NewBuild struct {
-	Repo     string `json:"repo" doc:"The repository's name" example:"acme/api"`
-	CloneURL string `json:"clone_url" doc:"Where git fetches it from. For a known repository, it must have the known host and path" example:"https://github.com/acme/api.git"`
-	SHA      string `json:"sha" doc:"40 or 64 hexadecimal digits"`
-	Ref      string `json:"ref,omitempty" default:"refs/heads/main" example:"refs/heads/main" doc:"What is neither a branch nor a tag, such as refs/pull/7/head, is built as a pull request from a fork: without secrets"`
+	Repo     string `json:"repo" doc:"Repository name" example:"acme/api"`
+	CloneURL string `json:"clone_url" doc:"Git URL to fetch from. For a known repository, the host and path must match the known URL" example:"https://github.com/acme/api.git"`
+	SHA      string `json:"sha" doc:"Commit SHA: 40 or 64 hexadecimal digits"`
+	Ref      string `json:"ref,omitempty" default:"refs/heads/main" example:"refs/heads/main" doc:"Git ref. A ref that is neither a branch nor a tag, such as refs/pull/7/head, is built like a pull request from a fork, without secrets"`
 	Message  string `json:"message,omitempty"`
 	Author   string `json:"author,omitempty"`
-	Before   string `json:"before,omitempty" doc:"The SHA that changed files are counted from"`
+	Before   string `json:"before,omitempty" doc:"Base commit for the list of changed files"`
 
-	Inputs map[string]string `json:"inputs,omitempty" doc:"What its narwhal.yml asks for"`
+	Inputs map[string]string `json:"inputs,omitempty" doc:"Values for the inputs that narwhal.yml declares"`
 }
 
 func (h *buildHandler) createBuild(ctx context.Context, in *struct {
@@ -159,8 +159,8 @@ func manualCommit(c fsm.Commit) fsm.Commit {
 
 // Retry holds the options for retrying a build.
 type Retry struct {
-	Inputs map[string]string `json:"inputs,omitzero" doc:"Instead of those that it had: {} is none. Absent: the same"`
-	Failed bool              `json:"failed,omitempty" doc:"Run again only what did not pass: the new build takes over the plan, the jobs that passed and their artifacts. Not with other inputs"`
+	Inputs map[string]string `json:"inputs,omitzero" doc:"Inputs that replace those of the original build; {} means none. If absent, the original inputs are used"`
+	Failed bool              `json:"failed,omitempty" doc:"Rerun only the jobs that did not pass. The new build reuses the plan, the passed jobs and their artifacts. Cannot be combined with inputs"`
 }
 
 func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
@@ -182,7 +182,7 @@ func (h *buildHandler) retryBuild(ctx context.Context, in *struct {
 	if in.Body != nil && in.Body.Inputs != nil {
 		err := checkInputs(in.Body.Inputs)
 		if retry.Failed {
-			err = errors.New("inputs: what has passed of the build had others: leave them out, or run all of it again")
+			err = errors.New("inputs: cannot be changed when rerunning only failed jobs: omit them, or retry the whole build")
 		}
 		if err != nil {
 			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
@@ -212,9 +212,9 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	case errors.Is(err, fsm.ErrUnknownBuild):
 		return nil, buildNotFound(c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
-		return nil, problem(http.StatusConflict, CodeConflict, "build %d has not ended: what failed of it is known then", c.RetryOf)
+		return nil, problem(http.StatusConflict, CodeConflict, "build %d has not finished: wait for it before rerunning its failed jobs", c.RetryOf)
 	case errors.Is(err, fsm.ErrNoneFailed):
-		return nil, problem(http.StatusConflict, CodeConflict, "nothing of build %d failed: run all of it again", c.RetryOf)
+		return nil, problem(http.StatusConflict, CodeConflict, "build %d has no failed jobs: retry the whole build instead", c.RetryOf)
 	case err != nil:
 		return nil, h.asProblem(err)
 	}
@@ -224,7 +224,7 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 		return nil, buildNotFound(result.Build)
 	}
 	if result.Known && !matchesRequest(state, b, &c) {
-		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was used for build %d, of another commit or with other inputs: use a new one", b.ID)
+		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was already used for build %d, which has a different commit or inputs: use a new key", b.ID)
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }
@@ -271,14 +271,14 @@ const (
 // checkInputs checks the size of inputs. Whether the pipeline file declares them is checked during planning.
 func checkInputs(inputs map[string]string) error {
 	if len(inputs) > maxInputs {
-		return fmt.Errorf("inputs: %d of them: at most %d are taken", len(inputs), maxInputs)
+		return fmt.Errorf("inputs: got %d, the maximum is %d", len(inputs), maxInputs)
 	}
 	for name, value := range inputs {
 		switch {
 		case name == "" || len(name) > maxInputName:
-			return fmt.Errorf("inputs: a name of %d bytes: want 1 to %d", len(name), maxInputName)
+			return fmt.Errorf("inputs: name has %d bytes, must have 1 to %d", len(name), maxInputName)
 		case len(value) > maxInputValue:
-			return fmt.Errorf("inputs.%s: %d bytes: at most %d are taken", name, len(value), maxInputValue)
+			return fmt.Errorf("inputs.%s: value has %d bytes, the maximum is %d", name, len(value), maxInputValue)
 		}
 	}
 	return nil
@@ -300,7 +300,7 @@ func (h *buildHandler) cancelBuild(ctx context.Context, in *struct {
 	// A client that missed the response repeats the request, and the canceled build may have finished by then. That
 	// is not an error.
 	if err != nil && b.CanceledBy == "" {
-		return nil, problem(http.StatusConflict, CodeConflict, "build %d has ended; it never changes again", in.ID)
+		return nil, problem(http.StatusConflict, CodeConflict, "build %d has already finished", in.ID)
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }

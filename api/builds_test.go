@@ -30,7 +30,7 @@ func TestListBuilds(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
 	if body := n.Call("GET", "/api/v1/builds", "").Want(200).Body; !strings.Contains(body, `"builds":[]`) {
-		t.Errorf("no builds are %s, want an empty list", body)
+		t.Errorf("got %s, want an empty list of builds", body)
 	}
 	for i := range 5 {
 		ref, repo := "refs/heads/main", "acme/api"
@@ -69,7 +69,7 @@ func TestListBuilds(t *testing.T) {
 		}
 	}
 	if !slices.Equal(seen, []fsm.BuildID{5, 4, 3, 2, 1}) {
-		t.Errorf("its pages have %v", seen)
+		t.Errorf("paging returned %v", seen)
 	}
 	for _, query := range []string{"limit=0", "limit=201", "limit=x", "status=sleeping", "cursor=-1"} {
 		n.Call("GET", "/api/v1/builds?"+query, "").WantProblem(422, api.CodeInvalid)
@@ -115,7 +115,7 @@ func TestShowBuildAndJobs(t *testing.T) {
 		"cursor=1":        nil,
 	} {
 		if got := list(query); !slices.Equal(got, want) {
-			t.Errorf("jobs?%s are %v, want %v", query, got, want)
+			t.Errorf("jobs?%s lists %v, want %v", query, got, want)
 		}
 	}
 	n.Call("GET", "/api/v1/builds/7", "").WantProblem(404, api.CodeNotFound)
@@ -135,22 +135,22 @@ func TestCreateBuild(t *testing.T) {
 		t.Errorf("build %+v", b)
 	}
 	if got, want := a.Header.Get(api.HeaderIndex), fmt.Sprint(w.Index); got != want {
-		t.Errorf("index %q, want %q: the write's own", got, want)
+		t.Errorf("index %q, want %q, the index of the write", got, want)
 	}
 	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Into(&b)
 	if b.ID != 2 {
-		t.Errorf("the same commit, asked for again without a key, is build %d, want 2", b.ID)
+		t.Errorf("repeating the request without a key returned build %d, want 2", b.ID)
 	}
 	for name, body := range map[string]string{
-		"no SHA":           strings.Replace(newBuild, sha, "", 1),
-		"an option":        strings.Replace(newBuild, sha, "--upload-pack=id", 1),
-		"a command":        strings.Replace(newBuild, "https://example.org/acme/api.git", "ext::sh -c id", 1),
-		"a file":           strings.Replace(newBuild, "https://example.org/acme/api.git", "file:///etc", 1),
-		"a password":       strings.Replace(newBuild, "example.org", "u:hunter2@example.org", 1),
-		"an unknown field": strings.Replace(newBuild, `"author"`, `"auhtor"`, 1),
-		"another type":     strings.Replace(newBuild, `"acme/api"`, `7`, 1),
-		"a missing field":  `{"repo":"acme/api"}`,
-		"a list":           `[]`,
+		"no SHA":          strings.Replace(newBuild, sha, "", 1),
+		"option as SHA":   strings.Replace(newBuild, sha, "--upload-pack=id", 1),
+		"command as URL":  strings.Replace(newBuild, "https://example.org/acme/api.git", "ext::sh -c id", 1),
+		"file URL":        strings.Replace(newBuild, "https://example.org/acme/api.git", "file:///etc", 1),
+		"password in URL": strings.Replace(newBuild, "example.org", "u:hunter2@example.org", 1),
+		"unknown field":   strings.Replace(newBuild, `"author"`, `"auhtor"`, 1),
+		"wrong type":      strings.Replace(newBuild, `"acme/api"`, `7`, 1),
+		"missing field":   `{"repo":"acme/api"}`,
+		"array body":      `[]`,
 	} {
 		if a := n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid); strings.Contains(a.Body, "hunter2") {
 			t.Errorf("%s: %s", name, a.Body)
@@ -159,7 +159,7 @@ func TestCreateBuild(t *testing.T) {
 	n.Call("POST", "/api/v1/builds", `{`).WantProblem(400, api.CodeInvalid)
 	n.Call("POST", "/api/v1/builds", `{"message":"`+strings.Repeat("x", 2<<20)+`"}`).WantProblem(413, api.CodeTooLarge)
 	if got := n.State().BuildCount(); got != 2 {
-		t.Errorf("%d builds, want 2: a refused one was made", got)
+		t.Errorf("%d builds, want 2: a rejected request created one", got)
 	}
 }
 
@@ -175,10 +175,10 @@ func TestIdempotency(t *testing.T) {
 	const key = "Idempotency-Key"
 	first := id(n.Call("POST", "/api/v1/builds", newBuild, key, "k1"))
 	if again := id(n.Call("POST", "/api/v1/builds", newBuild, key, "k1")); again != first {
-		t.Errorf("the same key made builds %d and %d", first, again)
+		t.Errorf("the same key created builds %d and %d", first, again)
 	}
 	if other := id(n.Call("POST", "/api/v1/builds", newBuild, key, "k2")); other == first {
-		t.Error("another key made no build")
+		t.Error("a different key did not create a new build")
 	}
 	for _, body := range []string{
 		strings.Replace(newBuild, sha, strings.Repeat("a", 40), 1),
@@ -192,7 +192,7 @@ func TestIdempotency(t *testing.T) {
 	n.Call("POST", "/api/v1/builds/1/retry", "", key, "k1").WantProblem(409, api.CodeConflict)
 	retried := id(n.Call("POST", "/api/v1/builds/1/retry", "", key, "k3"))
 	if again := id(n.Call("POST", "/api/v1/builds/1/retry", "", key, "k3")); again != retried {
-		t.Errorf("the same retry made builds %d and %d", retried, again)
+		t.Errorf("the same retry created builds %d and %d", retried, again)
 	}
 	n.Call("POST", "/api/v1/builds", newBuild, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
 	n.Call("POST", "/api/v1/push?"+pushQuery().Encode(), bundle, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
@@ -231,12 +231,12 @@ func TestCancelAndRetry(t *testing.T) {
 	a := n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200)
 	a.Into(&b)
 	if b.CanceledBy == "" || b.Status.Terminal() || b.Jobs[1].CanceledBy == "" {
-		t.Errorf("a build that runs is %+v after it was canceled; its node is to stop it first", b)
+		t.Errorf("canceled running build is %+v; it must stay unfinished until its node stops it", b)
 	}
 	n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200) // canceling is idempotent
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
 	if n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200).Into(&b); b.Status != fsm.Canceled { // even after the build has finished
-		t.Errorf("a build that was canceled is %s", b.Status)
+		t.Errorf("canceled build has status %s", b.Status)
 	}
 	n.Call("POST", "/api/v1/builds/8/cancel", "").WantProblem(404, api.CodeNotFound)
 
@@ -247,7 +247,7 @@ func TestCancelAndRetry(t *testing.T) {
 	n.Call("POST", "/api/v1/builds/8/retry", "").WantProblem(404, api.CodeNotFound)
 	n.Call("POST", "/api/v1/builds/2/cancel", "").Want(200).Into(&b)
 	if b.Status != fsm.Canceled {
-		t.Errorf("a build that waits is %s after it was canceled", b.Status)
+		t.Errorf("canceled queued build has status %s", b.Status)
 	}
 	id = w.Build("test")
 	w.Assign(job(id, 1), "a")
@@ -278,10 +278,10 @@ func TestRetryFailed(t *testing.T) {
 		t.Fatalf("build %+v", b)
 	}
 	if j := b.Jobs[1]; j.Status != fsm.Passed || j.TakenFrom == nil || *j.TakenFrom != job(id, 1) || j.Attempts[0].Artifacts.Files != 3 {
-		t.Errorf("what passed is %+v", j)
+		t.Errorf("reused job %+v", j)
 	}
 	if j := b.Jobs[2]; j.Status != fsm.Queued || j.TakenFrom != nil || len(j.Attempts) > 0 {
-		t.Errorf("what failed is %+v", j)
+		t.Errorf("rerun job %+v", j)
 	}
 	w.Assign(job(2, 2), "a")
 	w.Finish(job(2, 2), fsm.Outcome{Status: fsm.Passed})
@@ -321,7 +321,7 @@ func TestNodes(t *testing.T) {
 	}
 	n.Call("POST", "/api/v1/leave", "").Want(200)
 	if !n.Left || w.Nodes["b"].Left {
-		t.Error("it is the node that is asked, and no other, which leaves")
+		t.Error("only the node that received the request must leave")
 	}
 }
 
@@ -339,11 +339,11 @@ func TestWhy(t *testing.T) {
 	var all struct{ Jobs []api.Explanation }
 	w.Nodes["b"].Call("GET", "/api/v1/jobs/why?jobs=1.1,1.9", "").Want(200).Into(&all)
 	if len(all.Jobs) != 1 || all.Jobs[0].Job != job(id, 1) || len(all.Jobs[0].Reasons) != 1 {
-		t.Errorf("of one job and one that is not there it explains %+v", all.Jobs)
+		t.Errorf("explanations of one known and one unknown job: %+v", all.Jobs)
 	}
 	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
 	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body, "too little") {
-		t.Errorf("who may not see the repository is told %s", a.Body)
+		t.Errorf("a token without access to the repository got %s", a.Body)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=1.1"+strings.Repeat(",1.1", api.MaxExplained), "").WantProblem(422, api.CodeInvalid)

@@ -67,11 +67,11 @@ func buildInPath(r *http.Request) (fsm.BuildID, bool) {
 // outOfScope returns a 403 Problem for a repository that the caller's token does not cover.
 func outOfScope(ctx context.Context, repo string) *Problem {
 	c := callerOf(ctx)
-	target := "the repository " + repo
+	target := "repository " + repo
 	if repo == "" {
 		target = "all repositories"
 	}
-	return problem(http.StatusForbidden, CodeForbidden, "this is about %.200s, and the token %s is for %s only", target, c.Name, strings.Join(c.Scope, ", "))
+	return problem(http.StatusForbidden, CodeForbidden, "no access to %.200s: token %s is limited to %s", target, c.Name, strings.Join(c.Scope, ", "))
 }
 
 // MayPush reports whether an unsigned POST /commit has a token that may start any build.

@@ -133,8 +133,8 @@ func TestClient(t *testing.T) {
 		t.Errorf("no such build: %v", err)
 	}
 	_, err = newRecordingClient(t, "nwa_wrong", n).Status(ctx)
-	if !errors.As(err, &p) || p.Code != api.CodeUnauthorized || !strings.Contains(p.Detail, "not this cluster's") {
-		t.Errorf("another cluster's token: %v", err)
+	if !errors.As(err, &p) || p.Code != api.CodeUnauthorized || !strings.Contains(p.Detail, "unknown, revoked or expired") {
+		t.Errorf("invalid token: %v", err)
 	}
 	c.checkDocumented(t, n)
 }
@@ -149,7 +149,7 @@ func TestRetryWithoutInputs(t *testing.T) {
 		retry := api.Retry{Inputs: []map[string]string{{"target": "prod"}, nil, {}}[i]}
 		b, err := c.RetryOtherwise(t.Context(), id, retry, client.NewKey())
 		if err != nil || fmt.Sprint(b.Inputs) != want {
-			t.Errorf("with %#v it has %v, want %s; %v", retry.Inputs, b.Inputs, want, err)
+			t.Errorf("retry with inputs %#v has %v, want %s; error %v", retry.Inputs, b.Inputs, want, err)
 		}
 		id = b.ID
 	}
@@ -166,7 +166,7 @@ func (c *recordingClient) checkDocumented(t *testing.T, n *apitest.Node) {
 		}
 	}
 	if len(c.calls) < 15 {
-		t.Errorf("the client made %d different calls only", len(c.calls))
+		t.Errorf("the client made only %d distinct calls", len(c.calls))
 	}
 	for call := range c.calls {
 		if !slices.ContainsFunc(known, func(r *regexp.Regexp) bool { return r.MatchString(call) }) {

@@ -59,8 +59,8 @@ type Config struct {
 
 // JobSettings holds the job-related options with which a node was started.
 type JobSettings struct {
-	DefaultImage string `json:"default_image" doc:"Of jobs that name none"`
-	Forks        bool   `json:"build_forks" doc:"Pull requests from forks are built"`
+	DefaultImage string `json:"default_image" doc:"Image for jobs that do not specify one"`
+	Forks        bool   `json:"build_forks" doc:"True if pull requests from forks are built"`
 }
 
 func (c Config) withDefaults() Config {
@@ -99,11 +99,11 @@ func (c Config) Validate() error {
 	u, err := url.Parse(c.URL)
 	switch {
 	case err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https"):
-		return fmt.Errorf("api config: URL %q: want one such as http://host:9797", c.URL)
+		return fmt.Errorf("api config: invalid URL %q: expected one such as http://host:9797", c.URL)
 	case c.Check == nil:
-		return errors.New("api config: no check for commits")
+		return errors.New("api config: Check is nil")
 	case c.RateLimit < 0 || c.BundleLimit < 0 || c.HoldWithoutLeader < 0 || c.HoldForIndex < 0 || c.HoldForLog < 0 || c.AskWithin < 0 || c.StreamPing < 0 || c.ShellIdle < 0:
-		return errors.New("api config: a limit is negative")
+		return errors.New("api config: limits and timeouts must not be negative")
 	}
 	return nil
 }

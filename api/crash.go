@@ -24,14 +24,14 @@ type crashHandler struct {
 func (h *crashHandler) register(reg *registrar) {
 	reg.handle(&huma.Operation{
 		OperationID: "crash-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/crash", Tags: []string{"nodes"},
-		Summary: "End a node's process, as a crash would",
-		Description: "For drills. The process is killed at once, and tells nobody; what it ran in containers runs on. Whatever runs the " +
-			"process has to start it again. Only a node that was started with --allow-drill takes part.",
+		Summary: "Crash a node",
+		Description: "For failure drills. The process is killed immediately, without notifying other nodes; its containers keep running. " +
+			"A supervisor must restart the process. The node must have been started with --allow-drill.",
 		Parameters: []*huma.Param{
-			{Name: "id", In: "path", Required: true, Description: "The node's ID or name", Schema: &huma.Schema{Type: "string"}},
-			{Name: "down", In: "query", Description: "How long the node stays away, at least, however soon its process is started again; at most 5m", Schema: &huma.Schema{Type: "string", Default: "0s"}},
+			{Name: "id", In: "path", Required: true, Description: "Node ID or name", Schema: &huma.Schema{Type: "string"}},
+			{Name: "down", In: "query", Description: "Minimum downtime, even if the process is restarted sooner; at most 5m", Schema: &huma.Schema{Type: "string", Default: "0s"}},
 		},
-		Responses: map[string]*huma.Response{"202": {Description: "The process ends"}},
+		Responses: map[string]*huma.Response{"202": {Description: "The process is about to exit"}},
 	}, onThisNode, h.crashNode)
 }
 
@@ -51,20 +51,20 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil || down < 0 || down > MaxCrashDowntime:
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: want a time such as 20s, at most %s", r.URL.Query().Get("down"), MaxCrashDowntime).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: must be a duration such as 20s, at most %s", r.URL.Query().Get("down"), MaxCrashDowntime).write(w)
 		return
 	case h.crash == nil:
-		problem(http.StatusForbidden, CodeForbidden, "node %s takes no part in drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)
+		problem(http.StatusForbidden, CodeForbidden, "node %s does not allow drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)
 		return
 	}
-	h.log.Warn("a drill ends this process", "down", down, "from", r.RemoteAddr)
+	h.log.Warn("crashing this process for a drill", "down", down, "from", r.RemoteAddr)
 	w.Header().Set("Content-Length", "0")
 	w.WriteHeader(http.StatusAccepted)
 	if err := http.NewResponseController(w).Flush(); err != nil {
-		h.log.Warn("answer a drill", "err", err) // crash anyway
+		h.log.Warn("responding to the drill request failed", "err", err) // crash anyway
 	}
 	if err := h.crash(down); err != nil {
-		h.log.Error("end this process for a drill", "err", err)
+		h.log.Error("crashing for a drill failed", "err", err)
 	}
 }
 
@@ -83,7 +83,7 @@ func (h *crashHandler) memberNamed(text string) (fsm.NodeID, *Problem) {
 		}
 	}
 	if found == "" {
-		return "", problem(http.StatusNotFound, CodeNotFound, "there is no node %q: `narwhal nodes` lists them", text)
+		return "", problem(http.StatusNotFound, CodeNotFound, "node %q not found: see `narwhal nodes`", text)
 	}
 	return found, nil
 }

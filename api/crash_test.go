@@ -16,12 +16,12 @@ func TestCrash(t *testing.T) {
 		status     int
 		code       string
 	}{
-		{"the node that is asked", "/api/v1/nodes/a/crash", http.StatusAccepted, ""},
-		{"another, by its name", "/api/v1/nodes/host-b/crash?down=20s", http.StatusAccepted, ""},
-		{"one that takes no part", "/api/v1/nodes/shy/crash", http.StatusForbidden, api.CodeForbidden},
+		{"responding node", "/api/v1/nodes/a/crash", http.StatusAccepted, ""},
+		{"other node by name", "/api/v1/nodes/host-b/crash?down=20s", http.StatusAccepted, ""},
+		{"drills not allowed", "/api/v1/nodes/shy/crash", http.StatusForbidden, api.CodeForbidden},
 		{"none", "/api/v1/nodes/c/crash", http.StatusNotFound, api.CodeNotFound},
-		{"too long", "/api/v1/nodes/a/crash?down=6m", http.StatusUnprocessableEntity, api.CodeInvalid},
-		{"no time", "/api/v1/nodes/b/crash?down=soon", http.StatusUnprocessableEntity, api.CodeInvalid},
+		{"downtime too long", "/api/v1/nodes/a/crash?down=6m", http.StatusUnprocessableEntity, api.CodeInvalid},
+		{"invalid downtime", "/api/v1/nodes/b/crash?down=soon", http.StatusUnprocessableEntity, api.CodeInvalid},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a := w.Nodes["a"].Call(http.MethodPost, tt.path, "")
@@ -35,7 +35,7 @@ func TestCrash(t *testing.T) {
 	w.Nodes["a"].Bare(http.MethodPost, "/api/v1/nodes/a/crash", "").WantProblem(http.StatusUnauthorized, api.CodeUnauthorized)
 	for id, want := range map[string][]time.Duration{"a": {0}, "b": {20 * time.Second}, "shy": nil} {
 		if got := w.Nodes[fsmID(id)].Crashed; !slices.Equal(got, want) {
-			t.Errorf("%s was to crash for %v, want %v", id, got, want)
+			t.Errorf("node %s crashed with downtimes %v, want %v", id, got, want)
 		}
 	}
 }

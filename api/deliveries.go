@@ -23,7 +23,7 @@ type Delivery struct {
 // DeliveryBody is a delivery with its payload.
 type DeliveryBody struct {
 	Delivery
-	Body string `json:"body,omitempty" doc:"What was sent; absent where it was not signed, or is no text"`
+	Body string `json:"body,omitempty" doc:"Payload; absent if it was not signed or is not text"`
 }
 
 // UnreachableNode is a node that did not respond, so its data is missing from a result.
@@ -37,7 +37,7 @@ type UnreachableNode struct {
 type DeliveryList struct {
 	Deliveries []Delivery        `json:"deliveries"`
 	Next       string            `json:"next,omitempty" doc:"The cursor of the next page; absent on the last one"`
-	Missing    []UnreachableNode `json:"missing" doc:"Nodes that could not be asked: what they took is not in the list"`
+	Missing    []UnreachableNode `json:"missing" doc:"Unreachable nodes, whose deliveries are missing from the list"`
 }
 
 // deliveryHandler lists, shows and replays the incoming webhooks that the nodes have stored.
@@ -52,16 +52,16 @@ type deliveryHandler struct {
 func (h *deliveryHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-hooks", Method: http.MethodGet, Path: prefix + "/hooks", Tags: []string{"webhooks"},
-		Summary: "List the webhooks that came in, the newest first", Description: "Those of all nodes. What could not be asked for is named in missing.",
+		Summary: "List incoming webhooks, newest first", Description: "Includes the deliveries of all nodes. Unreachable nodes are listed in missing.",
 		Middlewares: reg.withETag(fromAllNodes),
 	}, h.listHooks)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-hook", Method: http.MethodGet, Path: prefix + "/hooks/{id}", Tags: []string{"webhooks"},
-		Summary: "Show a webhook that came in, with its body", Middlewares: reg.routed(onThisNode),
+		Summary: "Get an incoming webhook and its payload", Middlewares: reg.routed(onThisNode),
 	}, h.showHook)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "replay-hook", Method: http.MethodPost, Path: prefix + "/hooks/{id}/replay", Tags: []string{"webhooks"},
-		Summary: "Hand a webhook in once more", Description: "A commit that was built answers with the build that it has. With force it is built anew.",
+		Summary: "Replay an incoming webhook", Description: "If the commit was already built, the response names the existing build. Set force to start a new build.",
 		Middlewares: reg.routed(onThisNode),
 	}, h.replayHook)
 	h.registerPeerRoutes(reg)
@@ -135,7 +135,7 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 		var stored storedDelivery
 		if err := h.peers.call(ctx, d.Node, http.MethodGet, hookPath(in.ID), &stored); err != nil {
 			return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-				"could not read the webhook's body from %s (%s): try again", d.NodeName, err)
+				"cannot read the webhook payload from node %s (%s): try again", d.NodeName, err)
 		}
 		d = deliveryBody(stored.Delivery, stored.Body, d.Node, h.peers.names())
 	}
@@ -143,7 +143,7 @@ func (h *deliveryHandler) showHook(ctx context.Context, in *struct {
 }
 
 func hookNotFound(id string) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "there is no webhook %s: it never was, or it is older than those that are kept", id)
+	return problem(http.StatusNotFound, CodeNotFound, "webhook %s not found: it does not exist or was pruned", id)
 }
 
 // findHook finds a delivery within the caller's scope.
@@ -159,7 +159,7 @@ func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBod
 // from another node, because the search has a short timeout.
 func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	if !inbox.IDPattern.MatchString(id) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.80q is not the ID of a webhook: `narwhal hooks list` has them", id)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.80q is not a valid webhook ID: see `narwhal hooks list`", id)
 	}
 	names := h.peers.names()
 	d, body, err := h.deliveries.Find(id)
@@ -185,7 +185,7 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 	}
 	if len(missing) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"no node that can be reached has webhook %s, and %s can't be asked (%s): try again when it can", id, missing[0].NodeName, missing[0].Reason)
+			"webhook %s is not on any reachable node, and node %s is unreachable (%s): try again when it is back", id, missing[0].NodeName, missing[0].Reason)
 	}
 	return nil, hookNotFound(id)
 }
@@ -201,7 +201,7 @@ func deliveryBody(d inbox.Delivery, body []byte, node fsm.NodeID, names map[fsm.
 func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	Idempotency
 	HookInput
-	Force bool `query:"force" doc:"Build the commit anew, though it was built"`
+	Force bool `query:"force" doc:"Start a new build even if the commit was already built"`
 },
 ) (*struct{ Body Delivery }, error) {
 	d, err := h.findHook(ctx, in.ID)
@@ -227,13 +227,13 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	case errors.Is(err, inbox.ErrUnverified):
 		return nil, unverifiedProblem(err)
 	case err != nil && d.Node != h.cluster.Self():
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s, which has the webhook, does not answer (%s): try again", d.NodeName, err)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which stores the webhook, is unreachable (%s): try again", d.NodeName, err)
 	case err != nil:
 		return nil, h.asProblem(err)
 	case out.Body.Status == inbox.Waiting:
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "webhook %s could not be handed in: %s: try again", in.ID, out.Body.Reason)
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot submit webhook %s: %s: try again", in.ID, out.Body.Reason)
 	case out.Body.Status == inbox.Refused:
-		return nil, problem(http.StatusConflict, CodeConflict, "webhook %s is refused: %s", in.ID, out.Body.Reason)
+		return nil, problem(http.StatusConflict, CodeConflict, "webhook %s was rejected: %s", in.ID, out.Body.Reason)
 	}
 	return out, nil
 }

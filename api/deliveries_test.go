@@ -47,14 +47,14 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 		}
 		for _, d := range l.Deliveries {
 			if want := map[string]string{first: "a", second: "b", unsigned.ID: "b"}[d.ID]; string(d.Node) != want || d.NodeName != "host-"+want {
-				t.Errorf("at %s: %s is said to be at %s (%s)", n.ID, d.ID, d.Node, d.NodeName)
+				t.Errorf("at %s: delivery %s is reported on node %s (%s)", n.ID, d.ID, d.Node, d.NodeName)
 			}
 		}
 		if ids, _ := list(n, "?repo=acme/api&outcome=accepted"); len(ids) != 1 || ids[0] != first {
-			t.Errorf("at %s: accepted ones of acme/api: %v", n.ID, ids)
+			t.Errorf("at %s: accepted deliveries of acme/api: %v", n.ID, ids)
 		}
 		if ids, _ := list(n, "?limit=1"); len(ids) != 1 {
-			t.Errorf("at %s: one of them: %v", n.ID, ids)
+			t.Errorf("at %s: limit=1 returned %v", n.ID, ids)
 		}
 		var d api.DeliveryBody
 		n.Call("GET", "/api/v1/hooks/"+second, "").Want(200).Into(&d)
@@ -76,7 +76,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 	}
 	p := a.Call("GET", "/api/v1/hooks/"+second, "").WantProblem(503, api.CodeNodeUnreachable)
 	if !strings.Contains(p.Body, "host-b") {
-		t.Errorf("it does not say which node: %s", p.Body)
+		t.Errorf("the error does not name the node: %s", p.Body)
 	}
 }
 
@@ -93,12 +93,12 @@ func TestReplayAtAnyNode(t *testing.T) {
 		for range 2 { // the second request is a retry
 			n.Call("POST", "/api/v1/hooks/"+id+"/replay?force=true", "", "Idempotency-Key", string(n.ID)).Want(200).Into(&d)
 			if d.Status != inbox.Accepted || d.Build != 8 {
-				t.Errorf("at %s, anew: %+v", n.ID, d)
+				t.Errorf("at %s, with force: %+v", n.ID, d)
 			}
 		}
 	}
 	if len(b.Again) != 4 || b.Again[0] != b.Again[1] || b.Again[1] == b.Again[2] || b.Again[2] != b.Again[3] {
-		t.Errorf("replayed with the words %q", b.Again)
+		t.Errorf("replayed with keys %q", b.Again)
 	}
 	unsigned := inbox.Delivery{Path: "/hooks/github"}
 	if err := b.Inbox.Refuse(&unsigned, "not signed"); err != nil {

@@ -22,13 +22,13 @@ var (
 	ErrNotLeader = errors.New("this node is not the leader")
 	// ErrUncertain is returned by a Proposer when the command may or may not have
 	// been committed.
-	ErrUncertain = errors.New("it is not known whether the command was committed")
+	ErrUncertain = errors.New("unknown whether the command was committed")
 	// ErrNoBundle is returned when this node does not hold the bundle.
-	ErrNoBundle = errors.New("no such bundle is here")
+	ErrNoBundle = errors.New("bundle not found")
 	// ErrNoBlob is returned when no reachable node holds the blob.
-	ErrNoBlob = errors.New("no such blob is here")
+	ErrNoBlob = errors.New("blob not found")
 	// ErrBucket is returned when the blob is in a bucket that is unavailable.
-	ErrBucket = errors.New("the bucket can't be read now")
+	ErrBucket = errors.New("the bucket is unavailable")
 )
 
 // State is this node's copy of the replicated state. replica.Replica implements it.
@@ -75,16 +75,16 @@ type Member struct {
 	Name    string     `json:"name"`
 	Addr    string     `json:"addr"`     // host:port, node to node
 	APIAddr string     `json:"api_addr"` // host:port
-	Role    string     `json:"role" doc:"voter, nonvoter (it follows the log), or none"`
+	Role    string     `json:"role" doc:"voter, nonvoter (replicates the Raft log without voting) or none"`
 	Leader  bool       `json:"leader"`
 	Alive   bool       `json:"alive"`
-	Full    bool       `json:"disk_full" doc:"Its disk is full: it takes no jobs"`
-	Hangs   bool       `json:"disk_hangs,omitempty" doc:"Its disk does not answer: it takes no jobs, and those that it had run elsewhere"`
-	Open    bool       `json:"ports_open,omitempty" doc:"Nothing keeps its jobs' containers off the ports of other nodes"`
+	Full    bool       `json:"disk_full" doc:"True if the disk is full; the node accepts no jobs"`
+	Hangs   bool       `json:"disk_hangs,omitempty" doc:"True if the disk is not responding; the node accepts no jobs, and its jobs are rescheduled"`
+	Open    bool       `json:"ports_open,omitempty" doc:"True if no firewall blocks job containers on this node from the ports of other nodes"`
 	Version string     `json:"version"`
 	// Protocol is 0 and StateVersion is 1 for old nodes that do not report them.
-	Protocol     uint32 `json:"protocol" doc:"Of the messages between nodes, the newest that it speaks"`
-	StateVersion uint32 `json:"state_version" doc:"Of the log's entries, the newest that it can apply"`
+	Protocol     uint32 `json:"protocol" doc:"Newest node-to-node protocol version that the node supports"`
+	StateVersion uint32 `json:"state_version" doc:"Newest state version that the node can apply"`
 	// Used is nil until the node has reported its usage.
 	Used *NodeUsage `json:"used,omitempty"`
 	// Bucket is nil if the node has no bucket.
@@ -103,7 +103,7 @@ type Health struct {
 	ClusterID   string `json:"cluster_id"`
 	Voters      int    `json:"voters"`
 	AliveVoters int    `json:"alive_voters"`
-	Tolerance   string `json:"tolerance" doc:"How many deaths the cluster stands, in words"`
+	Tolerance   string `json:"tolerance" doc:"How many node failures the cluster tolerates, as text"`
 	// Bucket is nil if the node has no bucket.
 	Bucket *BucketHealth `json:"bucket,omitempty"`
 }
@@ -237,7 +237,7 @@ func (d Deps) validate() error {
 	switch {
 	case d.State == nil, d.Proposer == nil, d.Cluster == nil, d.Transport == nil, d.Logs == nil,
 		d.Explainer == nil, d.Bundles == nil, d.Blobs == nil, d.Sealed == nil, d.Giver == nil, d.Copies == nil, d.Deliveries == nil, d.Commits == nil, d.Sealer == nil, d.TestWebhook == nil, d.Auth == nil:
-		return errors.New("api: a dependency is missing")
+		return errors.New("api: a required dependency is nil")
 	}
 	return nil
 }

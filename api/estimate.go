@@ -15,18 +15,18 @@ const (
 
 // Estimate predicts the timing of an unfinished job from earlier builds. Unknown values are zero.
 type Estimate struct {
-	Usual    time.Duration `json:"usual,omitempty" doc:"How long the job usually takes, in nanoseconds: the middle of its newest runs that passed"`
-	BeginsIn time.Duration `json:"begins_in,omitempty" doc:"In how long all that a blocked job needs will have ended, in nanoseconds, if there is a node for each at once"`
-	Left     time.Duration `json:"left,omitempty" doc:"How long a job that runs will still take, in nanoseconds"`
+	Usual    time.Duration `json:"usual,omitempty" doc:"Median duration of the latest passed runs of the job, in nanoseconds"`
+	BeginsIn time.Duration `json:"begins_in,omitempty" doc:"Time until the dependencies of a blocked job finish, in nanoseconds, assuming that no job waits for a node"`
+	Left     time.Duration `json:"left,omitempty" doc:"Remaining time of a running job, in nanoseconds"`
 }
 
 // Describe returns the estimate as text, using format for durations.
 func (e Estimate) Describe(format func(time.Duration) string) string {
 	switch {
 	case e.BeginsIn > 0:
-		return "begins in about " + format(e.BeginsIn)
+		return "starts in about " + format(e.BeginsIn)
 	case e.Left > 0:
-		return "about " + format(e.Left) + " to go, as it usually takes " + format(e.Usual)
+		return "about " + format(e.Left) + " left; usually takes " + format(e.Usual)
 	case e.Usual > 0:
 		return "usually takes " + format(e.Usual)
 	}

@@ -26,7 +26,7 @@ func TestETags(t *testing.T) {
 		}
 		a := w.Nodes[at].Bare("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
 		if want == 304 && (a.Body != "" || !strings.HasSuffix(tag, a.Header.Get("ETag"))) {
-			t.Errorf("%s: tag %s, was %s, with %q", path, a.Header.Get("ETag"), tag, a.Body)
+			t.Errorf("%s: ETag %s, sent %s, body %q", path, a.Header.Get("ETag"), tag, a.Body)
 		}
 	}
 	check("a", path, tag, 304)
@@ -45,7 +45,7 @@ func TestETags(t *testing.T) {
 	check("a", "/api/v1/builds", list, 200, token(w, "narrow", fsm.RoleReader, "other/*")...)
 	check("a", "/api/v1/builds?limit=1", list, 200)
 	if a := n.Call("GET", "/api/v1/builds/99", "").Want(404); a.Header.Get("ETag") != "" {
-		t.Error("a problem has a tag")
+		t.Error("an error response has an ETag")
 	}
 	addNotificationTargets(w)
 	for _, path := range []string{"forges", "webhooks", "hooks", "secrets", "schedules", "tokens", "nodes/a"} {
@@ -73,7 +73,7 @@ func TestPagination(t *testing.T) {
 	for list, key := range map[string]string{"forges": "address", "webhooks": "name", "builds": "id", "jobs": "id", "nodes": "id", "secrets": "name", "tokens": "name", "audit": "seq"} {
 		onePage, paged := listKeys(n, list, key, 200), listKeys(n, list, key, 1)
 		if len(onePage) < 3 || strings.Join(onePage, " ") != strings.Join(paged, " ") {
-			t.Errorf("%s: %q, one by one %q", list, onePage, paged)
+			t.Errorf("%s: one page has %q, pages of one have %q", list, onePage, paged)
 		}
 		n.Call("GET", "/api/v1/"+list+"?cursor=!", "").Want(422)
 	}
@@ -110,5 +110,5 @@ func listKeys(n *apitest.Node, list, key string, limit int) (keys []string) {
 		}
 		cursor = "&cursor=" + next
 	}
-	return append(keys, "and so on")
+	return append(keys, "(too many pages)")
 }

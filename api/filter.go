@@ -11,9 +11,9 @@ type BuildFilter struct {
 	Repo   string     `query:"repo"`
 	Branch string     `query:"branch"`
 	Status fsm.Status `query:"status" enum:"queued,running,passed,failed,errored,canceled"`
-	Event  fsm.Event  `query:"event" enum:"push,tag,pull_request,manual,schedule" doc:"What brought the commit"`
-	Author string     `query:"author" doc:"A part of the name, in any case of letters"`
-	Text   string     `query:"q" doc:"A part of the commit's message or its author, in any case of letters, or the beginning of its SHA"`
+	Event  fsm.Event  `query:"event" enum:"push,tag,pull_request,manual,schedule" doc:"Event that triggered the build"`
+	Author string     `query:"author" doc:"Case-insensitive substring of the author name"`
+	Text   string     `query:"q" doc:"Case-insensitive substring of the commit message or author, or a prefix of the SHA"`
 }
 
 // The valid values of BuildFilter.Status and BuildFilter.Event.

@@ -18,11 +18,11 @@ import (
 type DeliveryStats struct {
 	By        string      `json:"by"`
 	At        time.Time   `json:"at"`
-	Waiting   int         `json:"waiting" doc:"What it has not taken yet, or has refused"`
-	Dropped   uint64      `json:"dropped" doc:"What it will never be told: it was too much, or too old"`
-	Fails     int         `json:"fails" doc:"How often it failed since it last answered"`
-	RestUntil *time.Time  `json:"rest_until,omitempty" doc:"When it is tried again"`
-	Last      *fsm.Answer `json:"last,omitempty" doc:"To what it was told last"`
+	Waiting   int         `json:"waiting" doc:"Number of notifications that are pending or were rejected"`
+	Dropped   uint64      `json:"dropped" doc:"Number of notifications dropped because there were too many or they were too old"`
+	Fails     int         `json:"fails" doc:"Number of consecutive failures since the last response"`
+	RestUntil *time.Time  `json:"rest_until,omitempty" doc:"Time of the next retry"`
+	Last      *fsm.Answer `json:"last,omitempty" doc:"Result of the last delivery"`
 }
 
 func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
@@ -35,17 +35,17 @@ func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
 
 // Forge is a git host that receives commit statuses.
 type Forge struct {
-	Address string           `json:"address" doc:"What lies below it is told there, such as github.com or git.example.com/acme"`
+	Address string           `json:"address" doc:"Repositories under this address report to the forge, such as github.com or git.example.com/acme"`
 	Kind    fsm.ListenerKind `json:"kind"`
-	URL     string           `json:"url" doc:"Of its API"`
+	URL     string           `json:"url" doc:"Base URL of the forge API"`
 	Told
 }
 
 // NewForge is a request to configure a forge.
 type NewForge struct {
-	Kind  fsm.ListenerKind `json:"kind,omitempty" enum:"github,gitlab,gitea" doc:"Needed but for github.com, gitlab.com and codeberg.org. Forgejo is gitea"`
-	URL   string           `json:"url,omitempty" maxLength:"2048" doc:"Of its API; default: where the kind has it on that host, by https"`
-	Token string           `json:"token" minLength:"1" doc:"That may set the status of commits"`
+	Kind  fsm.ListenerKind `json:"kind,omitempty" enum:"github,gitlab,gitea" doc:"Required except for github.com, gitlab.com and codeberg.org. Use gitea for Forgejo"`
+	URL   string           `json:"url,omitempty" maxLength:"2048" doc:"Base URL of the forge API; defaults to the standard HTTPS location for the kind on that host"`
+	Token string           `json:"token" minLength:"1" doc:"Access token with permission to set commit statuses"`
 }
 
 // notificationHandler manages notification targets: forges and outgoing webhooks.
@@ -59,16 +59,16 @@ type notificationHandler struct {
 func (h *notificationHandler) registerForges(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-forges", Method: http.MethodGet, Path: prefix + "/forges", Tags: []string{"forges"},
-		Summary: "List the forges that show the status of commits", Middlewares: reg.withETag(fromState),
+		Summary: "List the forges that receive commit statuses", Middlewares: reg.withETag(fromState),
 	}, h.listForges)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-forge", Method: http.MethodPut, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Have a forge show the status of commits", Description: "What it refused so far is told once more. No answer ever holds the token.",
+		Summary: "Add or update a forge", Description: "Statuses that the forge rejected earlier are sent again. Responses never include the token.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setForge)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-forge", Method: http.MethodDelete, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Tell a forge nothing more, and forget its token", Middlewares: reg.routed(leaderWrite),
+		Summary: "Remove a forge and its token", Middlewares: reg.routed(leaderWrite),
 	}, h.removeForge)
 }
 
@@ -111,12 +111,12 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 ) (*indexOutput, error) {
 	address := strings.TrimSuffix(strings.ToLower(in.Address), "/**") // an address includes its subgroups
 	if !forgeAddress.MatchString(address) || strings.Contains(address, "..") {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "address %.80q: want what a clone URL has behind its https://, such as git.example.com or git.example.com/acme", in.Address)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "address %.80q: must be the start of a clone URL without https://, such as git.example.com or git.example.com/acme", in.Address)
 	}
 	host, _, _ := strings.Cut(address, "/")
 	l := fsm.Listener{Name: fsm.ForgeListener(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
 	if l.Kind == "" {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "kind: %s may be anything: say github, gitlab or gitea", host)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "kind: required for %s: use github, gitlab or gitea", host)
 	}
 	l.URL = "https://" + host + forgePaths[l.Kind]
 	if host == "github.com" {
@@ -143,10 +143,10 @@ func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, sec
 func checkTargetURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" {
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: want one such as https://git.example.com/hook")
+		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: must be an HTTP or HTTPS URL such as https://git.example.com/hook")
 	}
 	if u.User != nil {
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: leave the user and password out: whoever lists it would see them")
+		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: must not contain a user name or password, because listings show the URL")
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (h *notificationHandler) removeForge(ctx context.Context, in *struct {
 },
 ) (*indexOutput, error) {
 	name := fsm.ForgeListener(strings.TrimSuffix(in.Address, "/**"))
-	return h.removeTarget(ctx, name, "there is no forge "+in.Address+": see `narwhal forge list`")
+	return h.removeTarget(ctx, name, "forge "+in.Address+" not found: see `narwhal forge list`")
 }
 
 func (h *notificationHandler) removeTarget(ctx context.Context, name, notFoundDetail string) (*indexOutput, error) {

@@ -27,7 +27,7 @@ func (h *peerHandler) serveHeads(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if h.heads == nil {
-		problem(http.StatusNotFound, CodeNotFound, "this node runs no jobs, and so no git").write(w)
+		problem(http.StatusNotFound, CodeNotFound, "git is unavailable because this node runs no jobs").write(w)
 		return
 	}
 	heads, err := h.heads(r.Context(), req.CloneURL)

@@ -20,7 +20,7 @@ import (
 
 // DeclaredInputs lists the inputs that a pipeline file accepts for manual builds.
 type DeclaredInputs struct {
-	Inputs []pipeline.Input `json:"inputs" doc:"In the order of the file"`
+	Inputs []pipeline.Input `json:"inputs" doc:"Inputs in file order"`
 }
 
 const (
@@ -57,7 +57,7 @@ type inputHandler struct {
 func (h *inputHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-inputs", Method: http.MethodGet, Path: prefix + "/builds/{id}/inputs", Tags: []string{"builds"},
-		Summary: "Show which inputs a build's narwhal.yml declares", Middlewares: reg.routed(onReplica),
+		Summary: "List the inputs that the narwhal.yml of a build declares", Middlewares: reg.routed(onReplica),
 	}, func(ctx context.Context, in *buildInput) (*struct{ Body DeclaredInputs }, error) {
 		b, ok := stateOf(ctx).Build(in.ID)
 		if !ok {
@@ -132,7 +132,7 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 	defer cancel()
 	_, a := logOrigin(h.state.State(), plan.ID, plan.Attempts[len(plan.Attempts)-1])
 	if slices.ContainsFunc(h.cluster.Members(), func(m Member) bool { return m.ID == a.Node && !m.Alive }) {
-		return nil, fmt.Errorf("node %s, which has planned the build, is away", h.peers.nodeName(a.Node))
+		return nil, fmt.Errorf("node %s, which planned the build, is offline", h.peers.nodeName(a.Node))
 	}
 	if a.Node == h.cluster.Self() {
 		d.inputs, d.err = h.readInputs(ctx, b.Commit)
@@ -143,7 +143,7 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 		d.expires, d.err = now.Add(inputsErrorTTL), cachedError{d.err}
 	}
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("its file could not be read in time: %w", ctx.Err()) // not cached: another caller may have more time
+		return nil, fmt.Errorf("timed out reading the pipeline file: %w", ctx.Err()) // not cached: another caller may have more time
 	}
 	h.cache.mu.Lock()
 	defer h.cache.mu.Unlock()
@@ -156,7 +156,7 @@ func (h *inputHandler) inputsOf(ctx context.Context, b *fsm.Build) ([]pipeline.I
 
 func (h *inputHandler) readInputs(ctx context.Context, c fsm.Commit) ([]pipeline.Input, error) {
 	if h.readFile == nil {
-		return nil, fmt.Errorf("node %s runs no jobs, and so has no git", h.peers.nodeName(h.cluster.Self()))
+		return nil, fmt.Errorf("git is unavailable because node %s runs no jobs", h.peers.nodeName(h.cluster.Self()))
 	}
 	inputs, err := h.readFile(ctx, c)
 	if _, invalid := errors.AsType[pipeline.Errors](err); invalid {
@@ -176,7 +176,7 @@ func (h *inputHandler) requestInputs(ctx context.Context, node fsm.NodeID, c fsm
 	}
 	resp, err := h.peers.roundTrip(node, req)
 	if err != nil {
-		return nil, fmt.Errorf("node %s, which has planned the build, does not answer", h.peers.nodeName(node))
+		return nil, fmt.Errorf("node %s, which planned the build, is unreachable", h.peers.nodeName(node))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
@@ -187,7 +187,7 @@ func (h *inputHandler) requestInputs(ctx context.Context, node fsm.NodeID, c fsm
 		if p.Code == CodeInvalid {
 			return nil, &p
 		}
-		return nil, fmt.Errorf("node %s, which has planned the build: %s", h.peers.nodeName(node), p.Detail)
+		return nil, fmt.Errorf("node %s, which planned the build: %s", h.peers.nodeName(node), p.Detail)
 	}
 	var out DeclaredInputs
 	err = json.NewDecoder(resp.Body).Decode(&out)

@@ -24,29 +24,29 @@ type jobHandler struct {
 func (h *jobHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-jobs", Method: http.MethodGet, Path: prefix + "/jobs", Tags: []string{"jobs"},
-		Summary: "List jobs, the newest build's first", Middlewares: reg.withETag(fromState),
+		Summary: "List jobs, newest build first", Middlewares: reg.withETag(fromState),
 	}, h.listJobs)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}", Tags: []string{"jobs"},
-		Summary: "Show a job with its attempts", Middlewares: reg.withETag(fromState),
+		Summary: "Get a job and its attempts", Middlewares: reg.withETag(fromState),
 	}, h.showJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}/why", Tags: []string{"jobs"},
-		Summary: "Say, per node, why a job does not run", Description: "The leader answers; other nodes pass the request on.",
+		Summary: "Explain why a job is not running, for each node", Description: "Served by the leader; other nodes forward the request.",
 		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-jobs", Method: http.MethodGet, Path: prefix + "/jobs/why", Tags: []string{"jobs"},
-		Summary: "Say why several jobs do not run", Description: "As for one. Jobs that are not there are left out.",
+		Summary: "Explain why several jobs are not running", Description: "Like explain-job, for several jobs. Unknown jobs are omitted.",
 		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJobs)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "approve-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/approve", Tags: []string{"jobs"},
-		Summary: "Let a job, or a step of it, go on that waits for a person", Middlewares: reg.routed(leaderWrite),
+		Summary: "Approve a job or step that is awaiting approval", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, true) })
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "reject-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/reject", Tags: []string{"jobs"},
-		Summary: "End a job that waits for a person, or fail its step", Middlewares: reg.routed(leaderWrite),
+		Summary: "Reject a job or step that is awaiting approval", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *decisionInput) (*jobOutput, error) { return h.decideJob(ctx, in, false) })
 }
 
@@ -62,7 +62,7 @@ func (h *jobHandler) listJobs(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
 	Status fsm.Status  `query:"status" enum:"blocked,held,queued,assigned,running,passed,failed,errored,canceled,skipped"`
-	Node   string      `query:"node" doc:"The ID or name of the node of the current attempt"`
+	Node   string      `query:"node" doc:"ID or name of the node of the current attempt"`
 	Build  fsm.BuildID `query:"build"`
 },
 ) (*jobList, error) {
@@ -127,7 +127,7 @@ func findJob(s *fsm.State, text string) (*fsm.Job, error) {
 	}
 	j, ok := s.Job(id)
 	if !ok {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no job %s: see the jobs of build %d", id, id.Build)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "job %s not found: see the jobs of build %d", id, id.Build)
 	}
 	return j, nil
 }
@@ -137,7 +137,7 @@ type Explanation struct {
 	Job      fsm.JobID    `json:"job"`
 	Status   fsm.Status   `json:"status"`
 	Reasons  []fsm.Reason `json:"reasons"`
-	Estimate Estimate     `json:"estimate,omitzero" doc:"What history says of it; absent where that is nothing"`
+	Estimate Estimate     `json:"estimate,omitzero" doc:"Timing estimate from earlier builds; absent if there is no history"`
 }
 
 func (h *jobHandler) explainJob(ctx context.Context, in *jobInput) (*struct{ Body Explanation }, error) {
@@ -167,7 +167,7 @@ type explanationList struct {
 
 func (h *jobHandler) explainJobs(ctx context.Context, in *struct {
 	ReadInput
-	Jobs []string `query:"jobs" required:"true" maxItems:"100" example:"42.1,42.2" doc:"Their IDs, with commas between them"`
+	Jobs []string `query:"jobs" required:"true" maxItems:"100" example:"42.1,42.2" doc:"Comma-separated job IDs"`
 },
 ) (*explanationList, error) {
 	state, caller := stateOf(ctx), callerOf(ctx)
@@ -196,8 +196,8 @@ func (h *jobHandler) explainJobs(ctx context.Context, in *struct {
 
 type decisionInput struct {
 	ID      string `path:"id" pattern:"^[0-9]+\\.[0-9]+$" example:"42.1"`
-	Attempt int    `query:"attempt" minimum:"0" doc:"With a step: the attempt that is decided on. The decision is refused where another one is on its way by then; by default it is the one that this node knows of"`
-	Step    string `query:"step" maxLength:"100" doc:"Decide on this manual step of the job's current attempt, instead of on the job"`
+	Attempt int    `query:"attempt" minimum:"0" doc:"Attempt to which a step decision applies. The decision is rejected if another attempt has started. Defaults to the latest attempt that this node knows"`
+	Step    string `query:"step" maxLength:"100" doc:"Manual step of the current attempt to decide on, instead of the job"`
 }
 
 // decisionProblem converts the error of a rejected approval or rejection to a Problem.
@@ -205,13 +205,13 @@ func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
 	case errors.Is(err, fsm.ErrNotHeld):
 		if a, ok := j.Current(); ok && len(a.Asks()) > 0 {
-			return problem(http.StatusConflict, CodeConflict, "job %s is %s, and its step %s waits for a person: name the step", j.ID, j.Status, a.Asks()[0])
+			return problem(http.StatusConflict, CodeConflict, "job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.Asks()[0])
 		}
-		return problem(http.StatusConflict, CodeConflict, "job %s does not wait for a person: it is %s", j.ID, j.Status)
+		return problem(http.StatusConflict, CodeConflict, "job %s is not awaiting approval: it is %s", j.ID, j.Status)
 	case errors.Is(err, fsm.ErrNoStep):
 		return problem(http.StatusNotFound, CodeNotFound, "job %s has no step %q: see the steps of the job", j.ID, step)
 	case errors.Is(err, fsm.ErrStale):
-		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: another attempt is on its way by now, which asks anew: see the job, then decide on that", step, j.ID)
+		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: another attempt has started and needs its own decision: check the job, then decide again", step, j.ID)
 	case errors.Is(err, fsm.ErrNotManual), errors.Is(err, fsm.ErrDecided), errors.Is(err, fsm.ErrNotPlaced), errors.Is(err, fsm.ErrJobEnded):
 		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: %s; the job is %s", step, j.ID, err, j.Status)
 	}

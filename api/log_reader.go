@@ -17,11 +17,11 @@ import (
 )
 
 // errNoLog is returned when no node has the log of an attempt.
-var errNoLog = errors.New("there is no log of this attempt")
+var errNoLog = errors.New("log not found")
 
 // errOnlyCopy is returned when a replica was read to its end but the log may have more lines. Replicas are updated
 // once a second.
-var errOnlyCopy = errors.New("only a copy of the log could be read")
+var errOnlyCopy = errors.New("only a replica of the log is available")
 
 // logReader reads job logs from wherever they are stored: this node, another node, or a sealed blob.
 type logReader struct {
@@ -149,7 +149,7 @@ func (lr *logReader) sealedLines(ctx context.Context, b fsm.Blob, offset int64) 
 	return func(yield func(joblog.Line, error) bool) {
 		reader, err := lr.sealed.Read(ctx, b, offset)
 		if err != nil {
-			lr.log.Debug("read sealed log", "digest", b.Digest, "err", err)
+			lr.log.Debug("reading sealed log failed", "digest", b.Digest, "err", err)
 			if errors.Is(err, ErrBucket) {
 				yield(joblog.Line{}, lr.asProblem(err))
 				return
@@ -220,13 +220,13 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 	target := fmt.Sprintf("http://%s%s/logs/%s/%d?%s", node, nodePrefix, ref.job, ref.attempt, q.Encode())
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
-		return fmt.Errorf("read log at node %s: %w", node, err)
+		return fmt.Errorf("read log from node %s: %w", node, err)
 	}
 	unreachable := problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-		"the log is on node %s, which does not answer: it can be read when the node is back", lr.peers.nodeName(node))
+		"the log is on node %s, which is unreachable: try again when the node is back", lr.peers.nodeName(node))
 	resp, err := lr.peers.roundTrip(node, req)
 	if err != nil {
-		lr.log.Debug("read log at another node", "node", node, "err", err)
+		lr.log.Debug("reading log from peer failed", "node", node, "err", err)
 		return unreachable
 	}
 	defer func() { _ = resp.Body.Close() }()
@@ -248,7 +248,7 @@ func (lr *logReader) fetchLines(ctx context.Context, node fsm.NodeID, ref logRef
 			if scan.Err() != nil {
 				return unreachable // the connection broke in the middle of a line
 			}
-			return fmt.Errorf("read log at node %s: %w", node, err)
+			return fmt.Errorf("read log from node %s: %w", node, err)
 		}
 		if !yield(line, nil) {
 			return nil
@@ -265,12 +265,12 @@ const maxLogLine = 8 * joblog.MaxLine
 
 // logNotFound returns the Problem for a finished attempt whose log no node has.
 func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, is on no node any more%s",
+	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, no longer exists on any node%s",
 		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
 }
 
 // logIncomplete returns the Problem for a log whose bytes after offset exist only on the attempt's node.
 func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
-	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are on node %s only, which does not answer: they can be read when it is back",
+	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
 		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
 }

@@ -40,8 +40,8 @@ func seal(w *apitest.World, id fsm.JobID, n int, from, to *apitest.Node) fsm.Blo
 // The log of a dead node is read from a replica or from the sealed blob.
 func TestLogOfADeadNode(t *testing.T) {
 	for name, down := range map[string]func(*apitest.Node){
-		"gossip says so":         func(n *apitest.Node) { n.Down = true },
-		"gossip does not see it": func(n *apitest.Node) { n.Deaf = true },
+		"down in gossip":                  func(n *apitest.Node) { n.Down = true },
+		"unreachable but alive in gossip": func(n *apitest.Node) { n.Deaf = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c", "d")
@@ -54,7 +54,7 @@ func TestLogOfADeadNode(t *testing.T) {
 			const path = "/api/v1/jobs/1.1/logs"
 			for _, at := range []string{"a", "c", "d"} {
 				if a := w.Nodes[fsm.NodeID(at)].Call("GET", path, "").Want(200); a.Body != "one\ntwo\n" {
-					t.Errorf("at %s, from the copy: %q", at, a.Body)
+					t.Errorf("at %s, from the replica: %q", at, a.Body)
 				}
 			}
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 100})
@@ -66,7 +66,7 @@ func TestLogOfADeadNode(t *testing.T) {
 			}
 			w.Nodes["c"].Down = true // the sealed blob is unavailable, so fall back to the replica
 			if a := w.Nodes["a"].Call("GET", path, "").Want(200); a.Body != "one\ntwo\n" {
-				t.Errorf("without its holder: %q", a.Body)
+				t.Errorf("without the holder of the sealed log: %q", a.Body)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func TestNewestReplicaIsRead(t *testing.T) {
 		}
 		w.Nodes[newest].Logs.Write(t, id, 1, "one", "two")
 		if a := w.Nodes["a"].Call("GET", fmt.Sprintf("/api/v1/jobs/%d.1/logs", i+1), "").Want(200); a.Body != "one\ntwo\n" {
-			t.Errorf("with the newest copy on %s: %q", newest, a.Body)
+			t.Errorf("with the newest replica on %s: %q", newest, a.Body)
 		}
 	}
 }
@@ -100,10 +100,10 @@ func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w.Start(id)
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
 	if a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body, "30 days") {
-		t.Errorf("it does not say why: %s", a.Body)
+		t.Errorf("the error does not state the retention: %s", a.Body)
 	}
 	if page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200); !strings.Contains(page.Body, "nodes keep logs for 30 days") {
-		t.Errorf("the page does not say why: %s", page.Body)
+		t.Errorf("the page does not state the retention: %s", page.Body)
 	}
 }
 
@@ -137,14 +137,14 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 9})
 	got := s.Tale()
 	if got[len(got)-1] != "end 2 passed" || !slices.Contains(got, "line 2 again") {
-		t.Errorf("it goes on with %q", got)
+		t.Errorf("remaining events %q", got)
 	}
 }
 
 // A replica can lack the last second of a log. A stream waits for the rest and reports a problem if it does not
 // arrive. A plain read reports the missing part immediately.
 func TestEndOfALogOnADeadNode(t *testing.T) {
-	for name, back := range map[string]bool{"it comes back": true, "it stays away": false} {
+	for name, back := range map[string]bool{"rest arrives": true, "rest never arrives": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, func(c *api.Config) {
 				if c.HoldForLog = time.Minute; !back {
@@ -164,7 +164,7 @@ func TestEndOfALogOnADeadNode(t *testing.T) {
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: info.Size()})
 			a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
 			if missing := a.Header.Get(api.HeaderMissing); a.Body != "one\n" || !strings.Contains(missing, fmt.Sprintf("the last %d bytes", info.Size()/2)) {
-				t.Errorf("it reads %q, and that is missing: %q", a.Body, missing)
+				t.Errorf("body %q, missing header %q", a.Body, missing)
 			}
 			s := w.Nodes["a"].Stream("/api/v1/jobs/1.1/logs/stream")
 			s.WantNext("status 1 passed")

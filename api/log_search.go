@@ -18,23 +18,23 @@ const maxSearchResults = 10_000
 
 // FoundLines is the result of a log search.
 type FoundLines struct {
-	Lines    []int `json:"lines" doc:"Their numbers, from 1: the first 10,000"`
-	Total    int   `json:"total" doc:"How many there are"`
-	Searched int   `json:"searched" doc:"How many lines the log has now"`
+	Lines    []int `json:"lines" doc:"Numbers of the first 10,000 matching lines, starting at 1"`
+	Total    int   `json:"total" doc:"Total number of matching lines"`
+	Searched int   `json:"searched" doc:"Number of lines searched"`
 	// Missing is a message for users.
-	Missing string `json:"missing,omitempty" doc:"Why a part of the log could not be searched"`
+	Missing string `json:"missing,omitempty" doc:"Why part of the log could not be searched"`
 }
 
 type searchInput struct {
 	ID      string `path:"id" example:"42.1"`
-	Text    string `query:"q" required:"true" minLength:"1" maxLength:"1000" doc:"What to look for, in whatever case; colours are not in its way"`
-	Attempt int    `query:"attempt" minimum:"1" doc:"The current one where left out"`
+	Text    string `query:"q" required:"true" minLength:"1" maxLength:"1000" doc:"Text to search for; case and color codes are ignored"`
+	Attempt int    `query:"attempt" minimum:"1" doc:"Attempt number; defaults to the current attempt"`
 }
 
 func (h *logHandler) registerSearch(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "search-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/search", Tags: []string{"logs"},
-		Summary: "Find the lines of a job's log that have a text", Middlewares: reg.routed(onReplica),
+		Summary: "Search the log of a job", Middlewares: reg.routed(onReplica),
 	}, h.searchLog)
 }
 

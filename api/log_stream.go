@@ -64,13 +64,13 @@ func (f *logStream) resume(id string) error {
 	if first, second, ok := strings.Cut(id, "/"); ok {
 		var err error
 		if n, err = strconv.Atoi(first); err != nil || n < 1 {
-			return fmt.Errorf("%q: want ATTEMPT/OFFSET", id)
+			return fmt.Errorf("%q: expected ATTEMPT/OFFSET", id)
 		}
 		offset = second
 	}
 	at, err := strconv.ParseInt(offset, 10, 64)
 	if err != nil || at < 0 {
-		return fmt.Errorf("%q: want ATTEMPT/OFFSET", id)
+		return fmt.Errorf("%q: expected ATTEMPT/OFFSET", id)
 	}
 	if !f.pinned || n == f.n {
 		f.n, f.offset = n, at

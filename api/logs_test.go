@@ -20,14 +20,14 @@ func TestReadLog(t *testing.T) {
 	const path = "/api/v1/jobs/1.1/logs"
 	for _, n := range w.Nodes { // a job without a log yet has an empty log, not an error
 		if a := n.Call("GET", path, "").Want(200); a.Body != "" || a.Header.Get(api.HeaderNextOffset) != "0" {
-			t.Errorf("before it is placed: %q %v", a.Body, a.Header)
+			t.Errorf("before placement: %q %v", a.Body, a.Header)
 		}
 	}
 	w.Assign(id, "b")
 	w.Start(id)
 	for _, n := range w.Nodes {
 		if a := n.Call("GET", path, "").Want(200); a.Body != "" {
-			t.Errorf("before its file is there: %q", a.Body)
+			t.Errorf("before the log file exists: %q", a.Body)
 		}
 	}
 	w.Nodes["b"].Logs.Write(t, id, 1, "one", "ünïcode \x1b[31mred", "three")
@@ -73,17 +73,17 @@ func TestUnavailableLog(t *testing.T) {
 	w.Start(job(1, 1))
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
 	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body, "host-b") {
-		t.Errorf("it does not name the node: %s", a.Body)
+		t.Errorf("the error does not name the node: %s", a.Body)
 	}
 	w.Assign(job(1, 2), "b")
 	w.Must(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 1, By: "t"}})
 	w.Finish(job(1, 2), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
 	if a := n.Call("GET", "/api/v1/jobs/1.2/logs", "").Want(200); a.Body != "" {
-		t.Errorf("one that never wrote: %q", a.Body)
+		t.Errorf("attempt without output: got %q", a.Body)
 	}
 	w.Nodes["b"].Down = true
 	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(503, api.CodeNodeUnreachable); !strings.Contains(a.Body, "host-b") {
-		t.Errorf("it does not name the node: %s", a.Body)
+		t.Errorf("the error does not name the node: %s", a.Body)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestLongLog(t *testing.T) {
 			t.Errorf("at %s: trailer %v, header %v", n.ID, a.Trailer, a.Header)
 		}
 		if again := n.Call("GET", "/api/v1/jobs/1.1/logs?offset="+next, ""); again.Body != "" {
-			t.Errorf("at %s, from its end: %q", n.ID, again.Body)
+			t.Errorf("at %s, from the end: %q", n.ID, again.Body)
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestLongLog(t *testing.T) {
 // The node that has the log disconnects in the middle of a line. The client must get neither an apparently complete
 // log nor an internal error.
 func TestTruncatedLog(t *testing.T) {
-	for name, size := range map[string]int{"before the answer's head": 10, "after it": 3 << 20} {
+	for name, size := range map[string]int{"before the response header": 10, "after the response header": 3 << 20} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b")
 			id := job(w.Build("test"), 1)
@@ -145,12 +145,12 @@ func TestTruncatedLog(t *testing.T) {
 			var p api.Problem
 			if size < 1000 {
 				if err := json.NewDecoder(resp.Body).Decode(&p); err != nil || resp.StatusCode != 503 || p.Code != api.CodeNodeUnreachable {
-					t.Errorf("answered %s %+v, %v", resp.Status, p, err)
+					t.Errorf("got %s %+v, error %v", resp.Status, p, err)
 				}
 			} else if n, err := resp.Body.Read(make([]byte, 16)); err != nil || n == 0 {
-				t.Errorf("answered %s with nothing: %v", resp.Status, err)
+				t.Errorf("got %s with an empty body: %v", resp.Status, err)
 			} else if err := yieldAll(resp); err == nil {
-				t.Error("it ended as if it were whole")
+				t.Error("the truncated response ended without an error")
 			}
 		})
 	}

@@ -26,22 +26,22 @@ func (h *nodeHandler) register(reg *registrar) {
 	}, h.listNodes)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-node", Method: http.MethodGet, Path: prefix + "/nodes/{id}", Tags: []string{"nodes"},
-		Summary: "Show a node", Description: "By its ID or its name.", Middlewares: reg.withETag(fromStateAndNode),
+		Summary: "Get a node", Description: "The node can be given by ID or name.", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showNode)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "drain-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/drain", Tags: []string{"nodes"},
-		Summary: "Give a node no new jobs", Description: "What runs on it runs on, until the deadline, if there is one. The last word counts, also on that.",
+		Summary: "Drain a node", Description: "The node gets no new jobs. Running jobs continue until the deadline, if there is one. A later request replaces an earlier one, including its deadline.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.drainNode)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "resume-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/resume", Tags: []string{"nodes"},
-		Summary: "Give a drained node jobs again", Middlewares: reg.routed(leaderWrite),
+		Summary: "Resume a drained node", Middlewares: reg.routed(leaderWrite),
 	}, func(ctx context.Context, in *NodeInput) (*nodeOutput, error) {
 		return h.setDrain(ctx, in.ID, fsm.DrainNode{})
 	})
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "leave", Method: http.MethodPost, Path: prefix + "/leave", Tags: []string{"nodes"},
-		Summary: "Take the node that is asked out of the cluster for good", Middlewares: reg.routed(onThisNode),
+		Summary: "Permanently remove the responding node from the cluster", Middlewares: reg.routed(onThisNode),
 	}, h.leave)
 }
 
@@ -94,21 +94,21 @@ func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, erro
 		}
 	}
 	if found == nil {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no node %q: `narwhal nodes` lists them", text)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "node %q not found: see `narwhal nodes`", text)
 	}
 	return &nodeOutput{Index: state.Index(), Body: *found}, nil
 }
 
 func (h *nodeHandler) drainNode(ctx context.Context, in *struct {
 	NodeInput
-	Deadline string `query:"deadline" example:"30m" doc:"How long what runs there may go on; what is left then is stopped and runs elsewhere. By default for ever"`
+	Deadline string `query:"deadline" example:"30m" doc:"How long running jobs may continue before they are stopped and rescheduled. By default there is no deadline"`
 },
 ) (*nodeOutput, error) {
 	c := fsm.DrainNode{Drain: true}
 	if in.Deadline != "" {
 		d, err := time.ParseDuration(in.Deadline)
 		if err != nil || d < 0 {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "deadline %q: want a time such as 30m, or 0s to move all at once", in.Deadline)
+			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "deadline %q: must be a duration such as 30m, or 0s to move all jobs immediately", in.Deadline)
 		}
 		c.Until = h.now().Add(d)
 	}

@@ -21,9 +21,9 @@ func openAPIConfig(version string) huma.Config {
 	config.OpenAPIPath, config.DocsPath, config.SchemasPath = "", "", ""
 	config.CreateHooks = nil
 	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
-	config.Info.Description = "Every node answers. Writes at a node that does not lead are answered 307 to the leader's address, named in " + HeaderLeader + "."
+	config.Info.Description = "Every node serves the API. A node that is not the leader responds to writes with a 307 redirect to the leader, whose address is also in " + HeaderLeader + "."
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		"token": {Type: "http", Scheme: "bearer", Description: "An API token, nwa_…; each operation says in x-role what it has to be good for"},
+		"token": {Type: "http", Scheme: "bearer", Description: "An API token (nwa_…). The x-role field of each operation gives the required role."},
 	}
 	config.Security = []map[string][]string{{"token": {}}}
 	return config

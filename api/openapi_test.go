@@ -51,7 +51,7 @@ func TestDocument(t *testing.T) {
 			ids[op.OperationID] = name
 			for _, in := range strings.Split(path, "/") {
 				if name, ok := strings.CutPrefix(in, "{"); ok && !op.has(strings.TrimSuffix(name, "}"), "path") {
-					t.Errorf("%s does not say what %s is", op.OperationID, in)
+					t.Errorf("%s does not document the parameter %s", op.OperationID, in)
 				}
 			}
 		}
@@ -67,14 +67,14 @@ func TestDocument(t *testing.T) {
 		{"get", "/api/v1/jobs/{id}/logs", "offset", "query"}, {"get", "/api/v1/jobs/{id}/logs/stream", "Last-Event-ID", "header"},
 	} {
 		if !d.Paths[want.path][want.method].has(want.param, want.in) {
-			t.Errorf("%s %s does not say that it takes %s", want.method, want.path, want.param)
+			t.Errorf("%s %s does not document the parameter %s", want.method, want.path, want.param)
 		}
 	}
 	checkReferences(t, d)
 	schemas, _ := d.raw["components"].(map[string]any)["schemas"].(map[string]any)
 	for name := range schemas {
 		if strings.HasSuffix(name, "Response") {
-			t.Errorf("schema %s is named as generators name their own: give what the route answers a type with a name", name)
+			t.Errorf("schema %s ends in Response, which collides with generated client types: give the response body a named type", name)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func TestDocumentedRoutesAreServed(t *testing.T) {
 		method, path, _ := strings.Cut(op, " ")
 		if strings.HasSuffix(path, "/stream") || strings.HasSuffix(path, "/events") {
 			n.Stream(fillPath(path))
-		} else if a := n.Call(method, fillPath(path), ""); strings.Contains(a.Body, "there is nothing at") {
+		} else if a := n.Call(method, fillPath(path), ""); strings.Contains(a.Body, "no route for") {
 			t.Errorf("%s: %s", op, a.Body)
 		}
 	}
@@ -110,7 +110,7 @@ func checkReferences(t *testing.T, d document) {
 					at = m[key]
 				}
 				if at == nil {
-					t.Errorf("%s leads nowhere", ref)
+					t.Errorf("reference %s does not resolve", ref)
 				}
 			}
 			for _, key := range slices.Sorted(maps.Keys(v)) {
@@ -124,7 +124,7 @@ func checkReferences(t *testing.T, d document) {
 	}
 	walk(d.raw)
 	if refs < 20 {
-		t.Errorf("the document has %d references only", refs)
+		t.Errorf("the document has only %d references", refs)
 	}
 }
 

@@ -52,7 +52,7 @@ const maxReturnPath = 2 << 10 // bytes
 type noPages struct{}
 
 func (noPages) SignIn(w http.ResponseWriter, status int, _ SignIn) {
-	problem(max(status, http.StatusUnauthorized), CodeUnauthorized, "this node has no pages: use the API token").write(w)
+	problem(max(status, http.StatusUnauthorized), CodeUnauthorized, "this node has no web UI: use an API token").write(w)
 }
 
 func (noPages) Problem(w http.ResponseWriter, _ *http.Request, p *Problem) { p.write(w) }
@@ -170,7 +170,7 @@ func (s *Server) Do(r *http.Request, c Call, out any) (index uint64, err error) 
 	}
 	index, _ = strconv.ParseUint(rec.header.Get(HeaderIndex), 10, 64) // always present after a write
 	if err := json.Unmarshal(rec.body.Bytes(), out); err != nil {
-		return 0, problem(http.StatusInternalServerError, CodeInternal, "read what the API answers: %s", err)
+		return 0, problem(http.StatusInternalServerError, CodeInternal, "decode API response: %s", err)
 	}
 	return index, nil
 }

@@ -11,7 +11,7 @@ import (
 // PageInput holds the cursor pagination parameters that every list accepts. An item that exists during the whole
 // listing appears exactly once, even if other items are added or removed.
 type PageInput struct {
-	Cursor string `query:"cursor" maxLength:"1024" doc:"next, of the page before; absent: the first page"`
+	Cursor string `query:"cursor" maxLength:"1024" doc:"The next value from the previous page; omit it for the first page"`
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 }
 
@@ -28,7 +28,7 @@ func (in PageInput) number() (uint64, error) {
 }
 
 func badCursor() *Problem {
-	return problem(http.StatusUnprocessableEntity, CodeInvalid, "cursor: want next as the page before had it")
+	return problem(http.StatusUnprocessableEntity, CodeInvalid, "cursor: must be the next value from the previous page")
 }
 
 // pageOf sorts all by key and returns the requested page and the next cursor. Keys must be unique.

@@ -43,7 +43,7 @@ func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path strin
 	if resp.StatusCode != http.StatusOK {
 		p := &Problem{}
 		if json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(p) != nil || p.Detail == "" {
-			return fmt.Errorf("it answers %s", resp.Status)
+			return fmt.Errorf("unexpected response %s", resp.Status)
 		}
 		p.Status = resp.StatusCode
 		return p
@@ -68,7 +68,7 @@ func gather[T any](ctx context.Context, c *peerClient, request func(context.Cont
 			if !m.Alive {
 				mu.Lock()
 				defer mu.Unlock()
-				miss(m, "it is away")
+				miss(m, "node is offline")
 				return
 			}
 			ctx, cancel := context.WithTimeout(ctx, c.timeout)

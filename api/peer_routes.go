@@ -102,7 +102,7 @@ func (h *peerHandler) sendStored(w http.ResponseWriter, f io.ReadCloser, size in
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 	if _, err := io.Copy(w, f); err != nil {
-		h.log.Debug("send to another node", "err", err)
+		h.log.Debug("sending blob to peer failed", "err", err)
 	}
 }
 
@@ -112,7 +112,7 @@ func (h *peerHandler) confirmStored(w http.ResponseWriter, r *http.Request, dige
 	case err != nil:
 		h.writeError(w, err)
 	case digest != r.PathValue("digest"):
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "what came has the SHA-256 %s", digest).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "digest mismatch: the uploaded data has SHA-256 %s", digest).write(w)
 	default:
 		w.WriteHeader(http.StatusNoContent)
 	}

@@ -17,8 +17,8 @@ func (reg *registrar) servePipelineSchema() {
 	schema := pipeline.Schema()
 	reg.handle(&huma.Operation{
 		OperationID: "read-schema", Method: http.MethodGet, Path: SchemaPath, Tags: []string{"pipelines"},
-		Summary: "Read the JSON Schema of narwhal.yml", Description: "As `narwhal schema` prints it. Needs no token.", Security: noToken,
-		Responses: map[string]*huma.Response{"200": {Description: "The schema", Content: map[string]*huma.MediaType{
+		Summary: "Get the JSON Schema of narwhal.yml", Description: "The same as the output of `narwhal schema`. No token is required.", Security: noToken,
+		Responses: map[string]*huma.Response{"200": {Description: "JSON Schema", Content: map[string]*huma.MediaType{
 			"application/schema+json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[map[string]any](), true, "Schema")},
 		}}},
 	}, onThisNode, func(w http.ResponseWriter, _ *http.Request) {

@@ -25,7 +25,7 @@ var (
 	// errNoLeader is returned if no leader was elected in time.
 	errNoLeader = errors.New("the cluster has no leader")
 	// errLeaderSilent is returned if the leader failed a recent probe.
-	errLeaderSilent = errors.New("the leader does not respond")
+	errLeaderSilent = errors.New("the leader is not responding")
 	// errLeaderBacklog is returned if the leader has not applied the entries of earlier terms.
 	errLeaderBacklog = errors.New("the leader is still applying the log")
 	// errLeaderChanged is returned if the leader changed during a probe.

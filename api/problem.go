@@ -15,7 +15,7 @@ import (
 type Problem struct {
 	Title  string              `json:"title"`
 	Status int                 `json:"status"`
-	Code   string              `json:"code" doc:"Names the problem for programs" example:"not_found"`
+	Code   string              `json:"code" doc:"Stable, machine-readable error code" example:"not_found"`
 	Detail string              `json:"detail" doc:"What went wrong and what to do"`
 	Errors []*huma.ErrorDetail `json:"errors,omitempty"`
 

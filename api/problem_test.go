@@ -18,7 +18,7 @@ func TestProblems(t *testing.T) {
 		status             int
 		code, detail       string
 	}{
-		{"GET", "/api/v1/builds/9", "", 404, api.CodeNotFound, "no build 9"},
+		{"GET", "/api/v1/builds/9", "", 404, api.CodeNotFound, "build 9 not found"},
 		{"GET", "/api/v1/nothing", "", 404, api.CodeNotFound, "openapi.json"},
 		{"DELETE", "/api/v1/builds/1", "", 404, api.CodeNotFound, "DELETE"},
 		{"GET", "/api/v1/builds?limit=999", "", 422, api.CodeInvalid, ""},
@@ -28,7 +28,7 @@ func TestProblems(t *testing.T) {
 		{"POST", "/api/v1/builds", "{", 400, api.CodeInvalid, ""},
 		{"GET", "/api/v1/jobs/x/logs", "", 422, api.CodeInvalid, ""},
 		{"GET", "/api/v1/builds/x/events", "", 422, api.CodeInvalid, "number"},
-		{"GET", "/api/v1/builds/9/events", "", 404, api.CodeNotFound, "no build 9"},
+		{"GET", "/api/v1/builds/9/events", "", 404, api.CodeNotFound, "build 9 not found"},
 	} {
 		a := n.Call(tt.method, tt.path, tt.body).WantProblem(tt.status, tt.code)
 		var fields map[string]any
@@ -50,7 +50,7 @@ func TestProblems(t *testing.T) {
 		locations[e.Location] = true
 	}
 	if !locations["body.repo"] || !locations["body"] && !locations["body.sha"] {
-		t.Errorf("it does not say which fields are wrong: %s", a.Body)
+		t.Errorf("the error does not name the invalid fields: %s", a.Body)
 	}
 	if got := n.Bare("GET", "/api/v1/builds", "").WantProblem(401, api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
 		t.Errorf("WWW-Authenticate %q", got)

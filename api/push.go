@@ -21,9 +21,9 @@ import (
 // PushResult is the response to a push.
 type PushResult struct {
 	Build  Build        `json:"build"`
-	Bundle string       `json:"bundle" doc:"The SHA-256 of what was pushed"`
-	Size   int64        `json:"size" doc:"Its bytes"`
-	Copies int          `json:"copies" doc:"On how many nodes it lies: 2, or 1 in a cluster of one"`
+	Bundle string       `json:"bundle" doc:"SHA-256 of the bundle"`
+	Size   int64        `json:"size" doc:"Size of the bundle in bytes"`
+	Copies int          `json:"copies" doc:"Number of nodes that store the bundle: 2, or 1 in a single-node cluster"`
 	Nodes  []fsm.NodeID `json:"nodes"`
 }
 
@@ -45,12 +45,12 @@ func (h *pushHandler) register(reg *registrar) {
 		return &huma.Param{Name: name, In: "query", Description: description, Required: required, Schema: &huma.Schema{Type: "string"}}
 	}
 	reg.handle(&huma.Operation{
-		OperationID: "push", Method: http.MethodPost, Path: prefix + "/push", Tags: []string{"builds"}, Summary: "Build a commit that is brought along",
-		Description: "The body is a git bundle with the commit. It is answered once the bundle lies on two nodes, where there are two. The leader answers; other nodes pass it on.",
+		OperationID: "push", Method: http.MethodPost, Path: prefix + "/push", Tags: []string{"builds"}, Summary: "Upload a commit and build it",
+		Description: "The body is a git bundle that contains the commit. The response is sent after two nodes have stored the bundle, if the cluster has two. Served by the leader; other nodes forward the request.",
 		Parameters: []*huma.Param{
-			param("repo", "The repository's name", true), param("sha", "The commit's", true),
-			param("ref", "Such as refs/heads/main, the default", false), param("message", "", false), param("author", "", false),
-			{Name: "input", In: "query", Description: "An input of its narwhal.yml, as name=value; may be given more than once", Schema: &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}},
+			param("repo", "Repository name", true), param("sha", "Commit SHA", true),
+			param("ref", "Git ref; defaults to refs/heads/main", false), param("message", "", false), param("author", "", false),
+			{Name: "input", In: "query", Description: "Input for narwhal.yml, as name=value; can be repeated", Schema: &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}},
 			{Name: "Idempotency-Key", In: "header", Description: "Requests with the same token and key take effect once", Schema: &huma.Schema{Type: "string"}},
 		},
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
@@ -78,7 +78,7 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	q := r.URL.Query()
 	key := r.Header.Get("Idempotency-Key")
 	if len(key) > maxIdempotencyKey {
-		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "Idempotency-Key: want at most %d bytes", maxIdempotencyKey)
+		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "Idempotency-Key: must be at most %d bytes", maxIdempotencyKey)
 	}
 	commit := fsm.Commit{
 		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"), Author: q.Get("author"),
@@ -127,7 +127,7 @@ func parseInputs(pairs []string) (map[string]string, error) {
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if _, twice := inputs[name]; !ok || twice {
-			return nil, fmt.Errorf("input %.60q: want name=value, each name once", pair)
+			return nil, fmt.Errorf("input %.60q: expected name=value with a unique name", pair)
 		}
 		inputs[name] = value
 	}
@@ -140,7 +140,7 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	const magic = "# v2 git bundle\n" // or v3, which has the same length
 	head, err := body.Peek(len(magic))
 	if text := string(head); err == nil && text != magic && text != strings.Replace(magic, "2", "3", 1) || errors.Is(err, io.EOF) {
-		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "the body is not a git bundle: make one with `git bundle create`")
+		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "the request body is not a git bundle: create one with `git bundle create`")
 	}
 	if err == nil {
 		digest, size, err = h.bundles.Put(r.Context(), body, h.bundleLimit)
@@ -149,7 +149,7 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	switch {
 	case errors.As(err, &tooLarge):
 		return "", 0, problem(http.StatusRequestEntityTooLarge, CodeTooLarge,
-			"the bundle is larger than %d MiB, the most that can be pushed: have the cluster fetch the commit from a git server instead", h.bundleLimit>>20)
+			"the bundle exceeds the push limit of %d MiB: let the cluster fetch the commit from a git server instead", h.bundleLimit>>20)
 	case err != nil && r.Context().Err() != nil:
 		return "", 0, r.Context().Err()
 	case err != nil:
@@ -168,11 +168,11 @@ func (h *pushHandler) copyBundle(ctx context.Context, digest string) ([]fsm.Node
 		if last = h.sendBundleTo(ctx, node, digest); last == nil {
 			return []fsm.NodeID{self, node}, nil
 		}
-		h.log.Warn("copy bundle to another node", "node", node, "err", last)
+		h.log.Warn("replicating bundle failed", "node", node, "err", last)
 	}
 	if len(others) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, CodeNoCopy,
-			"what was pushed could not be copied to a second node, so it is not accepted: try again, and see `narwhal nodes`")
+			"push rejected because the bundle could not be replicated to a second node: check `narwhal nodes` and try again")
 	}
 	return []fsm.NodeID{self}, nil
 }

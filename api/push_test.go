@@ -47,12 +47,12 @@ func TestPush(t *testing.T) {
 				t.Errorf("build %+v", b)
 			}
 			if a.Header.Get(api.HeaderIndex) == "" {
-				t.Error("the answer names no index")
+				t.Error("the response has no index header")
 			}
 			var again api.PushResult
 			push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Into(&again)
 			if again.Build.ID != p.Build.ID {
-				t.Errorf("pushed again with the same key it is build %d, was %d", again.Build.ID, p.Build.ID)
+				t.Errorf("repeating the push with the same key returned build %d, want %d", again.Build.ID, p.Build.ID)
 			}
 		})
 	}
@@ -67,13 +67,13 @@ func TestPushRejectsInvalidRequests(t *testing.T) {
 		return q
 	}
 	for name, q := range map[string]url.Values{
-		"no repository": with("repo", ""), "a repository that climbs": with("repo", "../x"), "no SHA": with("sha", ""),
-		"a SHA that is an option": with("sha", "--help"), "a ref that is an option": with("ref", "--all"),
+		"no repository": with("repo", ""), "path traversal in repository": with("repo", "../x"), "no SHA": with("sha", ""),
+		"option as SHA": with("sha", "--help"), "option as ref": with("ref", "--all"),
 	} {
 		t.Run(name, func(t *testing.T) { push(n, q, bundle).WantProblem(422, api.CodeInvalid) })
 	}
 	for name, body := range map[string]string{
-		"nothing": "", "less than a head": "# v2", "no bundle": "PK\x03\x04 a zip file and more of it", "a bundle of a later version": "# v4 git bundle\nx",
+		"nothing": "", "truncated header": "# v2", "not a bundle": "PK\x03\x04 a zip file and more of it", "unsupported bundle version": "# v4 git bundle\nx",
 	} {
 		t.Run(name, func(t *testing.T) { push(n, pushQuery(), body).WantProblem(422, api.CodeInvalid) })
 	}
@@ -81,29 +81,29 @@ func TestPushRejectsInvalidRequests(t *testing.T) {
 	push(n, pushQuery(), large).WantProblem(413, api.CodeTooLarge)
 	push(w.Nodes["b"], pushQuery(), large).WantProblem(413, api.CodeTooLarge)
 	if got := n.State().BuildCount(); got != 0 {
-		t.Errorf("refused pushes made %d builds", got)
+		t.Errorf("rejected pushes created %d builds", got)
 	}
 }
 
 func TestPushReplicatesTheBundle(t *testing.T) {
-	t.Run("one that does not answer is passed over", func(t *testing.T) {
+	t.Run("skips an unreachable node", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b", "c")
 		w.Nodes["b"].Deaf = true // gossip has not noticed yet
 		var p api.PushResult
 		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
 		if !slices.Equal(p.Nodes, []fsm.NodeID{"a", "c"}) {
-			t.Errorf("it lies on %v", p.Nodes)
+			t.Errorf("the bundle is on %v, want a and c", p.Nodes)
 		}
 	})
-	t.Run("refused while the other can't be reached", func(t *testing.T) {
+	t.Run("fails if no other node is reachable", func(t *testing.T) {
 		w := newWorld(t, nil, "a", "b")
 		w.Nodes["b"].Deaf = true
 		a := push(w.Nodes["a"], pushQuery(), bundle).WantProblem(503, api.CodeNoCopy)
 		if a.Header.Get("Retry-After") == "" || w.Nodes["a"].State().BuildCount() != 0 {
-			t.Errorf("it was accepted, or not to be tried again: %s", a.Body)
+			t.Errorf("the push created a build, or the error has no Retry-After: %s", a.Body)
 		}
 	})
-	t.Run("one copy in a cluster of one", func(t *testing.T) {
+	t.Run("single-node cluster keeps one copy", func(t *testing.T) {
 		w := newWorld(t, nil, "a")
 		var p api.PushResult
 		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
@@ -128,10 +128,10 @@ func TestBundlesBetweenNodes(t *testing.T) {
 		return apitest.Do(t, req)
 	}
 	if status, _ := send("GET", digest, ""); status != 404 {
-		t.Errorf("a bundle that is not there: status %d", status)
+		t.Errorf("unknown bundle: status %d", status)
 	}
 	if status, text := send("PUT", strings.Repeat("0", 64), bundle); status != 422 || !strings.Contains(text, digest) {
-		t.Errorf("a bundle with another SHA-256 was answered %d %s", status, text)
+		t.Errorf("bundle with the wrong digest: status %d %s", status, text)
 	}
 	if status, text := send("PUT", digest, bundle); status != 204 {
 		t.Errorf("put: %d %s", status, text)

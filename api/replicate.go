@@ -33,7 +33,7 @@ func (h *peerHandler) replicateBlob(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, ErrNoBlob):
 		problem(http.StatusNotFound, CodeNotFound, "%s", err).write(w)
 	case err != nil:
-		h.log.Warn("give a copy to another node", "kind", req.Kind, "digest", req.Digest, "to", req.To, "err", err)
+		h.log.Warn("replicating blob failed", "kind", req.Kind, "digest", req.Digest, "to", req.To, "err", err)
 		problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%s", err).write(w)
 	default:
 		w.WriteHeader(http.StatusNoContent)
@@ -49,5 +49,5 @@ func (h *peerHandler) blobHolders(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	problem(http.StatusNotFound, CodeNotFound, "no blob %s of kind %s is known", digest, kind).write(w)
+	problem(http.StatusNotFound, CodeNotFound, "blob %s of kind %s not found", digest, kind).write(w)
 }

@@ -13,16 +13,16 @@ import (
 // Repo summarizes the build history of a repository.
 type Repo struct {
 	Name   string        `json:"name" example:"acme/api"`
-	Newest Build         `json:"newest" doc:"Its newest build"`
-	Builds int           `json:"builds" doc:"How many it has had, of the newest 10,000 that are looked at"`
-	Passed int           `json:"passed_percent" doc:"How many in a hundred of the trend's builds have passed"`
-	Usual  time.Duration `json:"usual,omitempty" doc:"How long one usually takes that passes, in nanoseconds: the middle of the trend's; absent where none has passed"`
-	Trend  Trend         `json:"trend" doc:"Its newest builds that have passed or failed, from the newest on: 30 in a list, 120 of a single repository"`
-	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Of the trend's builds; with a single repository only"`
-	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Those that failed and passed at the same commit; with a single repository only"`
+	Newest Build         `json:"newest" doc:"Latest build"`
+	Builds int           `json:"builds" doc:"Number of builds, counted among the latest 10,000 builds"`
+	Passed int           `json:"passed_percent" doc:"Percentage of the builds in trend that passed"`
+	Usual  time.Duration `json:"usual,omitempty" doc:"Median duration of the passed builds in trend, in nanoseconds; absent if none passed"`
+	Trend  Trend         `json:"trend" doc:"Latest builds that passed, failed or errored, newest first: 30 in a list, 120 for a single repository"`
+	Slow   []RepoTest    `json:"slowest_tests,omitempty" doc:"Slowest tests of the builds in trend; only for a single repository"`
+	Flaky  []RepoTest    `json:"flaky_tests,omitempty" doc:"Tests that both failed and passed at the same commit; only for a single repository"`
 
-	Webhooks []ForgeHook `json:"webhooks,omitempty" doc:"Where its forge is to send pushes and pull requests; with a single repository only"`
-	Badge    string      `json:"badge,omitempty" doc:"The address of its badge; with a single repository only"`
+	Webhooks []ForgeHook `json:"webhooks,omitempty" doc:"URLs to which a forge should send push and pull request events; only for a single repository"`
+	Badge    string      `json:"badge,omitempty" doc:"URL of the status badge; only for a single repository"`
 }
 
 // Trend lists builds that passed, failed or errored, newest first.
@@ -32,7 +32,7 @@ type Trend []TrendBuild
 type TrendBuild struct {
 	Build   fsm.BuildID   `json:"build"`
 	Status  fsm.Status    `json:"status" enum:"passed,failed,errored"`
-	Took    time.Duration `json:"took" doc:"Nanoseconds"`
+	Took    time.Duration `json:"took" doc:"Duration in nanoseconds"`
 	EndedAt time.Time     `json:"ended_at"`
 }
 
@@ -40,9 +40,9 @@ type TrendBuild struct {
 type RepoTest struct {
 	Suite string        `json:"suite,omitempty"`
 	Name  string        `json:"name"`
-	Time  time.Duration `json:"time" doc:"The longest that it took, in nanoseconds"`
-	Times int           `json:"times" doc:"How often it was among the slowest of a job, or flaky"`
-	Build fsm.BuildID   `json:"build" doc:"The newest build where it was"`
+	Time  time.Duration `json:"time" doc:"Longest duration, in nanoseconds"`
+	Times int           `json:"times" doc:"How often the test was among the slowest of a job, or was flaky"`
+	Build fsm.BuildID   `json:"build" doc:"Latest build in which the test was slow or flaky"`
 }
 
 const (
@@ -104,7 +104,7 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	}
 	found := repoHistories(builds, repoTrendLen)
 	if len(found) == 0 {
-		return Repo{}, problem(http.StatusNotFound, CodeNotFound, "no build of a repository %.100q is known: its first one brings it; the page /repos has the address for its webhook", name)
+		return Repo{}, problem(http.StatusNotFound, CodeNotFound, "repository %.100q not found: it appears after its first build; the /repos page shows the webhook URLs", name)
 	}
 	v := repoView(found[0])
 	v.Slow, v.Flaky = notableTests(stateOf(ctx), found[0].ended)
@@ -119,11 +119,11 @@ type repoHandler struct {
 func (h *repoHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-repos", Method: http.MethodGet, Path: prefix + "/repos", Tags: []string{"repositories"},
-		Summary: "List repositories by name, with how their builds went", Middlewares: reg.withETag(fromState),
+		Summary: "List repositories by name, with build statistics", Middlewares: reg.withETag(fromState),
 	}, h.listRepos)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}", Tags: []string{"repositories"},
-		Summary: "Show how a repository's builds went, with its slowest and flaky tests", Middlewares: reg.withETag(fromStateAndNode),
+		Summary: "Get the build statistics of a repository, with its slowest and flaky tests", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showRepo)
 }
 
@@ -147,7 +147,7 @@ func (h *repoHandler) listRepos(ctx context.Context, in *struct {
 func (h *repoHandler) showRepo(ctx context.Context, in *struct {
 	ReadInput
 	OriginInput
-	Repo string `path:"repo" example:"acme/api" doc:"Its name; a slash in it may be written as it is, or as %2F"`
+	Repo string `path:"repo" example:"acme/api" doc:"Repository name; a slash can be written literally or as %2F"`
 },
 ) (*struct{ Body Repo }, error) {
 	v, prob := RepoOf(ctx, in.Repo)

@@ -19,7 +19,7 @@ func TestRepos(t *testing.T) {
 	}
 	onePage, paged := listKeys(n, "repos", "name", 200), listKeys(n, "repos", "name", 1)
 	if got := strings.Join(onePage, " "); got != "acme/c oss/a oss/b plain" || got != strings.Join(paged, " ") {
-		t.Errorf("the list is %q, one by one %q", onePage, paged)
+		t.Errorf("one page has %q, pages of one have %q", onePage, paged)
 	}
 	test := fsm.TestCase{Suite: "lens", Name: "TestShines", Time: time.Second}
 	for i, status := range []fsm.Status{fsm.Failed, fsm.Passed, fsm.Passed} {
@@ -38,7 +38,7 @@ func TestRepos(t *testing.T) {
 	a := n.Call("GET", "/api/v1/repos/oss/a", "").Want(200)
 	a.Into(&repo)
 	if repo.Name != "oss/a" || repo.Newest.ID != 7 || repo.Builds != 4 || len(repo.Trend) != 3 || repo.Trend[2].Status != fsm.Failed || repo.Passed != 66 || repo.Usual != 3*time.Minute {
-		t.Errorf("the repository is told as %+v", repo)
+		t.Errorf("repository %+v", repo)
 	}
 	if len(repo.Slow) != 1 || repo.Slow[0].Times != 3 || repo.Slow[0].Build != 7 || len(repo.Flaky) != 1 || repo.Flaky[0].Build != 5 {
 		t.Errorf("slow: %+v, flaky: %+v", repo.Slow, repo.Flaky)
@@ -52,12 +52,12 @@ func TestRepos(t *testing.T) {
 	n.Bare("GET", "/api/v1/repos/oss/a", "").Want(200)
 	n.Bare("GET", "/api/v1/repos/acme/c", "").WantProblem(404, api.CodeNotFound)
 	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") || !strings.Contains(body, "oss/b") {
-		t.Errorf("anybody is told of %s", body)
+		t.Errorf("anonymous caller got %s", body)
 	}
 	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // both also see the public repositories
 		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, scope)...).Want(200).Body
 		if strings.Contains(body, "acme/c") != (name == "told") || !strings.Contains(body, "oss/b") {
-			t.Errorf("a token for %s is told of %s", scope, body)
+			t.Errorf("token for %s got %s", scope, body)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type responder struct {
 }
 
 // uncertainAdvice tells a client what to do if the outcome of a write is unknown.
-const uncertainAdvice = "look, or send it again; what makes something new takes an Idempotency-Key, and is made once with the same one"
+const uncertainAdvice = "check the result or repeat the request; use the same Idempotency-Key to avoid creating a duplicate"
 
 // asProblem converts an error, usually from a proposal, to a Problem. It logs unexpected errors and hides them from
 // the client.
@@ -28,12 +28,12 @@ func (rs *responder) asProblem(err error) *Problem {
 	case errors.As(err, &p):
 		return p
 	case errors.Is(err, ErrNotLeader):
-		return problem(http.StatusServiceUnavailable, CodeNotLeader, "leadership has just moved to another node: try again")
+		return problem(http.StatusServiceUnavailable, CodeNotLeader, "the leader has changed: try again")
 	case errors.Is(err, ErrUncertain):
 		return problem(http.StatusServiceUnavailable, CodeUncertain,
-			"leadership was lost while it was written, so it may be done or not: %s", uncertainAdvice)
+			"leadership was lost during the write, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return problem(http.StatusServiceUnavailable, CodeUncertain, "no majority confirmed it in time, so it may be done or not: %s", uncertainAdvice)
+		return problem(http.StatusServiceUnavailable, CodeUncertain, "no quorum confirmed the write in time, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, ErrBucket):
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
 	case errors.Is(err, fsm.ErrHeldBack):
@@ -43,8 +43,8 @@ func (rs *responder) asProblem(err error) *Problem {
 	case errors.Is(err, fsm.ErrInvalid):
 		return problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	default:
-		rs.log.Error("answer request", "err", err)
-		return problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it")
+		rs.log.Error("request failed", "err", err)
+		return problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details")
 	}
 }
 
@@ -73,6 +73,6 @@ func (rs *responder) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		panic(p) // net/http handles it by closing the connection
 	}
-	rs.log.Error("answer request", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	problem(http.StatusInternalServerError, CodeInternal, "an error inside narwhal: its log has it").write(w)
+	rs.log.Error("request handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+	problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details").write(w)
 }

@@ -66,7 +66,7 @@ func (rt *router) route(policy routePolicy, w http.ResponseWriter, r *http.Reque
 			return rt.attachState(w, r, opts.Index)
 		case fresh == unconfirmed && r.Header.Get(headerForwardedBy) == "":
 			if voter, ok := rt.barrier.reachableVoter(r.Context()); ok {
-				rt.proxy(w, r, voter, "a voter, ")
+				rt.proxy(w, r, voter, "voter ")
 				return nil, false
 			}
 		}
@@ -80,7 +80,7 @@ func (rt *router) routeToLeader(policy routePolicy, w http.ResponseWriter, r *ht
 	switch {
 	case !ok:
 		rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNoLeader,
-			"the cluster has no leader now (%s): try again, or see `narwhal status` on a node", rt.cluster.Health().Tolerance))
+			"the cluster has no leader (%s): try again, or run `narwhal status` on a node", rt.cluster.Health().Tolerance))
 		return nil, false
 	case leader.ID == rt.cluster.Self():
 		// VerifyLeader also waits for a new leader's backlog, however long that takes.
@@ -94,7 +94,7 @@ func (rt *router) routeToLeader(policy routePolicy, w http.ResponseWriter, r *ht
 	case policy == leaderWrite && rt.mayRedirect(r, leader):
 		rt.redirectToLeader(w, r, leader)
 	default:
-		rt.proxy(w, r, leader.ID, "the leader, ")
+		rt.proxy(w, r, leader.ID, "leader ")
 	}
 	return nil, false
 }
@@ -125,7 +125,7 @@ func parseReadOptions(r *http.Request) (opts ReadInput, p *Problem) {
 	if text := q.Get("index"); text != "" {
 		var err error
 		if opts.Index, err = strconv.ParseUint(text, 10, 64); err != nil {
-			return opts, problem(http.StatusUnprocessableEntity, CodeInvalid, "index: want the number of an earlier answer's %s", HeaderIndex)
+			return opts, problem(http.StatusUnprocessableEntity, CodeInvalid, "index: must be a number, such as the %s of an earlier response", HeaderIndex)
 		}
 	}
 	return opts, nil
@@ -139,7 +139,7 @@ func boolOption(q url.Values, name string) (bool, *Problem) {
 	}
 	v, err := strconv.ParseBool(text)
 	if err != nil {
-		return false, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s: want true or false", name)
+		return false, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s: must be true or false", name)
 	}
 	return v, nil
 }
@@ -154,7 +154,7 @@ func (rt *router) attachState(w http.ResponseWriter, r *http.Request, index uint
 		var err error
 		if state, err = rt.state.Wait(ctx, index); err != nil {
 			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeIndexTimeout,
-				"this node is at index %d and has not come to %d: try again, or ask another node", state.Index(), index))
+				"this node is at index %d and has not reached %d: try again, or use another node", state.Index(), index))
 			return nil, false
 		}
 	}
@@ -230,8 +230,8 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 			if r.Context().Err() != nil {
 				return // the client has disconnected
 			}
-			rt.log.Warn("pass request on", "node", to, "path", r.URL.Path, "err", err)
-			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s, does not answer: try again", rolePrefix, rt.peers.nodeName(to)))
+			rt.log.Warn("forwarding request failed", "node", to, "path", r.URL.Path, "err", err)
+			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s is unreachable: try again", rolePrefix, rt.peers.nodeName(to)))
 		},
 	}
 	p.ServeHTTP(w, r)

@@ -32,7 +32,7 @@ func TestWritesAtAFollowerAreSentToTheLeader(t *testing.T) {
 			t.Errorf("Location %q, %s %q; want %q", got, api.HeaderLeader, a.Header.Get(api.HeaderLeader), want)
 		}
 		if w.Index != before {
-			t.Errorf("POST %s changed something at the follower", path)
+			t.Errorf("POST %s changed the state at the follower", path)
 		}
 		if status := w.Nodes["a"].Call("POST", path, write[1]).Status; status/100 != 2 {
 			t.Errorf("POST %s at the leader: status %d", path, status)
@@ -65,7 +65,7 @@ func TestWebhooksAreServedByAnyNode(t *testing.T) {
 		for _, path := range []string{"/hooks/github", "/commit"} {
 			for _, n := range w.Nodes {
 				if got, want := n.Bare("POST", path, "text").Want(200).Body, string(n.ID)+" "+path+" text"; got != want {
-					t.Errorf("asked at %s: %q, want %q", n.ID, got, want)
+					t.Errorf("at %s: got %q, want %q", n.ID, got, want)
 				}
 			}
 		}
@@ -87,10 +87,10 @@ func TestRequestsAreForwardedOnlyOnce(t *testing.T) {
 			before := w.Requests.Load()
 			a := w.Nodes["a"].Call("POST", path, "", headers...).WantProblem(503, api.CodeLoop)
 			if a.Header.Get("Retry-After") == "" {
-				t.Error("it is not to be tried again")
+				t.Error("the response has no Retry-After")
 			}
 			if got := w.Requests.Load() - before; got > 1 {
-				t.Errorf("POST %s went from node to node %d times", path, got)
+				t.Errorf("POST %s was forwarded %d times", path, got)
 			}
 		}
 	}
@@ -120,13 +120,13 @@ func TestIndexAndConsistentReads(t *testing.T) {
 		before := w.Nodes["a"].Verified
 		n.Call("GET", "/api/v1/builds?"+query, "").Want(200)
 		if w.Nodes["a"].Verified != before+1 {
-			t.Errorf("?%s was answered without the leader", query)
+			t.Errorf("?%s was served without verifying the leader", query)
 		}
 	}
 	before := w.Nodes["a"].Verified
 	n.Call("GET", "/api/v1/builds?consistent=false", "").Want(200)
 	if w.Nodes["a"].Verified != before {
-		t.Error("a plain read went to the leader")
+		t.Error("a plain read verified the leader")
 	}
 	w.Nodes["a"].Verify = context.DeadlineExceeded
 	n.Call("GET", "/api/v1/builds?consistent", "").WantProblem(503, api.CodeNotLeader)
@@ -261,6 +261,6 @@ func TestNewLeaderCatchesUpBeforeReads(t *testing.T) {
 	before := a.Verified
 	a.Call("GET", fmt.Sprintf("/api/v1/builds/%d", id), "").Want(200)
 	if a.Verified != before+1 {
-		t.Errorf("it waited for the log %d times, want once", a.Verified-before)
+		t.Errorf("VerifyLeader was called %d times, want 1", a.Verified-before)
 	}
 }

@@ -20,7 +20,7 @@ func (s *Server) addRoutes() {
 	s.addDelegatedRoutes()
 	s.reg.servePipelineSchema()
 	s.reg.public.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.responder.reject(w, r, problem(http.StatusNotFound, CodeNotFound, "there is nothing at %s %s; the URLs are in %s/openapi.json", r.Method, r.URL.Path, prefix))
+		s.responder.reject(w, r, problem(http.StatusNotFound, CodeNotFound, "no route for %s %s: see %s/openapi.json", r.Method, r.URL.Path, prefix))
 	})
 	s.reg.serveOpenAPI()
 }
@@ -132,26 +132,26 @@ func (s *Server) addClusterRoutes() {
 func (s *Server) addDelegatedRoutes() {
 	if s.deps.Hooks != nil {
 		for path, summary := range map[string]string{
-			"/hooks/github": "Take a webhook of GitHub's", "/hooks/gitlab": "Take a webhook of GitLab's", "/hooks/gitea": "Take a webhook of Gitea's or Forgejo's",
-			"/commit": "Take a commit from a script, or a webhook of GitHub's",
+			"/hooks/github": "Receive a GitHub webhook", "/hooks/gitlab": "Receive a GitLab webhook", "/hooks/gitea": "Receive a Gitea or Forgejo webhook",
+			"/commit": "Receive a commit from a script, or a GitHub webhook",
 		} {
 			s.reg.handle(&huma.Operation{
 				OperationID: strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "-"), Method: http.MethodPost, Path: path, Tags: []string{"webhooks"},
-				Summary: summary, Description: "Signed by X-Hub-Signature-256, or as the forge does, instead of a token. Any node takes it, keeps it, and hands its commit to the leader.",
-				Security: noToken, Responses: map[string]*huma.Response{"202": {Description: "Accepted: it is built"}, "200": {Description: "There is nothing to build"}},
+				Summary: summary, Description: "Authenticated by X-Hub-Signature-256 or the forge's own scheme instead of a token. Any node accepts the webhook, stores it and submits its commit to the leader.",
+				Security: noToken, Responses: map[string]*huma.Response{"202": {Description: "Accepted for building"}, "200": {Description: "Nothing to build"}},
 			}, onThisNode, s.deps.Hooks.ServeHTTP)
 		}
 	}
 	if s.deps.Metrics != nil {
 		s.reg.handle(&huma.Operation{
-			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"}, Summary: "Prometheus metrics",
-			Responses: map[string]*huma.Response{"200": {Description: "Prometheus' text format"}},
+			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"}, Summary: "Get Prometheus metrics",
+			Responses: map[string]*huma.Response{"200": {Description: "Prometheus text format"}},
 		}, onThisNode, s.deps.Metrics.ServeHTTP)
 	}
 	if s.deps.Debug != nil {
 		s.reg.handle(&huma.Operation{
-			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"}, Summary: "Say what each loop of this node does now",
-			Responses: map[string]*huma.Response{"200": {Description: "The loops, by the stage that they are started with"}},
+			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"}, Summary: "Get the status of each background loop on this node",
+			Responses: map[string]*huma.Response{"200": {Description: "Loops, grouped by startup stage"}},
 		}, onThisNode, s.deps.Debug.ServeHTTP)
 		s.reg.public.HandleFunc("GET /debug/pprof/", s.reg.routedFunc(onThisNode, s.deps.Debug.ServeHTTP)) // for `go tool pprof`
 	}

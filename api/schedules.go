@@ -20,11 +20,11 @@ type Schedule struct {
 	Cron     string            `json:"cron"`
 	Timezone string            `json:"timezone"`
 	Inputs   map[string]string `json:"inputs,omitempty"`
-	SHA      string            `json:"sha" doc:"The commit that is built: the newest of the branch"`
-	From     fsm.BuildID       `json:"from" doc:"The build whose file says so"`
-	Next     *time.Time        `json:"next,omitempty" doc:"When it starts a build next; absent where this version can't read it"`
-	Last     *time.Time        `json:"last,omitempty" doc:"When it last started a build; absent where it never has, or where that build is not kept"`
-	Build    fsm.BuildID       `json:"build,omitempty" doc:"The build that it started then"`
+	SHA      string            `json:"sha" doc:"Commit to build: the latest commit of the branch"`
+	From     fsm.BuildID       `json:"from" doc:"Build whose pipeline file defined the schedule"`
+	Next     *time.Time        `json:"next,omitempty" doc:"Time of the next run; absent if this version cannot parse the schedule"`
+	Last     *time.Time        `json:"last,omitempty" doc:"Time of the last run; absent if there was none or its build was pruned"`
+	Build    fsm.BuildID       `json:"build,omitempty" doc:"Build that the last run started"`
 }
 
 // scheduleHandler lists and removes schedules.
@@ -35,11 +35,11 @@ type scheduleHandler struct {
 func (h *scheduleHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-schedules", Method: http.MethodGet, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "List what the clock starts, and when", Middlewares: reg.withETag(fromStateAndNode),
+		Summary: "List schedules", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listSchedules)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "Forget a branch's schedules, until its next commit brings some", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(leaderWrite),
+		Summary: "Remove the schedules of a branch until a new commit defines them again", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(leaderWrite),
 	}, h.removeSchedules)
 }
 
@@ -56,7 +56,7 @@ func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 			return h.proposer.change(ctx, fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name}})
 		}
 	}
-	return nil, problem(http.StatusNotFound, CodeNotFound, "branch %.100q of %.100q has no schedules: `narwhal schedules` lists what there is", in.Branch, in.Repo)
+	return nil, problem(http.StatusNotFound, CodeNotFound, "branch %.100q of %.100q has no schedules: see `narwhal schedules`", in.Branch, in.Repo)
 }
 
 type scheduleList struct {
@@ -69,7 +69,7 @@ type scheduleList struct {
 func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
-	Repo string `query:"repo" doc:"Only this repository's"`
+	Repo string `query:"repo" doc:"List only the schedules of this repository"`
 },
 ) (out *scheduleList, err error) {
 	state, now, caller := stateOf(ctx), time.Now(), callerOf(ctx)

@@ -45,22 +45,22 @@ func TestSchedules(t *testing.T) {
 		return page.Schedules
 	}
 	if got := list(""); len(got) != 2 {
-		t.Fatalf("there are %+v", got)
+		t.Fatalf("got %+v, want 2 schedules", got)
 	}
 	if got := list("?repo=acme/nothing"); got == nil || len(got) != 0 {
-		t.Errorf("of a repository without any: %+v", got)
+		t.Errorf("repository without schedules: got %+v, want an empty list", got)
 	}
 	before := time.Now()
 	got := list("?repo=acme/api")
 	if len(got) != 1 || got[0].Cron != nightly.Cron || got[0].Timezone != nightly.Timezone || got[0].Branch != "main" || got[0].Inputs["suite"] != "full" || got[0].From != from || got[0].SHA != sha {
-		t.Fatalf("listed as %+v", got)
+		t.Fatalf("schedules %+v", got)
 	}
 	// 03:30 in Asia/Kolkata (UTC+5:30) is 22:00 UTC.
 	if next := got[0].Next; next == nil || next.Format("15:04 MST") != "22:00 UTC" || !next.After(before) || next.After(before.Add(24*time.Hour+time.Minute)) {
-		t.Errorf("next at %v", next)
+		t.Errorf("next run %v, want 22:00 UTC within a day", next)
 	}
 	if got[0].Last != nil || got[0].Build != 0 {
-		t.Errorf("it has never started a build, and did so at %v: %d", got[0].Last, got[0].Build)
+		t.Errorf("schedule that never ran has last run %v and build %d", got[0].Last, got[0].Build)
 	}
 
 	due := time.Now().Add(24 * time.Hour).UTC().Truncate(time.Minute)
@@ -73,7 +73,7 @@ func TestSchedules(t *testing.T) {
 	w.Nodes["a"].Call("POST", "/api/v1/builds/"+itoa(from)+"/retry", "").Want(201).Into(&again)
 	for id, fromWebhook := range map[fsm.BuildID]bool{from: true, started: false, again.ID: false} {
 		if b, ok := n.State().Build(id); !ok || b.Commit.ReceivedAt.IsZero() == fromWebhook {
-			t.Errorf("a webhook came for build %d at %v", id, b)
+			t.Errorf("build %d has the wrong ReceivedAt: %v", id, b)
 		}
 	}
 }

@@ -16,9 +16,9 @@ import (
 
 // Secret describes a secret. The API never returns its value.
 type Secret struct {
-	Repo     string    `json:"repo,omitempty" doc:"Empty: for all repositories"`
-	Name     string    `json:"name,omitempty" doc:"Of the environment variable"`
-	Registry string    `json:"registry,omitempty" doc:"The host, where it is a registry's credentials"`
+	Repo     string    `json:"repo,omitempty" doc:"Repository or group that can use the secret; empty for all repositories"`
+	Name     string    `json:"name,omitempty" doc:"Name of the environment variable"`
+	Registry string    `json:"registry,omitempty" doc:"Registry host, if the secret holds registry credentials"`
 	By       string    `json:"by"`
 	At       time.Time `json:"at"`
 }
@@ -33,24 +33,24 @@ type secretHandler struct {
 func (h *secretHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-secrets", Method: http.MethodGet, Path: prefix + "/secrets", Tags: []string{"secrets"},
-		Summary: "List secrets, without their values", Middlewares: reg.withETag(fromState),
+		Summary: "List secrets without their values", Middlewares: reg.withETag(fromState),
 	}, h.listSecrets)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Keep a secret, encrypted", Description: "No answer ever holds its value.",
+		Summary: "Set a secret", Description: "The value is stored encrypted. Responses never include it.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setSecret)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-secret", Method: http.MethodDelete, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget a secret", Middlewares: reg.routed(leaderWrite),
+		Summary: "Remove a secret", Middlewares: reg.routed(leaderWrite),
 	}, h.removeSecret)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "set-registry", Method: http.MethodPut, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Keep the credentials of an image registry, encrypted", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		Summary: "Set the credentials of an image registry; they are stored encrypted", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setRegistry)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "remove-registry", Method: http.MethodDelete, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Forget the credentials of an image registry", Middlewares: reg.routed(leaderWrite),
+		Summary: "Remove the credentials of an image registry", Middlewares: reg.routed(leaderWrite),
 	}, h.removeRegistry)
 }
 
@@ -64,7 +64,7 @@ type secretList struct {
 func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 	ReadInput
 	PageInput
-	Repo string `query:"repo" doc:"Only what this repository's jobs can name"`
+	Repo string `query:"repo" doc:"List only the secrets that jobs of this repository can use"`
 },
 ) (out *secretList, err error) {
 	caller := callerOf(ctx)
@@ -87,7 +87,7 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 
 // RepoInput holds the scope of a secret.
 type RepoInput struct {
-	Repo string `query:"repo" maxLength:"1024" doc:"The repository whose jobs may name it, or a group such as acme/**; empty: all repositories"`
+	Repo string `query:"repo" maxLength:"1024" doc:"Repository whose jobs can use the secret, or a group such as acme/**; empty for all repositories"`
 }
 
 func (h *secretHandler) setSecret(ctx context.Context, in *struct {
@@ -112,11 +112,11 @@ var reservedPrefixes = []string{"NARWHAL_", "MATRIX_", "INPUT_"}
 func checkSecretName(name string) error {
 	if !envName.MatchString(name) {
 		return problem(http.StatusUnprocessableEntity, CodeInvalid,
-			"name %.60q: a secret is given as an environment variable: use letters, digits and _, the first no digit", name)
+			"name %.60q: must be a valid environment variable name: use letters, digits and _, and do not start with a digit", name)
 	}
 	for _, prefix := range reservedPrefixes {
 		if strings.HasPrefix(name, prefix) {
-			return problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.60q: what begins with %s is narwhal's own: choose another", name, prefix)
+			return problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.60q: the prefix %s is reserved: choose another name", name, prefix)
 		}
 	}
 	return nil
@@ -153,9 +153,9 @@ func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label stri
 	if stored, ok := stateOf(ctx).Secret(repo, name); !ok || stored.Repo != repo {
 		scope := "for all repositories"
 		if repo != "" {
-			scope = "of " + repo
+			scope = "for " + repo
 		}
-		return nil, problem(http.StatusNotFound, CodeNotFound, "there is no %s %s: see `narwhal secret list`", label, scope)
+		return nil, problem(http.StatusNotFound, CodeNotFound, "%s not found %s: see `narwhal secret list`", label, scope)
 	}
 	return h.proposer.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
 }
@@ -163,7 +163,7 @@ func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label stri
 // Credentials holds the login for an image registry.
 type Credentials struct {
 	Username string `json:"username" minLength:"1"`
-	Password string `json:"password" minLength:"1" doc:"Or an access token"`
+	Password string `json:"password" minLength:"1" doc:"Password or access token"`
 }
 
 // registryHost matches the host and optional port at the start of an image reference.
@@ -176,7 +176,7 @@ func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 },
 ) (*indexOutput, error) {
 	if !registryHost.MatchString(in.Host) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "host %.60q: want it as it stands before an image's name, such as registry.example.com:5000, or docker.io", in.Host)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "host %.60q: must be the registry part of an image name, such as registry.example.com:5000 or docker.io", in.Host)
 	}
 	value, err := json.Marshal(in.Body)
 	if err != nil {

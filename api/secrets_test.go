@@ -26,20 +26,20 @@ func TestSecrets(t *testing.T) {
 	listed := w.Nodes["b"].Call("GET", "/api/v1/secrets", "").Want(200)
 	listed.Into(&page)
 	if strings.Contains(listed.Body, value) || len(page.Secrets) != 3 {
-		t.Fatalf("listed as %s", listed.Body)
+		t.Fatalf("secret list %s", listed.Body)
 	}
 	page = secretPage{}
 	n.Call("GET", "/api/v1/secrets?repo=acme/web", "").Want(200).Into(&page)
 	if len(page.Secrets) != 2 || page.Secrets[0].Name+page.Secrets[1].Name != "TOKEN" || page.Secrets[1].Registry != "r.example.org:5000" {
-		t.Errorf("acme/web can name %+v", page.Secrets)
+		t.Errorf("secrets for acme/web: %+v", page.Secrets)
 	}
 
 	stored, ok := w.Nodes["b"].State().Secret("acme/api", "TOKEN")
 	if !ok || strings.Contains(string(stored.Sealed), value) {
-		t.Fatalf("kept as %+v", stored)
+		t.Fatalf("stored secret %+v", stored)
 	}
 	if got, err := apitest.Box(t).Open("acme/api", "TOKEN", stored.Sealed); err != nil || got != value {
-		t.Errorf("opens as %q, %v", got, err)
+		t.Errorf("decrypted to %q, error %v", got, err)
 	}
 
 	n.Call("DELETE", "/api/v1/secrets/TOKEN?repo=acme/api", "").Want(204)
@@ -49,7 +49,7 @@ func TestSecrets(t *testing.T) {
 	page = secretPage{}
 	n.Call("GET", "/api/v1/secrets", "").Want(200).Into(&page)
 	if len(page.Secrets) != 1 || page.Secrets[0].Repo != "" {
-		t.Errorf("left are %+v", page.Secrets)
+		t.Errorf("remaining secrets %+v", page.Secrets)
 	}
 }
 
@@ -73,10 +73,10 @@ func TestInvalidSecretsAreRejected(t *testing.T) {
 		}
 	}
 	if n.Bare("PUT", "/api/v1/secrets/TOKEN", `{"value":"x"}`).Status != 401 {
-		t.Error("a stranger could set a secret")
+		t.Error("setting a secret succeeded without a token")
 	}
 	for range n.State().Secrets() {
-		t.Fatal("one was kept")
+		t.Fatal("an invalid secret was stored")
 	}
 }
 
@@ -129,7 +129,7 @@ func TestDecideStep(t *testing.T) {
 	n.Call("POST", "/api/v1/jobs/1.1/approve?step=nosuch", "").WantProblem(404, api.CodeNotFound)
 	late := n.Call("POST", deploy+"&attempt=2", "").WantProblem(409, api.CodeConflict)
 	if !strings.Contains(late.Body, "another attempt") {
-		t.Errorf("a decision on another attempt: %s", late.Body)
+		t.Errorf("decision for another attempt: %s", late.Body)
 	}
 	var j api.Job
 	n.Call("POST", deploy+"&attempt=1", "").Want(200).Into(&j)
@@ -139,10 +139,10 @@ func TestDecideStep(t *testing.T) {
 	n.Call("POST", "/api/v1/jobs/1.1/reject?step=de+ploy", "").WantProblem(409, api.CodeConflict)
 	c := newRecordingClient(t, n.Auth.Token(), w.Nodes["b"])
 	if _, err := c.DecideStep(t.Context(), job, 2, "de ploy", true); err == nil || !strings.Contains(err.Error(), "another attempt") {
-		t.Errorf("a decision of the client's on another attempt: %v", err)
+		t.Errorf("client decision for another attempt: %v", err)
 	}
 	if j, err := c.DecideStep(t.Context(), job, 1, "de ploy", true); err != nil || j.ID != job {
-		t.Errorf("the client repeats the decision: %+v, %v", j, err)
+		t.Errorf("repeated client decision: %+v, %v", j, err)
 	}
 	w.Finish(job, fsm.Outcome{Status: fsm.Passed})
 	n.Call("POST", deploy, "").Want(200) // repeating the decision is harmless
@@ -169,14 +169,14 @@ func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	page := n.Call("GET", "/builds/1", "").Want(200).Body
 	for _, want := range []string{held, deploy, undo} {
 		if !strings.Contains(page, want) {
-			t.Errorf("the page has no %q:\n%s", want, page)
+			t.Errorf("the page lacks %q:\n%s", want, page)
 		}
 	}
 	n.Call("POST", "/api/v1/jobs/1.1/approve?step=de+ploy", "").Want(200)
 	n.Call("POST", "/api/v1/jobs/1.2/reject", "").Want(200)
 	page = n.Call("GET", "/builds/1", "").Want(200).Body
 	if strings.Contains(page, held) || strings.Contains(page, deploy) || !strings.Contains(page, undo) {
-		t.Errorf("the page asks for what is decided, or not for what isn't:\n%s", page)
+		t.Errorf("the page must show only the undecided step:\n%s", page)
 	}
 }
 
@@ -202,7 +202,7 @@ func TestInputs(t *testing.T) {
 func TestErrorsDoNotEchoSecrets(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for name, body := range map[string]string{
-		"another field": `{"valeu":"hunter22"}`, "another type": `{"value":["hunter22"]}`, "a number": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,
+		"unknown field": `{"valeu":"hunter22"}`, "wrong type": `{"value":["hunter22"]}`, "numeric value": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,
 	} {
 		for _, path := range []string{"/api/v1/secrets/FOO", "/api/v1/registries/r.example"} {
 			if a := w.Nodes["a"].Call("PUT", path, body); a.Status < 400 || strings.Contains(a.Body, "hunter22") || strings.Contains(a.Body, "22222222") {

@@ -75,15 +75,15 @@ func TestRunShutsDownGracefully(t *testing.T) {
 	start := time.Now()
 	cancel()
 	if err := yieldAll(stream); err != nil {
-		t.Errorf("the stream breaks instead of ending: %v", err)
+		t.Errorf("the stream was aborted instead of ended: %v", err)
 	}
 	close(release)
 	work.Wait()
 	if took := time.Since(start); runErr != nil || status != http.StatusAccepted || took >= 5*time.Second {
-		t.Errorf("Run: %v after %s, the request under way was answered %d", runErr, took, status)
+		t.Errorf("Run returned %v after %s; the request in progress got status %d", runErr, took, status)
 	}
 	if _, err := net.DialTimeout("tcp", listeners[1].Addr().String(), time.Second); err == nil {
-		t.Error("the nodes' port still takes connections")
+		t.Error("the cluster port still accepts connections")
 	}
 }
 
@@ -100,7 +100,7 @@ func TestPanicIsRecovered(t *testing.T) {
 	body := make([]byte, 1000)
 	length, _ := resp.Body.Read(body)
 	if text := string(body[:length]); resp.StatusCode != 500 || !strings.Contains(text, api.CodeInternal) || strings.Contains(text, "hunter2") {
-		t.Errorf("answered %d %s", resp.StatusCode, text)
+		t.Errorf("got %d %s", resp.StatusCode, text)
 	}
 }
 
@@ -147,19 +147,19 @@ func TestConfigIsChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, change := range map[string]func(*api.Config, *api.Deps){
-		"no URL":                     func(c *api.Config, _ *api.Deps) { c.URL = "" },
-		"a URL without scheme":       func(c *api.Config, _ *api.Deps) { c.URL = "host:9797" },
-		"no check":                   func(c *api.Config, _ *api.Deps) { c.Check = nil },
-		"a negative limit":           func(c *api.Config, _ *api.Deps) { c.BundleLimit = -1 },
-		"nobody who knows the token": func(_ *api.Config, d *api.Deps) { d.Auth = nil },
+		"no URL":             func(c *api.Config, _ *api.Deps) { c.URL = "" },
+		"URL without scheme": func(c *api.Config, _ *api.Deps) { c.URL = "host:9797" },
+		"no Check":           func(c *api.Config, _ *api.Deps) { c.Check = nil },
+		"negative limit":     func(c *api.Config, _ *api.Deps) { c.BundleLimit = -1 },
+		"no Auth":            func(_ *api.Config, d *api.Deps) { d.Auth = nil },
 	} {
 		c, d := good, deps
 		change(&c, &d)
 		if _, err := api.New(c, d, discard()); err == nil {
-			t.Errorf("%s is taken", name)
+			t.Errorf("%s: New succeeded", name)
 		}
 	}
 	if _, err := access.NewAuth([]byte("short"), time.Now); err == nil {
-		t.Error("a short secret is taken")
+		t.Error("NewAuth accepted a short secret")
 	}
 }

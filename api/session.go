@@ -45,7 +45,7 @@ func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method l
 	from, back := h.proxies.clientAddr(r), safeReturnPath(r.FormValue("back"))
 	if p := tooManyRequests(h.signInLimiter.Wait(from)); p != nil {
 		w.Header().Set("Retry-After", p.retryAfter)
-		h.pages.SignIn(w, p.Status, SignIn{Wrong: "That was wrong too often. Wait a minute.", Back: back})
+		h.pages.SignIn(w, p.Status, SignIn{Wrong: "Too many failed attempts. Try again in a minute.", Back: back})
 		return
 	}
 	caller, failure := method(r)
@@ -63,7 +63,7 @@ func (h *sessionHandler) signIn(w http.ResponseWriter, r *http.Request, method l
 func (h *sessionHandler) byCode(r *http.Request) (access.Caller, string) {
 	caller, err := h.auth.ByCode(r.URL.Query().Get("code"))
 	if err != nil {
-		return caller, "This sign-in link has been used, is older than ten minutes, or is another node's."
+		return caller, "This sign-in link was already used, is older than ten minutes, or belongs to another node."
 	}
 	return caller, ""
 }
@@ -71,14 +71,14 @@ func (h *sessionHandler) byCode(r *http.Request) (access.Caller, string) {
 // byToken authenticates with an API token from the sign-in form.
 func (h *sessionHandler) byToken(r *http.Request) (access.Caller, string) {
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
-		return access.Caller{}, "Another site sent this form."
+		return access.Caller{}, "This form was submitted from another site."
 	}
 	caller, err := h.auth.ByToken(r.Context(), r.PostFormValue("token"), h.tokens.lookupFor(r))
 	switch {
 	case errors.Is(err, access.ErrUnknown):
-		return caller, "That is no API token of this cluster's, or not any more."
+		return caller, "This API token is unknown, revoked or expired."
 	case err != nil:
-		return caller, "Whether that token is good can't be known now. Try again."
+		return caller, "The token cannot be verified at the moment. Try again."
 	}
 	return caller, ""
 }
@@ -89,7 +89,7 @@ func (h *sessionHandler) renewTicket(w http.ResponseWriter, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	caller, err := h.auth.ByPass(r.Context(), r.PostFormValue("pass"), origin, h.tokens.lookupFor(r))
 	if err != nil {
-		problem(http.StatusUnauthorized, CodeUnauthorized, "that page may not read on: load it again").write(w)
+		problem(http.StatusUnauthorized, CodeUnauthorized, "cannot renew the ticket of this page: reload the page").write(w)
 		return
 	}
 	w.Header().Set("Access-Control-Allow-Origin", origin)

@@ -48,12 +48,12 @@ type shellHandler struct {
 func (h *shellHandler) register(reg *registrar) {
 	reg.handle(&huma.Operation{
 		OperationID: "enter-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/shell", Tags: []string{"jobs"},
-		Summary: "Open a shell in a job that runs, or has just failed",
-		Description: "For `narwhal shell`: the connection is upgraded to " + ShellProtocol + ". Who enters and leaves is in the build's timeline. " +
-			"A job that has failed can be entered for as long as its node keeps it (--keep-failed). " +
-			"The shell ends with the job, with the right to be there, and when nothing was typed for a while.",
-		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Description: "The job's ID", Schema: &huma.Schema{Type: "string"}, Example: "42.1"}},
-		Responses:  map[string]*huma.Response{"101": {Description: "The connection is the shell's"}},
+		Summary: "Open a shell in a running or recently failed job",
+		Description: "Used by `narwhal shell`. The connection is upgraded to " + ShellProtocol + ". The start and end of each session appear in the build timeline. " +
+			"A failed job is available for as long as its node keeps it (--keep-failed). " +
+			"The shell closes when the job ends, when the caller loses access, or after an idle timeout.",
+		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Description: "Job ID", Schema: &huma.Schema{Type: "string"}, Example: "42.1"}},
+		Responses:  map[string]*huma.Response{"101": {Description: "Switched to the shell protocol"}},
 	}, onReplica, h.enterJob)
 	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
 	reg.peer.HandleFunc("POST "+ShellSessionsPath, h.serveRecordSession)
@@ -62,7 +62,7 @@ func (h *shellHandler) register(reg *registrar) {
 // enterJob connects the client to a shell in a job, which may run on another node.
 func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), ShellProtocol) {
-		problem(http.StatusUpgradeRequired, CodeInvalid, "this is for `narwhal shell`: ask for the protocol %s", ShellProtocol).write(w)
+		problem(http.StatusUpgradeRequired, CodeInvalid, "this route requires an upgrade to the %s protocol: use `narwhal shell`", ShellProtocol).write(w)
 		return
 	}
 	j, err := h.awaitStart(r.Context(), r.PathValue("id"))
@@ -84,7 +84,7 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	defer func() { _ = shell.Close() }()
 	if err := h.recordSession(r.Context(), session); err != nil { // every session must be audited
 		if errors.Is(err, fsm.ErrNotRunning) || errors.Is(err, fsm.ErrStale) {
-			err = shellUnavailable(j.ID, "not running any more")
+			err = shellUnavailable(j.ID, "no longer running")
 		}
 		h.writeError(w, err)
 		return
@@ -93,7 +93,7 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	h.runSession(w, r, shell)
 	session.Left, session.Stayed = true, time.Since(start).Round(time.Second)
 	if err := h.recordSession(context.WithoutCancel(r.Context()), session); err != nil {
-		h.log.Warn("note that somebody has left a job", "job", j.ID, "by", session.By, "stayed", session.Stayed, "err", err)
+		h.log.Warn("recording the end of a shell session failed", "job", j.ID, "by", session.By, "stayed", session.Stayed, "err", err)
 	}
 }
 
@@ -117,7 +117,7 @@ func (h *shellHandler) awaitStart(ctx context.Context, id string) (*fsm.Job, err
 }
 
 func shellUnavailable(id fsm.JobID, status fsm.Status) *Problem {
-	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell opens only in one that runs, or has just failed; `narwhal logs %s` has what it printed", id, status, id)
+	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell requires a running or recently failed job; see `narwhal logs %s` for its output", id, status, id)
 }
 
 // openShell connects to an attempt on this node or on another one.
@@ -134,8 +134,8 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	req.Header.Set("Upgrade", ShellProtocol)
 	resp, err := h.peers.roundTrip(a.Node, req)
 	if err != nil {
-		h.log.Debug("enter job at another node", "node", a.Node, "err", err)
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which does not answer", h.peers.nodeName(a.Node))
+		h.log.Debug("opening shell on peer failed", "node", a.Node, "err", err)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which is unreachable", h.peers.nodeName(a.Node))
 	}
 	if shell, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return shell, nil
@@ -143,7 +143,7 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	defer func() { _ = resp.Body.Close() }()
 	p := &Problem{}
 	if json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(p) != nil || p.Detail == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which runs the job, opens no shells: it answers %s", h.peers.nodeName(a.Node), resp.Status)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which runs the job, cannot open a shell: unexpected response %s", h.peers.nodeName(a.Node), resp.Status)
 	}
 	p.Status = resp.StatusCode
 	return nil, p
@@ -219,7 +219,7 @@ func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(done <-chan struct{}, disconnect func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		h.writeError(w, fmt.Errorf("take over connection: %w", err))
+		h.writeError(w, fmt.Errorf("hijack connection: %w", err))
 		return
 	}
 	defer func() { _ = conn.Close() }()

@@ -67,7 +67,7 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 	case http.StatusConflict:
 		return fsm.ErrNotRunning
 	default:
-		return fmt.Errorf("%w: it answers %s", ErrNotLeader, resp.Status)
+		return fmt.Errorf("%w: unexpected response %s", ErrNotLeader, resp.Status)
 	}
 }
 

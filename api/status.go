@@ -29,23 +29,23 @@ type clusterHandler struct {
 func (h *clusterHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-leader", Method: http.MethodGet, Path: prefix + "/leader", Tags: []string{"cluster"},
-		Summary: "Say which node leads", Middlewares: reg.routed(onThisNode),
+		Summary: "Get the current leader", Middlewares: reg.routed(onThisNode),
 	}, h.showLeader)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-status", Method: http.MethodGet, Path: prefix + "/status", Tags: []string{"cluster"},
-		Summary: "Say how the cluster stands", Middlewares: reg.routed(onReplica),
+		Summary: "Get the cluster status", Middlewares: reg.routed(onReplica),
 	}, h.showStatus)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "health", Method: http.MethodGet, Path: prefix + "/health", Tags: []string{"cluster"},
-		Summary: "Say whether this node can serve", Description: "Needs no token. 503 while it knows no leader.", Security: noToken, Middlewares: reg.routed(onThisNode),
+		Summary: "Check whether this node is ready to serve requests", Description: "No token is required. Returns 503 while the node knows of no leader.", Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "readyz", Method: http.MethodGet, Path: "/readyz", Tags: []string{"cluster"},
-		Summary: "The same as /api/v1/health, for load balancers", Security: noToken, Middlewares: reg.routed(onThisNode),
+		Summary: "Check readiness, like /api/v1/health; for load balancers", Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "healthz", Method: http.MethodGet, Path: "/healthz", Tags: []string{"cluster"},
-		Summary: "Say that the process lives", Description: "Needs no token. It is no reason to start a node again that the cluster has no leader.",
+		Summary: "Check that the process is alive", Description: "No token is required. Succeeds even without a leader, because restarting the node would not help.",
 		Security: noToken, Middlewares: reg.routed(onThisNode),
 	}, func(context.Context, *struct{}) (*healthOutput, error) { return healthy(), nil })
 }
@@ -55,15 +55,15 @@ type LeaderView struct {
 	ID      fsm.NodeID `json:"id"`
 	Name    string     `json:"name,omitempty"`
 	APIAddr string     `json:"api_addr"`
-	Self    bool       `json:"self" doc:"It is the node that answers"`
+	Self    bool       `json:"self" doc:"True if the responding node is the leader"`
 	// Others lets clients of streams fail over. Unlike the node list, it is visible to scoped tokens.
-	Others []string `json:"others,omitempty" doc:"Where the API of the nodes that are there answers, host:port, but for this one: any of them goes on where this one dies"`
+	Others []string `json:"others,omitempty" doc:"API addresses (host:port) of the live nodes other than the responding one; a client can fail over to any of them"`
 }
 
 func (h *clusterHandler) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
 	leader, _ := h.cluster.Leader()
 	if leader.ID == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "the cluster has no leader now: %s", h.cluster.Health().Tolerance)
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "the cluster has no leader: %s", h.cluster.Health().Tolerance)
 	}
 	return &struct{ Body LeaderView }{h.leaderView(leader)}, nil
 }
@@ -84,25 +84,25 @@ func (h *clusterHandler) leaderView(leader Leader) LeaderView {
 // Status describes the cluster, as seen by the responding node.
 type Status struct {
 	Health
-	Node     fsm.NodeID  `json:"node" doc:"The node that answers"`
-	Version  string      `json:"version" doc:"Its"`
+	Node     fsm.NodeID  `json:"node" doc:"ID of the responding node"`
+	Version  string      `json:"version" doc:"Version of the responding node"`
 	Leader   *LeaderView `json:"leader,omitempty"`
 	Index    uint64      `json:"index"`
-	Time     time.Time   `json:"time" doc:"By the clock of the node that answers"`
-	Drill    bool        `json:"drill" doc:"The node that answers takes part in drills"`
-	Settings JobSettings `json:"settings" doc:"How the node that answers runs jobs"`
+	Time     time.Time   `json:"time" doc:"Current time on the responding node"`
+	Drill    bool        `json:"drill" doc:"True if the responding node allows drills"`
+	Settings JobSettings `json:"settings" doc:"Job settings of the responding node"`
 	Members  []Member    `json:"members"`
 	// Mixed is empty if all live nodes run the same version.
-	Mixed string `json:"mixed_versions,omitempty" doc:"Says which nodes have which version, where there are several"`
+	Mixed string `json:"mixed_versions,omitempty" doc:"Which nodes run which version, if the versions differ"`
 	// Disagreement is empty if all live nodes use the same bucket.
-	Disagreement string `json:"disagreement,omitempty" doc:"Says which nodes have which bucket, where it is not the same one"`
+	Disagreement string `json:"disagreement,omitempty" doc:"Which nodes use which bucket, if the buckets differ"`
 	Builds       struct {
 		Kept int `json:"kept"`
-		Live int `json:"live" doc:"Have not ended"`
+		Live int `json:"live" doc:"Number of unfinished builds"`
 	} `json:"builds"`
 	Jobs struct {
-		Queued int `json:"queued" doc:"Wait for a node"`
-		Placed int `json:"placed" doc:"Lie on a node"`
+		Queued int `json:"queued" doc:"Number of jobs waiting for a node"`
+		Placed int `json:"placed" doc:"Number of jobs placed on a node"`
 	} `json:"jobs"`
 	Events struct {
 		Waiting int    `json:"waiting"`
@@ -138,7 +138,7 @@ type healthOutput struct {
 
 func (h *clusterHandler) health(context.Context, *struct{}) (*healthOutput, error) {
 	if leader, _ := h.cluster.Leader(); leader.ID == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "this node knows no leader now")
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "this node knows of no leader")
 	}
 	return healthy(), nil
 }
@@ -164,5 +164,5 @@ func versionMismatch(members []Member) string {
 	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
 		paged = append(paged, fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
 	}
-	return strings.Join(paged, "; ") + ": finish the upgrade; what only the newer know is held back until all nodes can apply it"
+	return strings.Join(paged, "; ") + ": finish the upgrade; new features stay disabled until all nodes support them"
 }

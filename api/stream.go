@@ -25,26 +25,26 @@ type streamHandler struct {
 }
 
 func (h *streamHandler) register(reg *registrar) {
-	lastID := &huma.Param{Name: "Last-Event-ID", In: "header", Description: "Where the stream broke off", Schema: &huma.Schema{Type: "string"}}
-	last := &huma.Param{Name: "last", In: "query", Description: "The same, for who can send no header", Schema: &huma.Schema{Type: "string"}}
-	asHTML := &huma.Param{Name: "format", In: "query", Description: "html: lines come as HTML, with classes for their colours", Schema: &huma.Schema{Type: "string", Enum: []any{"text", "html"}}}
+	lastID := &huma.Param{Name: "Last-Event-ID", In: "header", Description: "ID of the last event received, to resume the stream", Schema: &huma.Schema{Type: "string"}}
+	last := &huma.Param{Name: "last", In: "query", Description: "Same as Last-Event-ID, for clients that cannot set headers", Schema: &huma.Schema{Type: "string"}}
+	asHTML := &huma.Param{Name: "format", In: "query", Description: "With html, lines are sent as HTML with CSS classes for colors", Schema: &huma.Schema{Type: "string", Enum: []any{"text", "html"}}}
 	reg.handle(&huma.Operation{
 		OperationID: "follow-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/stream", Tags: []string{"logs"},
-		Summary: "Follow a job's log", Parameters: append(logParams(), lastID, last, asHTML), Responses: textResponse("text/event-stream", "Server-sent events"),
-		Description: "Events: `line` with {attempt, time, step, text, offset}, `status` with {status, attempt, node} " +
-			"whenever it changes, both with the ID ATTEMPT/OFFSET to resume at, on any node, `problem` where part of the log can't be had now, and `end` with the outcome. " +
-			"With ?attempt it follows that one, otherwise the current one and all that come after it.",
+		Summary: "Stream the log of a job", Parameters: append(logParams(), lastID, last, asHTML), Responses: textResponse("text/event-stream", "Server-sent events"),
+		Description: "Events: `line` with {attempt, time, step, text, offset}; `status` with {status, attempt, node} on each change; " +
+			"`problem` if part of the log is unavailable; and `end` with the outcome. `line` and `status` have the ID ATTEMPT/OFFSET, which resumes the stream on any node. " +
+			"With ?attempt the stream covers only that attempt; otherwise it covers the current attempt and all later ones.",
 	}, onReplica, h.followLog)
 	reg.handle(&huma.Operation{
 		OperationID: "follow-builds", Method: http.MethodGet, Path: prefix + buildsEventsPath, Tags: []string{"builds"},
-		Summary: "Follow the newest builds", Responses: textResponse("text/event-stream", "Server-sent events"),
-		Description: "Events: `build` with a build, without its jobs, whenever one of the newest 200 is new or stands differently (steps between may be left out). What is there when the stream begins is in the list of builds.",
+		Summary: "Stream changes to the latest builds", Responses: textResponse("text/event-stream", "Server-sent events"),
+		Description: "Events: `build` with a build, without its jobs, whenever one of the latest 200 builds is created or changes. Intermediate states may be skipped. Use list-builds for the initial state.",
 	}, onReplica, h.followBuilds)
 	reg.handle(&huma.Operation{
 		OperationID: "follow-build", Method: http.MethodGet, Path: prefix + "/builds/{id}/events", Tags: []string{"builds"},
-		Summary: "Follow a build", Responses: textResponse("text/event-stream", "Server-sent events"),
+		Summary: "Stream changes to a build", Responses: textResponse("text/event-stream", "Server-sent events"),
 		Parameters:  []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "integer"}}},
-		Description: "Events: `build` with the build and its jobs as they are now, whenever that changed (steps between may be left out), and `end` with the same when it has ended.",
+		Description: "Events: `build` with the build and its jobs on each change, and `end` with the same data when the build finishes. Intermediate states may be skipped.",
 	}, onReplica, h.followBuild)
 }
 
@@ -62,7 +62,7 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if q.ndjson {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "format: want text or html, of a stream").write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "format: must be text or html for a stream").write(w)
 		return
 	}
 	j, _ := state.Job(q.job)
@@ -71,7 +71,7 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		f.n = max(len(j.Attempts), 1)
 	}
 	if err := f.resume(cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("last"))); err != nil {
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "Last-Event-ID, or last: %s", err).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid, "Last-Event-ID or last: %s", err).write(w)
 		return
 	}
 	var ctx context.Context

@@ -36,7 +36,7 @@ func TestFollowLog(t *testing.T) {
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 99})
 			if got := s.Tale(); !slices.Equal(got, []string{"line 1 the last", "status 1 passed", "end 1 passed"}) &&
 				!slices.Equal(got, []string{"status 1 passed", "line 1 the last", "end 1 passed"}) {
-				t.Errorf("ends with %q", got)
+				t.Errorf("final events %q", got)
 			}
 		})
 	}
@@ -60,7 +60,7 @@ func TestFollowLogOverAttempts(t *testing.T) {
 	for got = append(got, s.Next().Short(t)); !strings.HasPrefix(got[len(got)-1], "status 0"); got = append(got, s.Next().Short(t)) {
 	}
 	if want := []string{"status 1 errored", "problem " + api.CodeNodeUnreachable, "status 0 queued"}; !slices.Equal(got, want) {
-		t.Errorf("after the loss %q, want %q", got, want)
+		t.Errorf("events after the node was lost: %q, want %q", got, want)
 	}
 	if got := pinned.Tale(); got[len(got)-1] != "end 1 errored" {
 		t.Errorf("the stream of attempt 1 ends with %q", got)
@@ -70,7 +70,7 @@ func TestFollowLogOverAttempts(t *testing.T) {
 	w.Nodes["a"].Logs.Write(t, id, 2, "again")
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 9})
 	if got := s.Tale(); got[len(got)-1] != "end 2 passed" || !slices.Contains(got, "line 2 again") {
-		t.Errorf("it goes on with %q", got)
+		t.Errorf("remaining events %q", got)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestFollowLogBeforeThePlan(t *testing.T) {
 	go func() { streams <- w.Nodes["b"].Stream("/api/v1/jobs/1.1/logs/stream") }()
 	select {
 	case <-streams:
-		t.Fatal("answered before the build is planned")
+		t.Fatal("got a response before the build was planned")
 	case <-time.After(100 * time.Millisecond):
 	}
 	w.Plan(1, "test")
@@ -116,11 +116,11 @@ func TestFollowLogResumes(t *testing.T) {
 		return out
 	}
 	for name, s := range map[string]*apitest.Events{
-		"by its ID":        n.Stream("/api/v1/jobs/1.1/logs/stream", "Last-Event-ID", first.ID),
-		"by its offset":    n.Stream("/api/v1/jobs/1.1/logs/stream", "Last-Event-ID", offset),
-		"in the query":     n.Stream("/api/v1/jobs/1.1/logs/stream?attempt=1&offset=" + offset),
-		"by its ID, asked": n.Stream("/api/v1/jobs/1.1/logs/stream?offset=0&last=" + first.ID),
-		"ID before offset": n.Stream("/api/v1/jobs/1.1/logs/stream?offset=0", "Last-Event-ID", first.ID),
+		"by event ID":              n.Stream("/api/v1/jobs/1.1/logs/stream", "Last-Event-ID", first.ID),
+		"by offset":                n.Stream("/api/v1/jobs/1.1/logs/stream", "Last-Event-ID", offset),
+		"by offset in the query":   n.Stream("/api/v1/jobs/1.1/logs/stream?attempt=1&offset=" + offset),
+		"by event ID in the query": n.Stream("/api/v1/jobs/1.1/logs/stream?offset=0&last=" + first.ID),
+		"with both ID and offset":  n.Stream("/api/v1/jobs/1.1/logs/stream?offset=0", "Last-Event-ID", first.ID),
 	} {
 		if got := lines(s); !slices.Equal(got, want) {
 			t.Errorf("resumed %s: %q, want %q", name, got, want)
@@ -150,7 +150,7 @@ func TestFollowBuild(t *testing.T) {
 	s.WantNext("build 0 running")
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
 	if got := s.Tale(); !slices.Equal(got, []string{"end 0 passed"}) {
-		t.Errorf("ends with %q", got)
+		t.Errorf("final events %q", got)
 	}
 	w.Nodes["b"].Stream("/api/v1/builds/1/events").WantNext("end 0 passed")
 }
@@ -183,7 +183,7 @@ func TestStreamsEndWhenReplicationStops(t *testing.T) {
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
 	for name, s := range map[string]*apitest.Events{"a build": build, "all builds": builds, "a log": log} {
 		if got := s.Tale(); len(got) > 0 {
-			t.Errorf("the stream of %s goes on with %q", name, got)
+			t.Errorf("the stream of %s continued with %q", name, got)
 		}
 	}
 	b.Stream("/api/v1/builds/1/events").WantNext("end 0 passed")

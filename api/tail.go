@@ -16,7 +16,7 @@ import (
 )
 
 // errBehind is returned to a reader whose next event was already dropped from the tail.
-var errBehind = errors.New("the tail has dropped what comes next")
+var errBehind = errors.New("reader fell behind the log tail")
 
 const (
 	// maxTail is how many bytes of events a tail buffers for readers that are slower than the log.

@@ -38,12 +38,12 @@ func TestConcurrentLogStreams(t *testing.T) {
 				continue
 			}
 			if text := e.Short(t); !strings.HasPrefix(text, fmt.Sprintf("line 1 %d x", next)) {
-				t.Fatalf("follower %d: line %d is %.20q", i, next, text)
+				t.Fatalf("stream %d: line %d is %.20q", i, next, text)
 			}
 			next++
 		}
 		if next != rounds*burst {
-			t.Errorf("follower %d got %d lines, want %d", i, next, rounds*burst)
+			t.Errorf("stream %d got %d lines, want %d", i, next, rounds*burst)
 		}
 	}
 }

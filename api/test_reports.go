@@ -25,13 +25,13 @@ type JobTests struct {
 	Name    string         `json:"name"`
 	Attempt int            `json:"attempt"`
 	Report  fsm.TestReport `json:"report"`
-	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Failed in one run of this job at the same commit, and passed in another"`
+	Flaky   []fsm.TestCase `json:"flaky,omitempty" doc:"Tests that failed in one run of this job and passed in another at the same commit"`
 }
 
 func registerTests(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-tests", Method: http.MethodGet, Path: prefix + "/builds/{id}/tests", Tags: []string{"builds"},
-		Summary: "Show what a build's JUnit reports say", Middlewares: reg.withETag(fromState),
+		Summary: "Get the JUnit test results of a build", Middlewares: reg.withETag(fromState),
 	}, buildTests)
 }
 

@@ -13,36 +13,36 @@ import (
 // Timeline lists the events of a build and its jobs, in Raft log order.
 type Timeline struct {
 	Build   fsm.BuildID     `json:"build"`
-	LeftOut int             `json:"left_out,omitempty" doc:"How many moments of the middle are left out, after the first 256: a timeline is bounded"`
-	Moments []TimelineEvent `json:"moments" doc:"What came before narwhal kept timelines is missing"`
+	LeftOut int             `json:"left_out,omitempty" doc:"Number of events omitted after the first 256, because the length of a timeline is limited"`
+	Moments []TimelineEvent `json:"moments" doc:"Timeline events; events from before narwhal recorded timelines are missing"`
 }
 
 // TimelineEvent is one state transition of a build or job.
 type TimelineEvent struct {
-	Index      uint64      `json:"index" doc:"Of the log entry that brought it"`
-	Term       uint64      `json:"term" doc:"Of that entry: each leader has another"`
+	Index      uint64      `json:"index" doc:"Index of the Raft log entry that caused the event"`
+	Term       uint64      `json:"term" doc:"Raft term of that entry; it changes with each leader"`
 	At         time.Time   `json:"at"`
 	What       string      `json:"what" enum:"accepted,planned,queued,held,approved,rejected,assigned,started,finished,lost,returned,expired,retried,canceled,replaced,moved,taken,ended,untold,entered,left"`
-	Job        *fsm.JobID  `json:"job,omitempty" doc:"Absent where it is of the build as a whole"`
-	Name       string      `json:"name,omitempty" doc:"The job's"`
+	Job        *fsm.JobID  `json:"job,omitempty" doc:"Job ID; absent if the event concerns the whole build"`
+	Name       string      `json:"name,omitempty" doc:"Job name"`
 	Attempt    int         `json:"attempt,omitempty"`
 	Node       fsm.NodeID  `json:"node,omitempty"`
 	NodeName   string      `json:"node_name,omitempty"`
-	Status     fsm.Status  `json:"status,omitempty" doc:"How the attempt, the job or the build ended"`
+	Status     fsm.Status  `json:"status,omitempty" doc:"Final status of the attempt, job or build"`
 	Cause      fsm.Cause   `json:"cause,omitempty"`
 	Reason     string      `json:"reason,omitempty"`
-	By         string      `json:"by,omitempty" doc:"Who asked for it; of accepted, the event that did"`
+	By         string      `json:"by,omitempty" doc:"Who requested the change; for accepted, the event that triggered the build"`
 	ReplacedBy fsm.BuildID `json:"replaced_by,omitempty"`
 }
 
 func registerTimeline(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "build-timeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/timeline", Tags: []string{"builds"},
-		Summary: "Show what happened to a build, when, where and why", Middlewares: reg.withETag(fromState),
+		Summary: "Get the timeline of a build", Middlewares: reg.withETag(fromState),
 	}, buildTimeline)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-audit", Method: http.MethodGet, Path: prefix + "/audit", Tags: []string{"nodes"},
-		Summary: "List who did what, the newest first", Description: "The newest 10,000 are kept.", Middlewares: reg.withETag(fromState),
+		Summary: "List audit events, newest first", Description: "The latest 10,000 events are kept.", Middlewares: reg.withETag(fromState),
 	}, listAudit)
 }
 

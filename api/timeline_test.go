@@ -31,7 +31,7 @@ func TestAuditPages(t *testing.T) {
 		for next := uint64(1); next != 0 && pages < 5; pages++ {
 			page := read(query)
 			if len(page.Deeds) == 0 || len(page.Deeds) > limit {
-				t.Fatalf("a page of %d has %d", limit, len(page.Deeds))
+				t.Fatalf("page with limit %d has %d events", limit, len(page.Deeds))
 			}
 			for _, d := range page.Deeds {
 				seqs = append(seqs, d.Seq)
@@ -44,11 +44,11 @@ func TestAuditPages(t *testing.T) {
 			want = append(want, d.Seq)
 		}
 		if !slices.Equal(seqs, want) || !slices.IsSortedFunc(seqs, func(a, b uint64) int { return int(b) - int(a) }) || pages != (4+limit-1)/limit {
-			t.Errorf("by %d: %v in %d pages, want %v", limit, seqs, pages, want)
+			t.Errorf("limit %d: got %v in %d pages, want %v", limit, seqs, pages, want)
 		}
 	}
 	if none := read(fmt.Sprintf("?cursor=%d", all.Deeds[3].Seq)); len(none.Deeds) != 0 || none.Next != 0 {
-		t.Errorf("before the first: %+v", none)
+		t.Errorf("page after the oldest event: %+v", none)
 	}
 	for _, bad := range []string{"?limit=0", "?limit=201", "?cursor=x"} {
 		n.Call("GET", "/api/v1/audit"+bad, "").Want(422)

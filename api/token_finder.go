@@ -73,7 +73,7 @@ func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, err
 		return g, nil
 	}
 	if fresh != upToDate {
-		return nil, errors.New("no leader responds")
+		return nil, errors.New("no leader is responding")
 	}
 	return nil, nil
 }
@@ -113,7 +113,7 @@ func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if g == nil {
-		problem(http.StatusNotFound, CodeNotFound, "there is no such token").write(w)
+		problem(http.StatusNotFound, CodeNotFound, "token not found").write(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -16,13 +16,13 @@ import (
 
 // Token describes an API token. The secret appears only in the response that creates the token.
 type Token struct {
-	ID      string    `json:"id" doc:"Names this token, and no later one of its name"`
-	Name    string    `json:"name" doc:"What timelines and the audit log tell"`
+	ID      string    `json:"id" doc:"Unique ID; a later token with the same name has a different ID"`
+	Name    string    `json:"name" doc:"Name shown in timelines and the audit log"`
 	Role    fsm.Role  `json:"role" enum:"reader,developer,admin"`
-	Repos   []string  `json:"repos,omitempty" doc:"The repositories that it is for; absent: all, and the cluster"`
+	Repos   []string  `json:"repos,omitempty" doc:"Repositories that the token is limited to; if absent, it covers all repositories and the cluster"`
 	By      string    `json:"by"`
 	At      time.Time `json:"at"`
-	Expires time.Time `json:"expires,omitzero" doc:"Absent: never"`
+	Expires time.Time `json:"expires,omitzero" doc:"Expiry time; absent if the token never expires"`
 }
 
 func tokenView(g *fsm.Grant) Token {
@@ -41,17 +41,17 @@ type tokenHandler struct {
 func (h *tokenHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-tokens", Method: http.MethodGet, Path: prefix + "/tokens", Tags: []string{"tokens"},
-		Summary: "List API tokens, by name", Description: "The cluster's own, which is in each node's data directory, is not among them.",
+		Summary: "List API tokens by name", Description: "The list does not include the cluster's built-in token, which is in each node's data directory.",
 		Middlewares: reg.withETag(fromState),
 	}, h.listTokens)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "create-token", Method: http.MethodPost, Path: prefix + "/tokens", Tags: []string{"tokens"}, DefaultStatus: http.StatusCreated,
-		Summary: "Make an API token", Description: "The answer alone has it: the cluster keeps no more than its SHA-256.",
+		Summary: "Create an API token", Description: "Only this response contains the secret. The cluster stores only its SHA-256.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createToken)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "revoke-token", Method: http.MethodDelete, Path: prefix + "/tokens/{name}", Tags: []string{"tokens"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Make a token good for nothing", Description: "By its name or ID. The sessions that were opened with it end too, on every node.",
+		Summary: "Revoke an API token", Description: "The token can be given by name or ID. Sessions that were created with it end on every node.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.revokeToken)
 }
@@ -81,14 +81,14 @@ func (h *tokenHandler) listTokens(ctx context.Context, in *struct {
 type NewToken struct {
 	Name      string   `json:"name" maxLength:"63" example:"dashboard"`
 	Role      fsm.Role `json:"role" enum:"reader,developer,admin"`
-	Repos     []string `json:"repos,omitempty" maxItems:"100" doc:"The repositories that it is for, by name, or all of an owner's, as acme/*; absent: all, and the cluster"`
-	ExpiresIn string   `json:"expires_in,omitempty" example:"720h" doc:"How long it is good; absent: until it is revoked"`
+	Repos     []string `json:"repos,omitempty" maxItems:"100" doc:"Repositories to limit the token to, by name or as a pattern such as acme/*; if absent, it covers all repositories and the cluster"`
+	ExpiresIn string   `json:"expires_in,omitempty" example:"720h" doc:"Lifetime of the token; if absent, it is valid until revoked"`
 }
 
 // CreatedToken is a new token with its secret.
 type CreatedToken struct {
 	Token
-	Secret string `json:"token" doc:"What is sent as Authorization: Bearer. It can't be had again"`
+	Secret string `json:"token" doc:"Secret to send as Authorization: Bearer. It cannot be retrieved later"`
 }
 
 type createdTokenOutput struct {
@@ -107,7 +107,7 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	if in.Body.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.Body.ExpiresIn)
 		if err != nil || d <= 0 {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "expires_in %.40q: want a time such as 720h", in.Body.ExpiresIn)
+			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "expires_in %.40q: must be a positive duration such as 720h", in.Body.ExpiresIn)
 		}
 		grant.Expires = h.now().Add(d).UTC()
 	}
@@ -120,16 +120,16 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	}
 	g, ok := h.state.State().Grant(digest)
 	if !ok {
-		return nil, problem(http.StatusConflict, CodeConflict, "the token %.63q has been revoked meanwhile", grant.Name)
+		return nil, problem(http.StatusConflict, CodeConflict, "token %.63q was revoked after it was created", grant.Name)
 	}
 	if g.Role != grant.Role || !slices.Equal(g.Repos, grant.Repos) {
-		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was used for the token %s, with another role or scope: use a new one", g.Name)
+		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", g.Name)
 	}
 	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(g), text}}, nil
 }
 
 func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
-	Name string `path:"name" maxLength:"63" doc:"Its name or ID"`
+	Name string `path:"name" maxLength:"63" doc:"Token name or ID"`
 },
 ) (*indexOutput, error) {
 	g, ok := stateOf(ctx).GrantNamed(in.Name)
@@ -139,5 +139,5 @@ func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
 	if ok {
 		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: g.ID(), By: callerOf(ctx).Name}})
 	}
-	return nil, problem(http.StatusNotFound, CodeNotFound, "there is no token %.63q: `narwhal token list` has them", in.Name)
+	return nil, problem(http.StatusNotFound, CodeNotFound, "token %.63q not found: see `narwhal token list`", in.Name)
 }

@@ -16,23 +16,23 @@ type Build struct {
 	RefState    fsm.RefState      `json:"ref_state,omitempty" doc:"Absent if the commit was the head of ref; otherwise unchecked, behind, off_ref or superseded"`
 	Branch      string            `json:"branch,omitempty"`
 	Event       fsm.Event         `json:"event"`
-	PullRequest int               `json:"pull_request,omitempty" doc:"Its number"`
-	Message     string            `json:"message,omitempty" doc:"The commit's"`
+	PullRequest int               `json:"pull_request,omitempty" doc:"Pull request number"`
+	Message     string            `json:"message,omitempty" doc:"Commit message"`
 	Author      string            `json:"author,omitempty"`
 	Status      fsm.Status        `json:"status" enum:"queued,running,passed,failed,errored,canceled"`
 	Cause       fsm.Cause         `json:"cause,omitempty"`
-	Reason      string            `json:"reason,omitempty" doc:"Why it did not pass, in words"`
+	Reason      string            `json:"reason,omitempty" doc:"Human-readable reason why the build did not pass"`
 	RetryOf     fsm.BuildID       `json:"retry_of,omitempty"`
 	Inputs      map[string]string `json:"inputs,omitempty"`
 	CanceledBy  string            `json:"canceled_by,omitempty"`
-	JobsTotal   uint32            `json:"jobs_total" doc:"How many jobs it has, its plan included"`
-	JobsOpen    uint32            `json:"jobs_open" doc:"How many of them have not ended"`
-	Bundle      string            `json:"bundle,omitempty" doc:"The SHA-256 of what narwhal push brought"`
+	JobsTotal   uint32            `json:"jobs_total" doc:"Number of jobs, including the plan job"`
+	JobsOpen    uint32            `json:"jobs_open" doc:"Number of unfinished jobs"`
+	Bundle      string            `json:"bundle,omitempty" doc:"SHA-256 of the bundle, if the commit came from narwhal push"`
 	CreatedAt   time.Time         `json:"created_at"`
 	StartedAt   time.Time         `json:"started_at,omitzero"`
 	EndedAt     time.Time         `json:"ended_at,omitzero"`
-	Jobs        []Job             `json:"jobs,omitempty" doc:"With a single build only"`
-	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings of the pipeline file; with a single build only"`
+	Jobs        []Job             `json:"jobs,omitempty" doc:"Jobs of the build; omitted in lists"`
+	Warnings    []Warning         `json:"warnings,omitempty" doc:"Lint warnings for the pipeline file; omitted in lists"`
 }
 
 // Warning is a place in a pipeline file that is valid but probably a mistake.
@@ -50,24 +50,24 @@ type Job struct {
 	Repo       string              `json:"repo"`
 	Status     fsm.Status          `json:"status" enum:"blocked,held,queued,assigned,running,passed,failed,errored,canceled,skipped"`
 	Cause      fsm.Cause           `json:"cause,omitempty"`
-	Reason     string              `json:"reason,omitempty" doc:"Why it did not pass, in words"`
-	Needs      []string            `json:"needs,omitempty" doc:"The names of the jobs it needs"`
+	Reason     string              `json:"reason,omitempty" doc:"Human-readable reason why the job did not pass"`
+	Needs      []string            `json:"needs,omitempty" doc:"Names of the jobs that this job depends on"`
 	Image      string              `json:"image,omitempty"`
 	Labels     map[string]string   `json:"labels,omitempty"`
-	Resources  *pipeline.Resources `json:"resources,omitempty" doc:"CPU in thousandths, memory and disk in bytes"`
-	Steps      []string            `json:"steps,omitempty" doc:"Their names, in order"`
+	Resources  *pipeline.Resources `json:"resources,omitempty" doc:"CPU in millicores, memory and disk in bytes"`
+	Steps      []string            `json:"steps,omitempty" doc:"Step names, in order"`
 	StepTitles []string            `json:"step_titles,omitempty" doc:"For display, in order: each step's name, or its command if it has no name"`
 	Priority   int                 `json:"priority,omitempty"`
-	Node       fsm.NodeID          `json:"node,omitempty" doc:"Where the current attempt lies or lay"`
+	Node       fsm.NodeID          `json:"node,omitempty" doc:"Node of the current attempt"`
 	CanceledBy string              `json:"canceled_by,omitempty"`
 	ApprovedBy string              `json:"approved_by,omitempty"`
-	Of         string              `json:"of,omitempty" doc:"Its name in the file, where a matrix made several of it"`
+	Of         string              `json:"of,omitempty" doc:"Name of the job in the pipeline file, if a matrix expanded it into several jobs"`
 	Matrix     map[string]string   `json:"matrix,omitempty"`
-	Allowed    bool                `json:"allow_failure,omitempty" doc:"That it fails or errors is allowed: the build goes on"`
-	Group      string              `json:"group,omitempty" doc:"Its concurrency group"`
-	Waiting    []string            `json:"waiting,omitempty" doc:"Steps that wait for a person, and on which nobody has decided"`
+	Allowed    bool                `json:"allow_failure,omitempty" doc:"True if the build continues when this job fails or errors"`
+	Group      string              `json:"group,omitempty" doc:"Concurrency group"`
+	Waiting    []string            `json:"waiting,omitempty" doc:"Steps that are awaiting approval"`
 	Attempts   []Attempt           `json:"attempts,omitempty"`
-	TakenFrom  *fsm.JobID          `json:"taken_from,omitempty" doc:"The job that ran in its place, in the build of which this one runs again only what failed"`
+	TakenFrom  *fsm.JobID          `json:"taken_from,omitempty" doc:"Job whose result was reused, if this build reruns only the failed jobs of another build"`
 	NotBefore  time.Time           `json:"not_before,omitzero"`
 	QueuedAt   time.Time           `json:"queued_at,omitzero"`
 	StartedAt  time.Time           `json:"started_at,omitzero"`
@@ -85,11 +85,11 @@ type Attempt struct {
 	Reason     string             `json:"reason,omitempty"`
 	Steps      []fsm.StepResult   `json:"steps,omitempty"`
 	LogBytes   int64              `json:"log_bytes,omitempty"`
-	PeakMemory int64              `json:"peak_memory,omitempty" doc:"Bytes, of all its containers"`
-	CPUTime    time.Duration      `json:"cpu_time,omitempty" doc:"Nanoseconds"`
+	PeakMemory int64              `json:"peak_memory,omitempty" doc:"Peak memory of all containers of the attempt, in bytes"`
+	CPUTime    time.Duration      `json:"cpu_time,omitempty" doc:"CPU time in nanoseconds"`
 	Tests      *fsm.TestReport    `json:"tests,omitempty"`
 	Artifacts  *fsm.Artifacts     `json:"artifacts,omitempty"`
-	Decisions  []fsm.StepDecision `json:"decisions,omitempty" doc:"What people said of its manual steps"`
+	Decisions  []fsm.StepDecision `json:"decisions,omitempty" doc:"Approvals and rejections of manual steps"`
 	AssignedAt time.Time          `json:"assigned_at"`
 	StartedAt  time.Time          `json:"started_at,omitzero"`
 	EndedAt    time.Time          `json:"ended_at,omitzero"`
@@ -105,28 +105,28 @@ type Node struct {
 	Addr         string              `json:"addr,omitempty"`
 	APIAddr      string              `json:"api_addr,omitempty"`
 	Version      string              `json:"version,omitempty"`
-	Protocol     uint32              `json:"protocol" doc:"Of the messages between nodes, the newest that it speaks"`
-	StateVersion uint32              `json:"state_version" doc:"Of the log's entries, the newest that it can apply; what is newer is held back until all nodes can"`
-	Executor     string              `json:"executor,omitempty" doc:"docker or process; empty where it runs no jobs"`
+	Protocol     uint32              `json:"protocol" doc:"Newest node-to-node protocol version that the node supports"`
+	StateVersion uint32              `json:"state_version" doc:"Newest state version that the node can apply; a version is used only when all nodes support it"`
+	Executor     string              `json:"executor,omitempty" doc:"docker or process; empty if the node runs no jobs"`
 	Labels       map[string]string   `json:"labels,omitempty"`
-	DiskFull     bool                `json:"disk_full" doc:"It takes no jobs until there is room"`
-	Bucket       *NodeBucket         `json:"bucket,omitempty" doc:"Where it puts blobs; absent where it has none"`
+	DiskFull     bool                `json:"disk_full" doc:"True if the disk is full; the node accepts no jobs until space is freed"`
+	Bucket       *NodeBucket         `json:"bucket,omitempty" doc:"Bucket to which the node uploads blobs; absent if it has none"`
 	Drained      bool                `json:"drained"`
 	DrainedBy    string              `json:"drained_by,omitempty"`
-	DrainUntil   time.Time           `json:"drain_until,omitzero" doc:"What still runs there then is stopped and runs elsewhere; absent: never"`
+	DrainUntil   time.Time           `json:"drain_until,omitzero" doc:"When the remaining jobs are stopped and rescheduled; absent if there is no deadline"`
 	Capacity     *pipeline.Resources `json:"capacity,omitempty"`
 	Reserved     *pipeline.Resources `json:"reserved,omitempty"`
-	Used         *NodeUsage          `json:"used,omitempty" doc:"How busy its machine is; absent where it runs no jobs"`
-	Jobs         int                 `json:"jobs" doc:"How many are placed on it"`
+	Used         *NodeUsage          `json:"used,omitempty" doc:"Resource usage of the host; absent if the node runs no jobs"`
+	Jobs         int                 `json:"jobs" doc:"Number of jobs placed on the node"`
 	JoinedAt     time.Time           `json:"joined_at,omitzero"`
 }
 
 // NodeUsage is the total resource usage of a node's host, as reported a few seconds ago. The scheduler uses
 // reservations, not these values.
 type NodeUsage struct {
-	CPU      int64 `json:"cpu" doc:"Milli-CPUs"`
-	Memory   int64 `json:"memory" doc:"Bytes"`
-	DiskFree int64 `json:"disk_free" doc:"Bytes that are free below its data directory"`
+	CPU      int64 `json:"cpu" doc:"CPU usage in millicores"`
+	Memory   int64 `json:"memory" doc:"Memory usage in bytes"`
+	DiskFree int64 `json:"disk_free" doc:"Free space for the data directory, in bytes"`
 }
 
 func buildView(b *fsm.Build) Build {

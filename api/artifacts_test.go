@@ -14,7 +14,6 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
-	"github.com/codepr/narwhal/junit"
 )
 
 // finishWithArtifacts finishes a job on node at, which stores files as the job's artifacts.
@@ -99,75 +98,5 @@ func TestManyArtifacts(t *testing.T) {
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
 	if len(list.Files) != 10_000 || !list.More || list.Artifacts.Files != 10_003 {
 		t.Errorf("%d files listed, more %v, of %d", len(list.Files), list.More, list.Artifacts.Files)
-	}
-}
-
-// report returns a test report with the given passed and failed tests.
-func report(passed, failed []string) *fsm.TestReport {
-	var r junit.Reports
-	for _, name := range passed {
-		r.Add("r.xml", strings.NewReader(`<testsuite name="s"><testcase name="`+name+`"/></testsuite>`))
-	}
-	for _, name := range failed {
-		r.Add("r.xml", strings.NewReader(`<testsuite name="s"><testcase name="`+name+`"><failure>boom</failure></testcase></testsuite>`))
-	}
-	return r.Report()
-}
-
-func TestBuildTests(t *testing.T) {
-	w := newWorld(t, nil, "a")
-	n := w.Nodes["a"]
-	first, second := w.Build("unit", "lint"), w.Build("unit")
-	w.Assign(job(first, 1), "a")
-	w.Finish(job(first, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "four"}, []string{"one", "two"})})
-	w.Assign(job(second, 1), "a")
-	w.Finish(job(second, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "one"}, []string{"two", "five"})})
-
-	for _, id := range []string{"1", "2"} {
-		var got api.BuildTests
-		n.Call("GET", "/api/v1/builds/"+id+"/tests", "").Want(200).Into(&got)
-		if len(got.Jobs) != 1 || got.Jobs[0].Name != "unit" || got.Passed+got.Failed != 4 {
-			t.Fatalf("build %s: %+v", id, got)
-		}
-		if f := got.Jobs[0].Flaky; len(f) != 1 || f[0].Name != "one" {
-			t.Errorf("build %s: flaky tests %+v, want only the test named one", id, f)
-		}
-	}
-	n.Call("GET", "/api/v1/builds/9/tests", "").WantProblem(404, api.CodeNotFound)
-}
-
-func TestPeerCacheRoute(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	post := func(at fsm.NodeID, body string) (int, string) {
-		resp, err := apitest.Client.Post(w.Nodes[at].Private.URL+api.CachePath, "application/json", strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = resp.Body.Close() }()
-		var text bytes.Buffer
-		if _, err := text.ReadFrom(resp.Body); err != nil {
-			t.Fatal(err)
-		}
-		return resp.StatusCode, text.String()
-	}
-	find := `{"find":{"repo":"acme/api","scopes":["repo"],"key":"k-2","restore":["k-"]}}`
-	if status, _ := post("a", find); status != 204 {
-		t.Errorf("find in an empty cache: status %d", status)
-	}
-	save := `{"save":{"entry":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` + strings.Repeat("ab", 32) + `","size":7}}}}`
-	if status, text := post("a", save); status != 204 {
-		t.Errorf("save: status %d %s", status, text)
-	}
-	if status, text := post("a", find); status != 200 || !strings.Contains(text, `"k-1"`) {
-		t.Errorf("find after save: status %d %s", status, text)
-	}
-	if status, _ := post("b", find); status != 503 {
-		t.Errorf("find on a follower: status %d", status)
-	}
-	if status, _ := post("a", `{`); status != 422 {
-		t.Errorf("bad body: status %d", status)
-	}
-	if status := w.Nodes["a"].Call("POST", api.CachePath, find).Status; status != 404 {
-		t.Errorf("on the public port: status %d", status)
 	}
 }

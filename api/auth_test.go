@@ -11,6 +11,7 @@ import (
 
 	"github.com/codepr/narwhal/access"
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
@@ -240,7 +241,7 @@ func TestSessionAndCodeExpire(t *testing.T) {
 	n := w.Nodes["a"]
 	deps := n.Deps()
 	deps.Auth = auth
-	server, err := api.New(api.Config{URL: "http://x", Check: func(c2 fsmCommit) error { return nil }}, deps, discard())
+	server, err := api.New(api.Config{URL: "http://x", Check: func(fsm.Commit) error { return nil }}, deps, discard())
 	if err != nil {
 		t.Fatal(err)
 	}

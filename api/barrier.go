@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // The read barrier implements one rule: a read sees everything that the leader had applied when the request arrived.
@@ -222,10 +223,7 @@ func (b *readBarrier) reachableVoter(ctx context.Context) (fsm.NodeID, bool) {
 	responded := make(chan fsm.NodeID, len(voters)) // the empty ID for a failure
 	for i, id := range voters {
 		requests.Go(func() {
-			select {
-			case <-time.After(time.Duration(i) * hedgeAfter):
-			case <-ctx.Done():
-			}
+			backoff.Sleep(ctx, time.Duration(i)*hedgeAfter)
 			if index, err := b.requestIndex(ctx, id, IndexPath); err != nil || index == 0 {
 				id = ""
 			}

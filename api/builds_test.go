@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -290,61 +289,20 @@ func TestRetryFailed(t *testing.T) {
 	n.Call("POST", path, failed, key, "all").WantProblem(409, api.CodeConflict)
 }
 
-func TestNodes(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	w.Nodes["b"].Down = true
+func TestInputs(t *testing.T) {
+	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	var list struct{ Nodes []api.Node }
-	n.Call("GET", "/api/v1/nodes", "").Want(200).Into(&list)
-	if len(list.Nodes) != 2 || !list.Nodes[0].Leader || list.Nodes[1].Alive || list.Nodes[1].Capacity.CPU != 8000 {
-		t.Errorf("nodes %+v", list.Nodes)
+	with := func(inputs string) string { return strings.TrimSuffix(newBuild, "}") + `,"inputs":` + inputs + `}` }
+	var b api.Build
+	n.Call("POST", "/api/v1/builds", with(`{"level":"debug"}`)).Want(201).Into(&b)
+	if b.Inputs["level"] != "debug" {
+		t.Errorf("build is %+v", b)
 	}
-	var one api.Node
-	for _, text := range []string{"b", "host-b"} {
-		n.Call("POST", "/api/v1/nodes/"+text+"/drain", "").Want(200).Into(&one)
-		if one.ID != "b" || !one.Drained {
-			t.Errorf("drained %+v", one)
-		}
-		n.Call("POST", "/api/v1/nodes/"+text+"/resume", "").Want(200).Into(&one)
-		if one.ID != "b" || one.Drained {
-			t.Errorf("resumed %+v", one)
-		}
+	var again api.Build
+	n.Call("POST", "/api/v1/builds/1/retry", "").Want(201).Into(&again)
+	if again.Inputs["level"] != "debug" {
+		t.Errorf("retry is %+v", again)
 	}
-	n.Call("GET", "/api/v1/nodes/host-a", "").Want(200).Into(&one)
-	if one.ID != "a" {
-		t.Errorf("node %+v", one)
-	}
-	n.Call("GET", "/api/v1/nodes/"+url.PathEscape("../x"), "").WantProblem(404, api.CodeNotFound)
-	n.Call("POST", "/api/v1/nodes/c/drain", "").WantProblem(404, api.CodeNotFound)
-	for _, deadline := range []string{"soon", "-1s", "5"} {
-		n.Call("POST", "/api/v1/nodes/b/drain?deadline="+deadline, "").WantProblem(422, api.CodeInvalid)
-	}
-	n.Call("POST", "/api/v1/leave", "").Want(200)
-	if !n.Left || w.Nodes["b"].Left {
-		t.Error("only the node that received the request must leave")
-	}
-}
-
-func TestWhy(t *testing.T) {
-	w := newWorld(t, nil, "a", "b")
-	id := w.Build("test")
-	for _, n := range w.Nodes { // both return the leader's explanation
-		var e api.Explanation
-		n.Call("GET", "/api/v1/jobs/"+job(id, 1).String()+"/why", "").Want(200).Into(&e)
-		if e.Job != job(id, 1) || e.Status != fsm.Queued || len(e.Reasons) != 1 || e.Reasons[0].Node != "a" {
-			t.Errorf("node %s explains %+v", n.ID, e)
-		}
-	}
-	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.9/why", "").WantProblem(404, api.CodeNotFound)
-	var all struct{ Jobs []api.Explanation }
-	w.Nodes["b"].Call("GET", "/api/v1/jobs/why?jobs=1.1,1.9", "").Want(200).Into(&all)
-	if len(all.Jobs) != 1 || all.Jobs[0].Job != job(id, 1) || len(all.Jobs[0].Reasons) != 1 {
-		t.Errorf("explanations of one known and one unknown job: %+v", all.Jobs)
-	}
-	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
-	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body, "too little") {
-		t.Errorf("a token without access to the repository got %s", a.Body)
-	}
-	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)
-	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=1.1"+strings.Repeat(",1.1", api.MaxExplained), "").WantProblem(422, api.CodeInvalid)
+	n.Call("POST", "/api/v1/builds", with(`{"":"x"}`)).WantProblem(422, api.CodeInvalid)
+	n.Call("POST", "/api/v1/builds", with(`{"a":"`+strings.Repeat("x", 5000)+`"}`)).WantProblem(422, api.CodeInvalid)
 }

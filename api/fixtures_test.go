@@ -13,8 +13,6 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-type fsmCommit = fsm.Commit
-
 func fsmID(text string) fsm.NodeID { return fsm.NodeID(text) }
 
 func itoa(id fsm.BuildID) string { return strconv.FormatUint(uint64(id), 10) }
@@ -46,7 +44,7 @@ func serveMethod(h http.Handler, method, path, cookie string) *http.Response {
 }
 
 // discardBody reads the rest of a response. It returns an error if the connection was aborted.
-func yieldAll(resp *http.Response) error {
+func discardBody(resp *http.Response) error {
 	_, err := io.Copy(io.Discard, resp.Body)
 	return err
 }

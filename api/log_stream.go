@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // logRetryInterval is the delay before an unavailable log is requested again. Polling is necessary because no event
@@ -143,10 +144,7 @@ func (f *logStream) follow(ctx context.Context) error {
 		default:
 			return err
 		}
-		select {
-		case <-time.After(logRetryInterval):
-		case <-running.Done():
-		}
+		backoff.Sleep(running, logRetryInterval)
 	}
 	return nil
 }
@@ -189,9 +187,7 @@ func (f *logStream) sendFromTail(ctx context.Context, from *tail) error {
 			return err
 		}
 		f.offset = next
-		select {
-		case <-time.After(batchDelay):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, batchDelay) {
 			return ctx.Err()
 		}
 	}
@@ -225,10 +221,7 @@ func (f *logStream) sendRemaining(ctx context.Context, a fsm.Attempt) error {
 	defer cancel()
 	err := f.sendStored(ctx, a)
 	for errors.Is(err, errOnlyCopy) && waiting.Err() == nil {
-		select {
-		case <-time.After(logRetryInterval):
-		case <-waiting.Done():
-		}
+		backoff.Sleep(waiting, logRetryInterval)
 		if j, ok := f.h.state.State().Job(f.job); ok {
 			a = f.current(j) // the log may be sealed by now
 		}

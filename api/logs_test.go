@@ -149,7 +149,7 @@ func TestTruncatedLog(t *testing.T) {
 				}
 			} else if n, err := resp.Body.Read(make([]byte, 16)); err != nil || n == 0 {
 				t.Errorf("got %s with an empty body: %v", resp.Status, err)
-			} else if err := yieldAll(resp); err == nil {
+			} else if err := discardBody(resp); err == nil {
 				t.Error("the truncated response ended without an error")
 			}
 		})

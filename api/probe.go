@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -211,9 +212,7 @@ func (p *prober) retry(ctx context.Context, leader fsm.NodeID, timeout time.Dura
 		if err == nil || !time.Now().Before(deadline) {
 			return index, err
 		}
-		select {
-		case <-time.After(probeRetry):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, probeRetry) {
 			return 0, ctx.Err()
 		}
 	}

@@ -236,6 +236,3 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 	}
 	p.ServeHTTP(w, r)
 }
-
-// writeTimeout limits how long one write to a streaming client may block.
-const writeTimeout = 30 * time.Second

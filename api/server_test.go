@@ -74,7 +74,7 @@ func TestRunShutsDownGracefully(t *testing.T) {
 	<-slow
 	start := time.Now()
 	cancel()
-	if err := yieldAll(stream); err != nil {
+	if err := discardBody(stream); err != nil {
 		t.Errorf("the stream was aborted instead of ended: %v", err)
 	}
 	close(release)

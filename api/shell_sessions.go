@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // ShellSessionsPath is the peer route on which the leader records the start and end of shell sessions, by POST.
@@ -39,10 +40,8 @@ func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error
 		if !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, 100*time.Millisecond) {
 			return err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

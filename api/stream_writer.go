@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// writeTimeout limits how long one write to a streaming client may block.
+const writeTimeout = 30 * time.Second
+
 // streamWriter writes a streaming response. Writes in quick succession share one flush, so that a long log needs few
 // packets. The stream fails if the client does not read for writeTimeout.
 type streamWriter struct {

@@ -39,7 +39,9 @@ func TestEveryRouteHasAnAccessRule(t *testing.T) {
 func token(w *apitest.World, name string, role fsm.Role, repos ...string) []string {
 	w.T.Helper()
 	text, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
-	w.Must(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Repos: repos, By: "admin"}}})
+	w.Must(fsm.Command{
+		AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Repos: repos, By: "admin"}},
+	})
 	return []string{"Authorization", "Bearer " + text}
 }
 
@@ -66,7 +68,8 @@ func TestRoles(t *testing.T) {
 	requests := 0
 	for path, methods := range readDocument(t, n).Paths {
 		for method, op := range methods {
-			if strings.HasSuffix(path, "/events") || strings.HasSuffix(path, "/stream") || path == "/api/v1/leave" || path == "/api/v1/nodes/{id}/crash" {
+			if strings.HasSuffix(path, "/events") || strings.HasSuffix(path, "/stream") || path == "/api/v1/leave" ||
+				path == "/api/v1/nodes/{id}/crash" {
 				continue // streams never end, and the other two stop the node
 			}
 			for role, auth := range roles {
@@ -96,15 +99,23 @@ func TestRoles(t *testing.T) {
 func TestScope(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	mine, theirs := addPlannedBuild(w, "acme/api"), addPlannedBuild(w, "other/secret")
-	w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "other/secret", Name: "HIDDEN_NAME", Sealed: []byte("x")}}})
+	w.Must(fsm.Command{
+		SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: "other/secret", Name: "HIDDEN_NAME", Sealed: []byte("x")}},
+	})
 	auth := token(w, "acme", fsm.RoleAdmin, "acme/*")
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
-		for _, path := range []string{"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml"} {
-			if a := n.Bare("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") || strings.Contains(a.Body, "HIDDEN") {
+		for _, path := range []string{
+			"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml",
+		} {
+			if a := n.Bare("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") ||
+				strings.Contains(a.Body, "HIDDEN") {
 				t.Errorf("%s leaks another repository: %s", path, a.Body)
 			}
 		}
-		for _, path := range []string{"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log"} {
+		for _, path := range []string{
+			"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events",
+			"/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log",
+		} {
 			n.Bare("GET", strings.Replace(path, "@", itoa(theirs), 1), "", auth...).Want(404)
 			if strings.Contains(path, "/builds/@") && !strings.HasSuffix(path, "events") {
 				n.Bare("GET", strings.Replace(path, "@", itoa(mine), 1), "", auth...).Want(200)
@@ -117,9 +128,11 @@ func TestScope(t *testing.T) {
 	body := `{"repo": "other/secret", "clone_url": "https://example.org/x", "sha": "` + sha + `"}`
 	n.Bare("POST", "/api/v1/builds", body, auth...).WantProblem(403, api.CodeForbidden)
 	for url, status := range map[string]int{
-		"https://example.org/other/secret.git": 403, "https://example.org/x/acme/api": 403, "https://example.org/acme/api.git": 201, "https://example.org/Acme/api": 201,
+		"https://example.org/other/secret.git": 403, "https://example.org/x/acme/api": 403,
+		"https://example.org/acme/api.git": 201, "https://example.org/Acme/api": 201,
 	} {
-		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, auth...).Want(status)
+		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, auth...).
+			Want(status)
 	}
 	n.Bare("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, auth...).WantProblem(403, api.CodeForbidden)
 	for _, repo := range []string{"", "other/secret"} {
@@ -141,7 +154,10 @@ func TestPublicRead(t *testing.T) {
 	w.Start(id)
 	w.Nodes["a"].Logs.Write(t, id, 1, "hello")
 	n := w.Nodes["b"]
-	for _, path := range []string{"/", "/builds/@", "/jobs/@.1/log", "/api/v1/builds", "/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/jobs", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/badges/oss/tool.svg", "/cc.xml"} {
+	for _, path := range []string{
+		"/", "/builds/@", "/jobs/@.1/log", "/api/v1/builds", "/api/v1/builds/@", "/api/v1/builds/@/timeline",
+		"/api/v1/jobs", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/badges/oss/tool.svg", "/cc.xml",
+	} {
 		a := n.Bare("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
 		for _, secret := range []string{"acme", "127.0.0.1", "api_addr"} {
 			if strings.Contains(a.Body, secret) {
@@ -153,7 +169,8 @@ func TestPublicRead(t *testing.T) {
 		n.Bare("GET", strings.Replace(path, "@", itoa(hidden), 1), "").Want(404)
 	}
 	for _, path := range []string{
-		"/api/v1/nodes", "/nodes", "/api/v1/status", "/api/v1/leader", "/api/v1/secrets", "/api/v1/hooks", "/api/v1/schedules", "/api/v1/audit", "/api/v1/tokens",
+		"/api/v1/nodes", "/nodes", "/api/v1/status", "/api/v1/leader", "/api/v1/secrets", "/api/v1/hooks",
+		"/api/v1/schedules", "/api/v1/audit", "/api/v1/tokens",
 		"/api/v1/jobs/" + itoa(public) + ".1/artifacts/archive", "/metrics", "/api/v1/snapshot",
 	} {
 		n.Bare("GET", path, "").Want(401)
@@ -161,7 +178,8 @@ func TestPublicRead(t *testing.T) {
 	for _, path := range []string{"/api/v1/builds/@/cancel", "/builds/@/cancel", "/api/v1/builds/@/retry"} {
 		n.Bare("POST", strings.Replace(path, "@", itoa(public), 1), "").Want(401)
 	}
-	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized) // an invalid token is an error, not anonymous access
+	// An invalid token is an error, not anonymous access.
+	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized)
 }
 
 // A token for other repositories can still read public ones, but cannot write to them.
@@ -205,15 +223,21 @@ func TestTokenLifecycle(t *testing.T) {
 	var created, again api.CreatedToken
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&created)
 	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&again)
-	if created.Secret != again.Secret || created.ID != again.ID || !strings.HasPrefix(created.Secret, access.TokenPrefix) || created.By != "admin" || created.Expires.IsZero() {
+	if created.Secret != again.Secret || created.ID != again.ID ||
+		!strings.HasPrefix(created.Secret, access.TokenPrefix) || created.By != "admin" || created.Expires.IsZero() {
 		t.Errorf("created %+v, repeated request returned %+v", created, again)
 	}
 	n.Call("POST", "/api/v1/tokens", body).WantProblem(409, api.CodeConflict)
-	n.Call("POST", "/api/v1/tokens", strings.Replace(body, "reader", "admin", 1), "Idempotency-Key", "k").WantProblem(409, api.CodeConflict)
-	for _, wrong := range []string{`{"name": "x", "role": "owner"}`, `{"name": "x/y", "role": "reader"}`, `{"name": "x", "role": "reader", "expires_in": "soon"}`, `{"name": "x", "role": "reader", "repos": ["*"]}`} {
+	n.Call("POST", "/api/v1/tokens", strings.Replace(body, "reader", "admin", 1), "Idempotency-Key", "k").
+		WantProblem(409, api.CodeConflict)
+	for _, wrong := range []string{
+		`{"name": "x", "role": "owner"}`, `{"name": "x/y", "role": "reader"}`,
+		`{"name": "x", "role": "reader", "expires_in": "soon"}`, `{"name": "x", "role": "reader", "repos": ["*"]}`,
+	} {
 		n.Call("POST", "/api/v1/tokens", wrong).WantProblem(422, api.CodeInvalid)
 	}
-	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, created.Secret) || !strings.Contains(a.Body, created.ID) {
+	if a := n.Call("GET", "/api/v1/tokens", "").Want(200); strings.Contains(a.Body, created.Secret) ||
+		!strings.Contains(a.Body, created.ID) {
 		t.Errorf("token list must have the ID but not the secret: %s", a.Body)
 	}
 	auth := []string{"Authorization", "Bearer " + created.Secret}

@@ -41,22 +41,33 @@ type artifactHandler struct {
 
 func (h *artifactHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "list-artifacts", Method: http.MethodGet, Path: prefix + "/jobs/{id}/artifacts", Tags: []string{"artifacts"},
-		Summary: "List the artifacts of a job", Middlewares: reg.withETag(fromStateAndNode),
+		OperationID: "list-artifacts", Method: http.MethodGet, Path: prefix + "/jobs/{id}/artifacts",
+		Tags:        []string{"artifacts"},
+		Summary:     "List the artifacts of a job",
+		Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listArtifacts)
-	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive", "Download all artifacts of a job as a tar.zst archive", h.sendArchive)
+	registerDownload(reg, "artifact-archive", "/jobs/{id}/artifacts/archive",
+		"Download all artifacts of a job as a tar.zst archive", h.sendArchive)
 	registerDownload(reg, "artifact-file", "/jobs/{id}/artifacts/file", "Download one artifact of a job", h.sendArtifact,
-		&huma.Param{Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "File path, as in the artifact list"})
+		&huma.Param{
+			Name: "path", In: "query", Required: true, Schema: &huma.Schema{Type: "string"},
+			Description: "File path, as in the artifact list",
+		})
 }
 
 // registerDownload registers a route that responds with binary data.
 func registerDownload(reg *registrar, id, path, summary string, handle http.HandlerFunc, extra ...*huma.Param) {
 	params := []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
-		{Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"}, Description: "Attempt number; defaults to the latest attempt that has artifacts"},
+		{
+			Name: "attempt", In: "query", Schema: &huma.Schema{Type: "integer"},
+			Description: "Attempt number; defaults to the latest attempt that has artifacts",
+		},
 	}
 	reg.handle(&huma.Operation{
-		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"}, Summary: summary, Parameters: append(params, extra...),
+		OperationID: id, Method: http.MethodGet, Path: prefix + path, Tags: []string{"artifacts"},
+		Summary:    summary,
+		Parameters: append(params, extra...),
 		Responses: map[string]*huma.Response{"200": {Description: "File contents", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
 		}}},
@@ -76,10 +87,12 @@ func artifactsOf(s *fsm.State, id string, n int) (*ArtifactList, error) {
 		}
 	}
 	if found == nil {
-		return nil, problem(http.StatusNotFound, CodeNotFound, "job %s (%s) has no artifacts: declare them in narwhal.yml", j.ID, j.Name)
+		return nil, problem(http.StatusNotFound, CodeNotFound,
+			"job %s (%s) has no artifacts: declare them in narwhal.yml", j.ID, j.Name)
 	}
 	if s.Expired(j.ID, &found.Artifacts, s.Now()) {
-		return nil, problem(http.StatusGone, CodeGone, "the artifacts of job %s expired at %s", j.ID, found.Artifacts.ExpireAt.Format("2006-01-02 15:04:05 MST"))
+		return nil, problem(http.StatusGone, CodeGone,
+			"the artifacts of job %s expired at %s", j.ID, found.Artifacts.ExpireAt.Format("2006-01-02 15:04:05 MST"))
 	}
 	return found, nil
 }
@@ -123,7 +136,8 @@ func (h *artifactHandler) fetchArchive(ctx context.Context, list *ArtifactList) 
 	f, err := h.blobs.Fetch(ctx, list.Artifacts.Archive)
 	if errors.Is(err, ErrNoBlob) && !errors.Is(err, ErrBucket) {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"no reachable node has the artifacts of job %s: try again when one of %v is back (%s)", list.Job, list.Artifacts.Archive.Holders, err)
+			"no reachable node has the artifacts of job %s: try again when one of %v is back (%s)", list.Job,
+			list.Artifacts.Archive.Holders, err)
 	}
 	if err != nil {
 		return nil, h.asProblem(err)
@@ -172,7 +186,8 @@ func (h *artifactHandler) sendArtifact(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("path")
 	file, entry, err := archive.Open(r.Context(), f, name, archiveLimits)
 	if errors.Is(err, archive.ErrNotFound) {
-		problem(http.StatusNotFound, CodeNotFound, "job %s has no artifact %q: check its artifact list", list.Job, name).write(w)
+		problem(http.StatusNotFound, CodeNotFound,
+			"job %s has no artifact %q: check its artifact list", list.Job, name).write(w)
 		return
 	}
 	if err != nil {

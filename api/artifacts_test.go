@@ -29,7 +29,9 @@ func finishWithArtifacts(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire t
 		}
 	}
 	var packed bytes.Buffer
-	sum, err := archive.Pack(context.Background(), &packed, archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}})
+	sum, err := archive.Pack(context.Background(), &packed, archive.PackOptions{
+		Places: archive.Places{Root: dir}, Paths: []string{"."},
+	})
 	if err != nil {
 		w.T.Fatal(err)
 	}
@@ -37,7 +39,10 @@ func finishWithArtifacts(w *apitest.World, id fsm.JobID, at fsm.NodeID, expire t
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	artifacts := fsm.Artifacts{Archive: fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at}}, Files: sum.Files, Bytes: sum.Bytes, ExpireAt: expire}
+	artifacts := fsm.Artifacts{
+		Archive: fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{at}}, Files: sum.Files, Bytes: sum.Bytes,
+		ExpireAt: expire,
+	}
 	w.Assign(id, at)
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, Artifacts: &artifacts})
 	return artifacts
@@ -48,12 +53,15 @@ func TestArtifacts(t *testing.T) {
 	n := w.Nodes["a"]
 	id := w.Build("dist", "old", "nothing")
 	const page = "<script>alert(1)</script>"
-	artifacts := finishWithArtifacts(w, job(id, 1), "b", time.Time{}, map[string]string{"dist/app": "program", "dist/in dex\".html": page})
+	artifacts := finishWithArtifacts(w, job(id, 1), "b", time.Time{}, map[string]string{
+		"dist/app": "program", "dist/in dex\".html": page,
+	})
 	finishWithArtifacts(w, job(id, 2), "b", time.Now().Add(-time.Hour), map[string]string{"x": "y"})
 
 	var list api.ArtifactList
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
-	if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || list.Files[0].Size != 7 || list.Attempt != 1 || list.Artifacts.Files != 2 {
+	if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || list.Files[0].Size != 7 || list.Attempt != 1 ||
+		list.Artifacts.Files != 2 {
 		t.Errorf("artifact list %+v", list)
 	}
 	file := n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path=dist/app", "").Want(200)
@@ -62,11 +70,13 @@ func TestArtifacts(t *testing.T) {
 	}
 	// A browser must never render job output in narwhal's origin.
 	html := n.Call("GET", "/api/v1/jobs/1.1/artifacts/file?path=dist/in%20dex%22.html", "").Want(200)
-	if html.Body != page || html.Header.Get("Content-Type") != "application/octet-stream" || html.Header.Get("X-Content-Type-Options") != "nosniff" ||
+	if html.Body != page || html.Header.Get("Content-Type") != "application/octet-stream" ||
+		html.Header.Get("X-Content-Type-Options") != "nosniff" ||
 		!strings.HasPrefix(html.Header.Get("Content-Disposition"), "attachment") {
 		t.Errorf("%q, %v", html.Body, html.Header)
 	}
-	if all := n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Want(200); int64(len(all.Body)) != artifacts.Archive.Size {
+	if all := n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive",
+		"").Want(200); int64(len(all.Body)) != artifacts.Archive.Size {
 		t.Errorf("the archive has %d bytes, want %d", len(all.Body), artifacts.Archive.Size)
 	}
 	for _, path := range []string{"nothing", "../dist/app", "/etc/passwd", "dist", ""} {

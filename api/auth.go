@@ -132,7 +132,9 @@ func (a *authenticator) identify(r *http.Request, need access.Need) (access.Call
 		return access.Anybody(a.publicRead), nil
 	case errors.Is(err, access.ErrNothing):
 		return caller, problem(http.StatusUnauthorized, CodeUnauthorized,
-			"API token required: send `Authorization: Bearer nwa_…`; an admin can create one with `narwhal token create`, and the initial token is in the file api-token in each node's data directory")
+			"API token required: send `Authorization: Bearer nwa_…`; "+
+				"an admin can create one with `narwhal token create`, and the initial token is in the file "+
+				"api-token in each node's data directory")
 	case errors.Is(err, access.ErrUnknown):
 		detail := "API token is unknown, revoked or expired: see `narwhal token list` for the valid tokens of this cluster"
 		if given, ok := access.Bearer(r); ok && !strings.HasPrefix(given, access.TokenPrefix) {
@@ -150,7 +152,8 @@ func tooManyRequests(wait time.Duration) *Problem {
 	if wait <= 0 {
 		return nil
 	}
-	p := problem(http.StatusTooManyRequests, CodeTooMany, "too many requests: retry in %s, or raise --rate-limit", wait.Round(time.Millisecond))
+	p := problem(http.StatusTooManyRequests, CodeTooMany,
+		"too many requests: retry in %s, or raise --rate-limit", wait.Round(time.Millisecond))
 	p.retryAfter = strconv.Itoa(int(math.Ceil(wait.Seconds())))
 	return p
 }

@@ -53,7 +53,8 @@ func readDocument(t *testing.T, n *apitest.Node) document {
 
 // fillPath replaces path parameters with sample values.
 func fillPath(path string) string {
-	r := strings.NewReplacer("/builds/{id}", "/builds/1", "/jobs/{id}", "/jobs/1.0", "/nodes/{id}", "/nodes/a", "/hooks/{id}", "/hooks/0123456789ABCDEF")
+	r := strings.NewReplacer("/builds/{id}", "/builds/1", "/jobs/{id}", "/jobs/1.0", "/nodes/{id}", "/nodes/a",
+		"/hooks/{id}", "/hooks/0123456789ABCDEF")
 	return r.Replace(path)
 }
 
@@ -61,12 +62,17 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	w.Build("test")
 	n := w.Nodes["a"]
-	open := map[string]bool{"/healthz": true, "/readyz": true, "/api/v1/health": true, "/hooks/github": true, "/hooks/gitlab": true, "/hooks/gitea": true, "/commit": true, "/narwhal.schema.json": true}
+	open := map[string]bool{
+		"/healthz": true, "/readyz": true, "/api/v1/health": true, "/hooks/github": true, "/hooks/gitlab": true,
+		"/hooks/gitea": true, "/commit": true, "/narwhal.schema.json": true,
+	}
 	routes := [][2]string{
 		{"GET", "/"}, {"GET", "/builds/1"}, {"GET", "/jobs/1.0/log"}, {"GET", "/nodes"}, {"POST", "/logout"},
-		{"GET", "/jobs/1.0/log/heads"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"}, {"POST", "/jobs/1.1/approve"}, {"POST", "/jobs/1.1/reject"},
-		{"GET", "/api/v1/openapi.json"}, {"GET", "/api/v1/openapi.yaml"}, {"GET", "/nothing/here"}, {"GET", "/node/v1/bundles/x"},
-		{"GET", "/healthz/"}, {"GET", "/login/../metrics"}, {"GET", "/HEALTHZ"}, {"GET", "/docs"}, {"GET", "/debug/pprof/heap"},
+		{"GET", "/jobs/1.0/log/heads"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"},
+		{"POST", "/jobs/1.1/approve"}, {"POST", "/jobs/1.1/reject"}, {"GET", "/api/v1/openapi.json"},
+		{"GET", "/api/v1/openapi.yaml"}, {"GET", "/nothing/here"}, {"GET", "/node/v1/bundles/x"},
+		{"GET", "/healthz/"}, {"GET", "/login/../metrics"}, {"GET", "/HEALTHZ"}, {"GET", "/docs"},
+		{"GET", "/debug/pprof/heap"},
 	}
 	seen := 0
 	for path, ops := range readDocument(t, n).Paths {
@@ -153,9 +159,10 @@ func TestSignInByToken(t *testing.T) {
 func TestSignInRedirectsBack(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	for back, want := range map[string]string{
-		"": "/", "/builds/7": "/builds/7", "/?repo=acme%2Fapi&q=a+b": "/?repo=acme%2Fapi&q=a+b", "/repos/a%20b": "/repos/a%20b",
-		"https://evil.example/": "/", "//evil.example/": "/", "/%2Fevil.example": "/", `/\evil.example`: "/", "/\t/evil.example": "/",
-		"evil.example": "/", "javascript:alert(1)": "/", "https:evil.example": "/", "/" + strings.Repeat("x", 4<<10): "/",
+		"": "/", "/builds/7": "/builds/7", "/?repo=acme%2Fapi&q=a+b": "/?repo=acme%2Fapi&q=a+b",
+		"/repos/a%20b": "/repos/a%20b", "https://evil.example/": "/", "//evil.example/": "/", "/%2Fevil.example": "/",
+		`/\evil.example`: "/", "/\t/evil.example": "/", "evil.example": "/", "javascript:alert(1)": "/",
+		"https:evil.example": "/", "/" + strings.Repeat("x", 4<<10): "/",
 	} {
 		form := url.Values{"token": {n.Auth.Token()}, "back": {back}}.Encode()
 		a := n.Bare("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
@@ -210,7 +217,8 @@ func TestSignIn(t *testing.T) {
 	}
 	cookie, _, _ := strings.Cut(raw, ";")
 	for _, id := range []string{"a", "b"} { // a session is valid on every node
-		if body := w.Nodes[fsmID(id)].Bare("GET", "/", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body, "narwhal push") {
+		if body := w.Nodes[fsmID(id)].Bare("GET", "/", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body,
+			"narwhal push") {
 			t.Errorf("node %s: %s", id, body)
 		}
 	}
@@ -289,8 +297,9 @@ func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
 	cookie := n.Browser()
 	writes := [][2]string{
-		{"POST", "/logout"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"}, {"POST", "/jobs/1.1/approve"}, {"POST", "/jobs/1.1/reject"},
-		{"POST", "/nodes/a/drain"}, {"POST", "/nodes/a/resume"}, {"POST", "/deliveries/x/replay"},
+		{"POST", "/logout"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"}, {"POST", "/jobs/1.1/approve"},
+		{"POST", "/jobs/1.1/reject"}, {"POST", "/nodes/a/drain"}, {"POST", "/nodes/a/resume"},
+		{"POST", "/deliveries/x/replay"},
 	}
 	for path, ops := range readDocument(t, n).Paths {
 		for method, op := range ops {
@@ -312,14 +321,19 @@ func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 func TestSecurityHeaders(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	w.Elect("b")
-	for _, path := range []string{"/healthz", "/login", "/assets/x/style.css", "/nothing", "/api/v1/leader", "/api/v1/jobs/1.1/why"} {
+	for _, path := range []string{
+		"/healthz", "/login", "/assets/x/style.css", "/nothing", "/api/v1/leader", "/api/v1/jobs/1.1/why",
+	} {
 		a := w.Nodes["a"].Call("GET", path, "")
-		for _, name := range []string{"X-Content-Type-Options", "Content-Security-Policy", "X-Frame-Options", "Referrer-Policy"} {
+		for _, name := range []string{
+			"X-Content-Type-Options", "Content-Security-Policy", "X-Frame-Options", "Referrer-Policy",
+		} {
 			if len(a.Header[name]) != 1 {
 				t.Errorf("%s: %s is %q", path, name, a.Header[name])
 			}
 		}
-		if csp := a.Header.Get("Content-Security-Policy"); !strings.HasPrefix(csp, "default-src 'none'; script-src 'self'; style-src 'self';") || strings.Contains(csp, "unsafe") {
+		if csp := a.Header.Get("Content-Security-Policy"); !strings.HasPrefix(csp,
+			"default-src 'none'; script-src 'self'; style-src 'self';") || strings.Contains(csp, "unsafe") {
 			t.Errorf("%s: %s", path, csp)
 		}
 	}

@@ -22,19 +22,29 @@ type badgeHandler struct {
 
 func (h *badgeHandler) register(reg *registrar) {
 	text := &huma.Schema{Type: "string"}
-	branch := &huma.Param{Name: "branch", In: "query", Description: "Branch name; defaults to main, then master, then the most recently built branch", Schema: &huma.Schema{Type: "string"}}
+	branch := &huma.Param{
+		Name: "branch", In: "query",
+		Description: "Branch name; defaults to main, then master, then the most recently built branch",
+		Schema:      &huma.Schema{Type: "string"},
+	}
 	reg.openAPI.AddOperation(&huma.Operation{
-		OperationID: "badge", Method: http.MethodGet, Path: "/badges/{repo}", Tags: []string{"feeds"}, Summary: "Get the status badge of a branch",
-		Description: "The path is the repository name plus .svg, such as /badges/acme/api.svg. The badge shows unknown if the repository does not exist or the caller cannot see it. " +
+		OperationID: "badge", Method: http.MethodGet, Path: "/badges/{repo}", Tags: []string{"feeds"},
+		Summary: "Get the status badge of a branch",
+		Description: "The path is the repository name plus .svg, such as /badges/acme/api.svg. " +
+			"The badge shows unknown if the repository does not exist or the caller cannot see it. " +
 			"The token can be sent as the password in HTTP Basic authentication.",
-		Parameters: []*huma.Param{{Name: "repo", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "acme/api.svg"}, branch},
+		Parameters: []*huma.Param{
+			{Name: "repo", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "acme/api.svg"},
+			branch,
+		},
 		Responses: map[string]*huma.Response{"200": {Description: "SVG image", Content: map[string]*huma.MediaType{
 			"image/svg+xml": {Schema: text},
 		}}},
 	})
 	reg.public.HandleFunc("GET /badges/{repo...}", reg.routedFunc(onReplica, h.badge))
 	reg.handle(&huma.Operation{
-		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"}, Summary: "Get the status of repositories as a CCTray feed",
+		OperationID: "cctray", Method: http.MethodGet, Path: "/cc.xml", Tags: []string{"feeds"},
+		Summary:     "Get the status of repositories as a CCTray feed",
 		Description: "For CCMenu, CCTray and similar clients. The token can be sent as the password in HTTP Basic authentication.",
 		Parameters:  []*huma.Param{branch},
 		Responses: map[string]*huma.Response{"200": {Description: "CCTray XML feed", Content: map[string]*huma.MediaType{
@@ -140,11 +150,13 @@ func (s branchStatus) badgeText() (text, color string) {
 func (h *badgeHandler) badge(w http.ResponseWriter, r *http.Request) {
 	repo, ok := strings.CutSuffix(r.PathValue("repo"), ".svg")
 	if !ok {
-		problem(http.StatusNotFound, CodeNotFound, "the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
+		problem(http.StatusNotFound, CodeNotFound,
+			"the path must be a repository name plus .svg, such as /badges/acme/api.svg").write(w)
 		return
 	}
 	caller := callerOf(r.Context())
-	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) }, r.URL.Query().Get("branch"))
+	found := branchStatuses(stateOf(r.Context()), func(of string) bool { return of == repo && caller.Sees(of) },
+		r.URL.Query().Get("branch"))
 	text, color := found[repo].badgeText()
 	w.Header().Set("Content-Type", "image/svg+xml")
 	w.Header().Set("Cache-Control", "no-cache") // image proxies would serve a stale badge
@@ -157,9 +169,13 @@ func drawBadge(label, text, color string) []byte {
 	const letter, margin = 7, 12
 	left, right := len(label)*letter+margin, len(text)*letter+margin
 	var b bytes.Buffer
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, text)
-	fmt.Fprintf(&b, `<rect width="%d" height="20" rx="3" fill="#3a3a3a"/><path d="M%d 0h%dq3 0 3 3v14q0 3-3 3h-%[3]dz" fill="%s"/>`, left+right, left, right-3, color)
-	fmt.Fprintf(&b, `<g fill="#fff" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" text-anchor="middle"><text x="%d" y="14">%s</text><text x="%d" y="14">%s</text></g></svg>`,
+	fmt.Fprintf(&b,
+		`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="20" role="img" aria-label="%s: %s"><title>%[2]s: %[3]s</title>`, left+right, label, text)
+	fmt.Fprintf(&b,
+		`<rect width="%d" height="20" rx="3" fill="#3a3a3a"/><path d="M%d 0h%dq3 0 3 3v14q0 3-3 3h-%[3]dz" fill="%s"/>`,
+		left+right, left, right-3, color)
+	fmt.Fprintf(&b,
+		`<g fill="#fff" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" text-anchor="middle"><text x="%d" y="14">%s</text><text x="%d" y="14">%s</text></g></svg>`,
 		left/2, label, left+right/2, text)
 	return b.Bytes()
 }

@@ -35,7 +35,8 @@ func addBranchBuild(w *apitest.World, repo, name string, event fsm.Event, status
 func addPushedBuild(w *apitest.World, repo, name string, status fsm.Status) {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(repo, name, w.Index), Commit: fsm.Commit{
-		Repo: repo, SHA: sha, Ref: "refs/heads/" + name, Event: fsm.EventManual, Bundle: strings.Repeat("b", 64), Holders: []fsm.NodeID{"a"},
+		Repo: repo, SHA: sha, Ref: "refs/heads/" + name, Event: fsm.EventManual, Bundle: strings.Repeat("b", 64),
+		Holders: []fsm.NodeID{"a"},
 	}}}).Build
 	w.Assign(job(id, 0), "a")
 	w.Finish(job(id, 0), fsm.Outcome{Status: status, Cause: fsm.CauseConfig})
@@ -52,7 +53,8 @@ func TestFeedsOfPushedBuilds(t *testing.T) {
 	addPushedBuild(w, "r/local", "next", fsm.Errored)
 	n := w.Nodes["a"]
 	for path, status := range map[string]string{
-		"r/main.svg": "passed", "r/main.svg?branch=main": "passed", "r/trunk.svg": "passed", "r/trunk.svg?branch=main": "failed", "r/local.svg": "failed", "r/local.svg?branch=next": "errored",
+		"r/main.svg": "passed", "r/main.svg?branch=main": "passed", "r/trunk.svg": "passed",
+		"r/trunk.svg?branch=main": "failed", "r/local.svg": "failed", "r/local.svg?branch=next": "errored",
 	} {
 		if a := n.Call("GET", "/badges/"+path, "").Want(200); !strings.Contains(a.Body, ">narwhal: "+status+"<") {
 			t.Errorf("%s: want %s, got %s", path, status, a.Body)
@@ -79,11 +81,13 @@ func TestFeeds(t *testing.T) {
 	addBranchBuild(w, "r/new", "main", fsm.EventPush, "")
 	n := w.Nodes["a"]
 	for path, status := range map[string]string{
-		"r/main.svg": "passed", "r/main.svg?branch=next": "failed", "r/main.svg?branch=none": "unknown", "r/master.svg": "errored", "r/other.svg": "canceled",
-		"r/new.svg": "running", "r/none.svg": "unknown", "<x>.svg": "unknown",
+		"r/main.svg": "passed", "r/main.svg?branch=next": "failed", "r/main.svg?branch=none": "unknown",
+		"r/master.svg": "errored", "r/other.svg": "canceled", "r/new.svg": "running", "r/none.svg": "unknown",
+		"<x>.svg": "unknown",
 	} {
 		a := n.Call("GET", "/badges/"+strings.NewReplacer("<", "%3C", ">", "%3E").Replace(path), "").Want(200)
-		if xml.Unmarshal([]byte(a.Body), new(struct{ XMLName xml.Name })) != nil || !strings.Contains(a.Body, ">narwhal: "+status+"<") || a.Header.Get("Content-Type") != "image/svg+xml" {
+		if xml.Unmarshal([]byte(a.Body), new(struct{ XMLName xml.Name })) != nil ||
+			!strings.Contains(a.Body, ">narwhal: "+status+"<") || a.Header.Get("Content-Type") != "image/svg+xml" {
 			t.Errorf("%s: want %s, got %s", path, status, a.Body)
 		}
 	}
@@ -118,12 +122,16 @@ func TestBadgeShowsTheHeadOfTheBranch(t *testing.T) {
 		plan   fsm.Outcome
 		want   string
 	}{
-		"next push":            {fsm.Commit{Previous: head}, failed(nil, ""), "errored"},
-		"skipped push":         {fsm.Commit{Previous: head}, failed(nil, "[skip ci]"), "passed"},
-		"late push":            {fsm.Commit{Previous: "cccc"}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
-		"request for the head": {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: other, Contains: true}, ""), "errored"},
-		"older commit":         {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head, Contains: true}, ""), "passed"},
-		"commit off the ref":   {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
+		"next push":    {fsm.Commit{Previous: head}, failed(nil, ""), "errored"},
+		"skipped push": {fsm.Commit{Previous: head}, failed(nil, "[skip ci]"), "passed"},
+		"late push":    {fsm.Commit{Previous: "cccc"}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
+		"request for the head": {
+			fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: other, Contains: true}, ""), "errored",
+		},
+		"older commit": {
+			fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head, Contains: true}, ""), "passed",
+		},
+		"commit off the ref": {fsm.Commit{Unverified: true}, failed(&fsm.RefCheck{Head: head}, ""), "passed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a")
@@ -139,7 +147,8 @@ func TestBadgeShowsTheHeadOfTheBranch(t *testing.T) {
 			second := push(c.commit, other)
 			w.Assign(job(second, 0), "a")
 			w.Finish(job(second, 0), c.plan)
-			if a := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(a.Body, ">narwhal: "+c.want+"<") {
+			if a := w.Nodes["a"].Call("GET", "/badges/r/a.svg", "").Want(200); !strings.Contains(a.Body,
+				">narwhal: "+c.want+"<") {
 				t.Errorf("want %s, got %s", c.want, a.Body)
 			}
 		})

@@ -40,16 +40,24 @@ func (h *buildHandler) register(reg *registrar) {
 		Summary: "Get a build and its jobs", Middlewares: reg.withETag(fromState),
 	}, h.showBuild)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Start a build of a commit", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		OperationID: "create-build", Method: http.MethodPost, Path: prefix + "/builds", Tags: []string{"builds"},
+		DefaultStatus: http.StatusCreated,
+		Summary:       "Start a build of a commit",
+		Middlewares:   reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createBuild)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel", Tags: []string{"builds"},
-		Summary: "Cancel a build", Description: "Waiting jobs are canceled immediately, and running jobs are told to stop. Repeating the request has no further effect.", Middlewares: reg.routed(leaderWrite),
+		OperationID: "cancel-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/cancel",
+		Tags:    []string{"builds"},
+		Summary: "Cancel a build",
+		Description: "Waiting jobs are canceled immediately, and running jobs are told to stop. " +
+			"Repeating the request has no further effect.",
+		Middlewares: reg.routed(leaderWrite),
 	}, h.cancelBuild)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "retry-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/retry", Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
-		Summary: "Retry a build", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		OperationID: "retry-build", Method: http.MethodPost, Path: prefix + "/builds/{id}/retry",
+		Tags: []string{"builds"}, DefaultStatus: http.StatusCreated,
+		Summary:     "Retry a build",
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.retryBuild)
 }
 
@@ -113,7 +121,8 @@ func (h *buildHandler) showBuild(ctx context.Context, in *buildInput) (*buildOut
 }
 
 func buildNotFound(id fsm.BuildID) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "build %d not found: it does not exist or was pruned from the history", id)
+	return problem(http.StatusNotFound, CodeNotFound,
+		"build %d not found: it does not exist or was pruned from the history", id)
 }
 
 // NewBuild is a request to start a build manually.
@@ -212,9 +221,11 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 	case errors.Is(err, fsm.ErrUnknownBuild):
 		return nil, buildNotFound(c.RetryOf)
 	case errors.Is(err, fsm.ErrUnfinished):
-		return nil, problem(http.StatusConflict, CodeConflict, "build %d has not finished: wait for it before rerunning its failed jobs", c.RetryOf)
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"build %d has not finished: wait for it before rerunning its failed jobs", c.RetryOf)
 	case errors.Is(err, fsm.ErrNoneFailed):
-		return nil, problem(http.StatusConflict, CodeConflict, "build %d has no failed jobs: retry the whole build instead", c.RetryOf)
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"build %d has no failed jobs: retry the whole build instead", c.RetryOf)
 	case err != nil:
 		return nil, h.asProblem(err)
 	}
@@ -224,7 +235,8 @@ func (h *buildHandler) addBuild(ctx context.Context, c fsm.AddBuild) (*buildOutp
 		return nil, buildNotFound(result.Build)
 	}
 	if result.Known && !matchesRequest(state, b, &c) {
-		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was already used for build %d, which has a different commit or inputs: use a new key", b.ID)
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"the Idempotency-Key was already used for build %d, which has a different commit or inputs: use a new key", b.ID)
 	}
 	return &buildOutput{Index: result.Index, Body: buildWithJobs(state, b)}, nil
 }
@@ -249,7 +261,8 @@ func (h *buildHandler) checkOrigin(ctx context.Context, c fsm.Commit) *Problem {
 
 // matchesRequest reports whether the existing build b is the build that c requests.
 func matchesRequest(s *fsm.State, b *fsm.Build, c *fsm.AddBuild) bool {
-	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref || b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
+	if b.Commit.Repo != c.Commit.Repo || b.Commit.SHA != c.Commit.SHA || b.Commit.Ref != c.Commit.Ref ||
+		b.RetryOf != c.RetryOf || !maps.Equal(b.Inputs, c.Inputs) {
 		return false
 	}
 	// A rerun of failed jobs reuses the plan, unless the plan itself failed.

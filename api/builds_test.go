@@ -11,7 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-const newBuild = `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"` + sha + `","message":"by hand","author":"otter"}`
+const newBuild = `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"` + sha +
+	`","message":"by hand","author":"otter"}`
 
 type buildPage struct {
 	Builds []api.Build
@@ -80,20 +81,25 @@ func TestShowBuildAndJobs(t *testing.T) {
 	id := w.Build("test", "lint")
 	w.Assign(job(id, 1), "b")
 	w.Start(job(id, 1))
-	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3, Message: "step broke", LogBytes: 9})
+	w.Finish(job(id, 1), fsm.Outcome{
+		Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3, Message: "step broke", LogBytes: 9,
+	})
 	w.Assign(job(id, 2), "a")
 	n := w.Nodes["b"]
 	var b api.Build
 	n.Call("GET", "/api/v1/builds/1", "").Want(200).Into(&b)
-	if b.ID != id || b.Repo != "acme/api" || b.SHA != sha || b.Branch != "main" || b.Status != fsm.Running || b.JobsTotal != 3 || b.JobsOpen != 1 || len(b.Jobs) != 3 {
+	if b.ID != id || b.Repo != "acme/api" || b.SHA != sha || b.Branch != "main" || b.Status != fsm.Running ||
+		b.JobsTotal != 3 || b.JobsOpen != 1 || len(b.Jobs) != 3 {
 		t.Errorf("build %+v", b)
 	}
 	var j api.Job
 	n.Call("GET", "/api/v1/jobs/1.1", "").Want(200).Into(&j)
-	if j.Name != "test" || j.Status != fsm.Failed || j.Image != "alpine" || j.Resources == nil || j.Resources.CPU != 100 || len(j.Attempts) != 1 {
+	if j.Name != "test" || j.Status != fsm.Failed || j.Image != "alpine" || j.Resources == nil ||
+		j.Resources.CPU != 100 || len(j.Attempts) != 1 {
 		t.Fatalf("job %+v", j)
 	}
-	if a := j.Attempts[0]; a.N != 1 || a.Node != "b" || a.NodeName != "host-b" || a.ExitCode != 3 || a.Reason != "step broke" || a.LogBytes != 9 {
+	if a := j.Attempts[0]; a.N != 1 || a.Node != "b" || a.NodeName != "host-b" || a.ExitCode != 3 ||
+		a.Reason != "step broke" || a.LogBytes != 9 {
 		t.Errorf("attempt %+v", a)
 	}
 	list := func(query string) (names []string) {
@@ -130,7 +136,8 @@ func TestCreateBuild(t *testing.T) {
 	a := n.Call("POST", "/api/v1/builds", newBuild).Want(201)
 	var b api.Build
 	a.Into(&b)
-	if b.ID != 1 || b.Status != fsm.Queued || b.Event != fsm.EventManual || b.Ref != "refs/heads/main" || b.Message != "by hand" || len(b.Jobs) != 1 {
+	if b.ID != 1 || b.Status != fsm.Queued || b.Event != fsm.EventManual || b.Ref != "refs/heads/main" ||
+		b.Message != "by hand" || len(b.Jobs) != 1 {
 		t.Errorf("build %+v", b)
 	}
 	if got, want := a.Header.Get(api.HeaderIndex), fmt.Sprint(w.Index); got != want {
@@ -151,7 +158,8 @@ func TestCreateBuild(t *testing.T) {
 		"missing field":   `{"repo":"acme/api"}`,
 		"array body":      `[]`,
 	} {
-		if a := n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid); strings.Contains(a.Body, "hunter2") {
+		if a := n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid); strings.Contains(a.Body,
+			"hunter2") {
 			t.Errorf("%s: %s", name, a.Body)
 		}
 	}
@@ -194,7 +202,8 @@ func TestIdempotency(t *testing.T) {
 		t.Errorf("the same retry created builds %d and %d", retried, again)
 	}
 	n.Call("POST", "/api/v1/builds", newBuild, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
-	n.Call("POST", "/api/v1/push?"+pushQuery().Encode(), bundle, key, strings.Repeat("k", 256)).WantProblem(422, api.CodeInvalid)
+	n.Call("POST", "/api/v1/push?"+pushQuery().Encode(), bundle, key, strings.Repeat("k", 256)).
+		WantProblem(422, api.CodeInvalid)
 	// Client keys and webhook keys have separate namespaces, so a client cannot claim the key of a commit in
 	// advance.
 	w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "k9", Commit: fsm.Commit{Repo: "x/y", SHA: sha}}})
@@ -212,7 +221,8 @@ func TestManualBuildOfAPullRequestRef(t *testing.T) {
 		"refs/remotes/stranger/master": {Event: fsm.EventPullRequest, Fork: true},
 	} {
 		var b api.Build
-		w.Nodes["a"].Call("POST", "/api/v1/builds", strings.Replace(newBuild, `"message"`, `"ref":"`+ref+`","message"`, 1)).Want(201).Into(&b)
+		w.Nodes["a"].Call("POST", "/api/v1/builds", strings.Replace(newBuild, `"message"`, `"ref":"`+ref+`","message"`, 1)).
+			Want(201).Into(&b)
 		created, _ := w.Nodes["a"].State().Build(b.ID)
 		if c := created.Commit; c.Event != want.Event || c.Fork != want.Fork || c.PullRequest != want.PullRequest {
 			t.Errorf("%s is built as %+v", ref, c)
@@ -276,7 +286,8 @@ func TestRetryFailed(t *testing.T) {
 	if b.ID != 2 || b.RetryOf != 1 || b.JobsTotal != 3 || b.JobsOpen != 1 || len(b.Jobs) != 3 {
 		t.Fatalf("build %+v", b)
 	}
-	if j := b.Jobs[1]; j.Status != fsm.Passed || j.TakenFrom == nil || *j.TakenFrom != job(id, 1) || j.Attempts[0].Artifacts.Files != 3 {
+	if j := b.Jobs[1]; j.Status != fsm.Passed || j.TakenFrom == nil || *j.TakenFrom != job(id, 1) ||
+		j.Attempts[0].Artifacts.Files != 3 {
 		t.Errorf("reused job %+v", j)
 	}
 	if j := b.Jobs[2]; j.Status != fsm.Queued || j.TakenFrom != nil || len(j.Attempts) > 0 {

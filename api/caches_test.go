@@ -28,7 +28,8 @@ func TestPeerCacheRoute(t *testing.T) {
 	if status, _ := post("a", find); status != 204 {
 		t.Errorf("find in an empty cache: status %d", status)
 	}
-	save := `{"save":{"entry":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` + strings.Repeat("ab", 32) + `","size":7}}}}`
+	save := `{"save":{"entry":{"repo":"acme/api","scope":"repo","key":"k-1","blob":{"digest":"` +
+		strings.Repeat("ab", 32) + `","size":7}}}}`
 	if status, text := post("a", save); status != 204 {
 		t.Errorf("save: status %d %s", status, text)
 	}

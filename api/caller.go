@@ -71,7 +71,8 @@ func outOfScope(ctx context.Context, repo string) *Problem {
 	if repo == "" {
 		target = "all repositories"
 	}
-	return problem(http.StatusForbidden, CodeForbidden, "no access to %.200s: token %s is limited to %s", target, c.Name, strings.Join(c.Scope, ", "))
+	return problem(http.StatusForbidden, CodeForbidden,
+		"no access to %.200s: token %s is limited to %s", target, c.Name, strings.Join(c.Scope, ", "))
 }
 
 // MayPush reports whether an unsigned POST /commit has a token that may start any build.

@@ -75,10 +75,12 @@ func TestClient(t *testing.T) {
 
 	opened := 0
 	pushed, err := c.Push(ctx, client.Push{
-		Repo: "acme/api", SHA: sha, Ref: "refs/heads/x", Message: "try & see", Author: "otter", Key: client.NewKey(), Size: int64(len(bundle)),
+		Repo: "acme/api", SHA: sha, Ref: "refs/heads/x", Message: "try & see", Author: "otter", Key: client.NewKey(),
+		Size: int64(len(bundle)),
 		Open: func() (io.ReadCloser, error) { opened++; return io.NopCloser(strings.NewReader(bundle)), nil },
 	})
-	ok("push", pushed.Copies == 2 && pushed.Size == int64(len(bundle)) && pushed.Build.Message == "try & see" && opened == 1, err)
+	ok("push", pushed.Copies == 2 && pushed.Size == int64(len(bundle)) && pushed.Build.Message == "try & see" &&
+		opened == 1, err)
 
 	id := job(w.Build("test"), 1)
 	explained, err := c.Why(ctx, id)
@@ -161,7 +163,8 @@ func (c *recordingClient) checkDocumented(t *testing.T, n *apitest.Node) {
 	var known []*regexp.Regexp
 	for path, ops := range readDocument(t, n).Paths {
 		for method := range ops {
-			pattern := fmt.Sprintf("^%s %s$", strings.ToUpper(method), regexp.MustCompile(`\\{[^}]*\\}`).ReplaceAllString(regexp.QuoteMeta(path), "[^/]+"))
+			pattern := fmt.Sprintf("^%s %s$", strings.ToUpper(method),
+				regexp.MustCompile(`\\{[^}]*\\}`).ReplaceAllString(regexp.QuoteMeta(path), "[^/]+"))
 			known = append(known, regexp.MustCompile(pattern))
 		}
 	}
@@ -187,7 +190,9 @@ func TestClientSurvivesLeaderFailure(t *testing.T) {
 		<-w.Nodes["b"].Asked
 		w.Elect("b")
 	})
-	b, err := c.CreateBuild(t.Context(), api.NewBuild{Repo: "acme/api", CloneURL: "https://example.org/a/b.git", SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+	b, err := c.CreateBuild(t.Context(),
+		api.NewBuild{Repo: "acme/api", CloneURL: "https://example.org/a/b.git", SHA: sha, Ref: "refs/heads/main"},
+		client.NewKey())
 	electing.Wait()
 	if err != nil || b.ID != 1 {
 		t.Errorf("build %+v, %v", b, err)

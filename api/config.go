@@ -102,7 +102,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("api config: invalid URL %q: expected one such as http://host:9797", c.URL)
 	case c.Check == nil:
 		return errors.New("api config: Check is nil")
-	case c.RateLimit < 0 || c.BundleLimit < 0 || c.HoldWithoutLeader < 0 || c.HoldForIndex < 0 || c.HoldForLog < 0 || c.AskWithin < 0 || c.StreamPing < 0 || c.ShellIdle < 0:
+	case c.RateLimit < 0 || c.BundleLimit < 0 || c.HoldWithoutLeader < 0 || c.HoldForIndex < 0 || c.HoldForLog < 0 ||
+		c.AskWithin < 0 || c.StreamPing < 0 || c.ShellIdle < 0:
 		return errors.New("api config: limits and timeouts must not be negative")
 	}
 	return nil

@@ -25,11 +25,16 @@ func (h *crashHandler) register(reg *registrar) {
 	reg.handle(&huma.Operation{
 		OperationID: "crash-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/crash", Tags: []string{"nodes"},
 		Summary: "Crash a node",
-		Description: "For failure drills. The process is killed immediately, without notifying other nodes; its containers keep running. " +
+		Description: "For failure drills. The process is killed immediately, without notifying other nodes; " +
+			"its containers keep running. " +
 			"A supervisor must restart the process. The node must have been started with --allow-drill.",
 		Parameters: []*huma.Param{
 			{Name: "id", In: "path", Required: true, Description: "Node ID or name", Schema: &huma.Schema{Type: "string"}},
-			{Name: "down", In: "query", Description: "Minimum downtime, even if the process is restarted sooner; at most 5m", Schema: &huma.Schema{Type: "string", Default: "0s"}},
+			{
+				Name: "down", In: "query",
+				Description: "Minimum downtime, even if the process is restarted sooner; at most 5m",
+				Schema:      &huma.Schema{Type: "string", Default: "0s"},
+			},
 		},
 		Responses: map[string]*huma.Response{"202": {Description: "The process is about to exit"}},
 	}, onThisNode, h.crashNode)
@@ -51,10 +56,12 @@ func (h *crashHandler) crashNode(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil || down < 0 || down > MaxCrashDowntime:
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "down %q: must be a duration such as 20s, at most %s", r.URL.Query().Get("down"), MaxCrashDowntime).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"down %q: must be a duration such as 20s, at most %s", r.URL.Query().Get("down"), MaxCrashDowntime).write(w)
 		return
 	case h.crash == nil:
-		problem(http.StatusForbidden, CodeForbidden, "node %s does not allow drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)
+		problem(http.StatusForbidden, CodeForbidden,
+			"node %s does not allow drills: start it with --allow-drill", h.peers.nodeName(target)).write(w)
 		return
 	}
 	h.log.Warn("crashing this process for a drill", "down", down, "from", r.RemoteAddr)
@@ -77,7 +84,8 @@ func (h *crashHandler) memberNamed(text string) (fsm.NodeID, *Problem) {
 		case string(m.ID) == text:
 			return m.ID, nil
 		case m.Name == text && found != "":
-			return "", problem(http.StatusConflict, CodeConflict, "two nodes are named %q: use the ID, %s or %s", text, found, m.ID)
+			return "", problem(http.StatusConflict, CodeConflict,
+				"two nodes are named %q: use the ID, %s or %s", text, found, m.ID)
 		case m.Name == text:
 			found = m.ID
 		}

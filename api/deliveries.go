@@ -52,7 +52,8 @@ type deliveryHandler struct {
 func (h *deliveryHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-hooks", Method: http.MethodGet, Path: prefix + "/hooks", Tags: []string{"webhooks"},
-		Summary: "List incoming webhooks, newest first", Description: "Includes the deliveries of all nodes. Unreachable nodes are listed in missing.",
+		Summary:     "List incoming webhooks, newest first",
+		Description: "Includes the deliveries of all nodes. Unreachable nodes are listed in missing.",
 		Middlewares: reg.withETag(fromAllNodes),
 	}, h.listHooks)
 	huma.Register(reg.api, huma.Operation{
@@ -60,8 +61,10 @@ func (h *deliveryHandler) register(reg *registrar) {
 		Summary: "Get an incoming webhook and its payload", Middlewares: reg.routed(onThisNode),
 	}, h.showHook)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "replay-hook", Method: http.MethodPost, Path: prefix + "/hooks/{id}/replay", Tags: []string{"webhooks"},
-		Summary: "Replay an incoming webhook", Description: "If the commit was already built, the response names the existing build. Set force to start a new build.",
+		OperationID: "replay-hook", Method: http.MethodPost, Path: prefix + "/hooks/{id}/replay",
+		Tags:        []string{"webhooks"},
+		Summary:     "Replay an incoming webhook",
+		Description: "If the commit was already built, the response names the existing build. Set force to start a new build.",
 		Middlewares: reg.routed(onThisNode),
 	}, h.replayHook)
 	h.registerPeerRoutes(reg)
@@ -83,7 +86,8 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 	if in.Cursor != "" && !inbox.IDPattern.MatchString(in.Cursor) {
 		return nil, badCursor()
 	}
-	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope} // one extra, to detect a next page
+	// One extra, to detect a next page.
+	f := inbox.Filter{Repo: in.Repo, Status: in.Outcome, Limit: in.Limit + 1, Before: in.Cursor, Scope: callerOf(ctx).Scope}
 	all, err := h.deliveries.List(f)
 	if err != nil {
 		return nil, h.asProblem(err)
@@ -110,7 +114,9 @@ func (h *deliveryHandler) listHooks(ctx context.Context, in *struct {
 			out.Body.Next = out.Body.Deliveries[n-1].ID
 			break
 		}
-		out.Body.Deliveries = append(out.Body.Deliveries, Delivery{Delivery: d, Node: nodeOf[d.ID], NodeName: names[nodeOf[d.ID]]})
+		out.Body.Deliveries = append(out.Body.Deliveries, Delivery{
+			Delivery: d, Node: nodeOf[d.ID], NodeName: names[nodeOf[d.ID]],
+		})
 	}
 	return out, nil
 }
@@ -159,7 +165,8 @@ func (h *deliveryHandler) findHook(ctx context.Context, id string) (*DeliveryBod
 // from another node, because the search has a short timeout.
 func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*DeliveryBody, error) {
 	if !inbox.IDPattern.MatchString(id) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%.80q is not a valid webhook ID: see `narwhal hooks list`", id)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"%.80q is not a valid webhook ID: see `narwhal hooks list`", id)
 	}
 	names := h.peers.names()
 	d, body, err := h.deliveries.Find(id)
@@ -185,7 +192,8 @@ func (h *deliveryHandler) findAnyHook(ctx context.Context, id string) (*Delivery
 	}
 	if len(missing) > 0 {
 		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
-			"webhook %s is not on any reachable node, and node %s is unreachable (%s): try again when it is back", id, missing[0].NodeName, missing[0].Reason)
+			"webhook %s is not on any reachable node, and node %s is unreachable (%s): try again when it is back", id,
+			missing[0].NodeName, missing[0].Reason)
 	}
 	return nil, hookNotFound(id)
 }
@@ -227,11 +235,13 @@ func (h *deliveryHandler) replayHook(ctx context.Context, in *struct {
 	case errors.Is(err, inbox.ErrUnverified):
 		return nil, unverifiedProblem(err)
 	case err != nil && d.Node != h.cluster.Self():
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which stores the webhook, is unreachable (%s): try again", d.NodeName, err)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+			"node %s, which stores the webhook, is unreachable (%s): try again", d.NodeName, err)
 	case err != nil:
 		return nil, h.asProblem(err)
 	case out.Body.Status == inbox.Waiting:
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot submit webhook %s: %s: try again", in.ID, out.Body.Reason)
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader,
+			"cannot submit webhook %s: %s: try again", in.ID, out.Body.Reason)
 	case out.Body.Status == inbox.Refused:
 		return nil, problem(http.StatusConflict, CodeConflict, "webhook %s was rejected: %s", in.ID, out.Body.Reason)
 	}

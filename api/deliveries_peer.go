@@ -14,7 +14,10 @@ import (
 const CommitsPath = nodePrefix + "/commits"
 
 func hooksPath(f inbox.Filter) string {
-	q := url.Values{"repo": {f.Repo}, "outcome": {string(f.Status)}, "limit": {strconv.Itoa(f.Limit)}, "before": {f.Before}, "scope": f.Scope}
+	q := url.Values{
+		"repo": {f.Repo}, "outcome": {string(f.Status)}, "limit": {strconv.Itoa(f.Limit)}, "before": {f.Before},
+		"scope": f.Scope,
+	}
 	return nodePrefix + "/hooks?" + q.Encode()
 }
 
@@ -39,7 +42,8 @@ func (h *deliveryHandler) registerPeerRoutes(reg *registrar) {
 			return
 		}
 		list, err := h.deliveries.List(inbox.Filter{
-			Repo: q.Get("repo"), Status: inbox.Status(q.Get("outcome")), Limit: limit, Before: q.Get("before"), Scope: q["scope"],
+			Repo: q.Get("repo"), Status: inbox.Status(q.Get("outcome")), Limit: limit, Before: q.Get("before"),
+			Scope: q["scope"],
 		})
 		h.respondToPeer(w, list, err)
 	})

@@ -46,7 +46,8 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 			t.Fatalf("at %s: %+v", n.ID, l)
 		}
 		for _, d := range l.Deliveries {
-			if want := map[string]string{first: "a", second: "b", unsigned.ID: "b"}[d.ID]; string(d.Node) != want || d.NodeName != "host-"+want {
+			if want := map[string]string{first: "a", second: "b", unsigned.ID: "b"}[d.ID]; string(d.Node) != want ||
+				d.NodeName != "host-"+want {
 				t.Errorf("at %s: delivery %s is reported on node %s (%s)", n.ID, d.ID, d.Node, d.NodeName)
 			}
 		}

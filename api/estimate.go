@@ -43,7 +43,10 @@ func estimates(ctx context.Context, b *fsm.Build, now func() time.Time) map[fsm.
 		return nil
 	}
 	state := stateOf(ctx)
-	f := forecast{jobs: make(map[string]*fsm.Job), medians: medianDurations(state, BuildsOf(ctx, b.ID), b.Commit.Repo), now: now(), memo: make(map[fsm.JobID]forecastEnd)}
+	f := forecast{
+		jobs: make(map[string]*fsm.Job), medians: medianDurations(state, BuildsOf(ctx, b.ID), b.Commit.Repo),
+		now: now(), memo: make(map[fsm.JobID]forecastEnd),
+	}
 	for j := range state.Jobs(b.ID) {
 		f.jobs[j.Name] = j
 	}

@@ -84,7 +84,8 @@ func (reg *registrar) cacheKey(r *http.Request) cacheKey {
 	params.Del("consistent")
 	params.Del("stale")
 	c, state := callerOf(r.Context()), stateOf(r.Context())
-	paged := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version, strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
+	paged := slices.Concat([]string{r.URL.Path, params.Encode(), string(c.Role), reg.version,
+		strconv.FormatUint(state.Epoch(), 10)}, c.Scope, []string{""}, c.Open)
 	return cacheKey{state.Index(), sha256.Sum256([]byte(strings.Join(paged, "\x00")))}
 }
 

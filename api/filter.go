@@ -26,10 +26,13 @@ var (
 func (f BuildFilter) Matches(b *fsm.Build) bool {
 	c := &b.Commit
 	switch {
-	case f.Repo != "" && c.Repo != f.Repo, f.Branch != "" && c.Branch() != f.Branch, f.Status != "" && b.Status != f.Status, f.Event != "" && c.Event != f.Event:
+	case f.Repo != "" && c.Repo != f.Repo, f.Branch != "" && c.Branch() != f.Branch, f.Status != "" &&
+		b.Status != f.Status, f.Event != "" && c.Event != f.Event:
 		return false
 	}
-	return containsFold(c.Author, f.Author) && (containsFold(c.Message, f.Text) || containsFold(c.Author, f.Text) || strings.HasPrefix(c.SHA, strings.ToLower(f.Text)))
+	return containsFold(c.Author, f.Author) &&
+		(containsFold(c.Message, f.Text) || containsFold(c.Author, f.Text) ||
+			strings.HasPrefix(c.SHA, strings.ToLower(f.Text)))
 }
 
 func containsFold(text, part string) bool {

@@ -62,13 +62,17 @@ func (h *notificationHandler) registerForges(reg *registrar) {
 		Summary: "List the forges that receive commit statuses", Middlewares: reg.withETag(fromState),
 	}, h.listForges)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "set-forge", Method: http.MethodPut, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Add or update a forge", Description: "Statuses that the forge rejected earlier are sent again. Responses never include the token.",
+		OperationID: "set-forge", Method: http.MethodPut, Path: prefix + "/forges/{address}",
+		Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Add or update a forge",
+		Description: "Statuses that the forge rejected earlier are sent again. Responses never include the token.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setForge)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "remove-forge", Method: http.MethodDelete, Path: prefix + "/forges/{address}", Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Remove a forge and its token", Middlewares: reg.routed(leaderWrite),
+		OperationID: "remove-forge", Method: http.MethodDelete, Path: prefix + "/forges/{address}",
+		Tags: []string{"forges"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Remove a forge and its token",
+		Middlewares: reg.routed(leaderWrite),
 	}, h.removeForge)
 }
 
@@ -96,7 +100,9 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 }
 
 // knownForges gives the kind of well-known hosts.
-var knownForges = map[string]fsm.ListenerKind{"github.com": fsm.KindGitHub, "gitlab.com": fsm.KindGitLab, "codeberg.org": fsm.KindGitea}
+var knownForges = map[string]fsm.ListenerKind{
+	"github.com": fsm.KindGitHub, "gitlab.com": fsm.KindGitLab, "codeberg.org": fsm.KindGitea,
+}
 
 // forgePaths gives the API path of each kind of self-hosted forge.
 var forgePaths = map[fsm.ListenerKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
@@ -111,12 +117,15 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 ) (*indexOutput, error) {
 	address := strings.TrimSuffix(strings.ToLower(in.Address), "/**") // an address includes its subgroups
 	if !forgeAddress.MatchString(address) || strings.Contains(address, "..") {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "address %.80q: must be the start of a clone URL without https://, such as git.example.com or git.example.com/acme", in.Address)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"address %.80q: must be the start of a clone URL without https://, such as git.example.com or "+
+				"git.example.com/acme", in.Address)
 	}
 	host, _, _ := strings.Cut(address, "/")
 	l := fsm.Listener{Name: fsm.ForgeListener(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
 	if l.Kind == "" {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "kind: required for %s: use github, gitlab or gitea", host)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"kind: required for %s: use github, gitlab or gitea", host)
 	}
 	l.URL = "https://" + host + forgePaths[l.Kind]
 	if host == "github.com" {
@@ -143,10 +152,12 @@ func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, sec
 func checkTargetURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "" {
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: must be an HTTP or HTTPS URL such as https://git.example.com/hook")
+		return problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"url: must be an HTTP or HTTPS URL such as https://git.example.com/hook")
 	}
 	if u.User != nil {
-		return problem(http.StatusUnprocessableEntity, CodeInvalid, "url: must not contain a user name or password, because listings show the URL")
+		return problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"url: must not contain a user name or password, because listings show the URL")
 	}
 	return nil
 }

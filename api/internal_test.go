@@ -33,7 +33,8 @@ func TestPartialLineEndsOnlyWithTheAttempt(t *testing.T) {
 	for running, want := range map[bool]string{true: "a\nb", false: "a\nb\n"} {
 		response := httptest.NewRecorder()
 		out := logWriter{w: response, running: running}
-		err := errors.Join(out.line(joblog.Line{Text: "a", Partial: true}), out.line(joblog.Line{Step: 1, Text: "b", Partial: true}))
+		err := errors.Join(out.line(joblog.Line{Text: "a", Partial: true}),
+			out.line(joblog.Line{Step: 1, Text: "b", Partial: true}))
 		if out.end(); err != nil || response.Body.String() != want {
 			t.Errorf("running %v: got %q (%v), want %q", running, response.Body, err, want)
 		}

@@ -32,12 +32,14 @@ func (h *jobHandler) register(reg *registrar) {
 	}, h.showJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-job", Method: http.MethodGet, Path: prefix + "/jobs/{id}/why", Tags: []string{"jobs"},
-		Summary: "Explain why a job is not running, for each node", Description: "Served by the leader; other nodes forward the request.",
+		Summary:     "Explain why a job is not running, for each node",
+		Description: "Served by the leader; other nodes forward the request.",
 		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJob)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "explain-jobs", Method: http.MethodGet, Path: prefix + "/jobs/why", Tags: []string{"jobs"},
-		Summary: "Explain why several jobs are not running", Description: "Like explain-job, for several jobs. Unknown jobs are omitted.",
+		Summary:     "Explain why several jobs are not running",
+		Description: "Like explain-job, for several jobs. Unknown jobs are omitted.",
 		Middlewares: reg.routed(proxyToLeader),
 	}, h.explainJobs)
 	huma.Register(reg.api, huma.Operation{
@@ -205,14 +207,17 @@ func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
 	case errors.Is(err, fsm.ErrNotHeld):
 		if a, ok := j.Current(); ok && len(a.Asks()) > 0 {
-			return problem(http.StatusConflict, CodeConflict, "job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.Asks()[0])
+			return problem(http.StatusConflict, CodeConflict,
+				"job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.Asks()[0])
 		}
 		return problem(http.StatusConflict, CodeConflict, "job %s is not awaiting approval: it is %s", j.ID, j.Status)
 	case errors.Is(err, fsm.ErrNoStep):
 		return problem(http.StatusNotFound, CodeNotFound, "job %s has no step %q: see the steps of the job", j.ID, step)
 	case errors.Is(err, fsm.ErrStale):
-		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: another attempt has started and needs its own decision: check the job, then decide again", step, j.ID)
-	case errors.Is(err, fsm.ErrNotManual), errors.Is(err, fsm.ErrDecided), errors.Is(err, fsm.ErrNotPlaced), errors.Is(err, fsm.ErrJobEnded):
+		return problem(http.StatusConflict, CodeConflict,
+			"step %q of job %s: another attempt has started and needs its own decision: check the job, then decide again", step, j.ID)
+	case errors.Is(err, fsm.ErrNotManual), errors.Is(err, fsm.ErrDecided), errors.Is(err, fsm.ErrNotPlaced),
+		errors.Is(err, fsm.ErrJobEnded):
 		return problem(http.StatusConflict, CodeConflict, "step %q of job %s: %s; the job is %s", step, j.ID, err, j.Status)
 	}
 	return h.asProblem(err)
@@ -234,7 +239,9 @@ func (h *jobHandler) decideJob(ctx context.Context, in *decisionInput, approve b
 		if a, ok := j.Current(); ok && n == 0 {
 			n = a.N
 		}
-		decide = fsm.Command{DecideStep: &fsm.DecideStep{Job: j.ID, Step: in.Step, N: n, Approve: approve, By: callerOf(ctx).Name}}
+		decide = fsm.Command{
+			DecideStep: &fsm.DecideStep{Job: j.ID, Step: in.Step, N: n, Approve: approve, By: callerOf(ctx).Name},
+		}
 	}
 	result, err := h.proposer.Propose(ctx, decide)
 	late := errors.Is(err, fsm.ErrJobEnded) || errors.Is(err, fsm.ErrStale)

@@ -16,7 +16,10 @@ func TestApproveAndReject(t *testing.T) {
 	plan := fsm.JobID{Build: id}
 	w.Assign(plan, "a")
 	held := func(name string) pipeline.Job {
-		return pipeline.Job{Name: name, When: pipeline.When{Manual: true}, Resources: pipeline.Resources{CPU: 1, Memory: 1}, Steps: []pipeline.Step{{Name: "s"}}}
+		return pipeline.Job{
+			Name: name, When: pipeline.When{Manual: true}, Resources: pipeline.Resources{CPU: 1, Memory: 1},
+			Steps: []pipeline.Step{{Name: "s"}},
+		}
 	}
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{held("one"), held("two")}}})
 
@@ -67,7 +70,8 @@ func TestDecideStep(t *testing.T) {
 	}
 	n.Call("POST", "/api/v1/jobs/1.1/reject?step=de+ploy", "").WantProblem(409, api.CodeConflict)
 	c := newRecordingClient(t, n.Auth.Token(), w.Nodes["b"])
-	if _, err := c.DecideStep(t.Context(), job, 2, "de ploy", true); err == nil || !strings.Contains(err.Error(), "another attempt") {
+	if _, err := c.DecideStep(t.Context(), job, 2, "de ploy", true); err == nil ||
+		!strings.Contains(err.Error(), "another attempt") {
 		t.Errorf("client decision for another attempt: %v", err)
 	}
 	if j, err := c.DecideStep(t.Context(), job, 1, "de ploy", true); err != nil || j.ID != job {
@@ -87,7 +91,9 @@ func TestBuildPageShowsPendingApprovals(t *testing.T) {
 	one := pipeline.Job{Name: "one", Resources: pipeline.Resources{CPU: 1, Memory: 1}, Steps: []pipeline.Step{
 		{Name: "de ploy", When: pipeline.When{Manual: true}}, {Name: "undo", When: pipeline.When{Manual: true}},
 	}}
-	two := pipeline.Job{Name: "two", Resources: one.Resources, Steps: []pipeline.Step{{Name: "x"}}, When: pipeline.When{Manual: true}}
+	two := pipeline.Job{
+		Name: "two", Resources: one.Resources, Steps: []pipeline.Step{{Name: "x"}}, When: pipeline.When{Manual: true},
+	}
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{one, two}}})
 	id := job(plan.Build, 1)
 	w.Assign(id, "a")
@@ -126,9 +132,11 @@ func TestWhy(t *testing.T) {
 		t.Errorf("explanations of one known and one unknown job: %+v", all.Jobs)
 	}
 	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
-	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body, "too little") {
+	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body,
+		"too little") {
 		t.Errorf("a token without access to the repository got %s", a.Body)
 	}
 	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=one", "").WantProblem(422, api.CodeInvalid)
-	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=1.1"+strings.Repeat(",1.1", api.MaxExplained), "").WantProblem(422, api.CodeInvalid)
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/why?jobs=1.1"+strings.Repeat(",1.1", api.MaxExplained), "").
+		WantProblem(422, api.CodeInvalid)
 }

@@ -265,12 +265,14 @@ const maxLogLine = 8 * joblog.MaxLine
 
 // logNotFound returns the Problem for a finished attempt whose log no node has.
 func (lr *logReader) logNotFound(job fsm.JobID, a fsm.Attempt) *Problem {
-	return problem(http.StatusNotFound, CodeNotFound, "the log of job %s, attempt %d, which ran on node %s, no longer exists on any node%s",
+	return problem(http.StatusNotFound, CodeNotFound,
+		"the log of job %s, attempt %d, which ran on node %s, no longer exists on any node%s",
 		job, a.N, lr.peers.nodeName(a.Node), lr.retention)
 }
 
 // logIncomplete returns the Problem for a log whose bytes after offset exist only on the attempt's node.
 func (lr *logReader) logIncomplete(job fsm.JobID, a fsm.Attempt, offset int64) *Problem {
-	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
+	return problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+		"the last %d bytes of the log of job %s, attempt %d, are only on node %s, which is unreachable: try again when it is back",
 		a.LogBytes-offset, job, a.N, lr.peers.nodeName(a.Node))
 }

@@ -99,10 +99,12 @@ func TestMissingLogErrorStatesRetention(t *testing.T) {
 	w.Assign(id, "b")
 	w.Start(id)
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	if a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body, "30 days") {
+	if a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404,
+		api.CodeNotFound); !strings.Contains(a.Body, "30 days") {
 		t.Errorf("the error does not state the retention: %s", a.Body)
 	}
-	if page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200); !strings.Contains(page.Body, "nodes keep logs for 30 days") {
+	if page := w.Nodes["a"].Call("GET", "/jobs/1.1/log", "").Want(200); !strings.Contains(page.Body,
+		"nodes keep logs for 30 days") {
 		t.Errorf("the page does not state the retention: %s", page.Body)
 	}
 }
@@ -163,7 +165,8 @@ func TestEndOfALogOnADeadNode(t *testing.T) {
 			w.Nodes["b"].Down = true
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: info.Size()})
 			a := w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/logs", "").Want(200)
-			if missing := a.Header.Get(api.HeaderMissing); a.Body != "one\n" || !strings.Contains(missing, fmt.Sprintf("the last %d bytes", info.Size()/2)) {
+			if missing := a.Header.Get(api.HeaderMissing); a.Body != "one\n" ||
+				!strings.Contains(missing, fmt.Sprintf("the last %d bytes", info.Size()/2)) {
 				t.Errorf("body %q, missing header %q", a.Body, missing)
 			}
 			s := w.Nodes["a"].Stream("/api/v1/jobs/1.1/logs/stream")

@@ -41,9 +41,12 @@ func (h *logHandler) register(reg *registrar) {
 	format := &huma.Param{Name: "format", In: "query", Schema: &huma.Schema{Type: "string", Enum: []any{"text", "ndjson"}}}
 	reg.handle(&huma.Operation{
 		OperationID: "read-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs", Tags: []string{"logs"},
-		Summary: "Get the log of a job", Parameters: append(logParams(), format),
-		Description: "Returns plain text, or one JSON object {time, step, text, offset} per line. " + HeaderNextOffset + " gives the offset for the next request. If the end of the log is unavailable, " + HeaderMissing + " explains why. Both are trailers instead of headers if the log is longer than 1 MiB.",
-		Responses:   textResponse("text/plain", "Log contents"),
+		Summary:    "Get the log of a job",
+		Parameters: append(logParams(), format),
+		Description: "Returns plain text, or one JSON object {time, step, text, offset} per line. " + HeaderNextOffset +
+			" gives the offset for the next request. If the end of the log is unavailable, " + HeaderMissing +
+			" explains why. Both are trailers instead of headers if the log is longer than 1 MiB.",
+		Responses: textResponse("text/plain", "Log contents"),
 	}, onReplica, h.readLog)
 	h.registerSearch(reg)
 	reg.peer.HandleFunc("GET "+nodePrefix+"/logs/{job}/{attempt}", h.sendLog)
@@ -53,8 +56,16 @@ func (h *logHandler) register(reg *registrar) {
 func logParams() []*huma.Param {
 	return []*huma.Param{
 		{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}, Example: "42.1"},
-		{Name: "attempt", In: "query", Description: "Attempt number, starting at 1; defaults to the current attempt", Schema: &huma.Schema{Type: "integer"}},
-		{Name: "offset", In: "query", Description: "Byte offset to start at, from an earlier response", Schema: &huma.Schema{Type: "integer", Format: "int64"}},
+		{
+			Name: "attempt", In: "query",
+			Description: "Attempt number, starting at 1; defaults to the current attempt",
+			Schema:      &huma.Schema{Type: "integer"},
+		},
+		{
+			Name: "offset", In: "query",
+			Description: "Byte offset to start at, from an earlier response",
+			Schema:      &huma.Schema{Type: "integer", Format: "int64"},
+		},
 	}
 }
 
@@ -80,7 +91,8 @@ func parseLogRequest(r *http.Request) (logRequest, *Problem) {
 	}
 	if text := r.URL.Query().Get("offset"); text != "" {
 		if q.offset, err = strconv.ParseInt(text, 10, 64); err != nil || q.offset < 0 {
-			return q, problem(http.StatusUnprocessableEntity, CodeInvalid, "offset: must be a non-negative number, such as the %s of an earlier response", HeaderNextOffset)
+			return q, problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"offset: must be a non-negative number, such as the %s of an earlier response", HeaderNextOffset)
 		}
 	}
 	switch r.URL.Query().Get("format") {
@@ -99,14 +111,16 @@ func parseLogRequest(r *http.Request) (logRequest, *Problem) {
 func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 	j, found := s.Job(q.job)
 	if !found {
-		return a, false, problem(http.StatusNotFound, CodeNotFound, "job %s not found: see the jobs of build %d", q.job, q.job.Build)
+		return a, false,
+			problem(http.StatusNotFound, CodeNotFound, "job %s not found: see the jobs of build %d", q.job, q.job.Build)
 	}
 	n := q.attempt
 	if n == 0 {
 		n = len(j.Attempts)
 	}
 	if n > len(j.Attempts) {
-		return a, false, problem(http.StatusNotFound, CodeNotFound, "attempt not found: job %s has %d attempts", q.job, len(j.Attempts))
+		return a, false,
+			problem(http.StatusNotFound, CodeNotFound, "attempt not found: job %s has %d attempts", q.job, len(j.Attempts))
 	}
 	if n == 0 {
 		return a, false, nil
@@ -118,7 +132,8 @@ func (q logRequest) find(s *fsm.State) (a fsm.Attempt, ok bool, err *Problem) {
 func (h *logHandler) readLog(w http.ResponseWriter, r *http.Request) {
 	q, prob := parseLogRequest(r)
 	if prob == nil && q.html {
-		prob = problem(http.StatusUnprocessableEntity, CodeInvalid, "format: must be text or ndjson; html is only for streams")
+		prob = problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"format: must be text or ndjson; html is only for streams")
 	}
 	if prob != nil {
 		prob.write(w)

@@ -37,7 +37,8 @@ func TestReadLog(t *testing.T) {
 			t.Errorf("at %s: %s %q", n.ID, a.Header.Get("Content-Type"), a.Body)
 		}
 		next := a.Header.Get(api.HeaderNextOffset)
-		if again := n.Call("GET", path+"?offset="+next, "").Want(200); again.Body != "" || again.Header.Get(api.HeaderNextOffset) != next {
+		if again := n.Call("GET", path+"?offset="+next, "").Want(200); again.Body != "" ||
+			again.Header.Get(api.HeaderNextOffset) != next {
 			t.Errorf("at %s, from the end: %q", n.ID, again.Body)
 		}
 		var lines []joblog.Line
@@ -72,7 +73,8 @@ func TestUnavailableLog(t *testing.T) {
 	w.Assign(job(1, 1), "b")
 	w.Start(job(1, 1))
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed, LogBytes: 10})
-	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body, "host-b") {
+	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(404, api.CodeNotFound); !strings.Contains(a.Body,
+		"host-b") {
 		t.Errorf("the error does not name the node: %s", a.Body)
 	}
 	w.Assign(job(1, 2), "b")
@@ -82,7 +84,8 @@ func TestUnavailableLog(t *testing.T) {
 		t.Errorf("attempt without output: got %q", a.Body)
 	}
 	w.Nodes["b"].Down = true
-	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(503, api.CodeNodeUnreachable); !strings.Contains(a.Body, "host-b") {
+	if a := n.Call("GET", "/api/v1/jobs/1.1/logs", "").WantProblem(503,
+		api.CodeNodeUnreachable); !strings.Contains(a.Body, "host-b") {
 		t.Errorf("the error does not name the node: %s", a.Body)
 	}
 }
@@ -144,7 +147,8 @@ func TestTruncatedLog(t *testing.T) {
 			defer func() { _ = resp.Body.Close() }()
 			var p api.Problem
 			if size < 1000 {
-				if err := json.NewDecoder(resp.Body).Decode(&p); err != nil || resp.StatusCode != 503 || p.Code != api.CodeNodeUnreachable {
+				if err := json.NewDecoder(resp.Body).Decode(&p); err != nil || resp.StatusCode != 503 ||
+					p.Code != api.CodeNodeUnreachable {
 					t.Errorf("got %s %+v, error %v", resp.Status, p, err)
 				}
 			} else if n, err := resp.Body.Read(make([]byte, 16)); err != nil || n == 0 {

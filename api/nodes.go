@@ -26,11 +26,16 @@ func (h *nodeHandler) register(reg *registrar) {
 	}, h.listNodes)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "show-node", Method: http.MethodGet, Path: prefix + "/nodes/{id}", Tags: []string{"nodes"},
-		Summary: "Get a node", Description: "The node can be given by ID or name.", Middlewares: reg.withETag(fromStateAndNode),
+		Summary:     "Get a node",
+		Description: "The node can be given by ID or name.",
+		Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showNode)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "drain-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/drain", Tags: []string{"nodes"},
-		Summary: "Drain a node", Description: "The node gets no new jobs. Running jobs continue until the deadline, if there is one. A later request replaces an earlier one, including its deadline.",
+		OperationID: "drain-node", Method: http.MethodPost, Path: prefix + "/nodes/{id}/drain",
+		Tags:    []string{"nodes"},
+		Summary: "Drain a node",
+		Description: "The node gets no new jobs. Running jobs continue until the deadline, if there is one. " +
+			"A later request replaces an earlier one, including its deadline.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.drainNode)
 	huma.Register(reg.api, huma.Operation{
@@ -58,7 +63,9 @@ func (h *nodeHandler) listNodes(ctx context.Context, in *struct {
 },
 ) (out *nodeList, err error) {
 	out = &nodeList{}
-	out.Body.Nodes, out.Body.Next, err = pageOf(nodeViews(stateOf(ctx), h.cluster.Members()), in.PageInput, func(n Node) string { return n.Name + "\x00" + string(n.ID) })
+	out.Body.Nodes, out.Body.Next,
+		err = pageOf(nodeViews(stateOf(ctx), h.cluster.Members()), in.PageInput,
+		func(n Node) string { return n.Name + "\x00" + string(n.ID) })
 	return out, err
 }
 
@@ -88,7 +95,8 @@ func (h *nodeHandler) findNode(state *fsm.State, text string) (*nodeOutput, erro
 		}
 		if n.Name == text {
 			if found != nil {
-				return nil, problem(http.StatusConflict, CodeConflict, "two nodes are named %q: use the ID, %s or %s", text, found.ID, n.ID)
+				return nil, problem(http.StatusConflict, CodeConflict,
+					"two nodes are named %q: use the ID, %s or %s", text, found.ID, n.ID)
 			}
 			found = &n
 		}
@@ -108,7 +116,8 @@ func (h *nodeHandler) drainNode(ctx context.Context, in *struct {
 	if in.Deadline != "" {
 		d, err := time.ParseDuration(in.Deadline)
 		if err != nil || d < 0 {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "deadline %q: must be a duration such as 30m, or 0s to move all jobs immediately", in.Deadline)
+			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"deadline %q: must be a duration such as 30m, or 0s to move all jobs immediately", in.Deadline)
 		}
 		c.Until = h.now().Add(d)
 	}

@@ -23,7 +23,10 @@ func openAPIConfig(version string) huma.Config {
 	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", schemaName)
 	config.Info.Description = "Every node serves the API. A node that is not the leader responds to writes with a 307 redirect to the leader, whose address is also in " + HeaderLeader + "."
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		"token": {Type: "http", Scheme: "bearer", Description: "An API token (nwa_…). The x-role field of each operation gives the required role."},
+		"token": {
+			Type: "http", Scheme: "bearer",
+			Description: "An API token (nwa_…). The x-role field of each operation gives the required role.",
+		},
 	}
 	config.Security = []map[string][]string{{"token": {}}}
 	return config
@@ -72,7 +75,8 @@ func annotateRoles(doc *huma.OpenAPI) {
 	}
 	for path, item := range doc.Paths {
 		for method, op := range map[string]*huma.Operation{
-			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put, http.MethodDelete: item.Delete, http.MethodPatch: item.Patch,
+			http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put,
+			http.MethodDelete: item.Delete, http.MethodPatch: item.Patch,
 		} {
 			if op == nil {
 				continue

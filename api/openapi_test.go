@@ -16,19 +16,25 @@ import (
 
 // operations lists every public operation, except web pages and the OpenAPI document itself.
 var operations = []string{
-	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules", "DELETE /api/v1/secrets/{name}",
-	"DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}", "GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events",
-	"GET /api/v1/builds/{id}", "GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/tests", "GET /api/v1/builds/{id}/timeline",
-	"GET /api/v1/forges", "GET /api/v1/health", "GET /api/v1/hooks", "GET /api/v1/hooks/{id}", "GET /api/v1/jobs", "GET /api/v1/jobs/why", "GET /api/v1/jobs/{id}",
-	"GET /api/v1/jobs/{id}/artifacts", "GET /api/v1/jobs/{id}/artifacts/archive", "GET /api/v1/jobs/{id}/artifacts/file", "GET /api/v1/jobs/{id}/logs",
-	"GET /api/v1/jobs/{id}/logs/search", "GET /api/v1/jobs/{id}/logs/stream", "GET /api/v1/jobs/{id}/why", "GET /api/v1/leader", "GET /api/v1/nodes", "GET /api/v1/nodes/{id}",
-	"GET /api/v1/repos", "GET /api/v1/repos/{repo}", "GET /api/v1/schedules", "GET /api/v1/secrets", "GET /api/v1/snapshot", "GET /api/v1/status", "GET /api/v1/tokens", "GET /api/v1/webhooks",
-	"GET /badges/{repo}", "GET /cc.xml", "GET /debug/status", "GET /healthz", "GET /metrics", "GET /narwhal.schema.json", "GET /readyz", "POST /api/v1/builds",
-	"POST /api/v1/builds/{id}/cancel", "POST /api/v1/builds/{id}/retry", "POST /api/v1/hooks/{id}/replay", "POST /api/v1/jobs/{id}/approve",
-	"POST /api/v1/jobs/{id}/reject", "POST /api/v1/jobs/{id}/shell", "POST /api/v1/leave", "POST /api/v1/nodes/{id}/crash", "POST /api/v1/nodes/{id}/drain",
-	"POST /api/v1/nodes/{id}/resume", "POST /api/v1/push", "POST /api/v1/tokens", "POST /api/v1/webhooks/{name}/test", "POST /commit",
-	"POST /hooks/gitea", "POST /hooks/github", "POST /hooks/gitlab", "PUT /api/v1/forges/{address}", "PUT /api/v1/registries/{host}",
-	"PUT /api/v1/secrets/{name}", "PUT /api/v1/webhooks/{name}",
+	"DELETE /api/v1/forges/{address}", "DELETE /api/v1/registries/{host}", "DELETE /api/v1/schedules",
+	"DELETE /api/v1/secrets/{name}", "DELETE /api/v1/tokens/{name}", "DELETE /api/v1/webhooks/{name}",
+	"GET /api/v1/audit", "GET /api/v1/builds", "GET /api/v1/builds/events", "GET /api/v1/builds/{id}",
+	"GET /api/v1/builds/{id}/events", "GET /api/v1/builds/{id}/inputs", "GET /api/v1/builds/{id}/tests",
+	"GET /api/v1/builds/{id}/timeline", "GET /api/v1/forges", "GET /api/v1/health", "GET /api/v1/hooks",
+	"GET /api/v1/hooks/{id}", "GET /api/v1/jobs", "GET /api/v1/jobs/why", "GET /api/v1/jobs/{id}",
+	"GET /api/v1/jobs/{id}/artifacts", "GET /api/v1/jobs/{id}/artifacts/archive",
+	"GET /api/v1/jobs/{id}/artifacts/file", "GET /api/v1/jobs/{id}/logs", "GET /api/v1/jobs/{id}/logs/search",
+	"GET /api/v1/jobs/{id}/logs/stream", "GET /api/v1/jobs/{id}/why", "GET /api/v1/leader", "GET /api/v1/nodes",
+	"GET /api/v1/nodes/{id}", "GET /api/v1/repos", "GET /api/v1/repos/{repo}", "GET /api/v1/schedules",
+	"GET /api/v1/secrets", "GET /api/v1/snapshot", "GET /api/v1/status", "GET /api/v1/tokens", "GET /api/v1/webhooks",
+	"GET /badges/{repo}", "GET /cc.xml", "GET /debug/status", "GET /healthz", "GET /metrics",
+	"GET /narwhal.schema.json", "GET /readyz", "POST /api/v1/builds", "POST /api/v1/builds/{id}/cancel",
+	"POST /api/v1/builds/{id}/retry", "POST /api/v1/hooks/{id}/replay", "POST /api/v1/jobs/{id}/approve",
+	"POST /api/v1/jobs/{id}/reject", "POST /api/v1/jobs/{id}/shell", "POST /api/v1/leave",
+	"POST /api/v1/nodes/{id}/crash", "POST /api/v1/nodes/{id}/drain", "POST /api/v1/nodes/{id}/resume",
+	"POST /api/v1/push", "POST /api/v1/tokens", "POST /api/v1/webhooks/{name}/test", "POST /commit",
+	"POST /hooks/gitea", "POST /hooks/github", "POST /hooks/gitlab", "PUT /api/v1/forges/{address}",
+	"PUT /api/v1/registries/{host}", "PUT /api/v1/secrets/{name}", "PUT /api/v1/webhooks/{name}",
 }
 
 func TestDocument(t *testing.T) {
@@ -46,7 +52,8 @@ func TestDocument(t *testing.T) {
 			name := strings.ToUpper(method) + " " + path
 			got = append(got, name)
 			if op.OperationID == "" || op.Summary == "" || ids[op.OperationID] != "" {
-				t.Errorf("%s has the ID %q (also %q) and the summary %q", name, op.OperationID, ids[op.OperationID], op.Summary)
+				t.Errorf("%s has the ID %q (also %q) and the summary %q", name, op.OperationID, ids[op.OperationID],
+					op.Summary)
 			}
 			ids[op.OperationID] = name
 			for _, in := range strings.Split(path, "/") {
@@ -61,10 +68,13 @@ func TestDocument(t *testing.T) {
 		t.Errorf("the document has\n%s, want\n%s", strings.Join(got, "\n"), strings.Join(operations, "\n"))
 	}
 	for _, want := range []struct{ method, path, param, in string }{
-		{"post", "/api/v1/builds", "Idempotency-Key", "header"}, {"post", "/api/v1/builds/{id}/retry", "Idempotency-Key", "header"},
-		{"post", "/api/v1/push", "Idempotency-Key", "header"}, {"get", "/api/v1/builds", "consistent", "query"}, {"get", "/api/v1/builds", "index", "query"},
-		{"get", "/api/v1/builds/{id}", "index", "query"}, {"get", "/api/v1/jobs/{id}", "consistent", "query"}, {"get", "/api/v1/status", "index", "query"},
-		{"get", "/api/v1/jobs/{id}/logs", "offset", "query"}, {"get", "/api/v1/jobs/{id}/logs/stream", "Last-Event-ID", "header"},
+		{"post", "/api/v1/builds", "Idempotency-Key", "header"},
+		{"post", "/api/v1/builds/{id}/retry", "Idempotency-Key", "header"},
+		{"post", "/api/v1/push", "Idempotency-Key", "header"}, {"get", "/api/v1/builds", "consistent", "query"},
+		{"get", "/api/v1/builds", "index", "query"}, {"get", "/api/v1/builds/{id}", "index", "query"},
+		{"get", "/api/v1/jobs/{id}", "consistent", "query"}, {"get", "/api/v1/status", "index", "query"},
+		{"get", "/api/v1/jobs/{id}/logs", "offset", "query"},
+		{"get", "/api/v1/jobs/{id}/logs/stream", "Last-Event-ID", "header"},
 	} {
 		if !d.Paths[want.path][want.method].has(want.param, want.in) {
 			t.Errorf("%s %s does not document the parameter %s", want.method, want.path, want.param)

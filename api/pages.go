@@ -40,7 +40,8 @@ func ReturnPath(r *http.Request) string {
 // prevent open redirects.
 func safeReturnPath(path string) string {
 	u, err := url.Parse(path)
-	if err != nil || len(path) > maxReturnPath || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(u.Path, "//") || strings.Contains(u.Path, `\`) {
+	if err != nil || len(path) > maxReturnPath || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") ||
+		strings.HasPrefix(u.Path, "//") || strings.Contains(u.Path, `\`) {
 		return "/"
 	}
 	return (&url.URL{Path: u.Path, RawPath: u.RawPath, RawQuery: u.RawQuery}).String()

@@ -15,13 +15,22 @@ func TestPagination(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	for i := range 3 {
 		w.Build("test")
-		w.Must(fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Repo: fmt.Sprint("r", i%2), Name: fmt.Sprint("S", i), Sealed: []byte("x")}}})
+		w.Must(fsm.Command{
+			SetSecret: &fsm.SetSecret{
+				Secret: fsm.Secret{Repo: fmt.Sprint("r", i%2), Name: fmt.Sprint("S", i), Sealed: []byte("x")},
+			},
+		})
 		_, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
-		w.Must(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: fmt.Sprint("t", i), Role: fsm.RoleReader}}})
+		w.Must(fsm.Command{
+			AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: fmt.Sprint("t", i), Role: fsm.RoleReader}},
+		})
 	}
 	addNotificationTargets(w)
 	n := w.Nodes["a"]
-	for list, key := range map[string]string{"forges": "address", "webhooks": "name", "builds": "id", "jobs": "id", "nodes": "id", "secrets": "name", "tokens": "name", "audit": "seq"} {
+	for list, key := range map[string]string{
+		"forges": "address", "webhooks": "name", "builds": "id", "jobs": "id", "nodes": "id", "secrets": "name",
+		"tokens": "name", "audit": "seq",
+	} {
 		onePage, paged := listKeys(n, list, key, 200), listKeys(n, list, key, 1)
 		if len(onePage) < 3 || strings.Join(onePage, " ") != strings.Join(paged, " ") {
 			t.Errorf("%s: one page has %q, pages of one have %q", list, onePage, paged)
@@ -36,8 +45,14 @@ func addNotificationTargets(w *apitest.World) {
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 3 {
 		host := fmt.Sprintf("git%d.example.com", i)
-		for name, kind := range map[string]fsm.ListenerKind{fsm.ForgeListener(host): fsm.KindGitea, fsm.WebhookListener(fmt.Sprint("w", i)): fsm.KindWebhook} {
-			w.Must(fsm.Command{SetListener: &fsm.SetListener{Listener: fsm.Listener{Name: name, Kind: kind, URL: "https://" + host, Sealed: []byte("x")}}})
+		for name, kind := range map[string]fsm.ListenerKind{
+			fsm.ForgeListener(host): fsm.KindGitea, fsm.WebhookListener(fmt.Sprint("w", i)): fsm.KindWebhook,
+		} {
+			w.Must(fsm.Command{
+				SetListener: &fsm.SetListener{
+					Listener: fsm.Listener{Name: name, Kind: kind, URL: "https://" + host, Sealed: []byte("x")},
+				},
+			})
 		}
 	}
 }

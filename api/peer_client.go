@@ -53,7 +53,8 @@ func (c *peerClient) call(ctx context.Context, to fsm.NodeID, method, path strin
 
 // gather calls request concurrently for every other node. It returns the results by node, and the nodes that were
 // offline or failed.
-func gather[T any](ctx context.Context, c *peerClient, request func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
+func gather[T any](ctx context.Context, c *peerClient,
+	request func(context.Context, fsm.NodeID) (T, error)) (found map[fsm.NodeID]T, missing []UnreachableNode) {
 	found, missing = make(map[fsm.NodeID]T), []UnreachableNode{}
 	var mu sync.Mutex
 	var requests sync.WaitGroup

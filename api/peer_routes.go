@@ -112,7 +112,8 @@ func (h *peerHandler) confirmStored(w http.ResponseWriter, r *http.Request, dige
 	case err != nil:
 		h.writeError(w, err)
 	case digest != r.PathValue("digest"):
-		problem(http.StatusUnprocessableEntity, CodeInvalid, "digest mismatch: the uploaded data has SHA-256 %s", digest).write(w)
+		problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"digest mismatch: the uploaded data has SHA-256 %s", digest).write(w)
 	default:
 		w.WriteHeader(http.StatusNoContent)
 	}

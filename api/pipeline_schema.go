@@ -17,9 +17,13 @@ func (reg *registrar) servePipelineSchema() {
 	schema := pipeline.Schema()
 	reg.handle(&huma.Operation{
 		OperationID: "read-schema", Method: http.MethodGet, Path: SchemaPath, Tags: []string{"pipelines"},
-		Summary: "Get the JSON Schema of narwhal.yml", Description: "The same as the output of `narwhal schema`. No token is required.", Security: noToken,
+		Summary:     "Get the JSON Schema of narwhal.yml",
+		Description: "The same as the output of `narwhal schema`. No token is required.",
+		Security:    noToken,
 		Responses: map[string]*huma.Response{"200": {Description: "JSON Schema", Content: map[string]*huma.MediaType{
-			"application/schema+json": {Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[map[string]any](), true, "Schema")},
+			"application/schema+json": {
+				Schema: reg.openAPI.Components.Schemas.Schema(reflect.TypeFor[map[string]any](), true, "Schema"),
+			},
 		}}},
 	}, onThisNode, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/schema+json")

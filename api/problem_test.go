@@ -52,7 +52,8 @@ func TestProblems(t *testing.T) {
 	if !locations["body.repo"] || !locations["body"] && !locations["body.sha"] {
 		t.Errorf("the error does not name the invalid fields: %s", a.Body)
 	}
-	if got := n.Bare("GET", "/api/v1/builds", "").WantProblem(401, api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
+	if got := n.Bare("GET", "/api/v1/builds", "").WantProblem(401,
+		api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
 		t.Errorf("WWW-Authenticate %q", got)
 	}
 }

@@ -42,16 +42,32 @@ type pushHandler struct {
 
 func (h *pushHandler) register(reg *registrar) {
 	param := func(name, description string, required bool) *huma.Param {
-		return &huma.Param{Name: name, In: "query", Description: description, Required: required, Schema: &huma.Schema{Type: "string"}}
+		return &huma.Param{
+			Name: name, In: "query",
+			Description: description,
+			Required:    required, Schema: &huma.Schema{Type: "string"},
+		}
 	}
 	reg.handle(&huma.Operation{
-		OperationID: "push", Method: http.MethodPost, Path: prefix + "/push", Tags: []string{"builds"}, Summary: "Upload a commit and build it",
-		Description: "The body is a git bundle that contains the commit. The response is sent after two nodes have stored the bundle, if the cluster has two. Served by the leader; other nodes forward the request.",
+		OperationID: "push", Method: http.MethodPost, Path: prefix + "/push", Tags: []string{"builds"},
+		Summary: "Upload a commit and build it",
+		Description: "The body is a git bundle that contains the commit. " +
+			"The response is sent after two nodes have stored the bundle, if the cluster has two. " +
+			"Served by the leader; other nodes forward the request.",
 		Parameters: []*huma.Param{
 			param("repo", "Repository name", true), param("sha", "Commit SHA", true),
-			param("ref", "Git ref; defaults to refs/heads/main", false), param("message", "", false), param("author", "", false),
-			{Name: "input", In: "query", Description: "Input for narwhal.yml, as name=value; can be repeated", Schema: &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}},
-			{Name: "Idempotency-Key", In: "header", Description: "Requests with the same token and key take effect once", Schema: &huma.Schema{Type: "string"}},
+			param("ref", "Git ref; defaults to refs/heads/main", false), param("message", "", false),
+			param("author", "", false),
+			{
+				Name: "input", In: "query",
+				Description: "Input for narwhal.yml, as name=value; can be repeated",
+				Schema:      &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}},
+			},
+			{
+				Name: "Idempotency-Key", In: "header",
+				Description: "Requests with the same token and key take effect once",
+				Schema:      &huma.Schema{Type: "string"},
+			},
 		},
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},
@@ -78,10 +94,12 @@ func (h *pushHandler) accept(w http.ResponseWriter, r *http.Request) (*PushResul
 	q := r.URL.Query()
 	key := r.Header.Get("Idempotency-Key")
 	if len(key) > maxIdempotencyKey {
-		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "Idempotency-Key: must be at most %d bytes", maxIdempotencyKey)
+		return nil, 0, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"Idempotency-Key: must be at most %d bytes", maxIdempotencyKey)
 	}
 	commit := fsm.Commit{
-		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"), Author: q.Get("author"),
+		Repo: q.Get("repo"), SHA: q.Get("sha"), Ref: q.Get("ref"), Event: fsm.EventManual, Message: q.Get("message"),
+		Author: q.Get("author"),
 		Bundle: strings.Repeat("0", 64), Holders: []fsm.NodeID{h.cluster.Self()}, // placeholders, to validate before the upload
 	}
 	if commit.Ref == "" {
@@ -139,8 +157,10 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	body := bufio.NewReader(http.MaxBytesReader(w, r.Body, h.bundleLimit))
 	const magic = "# v2 git bundle\n" // or v3, which has the same length
 	head, err := body.Peek(len(magic))
-	if text := string(head); err == nil && text != magic && text != strings.Replace(magic, "2", "3", 1) || errors.Is(err, io.EOF) {
-		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid, "the request body is not a git bundle: create one with `git bundle create`")
+	if text := string(head); err == nil && text != magic && text != strings.Replace(magic, "2", "3", 1) ||
+		errors.Is(err, io.EOF) {
+		return "", 0, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"the request body is not a git bundle: create one with `git bundle create`")
 	}
 	if err == nil {
 		digest, size, err = h.bundles.Put(r.Context(), body, h.bundleLimit)
@@ -149,7 +169,8 @@ func (h *pushHandler) store(w http.ResponseWriter, r *http.Request) (digest stri
 	switch {
 	case errors.As(err, &tooLarge):
 		return "", 0, problem(http.StatusRequestEntityTooLarge, CodeTooLarge,
-			"the bundle exceeds the push limit of %d MiB: let the cluster fetch the commit from a git server instead", h.bundleLimit>>20)
+			"the bundle exceeds the push limit of %d MiB: let the cluster fetch the commit from a git server instead",
+			h.bundleLimit>>20)
 	case err != nil && r.Context().Err() != nil:
 		return "", 0, r.Context().Err()
 	case err != nil:

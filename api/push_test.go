@@ -34,7 +34,8 @@ func TestPush(t *testing.T) {
 			a := push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
 			var p api.PushResult
 			a.Into(&p)
-			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 || p.Nodes[0] != "a" || p.Nodes[1] == "a" {
+			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 ||
+				p.Nodes[0] != "a" || p.Nodes[1] == "a" {
 				t.Fatalf("pushed %+v", p)
 			}
 			for _, id := range p.Nodes {
@@ -43,7 +44,8 @@ func TestPush(t *testing.T) {
 				}
 			}
 			b, ok := w.Nodes["c"].State().Build(p.Build.ID)
-			if !ok || b.Commit.Bundle != digest || !slices.Equal(b.Commit.Holders, p.Nodes) || b.Commit.Ref != "refs/heads/main" || b.Commit.Event != fsm.EventManual || b.Commit.Message != "try it" {
+			if !ok || b.Commit.Bundle != digest || !slices.Equal(b.Commit.Holders, p.Nodes) ||
+				b.Commit.Ref != "refs/heads/main" || b.Commit.Event != fsm.EventManual || b.Commit.Message != "try it" {
 				t.Errorf("build %+v", b)
 			}
 			if a.Header.Get(api.HeaderIndex) == "" {
@@ -73,7 +75,8 @@ func TestPushRejectsInvalidRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) { push(n, q, bundle).WantProblem(422, api.CodeInvalid) })
 	}
 	for name, body := range map[string]string{
-		"nothing": "", "truncated header": "# v2", "not a bundle": "PK\x03\x04 a zip file and more of it", "unsupported bundle version": "# v4 git bundle\nx",
+		"nothing": "", "truncated header": "# v2", "not a bundle": "PK\x03\x04 a zip file and more of it",
+		"unsupported bundle version": "# v4 git bundle\nx",
 	} {
 		t.Run(name, func(t *testing.T) { push(n, pushQuery(), body).WantProblem(422, api.CodeInvalid) })
 	}
@@ -121,7 +124,8 @@ func TestBundlesBetweenNodes(t *testing.T) {
 	digest := hex.EncodeToString(sum[:])
 	send := func(method, digest, body string) (int, string) {
 		t.Helper()
-		req, err := http.NewRequestWithContext(t.Context(), method, n.Private.URL+api.BundlePath(digest), strings.NewReader(body))
+		req, err := http.NewRequestWithContext(t.Context(), method, n.Private.URL+api.BundlePath(digest),
+			strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +156,9 @@ func TestRequestsAcceptAnyCommitMessage(t *testing.T) {
 	var built api.Build
 	n.Call("POST", "/api/v1/builds", `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"`+sha+
 		`","message":"subject\n\nbody"}`).Want(201).Into(&built)
-	for id, want := range map[fsm.BuildID]string{pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", built.ID: "subject"} {
+	for id, want := range map[fsm.BuildID]string{
+		pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", built.ID: "subject",
+	} {
 		if b, _ := n.State().Build(id); b.Commit.Message != want {
 			t.Errorf("build %d has the message %q, want %q", id, b.Commit.Message, want)
 		}

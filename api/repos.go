@@ -104,7 +104,8 @@ func RepoOf(ctx context.Context, name string) (Repo, *Problem) {
 	}
 	found := repoHistories(builds, repoTrendLen)
 	if len(found) == 0 {
-		return Repo{}, problem(http.StatusNotFound, CodeNotFound, "repository %.100q not found: it appears after its first build; the /repos page shows the webhook URLs", name)
+		return Repo{}, problem(http.StatusNotFound, CodeNotFound,
+			"repository %.100q not found: it appears after its first build; the /repos page shows the webhook URLs", name)
 	}
 	v := repoView(found[0])
 	v.Slow, v.Flaky = notableTests(stateOf(ctx), found[0].ended)
@@ -122,8 +123,10 @@ func (h *repoHandler) register(reg *registrar) {
 		Summary: "List repositories by name, with build statistics", Middlewares: reg.withETag(fromState),
 	}, h.listRepos)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}", Tags: []string{"repositories"},
-		Summary: "Get the build statistics of a repository, with its slowest and flaky tests", Middlewares: reg.withETag(fromStateAndNode),
+		OperationID: "show-repo", Method: http.MethodGet, Path: prefix + "/repos/{repo...}",
+		Tags:        []string{"repositories"},
+		Summary:     "Get the build statistics of a repository, with its slowest and flaky tests",
+		Middlewares: reg.withETag(fromStateAndNode),
 	}, h.showRepo)
 }
 

@@ -37,10 +37,12 @@ func TestRepos(t *testing.T) {
 	var repo api.Repo
 	a := n.Call("GET", "/api/v1/repos/oss/a", "").Want(200)
 	a.Into(&repo)
-	if repo.Name != "oss/a" || repo.Newest.ID != 7 || repo.Builds != 4 || len(repo.Trend) != 3 || repo.Trend[2].Status != fsm.Failed || repo.Passed != 66 || repo.Usual != 3*time.Minute {
+	if repo.Name != "oss/a" || repo.Newest.ID != 7 || repo.Builds != 4 || len(repo.Trend) != 3 ||
+		repo.Trend[2].Status != fsm.Failed || repo.Passed != 66 || repo.Usual != 3*time.Minute {
 		t.Errorf("repository %+v", repo)
 	}
-	if len(repo.Slow) != 1 || repo.Slow[0].Times != 3 || repo.Slow[0].Build != 7 || len(repo.Flaky) != 1 || repo.Flaky[0].Build != 5 {
+	if len(repo.Slow) != 1 || repo.Slow[0].Times != 3 || repo.Slow[0].Build != 7 || len(repo.Flaky) != 1 ||
+		repo.Flaky[0].Build != 5 {
 		t.Errorf("slow: %+v, flaky: %+v", repo.Slow, repo.Flaky)
 	}
 	if escaped := n.Call("GET", "/api/v1/repos/oss%2Fa", "").Want(200); escaped.Body != a.Body {
@@ -51,7 +53,8 @@ func TestRepos(t *testing.T) {
 
 	n.Bare("GET", "/api/v1/repos/oss/a", "").Want(200)
 	n.Bare("GET", "/api/v1/repos/acme/c", "").WantProblem(404, api.CodeNotFound)
-	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") || !strings.Contains(body, "oss/b") {
+	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") ||
+		!strings.Contains(body, "oss/b") {
 		t.Errorf("anonymous caller got %s", body)
 	}
 	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // both also see the public repositories

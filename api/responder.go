@@ -33,7 +33,8 @@ func (rs *responder) asProblem(err error) *Problem {
 		return problem(http.StatusServiceUnavailable, CodeUncertain,
 			"leadership was lost during the write, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return problem(http.StatusServiceUnavailable, CodeUncertain, "no quorum confirmed the write in time, so it may or may not have been applied: %s", uncertainAdvice)
+		return problem(http.StatusServiceUnavailable, CodeUncertain,
+			"no quorum confirmed the write in time, so it may or may not have been applied: %s", uncertainAdvice)
 	case errors.Is(err, ErrBucket):
 		return problem(http.StatusServiceUnavailable, CodeBucketDown, "%s", err)
 	case errors.Is(err, fsm.ErrHeldBack):
@@ -73,6 +74,7 @@ func (rs *responder) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	if err, ok := p.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		panic(p) // net/http handles it by closing the connection
 	}
-	rs.log.Error("request handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+	rs.log.Error("request handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack",
+		string(debug.Stack()))
 	problem(http.StatusInternalServerError, CodeInternal, "internal error: see the log of the node for details").write(w)
 }

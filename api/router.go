@@ -125,7 +125,8 @@ func parseReadOptions(r *http.Request) (opts ReadInput, p *Problem) {
 	if text := q.Get("index"); text != "" {
 		var err error
 		if opts.Index, err = strconv.ParseUint(text, 10, 64); err != nil {
-			return opts, problem(http.StatusUnprocessableEntity, CodeInvalid, "index: must be a number, such as the %s of an earlier response", HeaderIndex)
+			return opts, problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"index: must be a number, such as the %s of an earlier response", HeaderIndex)
 		}
 	}
 	return opts, nil
@@ -195,7 +196,9 @@ func (rt *router) awaitLeader(ctx context.Context) (Leader, bool) {
 // redirectToLeader responds with 307, which preserves the method and body. HTTP clients drop the token when the host
 // changes; narwhal's client adds it again for the host in HeaderLeader.
 func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leader Leader) {
-	target := url.URL{Scheme: "http", Host: leader.APIAddr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery}
+	target := url.URL{
+		Scheme: "http", Host: leader.APIAddr, Path: r.URL.Path, RawPath: r.URL.RawPath, RawQuery: r.URL.RawQuery,
+	}
 	w.Header().Set(HeaderLeader, leader.APIAddr)
 	w.Header().Set("Location", target.String())
 	w.WriteHeader(http.StatusTemporaryRedirect)
@@ -207,7 +210,8 @@ func (rt *router) redirectToLeader(w http.ResponseWriter, r *http.Request, leade
 func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, rolePrefix string) {
 	if from := r.Header.Get(headerForwardedBy); from != "" {
 		problem(http.StatusServiceUnavailable, CodeLoop,
-			"node %q forwarded the request, but this node cannot serve it either: leadership is changing, try again", from).write(w)
+			"node %q forwarded the request, but this node cannot serve it either: leadership is changing, try again",
+			from).write(w)
 		return
 	}
 	p := httputil.ReverseProxy{
@@ -231,7 +235,9 @@ func (rt *router) proxy(w http.ResponseWriter, r *http.Request, to fsm.NodeID, r
 				return // the client has disconnected
 			}
 			rt.log.Warn("forwarding request failed", "node", to, "path", r.URL.Path, "err", err)
-			rt.reject(w, r, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "%snode %s is unreachable: try again", rolePrefix, rt.peers.nodeName(to)))
+			rt.reject(w, r,
+				problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+					"%snode %s is unreachable: try again", rolePrefix, rt.peers.nodeName(to)))
 		},
 	}
 	p.ServeHTTP(w, r)

@@ -17,7 +17,8 @@ import (
 
 // writes lists the paths and bodies of write requests, which the leader must serve.
 var writes = [][2]string{
-	{"/api/v1/builds", newBuild}, {"/api/v1/builds/1/retry", ""}, {"/api/v1/nodes/a/drain", ""}, {"/api/v1/nodes/a/resume", ""}, {"/api/v1/builds/1/cancel", ""},
+	{"/api/v1/builds", newBuild}, {"/api/v1/builds/1/retry", ""}, {"/api/v1/nodes/a/drain", ""},
+	{"/api/v1/nodes/a/resume", ""}, {"/api/v1/builds/1/cancel", ""},
 }
 
 func TestWritesAtAFollowerAreSentToTheLeader(t *testing.T) {
@@ -28,7 +29,8 @@ func TestWritesAtAFollowerAreSentToTheLeader(t *testing.T) {
 		path := write[0] + "?x=%2F1"
 		before := w.Index
 		a := w.Nodes["b"].Call("POST", path, write[1]).Want(307)
-		if got, want := a.Header.Get("Location"), "http://"+leader+path; got != want || a.Header.Get(api.HeaderLeader) != leader {
+		if got, want := a.Header.Get("Location"), "http://"+leader+path; got != want ||
+			a.Header.Get(api.HeaderLeader) != leader {
 			t.Errorf("Location %q, %s %q; want %q", got, api.HeaderLeader, a.Header.Get(api.HeaderLeader), want)
 		}
 		if w.Index != before {
@@ -52,7 +54,8 @@ func TestForwardProxiesWrites(t *testing.T) {
 	if got := w.Nodes["b"].State().BuildCount(); got != 3 {
 		t.Errorf("%d builds, want 3", got)
 	}
-	w.Nodes["b"].Call("POST", "/api/v1/builds", `{}`).WantProblem(422, api.CodeInvalid) // the leader's error is passed through
+	w.Nodes["b"].Call("POST", "/api/v1/builds", `{}`).WantProblem(422,
+		api.CodeInvalid) // the leader's error is passed through
 	w.Nodes["a"].Down = true
 	w.Nodes["b"].Call("POST", "/api/v1/builds", newBuild).WantProblem(503, api.CodeNodeUnreachable)
 }
@@ -107,7 +110,10 @@ func TestIndexAndConsistentReads(t *testing.T) {
 	w.Build()
 	n := w.Nodes["b"]
 	at := fmt.Sprint(w.Index)
-	for _, path := range []string{"/api/v1/builds", "/api/v1/builds/1", "/api/v1/jobs", "/api/v1/jobs/1.0", "/api/v1/nodes", "/api/v1/status", "/api/v1/jobs/1.0/logs", "/"} {
+	for _, path := range []string{
+		"/api/v1/builds", "/api/v1/builds/1", "/api/v1/jobs", "/api/v1/jobs/1.0", "/api/v1/nodes", "/api/v1/status",
+		"/api/v1/jobs/1.0/logs", "/",
+	} {
 		if got := n.Call("GET", path, "").Want(200).Header[api.HeaderIndex]; len(got) != 1 || got[0] != at {
 			t.Errorf("GET %s: index %q, want %s", path, got, at)
 		}
@@ -232,7 +238,8 @@ func TestStatusAndHealth(t *testing.T) {
 	w.Build("test")
 	var s api.Status
 	n.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
-	if s.ClusterID != "c1" || s.Node != "b" || s.Leader == nil || s.Leader.ID != "a" || s.Leader.Self || len(s.Members) != 2 ||
+	if s.ClusterID != "c1" || s.Node != "b" || s.Leader == nil || s.Leader.ID != "a" || s.Leader.Self ||
+		len(s.Members) != 2 ||
 		s.Builds.Kept != 1 || s.Builds.Live != 1 || s.Jobs.Queued != 1 || s.Index != w.Index || s.Version != "test" {
 		t.Errorf("status %+v", s)
 	}

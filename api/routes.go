@@ -20,7 +20,9 @@ func (s *Server) addRoutes() {
 	s.addDelegatedRoutes()
 	s.reg.servePipelineSchema()
 	s.reg.public.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.responder.reject(w, r, problem(http.StatusNotFound, CodeNotFound, "no route for %s %s: see %s/openapi.json", r.Method, r.URL.Path, prefix))
+		s.responder.reject(w, r,
+			problem(http.StatusNotFound, CodeNotFound,
+				"no route for %s %s: see %s/openapi.json", r.Method, r.URL.Path, prefix))
 	})
 	s.reg.serveOpenAPI()
 }
@@ -132,25 +134,34 @@ func (s *Server) addClusterRoutes() {
 func (s *Server) addDelegatedRoutes() {
 	if s.deps.Hooks != nil {
 		for path, summary := range map[string]string{
-			"/hooks/github": "Receive a GitHub webhook", "/hooks/gitlab": "Receive a GitLab webhook", "/hooks/gitea": "Receive a Gitea or Forgejo webhook",
-			"/commit": "Receive a commit from a script, or a GitHub webhook",
+			"/hooks/github": "Receive a GitHub webhook", "/hooks/gitlab": "Receive a GitLab webhook",
+			"/hooks/gitea": "Receive a Gitea or Forgejo webhook",
+			"/commit":      "Receive a commit from a script, or a GitHub webhook",
 		} {
 			s.reg.handle(&huma.Operation{
-				OperationID: strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "-"), Method: http.MethodPost, Path: path, Tags: []string{"webhooks"},
-				Summary: summary, Description: "Authenticated by X-Hub-Signature-256 or the forge's own scheme instead of a token. Any node accepts the webhook, stores it and submits its commit to the leader.",
-				Security: noToken, Responses: map[string]*huma.Response{"202": {Description: "Accepted for building"}, "200": {Description: "Nothing to build"}},
+				OperationID: strings.ReplaceAll(strings.TrimPrefix(path, "/"), "/", "-"), Method: http.MethodPost,
+				Path: path, Tags: []string{"webhooks"},
+				Summary: summary,
+				Description: "Authenticated by X-Hub-Signature-256 or the forge's own scheme instead of a token. " +
+					"Any node accepts the webhook, stores it and submits its commit to the leader.",
+				Security: noToken,
+				Responses: map[string]*huma.Response{
+					"202": {Description: "Accepted for building"}, "200": {Description: "Nothing to build"},
+				},
 			}, onThisNode, s.deps.Hooks.ServeHTTP)
 		}
 	}
 	if s.deps.Metrics != nil {
 		s.reg.handle(&huma.Operation{
-			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"}, Summary: "Get Prometheus metrics",
+			OperationID: "metrics", Method: http.MethodGet, Path: "/metrics", Tags: []string{"cluster"},
+			Summary:   "Get Prometheus metrics",
 			Responses: map[string]*huma.Response{"200": {Description: "Prometheus text format"}},
 		}, onThisNode, s.deps.Metrics.ServeHTTP)
 	}
 	if s.deps.Debug != nil {
 		s.reg.handle(&huma.Operation{
-			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"}, Summary: "Get the status of each background loop on this node",
+			OperationID: "show-loops", Method: http.MethodGet, Path: "/debug/status", Tags: []string{"cluster"},
+			Summary:   "Get the status of each background loop on this node",
 			Responses: map[string]*huma.Response{"200": {Description: "Loops, grouped by startup stage"}},
 		}, onThisNode, s.deps.Debug.ServeHTTP)
 		s.reg.public.HandleFunc("GET /debug/pprof/", s.reg.routedFunc(onThisNode, s.deps.Debug.ServeHTTP)) // for `go tool pprof`

@@ -38,8 +38,11 @@ func (h *scheduleHandler) register(reg *registrar) {
 		Summary: "List schedules", Middlewares: reg.withETag(fromStateAndNode),
 	}, h.listSchedules)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules", Tags: []string{"builds"},
-		Summary: "Remove the schedules of a branch until a new commit defines them again", DefaultStatus: http.StatusNoContent, Middlewares: reg.routed(leaderWrite),
+		OperationID: "remove-schedules", Method: http.MethodDelete, Path: prefix + "/schedules",
+		Tags:          []string{"builds"},
+		Summary:       "Remove the schedules of a branch until a new commit defines them again",
+		DefaultStatus: http.StatusNoContent,
+		Middlewares:   reg.routed(leaderWrite),
 	}, h.removeSchedules)
 }
 
@@ -53,10 +56,13 @@ func (h *scheduleHandler) removeSchedules(ctx context.Context, in *struct {
 	}
 	for entry := range stateOf(ctx).Schedules() {
 		if entry.Repo == in.Repo && entry.Branch == in.Branch {
-			return h.proposer.change(ctx, fsm.Command{DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name}})
+			return h.proposer.change(ctx, fsm.Command{
+				DropSchedules: &fsm.DropSchedules{Repo: in.Repo, Branch: in.Branch, By: callerOf(ctx).Name},
+			})
 		}
 	}
-	return nil, problem(http.StatusNotFound, CodeNotFound, "branch %.100q of %.100q has no schedules: see `narwhal schedules`", in.Branch, in.Repo)
+	return nil, problem(http.StatusNotFound, CodeNotFound,
+		"branch %.100q of %.100q has no schedules: see `narwhal schedules`", in.Branch, in.Repo)
 }
 
 type scheduleList struct {
@@ -81,15 +87,16 @@ func (h *scheduleHandler) listSchedules(ctx context.Context, in *struct {
 	}
 	out = &scheduleList{}
 	out.Body.Schedules, out.Body.Next, err = pageOf(all, in.PageInput, func(v Schedule) string {
-		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs)}, "\x00") // fmt prints maps in key order
+		// fmt prints maps in key order.
+		return strings.Join([]string{v.Repo, v.Branch, v.Cron, v.Timezone, fmt.Sprint(v.Inputs)}, "\x00")
 	})
 	return out, err
 }
 
 func scheduleView(s *fsm.State, entry *fsm.Schedule, now time.Time) Schedule {
 	v := Schedule{
-		Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone, Inputs: entry.Spec.Inputs,
-		SHA: entry.Commit.SHA, From: entry.Build,
+		Repo: entry.Repo, Branch: entry.Branch, Cron: entry.Spec.Cron, Timezone: entry.Spec.Timezone,
+		Inputs: entry.Spec.Inputs, SHA: entry.Commit.SHA, From: entry.Build,
 	}
 	if next := nextTime(&entry.Spec, now); !next.IsZero() {
 		v.Next = &next

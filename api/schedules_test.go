@@ -16,14 +16,16 @@ type schedulePage struct{ Schedules []api.Schedule }
 func addScheduledBuild(w *apitest.World, repo string, schedules ...pipeline.Schedule) fsm.BuildID {
 	w.T.Helper()
 	id := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "of " + repo, Commit: fsm.Commit{
-		Repo: repo, CloneURL: "https://example.org/x.git", SHA: sha, Ref: "refs/heads/main", Event: fsm.EventPush, ReceivedAt: time.Now(),
+		Repo: repo, CloneURL: "https://example.org/x.git", SHA: sha, Ref: "refs/heads/main", Event: fsm.EventPush,
+		ReceivedAt: time.Now(),
 	}}}).Build
 	plan := fsm.JobID{Build: id}
 	w.Assign(plan, w.Order[0])
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{
 		Schedules: schedules,
 		Jobs: []pipeline.Job{{
-			Name: "test", Image: "alpine", Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20}, Steps: []pipeline.Step{{Name: "step"}},
+			Name: "test", Image: "alpine", Resources: pipeline.Resources{CPU: 100, Memory: 1 << 20},
+			Steps: []pipeline.Step{{Name: "step"}},
 		}},
 	}})
 	return id
@@ -31,7 +33,9 @@ func addScheduledBuild(w *apitest.World, repo string, schedules ...pipeline.Sche
 
 func TestSchedules(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
-	nightly := pipeline.Schedule{Cron: "30 3 * * *", Timezone: "Asia/Kolkata", Branch: "main", Inputs: map[string]string{"suite": "full"}}
+	nightly := pipeline.Schedule{
+		Cron: "30 3 * * *", Timezone: "Asia/Kolkata", Branch: "main", Inputs: map[string]string{"suite": "full"},
+	}
 	from := addScheduledBuild(w, "acme/api", nightly)
 	addScheduledBuild(w, "acme/web",
 		pipeline.Schedule{Cron: "@hourly", Timezone: "UTC", Branch: "main"},
@@ -52,11 +56,13 @@ func TestSchedules(t *testing.T) {
 	}
 	before := time.Now()
 	got := list("?repo=acme/api")
-	if len(got) != 1 || got[0].Cron != nightly.Cron || got[0].Timezone != nightly.Timezone || got[0].Branch != "main" || got[0].Inputs["suite"] != "full" || got[0].From != from || got[0].SHA != sha {
+	if len(got) != 1 || got[0].Cron != nightly.Cron || got[0].Timezone != nightly.Timezone || got[0].Branch != "main" ||
+		got[0].Inputs["suite"] != "full" || got[0].From != from || got[0].SHA != sha {
 		t.Fatalf("schedules %+v", got)
 	}
 	// 03:30 in Asia/Kolkata (UTC+5:30) is 22:00 UTC.
-	if next := got[0].Next; next == nil || next.Format("15:04 MST") != "22:00 UTC" || !next.After(before) || next.After(before.Add(24*time.Hour+time.Minute)) {
+	if next := got[0].Next; next == nil || next.Format("15:04 MST") != "22:00 UTC" || !next.After(before) ||
+		next.After(before.Add(24*time.Hour+time.Minute)) {
 		t.Errorf("next run %v, want 22:00 UTC within a day", next)
 	}
 	if got[0].Last != nil || got[0].Build != 0 {

@@ -36,21 +36,29 @@ func (h *secretHandler) register(reg *registrar) {
 		Summary: "List secrets without their values", Middlewares: reg.withETag(fromState),
 	}, h.listSecrets)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Set a secret", Description: "The value is stored encrypted. Responses never include it.",
+		OperationID: "set-secret", Method: http.MethodPut, Path: prefix + "/secrets/{name}",
+		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Set a secret",
+		Description: "The value is stored encrypted. Responses never include it.",
 		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setSecret)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "remove-secret", Method: http.MethodDelete, Path: prefix + "/secrets/{name}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Remove a secret", Middlewares: reg.routed(leaderWrite),
+		OperationID: "remove-secret", Method: http.MethodDelete, Path: prefix + "/secrets/{name}",
+		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Remove a secret",
+		Middlewares: reg.routed(leaderWrite),
 	}, h.removeSecret)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "set-registry", Method: http.MethodPut, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Set the credentials of an image registry; they are stored encrypted", Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		OperationID: "set-registry", Method: http.MethodPut, Path: prefix + "/registries/{host}",
+		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Set the credentials of an image registry; they are stored encrypted",
+		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.setRegistry)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "remove-registry", Method: http.MethodDelete, Path: prefix + "/registries/{host}", Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Remove the credentials of an image registry", Middlewares: reg.routed(leaderWrite),
+		OperationID: "remove-registry", Method: http.MethodDelete, Path: prefix + "/registries/{host}",
+		Tags: []string{"secrets"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Remove the credentials of an image registry",
+		Middlewares: reg.routed(leaderWrite),
 	}, h.removeRegistry)
 }
 
@@ -81,7 +89,8 @@ func (h *secretHandler) listSecrets(ctx context.Context, in *struct {
 		all = append(all, v)
 	}
 	out = &secretList{}
-	out.Body.Secrets, out.Body.Next, err = pageOf(all, in.PageInput, func(v Secret) string { return v.Repo + "\x00" + v.Name + "\x00" + v.Registry })
+	out.Body.Secrets, out.Body.Next,
+		err = pageOf(all, in.PageInput, func(v Secret) string { return v.Repo + "\x00" + v.Name + "\x00" + v.Registry })
 	return out, err
 }
 
@@ -116,7 +125,8 @@ func checkSecretName(name string) error {
 	}
 	for _, prefix := range reservedPrefixes {
 		if strings.HasPrefix(name, prefix) {
-			return problem(http.StatusUnprocessableEntity, CodeInvalid, "name %.60q: the prefix %s is reserved: choose another name", name, prefix)
+			return problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"name %.60q: the prefix %s is reserved: choose another name", name, prefix)
 		}
 	}
 	return nil
@@ -157,7 +167,9 @@ func (h *secretHandler) deleteSecret(ctx context.Context, repo, name, label stri
 		}
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s not found %s: see `narwhal secret list`", label, scope)
 	}
-	return h.proposer.change(ctx, fsm.Command{RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name}})
+	return h.proposer.change(ctx, fsm.Command{
+		RemoveSecret: &fsm.RemoveSecret{Repo: repo, Name: name, By: callerOf(ctx).Name},
+	})
 }
 
 // Credentials holds the login for an image registry.
@@ -176,7 +188,8 @@ func (h *secretHandler) setRegistry(ctx context.Context, in *struct {
 },
 ) (*indexOutput, error) {
 	if !registryHost.MatchString(in.Host) {
-		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "host %.60q: must be the registry part of an image name, such as registry.example.com:5000 or docker.io", in.Host)
+		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+			"host %.60q: must be the registry part of an image name, such as registry.example.com:5000 or docker.io", in.Host)
 	}
 	value, err := json.Marshal(in.Body)
 	if err != nil {

@@ -28,7 +28,8 @@ func TestSecrets(t *testing.T) {
 	}
 	page = secretPage{}
 	n.Call("GET", "/api/v1/secrets?repo=acme/web", "").Want(200).Into(&page)
-	if len(page.Secrets) != 2 || page.Secrets[0].Name+page.Secrets[1].Name != "TOKEN" || page.Secrets[1].Registry != "r.example.org:5000" {
+	if len(page.Secrets) != 2 || page.Secrets[0].Name+page.Secrets[1].Name != "TOKEN" ||
+		page.Secrets[1].Registry != "r.example.org:5000" {
 		t.Errorf("secrets for acme/web: %+v", page.Secrets)
 	}
 
@@ -82,10 +83,12 @@ func TestInvalidSecretsAreRejected(t *testing.T) {
 func TestErrorsDoNotEchoSecrets(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	for name, body := range map[string]string{
-		"unknown field": `{"valeu":"hunter22"}`, "wrong type": `{"value":["hunter22"]}`, "numeric value": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,
+		"unknown field": `{"valeu":"hunter22"}`, "wrong type": `{"value":["hunter22"]}`,
+		"numeric value": `{"value":"x","password":22222222}`, "broken": `{"value":"hunter22`,
 	} {
 		for _, path := range []string{"/api/v1/secrets/FOO", "/api/v1/registries/r.example"} {
-			if a := w.Nodes["a"].Call("PUT", path, body); a.Status < 400 || strings.Contains(a.Body, "hunter22") || strings.Contains(a.Body, "22222222") {
+			if a := w.Nodes["a"].Call("PUT", path, body); a.Status < 400 || strings.Contains(a.Body, "hunter22") ||
+				strings.Contains(a.Body, "22222222") {
 				t.Errorf("%s to %s: %d %s", name, path, a.Status, a.Body)
 			}
 		}

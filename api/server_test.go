@@ -99,7 +99,8 @@ func TestPanicIsRecovered(t *testing.T) {
 	resp := serveMethod(server.Handler(), "POST", "/commit", "")
 	body := make([]byte, 1000)
 	length, _ := resp.Body.Read(body)
-	if text := string(body[:length]); resp.StatusCode != 500 || !strings.Contains(text, api.CodeInternal) || strings.Contains(text, "hunter2") {
+	if text := string(body[:length]); resp.StatusCode != 500 || !strings.Contains(text, api.CodeInternal) ||
+		strings.Contains(text, "hunter2") {
 		t.Errorf("got %d %s", resp.StatusCode, text)
 	}
 }
@@ -128,13 +129,15 @@ func TestMeasure(t *testing.T) {
 		}
 	})
 	var err error
-	if server, err = api.New(api.Config{URL: "http://x", Check: func(fsm.Commit) error { return nil }}, deps, discard()); err != nil {
+	if server, err = api.New(api.Config{URL: "http://x", Check: func(fsm.Commit) error { return nil }}, deps,
+		discard()); err != nil {
 		t.Fatal(err)
 	}
 	serve(server.Handler(), "/api/v1/builds/7", "")
 	serveMethod(server.Handler(), "POST", "/commit", "")
 	serveMethod(server.Handler(), "POST", "/hooks/github", "")
-	if want := []string{"GET /api/v1/builds/{id} 401", "POST /commit 500", "POST /hooks/github 200"}; !slices.Equal(seen, want) {
+	if want := []string{"GET /api/v1/builds/{id} 401", "POST /commit 500",
+		"POST /hooks/github 200"}; !slices.Equal(seen, want) {
 		t.Errorf("measured %q, want %q", seen, want)
 	}
 }

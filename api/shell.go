@@ -49,11 +49,18 @@ func (h *shellHandler) register(reg *registrar) {
 	reg.handle(&huma.Operation{
 		OperationID: "enter-job", Method: http.MethodPost, Path: prefix + "/jobs/{id}/shell", Tags: []string{"jobs"},
 		Summary: "Open a shell in a running or recently failed job",
-		Description: "Used by `narwhal shell`. The connection is upgraded to " + ShellProtocol + ". The start and end of each session appear in the build timeline. " +
+		Description: "Used by `narwhal shell`. The connection is upgraded to " + ShellProtocol +
+			". The start and end of each session appear in the build timeline. " +
 			"A failed job is available for as long as its node keeps it (--keep-failed). " +
 			"The shell closes when the job ends, when the caller loses access, or after an idle timeout.",
-		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Description: "Job ID", Schema: &huma.Schema{Type: "string"}, Example: "42.1"}},
-		Responses:  map[string]*huma.Response{"101": {Description: "Switched to the shell protocol"}},
+		Parameters: []*huma.Param{
+			{
+				Name: "id", In: "path", Required: true,
+				Description: "Job ID",
+				Schema:      &huma.Schema{Type: "string"}, Example: "42.1",
+			},
+		},
+		Responses: map[string]*huma.Response{"101": {Description: "Switched to the shell protocol"}},
 	}, onReplica, h.enterJob)
 	reg.peer.HandleFunc("POST "+nodePrefix+"/shells/{job}/{attempt}", h.servePeerShell)
 	reg.peer.HandleFunc("POST "+ShellSessionsPath, h.serveRecordSession)
@@ -62,7 +69,8 @@ func (h *shellHandler) register(reg *registrar) {
 // enterJob connects the client to a shell in a job, which may run on another node.
 func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	if !strings.EqualFold(r.Header.Get("Upgrade"), ShellProtocol) {
-		problem(http.StatusUpgradeRequired, CodeInvalid, "this route requires an upgrade to the %s protocol: use `narwhal shell`", ShellProtocol).write(w)
+		problem(http.StatusUpgradeRequired, CodeInvalid,
+			"this route requires an upgrade to the %s protocol: use `narwhal shell`", ShellProtocol).write(w)
 		return
 	}
 	j, err := h.awaitStart(r.Context(), r.PathValue("id"))
@@ -93,7 +101,8 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 	h.runSession(w, r, shell)
 	session.Left, session.Stayed = true, time.Since(start).Round(time.Second)
 	if err := h.recordSession(context.WithoutCancel(r.Context()), session); err != nil {
-		h.log.Warn("recording the end of a shell session failed", "job", j.ID, "by", session.By, "stayed", session.Stayed, "err", err)
+		h.log.Warn("recording the end of a shell session failed", "job", j.ID, "by", session.By, "stayed",
+			session.Stayed, "err", err)
 	}
 }
 
@@ -117,7 +126,9 @@ func (h *shellHandler) awaitStart(ctx context.Context, id string) (*fsm.Job, err
 }
 
 func shellUnavailable(id fsm.JobID, status fsm.Status) *Problem {
-	return problem(http.StatusConflict, CodeConflict, "job %s is %s: a shell requires a running or recently failed job; see `narwhal logs %s` for its output", id, status, id)
+	return problem(http.StatusConflict, CodeConflict,
+		"job %s is %s: a shell requires a running or recently failed job; see `narwhal logs %s` for its output", id,
+		status, id)
 }
 
 // openShell connects to an attempt on this node or on another one.
@@ -135,7 +146,8 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	resp, err := h.peers.roundTrip(a.Node, req)
 	if err != nil {
 		h.log.Debug("opening shell on peer failed", "node", a.Node, "err", err)
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "the job is on node %s, which is unreachable", h.peers.nodeName(a.Node))
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+			"the job is on node %s, which is unreachable", h.peers.nodeName(a.Node))
 	}
 	if shell, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
 		return shell, nil
@@ -143,7 +155,8 @@ func (h *shellHandler) openShell(ctx context.Context, job fsm.JobID, a fsm.Attem
 	defer func() { _ = resp.Body.Close() }()
 	p := &Problem{}
 	if json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(p) != nil || p.Detail == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable, "node %s, which runs the job, cannot open a shell: unexpected response %s", h.peers.nodeName(a.Node), resp.Status)
+		return nil, problem(http.StatusServiceUnavailable, CodeNodeUnreachable,
+			"node %s, which runs the job, cannot open a shell: unexpected response %s", h.peers.nodeName(a.Node), resp.Status)
 	}
 	p.Status = resp.StatusCode
 	return nil, p
@@ -216,7 +229,8 @@ func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 
 // relay hijacks the connection and copies data between it and shell until either side closes. watch runs
 // concurrently, and can end the session by calling disconnect.
-func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser, watch func(done <-chan struct{}, disconnect func())) {
+func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.ReadWriteCloser,
+	watch func(done <-chan struct{}, disconnect func())) {
 	conn, buffered, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		h.writeError(w, fmt.Errorf("hijack connection: %w", err))
@@ -224,7 +238,8 @@ func (h *shellHandler) relay(w http.ResponseWriter, r *http.Request, shell io.Re
 	}
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Time{}) // clear the deadline of the HTTP request
-	if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", ShellProtocol); err != nil {
+	if _, err := fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n",
+		ShellProtocol); err != nil {
 		return
 	}
 	done := make(chan struct{})

@@ -51,7 +51,8 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+ShellSessionsPath, bytes.NewReader(data))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+ShellSessionsPath,
+		bytes.NewReader(data))
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,8 @@ func (h *clusterHandler) registerSnapshot(reg *registrar) {
 	reg.handle(&huma.Operation{
 		OperationID: "read-snapshot", Method: http.MethodGet, Path: prefix + "/snapshot", Tags: []string{"cluster"},
 		Summary: "Download a snapshot of the replicated state",
-		Description: "The snapshot is in the nodes' storage format, and " + HeaderIndex + " is the index of its last entry. It contains encrypted secrets " +
+		Description: "The snapshot is in the nodes' storage format, and " + HeaderIndex +
+			" is the index of its last entry. It contains encrypted secrets " +
 			"but not their key; `narwhal snapshot save` adds the cluster keys.",
 		Responses: map[string]*huma.Response{"200": {Description: "State snapshot", Content: map[string]*huma.MediaType{
 			"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}},

@@ -37,16 +37,23 @@ func (h *clusterHandler) register(reg *registrar) {
 	}, h.showStatus)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "health", Method: http.MethodGet, Path: prefix + "/health", Tags: []string{"cluster"},
-		Summary: "Check whether this node is ready to serve requests", Description: "No token is required. Returns 503 while the node knows of no leader.", Security: noToken, Middlewares: reg.routed(onThisNode),
+		Summary:     "Check whether this node is ready to serve requests",
+		Description: "No token is required. Returns 503 while the node knows of no leader.",
+		Security:    noToken,
+		Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "readyz", Method: http.MethodGet, Path: "/readyz", Tags: []string{"cluster"},
-		Summary: "Check readiness, like /api/v1/health; for load balancers", Security: noToken, Middlewares: reg.routed(onThisNode),
+		Summary:     "Check readiness, like /api/v1/health; for load balancers",
+		Security:    noToken,
+		Middlewares: reg.routed(onThisNode),
 	}, h.health)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "healthz", Method: http.MethodGet, Path: "/healthz", Tags: []string{"cluster"},
-		Summary: "Check that the process is alive", Description: "No token is required. Succeeds even without a leader, because restarting the node would not help.",
-		Security: noToken, Middlewares: reg.routed(onThisNode),
+		Summary:     "Check that the process is alive",
+		Description: "No token is required. Succeeds even without a leader, because restarting the node would not help.",
+		Security:    noToken,
+		Middlewares: reg.routed(onThisNode),
 	}, func(context.Context, *struct{}) (*healthOutput, error) { return healthy(), nil })
 }
 
@@ -63,7 +70,8 @@ type LeaderView struct {
 func (h *clusterHandler) showLeader(_ context.Context, _ *struct{}) (*struct{ Body LeaderView }, error) {
 	leader, _ := h.cluster.Leader()
 	if leader.ID == "" {
-		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader, "the cluster has no leader: %s", h.cluster.Health().Tolerance)
+		return nil, problem(http.StatusServiceUnavailable, CodeNoLeader,
+			"the cluster has no leader: %s", h.cluster.Health().Tolerance)
 	}
 	return &struct{ Body LeaderView }{h.leaderView(leader)}, nil
 }
@@ -113,8 +121,8 @@ type Status struct {
 func (h *clusterHandler) showStatus(ctx context.Context, _ *ReadInput) (*struct{ Body Status }, error) {
 	state := stateOf(ctx)
 	v := Status{
-		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version,
-		Index: state.Index(), Time: h.now(), Drill: h.allowDrill, Settings: h.jobSettings, Members: append([]Member{}, h.cluster.Members()...),
+		Health: h.cluster.Health(), Node: h.cluster.Self(), Version: h.version, Index: state.Index(), Time: h.now(),
+		Drill: h.allowDrill, Settings: h.jobSettings, Members: append([]Member{}, h.cluster.Members()...),
 	}
 	if leader, _ := h.cluster.Leader(); leader.ID != "" {
 		view := h.leaderView(leader)
@@ -162,7 +170,8 @@ func versionMismatch(members []Member) string {
 	}
 	var paged []string
 	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
-		paged = append(paged, fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
+		paged = append(paged,
+			fmt.Sprintf("%s on %s", version, strings.Join(slices.Sorted(slices.Values(byVersion[version])), ", ")))
 	}
 	return strings.Join(paged, "; ") + ": finish the upgrade; new features stay disabled until all nodes support them"
 }

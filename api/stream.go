@@ -25,26 +25,49 @@ type streamHandler struct {
 }
 
 func (h *streamHandler) register(reg *registrar) {
-	lastID := &huma.Param{Name: "Last-Event-ID", In: "header", Description: "ID of the last event received, to resume the stream", Schema: &huma.Schema{Type: "string"}}
-	last := &huma.Param{Name: "last", In: "query", Description: "Same as Last-Event-ID, for clients that cannot set headers", Schema: &huma.Schema{Type: "string"}}
-	asHTML := &huma.Param{Name: "format", In: "query", Description: "With html, lines are sent as HTML with CSS classes for colors", Schema: &huma.Schema{Type: "string", Enum: []any{"text", "html"}}}
+	lastID := &huma.Param{
+		Name: "Last-Event-ID", In: "header",
+		Description: "ID of the last event received, to resume the stream",
+		Schema:      &huma.Schema{Type: "string"},
+	}
+	last := &huma.Param{
+		Name: "last", In: "query",
+		Description: "Same as Last-Event-ID, for clients that cannot set headers",
+		Schema:      &huma.Schema{Type: "string"},
+	}
+	asHTML := &huma.Param{
+		Name: "format", In: "query",
+		Description: "With html, lines are sent as HTML with CSS classes for colors",
+		Schema:      &huma.Schema{Type: "string", Enum: []any{"text", "html"}},
+	}
 	reg.handle(&huma.Operation{
-		OperationID: "follow-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/stream", Tags: []string{"logs"},
-		Summary: "Stream the log of a job", Parameters: append(logParams(), lastID, last, asHTML), Responses: textResponse("text/event-stream", "Server-sent events"),
-		Description: "Events: `line` with {attempt, time, step, text, offset}; `status` with {status, attempt, node} on each change; " +
-			"`problem` if part of the log is unavailable; and `end` with the outcome. `line` and `status` have the ID ATTEMPT/OFFSET, which resumes the stream on any node. " +
+		OperationID: "follow-log", Method: http.MethodGet, Path: prefix + "/jobs/{id}/logs/stream",
+		Tags:       []string{"logs"},
+		Summary:    "Stream the log of a job",
+		Parameters: append(logParams(), lastID, last, asHTML),
+		Responses:  textResponse("text/event-stream", "Server-sent events"),
+		Description: "Events: `line` with {attempt, time, step, text, offset}; " +
+			"`status` with {status, attempt, node} on each change; " +
+			"`problem` if part of the log is unavailable; and `end` with the outcome. " +
+			"`line` and `status` have the ID ATTEMPT/OFFSET, which resumes the stream on any node. " +
 			"With ?attempt the stream covers only that attempt; otherwise it covers the current attempt and all later ones.",
 	}, onReplica, h.followLog)
 	reg.handle(&huma.Operation{
-		OperationID: "follow-builds", Method: http.MethodGet, Path: prefix + buildsEventsPath, Tags: []string{"builds"},
-		Summary: "Stream changes to the latest builds", Responses: textResponse("text/event-stream", "Server-sent events"),
-		Description: "Events: `build` with a build, without its jobs, whenever one of the latest 200 builds is created or changes. Intermediate states may be skipped. Use list-builds for the initial state.",
+		OperationID: "follow-builds", Method: http.MethodGet, Path: prefix + buildsEventsPath,
+		Tags:      []string{"builds"},
+		Summary:   "Stream changes to the latest builds",
+		Responses: textResponse("text/event-stream", "Server-sent events"),
+		Description: "Events: `build` with a build, without its jobs, whenever one of the latest 200 builds is " +
+			"created or changes. Intermediate states may be skipped. Use list-builds for the initial state.",
 	}, onReplica, h.followBuilds)
 	reg.handle(&huma.Operation{
-		OperationID: "follow-build", Method: http.MethodGet, Path: prefix + "/builds/{id}/events", Tags: []string{"builds"},
-		Summary: "Stream changes to a build", Responses: textResponse("text/event-stream", "Server-sent events"),
-		Parameters:  []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "integer"}}},
-		Description: "Events: `build` with the build and its jobs on each change, and `end` with the same data when the build finishes. Intermediate states may be skipped.",
+		OperationID: "follow-build", Method: http.MethodGet, Path: prefix + "/builds/{id}/events",
+		Tags:       []string{"builds"},
+		Summary:    "Stream changes to a build",
+		Responses:  textResponse("text/event-stream", "Server-sent events"),
+		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "integer"}}},
+		Description: "Events: `build` with the build and its jobs on each change, and `end` with the same data when " +
+			"the build finishes. Intermediate states may be skipped.",
 	}, onReplica, h.followBuild)
 }
 
@@ -66,7 +89,10 @@ func (h *streamHandler) followLog(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	j, _ := state.Job(q.job)
-	f := &logStream{h: h, job: q.job, pinned: q.attempt > 0, n: max(q.attempt, 1), offset: q.offset, encoder: lineEncoder{html: q.html}}
+	f := &logStream{
+		h: h, job: q.job, pinned: q.attempt > 0, n: max(q.attempt, 1), offset: q.offset,
+		encoder: lineEncoder{html: q.html},
+	}
 	if !f.pinned {
 		f.n = max(len(j.Attempts), 1)
 	}
@@ -104,7 +130,8 @@ func (h *streamHandler) awaitPlan(ctx context.Context, job fsm.JobID) (*fsm.Stat
 		select {
 		case <-changed:
 		case <-timer.C:
-			return nil, problem(http.StatusServiceUnavailable, CodeNotFound, "build %d is not planned yet: try again, or see `narwhal why %d.0`", job.Build, job.Build)
+			return nil, problem(http.StatusServiceUnavailable, CodeNotFound,
+				"build %d is not planned yet: try again, or see `narwhal why %d.0`", job.Build, job.Build)
 		case <-ctx.Done():
 			return nil, problem(http.StatusServiceUnavailable, CodeNotFound, "build %d is not planned yet", job.Build)
 		}

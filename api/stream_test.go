@@ -57,9 +57,11 @@ func TestFollowLogOverAttempts(t *testing.T) {
 	s.WantNext("problem " + api.CodeNodeUnreachable)
 	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
 	var got []string
-	for got = append(got, s.Next().Short(t)); !strings.HasPrefix(got[len(got)-1], "status 0"); got = append(got, s.Next().Short(t)) {
+	for got = append(got, s.Next().Short(t)); !strings.HasPrefix(got[len(got)-1], "status 0"); got = append(got,
+		s.Next().Short(t)) {
 	}
-	if want := []string{"status 1 errored", "problem " + api.CodeNodeUnreachable, "status 0 queued"}; !slices.Equal(got, want) {
+	if want := []string{"status 1 errored", "problem " + api.CodeNodeUnreachable, "status 0 queued"}; !slices.Equal(got,
+		want) {
 		t.Errorf("events after the node was lost: %q, want %q", got, want)
 	}
 	if got := pinned.Tale(); got[len(got)-1] != "end 1 errored" {
@@ -142,7 +144,8 @@ func TestFollowBuild(t *testing.T) {
 	w.Assign(job(1, 1), "b")
 	e := s.Next()
 	var b api.Build
-	if err := json.Unmarshal([]byte(e.Data), &b); err != nil || e.Name != "build" || b.Jobs[1].Status != fsm.Assigned || e.ID != fmt.Sprint(w.Index) {
+	if err := json.Unmarshal([]byte(e.Data), &b); err != nil || e.Name != "build" || b.Jobs[1].Status != fsm.Assigned ||
+		e.ID != fmt.Sprint(w.Index) {
 		t.Errorf("event %+v: %v", e, err)
 	}
 	w.Build() // another build must not cause an event

@@ -73,7 +73,8 @@ func (ts *tailSet) join(ctx context.Context, a fsm.Attempt, offset int64, key ta
 		t = &tail{stop: stop, begin: offset, changed: make(chan struct{})}
 		t.loop.Go(func() {
 			encoder := lineEncoder{html: key.html, colours: color}
-			t.run(ts.reader.lines(ctx, key.job, a, offset, true), func(l joblog.Line) ([]byte, error) { return encoder.event(key.attempt, l) })
+			t.run(ts.reader.lines(ctx, key.job, a, offset, true),
+				func(l joblog.Line) ([]byte, error) { return encoder.event(key.attempt, l) })
 		})
 		if ts.open == nil {
 			ts.open = make(map[tailKey]*tail)

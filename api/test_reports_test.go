@@ -26,9 +26,13 @@ func TestBuildTests(t *testing.T) {
 	n := w.Nodes["a"]
 	first, second := w.Build("unit", "lint"), w.Build("unit")
 	w.Assign(job(first, 1), "a")
-	w.Finish(job(first, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "four"}, []string{"one", "two"})})
+	w.Finish(job(first, 1), fsm.Outcome{
+		Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "four"}, []string{"one", "two"}),
+	})
 	w.Assign(job(second, 1), "a")
-	w.Finish(job(second, 1), fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "one"}, []string{"two", "five"})})
+	w.Finish(job(second, 1), fsm.Outcome{
+		Status: fsm.Failed, Cause: fsm.CauseFailure, Tests: report([]string{"three", "one"}, []string{"two", "five"}),
+	})
 
 	for _, id := range []string{"1", "2"} {
 		var got api.BuildTests

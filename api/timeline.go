@@ -37,12 +37,16 @@ type TimelineEvent struct {
 
 func registerTimeline(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "build-timeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/timeline", Tags: []string{"builds"},
-		Summary: "Get the timeline of a build", Middlewares: reg.withETag(fromState),
+		OperationID: "build-timeline", Method: http.MethodGet, Path: prefix + "/builds/{id}/timeline",
+		Tags:        []string{"builds"},
+		Summary:     "Get the timeline of a build",
+		Middlewares: reg.withETag(fromState),
 	}, buildTimeline)
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-audit", Method: http.MethodGet, Path: prefix + "/audit", Tags: []string{"nodes"},
-		Summary: "List audit events, newest first", Description: "The latest 10,000 events are kept.", Middlewares: reg.withETag(fromState),
+		Summary:     "List audit events, newest first",
+		Description: "The latest 10,000 events are kept.",
+		Middlewares: reg.withETag(fromState),
 	}, listAudit)
 }
 

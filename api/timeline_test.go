@@ -43,7 +43,8 @@ func TestAuditPages(t *testing.T) {
 		for _, d := range all.Deeds {
 			want = append(want, d.Seq)
 		}
-		if !slices.Equal(seqs, want) || !slices.IsSortedFunc(seqs, func(a, b uint64) int { return int(b) - int(a) }) || pages != (4+limit-1)/limit {
+		if !slices.Equal(seqs, want) || !slices.IsSortedFunc(seqs, func(a, b uint64) int { return int(b) - int(a) }) ||
+			pages != (4+limit-1)/limit {
 			t.Errorf("limit %d: got %v in %d pages, want %v", limit, seqs, pages, want)
 		}
 	}

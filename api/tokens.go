@@ -41,17 +41,22 @@ type tokenHandler struct {
 func (h *tokenHandler) register(reg *registrar) {
 	huma.Register(reg.api, huma.Operation{
 		OperationID: "list-tokens", Method: http.MethodGet, Path: prefix + "/tokens", Tags: []string{"tokens"},
-		Summary: "List API tokens by name", Description: "The list does not include the cluster's built-in token, which is in each node's data directory.",
+		Summary:     "List API tokens by name",
+		Description: "The list does not include the cluster's built-in token, which is in each node's data directory.",
 		Middlewares: reg.withETag(fromState),
 	}, h.listTokens)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "create-token", Method: http.MethodPost, Path: prefix + "/tokens", Tags: []string{"tokens"}, DefaultStatus: http.StatusCreated,
-		Summary: "Create an API token", Description: "Only this response contains the secret. The cluster stores only its SHA-256.",
-		Middlewares: reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
+		OperationID: "create-token", Method: http.MethodPost, Path: prefix + "/tokens", Tags: []string{"tokens"},
+		DefaultStatus: http.StatusCreated,
+		Summary:       "Create an API token",
+		Description:   "Only this response contains the secret. The cluster stores only its SHA-256.",
+		Middlewares:   reg.routed(leaderWrite), MaxBodyBytes: maxBody, BodyReadTimeout: bodyTimeout,
 	}, h.createToken)
 	huma.Register(reg.api, huma.Operation{
-		OperationID: "revoke-token", Method: http.MethodDelete, Path: prefix + "/tokens/{name}", Tags: []string{"tokens"}, DefaultStatus: http.StatusNoContent,
-		Summary: "Revoke an API token", Description: "The token can be given by name or ID. Sessions that were created with it end on every node.",
+		OperationID: "revoke-token", Method: http.MethodDelete, Path: prefix + "/tokens/{name}",
+		Tags: []string{"tokens"}, DefaultStatus: http.StatusNoContent,
+		Summary:     "Revoke an API token",
+		Description: "The token can be given by name or ID. Sessions that were created with it end on every node.",
 		Middlewares: reg.routed(leaderWrite),
 	}, h.revokeToken)
 }
@@ -107,7 +112,8 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 	if in.Body.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.Body.ExpiresIn)
 		if err != nil || d <= 0 {
-			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "expires_in %.40q: must be a positive duration such as 720h", in.Body.ExpiresIn)
+			return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
+				"expires_in %.40q: must be a positive duration such as 720h", in.Body.ExpiresIn)
 		}
 		grant.Expires = h.now().Add(d).UTC()
 	}
@@ -123,7 +129,8 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 		return nil, problem(http.StatusConflict, CodeConflict, "token %.63q was revoked after it was created", grant.Name)
 	}
 	if g.Role != grant.Role || !slices.Equal(g.Repos, grant.Repos) {
-		return nil, problem(http.StatusConflict, CodeConflict, "the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", g.Name)
+		return nil, problem(http.StatusConflict, CodeConflict,
+			"the Idempotency-Key was already used for token %s, which has a different role or scope: use a new key", g.Name)
 	}
 	return &createdTokenOutput{Index: result.Index, Body: CreatedToken{tokenView(g), text}}, nil
 }

@@ -39,7 +39,9 @@ func TestCreateBuildRejectsAnotherLocation(t *testing.T) {
 		n.Bare("POST", "/api/v1/builds", body, scoped...).WantProblem(403, api.CodeForbidden)
 	}
 	n.Bare("POST", "/api/v1/builds", strings.Replace(newBuild, "https://", "ssh://git@", 1), scoped...).Want(201)
-	for _, claim := range []string{`"fork":false`, `"event":"push"`, `"forge":"github"`, `"bundle":"x"`, `"unverified":false`} {
+	for _, claim := range []string{
+		`"fork":false`, `"event":"push"`, `"forge":"github"`, `"bundle":"x"`, `"unverified":false`,
+	} {
 		n.Call("POST", "/api/v1/builds", "{"+claim+","+newBuild[1:]).WantProblem(422, api.CodeInvalid)
 	}
 }
@@ -70,7 +72,8 @@ func TestIdempotencyKeySurvivesAnUpgrade(t *testing.T) {
 	n := w.Nodes["a"]
 	sum := sha256.Sum256([]byte("release-7"))
 	old := w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: "api:" + hex.EncodeToString(sum[:16]), By: "one", Commit: fsm.Commit{
-		Repo: "acme/api", CloneURL: "https://example.org/acme/api.git", SHA: sha, Ref: "refs/heads/main", Event: fsm.EventManual,
+		Repo: "acme/api", CloneURL: "https://example.org/acme/api.git", SHA: sha, Ref: "refs/heads/main",
+		Event: fsm.EventManual,
 	}}}).Build
 	for _, name := range []string{"one", "two"} {
 		var b api.Build

@@ -132,9 +132,11 @@ type NodeUsage struct {
 func buildView(b *fsm.Build) Build {
 	c := b.Commit
 	return Build{
-		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event, PullRequest: c.PullRequest, Message: c.Message, Author: c.Author,
-		RefState: b.RefState, Status: b.Status, Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
-		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt, EndedAt: b.EndedAt,
+		ID: b.ID, Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Branch: c.Branch(), Event: c.Event,
+		PullRequest: c.PullRequest, Message: c.Message, Author: c.Author, RefState: b.RefState, Status: b.Status,
+		Cause: b.Cause, Reason: b.Message, RetryOf: b.RetryOf, Inputs: b.Inputs, CanceledBy: b.CanceledBy,
+		JobsTotal: b.Jobs, JobsOpen: b.Open, Bundle: c.Bundle, CreatedAt: b.CreatedAt, StartedAt: b.StartedAt,
+		EndedAt: b.EndedAt,
 	}
 }
 
@@ -157,8 +159,10 @@ func buildWithJobs(s *fsm.State, b *fsm.Build) Build {
 
 func jobView(s *fsm.State, j *fsm.Job) Job {
 	v := Job{
-		ID: j.ID, Build: j.ID.Build, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Status: j.Status, Cause: j.Cause, Reason: j.Message,
-		TakenFrom: j.TakenFrom, Priority: j.Priority, CanceledBy: j.CanceledBy, ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt,
+		ID: j.ID, Build: j.ID.Build, Name: j.Name, Kind: j.Kind, Repo: j.Repo, Status: j.Status, Cause: j.Cause,
+		Reason: j.Message, TakenFrom: j.TakenFrom, Priority: j.Priority, CanceledBy: j.CanceledBy,
+		ApprovedBy: j.ApprovedBy, NotBefore: j.NotBefore, QueuedAt: j.QueuedAt, StartedAt: j.StartedAt,
+		EndedAt: j.EndedAt,
 	}
 	if spec := j.Spec; spec != nil {
 		resources := spec.Resources
@@ -176,7 +180,9 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 	for _, a := range j.Attempts {
 		x := Attempt{
 			N: a.N, Node: a.Node, Status: a.Status, Cause: a.Cause, ExitCode: a.ExitCode, Reason: a.Message,
-			Steps: a.Steps, LogBytes: a.LogBytes, PeakMemory: a.PeakMemory, CPUTime: a.CPUTime, Tests: a.Tests, Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt, EndedAt: a.EndedAt,
+			Steps: a.Steps, LogBytes: a.LogBytes, PeakMemory: a.PeakMemory, CPUTime: a.CPUTime, Tests: a.Tests,
+			Artifacts: a.Artifacts, Decisions: a.Decisions, AssignedAt: a.AssignedAt, StartedAt: a.StartedAt,
+			EndedAt: a.EndedAt,
 		}
 		if n, ok := s.Node(a.Node); ok {
 			x.NodeName = n.Name
@@ -193,8 +199,9 @@ func nodeViews(s *fsm.State, members []Member) []Node {
 	seen := make(map[fsm.NodeID]bool)
 	for _, m := range members {
 		v := Node{
-			ID: m.ID, Name: m.Name, Alive: m.Alive, Leader: m.Leader, Role: m.Role, Addr: m.Addr, APIAddr: m.APIAddr, Version: m.Version, DiskFull: m.Full, Bucket: m.Bucket, Used: m.Used,
-			Protocol: m.Protocol, StateVersion: m.StateVersion,
+			ID: m.ID, Name: m.Name, Alive: m.Alive, Leader: m.Leader, Role: m.Role, Addr: m.Addr, APIAddr: m.APIAddr,
+			Version: m.Version, DiskFull: m.Full, Bucket: m.Bucket, Used: m.Used, Protocol: m.Protocol,
+			StateVersion: m.StateVersion,
 		}
 		if n, ok := s.Node(m.ID); ok {
 			v.fillFromState(n)

@@ -17,13 +17,13 @@ import (
 )
 
 // lostArtifacts is returned when a job can't be given what it needs.
-type lostArtifacts struct {
+type artifactsError struct {
 	job     string
 	err     error
 	expired time.Time // when they did; zero where they didn't
 }
 
-func (l lostArtifacts) Error() string {
+func (l artifactsError) Error() string {
 	if !l.expired.IsZero() {
 		return fmt.Sprintf("the artifacts of job %s expired at %s: build the commit again, or let them live longer by expire_in",
 			l.job, l.expired.UTC().Format("2006-01-02 15:04:05 MST"))
@@ -31,11 +31,11 @@ func (l lostArtifacts) Error() string {
 	return fmt.Sprintf("the artifacts of job %s could not be had: %v", l.job, l.err)
 }
 
-func (l lostArtifacts) Unwrap() error { return l.err }
+func (l artifactsError) Unwrap() error { return l.err }
 
 // Cause is that of a node that is gone: it may come back, and a retry help. What has
 // expired is gone for good.
-func (l lostArtifacts) Cause() fsm.Cause {
+func (l artifactsError) Cause() fsm.Cause {
 	if !l.expired.IsZero() {
 		return fsm.CauseConfig
 	}
@@ -43,29 +43,29 @@ func (l lostArtifacts) Cause() fsm.Cause {
 }
 
 // bringArtifacts gets the artifacts of the jobs that this one needs.
-func (k *keeper) bringArtifacts(ctx context.Context, t *executor.Task, say say) error {
+func (k *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, logf logFunc) error {
 	for i, job := range slices.Sorted(maps.Keys(t.Work.Artifacts)) {
 		a := t.Work.Artifacts[job]
 		file := fmt.Sprintf("artifacts-%d.tar.zst", i)
-		err := k.supply(ctx, t, a.Archive, file)
+		err := k.stageBlob(ctx, t, a.Archive, file)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if err != nil {
-			lost := lostArtifacts{job: job, err: err}
+			lost := artifactsError{job: job, err: err}
 			if errors.Is(err, ErrNoBlob) && a.ExpireAt.Before(k.now()) {
 				lost.expired = a.ExpireAt
 			}
 			return lost
 		}
-		say("artifacts of job %s: %d files, %d bytes", job, a.Files, a.Bytes)
+		logf("artifacts of job %s: %d files, %d bytes", job, a.Files, a.Bytes)
 		t.Restore = append(t.Restore, executor.Restore{Name: "artifacts of job " + job, Archive: file})
 	}
 	return nil
 }
 
 // wanted tells whether artifacts are kept of a job that has ended so.
-func wanted(on pipeline.RunOn, s fsm.Status) bool {
+func shouldSaveArtifacts(on pipeline.RunOn, s fsm.Status) bool {
 	switch {
 	case s != fsm.Passed && s != fsm.Failed:
 		return false
@@ -80,9 +80,9 @@ var errNoArtifacts = errors.New("there are none")
 
 // lostBecause is why a job's artifacts could not be kept. What they are themselves, or
 // what the job has put in their place, is the same on any node.
-func lostBecause(err error) fsm.Cause {
-	for _, jobs := range []error{errOdd, archive.ErrTooLarge, archive.ErrUnsafe, archive.ErrCorrupt} {
-		if errors.Is(err, jobs) {
+func saveFailureCause(err error) fsm.Cause {
+	for _, jobErr := range []error{errNotRegular, archive.ErrTooLarge, archive.ErrUnsafe, archive.ErrCorrupt} {
+		if errors.Is(err, jobErr) {
 			return fsm.CauseConfig
 		}
 	}
@@ -91,20 +91,20 @@ func lostBecause(err error) fsm.Cause {
 
 // collectArtifacts keeps what the job has left. A job that passed and whose
 // artifacts are lost has not done what it was for: it is Errored.
-func (k *keeper) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, say say) fsm.Outcome {
-	a, err := k.storeArtifacts(ctx, t, say)
+func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
+	a, err := k.storeArtifacts(ctx, t, logf)
 	switch {
 	case err == nil:
 		o.Artifacts = &a
 	case errors.Is(err, errNoArtifacts):
-		say("artifacts: there are none")
+		logf("artifacts: there are none")
 	case o.Status == fsm.Passed:
 		return fsm.Outcome{
-			Status: fsm.Errored, Cause: lostBecause(err), Message: fmt.Sprintf("the job passed, but its artifacts could not be kept: %v", err),
+			Status: fsm.Errored, Cause: saveFailureCause(err), Message: fmt.Sprintf("the job passed, but its artifacts could not be kept: %v", err),
 			Steps: o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests,
 		}
 	default:
-		say("artifacts could not be kept: %v", err)
+		logf("artifacts could not be kept: %v", err)
 	}
 	return o
 }
@@ -112,9 +112,9 @@ func (k *keeper) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Ou
 // unpackedRatio is how many times larger than its archive's limit artifacts may be.
 const unpackedRatio = 16
 
-func (k *keeper) storeArtifacts(ctx context.Context, t executor.Task, say say) (a fsm.Artifacts, err error) {
-	limit := k.limits.filled().Artifacts
-	f, err := left(t, executor.ArtifactsFile, limit)
+func (k *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, logf logFunc) (a fsm.Artifacts, err error) {
+	limit := k.limits.withDefaults().Artifacts
+	f, err := openOutput(t, executor.ArtifactsFile, limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return a, errNoArtifacts
 	}
@@ -134,6 +134,6 @@ func (k *keeper) storeArtifacts(ctx context.Context, t executor.Task, say say) (
 	if expire := t.Work.Spec.Artifacts.ExpireIn; expire > 0 {
 		a.ExpireAt = k.now().Add(expire)
 	}
-	a.Archive, err = k.store(ctx, f, limit, say)
+	a.Archive, err = k.store(ctx, f, limit, logf)
 	return a, err
 }

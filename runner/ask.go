@@ -21,73 +21,73 @@ import (
 )
 
 // lookEvery is how often the journal of a job with manual steps is looked at.
-const lookEvery = 500 * time.Millisecond
+const approvalPollInterval = 500 * time.Millisecond
 
-func asksPeople(spec *pipeline.Job) bool {
+func hasManualSteps(spec *pipeline.Job) bool {
 	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool { return s.When.Manual })
 }
 
 // pass gives the attempts that are here what people have decided, under Runner.mu.
-func (r *Runner) pass() {
+func (r *Runner) updateDecisions() {
 	if r.wanted == nil {
 		return
 	}
 	for _, w := range r.wanted.Attempts {
 		if a := r.attempts[w.Ref]; a != nil && len(w.Decisions) > len(a.decisions) {
 			a.decisions = w.Decisions
-			token(a.asks)
+			signal(a.decisionAdded)
 		}
 	}
 }
 
 // ask tells the leader which steps wait for a person, and the job what people say,
 // until ctx ends. A job that was adopted hears all of it again.
-func (r *Runner) ask(ctx context.Context, a *attempt, t executor.Task, run executor.Run) {
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
-	var told []string
-	handed := 0
+func (r *Runner) relayApprovals(ctx context.Context, a *attempt, t executor.Task, run executor.Run) {
+	ticker := time.NewTicker(approvalPollInterval)
+	defer ticker.Stop()
+	var reported []string
+	delivered := 0
 	for {
-		told = r.tellWaiting(a, t, told)
-		handed = r.hand(ctx, a, t, run, handed)
+		reported = r.reportWaiting(a, t, reported)
+		delivered = r.deliverDecisions(ctx, a, t, run, delivered)
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.asks:
-		case <-look.C:
+		case <-a.decisionAdded:
+		case <-ticker.C:
 		}
 	}
 }
 
 // tellWaiting reports what has changed since told. One report is on its way at a time:
 // two could overtake each other.
-func (r *Runner) tellWaiting(a *attempt, t executor.Task, told []string) []string {
-	now, err := t.Waiting()
+func (r *Runner) reportWaiting(a *attempt, t executor.Task, reported []string) []string {
+	waiting, err := t.Waiting()
 	if err != nil {
 		r.log.Warn("look for steps that wait", "attempt", a.ref.String(), "error", err)
-		return told
+		return reported
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if slices.Equal(now, told) || a.state != running || r.out.tells(a.ref) {
-		return told
+	if slices.Equal(waiting, reported) || a.state != running || r.outbox.hasPending(a.ref) {
+		return reported
 	}
-	r.out.put(link.Report{Ref: a.ref, Started: true, Waiting: now})
-	return now
+	r.outbox.put(link.Report{Ref: a.ref, Started: true, Waiting: waiting})
+	return waiting
 }
 
 // hand gives the job the decisions after the first n, and says how many it has then:
 // what could not be handed in is tried again.
-func (r *Runner) hand(ctx context.Context, a *attempt, t executor.Task, run executor.Run, n int) int {
+func (r *Runner) deliverDecisions(ctx context.Context, a *attempt, t executor.Task, run executor.Run, n int) int {
 	r.mu.Lock()
 	decisions := a.decisions
 	r.mu.Unlock()
 	for _, d := range decisions[n:] {
-		word := executor.Decision{Step: d.Step, Approve: d.Approve, By: d.By}
+		decision := executor.Decision{Step: d.Step, Approve: d.Approve, By: d.By}
 		if d.Approve {
-			word.Key = t.Approvals[d.Step]
+			decision.Key = t.Approvals[d.Step]
 		}
-		if err := run.Decide(ctx, word); err != nil {
+		if err := run.Decide(ctx, decision); err != nil {
 			r.log.Debug("hand decision to attempt, trying again", "attempt", a.ref.String(), "step", d.Step, "error", err)
 			break
 		}
@@ -98,8 +98,8 @@ func (r *Runner) hand(ctx context.Context, a *attempt, t executor.Task, run exec
 
 // approvals are the keys to an attempt's manual steps. They are the same after a
 // restart, and none tells of another.
-func (r *Runner) approvals(ref fsm.AttemptRef, spec *pipeline.Job) map[string]string {
-	if spec == nil || !asksPeople(spec) {
+func (r *Runner) approvalKeys(ref fsm.AttemptRef, spec *pipeline.Job) map[string]string {
+	if spec == nil || !hasManualSteps(spec) {
 		return nil
 	}
 	keys := make(map[string]string)
@@ -116,7 +116,7 @@ func (r *Runner) approvals(ref fsm.AttemptRef, spec *pipeline.Job) map[string]st
 const approvalKeySize = 32
 
 // readApprovalKey gives the node's secret behind approvals, and makes it the first time.
-func readApprovalKey(dir string) ([]byte, error) {
+func loadApprovalKey(dir string) ([]byte, error) {
 	path := filepath.Join(dir, "approvals.key")
 	key, err := os.ReadFile(path)
 	if err == nil && len(key) == approvalKeySize {

@@ -14,24 +14,24 @@ import (
 )
 
 var (
-	errStopped = errors.New("stopped")
-	errLeft    = errors.New("left for the next start of narwhal")
+	errStopped  = errors.New("stopped")
+	errDetached = errors.New("left for the next start of narwhal")
 )
 
 // attempt is one that this node has, until it is closed.
 type attempt struct {
-	ref   fsm.AttemptRef
-	work  link.Work
-	stops chan time.Duration // graces; the executor's run is stopped with each
-	asks  chan struct{}      // holds a token when there may be new decisions
-	done  chan struct{}      // closed when nothing more is written to its log
-	begun bool               // an earlier start of this node has started its process, or may have
+	ref            fsm.AttemptRef
+	work           link.Work
+	stops          chan time.Duration // graces; the executor's run is stopped with each
+	decisionAdded  chan struct{}      // holds a token when there may be new decisions
+	done           chan struct{}      // closed when nothing more is written to its log
+	mayHaveStarted bool               // an earlier start of this node has started its process, or may have
 
 	// life ends when this process lets go of the attempt without ending it;
 	// prep, inside it, when the attempt is stopped before its steps run.
-	life, prep context.Context // an attempt's life is no call's
-	leave      context.CancelCauseFunc
-	unprep     context.CancelCauseFunc
+	ctx, prepCtx context.Context // an attempt's life is no call's
+	detach       context.CancelCauseFunc
+	cancelPrep   context.CancelCauseFunc
 
 	// Under Runner.mu.
 	state   state
@@ -42,18 +42,18 @@ type attempt struct {
 }
 
 func newAttempt(ref fsm.AttemptRef, work link.Work) *attempt {
-	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4), asks: make(chan struct{}, 1), done: make(chan struct{})}
+	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4), decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // bind gives the attempt its life, inside ctx.
-func (a *attempt) bind(ctx context.Context) {
-	a.life, a.leave = context.WithCancelCause(ctx)
-	a.prep, a.unprep = context.WithCancelCause(a.life)
+func (a *attempt) initContexts(ctx context.Context) {
+	a.ctx, a.detach = context.WithCancelCause(ctx)
+	a.prepCtx, a.cancelPrep = context.WithCancelCause(a.ctx)
 }
 
 // halt moves the attempt on to a state in which it is being stopped, under
 // Runner.mu.
-func (a *attempt) halt(to state, grace time.Duration) {
+func (a *attempt) requestStop(to state, grace time.Duration) {
 	if !a.state.alive() || a.state >= to {
 		return
 	}
@@ -63,7 +63,7 @@ func (a *attempt) halt(to state, grace time.Duration) {
 	default: // there are not as many states as there is room
 	}
 	if !a.started {
-		a.unprep(errStopped)
+		a.cancelPrep(errStopped)
 	}
 }
 
@@ -73,45 +73,45 @@ func (r *Runner) adopt(ctx context.Context) {
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() {
-			a.bind(ctx)
+			a.initContexts(ctx)
 			// Until it is known to be gone, it is there: it can be left again,
 			// but not just be forgotten.
 			a.started = a.work.Kind == fsm.KindRun
-			r.live.Go(func() { r.runAttempt(a, true) })
+			r.attemptWG.Go(func() { r.runAttempt(a, true) })
 		}
 	}
 }
 
 // runAttempt is an attempt's life, from after it is on the disk.
 func (r *Runner) runAttempt(a *attempt, adopted bool) {
-	defer a.leave(nil)
+	defer a.detach(nil)
 	if !adopted {
 		defer r.prepare(a)()
 	}
-	words := r.words(a)
-	o, left := r.perform(a, words, adopted)
-	if left != nil {
-		words.close()
+	sysLog := r.wantText(a)
+	o, detached := r.perform(a, sysLog, adopted)
+	if detached != nil {
+		sysLog.close()
 		close(a.done)
 		return
 	}
-	stays, err := r.finish(a, o, words)
+	retained, err := r.finish(a, o, sysLog)
 	close(a.done)
 	if err != nil {
 		r.fail(err)
 		return
 	}
-	if stays != nil {
-		r.revive(a, stays)
-		r.cfg.Copies.Over(a.ref, words.path) // which may remove the log: it is mounted
-		token(r.freed)
+	if retained != nil {
+		r.revive(a, retained)
+		r.cfg.Copies.Over(a.ref, sysLog.path) // which may remove the log: it is mounted
+		signal(r.attemptEnded)
 		return
 	}
-	r.clear(a.life, a.ref)
-	token(r.freed)
-	spared := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left it, to be kept
-	if o.Cause == fsm.CauseNodeLost || spared {              // or have lost sight of it
-		token(r.litter)
+	r.cleanAttempt(a.ctx, a.ref)
+	signal(r.attemptEnded)
+	mayBeRetained := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left it, to be kept
+	if o.Cause == fsm.CauseNodeLost || mayBeRetained {              // or have lost sight of it
+		signal(r.sweepNeeded)
 	}
 }
 
@@ -125,115 +125,115 @@ func (r *Runner) prepare(a *attempt) (release func()) {
 }
 
 // perform does the work. Its error is errLeft, where there is no outcome yet.
-func (r *Runner) perform(a *attempt, words *words, adopted bool) (fsm.Outcome, error) {
+func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outcome, error) {
 	var o fsm.Outcome
 	var err error
 	switch {
 	case a.work.Kind == fsm.KindPlan:
 		// A plan only reads, so that after a restart it is simply made again.
-		o, err = r.plan(a, words)
+		o, err = r.plan(a, sysLog)
 	case a.work.Spec == nil:
 		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "the leader gave no steps to run"}, nil
 	case adopted:
-		o, err = r.resume(a, words)
+		o, err = r.resume(a, sysLog)
 	default:
-		o, err = r.runJob(a, words)
+		o, err = r.runJob(a, sysLog)
 	}
 	// What passed or failed did so whatever became of this process; an error may
 	// be no more than our own going away.
-	if errors.Is(context.Cause(a.life), errLeft) && (err != nil || o.Status == fsm.Errored) {
-		return fsm.Outcome{}, errLeft
+	if errors.Is(context.Cause(a.ctx), errDetached) && (err != nil || o.Status == fsm.Errored) {
+		return fsm.Outcome{}, errDetached
 	}
 	if err != nil {
-		return errored(err, fsm.CauseNodeLost), nil
+		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	return o, nil
 }
 
 // runJob checks the commit out and has the executor run the steps.
-func (r *Runner) runJob(a *attempt, words *words) (fsm.Outcome, error) {
+func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
-	words.say("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.place(a.work))
-	if err := r.give(&t); err != nil {
-		return errored(err, fsm.CauseConfig), nil
+	sysLog.logf("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.describeEnvironment(a.work))
+	if err := r.decryptCredentials(&t); err != nil {
+		return erroredOutcome(err, fsm.CauseConfig), nil
 	}
-	words.hide(t)
+	sysLog.maskSecrets(t)
 	began := time.Now()
-	if err := r.checkout(a, t, words); err != nil {
-		return errored(err, fsm.CauseCheckout), nil
+	if err := r.checkout(a, t, sysLog); err != nil {
+		return erroredOutcome(err, fsm.CauseCheckout), nil
 	}
 	if !a.work.Spec.Clone.Skip {
-		words.say("checked out %s in %d ms", a.work.Commit.SHA, time.Since(began).Milliseconds())
+		sysLog.logf("checked out %s in %d ms", a.work.Commit.SHA, time.Since(began).Milliseconds())
 	}
-	if err := r.keep.bring(a.prep, &t, words.say); err != nil {
-		return errored(err, fsm.CauseNodeLost), nil
+	if err := r.archives.fetchInputs(a.prepCtx, &t, sysLog.logf); err != nil {
+		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	if err := r.awaitLease(a); err != nil {
-		return errored(err, fsm.CauseNodeLost), nil
+		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
-	run, err := r.cfg.Executor.Start(a.prep, t)
+	run, err := r.cfg.Executor.Start(a.prepCtx, t)
 	if err != nil {
-		return errored(err, fsm.CauseNodeLost), nil
+		return erroredOutcome(err, fsm.CauseNodeLost), nil
 	}
 	r.mu.Lock()
 	a.started = true
 	if a.state == running {
-		r.out.put(link.Report{Ref: a.ref, Started: true})
+		r.outbox.put(link.Report{Ref: a.ref, Started: true})
 	}
 	r.mu.Unlock()
-	if err := r.ledger.note(record{Started: &a.ref}); err != nil {
+	if err := r.ledger.appendLazy(record{Started: &a.ref}); err != nil {
 		return fsm.Outcome{}, err
 	}
-	return r.wait(a, t, run, words)
+	return r.wait(a, t, run, sysLog)
 }
 
-func (r *Runner) checkout(a *attempt, t executor.Task, words *words) error {
+func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error {
 	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // a container's user reads it; the folder above is closed
 		return fmt.Errorf("make workspace: %w", err)
 	}
 	if a.work.Spec.Clone.Skip {
 		return nil
 	}
-	if err := r.fetch(a, words); err != nil {
+	if err := r.fetch(a, sysLog); err != nil {
 		return err
 	}
-	return r.cfg.Checkout.Checkout(a.prep, a.work.Commit, a.work.Spec.Clone, t.Workspace)
+	return r.cfg.Checkout.Checkout(a.prepCtx, a.work.Commit, a.work.Spec.Clone, t.Workspace)
 }
 
 // resume adopts a job of an earlier start, starts it where that had not come to it,
 // or finds that it is gone.
-func (r *Runner) resume(a *attempt, words *words) (fsm.Outcome, error) {
+func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
-	if err := r.give(&t); err != nil { // only what has not begun, and its test reports, need them
+	if err := r.decryptCredentials(&t); err != nil { // only what has not begun, and its test reports, need them
 		r.log.Warn("open secrets of adopted attempt", "attempt", a.ref.String(), "error", err)
 	}
-	words.hide(t)
+	sysLog.maskSecrets(t)
 	for deadline := time.Now().Add(r.cfg.Adopt); ; {
-		run, err := r.cfg.Executor.Adopt(a.life, t)
+		run, err := r.cfg.Executor.Adopt(a.ctx, t)
 		if err == nil {
 			r.mu.Lock()
 			if a.state == running {
-				r.out.put(link.Report{Ref: a.ref, Started: true})
+				r.outbox.put(link.Report{Ref: a.ref, Started: true})
 			}
 			r.mu.Unlock()
-			words.say("narwhal was restarted on this node (start %d) and goes on with the job", r.cfg.Node.Incarnation)
-			return r.wait(a, t, run, words)
+			sysLog.logf("narwhal was restarted on this node (start %d) and goes on with the job", r.cfg.Node.Incarnation)
+			return r.wait(a, t, run, sysLog)
 		}
-		if errors.Is(err, executor.ErrGone) && r.untouched(a, t) {
-			return r.startAnew(a, words)
+		if errors.Is(err, executor.ErrGone) && r.neverStarted(a, t) {
+			return r.startFromScratch(a, sysLog)
 		}
-		if errors.Is(err, executor.ErrGone) || a.life.Err() != nil || time.Now().After(deadline) {
+		if errors.Is(err, executor.ErrGone) || a.ctx.Err() != nil || time.Now().After(deadline) {
 			return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost,
 				Message: fmt.Sprintf("narwhal was restarted on this node while the job ran, and it could not be adopted: %v", err)}, nil
 		}
 		r.log.Warn("adopt attempt, trying again", "attempt", a.ref.String(), "error", err)
-		pause(a.life, time.Second)
+		pause(a.ctx, time.Second)
 	}
 }
 
 // untouched reports whether no step of the attempt can ever have run.
-func (r *Runner) untouched(a *attempt, t executor.Task) bool {
-	if a.begun || a.life.Err() != nil {
+func (r *Runner) neverStarted(a *attempt, t executor.Task) bool {
+	if a.mayHaveStarted || a.ctx.Err() != nil {
 		return false
 	}
 	began, err := t.Began()
@@ -241,23 +241,23 @@ func (r *Runner) untouched(a *attempt, t executor.Task) bool {
 }
 
 // startAnew runs a job that an earlier start of this node had prepared at most.
-func (r *Runner) startAnew(a *attempt, words *words) (fsm.Outcome, error) {
+func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	r.mu.Lock()
 	a.started = false
 	if a.state != running { // it was stopped while it might have been there
-		a.unprep(errStopped)
+		a.cancelPrep(errStopped)
 	}
 	r.mu.Unlock()
-	words.say("narwhal was restarted on this node (start %d) before the job began", r.cfg.Node.Incarnation)
-	if err := removeTree(r.workspace(a.ref), r.trash()); err != nil {
+	sysLog.logf("narwhal was restarted on this node (start %d) before the job began", r.cfg.Node.Incarnation)
+	if err := removeTree(r.workspace(a.ref), r.trashDir()); err != nil {
 		return fsm.Outcome{}, fmt.Errorf("clear workspace: %w", err)
 	}
-	return r.runJob(a, words)
+	return r.runJob(a, sysLog)
 }
 
 // wait follows the job to its end, stops it when asked to, and takes what it left.
-func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, words *words) (fsm.Outcome, error) {
-	ctx, cancel := context.WithCancel(a.life)
+func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *systemLog) (fsm.Outcome, error) {
+	ctx, cancel := context.WithCancel(a.ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
@@ -271,16 +271,16 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, words *word
 			}
 		}
 	})
-	if asksPeople(a.work.Spec) {
-		wg.Go(func() { r.ask(ctx, a, t, run) })
+	if hasManualSteps(a.work.Spec) {
+		wg.Go(func() { r.relayApprovals(ctx, a, t, run) })
 	}
-	r.letIn(a, run)
-	o, err := run.Wait(a.life)
-	r.letIn(a, nil)
+	r.setRun(a, run)
+	o, err := run.Wait(a.ctx)
+	r.setRun(a, nil)
 	if err != nil {
 		return fsm.Outcome{}, fmt.Errorf("lost sight of the job: %w", err)
 	}
-	return r.keep.collect(a.life, t, o, words.say)
+	return r.archives.collect(a.ctx, t, o, sysLog.logf)
 }
 
 // stop asks until the executor has done it, or the job is over.
@@ -307,49 +307,49 @@ func pause(ctx context.Context, d time.Duration) {
 // finish puts the outcome on the disk and then into the outbox; of what has
 // been superseded it only records that it is gone. stays is set where the attempt is kept,
 // to be looked into: its log is not handed over yet then.
-func (r *Runner) finish(a *attempt, o fsm.Outcome, words *words) (stays *keptJob, err error) {
+func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained *retainedJob, err error) {
 	r.mu.Lock()
-	if a.exclusive() && a.state == running && o.Status != fsm.Passed && r.lease.patience(time.Now()) <= 0 {
+	if a.exclusive() && a.state == running && o.Status != fsm.Passed && r.lease.timeUntilFence(time.Now()) <= 0 {
 		a.state = fencing // it was ended for that, while this process was frozen
 	}
-	result, report := settle(a.state, fit(o))
+	result, report := finalOutcome(a.state, truncateOutcome(o))
 	r.mu.Unlock()
 	if report {
-		words.say("%s", verdict(result))
+		sysLog.logf("%s", formatOutcome(result))
 	} else {
-		words.say("superseded: the job runs elsewhere, this result does not count")
+		sysLog.logf("superseded: the job runs elsewhere, this result does not count")
 	}
-	if report && r.keeps(a, result) {
-		stays = r.stay(a)
-		words.say("it can be looked into for %s: narwhal shell %s", r.cfg.KeepFailed, a.ref.Job)
+	if report && r.shouldRetain(a, result) {
+		retained = r.retain(a)
+		sysLog.logf("it can be looked into for %s: narwhal shell %s", r.cfg.KeepFailed, a.ref.Job)
 	}
-	result.LogBytes = words.close()
-	if stays == nil {
-		r.cfg.Copies.Over(a.ref, words.path)
+	result.LogBytes = sysLog.close()
+	if retained == nil {
+		r.cfg.Copies.Over(a.ref, sysLog.path)
 	}
 	if report {
-		if err := r.ledger.append(record{Ended: &outcome{Ref: a.ref, Outcome: result}}); err != nil {
-			return stays, err
+		if err := r.ledger.append(record{Ended: &endedRecord{Ref: a.ref, Outcome: result}}); err != nil {
+			return retained, err
 		}
 	}
 	r.mu.Lock()
 	if report && a.state != aborting {
 		a.state = ended
-		r.out.put(link.Report{Ref: a.ref, Outcome: &result})
+		r.outbox.put(link.Report{Ref: a.ref, Outcome: &result})
 	} else {
-		r.out.drop(a.ref)
-		r.bury(a.ref, dropped)
-		if err := r.ledger.note(record{Closed: &closing{Ref: a.ref, Dropped: true}}); err != nil {
+		r.outbox.drop(a.ref)
+		r.addTombstone(a.ref, dropped)
+		if err := r.ledger.appendLazy(record{Closed: &closedRecord{Ref: a.ref, Dropped: true}}); err != nil {
 			r.mu.Unlock()
-			return stays, err
+			return retained, err
 		}
 	}
 	r.mu.Unlock()
-	r.nudge()
-	return stays, nil
+	r.wake()
+	return retained, nil
 }
 
-func verdict(o fsm.Outcome) string {
+func formatOutcome(o fsm.Outcome) string {
 	text := string(o.Status)
 	if o.Cause != "" {
 		text += " (" + string(o.Cause) + ")"

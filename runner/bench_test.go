@@ -12,24 +12,28 @@ import (
 )
 
 // quick is an executor whose jobs are over at once.
-type quick struct{ machine }
+type instantExecutor struct{ fakeExecutor }
 
-type over struct{}
+type finishedRun struct{}
 
-func (*quick) Start(context.Context, executor.Task) (executor.Run, error) { return over{}, nil }
+func (*instantExecutor) Start(context.Context, executor.Task) (executor.Run, error) {
+	return finishedRun{}, nil
+}
 
-func (over) Wait(context.Context) (fsm.Outcome, error) { return fsm.Outcome{Status: fsm.Passed}, nil }
+func (finishedRun) Wait(context.Context) (fsm.Outcome, error) {
+	return fsm.Outcome{Status: fsm.Passed}, nil
+}
 
-func (over) Stop(context.Context, time.Duration) error { return nil }
+func (finishedRun) Stop(context.Context, time.Duration) error { return nil }
 
-func (over) Decide(context.Context, executor.Decision) error { return nil }
+func (finishedRun) Decide(context.Context, executor.Decision) error { return nil }
 
 // BenchmarkAttempts is all of a node's own work on an attempt, from the wish to
 // the acknowledged outcome, with 64 wanted at a time and fsync on. Without beats,
 // a wake-up that gets lost would hang it.
 func BenchmarkAttempts(b *testing.B) {
 	l := newFakeLeader()
-	r, err := New(Config{Dir: b.TempDir(), Node: fsm.Node{ID: "n1"}, Leader: l, Checkout: &files{}, Executor: &quick{},
+	r, err := New(Config{Dir: b.TempDir(), Node: fsm.Node{ID: "n1"}, Leader: l, Checkout: &fakeCheckout{}, Executor: &instantExecutor{},
 		Log: slog.New(slog.DiscardHandler), Beat: time.Hour, Lease: 3 * time.Hour, Lost: 9 * time.Hour})
 	if err != nil {
 		b.Fatal(err)
@@ -44,19 +48,19 @@ func BenchmarkAttempts(b *testing.B) {
 	b.ResetTimer()
 	for i := 0; i < b.N; {
 		l.mu.Lock()
-		room := min(64-len(l.attempts), b.N-i)
+		free := min(64-len(l.attempts), b.N-i)
 		if l.changed == nil {
 			l.changed = make(chan struct{})
 		}
 		changed := l.changed
 		l.mu.Unlock()
-		if room < 32 && room < b.N-i {
+		if free < 32 && free < b.N-i {
 			<-changed
 			continue
 		}
 		l.update(func() {
 			l.index++
-			for range room {
+			for range free {
 				i++
 				l.attempts = append(l.attempts, job(ref(i, 1, i)))
 			}
@@ -64,9 +68,9 @@ func BenchmarkAttempts(b *testing.B) {
 	}
 	for {
 		l.mu.Lock()
-		left, changed := len(l.attempts), l.changed
+		remaining, changed := len(l.attempts), l.changed
 		l.mu.Unlock()
-		if left == 0 {
+		if remaining == 0 {
 			break
 		}
 		<-changed

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	maxSummedFiles = 10_000
-	maxSummedBytes = 256 << 20
+	maxChecksumFiles = 10_000
+	maxChecksumBytes = 256 << 20
 	// noSum stands where there is nothing to sum up.
-	noSum = "none"
+	noChecksum = "none"
 )
 
 // checksums replaces ${checksum:PATH} by a sum of the checkout's files. A commit
 // may hold what it likes: no link leads out of its checkout.
 type checksums struct {
-	dir  string
-	say  say
-	done map[string]string
+	dir    string
+	logf   logFunc
+	cached map[string]string
 }
 
 // replace gives text with each ${checksum:PATH} in it replaced.
 func (c *checksums) replace(ctx context.Context, text string) (string, error) {
-	const begin = "${checksum:"
+	const prefix = "${checksum:"
 	var out strings.Builder
 	for {
-		before, after, found := strings.Cut(text, begin)
+		before, after, found := strings.Cut(text, prefix)
 		path, rest, closed := strings.Cut(after, "}")
 		if !found || !closed {
 			out.WriteString(text)
@@ -52,25 +52,25 @@ func (c *checksums) replace(ctx context.Context, text string) (string, error) {
 
 // sum gives the sum of what a path or pattern names, once; its error is ctx's.
 func (c *checksums) sum(ctx context.Context, pattern string) (string, error) {
-	if sum, ok := c.done[pattern]; ok {
+	if sum, ok := c.cached[pattern]; ok {
 		return sum, nil
 	}
-	sum, err := c.read(ctx, pattern)
+	sum, err := c.compute(ctx, pattern)
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}
 	if err != nil {
-		c.say("cache: no checksum of %s: %v", pattern, err)
-		sum = noSum
+		c.logf("cache: no checksum of %s: %v", pattern, err)
+		sum = noChecksum
 	}
-	if c.done == nil {
-		c.done = make(map[string]string)
+	if c.cached == nil {
+		c.cached = make(map[string]string)
 	}
-	c.done[pattern] = sum
+	c.cached[pattern] = sum
 	return sum, nil
 }
 
-func (c *checksums) read(ctx context.Context, pattern string) (sum string, err error) {
+func (c *checksums) compute(ctx context.Context, pattern string) (sum string, err error) {
 	root, err := os.OpenRoot(c.dir)
 	if err != nil {
 		return "", err
@@ -82,19 +82,19 @@ func (c *checksums) read(ctx context.Context, pattern string) (sum string, err e
 	}
 	slices.Sort(paths)
 	h := sha256.New()
-	files, left := 0, int64(maxSummedBytes)
+	files, remaining := 0, int64(maxChecksumBytes)
 	for _, path := range paths {
 		if info, err := root.Stat(path); err != nil || !info.Mode().IsRegular() {
 			continue // a folder that the pattern fits too
 		}
-		if files++; files > maxSummedFiles {
-			return "", fmt.Errorf("it names more than %d files", maxSummedFiles)
+		if files++; files > maxChecksumFiles {
+			return "", fmt.Errorf("it names more than %d files", maxChecksumFiles)
 		}
-		n, err := add(ctx, h, root, path, left)
+		n, err := hashFile(ctx, h, root, path, remaining)
 		if err != nil {
 			return "", err
 		}
-		left -= n
+		remaining -= n
 	}
 	if files == 0 {
 		return "", errors.New("the checkout has no such file")
@@ -104,17 +104,17 @@ func (c *checksums) read(ctx context.Context, pattern string) (sum string, err e
 
 // add sums up a file with its name and size, so that no two sets of files are
 // one to it.
-func add(ctx context.Context, h hash.Hash, root *os.Root, path string, limit int64) (n int64, err error) {
+func hashFile(ctx context.Context, h hash.Hash, root *os.Root, path string, limit int64) (n int64, err error) {
 	f, err := root.Open(path)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	own := sha256.New()
-	n, err = io.Copy(own, io.LimitReader(untilDone{ctx, f}, limit+1))
+	fileHash := sha256.New()
+	n, err = io.Copy(fileHash, io.LimitReader(contextReader{ctx, f}, limit+1))
 	if err == nil && n > limit {
-		err = fmt.Errorf("its files have more than %d bytes", maxSummedBytes)
+		err = fmt.Errorf("its files have more than %d bytes", maxChecksumBytes)
 	}
-	fmt.Fprintf(h, "%q %x\n", path, own.Sum(nil)) // a hash takes all
+	fmt.Fprintf(h, "%q %x\n", path, fileHash.Sum(nil)) // a hash takes all
 	return n, err
 }

@@ -37,9 +37,9 @@ type Config struct {
 	// Blobs and Caches are where what jobs leave is kept; nil keeps nothing.
 	Blobs  Blobs
 	Caches Caches
-	Keep   KeepLimits
+	Keep   ArchiveLimits
 	// Copies takes care of logs; nil leaves them where they are written.
-	Copies Copies
+	Copies LogReplicator
 	// Adjust may change what a plan brings, before it is reported; nil leaves it.
 	Adjust func(context.Context, *pipeline.Pipeline) error
 	Log    *slog.Logger
@@ -81,10 +81,10 @@ type Config struct {
 	// Hangs is told when the disk has begun to, and when it answers again; nil tells nobody.
 	Hangs func(bool)
 
-	Full      func(bool)    // told whether a disk is full after each look; nil tells nobody
-	Marks     Marks         // of the disks that the data directory and images are on
-	Shelves   []Shelf       // what may go from the data directory, besides logs and images
-	DiskEvery time.Duration // how often the disks are looked at; 10 s
+	Full      func(bool)       // told whether a disk is full after each look; nil tells nobody
+	Marks     Watermarks       // of the disks that the data directory and images are on
+	Shelves   []EvictionSource // what may go from the data directory, besides logs and images
+	DiskEvery time.Duration    // how often the disks are looked at; 10 s
 }
 
 func (c *Config) setDefaults() {
@@ -117,7 +117,7 @@ func (c *Config) setDefaults() {
 		}
 	}
 	if c.Copies == nil {
-		c.Copies = noCopies{}
+		c.Copies = nopLogReplicator{}
 	}
 	if c.Silent == nil {
 		c.Silent = func(map[fsm.NodeID]time.Duration) {}
@@ -150,8 +150,8 @@ func (c *Config) Validate() error {
 }
 
 // noCopies leaves logs where they are.
-type noCopies struct{}
+type nopLogReplicator struct{}
 
-func (noCopies) Torn(string)                  {}
-func (noCopies) Watch(fsm.AttemptRef, string) {}
-func (noCopies) Over(fsm.AttemptRef, string)  {}
+func (nopLogReplicator) Torn(string)                  {}
+func (nopLogReplicator) Watch(fsm.AttemptRef, string) {}
+func (nopLogReplicator) Over(fsm.AttemptRef, string)  {}

@@ -46,7 +46,7 @@ type preparer interface {
 }
 
 // stocker is an Executor that makes things ahead, which take room on the disk.
-type stocker interface {
+type prewarmer interface {
 	// Stock says whether there is room for them: else what is there of them goes.
 	Stock(room bool)
 }
@@ -57,7 +57,7 @@ type Leader interface {
 }
 
 // Copies has the logs that are written here copied and sealed: copies.Copier.
-type Copies interface {
+type LogReplicator interface {
 	// Torn says that the machine went down while a log was written. It comes before Watch and
 	// Over, at any start of the node since. It is noted beside the log, as its path with a suffix.
 	Torn(path string)
@@ -72,23 +72,23 @@ var ErrNoLog = errors.New("this node has no log of it")
 
 // caused is an error that knows what it means for the attempt, such as an image
 // that could not be had.
-type caused interface {
+type causeError interface {
 	error
 	Cause() fsm.Cause
 }
 
 // permanent is an error that knows whether a retry would fail too, such as refused credentials.
-type permanent interface {
+type permanentError interface {
 	error
 	Permanent() bool
 }
 
 // errored is the outcome of an attempt that err has ended; otherwise is its
 // cause unless err knows better.
-func errored(err error, otherwise fsm.Cause) fsm.Outcome {
-	if c, ok := errors.AsType[caused](err); ok {
-		otherwise = c.Cause()
+func erroredOutcome(err error, cause fsm.Cause) fsm.Outcome {
+	if c, ok := errors.AsType[causeError](err); ok {
+		cause = c.Cause()
 	}
-	p, ok := errors.AsType[permanent](err)
-	return fsm.Outcome{Status: fsm.Errored, Cause: otherwise, Message: err.Error(), Permanent: ok && p.Permanent()}
+	p, ok := errors.AsType[permanentError](err)
+	return fsm.Outcome{Status: fsm.Errored, Cause: cause, Message: err.Error(), Permanent: ok && p.Permanent()}
 }

@@ -15,8 +15,8 @@ import (
 
 // Of a machine's memory and disk some is left for narwhal and the system.
 const (
-	reserveMemory = 256 << 20 // bytes, and at least
-	reservePart   = 10        // a tenth
+	reserveMemory  = 256 << 20 // bytes, and at least
+	reserveDivisor = 10        // a tenth
 )
 
 // Detect measures what this machine can give to jobs: its logical CPUs, its
@@ -36,19 +36,19 @@ func Detect(dataDir string) (pipeline.Resources, error) {
 	}
 	return pipeline.Resources{
 		CPU:    int64(cpus) * 1000,
-		Memory: lessReserve(memory.Total, reserveMemory),
-		Disk:   lessReserve(free.Free, 0),
+		Memory: subtractReserve(memory.Total, reserveMemory),
+		Disk:   subtractReserve(free.Free, 0),
 	}, nil
 }
 
-func lessReserve(total uint64, least int64) int64 {
+func subtractReserve(total uint64, minReserve int64) int64 {
 	have := int64(total) // no machine has 8 EiB
-	return max(0, have-max(least, have/reservePart))
+	return max(0, have-max(minReserve, have/reserveDivisor))
 }
 
 // Labels are an operator's with the built-in ones, which win.
-func Labels(name string, own map[string]string) map[string]string {
-	labels := maps.Clone(own)
+func Labels(name string, custom map[string]string) map[string]string {
+	labels := maps.Clone(custom)
 	if labels == nil {
 		labels = map[string]string{}
 	}

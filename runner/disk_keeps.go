@@ -13,11 +13,11 @@ import (
 
 const (
 	// imageAge is when an image counts as last used where the executor can't say.
-	imageAge = 24 * time.Hour
+	defaultImageAge = 24 * time.Hour
 	// logAge is how long a log stays whatever room it takes: people read them.
-	logAge = 24 * time.Hour
+	minLogAge = 24 * time.Hour
 	// imagesWithin bounds one question about images.
-	imagesWithin = 30 * time.Second
+	imageQueryTimeout = 30 * time.Second
 )
 
 // imageStore is an executor that keeps images.
@@ -31,12 +31,12 @@ type imageStore interface {
 
 // datedImages is one that knows when the image that Tidy would remove next was last
 // used; ok is false where there is none.
-type datedImages interface {
+type imageLRU interface {
 	NextImage(ctx context.Context) (used time.Time, ok bool, err error)
 }
 
 // rooted is one whose images lie in a folder of their own, on whatever disk.
-type rooted interface {
+type imageRooter interface {
 	Root(ctx context.Context) (string, error)
 }
 
@@ -46,12 +46,12 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 	ticker := time.NewTicker(r.cfg.DiskEvery)
 	defer ticker.Stop()
 	r.images.refresh(ctx)
-	for told := false; ; {
-		r.disk.look(ctx)
-		if full := r.disk.Full(); full != told {
-			told = full
+	for wasFull := false; ; {
+		r.disk.check(ctx)
+		if full := r.disk.Full(); full != wasFull {
+			wasFull = full
 			select {
-			case r.strained <- struct{}{}:
+			case r.diskFullChanged <- struct{}{}:
 			default:
 			}
 			if r.cfg.Full != nil {
@@ -63,28 +63,28 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 			r.images.refresh(ctx)
-		case <-r.freed:
+		case <-r.attemptEnded:
 		}
 	}
 }
 
 // places are the node's disks: that of the data directory, and that of the images
 // where it is another.
-func (r *Runner) places(ctx context.Context) []place {
-	data := place{path: r.cfg.Dir, shelves: append(slices.Clone(r.cfg.Shelves), r.logShelf(), r.keptShelf())}
+func (r *Runner) filesystems(ctx context.Context) []filesystem {
+	data := filesystem{path: r.cfg.Dir, sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource())}
 	if r.images.store == nil {
-		return []place{data}
+		return []filesystem{data}
 	}
-	if root := r.images.folder(ctx); root != "" && !sameDisk(root, r.cfg.Dir) {
-		return []place{data, {path: root, shelves: []Shelf{r.images.shelf()}}}
+	if root := r.images.rootDir(ctx); root != "" && !sameDisk(root, r.cfg.Dir) {
+		return []filesystem{data, {path: root, sources: []EvictionSource{r.images.evictionSource()}}}
 	}
-	data.shelves = append(data.shelves, r.images.shelf())
-	return []place{data}
+	data.sources = append(data.sources, r.images.evictionSource())
+	return []filesystem{data}
 }
 
 // Borrowed lists the object stores that the checkouts of living attempts refer to:
 // their mirrors must stay.
-func (r *Runner) Borrowed() []string {
+func (r *Runner) ObjectDirsInUse() []string {
 	r.mu.Lock()
 	var commits []fsm.Commit
 	for _, a := range r.attempts {
@@ -94,7 +94,7 @@ func (r *Runner) Borrowed() []string {
 	}
 	r.mu.Unlock()
 	var dirs []string
-	for _, k := range r.kept.all() {
+	for _, k := range r.retained.all() {
 		if k.Objects != "" {
 			dirs = append(dirs, k.Objects)
 		}
@@ -108,16 +108,16 @@ func (r *Runner) Borrowed() []string {
 }
 
 // logShelf is that of ended attempts' folders.
-func (r *Runner) logShelf() Shelf {
-	return Shelf{Name: "logs", List: func(ctx context.Context) ([]Kept, error) {
-		logs, err := r.oldLogs(ctx, time.Now().Add(-logAge))
-		var list []Kept
+func (r *Runner) logEvictionSource() EvictionSource {
+	return EvictionSource{Name: "logs", List: func(ctx context.Context) ([]Evictable, error) {
+		logs, err := r.oldLogs(ctx, time.Now().Add(-minLogAge))
+		var list []Evictable
 		for _, l := range logs {
-			list = append(list, Kept{Bytes: l.bytes, Used: l.at})
+			list = append(list, Evictable{Bytes: l.bytes, Used: l.modified})
 		}
 		return list, err
 	}, Free: func(ctx context.Context, bytes int64) (freed int64, err error) {
-		logs, err := r.oldLogs(ctx, time.Now().Add(-logAge))
+		logs, err := r.oldLogs(ctx, time.Now().Add(-minLogAge))
 		for _, l := range logs {
 			if freed >= bytes || err != nil {
 				break
@@ -131,15 +131,15 @@ func (r *Runner) logShelf() Shelf {
 }
 
 // oldLogs are those of before, oldest first.
-func (r *Runner) oldLogs(ctx context.Context, before time.Time) ([]keptLog, error) {
-	logs, err := r.keptLogs(ctx)
-	logs = slices.DeleteFunc(logs, func(l keptLog) bool { return !l.at.Before(before) })
-	slices.SortFunc(logs, func(a, b keptLog) int { return a.at.Compare(b.at) })
+func (r *Runner) oldLogs(ctx context.Context, before time.Time) ([]storedLog, error) {
+	logs, err := r.storedLogs(ctx)
+	logs = slices.DeleteFunc(logs, func(l storedLog) bool { return !l.modified.Before(before) })
+	slices.SortFunc(logs, func(a, b storedLog) int { return a.modified.Compare(b.modified) })
 	return logs, err
 }
 
 // imagesHere is what is known of the executor's images.
-type imagesHere struct {
+type imageInventory struct {
 	store imageStore // nil where the executor has none
 	warn  func(msg string, args ...any)
 	root  string // once it is known; of the disks' loop
@@ -149,13 +149,13 @@ type imagesHere struct {
 	failed bool
 }
 
-func newImagesHere(e Executor, warn func(msg string, args ...any)) *imagesHere {
+func newImageInventory(e Executor, warn func(msg string, args ...any)) *imageInventory {
 	store, _ := e.(imageStore)
-	return &imagesHere{store: store, warn: warn}
+	return &imageInventory{store: store, warn: warn}
 }
 
 // list gives the images' names.
-func (h *imagesHere) list() []string {
+func (h *imageInventory) list() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.names
@@ -163,12 +163,12 @@ func (h *imagesHere) list() []string {
 
 // folder is where they lie; empty where the executor can't say, or not on this
 // machine.
-func (h *imagesHere) folder(ctx context.Context) string {
-	store, ok := h.store.(rooted)
+func (h *imageInventory) rootDir(ctx context.Context) string {
+	store, ok := h.store.(imageRooter)
 	if !ok || h.root != "" {
 		return h.root
 	}
-	ctx, cancel := context.WithTimeout(ctx, imagesWithin)
+	ctx, cancel := context.WithTimeout(ctx, imageQueryTimeout)
 	defer cancel()
 	if root, err := store.Root(ctx); err == nil { // else it is asked again
 		if _, err := os.Stat(root); err == nil {
@@ -179,13 +179,13 @@ func (h *imagesHere) folder(ctx context.Context) string {
 }
 
 // refresh asks for the images; what is known stays where that fails.
-func (h *imagesHere) refresh(ctx context.Context) {
+func (h *imageInventory) refresh(ctx context.Context) {
 	if h.store == nil {
 		return
 	}
-	asked, cancel := context.WithTimeout(ctx, imagesWithin)
+	queryCtx, cancel := context.WithTimeout(ctx, imageQueryTimeout)
 	defer cancel()
-	names, err := h.store.Images(asked)
+	names, err := h.store.Images(queryCtx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err != nil {
@@ -199,16 +199,16 @@ func (h *imagesHere) refresh(ctx context.Context) {
 }
 
 // shelf has the images go one at a time: their sizes are not known before.
-func (h *imagesHere) shelf() Shelf {
-	return Shelf{Name: "images", Free: h.store.Tidy, List: func(ctx context.Context) ([]Kept, error) {
-		dated, ok := h.store.(datedImages)
+func (h *imageInventory) evictionSource() EvictionSource {
+	return EvictionSource{Name: "images", Free: h.store.Tidy, List: func(ctx context.Context) ([]Evictable, error) {
+		dated, ok := h.store.(imageLRU)
 		if !ok {
-			return []Kept{{Used: time.Now().Add(-imageAge)}}, nil
+			return []Evictable{{Used: time.Now().Add(-defaultImageAge)}}, nil
 		}
 		used, ok, err := dated.NextImage(ctx)
 		if err != nil || !ok {
 			return nil, err
 		}
-		return []Kept{{Used: used}}, nil
+		return []Evictable{{Used: used}}, nil
 	}}
 }

@@ -43,7 +43,7 @@ func fill(t *testing.T, path string, bytes int) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	chunk := make([]byte, 256<<10)
 	for at := 0; at < bytes; at += len(chunk) {
 		for {
@@ -59,7 +59,7 @@ func fill(t *testing.T, path string, bytes int) {
 	}
 }
 
-func age(t *testing.T, path string, by time.Duration) {
+func backdate(t *testing.T, path string, by time.Duration) {
 	t.Helper()
 	then := time.Now().Add(-by)
 	if err := os.Chtimes(path, then, then); err != nil {
@@ -68,28 +68,28 @@ func age(t *testing.T, path string, by time.Duration) {
 }
 
 // logged collects what is logged.
-type logged struct {
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logged) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *logged) count(what string) int {
+func (l *logBuffer) count(substr string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), what)
+	return strings.Count(l.text.String(), substr)
 }
 
 // TestDiskFillsUp has a real file system fill up under a node: what was least
 // recently used goes, over all kinds; where that is not enough the node takes no jobs
 // until there is room; what a running job has stays.
 func TestDiskFillsUp(t *testing.T) {
-	n := newNode(t)
+	n := newTestNode(t)
 	n.dir = smallDisk(t)
 	store, err := blob.Open(blob.Config{Dir: filepath.Join(n.dir, "blobs")}, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -101,7 +101,7 @@ func TestDiskFillsUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		age(t, filepath.Join(n.dir, "blobs", digest), time.Duration(10-i)*time.Hour)
+		backdate(t, filepath.Join(n.dir, "blobs", digest), time.Duration(10-i)*time.Hour)
 		blobs = append(blobs, digest)
 	}
 	old, young := filepath.Join(n.dir, "attempts", "8.1-1"), filepath.Join(n.dir, "attempts", "9.1-1")
@@ -111,27 +111,27 @@ func TestDiskFillsUp(t *testing.T) {
 		}
 		fill(t, filepath.Join(dir, "log"), 4*mib)
 	}
-	age(t, old, 9*24*time.Hour)
-	var said logged
+	backdate(t, old, 9*24*time.Hour)
+	var logs logBuffer
 	var full atomic.Bool
 	n.adjust = func(c *Config) {
-		c.Log = slog.New(slog.NewTextHandler(&said, nil))
-		c.Marks = Marks{High: Mark{Percent: 85}, Low: Mark{Percent: 75}}
+		c.Log = slog.New(slog.NewTextHandler(&logs, nil))
+		c.Marks = Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Percent: 75}}
 		c.Full = full.Store
 		c.DiskEvery, c.Beat = 10*time.Millisecond, 20*time.Millisecond
-		c.Shelves = []Shelf{{Name: "blobs", Free: func(_ context.Context, bytes int64) (int64, error) { return store.Free(bytes) },
-			List: func(context.Context) (list []Kept, err error) {
+		c.Shelves = []EvictionSource{{Name: "blobs", Free: func(_ context.Context, bytes int64) (int64, error) { return store.Free(bytes) },
+			List: func(context.Context) (list []Evictable, err error) {
 				all, err := store.List()
 				for _, b := range all {
-					list = append(list, Kept{b.Size, b.UsedAt})
+					list = append(list, Evictable{b.Size, b.UsedAt})
 				}
 				return list, err
 			}}}
 	}
 	n.start()
 	a := ref(1, 1, 7)
-	n.leader.want(job(a))
-	n.m.awaitRun(t, a)
+	n.leader.assign(job(a))
+	n.exec.awaitRun(t, a)
 	work := filepath.Join(n.r.workspace(a), "work")
 
 	// 24 MiB of blobs and 8 of logs are there. 25 more are 89%: what is 14% goes.
@@ -150,13 +150,13 @@ func TestDiskFillsUp(t *testing.T) {
 	// 29 more are more than all that can go.
 	fill(t, filepath.Join(n.r.workspace(a), "more"), 29*mib)
 	n.leader.await(t, "the leader to hear that the disk is full", func() bool { return n.leader.load.DiskFull && !store.Has(blobs[2]) })
-	n.leader.look(func() { n.leader.cut() })
+	n.leader.check(func() { n.leader.disconnect() })
 	n.leader.await(t, "a hello that says so too", func() bool {
 		return len(n.leader.hellos) > 1 && n.leader.hellos[len(n.leader.hellos)-1].DiskFull
 	})
 	n.leader.await(t, "the others to hear that the disk is full", full.Load)
-	n.m.look(func() {
-		if !n.m.scant {
+	n.exec.check(func() {
+		if !n.exec.prewarmDisabled {
 			t.Error("the executor has not heard that there is no room for what it makes ahead")
 		}
 	})
@@ -166,9 +166,9 @@ func TestDiskFillsUp(t *testing.T) {
 		}
 	}
 	// Each change is said once. On a slow machine there is room for a moment while the file grows.
-	const nowFull, nowRoom = "the disk is full: this node takes no jobs until there is room (75% in use)", "there is room on the disk again"
-	if full, room := said.count(nowFull), said.count(nowRoom); full != room+1 {
-		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, room)
+	const fullMsg, recoveredMsg = "the disk is full: this node takes no jobs until there is room (75% in use)", "there is room on the disk again"
+	if full, recovered := logs.count(fullMsg), logs.count(recoveredMsg); full != recovered+1 {
+		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, recovered)
 	}
 
 	// Below the high mark is not enough while the job is there; its end is.
@@ -176,41 +176,41 @@ func TestDiskFillsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	var seen uint64
-	n.leader.look(func() { seen = n.leader.beats })
+	n.leader.check(func() { seen = n.leader.beats })
 	n.leader.await(t, "more beats", func() bool { return n.leader.beats > seen+5 })
-	n.leader.look(func() {
+	n.leader.check(func() {
 		if !n.leader.load.DiskFull {
 			t.Error("it takes jobs again between the marks")
 		}
 	})
-	n.m.exit(a, passed())
+	n.exec.exit(a, passed())
 	n.leader.await(t, "the leader to hear that there is room", func() bool { return !n.leader.load.DiskFull })
-	if full, room := said.count(nowFull), said.count(nowRoom); full != room {
-		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, room)
+	if full, recovered := logs.count(fullMsg), logs.count(recoveredMsg); full != recovered {
+		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, recovered)
 	}
-	n.m.await(t, "the executor to hear that there is room", func() bool { return !n.m.scant })
-	n.settled()
-	n.end()
+	n.exec.await(t, "the executor to hear that there is room", func() bool { return !n.exec.prewarmDisabled })
+	n.awaitAllClosed()
+	n.shutdown()
 }
 
 // withImages is a machine that has images, on a disk of their own.
-type withImages struct {
-	*machine
-	root  string
-	names []string
-	fails error
+type imageExecutor struct {
+	*fakeExecutor
+	root    string
+	names   []string
+	listErr error
 }
 
-func (m *withImages) Root(context.Context) (string, error) { return m.root, nil }
+func (m *imageExecutor) Root(context.Context) (string, error) { return m.root, nil }
 
-func (m *withImages) Images(context.Context) ([]string, error) {
+func (m *imageExecutor) Images(context.Context) ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Clone(m.names), m.fails
+	return slices.Clone(m.names), m.listErr
 }
 
 // Tidy removes the last image: each is a file of 8 MiB.
-func (m *withImages) Tidy(_ context.Context, want int64) (freed int64, err error) {
+func (m *imageExecutor) Tidy(_ context.Context, want int64) (freed int64, err error) {
 	m.update(func() {
 		for last := len(m.names) - 1; freed < want && last >= 0; last-- {
 			err = errors.Join(err, os.Remove(filepath.Join(m.root, m.names[last])))
@@ -221,15 +221,15 @@ func (m *withImages) Tidy(_ context.Context, want int64) (freed int64, err error
 	return freed, err
 }
 
-func TestImages(t *testing.T) {
-	n := newNode(t)
-	m := &withImages{machine: n.m, root: smallDisk(t), names: []string{"alpine:3", "debian:latest"}}
+func TestImagesAreReportedAndEvicted(t *testing.T) {
+	n := newTestNode(t)
+	m := &imageExecutor{fakeExecutor: n.exec, root: smallDisk(t), names: []string{"alpine:3", "debian:latest"}}
 	for _, name := range append(m.names, "busybox:1", "go:1") {
 		fill(t, filepath.Join(m.root, name), 8*mib)
 	}
 	n.adjust = func(c *Config) {
 		c.Executor, c.Beat, c.DiskEvery = m, 20*time.Millisecond, 10*time.Millisecond
-		c.Marks = Marks{High: Mark{Percent: 85}, Low: Mark{Free: 20 * mib}}
+		c.Marks = Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Free: 20 * mib}}
 	}
 	n.start()
 	n.leader.await(t, "the leader to hear of them", func() bool {
@@ -239,48 +239,50 @@ func TestImages(t *testing.T) {
 	n.leader.await(t, "the leader to hear of more", func() bool {
 		return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest", "busybox:1", "go:1"})
 	})
-	m.update(func() { m.fails = errors.New("the engine is away") })
-	n.leader.look(func() { n.leader.cut() })
+	m.update(func() { m.listErr = errors.New("the engine is away") })
+	n.leader.check(func() { n.leader.disconnect() })
 	n.leader.await(t, "a hello with what is known", func() bool {
 		return len(n.leader.hellos) > 1 && len(n.leader.hellos[len(n.leader.hellos)-1].Images) == 4
 	})
-	m.update(func() { m.fails = nil })
+	m.update(func() { m.listErr = nil })
 
 	// 32 MiB of images and 25 of others' are 89% of their disk: two go.
 	fill(t, filepath.Join(m.root, "foreign"), 25*mib)
 	n.leader.await(t, "two images to go", func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
-	n.end()
+	n.shutdown()
 }
 
 // dated is withImages that knows when the next one to go was last used.
-type dated struct {
-	*withImages
+type lruImageExecutor struct {
+	*imageExecutor
 	next time.Time
 	none bool
 }
 
-func (d dated) NextImage(context.Context) (time.Time, bool, error) { return d.next, !d.none, nil }
+func (d lruImageExecutor) NextImage(context.Context) (time.Time, bool, error) {
+	return d.next, !d.none, nil
+}
 
-func TestImagesOnTheirShelf(t *testing.T) {
-	plain, at := &withImages{machine: newMachine()}, time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
-	list := func(e Executor) []Kept {
+func TestImageEvictionSource(t *testing.T) {
+	plain, at := &imageExecutor{fakeExecutor: newFakeExecutor()}, time.Date(2026, 11, 1, 0, 0, 0, 0, time.UTC)
+	list := func(e Executor) []Evictable {
 		t.Helper()
-		kept, err := newImagesHere(e, nil).shelf().List(t.Context())
+		items, err := newImageInventory(e, nil).evictionSource().List(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return kept
+		return items
 	}
-	if got := list(dated{plain, at, false}); !slices.Equal(got, []Kept{{Used: at}}) {
+	if got := list(lruImageExecutor{plain, at, false}); !slices.Equal(got, []Evictable{{Used: at}}) {
 		t.Errorf("the shelf has %v", got)
 	}
-	if got := list(dated{plain, at, true}); len(got) != 0 {
+	if got := list(lruImageExecutor{plain, at, true}); len(got) != 0 {
 		t.Errorf("with nothing to remove it has %v", got)
 	}
-	if got := list(plain); len(got) != 1 || got[0].Bytes != 0 || time.Since(got[0].Used) < imageAge {
+	if got := list(plain); len(got) != 1 || got[0].Bytes != 0 || time.Since(got[0].Used) < defaultImageAge {
 		t.Errorf("where it isn't known it has %v", got)
 	}
-	if newImagesHere(newMachine(), nil).store != nil {
+	if newImageInventory(newFakeExecutor(), nil).store != nil {
 		t.Error("an executor without images has some")
 	}
 }

@@ -15,7 +15,7 @@ import (
 var ErrNotRunning = errors.New("it does not run on this node; one that has failed is there for as long as --keep-failed says")
 
 // letIn lets people enter an attempt while run is not nil.
-func (r *Runner) letIn(a *attempt, run executor.Run) {
+func (r *Runner) setRun(a *attempt, run executor.Run) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a.run = run
@@ -34,8 +34,8 @@ func (r *Runner) Enter(ctx context.Context, job fsm.JobID, n int) (io.ReadWriteC
 	if in, ok := run.(executor.Enterer); ok {
 		return in.Enter(ctx)
 	}
-	if k := r.kept.find(func(k *keptJob) bool { return k.Ref.Job == job && k.Ref.N == n }); k != nil {
-		return r.enterKept(ctx, k)
+	if k := r.retained.find(func(k *retainedJob) bool { return k.Ref.Job == job && k.Ref.N == n }); k != nil {
+		return r.enterRetained(ctx, k)
 	}
 	return nil, fmt.Errorf("enter job %s, attempt %d: %w", job, n, ErrNotRunning)
 }

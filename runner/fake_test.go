@@ -21,12 +21,12 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // board wakes tests when something has changed.
-type board struct {
+type monitor struct {
 	mu      sync.Mutex
 	changed chan struct{}
 }
 
-func (b *board) update(fn func()) {
+func (b *monitor) update(fn func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	fn()
@@ -37,19 +37,19 @@ func (b *board) update(fn func()) {
 }
 
 // look reads under the lock.
-func (b *board) look(fn func()) {
+func (b *monitor) check(fn func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	fn()
 }
 
 // patience is far above what anything takes.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 // await waits until ok, which is called under the board's lock.
-func (b *board) await(t *testing.T, what string, ok func() bool) {
+func (b *monitor) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	limit := time.After(patience)
+	limit := time.After(testTimeout)
 	for {
 		b.mu.Lock()
 		if ok() {
@@ -72,21 +72,21 @@ func (b *board) await(t *testing.T, what string, ok func() bool) {
 
 // fakeLeader is a leader's end of the real link, on an in-memory pipe.
 type fakeLeader struct {
-	board
-	index    uint64
-	attempts []link.Assignment
-	stale    map[fsm.AttemptRef]bool
-	deaf     bool // takes reports without a word
-	mute     bool // answers no beats
-	away     bool // no stream can be had
-	cut      context.CancelFunc
-	hellos   []link.Hello
-	reports  []link.Report
-	acks     []link.Ack
-	beat     uint64
-	load     link.Load // of the last beat
-	beats    uint64    // how many came
-	images   []string  // as hellos and beats tell of them
+	monitor
+	index           uint64
+	attempts        []link.Assignment
+	stale           map[fsm.AttemptRef]bool
+	noReportAcks    bool // takes reports without a word
+	noHeartbeatAcks bool // answers no beats
+	unreachable     bool // no stream can be had
+	disconnect      context.CancelFunc
+	hellos          []link.Hello
+	reports         []link.Report
+	acks            []link.Ack
+	beat            uint64
+	load            link.Load // of the last beat
+	beats           uint64    // how many came
+	images          []string  // as hellos and beats tell of them
 }
 
 func newFakeLeader() *fakeLeader { return &fakeLeader{stale: map[fsm.AttemptRef]bool{}, index: 100} }
@@ -94,9 +94,9 @@ func newFakeLeader() *fakeLeader { return &fakeLeader{stale: map[fsm.AttemptRef]
 func (l *fakeLeader) Run(ctx context.Context, session link.Session) error {
 	for ctx.Err() == nil {
 		l.mu.Lock()
-		away := l.away
+		unreachable := l.unreachable
 		l.mu.Unlock()
-		if !away {
+		if !unreachable {
 			l.stream(ctx, session)
 		}
 		pause(ctx, 10*time.Millisecond)
@@ -110,7 +110,7 @@ func (l *fakeLeader) stream(ctx context.Context, session link.Session) {
 	if err != nil {
 		panic(err)
 	}
-	l.update(func() { l.cut, l.acks, l.beat = cancel, nil, 0 })
+	l.update(func() { l.disconnect, l.acks, l.beat = cancel, nil, 0 })
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
@@ -125,7 +125,7 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 		return err
 	}
 	l.update(func() { l.hellos, l.images = append(l.hellos, *up.Hello), up.Hello.Images })
-	l.hear(up)
+	l.handle(up)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -134,10 +134,10 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 			if err != nil {
 				return
 			}
-			l.hear(up)
+			l.handle(up)
 		}
 	})
-	told := map[fsm.AttemptRef]bool{}
+	described := map[fsm.AttemptRef]bool{}
 	for sent := uint64(0); ; {
 		l.mu.Lock()
 		down := &link.Down{Beat: l.beat, Acks: l.acks}
@@ -146,10 +146,10 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 			sent = l.index
 			down.Desired = &link.Wanted{Index: sent}
 			for _, a := range l.attempts {
-				if told[a.Ref] {
+				if described[a.Ref] {
 					a.Work = nil
 				}
-				told[a.Ref] = true
+				described[a.Ref] = true
 				down.Desired.Attempts = append(down.Desired.Attempts, a)
 			}
 		}
@@ -171,9 +171,9 @@ func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) err
 	}
 }
 
-func (l *fakeLeader) hear(up *link.Up) {
+func (l *fakeLeader) handle(up *link.Up) {
 	l.update(func() {
-		if up.Beat != nil && !l.mute {
+		if up.Beat != nil && !l.noHeartbeatAcks {
 			l.beat = up.Beat.Seq
 		}
 		if up.Beat != nil {
@@ -185,7 +185,7 @@ func (l *fakeLeader) hear(up *link.Up) {
 		}
 		for _, r := range up.Reports {
 			l.reports = append(l.reports, r)
-			if l.deaf {
+			if l.noReportAcks {
 				continue
 			}
 			l.acks = append(l.acks, link.Ack{ID: r.ID, Stale: l.stale[r.Ref]})
@@ -197,7 +197,7 @@ func (l *fakeLeader) hear(up *link.Up) {
 	})
 }
 
-func (l *fakeLeader) want(attempts ...link.Assignment) {
+func (l *fakeLeader) assign(attempts ...link.Assignment) {
 	l.update(func() { l.index++; l.attempts = slices.Clone(attempts) })
 }
 
@@ -221,53 +221,53 @@ func (l *fakeLeader) awaitOutcome(t *testing.T, ref fsm.AttemptRef) fsm.Outcome 
 }
 
 // machine is what containers are on: it survives restarts of the runner.
-type machine struct {
-	board
-	runs    map[fsm.AttemptRef]*fakeRun
-	swept   []fsm.AttemptRef
-	started map[fsm.AttemptRef]int
-	wrongs  []string
-	hold    bool // Stop is heard, but nothing ends
-	scant   bool // as Stock was told last
+type fakeExecutor struct {
+	monitor
+	runs            map[fsm.AttemptRef]*fakeRun
+	swept           []fsm.AttemptRef
+	started         map[fsm.AttemptRef]int
+	violations      []string
+	ignoreStop      bool // Stop is heard, but nothing ends
+	prewarmDisabled bool // as Stock was told last
 }
 
 type fakeRun struct {
-	m     *machine
-	task  executor.Task
-	over  bool
-	out   fsm.Outcome
-	ended chan struct{}
-	stops []time.Duration
+	m        *fakeExecutor
+	task     executor.Task
+	finished bool
+	out      fsm.Outcome
+	ended    chan struct{}
+	stops    []time.Duration
 
 	decided []executor.Decision
 }
 
-func newMachine() *machine {
-	return &machine{runs: map[fsm.AttemptRef]*fakeRun{}, started: map[fsm.AttemptRef]int{}}
+func newFakeExecutor() *fakeExecutor {
+	return &fakeExecutor{runs: map[fsm.AttemptRef]*fakeRun{}, started: map[fsm.AttemptRef]int{}}
 }
 
-func (m *machine) Start(ctx context.Context, t executor.Task) (executor.Run, error) {
+func (m *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	run := &fakeRun{m: m, task: t, ended: make(chan struct{})}
 	m.update(func() {
 		for ref, other := range m.runs {
-			if ref.Job == t.Ref.Job && !other.over {
-				m.wrongs = append(m.wrongs, fmt.Sprintf("%s was started while %s runs", t.Ref, ref))
+			if ref.Job == t.Ref.Job && !other.finished {
+				m.violations = append(m.violations, fmt.Sprintf("%s was started while %s runs", t.Ref, ref))
 			}
 		}
 		if m.started[t.Ref]++; m.started[t.Ref] > 1 {
-			m.wrongs = append(m.wrongs, fmt.Sprintf("%s was started twice", t.Ref))
+			m.violations = append(m.violations, fmt.Sprintf("%s was started twice", t.Ref))
 		}
 		m.runs[t.Ref] = run
 	})
 	return run, nil
 }
 
-func (m *machine) Stock(room bool) { m.update(func() { m.scant = !room }) }
+func (m *fakeExecutor) Stock(room bool) { m.update(func() { m.prewarmDisabled = !room }) }
 
-func (m *machine) Adopt(_ context.Context, t executor.Task) (executor.Run, error) {
+func (m *fakeExecutor) Adopt(_ context.Context, t executor.Task) (executor.Run, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if run := m.runs[t.Ref]; run != nil {
@@ -276,11 +276,11 @@ func (m *machine) Adopt(_ context.Context, t executor.Task) (executor.Run, error
 	return nil, executor.ErrGone
 }
 
-func (m *machine) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
+func (m *fakeExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
 	m.mu.Lock()
 	var gone []fsm.AttemptRef
 	for ref, run := range m.runs {
-		if !run.over {
+		if !run.finished {
 			gone = append(gone, ref)
 		}
 	}
@@ -296,16 +296,16 @@ func (m *machine) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error
 }
 
 // exit ends a run as if its steps had.
-func (m *machine) exit(ref fsm.AttemptRef, o fsm.Outcome) {
+func (m *fakeExecutor) exit(ref fsm.AttemptRef, o fsm.Outcome) {
 	m.update(func() {
-		if run := m.runs[ref]; run != nil && !run.over {
-			run.over, run.out = true, o
+		if run := m.runs[ref]; run != nil && !run.finished {
+			run.finished, run.out = true, o
 			close(run.ended)
 		}
 	})
 }
 
-func (m *machine) awaitRun(t *testing.T, ref fsm.AttemptRef) *fakeRun {
+func (m *fakeExecutor) awaitRun(t *testing.T, ref fsm.AttemptRef) *fakeRun {
 	t.Helper()
 	m.await(t, "run of "+ref.String(), func() bool { return m.runs[ref] != nil })
 	m.mu.Lock()
@@ -323,9 +323,9 @@ func (f *fakeRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 }
 
 func (f *fakeRun) Stop(_ context.Context, grace time.Duration) error {
-	hold := false
-	f.m.update(func() { f.stops = append(f.stops, grace); hold = f.m.hold })
-	if !hold {
+	ignore := false
+	f.m.update(func() { f.stops = append(f.stops, grace); ignore = f.m.ignoreStop })
+	if !ignore {
 		f.m.exit(f.task.Ref, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 143})
 	}
 	return nil
@@ -337,62 +337,66 @@ func (f *fakeRun) Decide(_ context.Context, d executor.Decision) error {
 }
 
 // files is a repository.
-type files struct {
+type fakeCheckout struct {
 	content map[string]string
 	ensure  func(ctx context.Context) error
 }
 
-func (f *files) Ensure(ctx context.Context, _ fsm.Commit) error {
+func (f *fakeCheckout) Ensure(ctx context.Context, _ fsm.Commit) error {
 	if f.ensure != nil {
 		return f.ensure(ctx)
 	}
 	return nil
 }
 
-func (f *files) ReadFile(_ context.Context, _ fsm.Commit, path string) ([]byte, error) {
+func (f *fakeCheckout) ReadFile(_ context.Context, _ fsm.Commit, path string) ([]byte, error) {
 	if data, ok := f.content[path]; ok {
 		return []byte(data), nil
 	}
 	return nil, &fs.PathError{Op: "read", Path: path, Err: fs.ErrNotExist}
 }
 
-func (f *files) Checkout(context.Context, fsm.Commit, pipeline.Clone, string) error { return nil }
+func (f *fakeCheckout) Checkout(context.Context, fsm.Commit, pipeline.Clone, string) error {
+	return nil
+}
 
-func (f *files) Changed(context.Context, fsm.Commit) ([]string, bool, error) { return nil, false, nil }
+func (f *fakeCheckout) Changed(context.Context, fsm.Commit) ([]string, bool, error) {
+	return nil, false, nil
+}
 
-func (f *files) Describe(context.Context, fsm.Commit) (message, author string, err error) {
+func (f *fakeCheckout) Describe(context.Context, fsm.Commit) (message, author string, err error) {
 	return "what it does", "otter", nil
 }
 
-func (f *files) ObjectsDir(fsm.Commit) string { return "/objects" }
+func (f *fakeCheckout) ObjectsDir(fsm.Commit) string { return "/objects" }
 
-func (f *files) Have() []string { return []string{"acme/api"} }
+func (f *fakeCheckout) Have() []string { return []string{"acme/api"} }
 
 // node is a runner under test, with what surrounds it.
-type node struct {
-	t      *testing.T
-	dir    string
-	leader *fakeLeader
-	m      *machine
-	files  *files
-	adjust func(*Config)
-	probe  func() error // in the place of the disk's, unless nil
+type testNode struct {
+	t        *testing.T
+	dir      string
+	leader   *fakeLeader
+	exec     *fakeExecutor
+	checkout *fakeCheckout
+	adjust   func(*Config)
+	probe    func() error // in the place of the disk's, unless nil
 
-	r    *Runner
-	stop func() error
-	over chan struct{} // closed when Run has returned
-	n    uint64
+	r           *Runner
+	stop        func() error
+	done        chan struct{} // closed when Run has returned
+	incarnation uint64
 }
 
-func newNode(t *testing.T) *node {
-	return &node{t: t, dir: t.TempDir(), leader: newFakeLeader(), m: newMachine(), files: &files{content: map[string]string{}}}
+func newTestNode(t *testing.T) *testNode {
+	return &testNode{t: t, dir: t.TempDir(), leader: newFakeLeader(), exec: newFakeExecutor(), checkout: &fakeCheckout{content: map[string]string{}}}
 }
 
-func (n *node) start() {
+func (n *testNode) start() {
 	n.t.Helper()
-	n.n++
-	cfg := Config{Dir: n.dir, Cluster: "c", URL: "http://x", Node: fsm.Node{ID: "n1", Name: "one", Incarnation: n.n, Executor: "fake"},
-		Leader: n.leader, Checkout: n.files, Executor: n.m, Log: slog.New(slog.DiscardHandler)}
+	n.incarnation++
+	cfg := Config{Dir: n.dir, Cluster: "c", URL: "http://x", Node: fsm.Node{ID: "n1", Name: "one", Incarnation: n.incarnation, Executor: "fake"},
+		Leader: n.leader, Checkout: n.checkout, Executor: n.exec, Log: slog.New(slog.DiscardHandler)}
 	if n.adjust != nil {
 		n.adjust(&cfg)
 	}
@@ -407,27 +411,27 @@ func (n *node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	var result error
-	over := make(chan struct{})
-	wg.Go(func() { defer close(over); result = r.Run(ctx) })
-	n.over = over
+	done := make(chan struct{})
+	wg.Go(func() { defer close(done); result = r.Run(ctx) })
+	n.done = done
 	n.stop = sync.OnceValue(func() error { cancel(); wg.Wait(); return result })
 	n.t.Cleanup(func() { _ = n.stop() })
 }
 
-func (n *node) end() {
+func (n *testNode) shutdown() {
 	n.t.Helper()
 	if err := n.stop(); err != nil {
 		n.t.Fatalf("run: %v", err)
 	}
-	n.m.mu.Lock()
-	defer n.m.mu.Unlock()
-	for _, wrong := range n.m.wrongs {
-		n.t.Error(wrong)
+	n.exec.mu.Lock()
+	defer n.exec.mu.Unlock()
+	for _, violation := range n.exec.violations {
+		n.t.Error(violation)
 	}
 }
 
 // settled waits until every attempt is closed.
-func (n *node) settled() {
+func (n *testNode) awaitAllClosed() {
 	n.t.Helper()
 	n.leader.await(n.t, "all attempts to be closed", func() bool {
 		n.r.mu.Lock()

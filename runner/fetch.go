@@ -16,20 +16,20 @@ type Refresher interface {
 
 // fetch brings the attempt's commit into the mirror, and the remote's current refs if the attempt
 // reads them.
-func (r *Runner) fetch(a *attempt, words *words) error {
+func (r *Runner) fetch(a *attempt, sysLog *systemLog) error {
 	c, build := a.work.Commit, a.ref.Job.Build
 	mirrors, ok := r.cfg.Checkout.(Refresher)
 	if !ok {
-		return r.cfg.Checkout.Ensure(a.prep, c)
+		return r.cfg.Checkout.Ensure(a.prepCtx, c)
 	}
-	if err := mirrors.EnsureFor(a.prep, c, max(build, a.work.NewestBuild)); err != nil {
+	if err := mirrors.EnsureFor(a.prepCtx, c, max(build, a.work.NewestBuild)); err != nil {
 		return err
 	}
 	if a.work.Kind == fsm.KindPlan && c.Event != fsm.EventPullRequest { // a plan reads only the base branch
 		return nil
 	}
-	if err := mirrors.Refresh(a.prep, c, build); err != nil && a.prep.Err() == nil {
-		words.say("warning: branches and tags may be out of date: %v", err)
+	if err := mirrors.Refresh(a.prepCtx, c, build); err != nil && a.prepCtx.Err() == nil {
+		sysLog.logf("warning: branches and tags may be out of date: %v", err)
 	}
-	return a.prep.Err()
+	return a.prepCtx.Err()
 }

@@ -16,26 +16,26 @@ func (accessDenied) Error() string   { return "access denied" }
 func (accessDenied) Permanent() bool { return true }
 
 // refreshingFiles fails the fetch of each build with that build's error.
-type refreshingFiles struct {
-	*files
+type refreshingCheckout struct {
+	*fakeCheckout
 	errs      map[fsm.BuildID]error
 	refreshed chan fsm.BuildID
 }
 
-func (f refreshingFiles) EnsureFor(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+func (f refreshingCheckout) EnsureFor(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
 	return f.errs[build]
 }
 
-func (f refreshingFiles) Refresh(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
+func (f refreshingCheckout) Refresh(_ context.Context, _ fsm.Commit, build fsm.BuildID) error {
 	f.refreshed <- build
 	return errors.New("the server is down")
 }
 
 func TestOnlyThePlanOfAPullRequestRefreshesRefs(t *testing.T) {
-	n := newNode(t)
-	n.files.content = map[string]string{"narwhal.yml": "steps: [{command: make}]"}
+	n := newTestNode(t)
+	n.checkout.content = map[string]string{"narwhal.yml": "steps: [{command: make}]"}
 	refreshed := make(chan fsm.BuildID, 2)
-	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{files: n.files, refreshed: refreshed} }
+	n.adjust = func(c *Config) { c.Checkout = refreshingCheckout{fakeCheckout: n.checkout, refreshed: refreshed} }
 	n.start()
 	pull := commit()
 	pull.Event = fsm.EventPullRequest
@@ -43,7 +43,7 @@ func TestOnlyThePlanOfAPullRequestRefreshesRefs(t *testing.T) {
 		{Ref: ref(1, 0, 3), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}},
 		{Ref: ref(2, 0, 4), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: pull}},
 	}
-	n.leader.want(all...)
+	n.leader.assign(all...)
 	for _, a := range all {
 		if o := n.leader.awaitOutcome(t, a.Ref); o.Status != fsm.Passed {
 			t.Errorf("attempt %s: outcome is %+v", a.Ref, o)
@@ -52,23 +52,23 @@ func TestOnlyThePlanOfAPullRequestRefreshesRefs(t *testing.T) {
 	if len(refreshed) != 1 || <-refreshed != 2 {
 		t.Error("want one refresh, for build 2")
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 }
 
 func TestFetchErrorsAreMarkedPermanent(t *testing.T) {
-	n := newNode(t)
+	n := newTestNode(t)
 	errs := map[fsm.BuildID]error{1: fmt.Errorf("fetch: %w", accessDenied{}), 2: errors.New("connection reset")}
-	n.adjust = func(c *Config) { c.Checkout = refreshingFiles{files: n.files, errs: errs} }
+	n.adjust = func(c *Config) { c.Checkout = refreshingCheckout{fakeCheckout: n.checkout, errs: errs} }
 	n.start()
 	plan := link.Assignment{Ref: ref(1, 0, 3), Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}}
 	all := []link.Assignment{plan, job(ref(1, 1, 4)), job(ref(2, 1, 5))}
-	n.leader.want(all...)
+	n.leader.assign(all...)
 	for _, a := range all {
 		if o := n.leader.awaitOutcome(t, a.Ref); o.Cause != fsm.CauseCheckout || o.Permanent != (a.Ref.Job.Build == 1) {
 			t.Errorf("attempt %s: outcome is %+v", a.Ref, o)
 		}
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 }

@@ -22,7 +22,7 @@ func (r *Runner) dir(ref fsm.AttemptRef) string {
 
 // rename gives an attempt's folder its name, where a narwhal of before has made it: that had no
 // epoch in the names. A container that has it mounted doesn't notice.
-func (r *Runner) rename(ref fsm.AttemptRef) error {
+func (r *Runner) migrateDir(ref fsm.AttemptRef) error {
 	name := r.dir(ref)
 	if _, err := os.Lstat(name); ref.Token.Epoch <= 1 || !errors.Is(err, fs.ErrNotExist) {
 		return nil

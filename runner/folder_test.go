@@ -10,7 +10,7 @@ import (
 
 // TestFoldersOfBefore has a node of a restored cluster be upgraded: its attempts' folders had
 // no epoch in their names.
-func TestFoldersOfBefore(t *testing.T) {
+func TestMigrateDir(t *testing.T) {
 	r := &Runner{cfg: Config{Dir: t.TempDir()}}
 	root := filepath.Join(r.cfg.Dir, "attempts")
 	for _, name := range []string{"1.1-1", "2.1-1", "3.1-1", "3.1-1.2"} {
@@ -29,7 +29,7 @@ func TestFoldersOfBefore(t *testing.T) {
 		{4, 2, ""},           // it has none
 	} {
 		ref := fsm.AttemptRef{Job: fsm.JobID{Build: tt.build, Seq: 1}, N: 1, Token: fsm.Token{Epoch: tt.epoch, Index: 7}}
-		if err := r.rename(ref); err != nil {
+		if err := r.migrateDir(ref); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(filepath.Join(r.dir(ref), tt.want)); (err != nil) != (tt.want == "") {

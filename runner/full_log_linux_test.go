@@ -13,7 +13,7 @@ import (
 )
 
 // TestDiskIsFullForAWhile: what is written meanwhile is lost, and nothing after it.
-func TestDiskIsFullForAWhile(t *testing.T) {
+func TestJobLogRecoversFromFullDisk(t *testing.T) {
 	dir := smallDisk(t)
 	path, others := filepath.Join(dir, "log"), filepath.Join(dir, "others")
 	w, err := joblog.Create(path, 0)

@@ -11,7 +11,7 @@ import (
 )
 
 // TestHangWatch has a disk that may take 15 s, and is asked 5 s after it has answered.
-func TestHangWatch(t *testing.T) {
+func TestHangDetector(t *testing.T) {
 	for name, c := range map[string]struct {
 		idle     bool
 		takes    []time.Duration // in seconds, for each probe; no time for those after them
@@ -26,7 +26,7 @@ func TestHangWatch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := &hangWatch{after: 15 * time.Second, tell: func(bool) {}, matters: func() bool { return !c.idle }, log: slog.New(slog.DiscardHandler)}
+				h := &hangDetector{timeout: 15 * time.Second, notify: func(bool) {}, enabled: func() bool { return !c.idle }, log: slog.New(slog.DiscardHandler)}
 				h.probe = func() error {
 					if len(c.takes) > 0 {
 						time.Sleep(c.takes[0] * time.Second)
@@ -53,34 +53,34 @@ func TestHangWatch(t *testing.T) {
 
 // TestHangingDiskSilences a node only where its job could run elsewhere: alone it would lose
 // the attempt, and gain nothing.
-func TestHangingDiskSilences(t *testing.T) {
+func TestHungDiskStopsHeartbeats(t *testing.T) {
 	for name, others := range map[string]bool{"among others": true, "alone": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disk, answer := context.WithCancel(t.Context())
-				defer answer()
-				n := newNode(t)
+				disk, unblock := context.WithCancel(t.Context())
+				defer unblock()
+				n := newTestNode(t)
 				n.adjust = func(c *Config) { c.Others = func() bool { return others } }
 				n.probe = func() error { <-disk.Done(); return nil }
 				n.start()
 				a := ref(1, 1, 7)
-				n.leader.want(job(a))
-				n.m.awaitRun(t, a)
-				heardWithin := func(d time.Duration) (heard bool) {
+				n.leader.assign(job(a))
+				n.exec.awaitRun(t, a)
+				contactWithin := func(d time.Duration) (contact bool) {
 					n.leader.update(func() { n.leader.beats, n.leader.hellos = 0, nil })
 					time.Sleep(d)
-					n.leader.look(func() { heard = n.leader.beats > 0 || len(n.leader.hellos) > 0 })
-					return heard
+					n.leader.check(func() { contact = n.leader.beats > 0 || len(n.leader.hellos) > 0 })
+					return contact
 				}
 				time.Sleep(30 * time.Second) // 20 s for it to be noticed
-				if heard := heardWithin(time.Minute); heard == others {
-					t.Errorf("the leader hears of the node: %v, want %v", heard, !others)
+				if contact := contactWithin(time.Minute); contact == others {
+					t.Errorf("the leader hears of the node: %v, want %v", contact, !others)
 				}
-				answer()
-				if !heardWithin(10 * time.Second) {
+				unblock()
+				if !contactWithin(10 * time.Second) {
 					t.Error("the disk answers, and the node is silent")
 				}
-				n.end()
+				n.shutdown()
 			})
 		})
 	}

@@ -46,13 +46,13 @@ type Caches interface {
 var ErrNoBlob = errors.New("no node has it any more")
 
 // KeepLimits bound what one job may keep, in bytes. Zero is the default.
-type KeepLimits struct {
+type ArchiveLimits struct {
 	Cache     int64 // of one archive; 2 GiB
 	Artifacts int64 // of the archive; 1 GiB
 	Reports   int64 // of the archive of test reports; 64 MiB
 }
 
-func (l KeepLimits) filled() KeepLimits {
+func (l ArchiveLimits) withDefaults() ArchiveLimits {
 	l.Cache = cmp.Or(l.Cache, 2<<30)
 	l.Artifacts = cmp.Or(l.Artifacts, 1<<30)
 	l.Reports = cmp.Or(l.Reports, 64<<20)
@@ -62,55 +62,55 @@ func (l KeepLimits) filled() KeepLimits {
 // keeper moves archives between the attempts' folders and the blobs: what a job is
 // given before it starts, and what it leaves. It packs and unpacks nothing: that is
 // done in the job's own container, where the files are.
-type keeper struct {
+type archiveTransfer struct {
 	node   fsm.NodeID
 	blobs  Blobs
 	caches Caches
-	limits KeepLimits
+	limits ArchiveLimits
 	log    *slog.Logger
 	now    func() time.Time
 	// link lets an attempt's folder have the blob's own file. Only where the job
 	// can't write to what it is given.
-	link bool
+	hardLink bool
 }
 
 // say writes a line of narwhal's own into the attempt's log.
-type say func(format string, args ...any)
+type logFunc func(format string, args ...any)
 
 // bring gets what a job is given, and notes in the task what is to be unpacked and
 // what to be packed. The checkout is there, and nothing of the job has run yet.
-func (k *keeper) bring(ctx context.Context, t *executor.Task, say say) error {
+func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil { // a container's user reads it; the folder above is closed
 		return fmt.Errorf("make folder for archives: %w", err)
 	}
-	if err := k.bringCaches(ctx, t, say); err != nil {
+	if err := k.fetchCaches(ctx, t, logf); err != nil {
 		return err
 	}
-	return k.bringArtifacts(ctx, t, say)
+	return k.fetchArtifacts(ctx, t, logf)
 }
 
 // collect takes what a job has left, and gives the outcome with it. Its error is
 // ctx's: it can be called again then.
-func (k *keeper) collect(ctx context.Context, t executor.Task, o fsm.Outcome, say say) (fsm.Outcome, error) {
+func (k *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
 	if want := t.Work.Spec.Artifacts; want != nil {
 		if len(want.JUnit) > 0 {
-			o.Tests = k.reports(ctx, t)
+			o.Tests = k.summarizeTests(ctx, t)
 		}
-		if len(want.Paths) > 0 && wanted(want.When, o.Status) {
-			o = k.collectArtifacts(ctx, t, o, say)
+		if len(want.Paths) > 0 && shouldSaveArtifacts(want.When, o.Status) {
+			o = k.collectArtifacts(ctx, t, o, logf)
 		}
 	}
 	if o.Status == fsm.Passed {
-		k.collectCaches(ctx, t, say)
+		k.collectCaches(ctx, t, logf)
 	}
 	return o, ctx.Err()
 }
 
 // supply puts a blob's file into the folder of archives that a job is given.
-func (k *keeper) supply(ctx context.Context, t *executor.Task, b fsm.Blob, name string) error {
+func (k *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm.Blob, name string) error {
 	from, err := k.blobs.Path(ctx, b)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (k *keeper) supply(ctx context.Context, t *executor.Task, b fsm.Blob, name 
 	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if k.link {
+	if k.hardLink {
 		if err := os.Link(from, to); err == nil {
 			return nil
 		} // the two may lie on two disks
@@ -137,17 +137,17 @@ func copyTo(ctx context.Context, to, from string) (err error) {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(out, untilDone{ctx, in})
+	_, err = io.Copy(out, contextReader{ctx, in})
 	return errors.Join(err, out.Close())
 }
 
 // untilDone is a reader that ends with its context.
-type untilDone struct {
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (u untilDone) Read(p []byte) (int, error) {
+func (u contextReader) Read(p []byte) (int, error) {
 	if err := u.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -155,12 +155,12 @@ func (u untilDone) Read(p []byte) (int, error) {
 }
 
 // errOdd is returned for what a job has put in the place of an archive.
-var errOdd = errors.New("it is no regular file: the job has put something in its place")
+var errNotRegular = errors.New("it is no regular file: the job has put something in its place")
 
 // left opens an archive that a job has left; fs.ErrNotExist where there is none. The
 // folder is the job's, so that it is not trusted: no link in it is followed and no
 // fifo waited for.
-func left(t executor.Task, name string, limit int64) (*os.File, error) {
+func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 	root, err := os.OpenRoot(t.Dir)
 	if err != nil {
 		return nil, err
@@ -173,12 +173,12 @@ func left(t executor.Task, name string, limit int64) (*os.File, error) {
 			return nil, err
 		}
 		if info.IsDir() != (p == executor.OutDir) || !info.IsDir() && !info.Mode().IsRegular() {
-			return nil, errOdd
+			return nil, errNotRegular
 		}
 	}
 	f, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, syscall.ELOOP) {
-		return nil, errOdd
+		return nil, errNotRegular
 	}
 	if err != nil {
 		return nil, err
@@ -187,7 +187,7 @@ func left(t executor.Task, name string, limit int64) (*os.File, error) {
 	switch {
 	case err != nil:
 	case !info.Mode().IsRegular():
-		err = errOdd
+		err = errNotRegular
 	case info.Size() > limit:
 		err = fmt.Errorf("%w: it has %d bytes packed, and the limit is %d", archive.ErrTooLarge, info.Size(), limit)
 	default:
@@ -197,7 +197,7 @@ func left(t executor.Task, name string, limit int64) (*os.File, error) {
 }
 
 // store makes a blob of an archive, on this node and on a second one.
-func (k *keeper) store(ctx context.Context, f *os.File, limit int64, say say) (fsm.Blob, error) {
+func (k *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, logf logFunc) (fsm.Blob, error) {
 	digest, size, err := k.blobs.Put(ctx, f, limit)
 	if err != nil {
 		return fsm.Blob{}, err
@@ -205,7 +205,7 @@ func (k *keeper) store(ctx context.Context, f *os.File, limit int64, say say) (f
 	b := fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{k.node}}
 	second, err := k.blobs.Copy(ctx, b)
 	if err != nil {
-		say("it is kept on this node only: %v", err)
+		logf("it is kept on this node only: %v", err)
 		return b, nil
 	}
 	if second != "" {
@@ -216,23 +216,23 @@ func (k *keeper) store(ctx context.Context, f *os.File, limit int64, say say) (f
 
 // keptFile is what a node remembers of an attempt's caches over its own restart:
 // the job may have changed what their keys came from.
-const keptFile = "caches.json"
+const pendingCachesFile = "caches.json"
 
-func writeKept(t executor.Task, kept []kept) error {
-	data, err := json.Marshal(kept)
+func writePendingCaches(t executor.Task, caches []pendingCache) error {
+	data, err := json.Marshal(caches)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(t.Dir, keptFile), data, 0o600)
+	return os.WriteFile(filepath.Join(t.Dir, pendingCachesFile), data, 0o600)
 }
 
-func readKept(t executor.Task) (kept []kept, err error) {
-	data, err := os.ReadFile(filepath.Join(t.Dir, keptFile))
+func readPendingCaches(t executor.Task) (caches []pendingCache, err error) {
+	data, err := os.ReadFile(filepath.Join(t.Dir, pendingCachesFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &kept)
+		err = json.Unmarshal(data, &caches)
 	}
-	return kept, err
+	return caches, err
 }

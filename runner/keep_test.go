@@ -25,14 +25,14 @@ import (
 )
 
 // shelf is blobs as files, on this node and on "second".
-type shelf struct {
+type fakeBlobs struct {
 	dir    string
 	copied []string
 	alone  bool  // no other node takes copies
 	err    error // of Path
 }
 
-func (s *shelf) Put(_ context.Context, r io.Reader, limit int64) (string, int64, error) {
+func (s *fakeBlobs) Put(_ context.Context, r io.Reader, limit int64) (string, int64, error) {
 	data, err := io.ReadAll(r)
 	if err != nil || int64(len(data)) > limit {
 		return "", 0, fmt.Errorf("%d bytes: %w", len(data), errors.Join(err, errors.New("too large")))
@@ -42,7 +42,7 @@ func (s *shelf) Put(_ context.Context, r io.Reader, limit int64) (string, int64,
 	return digest, int64(len(data)), os.WriteFile(filepath.Join(s.dir, digest), data, 0o444)
 }
 
-func (s *shelf) Path(_ context.Context, b fsm.Blob) (string, error) {
+func (s *fakeBlobs) Path(_ context.Context, b fsm.Blob) (string, error) {
 	path := filepath.Join(s.dir, b.Digest)
 	if s.err != nil {
 		return "", s.err
@@ -53,7 +53,7 @@ func (s *shelf) Path(_ context.Context, b fsm.Blob) (string, error) {
 	return path, nil
 }
 
-func (s *shelf) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
+func (s *fakeBlobs) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
 	if s.alone {
 		return "", errors.New("there is no other node")
 	}
@@ -62,13 +62,13 @@ func (s *shelf) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
 }
 
 // index is the caches of the replicated state, as its newest entries come last.
-type index struct {
+type fakeCaches struct {
 	entries []fsm.CacheEntry
 	used    int
 	err     error
 }
 
-func (x *index) Find(_ context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error) {
+func (x *fakeCaches) Find(_ context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error) {
 	for i, prefix := range append([]string{key}, restore...) {
 		for _, scope := range scopes {
 			for _, e := range slices.Backward(x.entries) {
@@ -81,7 +81,7 @@ func (x *index) Find(_ context.Context, repo string, scopes []string, key string
 	return fsm.CacheEntry{}, false, x.err
 }
 
-func (x *index) Save(_ context.Context, e fsm.CacheEntry) error {
+func (x *fakeCaches) Save(_ context.Context, e fsm.CacheEntry) error {
 	if slices.ContainsFunc(x.entries, func(o fsm.CacheEntry) bool { return o.Repo == e.Repo && o.Scope == e.Scope && o.Key == e.Key }) {
 		return nil
 	}
@@ -89,39 +89,39 @@ func (x *index) Save(_ context.Context, e fsm.CacheEntry) error {
 	return nil
 }
 
-func (x *index) Used(context.Context, fsm.CacheEntry) error { x.used++; return nil }
+func (x *fakeCaches) Used(context.Context, fsm.CacheEntry) error { x.used++; return nil }
 
-func (x *index) Drop(_ context.Context, e fsm.CacheEntry) error {
+func (x *fakeCaches) Drop(_ context.Context, e fsm.CacheEntry) error {
 	x.entries = slices.DeleteFunc(x.entries, func(o fsm.CacheEntry) bool { return o.Key == e.Key && o.Scope == e.Scope })
 	return nil
 }
 
 // keptWorld is a keeper with its world, and what it has said.
-type keptWorld struct {
-	*keeper
-	t     *testing.T
-	shelf *shelf
-	index *index
-	now   time.Time
-	said  []string
+type archiveFixture struct {
+	*archiveTransfer
+	t         *testing.T
+	blobStore *fakeBlobs
+	index     *fakeCaches
+	now       time.Time
+	wantText  []string
 }
 
-func newKeptWorld(t *testing.T) *keptWorld {
-	w := &keptWorld{t: t, shelf: &shelf{dir: t.TempDir()}, index: &index{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
-	w.keeper = &keeper{node: "here", blobs: w.shelf, caches: w.index, log: slog.New(slog.DiscardHandler), now: func() time.Time { return w.now }, link: true}
+func newArchiveFixture(t *testing.T) *archiveFixture {
+	w := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
+	w.archiveTransfer = &archiveTransfer{node: "here", blobs: w.blobStore, caches: w.index, log: slog.New(slog.DiscardHandler), now: func() time.Time { return w.now }, hardLink: true}
 	return w
 }
 
-func (w *keptWorld) say(format string, args ...any) {
-	w.said = append(w.said, fmt.Sprintf(format, args...))
+func (w *archiveFixture) logf(format string, args ...any) {
+	w.wantText = append(w.wantText, fmt.Sprintf(format, args...))
 }
 
-func (w *keptWorld) heard(text string) bool {
-	return slices.ContainsFunc(w.said, func(line string) bool { return strings.Contains(line, text) })
+func (w *archiveFixture) logContains(text string) bool {
+	return slices.ContainsFunc(w.wantText, func(line string) bool { return strings.Contains(line, text) })
 }
 
 // task is an attempt whose checkout has the files.
-func (w *keptWorld) task(spec pipeline.Job, files map[string]string) executor.Task {
+func (w *archiveFixture) task(spec pipeline.Job, files map[string]string) executor.Task {
 	w.t.Helper()
 	dir := w.t.TempDir()
 	t := executor.Task{Dir: dir, Workspace: filepath.Join(dir, "src"), Work: link.Work{
@@ -138,7 +138,7 @@ func (w *keptWorld) task(spec pipeline.Job, files map[string]string) executor.Ta
 	return t
 }
 
-func (w *keptWorld) write(path, text string) {
+func (w *archiveFixture) write(path, text string) {
 	w.t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
 		w.t.Fatal(err)
@@ -146,7 +146,7 @@ func (w *keptWorld) write(path, text string) {
 }
 
 // leave packs files into an archive in the attempt's out folder.
-func (w *keptWorld) leave(t executor.Task, name string, files map[string]string) {
+func (w *archiveFixture) writeOutput(t executor.Task, name string, files map[string]string) {
 	w.t.Helper()
 	dir := w.t.TempDir()
 	for path, text := range files {
@@ -159,16 +159,16 @@ func (w *keptWorld) leave(t executor.Task, name string, files map[string]string)
 	w.write(filepath.Join(t.Dir, "out", name), buf.String())
 }
 
-func (w *keptWorld) bringAll(t *executor.Task) {
+func (w *archiveFixture) mustFetchInputs(t *executor.Task) {
 	w.t.Helper()
-	if err := w.bring(context.Background(), t, w.say); err != nil {
+	if err := w.fetchInputs(context.Background(), t, w.logf); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *keptWorld) end(t executor.Task, o fsm.Outcome) fsm.Outcome {
+func (w *archiveFixture) mustCollect(t executor.Task, o fsm.Outcome) fsm.Outcome {
 	w.t.Helper()
-	o, err := w.collect(context.Background(), t, o, w.say)
+	o, err := w.collect(context.Background(), t, o, w.logf)
 	if err != nil {
 		w.t.Error(err)
 	}
@@ -182,21 +182,21 @@ func gomod(policy pipeline.CachePolicy) pipeline.Job {
 var passedOutcome = fsm.Outcome{Status: fsm.Passed}
 
 // run is a job from its start to its end, that leaves a cache where it is asked to.
-func (w *keptWorld) run(spec pipeline.Job, sum string, o fsm.Outcome) executor.Task {
+func (w *archiveFixture) run(spec pipeline.Job, sum string, o fsm.Outcome) executor.Task {
 	t := w.task(spec, map[string]string{"go.sum": sum})
-	w.bringAll(&t)
+	w.mustFetchInputs(&t)
 	for _, c := range t.Caches {
-		w.leave(t, c.File, map[string]string{"x": sum})
+		w.writeOutput(t, c.File, map[string]string{"x": sum})
 	}
-	w.end(t, o)
+	w.mustCollect(t, o)
 	return t
 }
 
-func TestCacheFromRunToRun(t *testing.T) {
-	w := newKeptWorld(t)
+func TestCacheSaveAndRestore(t *testing.T) {
+	w := newArchiveFixture(t)
 	first := w.run(gomod(""), "one", passedOutcome)
-	if len(first.Restore) > 0 || len(first.Caches) != 1 || !w.heard("there is none yet") {
-		t.Errorf("the first run: %+v, %+v, %q", first.Restore, first.Caches, w.said)
+	if len(first.Restore) > 0 || len(first.Caches) != 1 || !w.logContains("there is none yet") {
+		t.Errorf("the first run: %+v, %+v, %q", first.Restore, first.Caches, w.wantText)
 	}
 	if len(w.index.entries) != 1 {
 		t.Fatalf("the index has %+v", w.index.entries)
@@ -240,7 +240,7 @@ func TestCachePolicies(t *testing.T) {
 		{"", fsm.Passed, 1, 1}, {pipeline.CachePull, fsm.Passed, 1, 0}, {pipeline.CachePush, fsm.Passed, 0, 1},
 		{"", fsm.Failed, 1, 0}, {"", fsm.Errored, 1, 0}, {"", fsm.Canceled, 1, 0}, {pipeline.CachePush, fsm.Failed, 0, 0},
 	} {
-		w := newKeptWorld(t)
+		w := newArchiveFixture(t)
 		w.run(gomod(""), "one", passedOutcome)
 		got := w.run(gomod(c.policy), "two", fsm.Outcome{Status: c.outcome})
 		if len(got.Restore) != c.restores || len(w.index.entries)-1 != c.saves {
@@ -251,7 +251,7 @@ func TestCachePolicies(t *testing.T) {
 
 // A job that only pushes renews its key; who pulls gets what it left last.
 func TestCacheIsReplaced(t *testing.T) {
-	w := newKeptWorld(t)
+	w := newArchiveFixture(t)
 	nightly := pipeline.Job{Cache: []pipeline.Cache{{Key: "deps", Paths: []string{"vendor"}, Policy: pipeline.CachePush}}}
 	w.run(nightly, "one", passedOutcome)
 	first := w.index.entries[0]
@@ -262,47 +262,47 @@ func TestCacheIsReplaced(t *testing.T) {
 }
 
 // Whatever becomes of a cache, it fails no job.
-func TestCacheTrouble(t *testing.T) {
-	w := newKeptWorld(t)
+func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
+	w := newArchiveFixture(t)
 	w.run(gomod(""), "one", passedOutcome)
 	w.index.err = errors.New("no leader")
-	if got := w.run(gomod(""), "one", passedOutcome); len(got.Restore) > 0 || !w.heard("no leader") {
-		t.Errorf("an index that can't be asked: %q", w.said)
+	if got := w.run(gomod(""), "one", passedOutcome); len(got.Restore) > 0 || !w.logContains("no leader") {
+		t.Errorf("an index that can't be asked: %q", w.wantText)
 	}
-	w = newKeptWorld(t)
+	w = newArchiveFixture(t)
 	w.run(gomod(""), "one", passedOutcome)
-	w.shelf.err = errors.New("the line is cut")
-	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 || len(w.index.entries) != 1 || !w.heard("the line is cut") {
-		t.Errorf("a holder that is away is no reason to forget it: %+v, %q", w.index.entries, w.said)
+	w.blobStore.err = errors.New("the line is cut")
+	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 || len(w.index.entries) != 1 || !w.logContains("the line is cut") {
+		t.Errorf("a holder that is away is no reason to forget it: %+v, %q", w.index.entries, w.wantText)
 	}
-	w.shelf.err = fmt.Errorf("everybody says so: %w", ErrNoBlob)
-	if w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(w.index.entries) > 0 || !w.heard("it is lost") {
-		t.Errorf("a lost one: %+v, %q", w.index.entries, w.said)
+	w.blobStore.err = fmt.Errorf("everybody says so: %w", ErrNoBlob)
+	if w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(w.index.entries) > 0 || !w.logContains("it is lost") {
+		t.Errorf("a lost one: %+v, %q", w.index.entries, w.wantText)
 	}
-	w.shelf.err, w.shelf.alone = nil, true
+	w.blobStore.err, w.blobStore.alone = nil, true
 	w.run(gomod(""), "one", passedOutcome)
-	if len(w.index.entries) != 1 || len(w.index.entries[0].Blob.Holders) != 1 || !w.heard("on this node only") {
+	if len(w.index.entries) != 1 || len(w.index.entries[0].Blob.Holders) != 1 || !w.logContains("on this node only") {
 		t.Errorf("without a second node: %+v", w.index.entries)
 	}
 	w.limits.Cache = 10
-	if w.run(gomod(""), "large", passedOutcome); len(w.index.entries) != 1 || !w.heard("the limit is 10") {
-		t.Errorf("over the limit: %+v, %q", w.index.entries, w.said)
+	if w.run(gomod(""), "large", passedOutcome); len(w.index.entries) != 1 || !w.logContains("the limit is 10") {
+		t.Errorf("over the limit: %+v, %q", w.index.entries, w.wantText)
 	}
 	task := w.task(gomod(""), nil)
 	task.Work.Scopes = nil
-	if w.bringAll(&task); len(task.Caches) > 0 {
+	if w.mustFetchInputs(&task); len(task.Caches) > 0 {
 		t.Errorf("without a scope: %+v", task.Caches)
 	}
 }
 
 // After a restart of the node the job's own changes to its files count for nothing.
-func TestKeyIsKeptOverARestart(t *testing.T) {
-	w := newKeptWorld(t)
+func TestCacheKeySurvivesRestart(t *testing.T) {
+	w := newArchiveFixture(t)
 	task := w.task(gomod(""), map[string]string{"go.sum": "one"})
-	w.bringAll(&task)
+	w.mustFetchInputs(&task)
 	w.write(filepath.Join(task.Workspace, "go.sum"), "changed by the job")
-	w.leave(task, "cache-0.tar.zst", map[string]string{"x": "y"})
-	w.end(executor.Task{Dir: task.Dir, Workspace: task.Workspace, Work: task.Work}, passedOutcome)
+	w.writeOutput(task, "cache-0.tar.zst", map[string]string{"x": "y"})
+	w.mustCollect(executor.Task{Dir: task.Dir, Workspace: task.Workspace, Work: task.Work}, passedOutcome)
 	w.run(gomod(""), "one", passedOutcome)
 	if len(w.index.entries) != 1 {
 		t.Errorf("%+v", w.index.entries)
@@ -310,7 +310,7 @@ func TestKeyIsKeptOverARestart(t *testing.T) {
 }
 
 func TestChecksums(t *testing.T) {
-	w := newKeptWorld(t)
+	w := newArchiveFixture(t)
 	task := w.task(pipeline.Job{}, map[string]string{"go.sum": "s", "a/package-lock.json": "1", "b/package-lock.json": "2", "d/f": ""})
 	for name, target := range map[string]string{"in": "go.sum", "out": "/etc/passwd", "loop": "loop"} {
 		if err := os.Symlink(target, filepath.Join(task.Workspace, name)); err != nil {
@@ -319,7 +319,7 @@ func TestChecksums(t *testing.T) {
 	}
 	sum := func(text string) string {
 		t.Helper()
-		got, err := (&checksums{dir: task.Workspace, say: w.say}).replace(context.Background(), text)
+		got, err := (&checksums{dir: task.Workspace, logf: w.logf}).replace(context.Background(), text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -335,9 +335,9 @@ func TestChecksums(t *testing.T) {
 		}
 	}
 	for _, none := range []string{"missing", "*.missing", "out", "loop", "../src/go.sum", "/etc/passwd", "d", "[", ""} {
-		w.said = nil
-		if got := sum("k-${checksum:" + none + "}"); got != "k-none" || len(w.said) != 1 {
-			t.Errorf("%q became %q, and was told %q", none, got, w.said)
+		w.wantText = nil
+		if got := sum("k-${checksum:" + none + "}"); got != "k-none" || len(w.wantText) != 1 {
+			t.Errorf("%q became %q, and was told %q", none, got, w.wantText)
 		}
 	}
 	if got := sum("${checksum:in}"); got == "none" {
@@ -349,24 +349,24 @@ func TestChecksums(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := (&checksums{dir: task.Workspace, say: w.say}).replace(ctx, "${checksum:go.sum}"); !errors.Is(err, context.Canceled) {
+	if _, err := (&checksums{dir: task.Workspace, logf: w.logf}).replace(ctx, "${checksum:go.sum}"); !errors.Is(err, context.Canceled) {
 		t.Errorf("want canceled, got %v", err)
 	}
 }
 
-func TestArtifactsFromJobToJob(t *testing.T) {
-	w := newKeptWorld(t)
-	w.link = false
+func TestArtifactsPassBetweenJobs(t *testing.T) {
+	w := newArchiveFixture(t)
+	w.hardLink = false
 	build := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}, ExpireIn: time.Hour}}, nil)
-	w.leave(build, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
-	o := w.end(build, passedOutcome)
+	w.writeOutput(build, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+	o := w.mustCollect(build, passedOutcome)
 	a := o.Artifacts
 	if a == nil || a.Files != 1 || a.Bytes != 6 || !a.ExpireAt.Equal(w.now.Add(time.Hour)) || len(a.Archive.Holders) != 2 {
 		t.Fatalf("left %+v, %+v", o, a)
 	}
 	test := w.task(pipeline.Job{}, nil)
 	test.Work.Artifacts = map[string]fsm.Artifacts{"build": *a, "also": *a}
-	w.bringAll(&test)
+	w.mustFetchInputs(&test)
 	if len(test.Restore) != 2 || test.Restore[0].Name != "artifacts of job also" || test.Restore[1].Archive != "artifacts-1.tar.zst" || test.Restore[1].Optional {
 		t.Errorf("gives %+v", test.Restore)
 	}
@@ -382,19 +382,19 @@ func TestArtifactsFromJobToJob(t *testing.T) {
 	if data, err := os.ReadFile(filepath.Join(to, "dist/app")); err != nil || string(data) != "binary" {
 		t.Errorf("%q, %v", data, err)
 	}
-	w.shelf.err = ErrNoBlob
-	err = w.bring(context.Background(), &test, w.say)
-	if o := errored(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "the artifacts of job also could not be had: no node has it") {
+	w.blobStore.err = ErrNoBlob
+	err = w.fetchInputs(context.Background(), &test, w.logf)
+	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "the artifacts of job also could not be had: no node has it") {
 		t.Errorf("lost ones: %+v", o)
 	}
 	w.now = w.now.Add(2 * time.Hour)
-	err = w.bring(context.Background(), &test, w.say)
-	if o := errored(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
+	err = w.fetchInputs(context.Background(), &test, w.logf)
+	if o := erroredOutcome(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
 		t.Errorf("expired ones: %+v", o)
 	}
 }
 
-func TestWhenArtifactsAreKept(t *testing.T) {
+func TestArtifactsWhen(t *testing.T) {
 	for _, c := range []struct {
 		on   pipeline.RunOn
 		s    fsm.Status
@@ -403,19 +403,19 @@ func TestWhenArtifactsAreKept(t *testing.T) {
 		{pipeline.OnSuccess, fsm.Passed, true}, {pipeline.OnSuccess, fsm.Failed, false}, {pipeline.OnFailure, fsm.Passed, false}, {pipeline.OnFailure, fsm.Failed, true},
 		{pipeline.Always, fsm.Passed, true}, {pipeline.Always, fsm.Failed, true}, {pipeline.Always, fsm.Errored, false}, {pipeline.Always, fsm.Canceled, false},
 	} {
-		w := newKeptWorld(t)
+		w := newArchiveFixture(t)
 		task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: c.on}}, nil)
-		w.leave(task, executor.ArtifactsFile, map[string]string{"x": "x"})
-		if o := w.end(task, fsm.Outcome{Status: c.s}); (o.Artifacts != nil) != c.want || o.Status != c.s {
+		w.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
+		if o := w.mustCollect(task, fsm.Outcome{Status: c.s}); (o.Artifacts != nil) != c.want || o.Status != c.s {
 			t.Errorf("%q, %s: %+v", c.on, c.s, o)
 		}
 	}
 }
 
 // What lies in out is the job's: it may have put anything there.
-func TestHostileOut(t *testing.T) {
+func TestUntrustedOutputDirectory(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always, JUnit: []string{"*.xml"}}}
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		put  func(dir, file string) error // in the place of the archive
 		want string
 	}{
@@ -433,63 +433,63 @@ func TestHostileOut(t *testing.T) {
 			return errors.Join(os.Remove(filepath.Join(dir, "out")), os.WriteFile(filepath.Join(dir, "out"), nil, 0o666))
 		}, "no regular file"},
 	} {
-		w := newKeptWorld(t)
-		w.limits = KeepLimits{Artifacts: 2000, Reports: 2000}
+		w := newArchiveFixture(t)
+		w.limits = ArchiveLimits{Artifacts: 2000, Reports: 2000}
 		task := w.task(spec, nil)
 		if err := c.put(task.Dir, filepath.Join(task.Dir, "out", executor.ArtifactsFile)); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.HasPrefix(what, "out") {
+		if !strings.HasPrefix(name, "out") {
 			if err := c.put(task.Dir, filepath.Join(task.Dir, "out", executor.JUnitFile)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		o := w.end(task, passedOutcome)
+		o := w.mustCollect(task, passedOutcome)
 		if o.Status != fsm.Errored || o.Artifacts != nil || !strings.Contains(o.Message, c.want) {
-			t.Errorf("%s: %+v", what, o)
+			t.Errorf("%s: %+v", name, o)
 		}
 		if o.Tests == nil || len(o.Tests.Broken) != 1 || !strings.Contains(o.Tests.Broken[0], c.want) {
-			t.Errorf("%s: reports are %+v", what, o.Tests)
+			t.Errorf("%s: reports are %+v", name, o.Tests)
 		}
-		if o := w.end(task, fsm.Outcome{Status: fsm.Failed}); o.Status != fsm.Failed || !w.heard(c.want) {
-			t.Errorf("%s: a job that failed: %+v, %q", what, o, w.said)
+		if o := w.mustCollect(task, fsm.Outcome{Status: fsm.Failed}); o.Status != fsm.Failed || !w.logContains(c.want) {
+			t.Errorf("%s: a job that failed: %+v, %q", name, o, w.wantText)
 		}
-		if names, err := os.ReadDir(w.shelf.dir); err != nil || len(names) > 0 {
-			t.Errorf("%s: stored %v, %v", what, names, err)
+		if names, err := os.ReadDir(w.blobStore.dir); err != nil || len(names) > 0 {
+			t.Errorf("%s: stored %v, %v", name, names, err)
 		}
 	}
 }
 
 // A node that goes away in the middle takes it all again after its restart.
-func TestCollectIsGivenUp(t *testing.T) {
-	w := newKeptWorld(t)
+func TestCollectCanBeRetried(t *testing.T) {
+	w := newArchiveFixture(t)
 	task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always}}, nil)
-	w.leave(task, executor.ArtifactsFile, map[string]string{"x": "x"})
+	w.writeOutput(task, executor.ArtifactsFile, map[string]string{"x": "x"})
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, s := range []fsm.Status{fsm.Passed, fsm.Failed} {
-		if _, err := w.collect(ctx, task, fsm.Outcome{Status: s}, w.say); !errors.Is(err, context.Canceled) {
+		if _, err := w.collect(ctx, task, fsm.Outcome{Status: s}, w.logf); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: want canceled, got %v", s, err)
 		}
-		if o := w.end(task, fsm.Outcome{Status: s}); o.Artifacts == nil || o.Status != s {
+		if o := w.mustCollect(task, fsm.Outcome{Status: s}); o.Artifacts == nil || o.Status != s {
 			t.Errorf("%s, again: %+v", s, o)
 		}
 	}
 }
 
-func TestReportsAreSummedUp(t *testing.T) {
-	w := newKeptWorld(t)
+func TestJUnitSummary(t *testing.T) {
+	w := newArchiveFixture(t)
 	task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{JUnit: []string{"r/*.xml"}}}, nil)
-	if o := w.end(task, passedOutcome); o.Tests != nil || o.Status != fsm.Passed {
+	if o := w.mustCollect(task, passedOutcome); o.Tests != nil || o.Status != fsm.Passed {
 		t.Errorf("without reports: %+v", o)
 	}
-	w.leave(task, executor.JUnitFile, map[string]string{
+	w.writeOutput(task, executor.JUnitFile, map[string]string{
 		"r/a.xml": `<testsuite name="s"><testcase name="one"/><testcase name="two"><failure>no</failure></testcase></testsuite>`,
 		"r/b.xml": `<testsuites><testsuite><testcase name="three"><skipped/></testcase></testsuite></testsuites>`,
 		"r/c.xml": `no report`,
 	})
 	for _, s := range []fsm.Status{fsm.Passed, fsm.Failed, fsm.Errored} {
-		o := w.end(task, fsm.Outcome{Status: s})
+		o := w.mustCollect(task, fsm.Outcome{Status: s})
 		r := o.Tests
 		if r == nil || r.Passed != 1 || r.Failed != 1 || r.Skipped != 1 || r.Failures[0].Text != "no" || len(r.Broken) != 1 || o.Status != s {
 			t.Errorf("%s: %+v", s, r)
@@ -499,40 +499,40 @@ func TestReportsAreSummedUp(t *testing.T) {
 
 // Artifacts that can't be kept because of what they are end the job where it ran: it
 // would leave the same on another node. What the node is to blame for is run again.
-func TestArtifactsThatCannotBeKept(t *testing.T) {
+func TestArtifactSaveFailureCause(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}}}
 	for name, c := range map[string]struct {
-		leave func(w *keptWorld, task executor.Task)
-		cause fsm.Cause
-		says  string
+		leave   func(w *archiveFixture, task executor.Task)
+		cause   fsm.Cause
+		wantErr string
 	}{
-		"too large": {func(w *keptWorld, task executor.Task) {
+		"too large": {func(w *archiveFixture, task executor.Task) {
 			w.limits.Artifacts = 10
-			w.leave(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
 		}, fsm.CauseConfig, "too large: "},
-		"too large unpacked": {func(w *keptWorld, task executor.Task) {
+		"too large unpacked": {func(w *archiveFixture, task executor.Task) {
 			w.limits.Artifacts = 1000
-			w.leave(task, executor.ArtifactsFile, map[string]string{"dist/app": strings.Repeat("0", 17_000)})
+			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": strings.Repeat("0", 17_000)})
 		}, fsm.CauseConfig, "too large: "},
-		"no archive": {func(w *keptWorld, task executor.Task) {
+		"no archive": {func(w *archiveFixture, task executor.Task) {
 			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile), "what the job wrote in its place")
 		}, fsm.CauseConfig, "corrupt archive"},
-		"no file": {func(w *keptWorld, task executor.Task) {
+		"no file": {func(w *archiveFixture, task executor.Task) {
 			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile, "x"), "")
 		}, fsm.CauseConfig, "no regular file"},
-		"no disk": {func(w *keptWorld, task executor.Task) {
-			w.leave(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
-			if err := os.RemoveAll(w.shelf.dir); err != nil {
+		"no disk": {func(w *archiveFixture, task executor.Task) {
+			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
+			if err := os.RemoveAll(w.blobStore.dir); err != nil {
 				t.Fatal(err)
 			}
 		}, fsm.CauseNodeLost, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newKeptWorld(t)
+			w := newArchiveFixture(t)
 			task := w.task(spec, nil)
 			c.leave(w, task)
-			o := w.end(task, passedOutcome)
-			if o.Status != fsm.Errored || o.Cause != c.cause || o.Artifacts != nil || !strings.Contains(o.Message, c.says) {
+			o := w.mustCollect(task, passedOutcome)
+			if o.Status != fsm.Errored || o.Cause != c.cause || o.Artifacts != nil || !strings.Contains(o.Message, c.wantErr) {
 				t.Errorf("it ended %s (%s): %s", o.Status, o.Cause, o.Message)
 			}
 		})
@@ -541,16 +541,16 @@ func TestArtifactsThatCannotBeKept(t *testing.T) {
 
 // Each kind of archive is bounded by its own limit while it is packed, not only when
 // it is kept.
-func TestArchivesAreBoundedWhereTheyArePacked(t *testing.T) {
-	n := newNode(t)
-	n.adjust = func(c *Config) { c.Keep = KeepLimits{Cache: 7, Artifacts: 5} }
+func TestArchiveLimitsReachTheExecutor(t *testing.T) {
+	n := newTestNode(t)
+	n.adjust = func(c *Config) { c.Keep = ArchiveLimits{Cache: 7, Artifacts: 5} }
 	n.start()
 	a := ref(1, 1, 7)
-	n.leader.want(job(a))
-	if task := n.m.awaitRun(t, a).task; task.CacheLimit != 7 || task.ArtifactsLimit != 5 {
+	n.leader.assign(job(a))
+	if task := n.exec.awaitRun(t, a).task; task.CacheLimit != 7 || task.ArtifactsLimit != 5 {
 		t.Errorf("the limits are %d and %d", task.CacheLimit, task.ArtifactsLimit)
 	}
-	n.m.exit(a, passed())
-	n.settled()
-	n.end()
+	n.exec.exit(a, passed())
+	n.awaitAllClosed()
+	n.shutdown()
 }

@@ -18,22 +18,22 @@ import (
 )
 
 // keeping is a machine that keeps jobs that have failed.
-type keeping struct {
-	*machine
+type retainingExecutor struct {
+	*fakeExecutor
 	kept []fsm.AttemptRef
 }
 
-func (k *keeping) Revive(_ context.Context, t executor.Task, _ time.Time) error {
+func (k *retainingExecutor) Revive(_ context.Context, t executor.Task, _ time.Time) error {
 	k.update(func() { k.kept = append(k.kept, t.Ref) })
 	return nil
 }
 
-func (k *keeping) EnterKept(context.Context, executor.Task) (io.ReadWriteCloser, error) {
+func (k *retainingExecutor) EnterKept(context.Context, executor.Task) (io.ReadWriteCloser, error) {
 	conn, _ := net.Pipe()
 	return conn, nil
 }
 
-func (k *keeping) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
+func (k *retainingExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) error {
 	k.mu.Lock()
 	kept := slices.Clone(k.kept)
 	k.mu.Unlock()
@@ -48,113 +48,113 @@ func memory(bytes int64) func(*pipeline.Job) {
 
 // TestKeepsWhatHasFailed lets people into jobs that have failed, over a restart, until
 // another job needs the room.
-func TestKeepsWhatHasFailed(t *testing.T) {
-	n := newNode(t)
-	m := &keeping{machine: n.m}
+func TestFailedJobsAreRetained(t *testing.T) {
+	n := newTestNode(t)
+	m := &retainingExecutor{fakeExecutor: n.exec}
 	n.adjust = func(c *Config) {
 		c.Executor, c.KeepFailed, c.LeaveRunning, c.Node.Capacity.Memory = m, time.Hour, true, 100
 	}
 	n.start()
-	failed, also, passes, next := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9), ref(4, 1, 10)
-	n.leader.want(job(failed, memory(60)), job(also, memory(60)), job(passes))
-	for _, r := range []fsm.AttemptRef{failed, also, passes} {
-		n.m.awaitRun(t, r)
+	failed, alsoFailed, passes, next := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9), ref(4, 1, 10)
+	n.leader.assign(job(failed, memory(60)), job(alsoFailed, memory(60)), job(passes))
+	for _, r := range []fsm.AttemptRef{failed, alsoFailed, passes} {
+		n.exec.awaitRun(t, r)
 	}
-	n.m.exit(passes, passed())
-	for _, r := range []fsm.AttemptRef{failed, also} {
-		n.m.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 1})
+	n.exec.exit(passes, passed())
+	for _, r := range []fsm.AttemptRef{failed, alsoFailed} {
+		n.exec.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 1})
 		if o := n.leader.awaitOutcome(t, r); o.Status != fsm.Failed {
 			t.Errorf("outcome is %+v", o)
 		}
-		n.m.await(t, r.String()+" to be kept", func() bool { return slices.Contains(m.kept, r) })
+		n.exec.await(t, r.String()+" to be kept", func() bool { return slices.Contains(m.kept, r) })
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 	n.start()
 	enter := func(r fsm.AttemptRef) (io.Closer, error) { return n.r.Enter(context.Background(), r.Job, r.N) }
 	in, err := enter(failed)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := enter(also); !errors.Is(err, ErrCrowded) {
+	if _, err := enter(alsoFailed); !errors.Is(err, ErrNoMemory) {
 		t.Errorf("there is room for one, and for another: %v", err)
 	}
 	_ = in.Close()
-	if in, err = enter(also); err != nil {
+	if in, err = enter(alsoFailed); err != nil {
 		t.Errorf("the first has left: %v", err)
 	}
 	if _, err := enter(passes); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("what passed is entered: %v", err)
 	}
-	n.r.tidyOnce(t.Context(), time.Now())
-	if _, err := os.Stat(n.r.workspace(also)); err != nil {
+	n.r.cleanup(t.Context(), time.Now())
+	if _, err := os.Stat(n.r.workspace(alsoFailed)); err != nil {
 		t.Errorf("its checkout is tidied away: %v", err)
 	}
-	n.leader.want(job(next, memory(60)))
-	n.m.await(t, "the one with somebody inside to go", func() bool { return slices.Equal(m.kept, []fsm.AttemptRef{failed}) })
+	n.leader.assign(job(next, memory(60)))
+	n.exec.await(t, "the one with somebody inside to go", func() bool { return slices.Equal(m.kept, []fsm.AttemptRef{failed}) })
 	_ = in.Close()
-	n.m.awaitRun(t, next)
-	n.m.exit(next, passed())
-	n.settled()
-	n.end()
-	if _, err := os.Stat(n.r.workspace(also)); !errors.Is(err, os.ErrNotExist) {
+	n.exec.awaitRun(t, next)
+	n.exec.exit(next, passed())
+	n.awaitAllClosed()
+	n.shutdown()
+	if _, err := os.Stat(n.r.workspace(alsoFailed)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the checkout of what had to go is there: %v", err)
 	}
 }
 
 // TestKeepsNothingForLong has the time of a job that has failed end.
-func TestKeepsNothingForLong(t *testing.T) {
-	n := newNode(t)
-	m := &keeping{machine: n.m}
+func TestRetainedJobExpires(t *testing.T) {
+	n := newTestNode(t)
+	m := &retainingExecutor{fakeExecutor: n.exec}
 	n.adjust = func(c *Config) { c.Executor, c.KeepFailed = m, 10*time.Millisecond }
 	n.start()
 	r := ref(1, 1, 7)
-	n.leader.want(job(r))
-	n.m.awaitRun(t, r)
-	n.m.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+	n.leader.assign(job(r))
+	n.exec.awaitRun(t, r)
+	n.exec.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
 	n.leader.awaitOutcome(t, r)
-	n.settled()
-	n.m.await(t, "it to go", func() bool { return len(n.r.kept.all()) == 0 && len(m.kept) == 0 })
-	n.end()
+	n.awaitAllClosed()
+	n.exec.await(t, "it to go", func() bool { return len(n.r.retained.all()) == 0 && len(m.kept) == 0 })
+	n.shutdown()
 }
 
 // TestKeepsAFew has the oldest go for one more.
-func TestKeepsAFew(t *testing.T) {
+func TestOldestRetainedJobIsEvicted(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
-	k := openKept(t.TempDir()+"/kept", quiet)
+	k := loadRetained(t.TempDir()+"/kept", quiet)
 	now := time.Now()
-	for i := range maxKept + 2 {
-		if err := k.add(&keptJob{Ref: ref(i+1, 1, 7), Until: now.Add(time.Minute)}); err != nil {
+	for i := range maxRetained + 2 {
+		if err := k.add(&retainedJob{Ref: ref(i+1, 1, 7), Until: now.Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	gone, next, err := k.over(now)
+	gone, next, err := k.removeExpired(now)
 	if err != nil || len(gone) != 2 || gone[0].Ref.Job.Build != 1 || next != time.Minute {
 		t.Errorf("%d go, the next in %s: %v", len(gone), next, err)
 	}
-	again := openKept(k.path, quiet)
-	if len(again.all()) != maxKept || again.all()[0].Ref != ref(3, 1, 7) {
+	again := loadRetained(k.path, quiet)
+	if len(again.all()) != maxRetained || again.all()[0].Ref != ref(3, 1, 7) {
 		t.Errorf("%d are on the disk", len(again.all()))
 	}
 }
 
 // TestKeepsNothingUnreadable starts with the list that an earlier version leaves where the
 // power fails: the node is worth more than what it kept.
-func TestKeepsNothingUnreadable(t *testing.T) {
-	n := newNode(t)
-	var said logged
-	n.adjust = func(c *Config) { c.Log = slog.New(slog.NewTextHandler(&said, nil)) }
+func TestUnreadableRetainedListIsIgnored(t *testing.T) {
+	n := newTestNode(t)
+	var logs logBuffer
+	n.adjust = func(c *Config) { c.Log = slog.New(slog.NewTextHandler(&logs, nil)) }
 	for _, text := range []string{"", `[{"ref":`} {
 		if err := os.WriteFile(filepath.Join(n.dir, "failed-jobs.json"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
-		if kept := n.r.kept.all(); len(kept) > 0 {
+		if kept := n.r.retained.all(); len(kept) > 0 {
 			t.Errorf("of %q it has kept %d", text, len(kept))
 		}
-		n.end()
+		n.shutdown()
 	}
-	if times := said.count("can't be read"); times != 2 {
+	if times := logs.count("can't be read"); times != 2 {
 		t.Errorf("it was said %d times", times)
 	}
 }

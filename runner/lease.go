@@ -15,13 +15,13 @@ import (
 type lease struct {
 	ttl time.Duration
 
-	mu      sync.Mutex
-	seq     uint64
-	sent    map[uint64]time.Time
-	until   time.Time
-	first   time.Time     // until when adopted jobs go on without one
-	granted chan struct{} // closed with the first acknowledgement
-	renewed chan struct{} // holds a token after an acknowledgement
+	mu           sync.Mutex
+	seq          uint64
+	sent         map[uint64]time.Time
+	until        time.Time
+	adoptedUntil time.Time     // until when adopted jobs go on without one
+	granted      chan struct{} // closed with the first acknowledgement
+	renewed      chan struct{} // holds a token after an acknowledgement
 }
 
 func newLease(ttl time.Duration) *lease {
@@ -31,14 +31,14 @@ func newLease(ttl time.Duration) *lease {
 // begin gives what was adopted time to hear of a leader: nobody here knows when the last
 // one was heard. Jobs whose supervisor holds the lease itself may end earlier; those of
 // versions before that have no other.
-func (l *lease) begin(now time.Time) {
+func (l *lease) startAdoptionGrace(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.first = now.Add(l.ttl)
+	l.adoptedUntil = now.Add(l.ttl)
 }
 
 // beat numbers a beat that is sent now.
-func (l *lease) beat(now time.Time) uint64 {
+func (l *lease) recordHeartbeat(now time.Time) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seq++
@@ -48,7 +48,7 @@ func (l *lease) beat(now time.Time) uint64 {
 
 // forget drops the beats of a stream that has ended: an answer to them can't
 // come any more.
-func (l *lease) forget() {
+func (l *lease) clearPending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.sent)
@@ -69,7 +69,7 @@ func (l *lease) ack(seq uint64) (until time.Time, ok bool) {
 }
 
 // hold has the lease until then.
-func (l *lease) hold(until time.Time) {
+func (l *lease) extend(until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until = until
@@ -78,31 +78,31 @@ func (l *lease) hold(until time.Time) {
 	default:
 		close(l.granted)
 	}
-	token(l.renewed)
+	signal(l.renewed)
 }
 
 // waiting is how long the oldest beat has gone without an answer.
-func (l *lease) waiting(now time.Time) time.Duration {
+func (l *lease) oldestPending(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var most time.Duration
+	var oldest time.Duration
 	for _, at := range l.sent {
-		most = max(most, now.Sub(at))
+		oldest = max(oldest, now.Sub(at))
 	}
-	return most
+	return oldest
 }
 
-func (l *lease) left(now time.Time) time.Duration {
+func (l *lease) remaining(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.until.Sub(now)
 }
 
 // patience is left, or what adopted jobs have without a lease.
-func (l *lease) patience(now time.Time) time.Duration {
+func (l *lease) timeUntilFence(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(l.until.Sub(now), l.first.Sub(now))
+	return max(l.until.Sub(now), l.adoptedUntil.Sub(now))
 }
 
 // renewer is an executor whose jobs end by themselves when the lease has run out.
@@ -111,21 +111,21 @@ type renewer interface {
 }
 
 // heard takes the leader's word that it has beat seq.
-func (r *Runner) heard(seq uint64) {
+func (r *Runner) renewLease(seq uint64) {
 	until, ok := r.lease.ack(seq)
 	if !ok {
 		return
 	}
-	had := r.lease.left(time.Now()) > 0
+	wasValid := r.lease.remaining(time.Now()) > 0
 	// First: a job that begins by the new lease goes by what is written there.
 	if e, is := r.cfg.Executor.(renewer); is {
 		if err := e.Renew(until); err != nil {
 			r.log.Warn("jobs that must not run twice will be stopped", "error", err)
 		}
 	}
-	r.lease.hold(until)
-	if !had {
-		r.nudge() // what waited for a lease may start
+	r.lease.extend(until)
+	if !wasValid {
+		r.wake() // what waited for a lease may start
 	}
 }
 
@@ -138,16 +138,16 @@ func (r *Runner) awaitLease(a *attempt) error {
 	select {
 	case <-r.lease.granted:
 		return nil
-	case <-a.prep.Done():
-		return context.Cause(a.prep)
+	case <-a.prepCtx.Done():
+		return context.Cause(a.prepCtx)
 	}
 }
 
 // watchLease stops what must not outlive the lease, whenever it has run out.
 func (r *Runner) watchLease(ctx context.Context) error {
 	for ctx.Err() == nil {
-		left := r.lease.patience(time.Now())
-		if left <= 0 {
+		remaining := r.lease.timeUntilFence(time.Now())
+		if remaining <= 0 {
 			r.fence()
 			select {
 			case <-ctx.Done():
@@ -155,7 +155,7 @@ func (r *Runner) watchLease(ctx context.Context) error {
 			}
 			continue
 		}
-		timer := time.NewTimer(left)
+		timer := time.NewTimer(remaining)
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
@@ -171,7 +171,7 @@ func (r *Runner) fence() {
 	for _, a := range r.attempts {
 		if a.exclusive() && a.state.alive() && a.state < fencing {
 			r.log.Warn("lease has run out, stopping the job", "attempt", a.ref.String())
-			a.halt(fencing, r.cfg.FenceGrace)
+			a.requestStop(fencing, r.cfg.FenceGrace)
 		}
 	}
 }

@@ -15,33 +15,33 @@ import (
 
 // record is one line of the ledger. Exactly one of its pointers is set.
 type record struct {
-	Accepted *accepted       `cbor:"1,keyasint,omitempty"`
+	Accepted *acceptedRecord `cbor:"1,keyasint,omitempty"`
 	Started  *fsm.AttemptRef `cbor:"2,keyasint,omitempty"` // its process was started
-	Ended    *outcome        `cbor:"3,keyasint,omitempty"`
-	Closed   *closing        `cbor:"4,keyasint,omitempty"`
+	Ended    *endedRecord    `cbor:"3,keyasint,omitempty"`
+	Closed   *closedRecord   `cbor:"4,keyasint,omitempty"`
 }
 
-type accepted struct {
+type acceptedRecord struct {
 	Ref  fsm.AttemptRef `cbor:"1,keyasint"`
 	Work link.Work      `cbor:"2,keyasint"`
 	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot at the time
 }
 
-type outcome struct {
+type endedRecord struct {
 	Ref     fsm.AttemptRef `cbor:"1,keyasint"`
 	Outcome fsm.Outcome    `cbor:"2,keyasint"`
 }
 
 // closing ends what the ledger has to remember of an attempt, but for that it
 // has been: an attempt is never begun twice.
-type closing struct {
+type closedRecord struct {
 	Ref fsm.AttemptRef `cbor:"1,keyasint"`
 	// Dropped says that its end was never told to a leader: it was superseded.
 	Dropped bool `cbor:"2,keyasint,omitempty"`
 }
 
 // entry is an attempt that is not closed.
-type entry struct {
+type ledgerEntry struct {
 	Ref     fsm.AttemptRef
 	Work    link.Work
 	Boot    string
@@ -55,21 +55,21 @@ const maxClosed = 4096
 
 // book is what the ledger's records say, in the order in which they were first
 // met.
-type book struct {
-	open   map[fsm.AttemptRef]*entry
+type ledgerState struct {
+	open   map[fsm.AttemptRef]*ledgerEntry
 	order  []fsm.AttemptRef // of open; holds closed ones until the next compaction
-	closed []closing
+	closed []closedRecord
 }
 
-func newBook() *book { return &book{open: map[fsm.AttemptRef]*entry{}} }
+func newLedgerState() *ledgerState { return &ledgerState{open: map[fsm.AttemptRef]*ledgerEntry{}} }
 
 // apply is idempotent: a record that a compaction has already taken in changes
 // nothing.
-func (b *book) apply(r record) {
+func (b *ledgerState) apply(r record) {
 	switch {
 	case r.Accepted != nil:
 		if b.open[r.Accepted.Ref] == nil {
-			b.open[r.Accepted.Ref] = &entry{Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot}
+			b.open[r.Accepted.Ref] = &ledgerEntry{Ref: r.Accepted.Ref, Work: r.Accepted.Work, Boot: r.Accepted.Boot}
 			b.order = append(b.order, r.Accepted.Ref)
 		}
 	case r.Started != nil:
@@ -90,8 +90,8 @@ func (b *book) apply(r record) {
 }
 
 // entries lists what is open, oldest first.
-func (b *book) entries() []entry {
-	out := make([]entry, 0, len(b.open))
+func (b *ledgerState) entries() []ledgerEntry {
+	out := make([]ledgerEntry, 0, len(b.open))
 	b.order = slices.DeleteFunc(b.order, func(ref fsm.AttemptRef) bool {
 		e := b.open[ref]
 		if e != nil {
@@ -103,18 +103,18 @@ func (b *book) entries() []entry {
 }
 
 // records says the same as the book in as few records as there may be.
-func (b *book) records() []record {
+func (b *ledgerState) records() []record {
 	var out []record
 	for _, c := range b.closed[max(0, len(b.closed)-maxClosed):] {
 		out = append(out, record{Closed: &c})
 	}
 	for _, e := range b.entries() {
-		out = append(out, record{Accepted: &accepted{Ref: e.Ref, Work: e.Work, Boot: e.Boot}})
+		out = append(out, record{Accepted: &acceptedRecord{Ref: e.Ref, Work: e.Work, Boot: e.Boot}})
 		if e.Started {
 			out = append(out, record{Started: &e.Ref})
 		}
 		if e.Outcome != nil {
-			out = append(out, record{Ended: &outcome{Ref: e.Ref, Outcome: *e.Outcome}})
+			out = append(out, record{Ended: &endedRecord{Ref: e.Ref, Outcome: *e.Outcome}})
 		}
 	}
 	return out
@@ -126,12 +126,12 @@ func (b *book) records() []record {
 type ledger struct {
 	enc cbor.EncMode
 
-	mu   sync.Mutex // guards book and next
-	book *book
-	next *batch
+	mu    sync.Mutex // guards book and next
+	state *ledgerState
+	next  *batch
 
-	disk sync.Mutex // held by the one that writes; guards file
-	file ledgerFile
+	fileMu sync.Mutex // held by the one that writes; guards file
+	file   ledgerFile
 }
 
 // batch collects the records that go to the disk together.
@@ -143,18 +143,18 @@ type batch struct {
 
 // openLedger reads the ledger at path, or founds it. lost is how many bytes of
 // a torn end were cut off.
-func openLedger(path string) (l *ledger, lost int64, err error) {
+func openLedger(path string) (l *ledger, truncated int64, err error) {
 	enc, err := cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 	if err != nil {
 		return nil, 0, fmt.Errorf("set up cbor: %w", err)
 	}
-	l = &ledger{enc: enc, book: newBook(), next: &batch{}}
-	lost, err = l.file.open(path, func(payload []byte) error {
+	l = &ledger{enc: enc, state: newLedgerState(), next: &batch{}}
+	truncated, err = l.file.open(path, func(payload []byte) error {
 		var r record
 		if err := cbor.Unmarshal(payload, &r); err != nil {
 			return err
 		}
-		l.book.apply(r)
+		l.state.apply(r)
 		return nil
 	})
 	if err != nil {
@@ -165,12 +165,12 @@ func openLedger(path string) (l *ledger, lost int64, err error) {
 			return nil, 0, err
 		}
 	}
-	return l, lost, nil
+	return l, truncated, nil
 }
 
 // append puts records on the disk, and returns when they are there.
 func (l *ledger) append(records ...record) error {
-	b, err := l.put(records)
+	b, err := l.enqueue(records)
 	if err != nil {
 		return err
 	}
@@ -178,12 +178,12 @@ func (l *ledger) append(records ...record) error {
 }
 
 // note has records written with the next append. Losing them must do no harm.
-func (l *ledger) note(records ...record) error {
-	_, err := l.put(records)
+func (l *ledger) appendLazy(records ...record) error {
+	_, err := l.enqueue(records)
 	return err
 }
 
-func (l *ledger) put(records []record) (*batch, error) {
+func (l *ledger) enqueue(records []record) (*batch, error) {
 	frames := make([]byte, 0, 512)
 	for _, r := range records {
 		payload, err := l.enc.Marshal(r)
@@ -195,7 +195,7 @@ func (l *ledger) put(records []record) (*batch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range records {
-		l.book.apply(r)
+		l.state.apply(r)
 	}
 	l.next.buf = append(l.next.buf, frames...)
 	return l.next, nil
@@ -204,20 +204,20 @@ func (l *ledger) put(records []record) (*batch, error) {
 // flush writes b unless another caller has. Whoever waits here while one fsync
 // runs shares the next.
 func (l *ledger) flush(b *batch) error {
-	l.disk.Lock()
-	defer l.disk.Unlock()
+	l.fileMu.Lock()
+	defer l.fileMu.Unlock()
 	if b.done {
 		return b.err
 	}
-	long := l.file.size > l.file.compacted*8+compactAt
-	if long {
+	oversized := l.file.size > l.file.compacted*8+compactAt
+	if oversized {
 		b.err = l.compact() // takes in b too
 	} else {
 		l.mu.Lock()
 		l.next = &batch{}
 		l.mu.Unlock()
 	}
-	if !long || errors.Is(b.err, syscall.ENOSPC) { // the old file has room of its own
+	if !oversized || errors.Is(b.err, syscall.ENOSPC) { // the old file has room of its own
 		b.err = l.file.write(b.buf)
 	}
 	b.done = true
@@ -229,7 +229,7 @@ func (l *ledger) flush(b *batch) error {
 func (l *ledger) compact() error {
 	l.mu.Lock()
 	l.next = &batch{}
-	records := l.book.records()
+	records := l.state.records()
 	l.mu.Unlock()
 	var frames []byte
 	for _, r := range records {
@@ -248,8 +248,8 @@ func (l *ledger) close() error {
 	b := l.next
 	l.mu.Unlock()
 	err := l.flush(b)
-	l.disk.Lock()
-	defer l.disk.Unlock()
+	l.fileMu.Lock()
+	defer l.fileMu.Unlock()
 	if cerr := l.file.close(); err == nil {
 		err = cerr
 	}

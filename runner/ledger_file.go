@@ -16,15 +16,15 @@ import (
 // A ledger file is its magic, then frames: length of the payload (4 bytes, big
 // endian), CRC-32C of length and payload (4 bytes), payload.
 const (
-	ledgerMagic = "narwhal ledger 1\n"
-	frameHead   = 8
-	maxFrame    = 16 << 20
-	compactAt   = 4 << 20 // bytes; a file is not rewritten before it has grown so far
+	ledgerMagic     = "narwhal ledger 1\n"
+	frameHeaderSize = 8
+	maxFrame        = 16 << 20
+	compactAt       = 4 << 20 // bytes; a file is not rewritten before it has grown so far
 
 	// reserved bytes of the disk beyond the end of the file are the ledger's before it needs
 	// them: what runs when the disk becomes full has to end, and be told. They are made up for
 	// once the file has grown by half of them.
-	reserved = 1 << 20
+	preallocBytes = 1 << 20
 )
 
 // ErrNotLedger is returned when a file in the ledger's place is something else.
@@ -42,14 +42,14 @@ func appendFrame(to, payload []byte) []byte {
 
 // nextFrame cuts a frame off data; ok is false where none is whole.
 func nextFrame(data []byte) (payload, rest []byte, ok bool) {
-	if len(data) < frameHead {
+	if len(data) < frameHeaderSize {
 		return nil, data, false
 	}
 	n := binary.BigEndian.Uint32(data)
-	if n > maxFrame || uint64(len(data)-frameHead) < uint64(n) {
+	if n > maxFrame || uint64(len(data)-frameHeaderSize) < uint64(n) {
 		return nil, data, false
 	}
-	payload, rest = data[frameHead:frameHead+n], data[frameHead+n:]
+	payload, rest = data[frameHeaderSize:frameHeaderSize+n], data[frameHeaderSize+n:]
 	sum := crc32.Update(crc32.Checksum(data[:4], castagnoli()), castagnoli(), payload)
 	return payload, rest, sum == binary.BigEndian.Uint32(data[4:])
 }
@@ -60,13 +60,13 @@ type ledgerFile struct {
 	f         *os.File
 	size      int64
 	compacted int64 // its size after the last rewriting
-	roomTo    int64 // up to here the disk's room is the file's
+	allocated int64 // up to here the disk's room is the file's
 	err       error
 }
 
 // open reads every whole frame, and cuts off what follows the last one: a crash
 // tore it, so nobody was told that it is there. lost is how much that was.
-func (lf *ledgerFile) open(path string, each func(payload []byte) error) (lost int64, err error) {
+func (lf *ledgerFile) open(path string, each func(payload []byte) error) (truncated int64, err error) {
 	lf.path = path
 	data, err := os.ReadFile(path) // the operator's data directory
 	if errors.Is(err, os.ErrNotExist) || (err == nil && len(data) < len(ledgerMagic) && bytes.HasPrefix([]byte(ledgerMagic), data)) {
@@ -103,23 +103,23 @@ func (lf *ledgerFile) open(path string, each func(payload []byte) error) (lost i
 	if err != nil {
 		return 0, errors.Join(err, lf.f.Close())
 	}
-	return int64(len(rest)), lf.reserve()
+	return int64(len(rest)), lf.preallocate()
 }
 
 // reserve takes room on the disk beyond the end of the file, where less than half of it is
 // left. Where there is none, or the file system can't, the ledger does without.
-func (lf *ledgerFile) reserve() error {
-	if lf.roomTo-lf.size > reserved/2 {
+func (lf *ledgerFile) preallocate() error {
+	if lf.allocated-lf.size > preallocBytes/2 {
 		return nil
 	}
-	err := unix.Fallocate(int(lf.f.Fd()), unix.FALLOC_FL_KEEP_SIZE, lf.size, reserved)
+	err := unix.Fallocate(int(lf.f.Fd()), unix.FALLOC_FL_KEEP_SIZE, lf.size, preallocBytes)
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINTR) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("reserve room for the ledger: %w", err)
 	}
-	lf.roomTo = lf.size + reserved
+	lf.allocated = lf.size + preallocBytes
 	return nil
 }
 
@@ -134,7 +134,7 @@ func (lf *ledgerFile) write(frames []byte) error {
 	}
 	lf.size += int64(len(frames))
 	if err == nil {
-		err = lf.reserve()
+		err = lf.preallocate()
 	}
 	if err != nil {
 		lf.err = fmt.Errorf("write ledger: %w", err)
@@ -161,8 +161,8 @@ func (lf *ledgerFile) replace(frames []byte) error {
 	}
 	lf.f = f
 	lf.size = int64(len(ledgerMagic) + len(frames))
-	lf.compacted, lf.roomTo = lf.size, 0
-	return lf.reserve()
+	lf.compacted, lf.allocated = lf.size, 0
+	return lf.preallocate()
 }
 
 func (lf *ledgerFile) close() error {

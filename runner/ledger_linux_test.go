@@ -14,7 +14,7 @@ import (
 )
 
 // fillUp takes all the room that is left on a small disk.
-func fillUp(t *testing.T, dir string) (empty func()) {
+func fillUp(t *testing.T, dir string) (release func()) {
 	t.Helper()
 	path := filepath.Join(dir, "others")
 	f, err := os.Create(path)
@@ -35,7 +35,7 @@ func fillUp(t *testing.T, dir string) (empty func()) {
 
 // TestLedgerOnAFullDisk has what runs end, and be written down, whatever length the
 // ledger has when the disk becomes full.
-func TestLedgerOnAFullDisk(t *testing.T) {
+func TestLedgerOnFullDisk(t *testing.T) {
 	dir := smallDisk(t)
 	path := filepath.Join(dir, "ledger")
 	l := mustOpen(t, path)
@@ -52,11 +52,11 @@ func TestLedgerOnAFullDisk(t *testing.T) {
 	compacted := false
 	for job := range 2 * compactAt / size {
 		running := ref(job+1, 1, job+1)
-		put(record{Accepted: &accepted{Ref: running, Work: work}})
-		empty := fillUp(t, dir)
-		put(record{Ended: &outcome{Ref: running, Outcome: fsm.Outcome{Status: fsm.Passed}}})
-		put(record{Closed: &closing{Ref: running}})
-		empty()
+		put(record{Accepted: &acceptedRecord{Ref: running, Work: work}})
+		release := fillUp(t, dir)
+		put(record{Ended: &endedRecord{Ref: running, Outcome: fsm.Outcome{Status: fsm.Passed}}})
+		put(record{Closed: &closedRecord{Ref: running}})
+		release()
 		compacted = compacted || l.file.size < int64(job)*size
 	}
 	if !compacted {
@@ -67,5 +67,5 @@ func TestLedgerOnAFullDisk(t *testing.T) {
 	}
 	again := mustOpen(t, path)
 	defer func() { _ = again.close() }() // only read
-	sameBook(t, "reopened", again.book, bookOf(all))
+	checkState(t, "reopened", again.state, stateOf(all))
 }

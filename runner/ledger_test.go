@@ -22,31 +22,31 @@ func sampleRecords() []record {
 	work := link.Work{Kind: fsm.KindRun, Name: "test", Commit: fsm.Commit{Repo: "a/b"}, Spec: &pipeline.Job{Name: "test"}}
 	r1, r2 := ref(1, 1, 5), ref(2, 1, 6)
 	return []record{
-		{Accepted: &accepted{Ref: r1, Work: work}},
-		{Accepted: &accepted{Ref: r2, Work: work}},
+		{Accepted: &acceptedRecord{Ref: r1, Work: work}},
+		{Accepted: &acceptedRecord{Ref: r2, Work: work}},
 		{Started: &r1},
-		{Ended: &outcome{Ref: r1, Outcome: fsm.Outcome{Status: fsm.Passed}}},
-		{Closed: &closing{Ref: r1}},
-		{Ended: &outcome{Ref: r2, Outcome: fsm.Outcome{Status: fsm.Failed, ExitCode: 2}}},
+		{Ended: &endedRecord{Ref: r1, Outcome: fsm.Outcome{Status: fsm.Passed}}},
+		{Closed: &closedRecord{Ref: r1}},
+		{Ended: &endedRecord{Ref: r2, Outcome: fsm.Outcome{Status: fsm.Failed, ExitCode: 2}}},
 	}
 }
 
 // bookOf is what a ledger of these records must say.
-func bookOf(records []record) *book {
-	b := newBook()
+func stateOf(records []record) *ledgerState {
+	b := newLedgerState()
 	for _, r := range records {
 		b.apply(r)
 	}
 	return b
 }
 
-func sameBook(t *testing.T, what string, got, want *book) {
+func checkState(t *testing.T, name string, got, want *ledgerState) {
 	t.Helper()
 	if g, w := got.entries(), want.entries(); !reflect.DeepEqual(g, w) {
-		t.Errorf("%s: entries are %+v, want %+v", what, g, w)
+		t.Errorf("%s: entries are %+v, want %+v", name, g, w)
 	}
 	if !reflect.DeepEqual(got.closed, want.closed) {
-		t.Errorf("%s: closed are %+v, want %+v", what, got.closed, want.closed)
+		t.Errorf("%s: closed are %+v, want %+v", name, got.closed, want.closed)
 	}
 }
 
@@ -86,24 +86,24 @@ func TestLedgerTornAtEveryByte(t *testing.T) {
 			if cut < len(ledgerMagic) && tail != "" {
 				continue // the magic is written before the file gets its name
 			}
-			what := fmt.Sprintf("cut at %d, tail %q", cut, tail)
+			name := fmt.Sprintf("cut at %d, tail %q", cut, tail)
 			if cut == len(whole) && tail == "" {
-				what = "whole"
+				name = "whole"
 			}
-			torn(t, what, append(whole[:cut:cut], tail...), records, n)
+			checkTornLedger(t, name, append(whole[:cut:cut], tail...), records, n)
 		}
 	}
 }
 
-func torn(t *testing.T, what string, data []byte, records []record, n int) {
+func checkTornLedger(t *testing.T, name string, data []byte, records []record, n int) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "ledger")
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	l := mustOpen(t, path)
-	sameBook(t, what, l.book, bookOf(records[:n]))
-	extra := record{Accepted: &accepted{Ref: ref(9, 1, 99)}}
+	checkState(t, name, l.state, stateOf(records[:n]))
+	extra := record{Accepted: &acceptedRecord{Ref: ref(9, 1, 99)}}
 	if err := l.append(extra); err != nil {
 		t.Fatal(err)
 	}
@@ -112,10 +112,10 @@ func torn(t *testing.T, what string, data []byte, records []record, n int) {
 	}
 	again := mustOpen(t, path)
 	defer func() { _ = again.close() }() // only read
-	sameBook(t, what+", appended", again.book, bookOf(append(records[:n:n], extra)))
+	checkState(t, name+", appended", again.state, stateOf(append(records[:n:n], extra)))
 }
 
-func TestLedgerRefusesAnotherFile(t *testing.T) {
+func TestLedgerRejectsUnknownFormat(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger")
 	if err := os.WriteFile(path, []byte(strings.Repeat("something else", 10)), 0o600); err != nil {
 		t.Fatal(err)
@@ -131,17 +131,17 @@ func TestLedgerCompacts(t *testing.T) {
 	var all []record
 	put := func(r record) {
 		all = append(all, r)
-		if err := l.note(r); err != nil {
+		if err := l.appendLazy(r); err != nil {
 			t.Fatal(err)
 		}
 	}
 	big := link.Work{Name: strings.Repeat("x", 8<<10)}
 	for i := range 2000 {
 		r := ref(i+1, 1, i+1)
-		put(record{Accepted: &accepted{Ref: r, Work: big}})
-		put(record{Ended: &outcome{Ref: r, Outcome: fsm.Outcome{Status: fsm.Passed}}})
+		put(record{Accepted: &acceptedRecord{Ref: r, Work: big}})
+		put(record{Ended: &endedRecord{Ref: r, Outcome: fsm.Outcome{Status: fsm.Passed}}})
 		if i%100 != 0 {
-			put(record{Closed: &closing{Ref: r, Dropped: i%2 == 0}})
+			put(record{Closed: &closedRecord{Ref: r, Dropped: i%2 == 0}})
 		}
 		if i%50 == 0 {
 			if err := l.append(); err != nil {
@@ -157,7 +157,7 @@ func TestLedgerCompacts(t *testing.T) {
 	}
 	again := mustOpen(t, path)
 	defer func() { _ = again.close() }() // only read
-	sameBook(t, "reopened", again.book, bookOf(all))
+	checkState(t, "reopened", again.state, stateOf(all))
 }
 
 func TestLedgerAfterDiskError(t *testing.T) {
@@ -184,8 +184,8 @@ func BenchmarkLedgerAppend(b *testing.B) {
 			for w := range writers {
 				wg.Go(func() {
 					for i := w; i < b.N; i += writers {
-						r := record{Accepted: &accepted{Ref: ref(i+1, 1, i+1), Work: *benchWork()}}
-						if err := l.append(r, record{Closed: &closing{Ref: r.Accepted.Ref}}); err != nil {
+						r := record{Accepted: &acceptedRecord{Ref: ref(i+1, 1, i+1), Work: *benchWork()}}
+						if err := l.append(r, record{Closed: &closedRecord{Ref: r.Accepted.Ref}}); err != nil {
 							b.Error(err)
 						}
 					}

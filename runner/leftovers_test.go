@@ -13,7 +13,7 @@ import (
 )
 
 // litter puts into an attempt's folder all that there can be.
-func litter(t *testing.T, n *node, r fsm.AttemptRef) (dir string) {
+func populateAttemptDir(t *testing.T, n *testNode, r fsm.AttemptRef) (dir string) {
 	t.Helper()
 	dir = filepath.Join(n.dir, "attempts", r.Job.String()+"-1")
 	for _, sub := range []string{"src/.git", "in", "out", "sock"} {
@@ -44,101 +44,101 @@ func namesIn(t *testing.T, dir string) (names []string) {
 // TestStartClearsFolders finds folders of attempts that nobody knows, that have ended
 // before their result was acknowledged, and that live: all but the last are cleared,
 // with no leader there.
-func TestStartClearsFolders(t *testing.T) {
-	n := newNode(t)
+func TestStartupCleansAttemptDirs(t *testing.T) {
+	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.LeaveRunning = true }
 	n.start()
-	dead, done, lives := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
-	n.leader.update(func() { n.leader.deaf = true })
-	n.leader.want(job(done), job(lives))
-	n.m.awaitRun(t, lives)
-	n.m.awaitRun(t, done)
-	n.m.exit(done, passed())
+	unknown, done, alive := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
+	n.leader.update(func() { n.leader.noReportAcks = true })
+	n.leader.assign(job(done), job(alive))
+	n.exec.awaitRun(t, alive)
+	n.exec.awaitRun(t, done)
+	n.exec.exit(done, passed())
 	n.leader.awaitOutcome(t, done)
-	n.end()
-	folders := map[fsm.AttemptRef]string{}
-	for _, r := range []fsm.AttemptRef{dead, done, lives} {
-		folders[r] = litter(t, n, r)
+	n.shutdown()
+	dirs := map[fsm.AttemptRef]string{}
+	for _, r := range []fsm.AttemptRef{unknown, done, alive} {
+		dirs[r] = populateAttemptDir(t, n, r)
 	}
-	n.leader.update(func() { n.leader.away = true })
+	n.leader.update(func() { n.leader.unreachable = true })
 	n.start()
-	for _, r := range []fsm.AttemptRef{dead, done} {
+	for _, r := range []fsm.AttemptRef{unknown, done} {
 		n.leader.await(t, "the folder of "+r.String()+" to be cleared", func() bool {
-			return slices.Equal(namesIn(t, folders[r]), []string{"journal", "log"})
+			return slices.Equal(namesIn(t, dirs[r]), []string{"journal", "log"})
 		})
 	}
-	if got := namesIn(t, folders[lives]); len(got) != 8 {
+	if got := namesIn(t, dirs[alive]); len(got) != 8 {
 		t.Errorf("of the folder of an attempt that lives is left %v", got)
 	}
-	n.end()
+	n.shutdown()
 }
 
 // TestSweepNeedsNoLeader: what is in no ledger is nobody's, whoever leads.
 func TestSweepNeedsNoLeader(t *testing.T) {
-	n := newNode(t)
-	n.leader.away = true
+	n := newTestNode(t)
+	n.leader.unreachable = true
 	orphan := ref(9, 1, 3)
-	n.m.runs[orphan] = &fakeRun{m: n.m, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+	n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	n.start()
-	n.m.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.m.swept, []fsm.AttemptRef{orphan}) })
-	n.end()
+	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })
+	n.shutdown()
 }
 
 // TestSweepWhatComesLate: an engine goes on making what a killed narwhal had asked for.
-func TestSweepWhatComesLate(t *testing.T) {
+func TestSweepRemovesLateOrphans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNode(t)
+		n := newTestNode(t)
 		n.start()
 		synctest.Wait()
 		time.Sleep(5 * time.Second)
 		orphan := ref(9, 1, 3)
-		n.m.update(func() {
-			n.m.runs[orphan] = &fakeRun{m: n.m, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+		n.exec.update(func() {
+			n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 		})
 		time.Sleep(40 * time.Second)
 		synctest.Wait()
-		n.m.look(func() {
-			if !slices.Equal(n.m.swept, []fsm.AttemptRef{orphan}) {
-				t.Errorf("swept: %v", n.m.swept)
+		n.exec.check(func() {
+			if !slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) {
+				t.Errorf("swept: %v", n.exec.swept)
 			}
 		})
-		n.end()
+		n.shutdown()
 	})
 }
 
 // TestSweepAfterLosingSight has the executor fail under an attempt: what it may have
 // left is looked for at once.
-func TestSweepAfterLosingSight(t *testing.T) {
-	n := newNode(t)
+func TestSweepAfterExecutorFailure(t *testing.T) {
+	n := newTestNode(t)
 	n.start()
 	a, orphan := ref(1, 1, 7), ref(9, 1, 3)
-	n.leader.want(job(a))
-	n.m.awaitRun(t, a)
-	n.m.update(func() {
-		n.m.runs[orphan] = &fakeRun{m: n.m, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
+	n.leader.assign(job(a))
+	n.exec.awaitRun(t, a)
+	n.exec.update(func() {
+		n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	})
-	n.m.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "lost sight of it"})
-	n.m.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.m.swept, []fsm.AttemptRef{orphan}) })
-	n.settled()
-	n.end()
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "lost sight of it"})
+	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })
+	n.awaitAllClosed()
+	n.shutdown()
 }
 
-func TestBorrowed(t *testing.T) {
-	n := newNode(t)
+func TestObjectDirsInUse(t *testing.T) {
+	n := newTestNode(t)
 	n.start()
-	if got := n.r.Borrowed(); len(got) != 0 {
+	if got := n.r.ObjectDirsInUse(); len(got) != 0 {
 		t.Errorf("with nothing alive: %v", got)
 	}
 	a := ref(1, 1, 7)
-	n.leader.want(job(a))
-	n.m.awaitRun(t, a)
-	if got := n.r.Borrowed(); !slices.Equal(got, []string{"/objects"}) {
+	n.leader.assign(job(a))
+	n.exec.awaitRun(t, a)
+	if got := n.r.ObjectDirsInUse(); !slices.Equal(got, []string{"/objects"}) {
 		t.Errorf("with an attempt alive: %v", got)
 	}
-	n.m.exit(a, passed())
-	n.settled()
-	if got := n.r.Borrowed(); len(got) != 0 {
+	n.exec.exit(a, passed())
+	n.awaitAllClosed()
+	if got := n.r.ObjectDirsInUse(); len(got) != 0 {
 		t.Errorf("after its end: %v", got)
 	}
-	n.end()
+	n.shutdown()
 }

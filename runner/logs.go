@@ -77,21 +77,21 @@ func (l Logs) Done(job fsm.JobID, n int) <-chan struct{} {
 	if newest != nil {
 		return newest.done
 	}
-	over := make(chan struct{})
-	close(over)
-	return over
+	done := make(chan struct{})
+	close(done)
+	return done
 }
 
-const tidyEvery = 10 * time.Minute
+const cleanupInterval = 10 * time.Minute
 
 // tidy removes what attempts have left in their folders besides their logs, which a
 // crash has kept them from doing, and the logs that are beyond the budget. It never
 // touches what is alive, nor a log that is not acknowledged.
-func (r *Runner) tidy(ctx context.Context) error {
-	ticker := time.NewTicker(tidyEvery)
+func (r *Runner) cleanupLoop(ctx context.Context) error {
+	ticker := time.NewTicker(cleanupInterval)
 	defer ticker.Stop()
 	for {
-		r.tidyOnce(ctx, time.Now())
+		r.cleanup(ctx, time.Now())
 		select {
 		case <-ctx.Done():
 			return nil
@@ -100,7 +100,7 @@ func (r *Runner) tidy(ctx context.Context) error {
 	}
 }
 
-func (r *Runner) tidyOnce(ctx context.Context, now time.Time) {
+func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 	root := filepath.Join(r.cfg.Dir, "attempts")
 	entries, err := os.ReadDir(root)
 	if err != nil {
@@ -111,26 +111,26 @@ func (r *Runner) tidyOnce(ctx context.Context, now time.Time) {
 		if ctx.Err() != nil {
 			return
 		}
-		if r.holds(e.Name(), state.alive) {
+		if r.dirInUse(e.Name(), state.alive) {
 			continue
 		}
 		dir := filepath.Join(root, e.Name())
-		r.clearFolder(ctx, dir)
-		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) && !r.holds(e.Name(), func(state) bool { return true }) {
+		r.cleanDir(ctx, dir)
+		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) && !r.dirInUse(e.Name(), func(state) bool { return true }) {
 			r.remove(ctx, dir) // its log is sealed
 		}
 	}
-	kept, err := r.keptLogs(ctx)
+	logs, err := r.storedLogs(ctx)
 	if err != nil {
 		r.log.Warn("look for old logs", "error", err)
 	}
-	for _, name := range expired(kept, now.Add(-r.cfg.LogAge), r.cfg.LogBytes, r.cfg.LogCount) {
+	for _, name := range expiredLogs(logs, now.Add(-r.cfg.LogAge), r.cfg.LogBytes, r.cfg.LogCount) {
 		r.remove(ctx, filepath.Join(root, name))
 	}
 }
 
 // keptLogs are the folders of attempts that are closed, which none becomes again.
-func (r *Runner) keptLogs(ctx context.Context) (kept []keptLog, err error) {
+func (r *Runner) storedLogs(ctx context.Context) (logs []storedLog, err error) {
 	root := filepath.Join(r.cfg.Dir, "attempts")
 	entries, err := os.ReadDir(root)
 	for _, e := range entries {
@@ -138,12 +138,12 @@ func (r *Runner) keptLogs(ctx context.Context) (kept []keptLog, err error) {
 			return nil, ctx.Err()
 		}
 		info, err := e.Info()
-		if err != nil || r.holds(e.Name(), func(state) bool { return true }) {
+		if err != nil || r.dirInUse(e.Name(), func(state) bool { return true }) {
 			continue
 		}
-		kept = append(kept, keptLog{name: e.Name(), bytes: dirSize(filepath.Join(root, e.Name())), at: info.ModTime()})
+		logs = append(logs, storedLog{name: e.Name(), bytes: dirSize(filepath.Join(root, e.Name())), modified: info.ModTime()})
 	}
-	return kept, err
+	return logs, err
 }
 
 // dirEmptier is an executor that can delete files that belong to a job's user.
@@ -152,10 +152,10 @@ type dirEmptier interface {
 }
 
 func (r *Runner) remove(ctx context.Context, path string) {
-	err := removeTree(path, r.trash())
+	err := removeTree(path, r.trashDir())
 	if e, ok := r.cfg.Executor.(dirEmptier); ok && errors.Is(err, fs.ErrPermission) {
 		if err = e.EmptyDir(ctx, path); err == nil {
-			err = removeTree(path, r.trash())
+			err = removeTree(path, r.trashDir())
 		}
 	}
 	if err != nil {
@@ -165,37 +165,37 @@ func (r *Runner) remove(ctx context.Context, path string) {
 
 // holds reports whether the folder is that of an attempt which isn't closed, and in
 // a state that counts, or of one that is kept.
-func (r *Runner) holds(name string, counts func(state) bool) bool {
-	if r.kept.find(func(k *keptJob) bool { return filepath.Base(r.dir(k.Ref)) == name }) != nil {
+func (r *Runner) dirInUse(name string, match func(state) bool) bool {
+	if r.retained.find(func(k *retainedJob) bool { return filepath.Base(r.dir(k.Ref)) == name }) != nil {
 		return true
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for ref, a := range r.attempts {
-		if filepath.Base(r.dir(ref)) == name && counts(a.state) {
+		if filepath.Base(r.dir(ref)) == name && match(a.state) {
 			return true
 		}
 	}
 	return false
 }
 
-type keptLog struct {
-	name  string
-	bytes int64
-	at    time.Time // last written to its folder
+type storedLog struct {
+	name     string
+	bytes    int64
+	modified time.Time // last written to its folder
 }
 
 // expired names the folders to remove: all before oldest, then the oldest ones
 // until the rest is within both budgets.
-func expired(kept []keptLog, oldest time.Time, bytes int64, count int) []string {
-	slices.SortFunc(kept, func(a, b keptLog) int { // newest first
-		return cmp.Or(b.at.Compare(a.at), strings.Compare(b.name, a.name))
+func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []string {
+	slices.SortFunc(logs, func(a, b storedLog) int { // newest first
+		return cmp.Or(b.modified.Compare(a.modified), strings.Compare(b.name, a.name))
 	})
 	var out []string
 	var sum int64
-	for i, k := range kept {
+	for i, k := range logs {
 		sum += k.bytes
-		if i >= count || sum > bytes || k.at.Before(oldest) {
+		if i >= count || sum > bytes || k.modified.Before(oldest) {
 			out = append(out, k.name)
 		}
 	}

@@ -11,14 +11,14 @@ import (
 
 // loop decides again whenever something has changed. What it starts lives in
 // outer.
-func (r *Runner) loop(ctx, outer context.Context) error {
+func (r *Runner) loop(ctx, attemptCtx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.kick:
+		case <-r.wakeup:
 		}
-		if err := r.step(outer); err != nil {
+		if err := r.step(attemptCtx); err != nil {
 			return err
 		}
 	}
@@ -26,62 +26,62 @@ func (r *Runner) loop(ctx, outer context.Context) error {
 
 // step does what reconcile asks for: all that is new goes to the disk with one
 // fsync, and only then is anything started or told.
-func (r *Runner) step(outer context.Context) error {
-	var todo round
+func (r *Runner) step(attemptCtx context.Context) error {
+	var effects stepEffects
 	r.mu.Lock()
-	if r.wanted != nil && !r.quitting {
+	if r.wanted != nil && !r.closing {
 		works := map[fsm.AttemptRef]*link.Work{}
 		for _, a := range r.wanted.Attempts {
 			works[a.Ref] = a.Work
 		}
-		for _, act := range reconcile(r.have(), *r.wanted) {
-			r.take(outer, &todo, act, works[act.ref])
+		for _, act := range reconcile(r.localStates(), *r.wanted) {
+			r.applyAction(attemptCtx, &effects, act, works[act.ref])
 		}
 	}
-	r.pass()
+	r.updateDecisions()
 	r.mu.Unlock()
-	if len(todo.records) > 0 {
-		if err := r.ledger.append(todo.records...); err != nil {
+	if len(effects.records) > 0 {
+		if err := r.ledger.append(effects.records...); err != nil {
 			return err
 		}
 	}
-	for _, report := range todo.reports {
-		r.out.put(report)
+	for _, report := range effects.reports {
+		r.outbox.put(report)
 	}
-	if len(todo.starts) > 0 {
-		r.kept.yield(r.memoryInUse(), r.cfg.Node.Capacity.Memory)
+	if len(effects.starts) > 0 {
+		r.retained.reclaimMemory(r.memoryInUse(), r.cfg.Node.Capacity.Memory)
 	}
-	for _, a := range todo.starts {
-		r.live.Go(func() { r.runAttempt(a, false) })
+	for _, a := range effects.starts {
+		r.attemptWG.Go(func() { r.runAttempt(a, false) })
 	}
 	return nil
 }
 
 // round collects what one decision brings.
-type round struct {
+type stepEffects struct {
 	records []record
 	reports []link.Report
 	starts  []*attempt
 }
 
 // take enters one action. From here on the attempt is among those of a hello.
-func (r *Runner) take(outer context.Context, todo *round, act action, work *link.Work) {
+func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, act action, work *link.Work) {
 	a := r.attempts[act.ref]
 	switch act.verb {
 	case start:
 		a = newAttempt(act.ref, *work)
-		if a.exclusive() && r.lease.left(time.Now()) <= 0 {
+		if a.exclusive() && r.lease.remaining(time.Now()) <= 0 {
 			return // decided again when the lease is renewed
 		}
-		a.bind(outer)
+		a.initContexts(attemptCtx)
 		r.attempts[act.ref] = a
-		todo.records = append(todo.records, record{Accepted: &accepted{Ref: a.ref, Work: a.work, Boot: r.cfg.Boot}})
-		todo.starts = append(todo.starts, a)
+		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work, Boot: r.cfg.Boot}})
+		effects.starts = append(effects.starts, a)
 	case cancel:
-		a.halt(canceling, r.cfg.Grace)
+		a.requestStop(canceling, r.cfg.Grace)
 	case abort:
 		r.log.Info("attempt superseded, stopping it", "attempt", act.ref.String())
-		a.halt(aborting, r.cfg.Grace)
+		a.requestStop(aborting, r.cfg.Grace)
 	case refuse:
 		a = newAttempt(act.ref, link.Work{})
 		if work != nil {
@@ -91,12 +91,12 @@ func (r *Runner) take(outer context.Context, todo *round, act action, work *link
 		close(a.done)
 		r.attempts[act.ref] = a
 		o := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
-		todo.records = append(todo.records, record{Accepted: &accepted{Ref: a.ref, Work: a.work}},
-			record{Ended: &outcome{Ref: a.ref, Outcome: o}})
-		todo.reports = append(todo.reports, link.Report{Ref: a.ref, Outcome: &o})
+		effects.records = append(effects.records, record{Accepted: &acceptedRecord{Ref: a.ref, Work: a.work}},
+			record{Ended: &endedRecord{Ref: a.ref, Outcome: o}})
+		effects.reports = append(effects.reports, link.Report{Ref: a.ref, Outcome: &o})
 	case disown:
-		r.dig(act.ref)
-		todo.reports = append(todo.reports, link.Report{Ref: act.ref, Outcome: &fsm.Outcome{Status: fsm.Errored,
+		r.markReported(act.ref)
+		effects.reports = append(effects.reports, link.Report{Ref: act.ref, Outcome: &fsm.Outcome{Status: fsm.Errored,
 			Cause: fsm.CauseNodeLost, Message: "the node was told to stop it, and threw its result away"}})
 	case resync:
 		r.log.Warn("asked to run an attempt that was not described", "attempt", act.ref.String())
@@ -109,10 +109,10 @@ func (r *Runner) take(outer context.Context, todo *round, act action, work *link
 
 // have is what reconcile needs to know: all that is here, and what has been
 // here of the jobs that are wanted.
-func (r *Runner) have() map[fsm.AttemptRef]state {
+func (r *Runner) localStates() map[fsm.AttemptRef]state {
 	have := make(map[fsm.AttemptRef]state, len(r.attempts))
 	for _, a := range r.wanted.Attempts {
-		for _, g := range r.graves[a.Ref.Job] {
+		for _, g := range r.tombstones[a.Ref.Job] {
 			have[g.ref] = g.state
 		}
 	}
@@ -123,24 +123,24 @@ func (r *Runner) have() map[fsm.AttemptRef]state {
 }
 
 // bury moves an attempt to those that are only known to have been.
-func (r *Runner) bury(ref fsm.AttemptRef, s state) {
+func (r *Runner) addTombstone(ref fsm.AttemptRef, s state) {
 	delete(r.attempts, ref)
-	r.graves[ref.Job] = append(r.graves[ref.Job], grave{ref, s})
-	r.buried = append(r.buried, ref.Job)
-	if len(r.buried) > maxClosed {
-		oldest := r.buried[0]
-		r.buried = r.buried[1:]
-		if r.graves[oldest] = r.graves[oldest][1:]; len(r.graves[oldest]) == 0 {
-			delete(r.graves, oldest)
+	r.tombstones[ref.Job] = append(r.tombstones[ref.Job], tombstone{ref, s})
+	r.tombstoneOrder = append(r.tombstoneOrder, ref.Job)
+	if len(r.tombstoneOrder) > maxClosed {
+		oldest := r.tombstoneOrder[0]
+		r.tombstoneOrder = r.tombstoneOrder[1:]
+		if r.tombstones[oldest] = r.tombstones[oldest][1:]; len(r.tombstones[oldest]) == 0 {
+			delete(r.tombstones, oldest)
 		}
 	}
 }
 
 // dig marks a dropped attempt as told.
-func (r *Runner) dig(ref fsm.AttemptRef) {
-	graves := r.graves[ref.Job]
-	if i := slices.IndexFunc(graves, func(g grave) bool { return g.ref == ref }); i >= 0 {
-		graves[i].state = closed
+func (r *Runner) markReported(ref fsm.AttemptRef) {
+	tombstones := r.tombstones[ref.Job]
+	if i := slices.IndexFunc(tombstones, func(g tombstone) bool { return g.ref == ref }); i >= 0 {
+		tombstones[i].state = closed
 	}
 }
 
@@ -149,5 +149,5 @@ func sortedRefs(attempts map[fsm.AttemptRef]*attempt) []fsm.AttemptRef {
 	for ref, a := range attempts {
 		have[ref] = a.state
 	}
-	return sorted(have)
+	return sortedByJob(have)
 }

@@ -24,21 +24,23 @@ const (
 
 // Act is one thing that Reconcile asks for: "start", "cancel", "abort",
 // "refuse", "disown" or "resync".
-type Act struct {
+type Action struct {
 	Verb string
 	Ref  fsm.AttemptRef
 }
 
 // Reconcile compares what a node has with what the leader wants of it.
-func Reconcile(have map[fsm.AttemptRef]State, want link.Wanted) []Act {
+func Reconcile(have map[fsm.AttemptRef]State, want link.Wanted) []Action {
 	actions := reconcile(have, want)
-	out := make([]Act, len(actions))
+	out := make([]Action, len(actions))
 	for i, a := range actions {
-		out[i] = Act{Verb: string(a.verb), Ref: a.ref}
+		out[i] = Action{Verb: string(a.verb), Ref: a.ref}
 	}
 	return out
 }
 
 // Settle is what an attempt in state s reports when what ran has ended as o;
 // report is false where it has been superseded.
-func Settle(s State, o fsm.Outcome) (result fsm.Outcome, report bool) { return settle(s, o) }
+func FinalOutcome(s State, o fsm.Outcome) (result fsm.Outcome, report bool) {
+	return finalOutcome(s, o)
+}

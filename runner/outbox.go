@@ -28,10 +28,10 @@ func (o *outbox) put(r link.Report) {
 	r.ID = o.lastID
 	o.reports = append(o.reports, r)
 	o.mu.Unlock()
-	o.nudge()
+	o.notify()
 }
 
-func (o *outbox) nudge() {
+func (o *outbox) notify() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
@@ -56,7 +56,7 @@ func (o *outbox) after(id uint64) []link.Report {
 }
 
 // take removes the report that an acknowledgement names.
-func (o *outbox) take(id uint64) (r link.Report, ok bool) {
+func (o *outbox) remove(id uint64) (r link.Report, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	at := slices.IndexFunc(o.reports, func(r link.Report) bool { return r.ID == id })
@@ -76,7 +76,7 @@ func (o *outbox) drop(ref fsm.AttemptRef) {
 }
 
 // tells reports whether something on an attempt is still to be acknowledged.
-func (o *outbox) tells(ref fsm.AttemptRef) bool {
+func (o *outbox) hasPending(ref fsm.AttemptRef) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.ContainsFunc(o.reports, func(r link.Report) bool { return r.Ref == ref })

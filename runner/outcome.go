@@ -21,59 +21,59 @@ const (
 
 // fit makes an outcome one that the log takes. What it sheds is what is missed least,
 // first: what tests say, then their names, then steps; the message tells of it.
-func fit(o fsm.Outcome) fsm.Outcome {
-	o.Message = clip(o.Message, maxMessage)
+func truncateOutcome(o fsm.Outcome) fsm.Outcome {
+	o.Message = truncateText(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)
 	for i := range o.Steps {
-		o.Steps[i].Name = clip(o.Steps[i].Name, maxStepName)
-		o.Steps[i].Title = clip(o.Steps[i].Title, maxStepName)
+		o.Steps[i].Name = truncateText(o.Steps[i].Name, maxStepName)
+		o.Steps[i].Title = truncateText(o.Steps[i].Title, maxStepName)
 	}
-	if weight(o) <= maxOutcome {
+	if outcomeSize(o) <= maxOutcome {
 		return o
 	}
 	if o.Tests != nil {
-		o.Tests = withoutTexts(*o.Tests)
-		left := "what the tests say"
-		if weight(o) > maxOutcome {
-			left = "the tests' names"
-			o.Tests = o.Tests.Counts(left + " are left out")
+		o.Tests = withoutTestOutput(*o.Tests)
+		omitted := "what the tests say"
+		if outcomeSize(o) > maxOutcome {
+			omitted = "the tests' names"
+			o.Tests = o.Tests.Counts(omitted + " are left out")
 		}
-		o.Message = note(o.Message, left+" are left out: with them the result is too large for the cluster's log")
+		o.Message = appendMessage(o.Message, omitted+" are left out: with them the result is too large for the cluster's log")
 	}
-	return shedSteps(o)
+	return truncateSteps(o)
 }
 
 // shedSteps leaves out steps, those that passed or were skipped before all others
 // and of these the last ones first.
-func shedSteps(o fsm.Outcome) fsm.Outcome {
+func truncateSteps(o fsm.Outcome) fsm.Outcome {
 	all := o.Steps
-	over := weight(o) - maxOutcome
-	if over <= 0 || len(all) == 0 {
+	excess := outcomeSize(o) - maxOutcome
+	if excess <= 0 || len(all) == 0 {
 		return o
 	}
-	over += 256 // of the note
-	nothing := weight(fsm.Outcome{})
-	gone := make(map[int]bool)
-	for _, dull := range []bool{true, false} {
-		for i := len(all) - 1; i >= 0 && over > 0; i-- {
-			if (all[i].Status == fsm.Passed || all[i].Status == fsm.Skipped) == dull {
-				gone[i] = true
-				over -= weight(fsm.Outcome{Steps: all[i : i+1]}) - nothing
+	excess += 256 // of the note
+	emptySize := outcomeSize(fsm.Outcome{})
+	omitted := make(map[int]bool)
+	for _, unremarkable := range []bool{true, false} {
+		for i := len(all) - 1; i >= 0 && excess > 0; i-- {
+			if (all[i].Status == fsm.Passed || all[i].Status == fsm.Skipped) == unremarkable {
+				omitted[i] = true
+				excess -= outcomeSize(fsm.Outcome{Steps: all[i : i+1]}) - emptySize
 			}
 		}
 	}
 	o.Steps = nil
 	for i := range all {
-		if !gone[i] {
+		if !omitted[i] {
 			o.Steps = append(o.Steps, all[i])
 		}
 	}
-	o.Message = note(o.Message, fmt.Sprintf("%d of its %d steps are left out: with them the result is too large for the cluster's log", len(gone), len(all)))
+	o.Message = appendMessage(o.Message, fmt.Sprintf("%d of its %d steps are left out: with them the result is too large for the cluster's log", len(omitted), len(all)))
 	return o
 }
 
 // weight is the size of an outcome in the log, in bytes.
-func weight(o fsm.Outcome) int {
+func outcomeSize(o fsm.Outcome) int {
 	data, err := fsm.EncodeCommand(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Outcome: o}})
 	if err != nil { // which the ledger finds too
 		return 0
@@ -81,7 +81,7 @@ func weight(o fsm.Outcome) int {
 	return len(data)
 }
 
-func withoutTexts(r fsm.TestReport) *fsm.TestReport {
+func withoutTestOutput(r fsm.TestReport) *fsm.TestReport {
 	for _, list := range []*[]fsm.TestCase{&r.Failures, &r.Slowest, &r.Flaky} {
 		*list = slices.Clone(*list)
 		for i := range *list {
@@ -91,7 +91,7 @@ func withoutTexts(r fsm.TestReport) *fsm.TestReport {
 	return &r
 }
 
-func note(message, more string) string {
+func appendMessage(message, more string) string {
 	if message == "" {
 		return more
 	}
@@ -100,15 +100,15 @@ func note(message, more string) string {
 
 // clip makes valid UTF-8 of a text, which the log refuses to be without, of most
 // bytes at most.
-func clip(text string, most int) string {
+func truncateText(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "\ufffd")
-	if len(text) <= most {
+	if len(text) <= limit {
 		return text
 	}
-	const more = "…"
-	cut := most - len(more)
+	const ellipsis = "…"
+	cut := limit - len(ellipsis)
 	for cut > 0 && !utf8.RuneStart(text[cut]) {
 		cut--
 	}
-	return text[:cut] + more
+	return text[:cut] + ellipsis
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // aLog is what one entry of the replicated log takes.
-const aLog = 256 << 10
+const maxRaftEntry = 256 << 10
 
 func encodedSize(t *testing.T, o fsm.Outcome) int {
 	t.Helper()
@@ -49,9 +49,9 @@ func manyTests(n, size int) *fsm.TestReport {
 // fit is said, and how the job ended stays.
 func TestLargeOutcomes(t *testing.T) {
 	for name, c := range map[string]struct {
-		o    fsm.Outcome
-		said []string
-		look func(o fsm.Outcome) bool
+		o        fsm.Outcome
+		wantText []string
+		check    func(o fsm.Outcome) bool
 	}{
 		"message": {fsm.Outcome{Status: fsm.Failed, Message: strings.Repeat("é", 300<<10)}, []string{"ééé"},
 			func(o fsm.Outcome) bool { return len(o.Message) < 20<<10 }},
@@ -74,51 +74,51 @@ func TestLargeOutcomes(t *testing.T) {
 			}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t)
+			n := newTestNode(t)
 			n.start()
 			a := ref(1, 1, 7)
-			n.leader.want(job(a))
-			n.m.awaitRun(t, a)
-			n.m.exit(a, c.o)
+			n.leader.assign(job(a))
+			n.exec.awaitRun(t, a)
+			n.exec.exit(a, c.o)
 			o := n.leader.awaitOutcome(t, a)
-			if size := encodedSize(t, o); size > aLog*7/8 || o.Status != c.o.Status || !c.look(o) || !utf8.ValidString(o.Message) {
+			if size := encodedSize(t, o); size > maxRaftEntry*7/8 || o.Status != c.o.Status || !c.check(o) || !utf8.ValidString(o.Message) {
 				t.Errorf("%d bytes: %s, %d steps, %.300s…", size, o.Status, len(o.Steps), o.Message)
 			}
-			for _, said := range c.said {
-				if !strings.Contains(o.Message, said) {
-					t.Errorf("it does not say %q: %.300s…", said, o.Message)
+			for _, logs := range c.wantText {
+				if !strings.Contains(o.Message, logs) {
+					t.Errorf("it does not say %q: %.300s…", logs, o.Message)
 				}
 			}
-			n.end()
+			n.shutdown()
 		})
 	}
 }
 
 // A plan of the largest size goes through as it is.
-func TestLargePlanIsNotShed(t *testing.T) {
+func TestLargePlanIsNotTruncated(t *testing.T) {
 	p := pipeline.Pipeline{Jobs: []pipeline.Job{{Name: strings.Repeat("j", maxPlan-1000)}}}
-	if o := fit(fsm.Outcome{Status: fsm.Passed, Plan: &p}); o.Plan == nil || o.Message != "" {
+	if o := truncateOutcome(fsm.Outcome{Status: fsm.Passed, Plan: &p}); o.Plan == nil || o.Message != "" {
 		t.Errorf("%s %s", o.Status, o.Message)
 	}
 }
 
 // A ledger of an earlier version may hold results that no log takes: they are made
 // to fit when the node starts.
-func TestLedgerWithAnOutcomeTooLarge(t *testing.T) {
-	n := newNode(t)
+func TestOversizedOutcomeInLedger(t *testing.T) {
+	n := newTestNode(t)
 	l := mustOpen(t, filepath.Join(n.dir, "ledger"))
 	a := ref(1, 1, 7)
 	large := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: strings.Repeat("x", 300<<10)}
-	if err := l.append(record{Accepted: &accepted{Ref: a, Work: *job(a).Work}}, record{Ended: &outcome{Ref: a, Outcome: large}}); err != nil {
+	if err := l.append(record{Accepted: &acceptedRecord{Ref: a, Work: *job(a).Work}}, record{Ended: &endedRecord{Ref: a, Outcome: large}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.close(); err != nil {
 		t.Fatal(err)
 	}
 	n.start()
-	if o := n.leader.awaitOutcome(t, a); encodedSize(t, o) > aLog || o.Status != fsm.Errored || o.Cause != fsm.CauseConfig {
+	if o := n.leader.awaitOutcome(t, a); encodedSize(t, o) > maxRaftEntry || o.Status != fsm.Errored || o.Cause != fsm.CauseConfig {
 		t.Errorf("%s with %d bytes", o.Status, encodedSize(t, o))
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 }

@@ -20,78 +20,78 @@ const (
 	maxPlan = pipeline.MaxPacked
 	// maxPlain is the most bytes that travel as they are: packing takes time, and
 	// nodes of older versions can't unpack.
-	maxPlain = 64 << 10
+	maxUnpackedPlan = 64 << 10
 )
 
 // plan reads the commit's file and makes the build's jobs of it.
-func (r *Runner) plan(a *attempt, words *words) (fsm.Outcome, error) {
+func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	select {
-	case r.plans <- struct{}{}:
-		defer func() { <-r.plans }()
-	case <-a.prep.Done():
-		return errored(errStopped, fsm.CauseNodeLost), nil
+	case r.planSlots <- struct{}{}:
+		defer func() { <-r.planSlots }()
+	case <-a.prepCtx.Done():
+		return erroredOutcome(errStopped, fsm.CauseNodeLost), nil
 	}
 	r.mu.Lock()
 	if a.state == running {
-		r.out.put(link.Report{Ref: a.ref, Started: true})
+		r.outbox.put(link.Report{Ref: a.ref, Started: true})
 	}
 	r.mu.Unlock()
-	words.say("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
+	sysLog.logf("node %s (%s), attempt %s, planning %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, a.work.Commit.SHA)
 	began := time.Now()
-	fetchErr := r.fetch(a, words)
+	fetchErr := r.fetch(a, sysLog)
 	// A late push is checked even if the remote has deleted its commit.
-	check, err := r.checkRef(a, words, fetchErr == nil)
+	check, err := r.checkRef(a, sysLog, fetchErr == nil)
 	if err = cmp.Or(fetchErr, err); err != nil {
-		o := errored(err, fsm.CauseCheckout)
+		o := erroredOutcome(err, fsm.CauseCheckout)
 		o.Ref = check
 		return o, nil
 	}
-	words.say("commit is here after %d ms", time.Since(began).Milliseconds())
-	o := r.planFile(a, words)
+	sysLog.logf("commit is here after %d ms", time.Since(began).Milliseconds())
+	o := r.planFile(a, sysLog)
 	o.Ref, o.SkipMarker = check, r.skipMarker(a)
 	return o, nil
 }
 
 // planFile reads the pipeline file of a fetched commit and returns the outcome of the plan job.
-func (r *Runner) planFile(a *attempt, words *words) fsm.Outcome {
-	name, data, err := r.readFile(a)
+func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
+	name, data, err := r.readPipelineFile(a)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		o := errored(err, fsm.CauseConfig)
+		o := erroredOutcome(err, fsm.CauseConfig)
 		o.NoPipeline = true
 		return o
 	case err != nil:
-		return errored(err, fsm.CauseCheckout)
+		return erroredOutcome(err, fsm.CauseCheckout)
 	}
-	p, err := r.planOf(a, words, name, data)
+	p, err := r.buildPlan(a, sysLog, name, data)
 	switch {
-	case errors.Is(err, errChanged):
-		return errored(err, fsm.CauseCheckout)
+	case errors.Is(err, errListChanges):
+		return erroredOutcome(err, fsm.CauseCheckout)
 	case err != nil:
-		return errored(err, fsm.CauseConfig)
+		return erroredOutcome(err, fsm.CauseConfig)
 	}
-	o, err := planned(name, p)
+	o, err := planOutcome(name, p)
 	if err != nil {
-		return errored(err, fsm.CauseConfig)
+		return erroredOutcome(err, fsm.CauseConfig)
 	}
 	if a.work.Commit.Untold() {
-		message, author, err := r.cfg.Checkout.Describe(a.prep, a.work.Commit)
+		message, author, err := r.cfg.Checkout.Describe(a.prepCtx, a.work.Commit)
 		if err != nil {
-			return errored(err, fsm.CauseCheckout)
+			return erroredOutcome(err, fsm.CauseCheckout)
 		}
 		o.Text = &fsm.CommitText{Message: message, Author: author}
 	}
-	words.say("%s: %d jobs", name, len(p.Jobs))
+	sysLog.logf("%s: %d jobs", name, len(p.Jobs))
 	return o
 }
 
 // planned is the outcome that brings a plan.
-func planned(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
+func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 	written, err := p.Written()
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if len(written) <= maxPlain {
+	if len(written) <= maxUnpackedPlan {
 		return fsm.Outcome{Status: fsm.Passed, Plan: &p}, nil
 	}
 	packed, err := p.Pack()
@@ -106,19 +106,19 @@ func planned(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 }
 
 // errChanged is returned when git can't say what a commit changes.
-var errChanged = errors.New("look for what the commit changes")
+var errListChanges = errors.New("look for what the commit changes")
 
 // planOf makes the build's jobs of the commit's file.
-func (r *Runner) planOf(a *attempt, words *words, name string, data []byte) (pipeline.Pipeline, error) {
+func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
 	var none pipeline.Pipeline
 	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage})
 	if err != nil {
 		return none, err
 	}
-	facts := factsOf(a)
+	facts := commitFacts(a)
 	if file.WantsPaths {
-		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prep, a.work.Commit); err != nil {
-			return none, fmt.Errorf("%w: %w", errChanged, err)
+		if facts.Changed, facts.ChangedKnown, err = r.cfg.Checkout.Changed(a.prepCtx, a.work.Commit); err != nil {
+			return none, fmt.Errorf("%w: %w", errListChanges, err)
 		}
 	}
 	p, err := file.Plan(facts)
@@ -126,10 +126,10 @@ func (r *Runner) planOf(a *attempt, words *words, name string, data []byte) (pip
 		return none, err
 	}
 	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" {
-		words.say("none of the file's schedules is of branch %s: they are of %s, which is main where they name none", facts.Branch, file.Schedules[0].Branch)
+		sysLog.logf("none of the file's schedules is of branch %s: they are of %s, which is main where they name none", facts.Branch, file.Schedules[0].Branch)
 	}
 	if r.cfg.Adjust != nil {
-		if err := r.cfg.Adjust(a.prep, &p); err != nil {
+		if err := r.cfg.Adjust(a.prepCtx, &p); err != nil {
 			return none, err
 		}
 	}
@@ -137,7 +137,7 @@ func (r *Runner) planOf(a *attempt, words *words, name string, data []byte) (pip
 }
 
 // factsOf gives what is known of the attempt's commit, but for what it changes.
-func factsOf(a *attempt) pipeline.Facts {
+func commitFacts(a *attempt) pipeline.Facts {
 	c := a.work.Commit
 	facts := pipeline.Facts{
 		Repo: c.Repo, Commit: c.SHA, Ref: c.Ref, Branch: c.Branch(), Tag: c.Tag(), Base: c.Base, Fork: c.Fork,
@@ -149,10 +149,10 @@ func factsOf(a *attempt) pipeline.Facts {
 	return facts
 }
 
-func (r *Runner) readFile(a *attempt) (name string, data []byte, err error) {
+func (r *Runner) readPipelineFile(a *attempt) (name string, data []byte, err error) {
 	names := pipeline.FileNames()
 	for _, name := range names {
-		data, err := r.cfg.Checkout.ReadFile(a.prep, a.work.Commit, name)
+		data, err := r.cfg.Checkout.ReadFile(a.prepCtx, a.work.Commit, name)
 		if err == nil || !errors.Is(err, fs.ErrNotExist) {
 			return name, data, err
 		}

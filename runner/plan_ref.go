@@ -21,27 +21,27 @@ type history interface {
 // checkRef asks the remote about the build's ref, if the leader has requested that. fetched says
 // whether the commit is in the mirror. If the remote does not respond, an unverified commit is built
 // without the ref's trust, but a push returns an error: it may be older than one that has run.
-func (r *Runner) checkRef(a *attempt, words *words, fetched bool) (*fsm.RefCheck, error) {
+func (r *Runner) checkRef(a *attempt, sysLog *systemLog, fetched bool) (*fsm.RefCheck, error) {
 	c := a.work.Commit
 	git, ok := r.cfg.Checkout.(history)
 	if !ok || !a.work.CheckRef || c.Unverified && !fetched {
 		return nil, nil //nolint:nilnil // there is nothing to check
 	}
-	head, err := git.RefHead(a.prep, c, a.ref.Job.Build)
+	head, err := git.RefHead(a.prepCtx, c, a.ref.Job.Build)
 	check := &fsm.RefCheck{Head: head}
 	if err == nil && c.Unverified && head != "" {
-		check.Contains, err = git.IsAncestor(a.prep, c, head)
+		check.Contains, err = git.IsAncestor(a.prepCtx, c, head)
 	}
 	switch {
-	case err != nil && (!c.Unverified || a.prep.Err() != nil):
+	case err != nil && (!c.Unverified || a.prepCtx.Err() != nil):
 		return nil, err
 	case err != nil:
-		words.say("could not verify that the commit is on %s, so it does not write that ref's cache or badge: %v", c.Ref, err)
+		sysLog.logf("could not verify that the commit is on %s, so it does not write that ref's cache or badge: %v", c.Ref, err)
 		return nil, nil //nolint:nilnil // the state machine treats it as not on the ref
 	case c.Unverified && !check.Contains:
-		words.say("the commit is not on %s, so it does not write that ref's cache or badge", c.Ref)
+		sysLog.logf("the commit is not on %s, so it does not write that ref's cache or badge", c.Ref)
 	case head != "" && head != c.SHA:
-		words.say("%s points to %s on the remote", c.Ref, head)
+		sysLog.logf("%s points to %s on the remote", c.Ref, head)
 	}
 	return check, nil
 }
@@ -57,7 +57,7 @@ func (r *Runner) skipMarker(a *attempt) string {
 	if !ok || c.Event != fsm.EventPush || c.Bundle != "" {
 		return ""
 	}
-	message, err := git.Message(a.prep, c)
+	message, err := git.Message(a.prepCtx, c)
 	if err != nil { // for example, it is too large to read
 		message = c.Message
 	}

@@ -15,7 +15,7 @@ var _ history = (*checkout.Mirrors)(nil)
 
 // fakeRemote is a repository whose ref points to head.
 type fakeRemote struct {
-	*files
+	*fakeCheckout
 	head     string
 	contains bool
 	err      error
@@ -35,21 +35,21 @@ func (f *fakeRemote) Message(context.Context, fsm.Commit) (string, error) { retu
 // planWith runs a plan job against a remote and returns its outcome.
 func planWith(t *testing.T, remote fakeRemote, work link.Work) fsm.Outcome {
 	t.Helper()
-	n := newNode(t)
-	if remote.files == nil {
-		remote.files = &files{content: map[string]string{"narwhal.yaml": "steps: [{command: make}]"}}
+	n := newTestNode(t)
+	if remote.fakeCheckout == nil {
+		remote.fakeCheckout = &fakeCheckout{content: map[string]string{"narwhal.yaml": "steps: [{command: make}]"}}
 	}
 	n.adjust = func(c *Config) { c.Checkout = &remote }
 	n.start()
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1, Token: fsm.Token{Index: 3}}
 	work.Kind, work.Name = fsm.KindPlan, fsm.PlanName
-	n.leader.want(link.Assignment{Ref: ref, Work: &work})
+	n.leader.assign(link.Assignment{Ref: ref, Work: &work})
 	return n.leader.awaitOutcome(t, ref)
 }
 
 func TestPlanChecksTheRef(t *testing.T) {
 	down := errors.New("connection refused")
-	gone := &files{ensure: func(context.Context) error { return errors.New("no such commit") }}
+	gone := &fakeCheckout{ensure: func(context.Context) error { return errors.New("no such commit") }}
 	claim := commit()
 	claim.Unverified = true
 	push, request := link.Work{Commit: commit(), CheckRef: true}, link.Work{Commit: claim, CheckRef: true}
@@ -62,8 +62,8 @@ func TestPlanChecksTheRef(t *testing.T) {
 		"push in order":            {fakeRemote{err: down}, link.Work{Commit: commit()}, fsm.Passed, nil},
 		"push after a gap":         {fakeRemote{head: "b"}, push, fsm.Passed, &fsm.RefCheck{Head: "b"}},
 		"push, remote is down":     {fakeRemote{err: down}, push, fsm.Errored, nil},
-		"push of a deleted commit": {fakeRemote{files: gone, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
-		"push without a file":      {fakeRemote{files: &files{}, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"push of a deleted commit": {fakeRemote{fakeCheckout: gone, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
+		"push without a file":      {fakeRemote{fakeCheckout: &fakeCheckout{}, head: "b"}, push, fsm.Errored, &fsm.RefCheck{Head: "b"}},
 		"request on the ref":       {fakeRemote{head: "b", contains: true}, request, fsm.Passed, &fsm.RefCheck{Head: "b", Contains: true}},
 		"request off the ref":      {fakeRemote{head: "b"}, request, fsm.Passed, &fsm.RefCheck{Head: "b"}},
 		"request, remote is down":  {fakeRemote{err: down}, request, fsm.Passed, nil},

@@ -14,16 +14,16 @@ import (
 
 // TestWithProcesses runs real steps with the real process executor.
 func TestWithProcesses(t *testing.T) {
-	n := newNode(t)
+	n := newTestNode(t)
 	processes := executor.NewProcess(executor.ProcessConfig{Node: "n1", Attempts: filepath.Join(n.dir, "attempts")}, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { _ = processes.Close() })
 	n.adjust = func(c *Config) { c.Executor = processes }
 	n.start()
-	says := func(command string) func(*pipeline.Job) {
+	withCommand := func(command string) func(*pipeline.Job) {
 		return func(j *pipeline.Job) { j.Steps[0].Command = []string{command} }
 	}
 	good, bad, long := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
-	n.leader.want(job(good, says("echo on $NARWHAL_NODE as $NARWHAL_FENCE_TOKEN")), job(bad, says("exit 3")), job(long, says("echo begun; sleep 600")))
+	n.leader.assign(job(good, withCommand("echo on $NARWHAL_NODE as $NARWHAL_FENCE_TOKEN")), job(bad, withCommand("exit 3")), job(long, withCommand("echo begun; sleep 600")))
 	if o := n.leader.awaitOutcome(t, good); o.Status != fsm.Passed || len(o.Steps) != 1 {
 		t.Errorf("good: %+v", o)
 	}
@@ -42,7 +42,7 @@ func TestWithProcesses(t *testing.T) {
 		if line.Text == "begun" { // only now is it canceled, and following ends with it
 			stop := job(long)
 			stop.Cancel = true
-			n.leader.want(stop)
+			n.leader.assign(stop)
 		}
 		last = line.Text
 	}
@@ -56,11 +56,11 @@ func TestWithProcesses(t *testing.T) {
 	if !strings.Contains(lines, "on one as 00000000-00000000000000000007\n") {
 		t.Errorf("log is %q", lines)
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 }
 
-func logText(t *testing.T, n *node, r fsm.AttemptRef) string {
+func logText(t *testing.T, n *testNode, r fsm.AttemptRef) string {
 	t.Helper()
 	path, err := n.r.Logs().Path(r.Job, r.N)
 	if err != nil {

@@ -20,14 +20,14 @@ import (
 type state int
 
 const (
-	running   state = iota + 1 // on the disk; prepared, run, or adopted
-	canceling                  // being stopped, is to report Canceled
-	fencing                    // being stopped, the lease has run out: is to report node_lost
-	leaving                    // being stopped with this process: is to report node_lost
-	aborting                   // being stopped, superseded: reports nothing
-	ended                      // its outcome is on the disk and waits for the leader's word
-	closed                     // a leader has taken its outcome
-	dropped                    // superseded and gone: no outcome was told, or it was refused as stale
+	running      state = iota + 1 // on the disk; prepared, run, or adopted
+	canceling                     // being stopped, is to report Canceled
+	fencing                       // being stopped, the lease has run out: is to report node_lost
+	shuttingDown                  // being stopped with this process: is to report node_lost
+	aborting                      // being stopped, superseded: reports nothing
+	ended                         // its outcome is on the disk and waits for the leader's word
+	closed                        // a leader has taken its outcome
+	dropped                       // superseded and gone: no outcome was told, or it was refused as stale
 )
 
 // String is for logs and scripts.
@@ -73,15 +73,15 @@ func reconcile(have map[fsm.AttemptRef]state, want link.Wanted) []action {
 	for _, a := range want.Attempts {
 		wanted[a.Ref] = true
 	}
-	for _, ref := range sorted(have) {
+	for _, ref := range sortedByJob(have) {
 		s := have[ref]
 		if !wanted[ref] && s.alive() && s != aborting && known(ref.Token) {
 			actions = append(actions, action{abort, ref})
 		}
 	}
-	newest, busy := jobs(have)
+	newest, busy := summarizeJobs(have)
 	for _, a := range want.Attempts {
-		if v := decide(have[a.Ref], a, newest[a.Ref.Job], busy[a.Ref.Job]); v != "" {
+		if v := decideAction(have[a.Ref], a, newest[a.Ref.Job], busy[a.Ref.Job]); v != "" {
 			actions = append(actions, action{v, a.Ref})
 			busy[a.Ref.Job] = busy[a.Ref.Job] || v == start
 		}
@@ -90,7 +90,7 @@ func reconcile(have map[fsm.AttemptRef]state, want link.Wanted) []action {
 }
 
 // decide is for one wanted attempt in state s, 0 where this node doesn't have it.
-func decide(s state, a link.Assignment, newest fsm.Token, busy bool) verb {
+func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb {
 	switch {
 	case s == running && a.Cancel:
 		return cancel
@@ -98,7 +98,7 @@ func decide(s state, a link.Assignment, newest fsm.Token, busy bool) verb {
 		return disown
 	case s != 0:
 		return ""
-	case less(a.Ref.Token, newest):
+	case tokenLess(a.Ref.Token, newest):
 		return "" // the wish is older than what this node has seen
 	case a.Cancel:
 		return refuse
@@ -113,10 +113,10 @@ func decide(s state, a link.Assignment, newest fsm.Token, busy bool) verb {
 
 // jobs gives each job's newest token that is known here, and whether something
 // of it may run.
-func jobs(have map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy map[fsm.JobID]bool) {
+func summarizeJobs(have map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy map[fsm.JobID]bool) {
 	newest, busy = map[fsm.JobID]fsm.Token{}, map[fsm.JobID]bool{}
 	for ref, s := range have {
-		if less(newest[ref.Job], ref.Token) {
+		if tokenLess(newest[ref.Job], ref.Token) {
 			newest[ref.Job] = ref.Token
 		}
 		if s.alive() {
@@ -126,11 +126,11 @@ func jobs(have map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy m
 	return newest, busy
 }
 
-func less(a, b fsm.Token) bool {
+func tokenLess(a, b fsm.Token) bool {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Index, b.Index)) < 0
 }
 
-func sorted(have map[fsm.AttemptRef]state) []fsm.AttemptRef {
+func sortedByJob(have map[fsm.AttemptRef]state) []fsm.AttemptRef {
 	refs := make([]fsm.AttemptRef, 0, len(have))
 	for ref := range have {
 		refs = append(refs, ref)
@@ -143,7 +143,7 @@ func sorted(have map[fsm.AttemptRef]state) []fsm.AttemptRef {
 
 // settle is what an attempt in state s reports when what ran has ended as o;
 // report is false where it has been superseded.
-func settle(s state, o fsm.Outcome) (result fsm.Outcome, report bool) {
+func finalOutcome(s state, o fsm.Outcome) (result fsm.Outcome, report bool) {
 	switch s {
 	case aborting:
 		return fsm.Outcome{}, false
@@ -152,7 +152,7 @@ func settle(s state, o fsm.Outcome) (result fsm.Outcome, report bool) {
 			return o, true // it was quicker
 		}
 		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "stopped on request"
-	case leaving:
+	case shuttingDown:
 		if o.Status == fsm.Passed {
 			return o, true
 		}

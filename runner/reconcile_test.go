@@ -120,7 +120,7 @@ func parseState(t *testing.T, text string) state {
 
 // world is one node and what the cluster knows of three jobs, for a random
 // walk. The node's part is reconcile and settle; the rest is a model.
-type world struct {
+type model struct {
 	have    map[fsm.AttemptRef]state
 	started map[fsm.AttemptRef]bool
 	aborted map[fsm.AttemptRef]bool
@@ -135,7 +135,7 @@ type world struct {
 
 func TestReconcileNeverRunsTwice(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &world{have: map[fsm.AttemptRef]state{}, started: map[fsm.AttemptRef]bool{}, aborted: map[fsm.AttemptRef]bool{},
+		w := &model{have: map[fsm.AttemptRef]state{}, started: map[fsm.AttemptRef]bool{}, aborted: map[fsm.AttemptRef]bool{},
 			fenced: map[fsm.AttemptRef]bool{}, results: map[fsm.AttemptRef]fsm.Outcome{},
 			current: map[fsm.JobID]link.Assignment{}, n: map[fsm.JobID]int{}}
 		w.commit()
@@ -151,17 +151,17 @@ func TestReconcileNeverRunsTwice(t *testing.T) {
 			"end":       func(t *rapid.T) { w.end(t, w.pick(t), fsm.Outcome{Status: fsm.Passed}) },
 			"killed":    func(t *rapid.T) { w.end(t, w.pick(t), fsm.Outcome{Status: fsm.Failed}) },
 			"ack":       func(t *rapid.T) { w.ack(w.pick(t)) },
-			"refused":   func(t *rapid.T) { w.refused(w.pick(t)) },
+			"refused":   func(t *rapid.T) { w.reject(w.pick(t)) },
 			"fence":     func(*rapid.T) { w.fence() },
 			"crash":     func(t *rapid.T) { w.crash(t) },
 			"":          func(t *rapid.T) { w.check(t) },
 		})
-		w.settles(t)
+		w.checkConverges(t)
 	})
 }
 
 // commit is one more entry in the log.
-func (w *world) commit() {
+func (w *model) commit() {
 	w.index++
 	want := link.Wanted{Index: w.index}
 	for seq := uint32(1); seq <= 3; seq++ {
@@ -172,13 +172,13 @@ func (w *world) commit() {
 	w.history = append(w.history, want)
 }
 
-func (w *world) assign(job fsm.JobID) {
+func (w *model) assign(job fsm.JobID) {
 	w.n[job]++
 	w.current[job] = link.Assignment{Ref: fsm.AttemptRef{Job: job, N: w.n[job], Token: fsm.Token{Index: w.index + 1}}, Work: &link.Work{}}
 	w.commit()
 }
 
-func (w *world) cancel(job fsm.JobID) {
+func (w *model) cancel(job fsm.JobID) {
 	if a, ok := w.current[job]; ok {
 		a.Cancel = true
 		w.current[job] = a
@@ -186,7 +186,7 @@ func (w *world) cancel(job fsm.JobID) {
 	}
 }
 
-func (w *world) deliver(t *rapid.T, want link.Wanted) {
+func (w *model) deliver(t *rapid.T, want link.Wanted) {
 	for _, a := range reconcile(maps.Clone(w.have), want) {
 		switch a.verb {
 		case start:
@@ -215,20 +215,20 @@ func (w *world) deliver(t *rapid.T, want link.Wanted) {
 	}
 }
 
-func (w *world) pick(t *rapid.T) fsm.AttemptRef {
+func (w *model) pick(t *rapid.T) fsm.AttemptRef {
 	if len(w.have) == 0 {
 		t.Skip("nothing here") // the action, not the test: rapid draws another
 	}
-	return rapid.SampledFrom(sorted(w.have)).Draw(t, "attempt")
+	return rapid.SampledFrom(sortedByJob(w.have)).Draw(t, "attempt")
 }
 
 // end is what the runner does when what ran has ended.
-func (w *world) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
+func (w *model) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
 	s := w.have[ref]
 	if !s.alive() {
 		return
 	}
-	result, report := settle(s, o)
+	result, report := finalOutcome(s, o)
 	if !report {
 		w.have[ref] = dropped
 		return
@@ -242,7 +242,7 @@ func (w *world) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
 	w.have[ref], w.results[ref] = ended, result
 }
 
-func (w *world) ack(ref fsm.AttemptRef) {
+func (w *model) ack(ref fsm.AttemptRef) {
 	if w.have[ref] != ended {
 		return
 	}
@@ -254,13 +254,13 @@ func (w *world) ack(ref fsm.AttemptRef) {
 }
 
 // refused is a leader that takes no result, whatever it goes on wanting.
-func (w *world) refused(ref fsm.AttemptRef) {
+func (w *model) reject(ref fsm.AttemptRef) {
 	if w.have[ref] == ended {
 		w.have[ref] = dropped
 	}
 }
 
-func (w *world) fence() {
+func (w *model) fence() {
 	for ref, s := range w.have {
 		if s.alive() && s < fencing {
 			w.have[ref], w.fenced[ref] = fencing, true
@@ -269,8 +269,8 @@ func (w *world) fence() {
 }
 
 // crash forgets what was being stopped and why; what ran is adopted or gone.
-func (w *world) crash(t *rapid.T) {
-	for _, ref := range sorted(w.have) {
+func (w *model) crash(t *rapid.T) {
+	for _, ref := range sortedByJob(w.have) {
 		if !w.have[ref].alive() {
 			continue
 		}
@@ -283,7 +283,7 @@ func (w *world) crash(t *rapid.T) {
 	}
 }
 
-func (w *world) check(t *rapid.T) {
+func (w *model) check(t *rapid.T) {
 	alive := map[fsm.JobID]fsm.AttemptRef{}
 	for ref, s := range w.have {
 		if other, twice := alive[ref.Job]; s.alive() && twice {
@@ -297,10 +297,10 @@ func (w *world) check(t *rapid.T) {
 
 // settles shows that nothing is forgotten: when the newest wish is told and
 // what runs comes to its end, every wish is fulfilled.
-func (w *world) settles(t *rapid.T) {
+func (w *model) checkConverges(t *rapid.T) {
 	for range 5 {
 		w.deliver(t, w.history[len(w.history)-1])
-		for _, ref := range sorted(w.have) {
+		for _, ref := range sortedByJob(w.have) {
 			w.end(t, ref, fsm.Outcome{Status: fsm.Passed})
 			w.ack(ref)
 		}

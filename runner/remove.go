@@ -38,8 +38,8 @@ type remover struct {
 }
 
 // remove removes what is at name in a folder. What is not there is no error.
-func (r *remover) remove(folder int, name string, depth int) error {
-	err := unix.Unlinkat(folder, name, 0)
+func (r *remover) remove(dirFD int, name string, depth int) error {
+	err := unix.Unlinkat(dirFD, name, 0)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -47,26 +47,26 @@ func (r *remover) remove(folder int, name string, depth int) error {
 		return err
 	}
 	if depth == maxDepth {
-		return r.lift(folder, name)
+		return r.moveToTrash(dirFD, name)
 	}
-	if err := r.empty(folder, name, depth); err != nil {
+	if err := r.removeChildren(dirFD, name, depth); err != nil {
 		return err
 	}
-	if err := unix.Unlinkat(folder, name, unix.AT_REMOVEDIR); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := unix.Unlinkat(dirFD, name, unix.AT_REMOVEDIR); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
 // lift moves a folder into the trash, for its turn.
-func (r *remover) lift(folder int, name string) error {
+func (r *remover) moveToTrash(dirFD int, name string) error {
 	if err := os.MkdirAll(r.trash, 0o700); err != nil {
 		return err
 	}
 	for {
 		to := filepath.Join(r.trash, strconv.Itoa(r.moved))
 		r.moved++
-		err := unix.Renameat2(folder, name, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
+		err := unix.Renameat2(dirFD, name, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
 		if errors.Is(err, fs.ErrExist) { // another removal's, or left by a crash
 			continue
 		}
@@ -79,8 +79,8 @@ func (r *remover) lift(folder int, name string) error {
 
 // empty removes all that is in a folder. Names may be passed over while others go, so
 // it looks until there are none.
-func (r *remover) empty(folder int, name string, depth int) error {
-	fd, err := unix.Openat(folder, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func (r *remover) removeChildren(dirFD int, name string, depth int) error {
+	fd, err := unix.Openat(dirFD, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}

@@ -17,25 +17,25 @@ var reportLimits = archive.Limits{Bytes: 256 << 20, Entries: 10_000}
 
 // reports sums up the test reports that a job has left, without the secrets that it
 // was given; nil where there are none. What can't be read of them is told in the sum.
-func (k *keeper) reports(ctx context.Context, t executor.Task) *fsm.TestReport {
-	f, err := left(t, executor.JUnitFile, k.limits.filled().Reports)
+func (k *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) *fsm.TestReport {
+	f, err := openOutput(t, executor.JUnitFile, k.limits.withDefaults().Reports)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	sum := junit.Reports{Secrets: t.Mask()}
+	summary := junit.Reports{Secrets: t.Mask()}
 	if err == nil {
 		err = archive.Each(ctx, f, reportLimits, func(e archive.Entry, r io.Reader) error {
 			if e.Mode.IsRegular() {
-				sum.Add(e.Path, r)
+				summary.Add(e.Path, r)
 			}
 			return nil
 		})
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		sum.Broken("test reports", err)
+		summary.Broken("test reports", err)
 	}
-	r := sum.Report()
+	r := summary.Report()
 	if !t.SecretsKnown() {
 		return r.Counts("what the tests say is left out: the job's secrets could not be opened again, to hide them in it")
 	}

@@ -32,41 +32,41 @@ import (
 
 // Runner is a node's runner.
 type Runner struct {
-	cfg    Config
-	log    *slog.Logger
-	ledger *ledger
-	out    *outbox
-	lease  *lease
-	plans  chan struct{} // a token for each plan at work
-	keep   *keeper
-	disk   *diskWatch
-	hang   *hangWatch
-	images *imagesHere
-	kept   *keptJobs
+	cfg       Config
+	log       *slog.Logger
+	ledger    *ledger
+	outbox    *outbox
+	lease     *lease
+	planSlots chan struct{} // a token for each plan at work
+	archives  *archiveTransfer
+	disk      *diskMonitor
+	hang      *hangDetector
+	images    *imageInventory
+	retained  *retainedJobs
 
-	kick     chan struct{} // holds a token when there may be something to decide
-	resync   chan struct{} // holds a token when the stream should be dialled again
-	freed    chan struct{} // holds a token when an attempt has ended
-	litter   chan struct{} // holds a token when one may have left something behind
-	strained chan struct{} // holds a token when the disk has become full, or has room again
-	answered sync.Once
-	greeted  chan struct{} // closed with the first wish of a leader
-	fatal    chan error    // holds the ledger's failure
+	wakeup          chan struct{} // holds a token when there may be something to decide
+	resync          chan struct{} // holds a token when the stream should be dialled again
+	attemptEnded    chan struct{} // holds a token when an attempt has ended
+	sweepNeeded     chan struct{} // holds a token when one may have left something behind
+	diskFullChanged chan struct{} // holds a token when the disk has become full, or has room again
+	syncedOnce      sync.Once
+	synced          chan struct{} // closed with the first wish of a leader
+	fatal           chan error    // holds the ledger's failure
 
-	mu       sync.Mutex
-	attempts map[fsm.AttemptRef]*attempt // alive or ended
-	graves   map[fsm.JobID][]grave       // closed or dropped
-	buried   []fsm.JobID                 // of graves, oldest first; maxClosed at most
-	wanted   *link.Wanted                // nil until a stream has said
-	works    map[fsm.AttemptRef]*link.Work
-	quitting bool
+	mu             sync.Mutex
+	attempts       map[fsm.AttemptRef]*attempt // alive or ended
+	tombstones     map[fsm.JobID][]tombstone   // closed or dropped
+	tombstoneOrder []fsm.JobID                 // of graves, oldest first; maxClosed at most
+	wanted         *link.Wanted                // nil until a stream has said
+	works          map[fsm.AttemptRef]*link.Work
+	closing        bool
 
 	approvalKey []byte // no job's: the keys to manual steps are made of it
 
-	live sync.WaitGroup // attempts' goroutines
+	attemptWG sync.WaitGroup // attempts' goroutines
 }
 
-type grave struct {
+type tombstone struct {
 	ref   fsm.AttemptRef
 	state state
 }
@@ -85,68 +85,68 @@ func New(cfg Config) (*Runner, error) {
 	if cfg.Dir, err = filepath.Abs(cfg.Dir); err != nil {
 		return nil, fmt.Errorf("find data directory: %w", err)
 	}
-	approvalKey, err := readApprovalKey(cfg.Dir)
+	approvalKey, err := loadApprovalKey(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
-	l, lost, err := openLedger(filepath.Join(cfg.Dir, "ledger"))
+	l, truncated, err := openLedger(filepath.Join(cfg.Dir, "ledger"))
 	if err != nil {
 		return nil, err
 	}
-	if lost > 0 {
-		cfg.Log.Warn("ledger had a torn end, cut off", "bytes", lost)
+	if truncated > 0 {
+		cfg.Log.Warn("ledger had a torn end, cut off", "bytes", truncated)
 	}
 	r := &Runner{
-		cfg: cfg, log: cfg.Log, ledger: l, approvalKey: approvalKey, out: newOutbox(), lease: newLease(cfg.Lease),
-		plans: make(chan struct{}, cfg.Plans), kick: make(chan struct{}, 1), resync: make(chan struct{}, 1),
-		greeted: make(chan struct{}), fatal: make(chan error, 1),
-		keep: &keeper{
+		cfg: cfg, log: cfg.Log, ledger: l, approvalKey: approvalKey, outbox: newOutbox(), lease: newLease(cfg.Lease),
+		planSlots: make(chan struct{}, cfg.Plans), wakeup: make(chan struct{}, 1), resync: make(chan struct{}, 1),
+		synced: make(chan struct{}), fatal: make(chan error, 1),
+		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
-			link: cfg.Node.Executor == "docker", // which mounts them read-only
+			hardLink: cfg.Node.Executor == "docker", // which mounts them read-only
 		},
-		freed: make(chan struct{}, 1), litter: make(chan struct{}, 1), strained: make(chan struct{}, 1),
-		images:   newImagesHere(cfg.Executor, cfg.Log.Warn),
-		kept:     openKept(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
-		attempts: map[fsm.AttemptRef]*attempt{}, graves: map[fsm.JobID][]grave{}, works: map[fsm.AttemptRef]*link.Work{},
+		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), diskFullChanged: make(chan struct{}, 1),
+		images:   newImageInventory(cfg.Executor, cfg.Log.Warn),
+		retained: loadRetained(filepath.Join(cfg.Dir, "failed-jobs.json"), cfg.Log),
+		attempts: map[fsm.AttemptRef]*attempt{}, tombstones: map[fsm.JobID][]tombstone{}, works: map[fsm.AttemptRef]*link.Work{},
 	}
-	r.disk = &diskWatch{
-		marks: cfg.Marks, places: r.places, measure: measure, running: r.Running, log: cfg.Log,
-		rest: map[string]time.Time{}, scant: map[string]bool{}, full: map[string]bool{},
+	r.disk = &diskMonitor{
+		marks: cfg.Marks, filesystems: r.filesystems, measure: measureDisk, running: r.Running, log: cfg.Log,
+		cooldownUntil: map[string]time.Time{}, lowSpace: map[string]bool{}, full: map[string]bool{},
 	}
-	r.hang = &hangWatch{
-		after: cfg.Lost, log: cfg.Log, tell: cfg.Hangs,
-		matters: func() bool { return r.Running() > 0 && cfg.Others() },
+	r.hang = &hangDetector{
+		timeout: cfg.Lost, log: cfg.Log, notify: cfg.Hangs,
+		enabled: func() bool { return r.Running() > 0 && cfg.Others() },
 		probe:   func() error { return probeDisk(filepath.Join(cfg.Dir, "probe")) },
 	}
-	if s, ok := cfg.Executor.(stocker); ok {
-		r.disk.stock = s.Stock
+	if s, ok := cfg.Executor.(prewarmer); ok {
+		r.disk.setPrewarm = s.Stock
 	}
-	if err := r.takeOver(l.book); err != nil {
+	if err := r.restore(l.state); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
 	return r, nil
 }
 
 // takeOver has the attempts that earlier starts of this node have written down.
-func (r *Runner) takeOver(b *book) error {
+func (r *Runner) restore(b *ledgerState) error {
 	for _, c := range b.closed {
 		s := closed
 		if c.Dropped {
 			s = dropped
 		}
-		r.bury(c.Ref, s)
-		if err := r.rename(c.Ref); err != nil {
+		r.addTombstone(c.Ref, s)
+		if err := r.migrateDir(c.Ref); err != nil {
 			return err
 		}
 	}
 	for _, e := range b.entries() {
-		if err := r.rename(e.Ref); err != nil {
+		if err := r.migrateDir(e.Ref); err != nil {
 			return err
 		}
 		a := newAttempt(e.Ref, e.Work)
 		// What the machine had not written when it went down is not known: of a job that it
 		// took before, nobody can say that it never began.
-		a.begun = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot
+		a.mayHaveStarted = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot
 		r.attempts[e.Ref] = a
 		if e.Outcome == nil && (e.Boot == "" || e.Boot != r.cfg.Boot) {
 			r.cfg.Copies.Torn(filepath.Join(r.dir(e.Ref), logFile))
@@ -154,8 +154,8 @@ func (r *Runner) takeOver(b *book) error {
 		if e.Outcome != nil {
 			a.state = ended
 			close(a.done)
-			o := fit(*e.Outcome) // an earlier version's may be too large
-			r.out.put(link.Report{Ref: e.Ref, Outcome: &o})
+			o := truncateOutcome(*e.Outcome) // an earlier version's may be too large
+			r.outbox.put(link.Report{Ref: e.Ref, Outcome: &o})
 		}
 	}
 	return nil
@@ -165,26 +165,26 @@ func (r *Runner) takeOver(b *book) error {
 // stops what it has started, or leaves it to be adopted, and tells the leader if
 // it can within Farewell. It returns when nothing of its own is running.
 func (r *Runner) Run(ctx context.Context) error {
-	r.lease.begin(time.Now())
+	r.lease.startAdoptionGrace(time.Now())
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	// Streams and attempts outlive ctx by the farewell.
-	outer, endStreams := context.WithCancel(context.WithoutCancel(ctx))
+	attemptCtx, endStreams := context.WithCancel(context.WithoutCancel(ctx))
 	defer endStreams()
 	var streams errgroup.Group
-	streams.Go(func() error { return r.cfg.Leader.Run(outer, r.session) })
+	streams.Go(func() error { return r.cfg.Leader.Run(attemptCtx, r.session) })
 
-	if err := removeTree(r.trash(), r.trash()+".old"); err != nil { // a crash has left it
+	if err := removeTree(r.trashDir(), r.trashDir()+".old"); err != nil { // a crash has left it
 		r.log.Warn("remove leftovers", "error", err)
 	}
-	r.adopt(outer)
-	r.handOver()
+	r.adopt(attemptCtx)
+	r.sealFinishedLogs()
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return r.loop(gctx, outer) })
+	g.Go(func() error { return r.loop(gctx, attemptCtx) })
 	g.Go(func() error { return r.watchLease(gctx) })
 	g.Go(func() error { return r.sweep(gctx) })
-	g.Go(func() error { return r.tidy(gctx) })
-	g.Go(func() error { return r.watchKept(gctx) })
+	g.Go(func() error { return r.cleanupLoop(gctx) })
+	g.Go(func() error { return r.expireRetainedLoop(gctx) })
 	g.Go(func() error { return r.diskLoop(gctx) })
 	g.Go(func() error { return r.hang.run(gctx) })
 	g.Go(func() error {
@@ -196,17 +196,17 @@ func (r *Runner) Run(ctx context.Context) error {
 		}
 	})
 	err := g.Wait()
-	r.quit(outer)
-	r.live.Wait()
+	r.shutdown(attemptCtx)
+	r.attemptWG.Wait()
 	endStreams()
 	return errors.Join(err, streams.Wait(), r.ledger.close())
 }
 
 // handOver has the logs copied and sealed that earlier starts of this node have left.
-func (r *Runner) handOver() {
+func (r *Runner) sealFinishedLogs() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	over := func(ref fsm.AttemptRef) {
+	seal := func(ref fsm.AttemptRef) {
 		path := filepath.Join(r.dir(ref), logFile)
 		if _, err := os.Stat(path); err == nil {
 			r.cfg.Copies.Over(ref, path)
@@ -214,12 +214,12 @@ func (r *Runner) handOver() {
 	}
 	for ref, a := range r.attempts {
 		if !a.state.alive() {
-			over(ref)
+			seal(ref)
 		}
 	}
-	for _, graves := range r.graves {
-		for _, g := range graves {
-			over(g.ref)
+	for _, tombstones := range r.tombstones {
+		for _, g := range tombstones {
+			seal(g.ref)
 		}
 	}
 }
@@ -239,32 +239,32 @@ func (r *Runner) Running() int {
 
 // quit ends what runs, as LeaveRunning says, and waits until the leader knows,
 // for Farewell at most.
-func (r *Runner) quit(ctx context.Context) {
+func (r *Runner) shutdown(ctx context.Context) {
 	r.mu.Lock()
-	r.quitting = true
+	r.closing = true
 	for _, a := range r.attempts {
 		switch {
 		case !a.state.alive():
 		case r.cfg.LeaveRunning: // what has not started does so at the next start
-			a.leave(errLeft)
+			a.detach(errDetached)
 		default:
-			a.halt(leaving, r.cfg.Farewell/2)
+			a.requestStop(shuttingDown, r.cfg.Farewell/2)
 		}
 	}
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Farewell)
 	defer cancel()
-	for ctx.Err() == nil && (r.stopping() || !r.out.empty()) {
+	for ctx.Err() == nil && (r.stopping() || !r.outbox.empty()) {
 		select {
 		case <-ctx.Done():
-		case <-r.kick:
+		case <-r.wakeup:
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() {
-			a.leave(errLeft) // its end is found out at the next start
+			a.detach(errDetached) // its end is found out at the next start
 		}
 	}
 }
@@ -274,7 +274,7 @@ func (r *Runner) stopping() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
-		if a.state.alive() && a.life.Err() == nil {
+		if a.state.alive() && a.ctx.Err() == nil {
 			return true
 		}
 	}
@@ -286,23 +286,23 @@ func (r *Runner) stopping() bool {
 // an attempt may have left something, and now and then. The
 // ledger alone tells what is somebody's: nothing is started that is not in it.
 func (r *Runner) sweep(ctx context.Context) error {
-	greeted := r.greeted
-	late := time.NewTimer(sweepLate)
+	synced := r.synced
+	late := time.NewTimer(sweepStartupDelay)
 	defer late.Stop()
 	for ctx.Err() == nil {
-		next := sweepEvery
-		if err := r.cfg.Executor.Sweep(ctx, r.claims); err != nil && ctx.Err() == nil {
+		next := sweepInterval
+		if err := r.cfg.Executor.Sweep(ctx, r.inUse); err != nil && ctx.Err() == nil {
 			r.log.Warn("sweep leftovers, trying again", "error", err)
-			next = sweepAgain
+			next = sweepRetryDelay
 		}
 		wait := time.NewTimer(next)
 		select {
 		case <-ctx.Done():
 		case <-wait.C:
 		case <-late.C:
-		case <-greeted:
-			greeted = nil // once
-		case <-r.litter:
+		case <-synced:
+			synced = nil // once
+		case <-r.sweepNeeded:
 		}
 		wait.Stop()
 	}
@@ -310,14 +310,14 @@ func (r *Runner) sweep(ctx context.Context) error {
 }
 
 const (
-	sweepEvery = time.Hour
-	sweepLate  = 30 * time.Second // after the start
-	sweepAgain = 10 * time.Second // after a failure
+	sweepInterval     = time.Hour
+	sweepStartupDelay = 30 * time.Second // after the start
+	sweepRetryDelay   = 10 * time.Second // after a failure
 )
 
 // claims reports whether what runs for an attempt is to go on running, or is kept.
-func (r *Runner) claims(ref fsm.AttemptRef) bool {
-	if r.kept.has(ref) {
+func (r *Runner) inUse(ref fsm.AttemptRef) bool {
+	if r.retained.has(ref) {
 		return true
 	}
 	r.mu.Lock()
@@ -327,10 +327,10 @@ func (r *Runner) claims(ref fsm.AttemptRef) bool {
 }
 
 // nudge wakes the loop.
-func (r *Runner) nudge() { token(r.kick) }
+func (r *Runner) wake() { signal(r.wakeup) }
 
 // token puts one into a channel that holds one at most.
-func token(c chan struct{}) {
+func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

@@ -15,22 +15,22 @@ import (
 var errNoSecret = errors.New("not in the cluster's store")
 
 // give opens what the job may know for the executor.
-func (r *Runner) give(t *executor.Task) (err error) {
-	if t.Secrets, err = r.unseal(t.Work); err != nil {
+func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
+	if t.Secrets, err = r.decryptSecrets(t.Work); err != nil {
 		return err
 	}
-	t.Registries, err = r.registries(t.Work)
+	t.Registries, err = r.decryptRegistries(t.Work)
 	return err
 }
 
 // unseal opens the secrets that the job names. A pull request from a fork is given
 // none, whatever it names: its variables are not set. For all others a secret that
 // is missing is the job's end, before a deployment finds itself with an empty token.
-func (r *Runner) unseal(w link.Work) (map[string]string, error) {
+func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 	if w.Commit.Fork {
 		return nil, nil
 	}
-	open := make(map[string]string)
+	secrets := make(map[string]string)
 	var missing []string
 	for _, name := range w.Spec.SecretNames() {
 		sealed, ok := w.Secrets[name]
@@ -38,21 +38,21 @@ func (r *Runner) unseal(w link.Work) (map[string]string, error) {
 			missing = append(missing, name)
 			continue
 		}
-		value, err := r.open(w.Commit.Repo, name, sealed)
+		value, err := r.decrypt(w.Commit.Repo, name, sealed)
 		if err != nil {
 			return nil, fmt.Errorf("secret %s: %w", name, err)
 		}
-		open[name] = value
+		secrets[name] = value
 	}
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("secret %s: %w: %s", strings.Join(missing, ", "), errNoSecret, r.cfg.SecretHelp(missing[0], w.Commit.Repo))
 	}
-	return open, nil
+	return secrets, nil
 }
 
 // open unseals a secret. The seal is bound to the secret's scope, which the leader does not send,
 // so open tries each scope that applies to the repository.
-func (r *Runner) open(repo, name string, sealed []byte) (value string, err error) {
+func (r *Runner) decrypt(repo, name string, sealed []byte) (value string, err error) {
 	for _, scope := range fsm.SecretScopes(repo) {
 		if value, err = r.cfg.Unseal(scope, name, sealed); err == nil {
 			break
@@ -62,13 +62,13 @@ func (r *Runner) open(repo, name string, sealed []byte) (value string, err error
 }
 
 // registries opens the credentials for the job's images, by host.
-func (r *Runner) registries(w link.Work) (map[string]executor.Credentials, error) {
+func (r *Runner) decryptRegistries(w link.Work) (map[string]executor.Credentials, error) {
 	if w.Commit.Fork {
 		return nil, nil
 	}
 	all := make(map[string]executor.Credentials, len(w.Registries))
 	for host, sealed := range w.Registries {
-		text, err := r.open(w.Commit.Repo, fsm.RegistrySecret(host), sealed)
+		text, err := r.decrypt(w.Commit.Repo, fsm.RegistrySecret(host), sealed)
 		if err != nil {
 			return nil, fmt.Errorf("credentials of registry %s: %w", host, err)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // unsealing opens what is "sealed" for the repository, or for all, under its name.
-func unsealing(c *Config) {
+func withFakeUnseal(c *Config) {
 	c.Unseal = func(repo, name string, sealed []byte) (string, error) {
 		value, ok := strings.CutPrefix(string(sealed), repo+"|"+name+"|")
 		if !ok {
@@ -25,7 +25,7 @@ func unsealing(c *Config) {
 	}
 }
 
-func naming(j *pipeline.Job) {
+func withSecrets(j *pipeline.Job) {
 	j.Secrets = []string{"ALL", "OWN"}
 	j.Steps[0].Secrets = []string{"STEP", "OWN"}
 }
@@ -37,35 +37,35 @@ func TestSecrets(t *testing.T) {
 	}
 	registries := map[string][]byte{"r.example.org": []byte(`acme/api|registry/r.example.org|{"username":"ci","password":"pass"}`)}
 	without := func(name string) map[string][]byte {
-		less := maps.Clone(sealed)
-		delete(less, name)
-		return less
+		rest := maps.Clone(sealed)
+		delete(rest, name)
+		return rest
 	}
 	for name, c := range map[string]struct {
-		sealed map[string][]byte
-		fork   bool
-		want   map[string]string
-		says   string // instead
+		sealed  map[string][]byte
+		fork    bool
+		want    map[string]string
+		wantErr string // instead
 	}{
 		"all there":      {sealed: sealed, want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
-		"one is missing": {sealed: without("STEP"), says: "secret STEP: not in the cluster's store: set it with `narwhal secret set STEP --repo acme/api`"},
+		"one is missing": {sealed: without("STEP"), wantErr: "secret STEP: not in the cluster's store: set it with `narwhal secret set STEP --repo acme/api`"},
 		"a fork's":       {sealed: sealed, fork: true, want: nil},
-		"another's seal": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"), "OWN": sealed["OWN"], "STEP": sealed["STEP"]}, says: "secret ALL: the seal is broken"},
+		"another's seal": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"), "OWN": sealed["OWN"], "STEP": sealed["STEP"]}, wantErr: "secret ALL: the seal is broken"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t)
-			n.adjust = unsealing
+			n := newTestNode(t)
+			n.adjust = withFakeUnseal
 			n.start()
 			a := ref(1, 1, 7)
-			wanted := job(a, naming)
+			wanted := job(a, withSecrets)
 			wanted.Work.Secrets, wanted.Work.Registries, wanted.Work.Commit.Fork = c.sealed, registries, c.fork
-			n.leader.want(wanted)
-			if c.says != "" {
-				if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Errored || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, c.says) {
+			n.leader.assign(wanted)
+			if c.wantErr != "" {
+				if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Errored || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, c.wantErr) {
 					t.Errorf("outcome is %+v", o)
 				}
 			} else {
-				run := n.m.awaitRun(t, a)
+				run := n.exec.awaitRun(t, a)
 				if !maps.Equal(run.task.Secrets, c.want) {
 					t.Errorf("given %v", run.task.Secrets)
 				}
@@ -76,10 +76,10 @@ func TestSecrets(t *testing.T) {
 				if !maps.Equal(run.task.Registries, credentials) {
 					t.Errorf("given other credentials")
 				}
-				n.m.exit(a, passed())
+				n.exec.exit(a, passed())
 			}
-			n.settled()
-			n.end()
+			n.awaitAllClosed()
+			n.shutdown()
 		})
 	}
 }
@@ -99,8 +99,8 @@ func TestSecretsInReports(t *testing.T) {
 		"of a fork":        {restart: true, fork: true, text: "hunter22 is wrong"}, // which it was not given
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t)
-			n.adjust = func(c *Config) { unsealing(c); c.LeaveRunning = true }
+			n := newTestNode(t)
+			n.adjust = func(c *Config) { withFakeUnseal(c); c.LeaveRunning = true }
 			n.start()
 			a := ref(1, 1, 7)
 			wanted := job(a, func(j *pipeline.Job) {
@@ -108,26 +108,26 @@ func TestSecretsInReports(t *testing.T) {
 			})
 			wanted.Work.Secrets = map[string][]byte{"TOKEN": []byte("acme/api|TOKEN|hunter22")}
 			wanted.Work.Commit.Fork = c.fork
-			n.leader.want(wanted)
-			run := n.m.awaitRun(t, a)
-			w := newKeptWorld(t)
-			w.leave(run.task, executor.JUnitFile, map[string]string{
+			n.leader.assign(wanted)
+			run := n.exec.awaitRun(t, a)
+			w := newArchiveFixture(t)
+			w.writeOutput(run.task, executor.JUnitFile, map[string]string{
 				"r.xml":        `<testsuite name="of hunter22"><testcase name="a hunter22"><failure>hunter22 is wrong</failure></testcase></testsuite>`,
 				"hunter22.xml": `none`,
 			})
 			if c.restart {
-				n.end()
+				n.shutdown()
 				n.adjust = func(cfg *Config) {
 					if cfg.LeaveRunning = true; c.unseal {
-						unsealing(cfg)
+						withFakeUnseal(cfg)
 					}
 				}
 				n.start()
 			}
-			n.m.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
+			n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
 			r := n.leader.awaitOutcome(t, a).Tests
-			n.settled()
-			n.end()
+			n.awaitAllClosed()
+			n.shutdown()
 			if r == nil || r.Failed != 1 {
 				t.Fatalf("the reports are %+v", r)
 			}
@@ -146,19 +146,19 @@ func TestSecretsInReports(t *testing.T) {
 }
 
 // TestSecretsInNarwhalsWords hides them in how a job ended, as its log tells it.
-func TestSecretsInNarwhalsWords(t *testing.T) {
-	n := newNode(t)
-	n.adjust = unsealing
+func TestSecretsInSystemLog(t *testing.T) {
+	n := newTestNode(t)
+	n.adjust = withFakeUnseal
 	n.start()
 	a := ref(1, 1, 7)
 	wanted := job(a, func(j *pipeline.Job) { j.Secrets = []string{"TOKEN"} })
 	wanted.Work.Secrets = map[string][]byte{"TOKEN": []byte("acme/api|TOKEN|hunter22")}
-	n.leader.want(wanted)
-	log := filepath.Join(n.m.awaitRun(t, a).task.Dir, logFile)
-	n.m.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Message: "no file hunter22"})
+	n.leader.assign(wanted)
+	log := filepath.Join(n.exec.awaitRun(t, a).task.Dir, logFile)
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, Message: "no file hunter22"})
 	n.leader.awaitOutcome(t, a)
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 	if text, err := os.ReadFile(log); err != nil || !strings.Contains(string(text), "no file ***") {
 		t.Errorf("the log says %s, %v", text, err)
 	}

@@ -15,13 +15,13 @@ import (
 )
 
 var (
-	errSilent = errors.New("the leader doesn't answer beats")
-	errResync = errors.New("the leader wants an attempt that it has not described")
+	errHeartbeatTimeout = errors.New("the leader doesn't answer beats")
+	errResync           = errors.New("the leader wants an attempt that it has not described")
 )
 
 // silence is how many beats may go without an answer before another stream is
 // tried.
-const silence = 3
+const maxMissedHeartbeats = 3
 
 // session is this node's side of one stream.
 func (r *Runner) session(ctx context.Context, s link.NodeStream) error {
@@ -29,7 +29,7 @@ func (r *Runner) session(ctx context.Context, s link.NodeStream) error {
 		return err
 	}
 	hello := r.hello()
-	r.lease.forget()
+	r.lease.clearPending()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		<-ctx.Done()
@@ -66,15 +66,15 @@ func (r *Runner) hello() *link.Hello {
 
 // send sends the hello, beats, and reports as soon as there are any.
 func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello) error {
-	beats := time.NewTicker(r.cfg.Beat)
-	defer beats.Stop()
+	ticker := time.NewTicker(r.cfg.Beat)
+	defer ticker.Stop()
 	have, images := hello.Have, hello.Images
 	if err := s.Send(&link.Up{Hello: hello}); err != nil { // alone: the leader answers it first
 		return fmt.Errorf("send hello to leader: %w", err)
 	}
-	up := &link.Up{Beat: r.beat()}
+	up := &link.Up{Beat: r.heartbeat()}
 	for last := uint64(0); ; {
-		if up.Reports = r.out.after(last); len(up.Reports) > 0 {
+		if up.Reports = r.outbox.after(last); len(up.Reports) > 0 {
 			last = up.Reports[len(up.Reports)-1].ID
 		}
 		if up.Beat != nil || len(up.Reports) > 0 {
@@ -90,20 +90,20 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-r.out.wake:
-		case <-r.strained: // or it is given jobs until the next beat
-			up.Beat = r.beat()
+		case <-r.outbox.wake:
+		case <-r.diskFullChanged: // or it is given jobs until the next beat
+			up.Beat = r.heartbeat()
 		case <-r.resync:
 			return errResync
-		case <-beats.C:
+		case <-ticker.C:
 			if r.hang.hanging() != nil {
-				return errHangs
+				return errDiskHung
 			}
-			if r.lease.waiting(time.Now()) >= silence*r.cfg.Beat {
-				return errSilent
+			if r.lease.oldestPending(time.Now()) >= maxMissedHeartbeats*r.cfg.Beat {
+				return errHeartbeatTimeout
 			}
 			now := r.cfg.Checkout.Have()
-			up.Beat = r.beat()
+			up.Beat = r.heartbeat()
 			if !slices.Equal(now, have) {
 				have, up.Beat.Have = now, now
 			}
@@ -114,10 +114,10 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 	}
 }
 
-func (r *Runner) beat() *link.Beat {
+func (r *Runner) heartbeat() *link.Beat {
 	load := r.cfg.Load()
 	load.Running, load.DiskFull = r.Running(), r.disk.Full()
-	return &link.Beat{Seq: r.lease.beat(time.Now()), Load: load}
+	return &link.Beat{Seq: r.lease.recordHeartbeat(time.Now()), Load: load}
 }
 
 // receive takes what the leader says until the stream ends.
@@ -131,14 +131,14 @@ func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 			return fmt.Errorf("%w by the leader: %s", link.ErrRefused, down.Refused)
 		}
 		if down.Beat > 0 {
-			r.heard(down.Beat)
+			r.renewLease(down.Beat)
 			r.cfg.Silent(down.Silent)
 		}
-		if err := r.acknowledged(down.Acks); err != nil {
+		if err := r.handleAcks(down.Acks); err != nil {
 			return err
 		}
 		if down.Desired != nil {
-			r.want(*down.Desired)
+			r.setAssignments(*down.Desired)
 		}
 	}
 	return ctx.Err()
@@ -146,7 +146,7 @@ func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 
 // want takes the leader's newest wish, and keeps what to run: that is sent only
 // the first time.
-func (r *Runner) want(w link.Wanted) {
+func (r *Runner) setAssignments(w link.Wanted) {
 	r.mu.Lock()
 	if r.wanted != nil && w.Index < r.wanted.Index {
 		r.mu.Unlock()
@@ -164,31 +164,31 @@ func (r *Runner) want(w link.Wanted) {
 	}
 	r.wanted, r.works = &w, works
 	r.mu.Unlock()
-	r.answered.Do(func() { close(r.greeted) })
-	r.nudge()
+	r.syncedOnce.Do(func() { close(r.synced) })
+	r.wake()
 }
 
 // acknowledged closes what the leader has taken, or refused as stale.
-func (r *Runner) acknowledged(acks []link.Ack) error {
+func (r *Runner) handleAcks(acks []link.Ack) error {
 	for _, ack := range acks {
-		report, ok := r.out.take(ack.ID)
+		report, ok := r.outbox.remove(ack.ID)
 		if !ok {
 			continue
 		}
 		if ack.Stale {
 			r.log.Info("report refused: the attempt has been superseded", "attempt", report.Ref.String())
 		}
-		if err := r.answeredReport(report, ack.Stale); err != nil {
+		if err := r.handleAck(report, ack.Stale); err != nil {
 			return err
 		}
 	}
-	if r.out.empty() {
-		r.nudge() // a farewell may be waiting for it
+	if r.outbox.empty() {
+		r.wake() // a farewell may be waiting for it
 	}
 	return nil
 }
 
-func (r *Runner) answeredReport(report link.Report, stale bool) error {
+func (r *Runner) handleAck(report link.Report, stale bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := r.attempts[report.Ref]
@@ -197,14 +197,14 @@ func (r *Runner) answeredReport(report link.Report, stale bool) error {
 	case a.state == ended && stale:
 		// A leader that refuses a result and goes on wanting the attempt is
 		// told that it is gone.
-		r.out.drop(a.ref)
-		r.bury(a.ref, dropped)
-		return r.ledger.note(record{Closed: &closing{Ref: a.ref, Dropped: true}})
+		r.outbox.drop(a.ref)
+		r.addTombstone(a.ref, dropped)
+		return r.ledger.appendLazy(record{Closed: &closedRecord{Ref: a.ref, Dropped: true}})
 	case a.state == ended && report.Outcome != nil:
-		r.bury(a.ref, closed)
-		return r.ledger.note(record{Closed: &closing{Ref: a.ref}})
+		r.addTombstone(a.ref, closed)
+		return r.ledger.appendLazy(record{Closed: &closedRecord{Ref: a.ref}})
 	case stale && a.state.alive():
-		a.halt(aborting, r.cfg.Grace)
+		a.requestStop(aborting, r.cfg.Grace)
 	}
 	return nil
 }

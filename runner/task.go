@@ -16,7 +16,7 @@ import (
 )
 
 // place says what the steps run in.
-func (r *Runner) place(w link.Work) string {
+func (r *Runner) describeEnvironment(w link.Work) string {
 	if r.cfg.Node.Executor == "process" {
 		return "as processes of the machine, without an image"
 	}
@@ -24,7 +24,7 @@ func (r *Runner) place(w link.Work) string {
 }
 
 // trash is where what is being removed lies for a moment.
-func (r *Runner) trash() string { return filepath.Join(r.cfg.Dir, "trash") }
+func (r *Runner) trashDir() string { return filepath.Join(r.cfg.Dir, "trash") }
 
 // What there is in an attempt's folder, besides what package executor puts there.
 const (
@@ -50,17 +50,17 @@ func (r *Runner) task(a *attempt) executor.Task {
 		Ref: a.ref, Work: a.work, Cluster: r.cfg.Cluster, Node: r.cfg.Node.ID,
 		Dir: r.dir(a.ref), Workspace: r.workspace(a.ref),
 		ObjectsDir: r.cfg.Checkout.ObjectsDir(a.work.Commit),
-		CacheLimit: r.keep.limits.filled().Cache, ArtifactsLimit: r.keep.limits.filled().Artifacts,
-		Approvals: r.approvals(a.ref, a.work.Spec),
+		CacheLimit: r.archives.limits.withDefaults().Cache, ArtifactsLimit: r.archives.limits.withDefaults().Artifacts,
+		Approvals: r.approvalKeys(a.ref, a.work.Spec),
 		Env:       env,
 	}
 }
 
 // clear removes what an attempt that is over needs no more: all but its log and the
 // journal.
-func (r *Runner) clear(ctx context.Context, ref fsm.AttemptRef) { r.clearFolder(ctx, r.dir(ref)) }
+func (r *Runner) cleanAttempt(ctx context.Context, ref fsm.AttemptRef) { r.cleanDir(ctx, r.dir(ref)) }
 
-func (r *Runner) clearFolder(ctx context.Context, dir string) {
+func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.log.Warn("look for leftovers", "path", dir, "error", err)
@@ -78,51 +78,51 @@ func (r *Runner) clearFolder(ctx context.Context, dir string) {
 
 // words are narwhal's own in an attempt's log. A log that can't be written
 // keeps no job from running.
-type words struct {
+type systemLog struct {
 	w    *joblog.Writer
 	path string
-	log  func(string, ...any)
+	warn func(string, ...any)
 	ref  fsm.AttemptRef
 }
 
-func (r *Runner) words(a *attempt) *words {
+func (r *Runner) wantText(a *attempt) *systemLog {
 	dir := r.dir(a.ref)
-	w := &words{path: filepath.Join(dir, logFile), log: r.log.Warn, ref: a.ref}
+	w := &systemLog{path: filepath.Join(dir, logFile), warn: r.log.Warn, ref: a.ref}
 	err := os.MkdirAll(dir, 0o755) // a container's user reads it; the folder above is closed
 	if err == nil {
 		w.w, err = joblog.Create(w.path, 0)
 	}
 	if err != nil {
-		w.log("open job log", "attempt", a.ref.String(), "error", err)
+		w.warn("open job log", "attempt", a.ref.String(), "error", err)
 	}
 	r.cfg.Copies.Watch(a.ref, w.path)
 	return w
 }
 
-func (w *words) say(format string, args ...any) {
+func (w *systemLog) logf(format string, args ...any) {
 	if w.w != nil {
 		w.w.Printf(format, args...)
 	}
 }
 
 // hide keeps the job's secrets out of what is said from then on.
-func (w *words) hide(t executor.Task) {
+func (w *systemLog) maskSecrets(t executor.Task) {
 	if w.w != nil {
 		w.w.Mask(t.Mask())
 	}
 }
 
 // close gives the log's size, with what others have written to it.
-func (w *words) close() int64 {
+func (w *systemLog) close() int64 {
 	if w.w == nil {
 		return 0
 	}
 	if err := w.w.Close(); err != nil {
-		w.log("close job log", "attempt", w.ref.String(), "error", err)
+		w.warn("close job log", "attempt", w.ref.String(), "error", err)
 	}
 	info, err := os.Stat(w.path)
 	if err != nil {
-		w.log("measure job log", "attempt", w.ref.String(), "error", err)
+		w.warn("measure job log", "attempt", w.ref.String(), "error", err)
 		return 0
 	}
 	return info.Size()

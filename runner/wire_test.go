@@ -20,16 +20,16 @@ import (
 )
 
 // onlyLeader is a cluster whose leader never changes.
-type onlyLeader struct{}
+type fixedLeader struct{}
 
-func (onlyLeader) Leader() (fsm.NodeID, bool) { return "n1", true }
+func (fixedLeader) Leader() (fsm.NodeID, bool) { return "n1", true }
 
-func (onlyLeader) Changed() <-chan struct{} { return nil }
+func (fixedLeader) Changed() <-chan struct{} { return nil }
 
 // TestOverTheWire runs jobs over the real link: gRPC on mutual TLS, and a
 // connection that breaks in the middle.
 func TestOverTheWire(t *testing.T) {
-	n := newNode(t)
+	n := newTestNode(t)
 	certificate, pool := selfSigned(t)
 	server, err := link.NewServer(n.leader, func(c net.Conn) string {
 		return c.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName
@@ -52,7 +52,7 @@ func TestOverTheWire(t *testing.T) {
 	t.Cleanup(func() { cancel(); wg.Wait() })
 	var mu sync.Mutex
 	var conns []net.Conn
-	client, err := link.NewClient(link.ClientConfig{Leaders: onlyLeader{}, Log: slog.New(slog.DiscardHandler),
+	client, err := link.NewClient(link.ClientConfig{Leaders: fixedLeader{}, Log: slog.New(slog.DiscardHandler),
 		Dial: func(ctx context.Context, _ fsm.NodeID) (net.Conn, error) {
 			d := tls.Dialer{Config: &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: pool, ServerName: "node"}}
 			conn, err := d.DialContext(ctx, "tcp", ln.Addr().String())
@@ -67,20 +67,20 @@ func TestOverTheWire(t *testing.T) {
 	n.adjust = func(c *Config) { c.Leader = client }
 	n.start()
 	before, across := ref(1, 1, 7), ref(2, 1, 8)
-	n.leader.want(job(before), job(across))
-	n.m.awaitRun(t, before)
-	n.m.awaitRun(t, across)
-	n.m.exit(before, passed())
+	n.leader.assign(job(before), job(across))
+	n.exec.awaitRun(t, before)
+	n.exec.awaitRun(t, across)
+	n.exec.exit(before, passed())
 	n.leader.awaitOutcome(t, before)
 	mu.Lock()
 	_ = conns[0].Close()
 	mu.Unlock()
-	n.m.exit(across, passed())
+	n.exec.exit(across, passed())
 	if o := n.leader.awaitOutcome(t, across); o.Status != fsm.Passed {
 		t.Errorf("outcome is %+v", o)
 	}
-	n.settled()
-	n.end()
+	n.awaitAllClosed()
+	n.shutdown()
 }
 
 func selfSigned(t *testing.T) (tls.Certificate, *x509.CertPool) {

@@ -16,11 +16,11 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// lostArtifacts is returned when a job can't be given what it needs.
+// artifactsError is returned when the artifacts of a needed job cannot be fetched.
 type artifactsError struct {
 	job     string
 	err     error
-	expired time.Time // when they did; zero where they didn't
+	expired time.Time // zero unless the artifacts have expired
 }
 
 func (l artifactsError) Error() string {
@@ -33,8 +33,8 @@ func (l artifactsError) Error() string {
 
 func (l artifactsError) Unwrap() error { return l.err }
 
-// Cause is that of a node that is gone: it may come back, and a retry help. What has
-// expired is gone for good.
+// Cause returns CauseNodeLost, because the node that has the artifacts may return and a retry may then succeed. If
+// the artifacts have expired, a retry cannot help and it returns CauseConfig.
 func (l artifactsError) Cause() fsm.Cause {
 	if !l.expired.IsZero() {
 		return fsm.CauseConfig
@@ -42,7 +42,7 @@ func (l artifactsError) Cause() fsm.Cause {
 	return fsm.CauseNodeLost
 }
 
-// bringArtifacts gets the artifacts of the jobs that this one needs.
+// fetchArtifacts fetches the artifacts of the jobs that this job needs.
 func (k *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, logf logFunc) error {
 	for i, job := range slices.Sorted(maps.Keys(t.Work.Artifacts)) {
 		a := t.Work.Artifacts[job]
@@ -64,7 +64,7 @@ func (k *archiveTransfer) fetchArtifacts(ctx context.Context, t *executor.Task, 
 	return nil
 }
 
-// wanted tells whether artifacts are kept of a job that has ended so.
+// shouldSaveArtifacts reports whether to save the artifacts of a job that ended with status s.
 func shouldSaveArtifacts(on pipeline.RunOn, s fsm.Status) bool {
 	switch {
 	case s != fsm.Passed && s != fsm.Failed:
@@ -75,11 +75,11 @@ func shouldSaveArtifacts(on pipeline.RunOn, s fsm.Status) bool {
 	return (on == pipeline.OnFailure) == (s == fsm.Failed)
 }
 
-// errNoArtifacts is returned when a job has left none.
+// errNoArtifacts is returned when a job produced no artifacts.
 var errNoArtifacts = errors.New("there are none")
 
-// lostBecause is why a job's artifacts could not be kept. What they are themselves, or
-// what the job has put in their place, is the same on any node.
+// saveFailureCause classifies an error from saving artifacts. An oversized, unsafe or corrupt archive is the job's
+// fault and would recur on any node. Other errors are the node's fault.
 func saveFailureCause(err error) fsm.Cause {
 	for _, jobErr := range []error{errNotRegular, archive.ErrTooLarge, archive.ErrUnsafe, archive.ErrCorrupt} {
 		if errors.Is(err, jobErr) {
@@ -89,8 +89,8 @@ func saveFailureCause(err error) fsm.Cause {
 	return fsm.CauseNodeLost
 }
 
-// collectArtifacts keeps what the job has left. A job that passed and whose
-// artifacts are lost has not done what it was for: it is Errored.
+// collectArtifacts saves the job's artifacts. If the job passed but they cannot be saved, the outcome becomes
+// Errored, because dependent jobs would lack their input.
 func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) fsm.Outcome {
 	a, err := k.storeArtifacts(ctx, t, logf)
 	switch {
@@ -109,7 +109,7 @@ func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task,
 	return o
 }
 
-// unpackedRatio is how many times larger than its archive's limit artifacts may be.
+// unpackedRatio limits the unpacked size of artifacts, as a multiple of the archive size limit.
 const unpackedRatio = 16
 
 func (k *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, logf logFunc) (a fsm.Artifacts, err error) {
@@ -122,7 +122,7 @@ func (k *archiveTransfer) storeArtifacts(ctx context.Context, t executor.Task, l
 		return a, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	// The job may have written it itself: it is read to its end before others get it.
+	// The job may have written the archive itself, so validate all of it before other jobs use it.
 	files, bytes, err := archive.Count(ctx, f, archive.Limits{Bytes: limit * unpackedRatio})
 	if err != nil {
 		return a, err

@@ -20,14 +20,14 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// lookEvery is how often the journal of a job with manual steps is looked at.
+// approvalPollInterval is how often the journal of a job with manual steps is polled.
 const approvalPollInterval = 500 * time.Millisecond
 
 func hasManualSteps(spec *pipeline.Job) bool {
 	return slices.ContainsFunc(spec.Steps, func(s pipeline.Step) bool { return s.When.Manual })
 }
 
-// pass gives the attempts that are here what people have decided, under Runner.mu.
+// updateDecisions passes new approval decisions from the leader to the local attempts. The caller holds Runner.mu.
 func (r *Runner) updateDecisions() {
 	if r.wanted == nil {
 		return
@@ -40,8 +40,8 @@ func (r *Runner) updateDecisions() {
 	}
 }
 
-// ask tells the leader which steps wait for a person, and the job what people say,
-// until ctx ends. A job that was adopted hears all of it again.
+// relayApprovals reports the steps that await approval to the leader, and delivers decisions to the job, until ctx
+// is done. An adopted job receives all decisions again.
 func (r *Runner) relayApprovals(ctx context.Context, a *attempt, t executor.Task, run executor.Run) {
 	ticker := time.NewTicker(approvalPollInterval)
 	defer ticker.Stop()
@@ -59,8 +59,8 @@ func (r *Runner) relayApprovals(ctx context.Context, a *attempt, t executor.Task
 	}
 }
 
-// tellWaiting reports what has changed since told. One report is on its way at a time:
-// two could overtake each other.
+// reportWaiting reports the steps that await approval if they differ from reported, and returns the last reported
+// list. At most one report is in flight, because two could be reordered.
 func (r *Runner) reportWaiting(a *attempt, t executor.Task, reported []string) []string {
 	waiting, err := t.Waiting()
 	if err != nil {
@@ -76,8 +76,8 @@ func (r *Runner) reportWaiting(a *attempt, t executor.Task, reported []string) [
 	return waiting
 }
 
-// hand gives the job the decisions after the first n, and says how many it has then:
-// what could not be handed in is tried again.
+// deliverDecisions sends the job all decisions after the first n and returns the total delivered. It stops at the
+// first failure, so that the next call retries from there.
 func (r *Runner) deliverDecisions(ctx context.Context, a *attempt, t executor.Task, run executor.Run, n int) int {
 	r.mu.Lock()
 	decisions := a.decisions
@@ -96,8 +96,8 @@ func (r *Runner) deliverDecisions(ctx context.Context, a *attempt, t executor.Ta
 	return n
 }
 
-// approvals are the keys to an attempt's manual steps. They are the same after a
-// restart, and none tells of another.
+// approvalKeys returns the key for each manual step of an attempt. The keys are stable across restarts, and no key
+// can be derived from another.
 func (r *Runner) approvalKeys(ref fsm.AttemptRef, spec *pipeline.Job) map[string]string {
 	if spec == nil || !hasManualSteps(spec) {
 		return nil
@@ -115,7 +115,7 @@ func (r *Runner) approvalKeys(ref fsm.AttemptRef, spec *pipeline.Job) map[string
 
 const approvalKeySize = 32
 
-// readApprovalKey gives the node's secret behind approvals, and makes it the first time.
+// loadApprovalKey returns the node secret from which step keys are derived. It creates the secret on first use.
 func loadApprovalKey(dir string) ([]byte, error) {
 	path := filepath.Join(dir, "approvals.key")
 	key, err := os.ReadFile(path)

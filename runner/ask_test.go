@@ -21,8 +21,7 @@ func jobWithManualSteps() *pipeline.Job {
 	}}
 }
 
-// TestApprovals: the keys are those of the manual steps, the same after a restart, and
-// of one attempt, step and node alone.
+// Each manual step has a key that is stable across restarts and specific to the attempt, step and node.
 func TestApprovalKeys(t *testing.T) {
 	n := newTestNode(t)
 	n.start()
@@ -55,7 +54,7 @@ func TestApprovalKeys(t *testing.T) {
 	}
 }
 
-// deaf is a run that doesn't answer a number of times.
+// flakyRun is a run whose first Decide calls fail.
 type flakyRun struct {
 	executor.Run
 	failures int
@@ -71,8 +70,7 @@ func (d *flakyRun) Decide(_ context.Context, decision executor.Decision) error {
 	return nil
 }
 
-// TestHand: decisions go in their order, once each, with a key only where they approve,
-// and again where they were not heard.
+// Decisions are delivered in order, once each, and retried after a failure. Only approvals carry a key.
 func TestDeliverDecisions(t *testing.T) {
 	n := newTestNode(t)
 	n.start()

@@ -18,25 +18,25 @@ var (
 	errDetached = errors.New("left for the next start of narwhal")
 )
 
-// attempt is one that this node has, until it is closed.
+// attempt is an attempt on this node that is not yet closed.
 type attempt struct {
 	ref            fsm.AttemptRef
 	work           link.Work
-	stops          chan time.Duration // graces; the executor's run is stopped with each
-	decisionAdded  chan struct{}      // holds a token when there may be new decisions
-	done           chan struct{}      // closed when nothing more is written to its log
-	mayHaveStarted bool               // an earlier start of this node has started its process, or may have
+	stops          chan time.Duration // stop requests, each with its grace period
+	decisionAdded  chan struct{}      // signaled when there may be new decisions
+	done           chan struct{}      // closed when the job log is complete
+	mayHaveStarted bool               // an earlier run of narwhal may have started its process
 
-	// life ends when this process lets go of the attempt without ending it;
-	// prep, inside it, when the attempt is stopped before its steps run.
-	ctx, prepCtx context.Context // an attempt's life is no call's
+	// ctx is canceled when this process detaches from the attempt without stopping it. prepCtx is a child of ctx
+	// that is also canceled if the attempt is stopped before its steps run.
+	ctx, prepCtx context.Context // an attempt outlives any single call
 	detach       context.CancelCauseFunc
 	cancelPrep   context.CancelCauseFunc
 
-	// Under Runner.mu.
+	// Guarded by Runner.mu.
 	state   state
-	started bool         // the executor has it, or may have it
-	run     executor.Run // while it goes on
+	started bool         // the executor has, or may have, started it
+	run     executor.Run // nil unless the job is running
 
 	decisions []fsm.StepDecision
 }
@@ -45,14 +45,13 @@ func newAttempt(ref fsm.AttemptRef, work link.Work) *attempt {
 	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4), decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
-// bind gives the attempt its life, inside ctx.
+// initContexts derives the attempt's contexts from ctx.
 func (a *attempt) initContexts(ctx context.Context) {
 	a.ctx, a.detach = context.WithCancelCause(ctx)
 	a.prepCtx, a.cancelPrep = context.WithCancelCause(a.ctx)
 }
 
-// halt moves the attempt on to a state in which it is being stopped, under
-// Runner.mu.
+// requestStop moves the attempt to one of the stopping states. The caller holds Runner.mu.
 func (a *attempt) requestStop(to state, grace time.Duration) {
 	if !a.state.alive() || a.state >= to {
 		return
@@ -60,29 +59,29 @@ func (a *attempt) requestStop(to state, grace time.Duration) {
 	a.state = to
 	select {
 	case a.stops <- grace:
-	default: // there are not as many states as there is room
+	default: // unreachable: the buffer has a slot for each stopping state
 	}
 	if !a.started {
 		a.cancelPrep(errStopped)
 	}
 }
 
-// adopt goes on with what an earlier start of this node has left.
+// adopt resumes the attempts that an earlier run of narwhal left unfinished.
 func (r *Runner) adopt(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() {
 			a.initContexts(ctx)
-			// Until it is known to be gone, it is there: it can be left again,
-			// but not just be forgotten.
+			// Assume that the job is running until the executor says otherwise. The runner may detach from it again,
+			// but must not simply forget it.
 			a.started = a.work.Kind == fsm.KindRun
 			r.attemptWG.Go(func() { r.runAttempt(a, true) })
 		}
 	}
 }
 
-// runAttempt is an attempt's life, from after it is on the disk.
+// runAttempt runs an attempt to completion. The attempt must already be in the ledger.
 func (r *Runner) runAttempt(a *attempt, adopted bool) {
 	defer a.detach(nil)
 	if !adopted {
@@ -103,19 +102,19 @@ func (r *Runner) runAttempt(a *attempt, adopted bool) {
 	}
 	if retained != nil {
 		r.revive(a, retained)
-		r.cfg.Copies.Over(a.ref, sysLog.path) // which may remove the log: it is mounted
+		r.cfg.Copies.Over(a.ref, sysLog.path) // last: it may delete the log, which Revive mounts
 		signal(r.attemptEnded)
 		return
 	}
 	r.cleanAttempt(a.ctx, a.ref)
 	signal(r.attemptEnded)
-	mayBeRetained := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left it, to be kept
-	if o.Cause == fsm.CauseNodeLost || mayBeRetained {              // or have lost sight of it
+	mayBeRetained := r.cfg.KeepFailed > 0 && o.Status != fsm.Passed // the executor may have left its container
+	if o.Cause == fsm.CauseNodeLost || mayBeRetained {              // or lost track of it
 		signal(r.sweepNeeded)
 	}
 }
 
-// prepare has the executor make ready what it can before the attempt's folder is made.
+// prepare lets the executor set up pre-warmed resources before the attempt's directory is created.
 func (r *Runner) prepare(a *attempt) (release func()) {
 	p, ok := r.cfg.Executor.(preparer)
 	if !ok || a.work.Kind != fsm.KindRun || a.work.Spec == nil {
@@ -124,13 +123,13 @@ func (r *Runner) prepare(a *attempt) (release func()) {
 	return p.Prepare(r.task(a))
 }
 
-// perform does the work. Its error is errLeft, where there is no outcome yet.
+// perform runs the plan or the job. It returns errDetached if there is no outcome yet.
 func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outcome, error) {
 	var o fsm.Outcome
 	var err error
 	switch {
 	case a.work.Kind == fsm.KindPlan:
-		// A plan only reads, so that after a restart it is simply made again.
+		// Planning has no side effects, so it is simply repeated after a restart.
 		o, err = r.plan(a, sysLog)
 	case a.work.Spec == nil:
 		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "the leader gave no steps to run"}, nil
@@ -139,8 +138,8 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 	default:
 		o, err = r.runJob(a, sysLog)
 	}
-	// What passed or failed did so whatever became of this process; an error may
-	// be no more than our own going away.
+	// A passed or failed outcome is valid even during shutdown. An error may have been caused by the shutdown
+	// itself, so it is not reported.
 	if errors.Is(context.Cause(a.ctx), errDetached) && (err != nil || o.Status == fsm.Errored) {
 		return fsm.Outcome{}, errDetached
 	}
@@ -150,7 +149,7 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 	return o, nil
 }
 
-// runJob checks the commit out and has the executor run the steps.
+// runJob checks out the commit and runs the steps in the executor.
 func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
 	sysLog.logf("node %s (%s), attempt %s, %s", r.cfg.Node.Name, r.cfg.Node.ID, a.ref, r.describeEnvironment(a.work))
@@ -188,7 +187,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 }
 
 func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error {
-	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // a container's user reads it; the folder above is closed
+	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // readable by the container user; the parent is private
 		return fmt.Errorf("make workspace: %w", err)
 	}
 	if a.work.Spec.Clone.Skip {
@@ -200,11 +199,11 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 	return r.cfg.Checkout.Checkout(a.prepCtx, a.work.Commit, a.work.Spec.Clone, t.Workspace)
 }
 
-// resume adopts a job of an earlier start, starts it where that had not come to it,
-// or finds that it is gone.
+// resume adopts a job from an earlier run of narwhal. If the executor has no such job, resume starts it if it had
+// never started, and otherwise reports it as lost.
 func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
-	if err := r.decryptCredentials(&t); err != nil { // only what has not begun, and its test reports, need them
+	if err := r.decryptCredentials(&t); err != nil { // needed only to start the job and to mask test reports
 		r.log.Warn("open secrets of adopted attempt", "attempt", a.ref.String(), "error", err)
 	}
 	sysLog.maskSecrets(t)
@@ -231,7 +230,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	}
 }
 
-// untouched reports whether no step of the attempt can ever have run.
+// neverStarted reports whether it is certain that no step of the attempt has run.
 func (r *Runner) neverStarted(a *attempt, t executor.Task) bool {
 	if a.mayHaveStarted || a.ctx.Err() != nil {
 		return false
@@ -240,11 +239,11 @@ func (r *Runner) neverStarted(a *attempt, t executor.Task) bool {
 	return err == nil && !began
 }
 
-// startAnew runs a job that an earlier start of this node had prepared at most.
+// startFromScratch runs a job that an earlier run of narwhal accepted but did not start.
 func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	r.mu.Lock()
 	a.started = false
-	if a.state != running { // it was stopped while it might have been there
+	if a.state != running { // a stop was requested during adoption
 		a.cancelPrep(errStopped)
 	}
 	r.mu.Unlock()
@@ -255,7 +254,7 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 	return r.runJob(a, sysLog)
 }
 
-// wait follows the job to its end, stops it when asked to, and takes what it left.
+// wait waits for the job to end, forwards stop requests to it, and collects its artifacts, caches and test reports.
 func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *systemLog) (fsm.Outcome, error) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	var wg sync.WaitGroup
@@ -283,7 +282,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)
 }
 
-// stop asks until the executor has done it, or the job is over.
+// stop retries run.Stop until it succeeds or the job ends.
 func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, grace time.Duration) {
 	for ctx.Err() == nil {
 		err := run.Stop(ctx, grace)
@@ -304,13 +303,13 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// finish puts the outcome on the disk and then into the outbox; of what has
-// been superseded it only records that it is gone. stays is set where the attempt is kept,
-// to be looked into: its log is not handed over yet then.
+// finish writes the outcome to the ledger and then adds it to the outbox. For a superseded attempt it records only
+// that the attempt is closed. retained is non-nil if the failed job is retained for debugging; the caller must then
+// pass the log to Copies.Over.
 func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained *retainedJob, err error) {
 	r.mu.Lock()
 	if a.exclusive() && a.state == running && o.Status != fsm.Passed && r.lease.timeUntilFence(time.Now()) <= 0 {
-		a.state = fencing // it was ended for that, while this process was frozen
+		a.state = fencing // the lease expired while this process was paused
 	}
 	result, report := finalOutcome(a.state, truncateOutcome(o))
 	r.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// quick is an executor whose jobs are over at once.
+// instantExecutor is an executor whose jobs pass immediately.
 type instantExecutor struct{ fakeExecutor }
 
 type finishedRun struct{}
@@ -28,9 +28,8 @@ func (finishedRun) Stop(context.Context, time.Duration) error { return nil }
 
 func (finishedRun) Decide(context.Context, executor.Decision) error { return nil }
 
-// BenchmarkAttempts is all of a node's own work on an attempt, from the wish to
-// the acknowledged outcome, with 64 wanted at a time and fsync on. Without beats,
-// a wake-up that gets lost would hang it.
+// BenchmarkAttempts measures the runner's overhead per attempt, from assignment to acknowledged outcome, with 64
+// concurrent assignments and fsync enabled. Heartbeats are disabled, so a lost wakeup makes it hang.
 func BenchmarkAttempts(b *testing.B) {
 	l := newFakeLeader()
 	r, err := New(Config{Dir: b.TempDir(), Node: fsm.Node{ID: "n1"}, Leader: l, Checkout: &fakeCheckout{}, Executor: &instantExecutor{},

@@ -17,18 +17,18 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// kept is a cache that is to be saved when the job has passed.
+// pendingCache is a cache to save if the job passes.
 type pendingCache struct {
-	Name  string `json:"name"` // in messages
-	Key   string `json:"key"`  // in the index
+	Name  string `json:"name"` // for messages
+	Key   string `json:"key"`  // in the cache index
 	Scope string `json:"scope"`
 	File  string `json:"file"` // in OutDir
-	// Replace has it take the place of what is there under its key.
+	// Replace overwrites an existing entry with the same key.
 	Replace bool `json:"replace,omitempty"`
 }
 
-// bringCaches looks for each cache. None of it is worth failing a job for: what
-// can't be had is a line in its log.
+// fetchCaches looks up and fetches the job's caches. An unavailable cache never fails the job; it is only mentioned
+// in the job log.
 func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, logf logFunc) error {
 	if len(t.Work.Scopes) == 0 {
 		return nil
@@ -59,7 +59,7 @@ func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, log
 	return nil
 }
 
-// keysOf writes a cache's keys out.
+// expandKeys expands the checksums in a cache's key and restore keys.
 func expandKeys(ctx context.Context, c pipeline.Cache, sums *checksums) (key string, restore []string, err error) {
 	if key, err = sums.replace(ctx, c.Key); err != nil {
 		return "", nil, err
@@ -73,18 +73,17 @@ func expandKeys(ctx context.Context, c pipeline.Cache, sums *checksums) (key str
 	return key, restore, nil
 }
 
-// indexed is a key as the index has it: after what an archive must share with the
-// job beside its key, the paths that it was packed from and the machine's kind.
-// Otherwise a file whose paths have changed would find, under the old key, an archive
-// that it may not unpack, and never save one of its own.
+// indexKey returns key as it is stored in the cache index: prefixed with a hash of the OS, the architecture and the
+// cached paths. Without the prefix, a job whose cache paths have changed would find an old archive that it is not
+// allowed to unpack, and would never save a new one.
 func indexKey(c pipeline.Cache, key string) string {
 	identity := strings.Join(slices.Concat([]string{runtime.GOOS, runtime.GOARCH}, c.Paths), "\x00")
 	sum := sha256.Sum256([]byte(identity))
 	return hex.EncodeToString(sum[:4]) + "/" + key
 }
 
-// bringCache finds one cache; exact says that it is the key's own, which needs not
-// be saved again.
+// fetchCache fetches one cache. exact reports whether the primary key matched, in which case the cache need not be
+// saved again.
 func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache, restore []string, logf logFunc) (exact bool, err error) {
 	e, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
 	if err == nil && !found {
@@ -117,14 +116,14 @@ func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pi
 	return exact, nil
 }
 
-// note logs what the job has nothing to do with.
+// warnOnError logs a cache index error that does not affect the job.
 func (k *archiveTransfer) warnOnError(msg string, e fsm.CacheEntry, err error) {
 	if err != nil {
 		k.log.Warn(msg, "repo", e.Repo, "key", e.Key, "error", err)
 	}
 }
 
-// collectCaches saves the caches of a job that has passed.
+// collectCaches saves the caches of a job that passed.
 func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, logf logFunc) {
 	save, err := readPendingCaches(t)
 	if err != nil {
@@ -136,7 +135,7 @@ func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, lo
 		switch {
 		case ctx.Err() != nil:
 			return
-		case err != nil && !errors.Is(err, fs.ErrNotExist): // of nothing to pack the supervisor has told
+		case err != nil && !errors.Is(err, fs.ErrNotExist): // the supervisor logs an empty cache
 			logf("%s is not saved: %v", c.Name, err)
 		}
 	}
@@ -152,7 +151,7 @@ func (k *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c p
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if c.Replace { // the index lets nothing be saved over another
+	if c.Replace { // Save never overwrites, so delete the old entry first
 		old, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, []string{c.Scope}, c.Key, nil)
 		if err == nil && found && old.Blob.Digest != b.Digest {
 			err = k.caches.Drop(ctx, old)

@@ -18,19 +18,19 @@ import (
 const (
 	maxChecksumFiles = 10_000
 	maxChecksumBytes = 256 << 20
-	// noSum stands where there is nothing to sum up.
+	// noChecksum replaces a checksum that cannot be computed.
 	noChecksum = "none"
 )
 
-// checksums replaces ${checksum:PATH} by a sum of the checkout's files. A commit
-// may hold what it likes: no link leads out of its checkout.
+// checksums expands ${checksum:PATH} to a hash of files in the workspace. The commit is untrusted, so symbolic links
+// that leave the workspace are not followed.
 type checksums struct {
 	dir    string
 	logf   logFunc
 	cached map[string]string
 }
 
-// replace gives text with each ${checksum:PATH} in it replaced.
+// replace expands every ${checksum:PATH} in text.
 func (c *checksums) replace(ctx context.Context, text string) (string, error) {
 	const prefix = "${checksum:"
 	var out strings.Builder
@@ -50,7 +50,7 @@ func (c *checksums) replace(ctx context.Context, text string) (string, error) {
 	}
 }
 
-// sum gives the sum of what a path or pattern names, once; its error is ctx's.
+// sum returns the checksum of the files that match pattern, and caches it. It fails only if ctx is done.
 func (c *checksums) sum(ctx context.Context, pattern string) (string, error) {
 	if sum, ok := c.cached[pattern]; ok {
 		return sum, nil
@@ -85,7 +85,7 @@ func (c *checksums) compute(ctx context.Context, pattern string) (sum string, er
 	files, remaining := 0, int64(maxChecksumBytes)
 	for _, path := range paths {
 		if info, err := root.Stat(path); err != nil || !info.Mode().IsRegular() {
-			continue // a folder that the pattern fits too
+			continue // such as a directory that matches the pattern
 		}
 		if files++; files > maxChecksumFiles {
 			return "", fmt.Errorf("it names more than %d files", maxChecksumFiles)
@@ -102,8 +102,7 @@ func (c *checksums) compute(ctx context.Context, pattern string) (sum string, er
 	return hex.EncodeToString(h.Sum(nil)[:16]), nil
 }
 
-// add sums up a file with its name and size, so that no two sets of files are
-// one to it.
+// hashFile writes a file's name and content hash to h, so that different sets of files have different checksums.
 func hashFile(ctx context.Context, h hash.Hash, root *os.Root, path string, limit int64) (n int64, err error) {
 	f, err := root.Open(path)
 	if err != nil {
@@ -115,6 +114,6 @@ func hashFile(ctx context.Context, h hash.Hash, root *os.Root, path string, limi
 	if err == nil && n > limit {
 		err = fmt.Errorf("its files have more than %d bytes", maxChecksumBytes)
 	}
-	fmt.Fprintf(h, "%q %x\n", path, fileHash.Sum(nil)) // a hash takes all
+	fmt.Fprintf(h, "%q %x\n", path, fileHash.Sum(nil)) // writing to a hash cannot fail
 	return n, err
 }

@@ -11,80 +11,77 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Config is a runner's settings and what it works with. Where a setting is
-// zero, its default holds.
+// Config holds the settings and dependencies of a Runner. A zero setting selects its default.
 type Config struct {
 	Dir     string   // the node's data directory
-	Cluster string   // its ID, for labels on what is started
-	Node    fsm.Node // what this node says of itself; Incarnation is this start's
-	URL     string   // where people reach narwhal, for NARWHAL_URL
-	// TraceParent names an attempt's span to the programs in its steps, as W3C Trace
-	// Context has it; nil where builds are not traced.
+	Cluster string   // cluster ID, used to label containers
+	Node    fsm.Node // this node; Incarnation identifies this run of narwhal
+	URL     string   // external URL, for NARWHAL_URL
+	// TraceParent returns the W3C traceparent of an attempt's span, which is passed to its steps. It is nil if
+	// tracing is disabled.
 	TraceParent func(job fsm.JobID, attempt int) string
-	// DefaultImage is for files that name none; empty leaves it to package pipeline.
+	// DefaultImage is used if a pipeline file names no image. If empty, the default of package pipeline applies.
 	DefaultImage string
 
 	Leader   Leader
 	Checkout Checkout
 	Executor Executor
-	Load     func() link.Load // asked at each beat; Running is filled in
-	// Unseal opens a secret that was sealed for a repository (empty: for all) under
-	// a name.
+	Load     func() link.Load // called for each heartbeat; the runner sets Running
+	// Unseal decrypts the named secret of a repository. An empty repo means a secret for all repositories.
 	Unseal func(repo, name string, sealed []byte) (string, error)
-	// SecretHelp says how a secret that a job lacks is given; by default, by the command
-	// line's `narwhal secret set`.
+	// SecretHelp returns a hint on how to set a missing secret. The default suggests `narwhal secret set`.
 	SecretHelp func(name, repo string) string
-	// Blobs and Caches are where what jobs leave is kept; nil keeps nothing.
+	// Blobs and Caches store artifacts and caches. They may be nil if no job uses either.
 	Blobs  Blobs
 	Caches Caches
 	Keep   ArchiveLimits
-	// Copies takes care of logs; nil leaves them where they are written.
+	// Copies replicates and seals job logs. If nil, logs stay where they are written.
 	Copies LogReplicator
-	// Adjust may change what a plan brings, before it is reported; nil leaves it.
+	// Adjust, if not nil, may modify a plan before it is reported.
 	Adjust func(context.Context, *pipeline.Pipeline) error
 	Log    *slog.Logger
 
-	// Boot names the machine's current start; empty where that can't be told.
+	// Boot is the host's boot ID, or empty if unknown.
 	Boot string
-	// LeaveRunning leaves jobs to be adopted by the next start when this one
-	// ends; only where Executor can adopt them.
+	// LeaveRunning leaves jobs running at shutdown, for the next start to adopt. Set it only if Executor supports
+	// adoption.
 	LeaveRunning bool
-	// KeepWorkspace leaves checkouts where they are, to look at.
+	// KeepWorkspace keeps the workspaces of finished jobs, for debugging.
 	KeepWorkspace bool
 
-	// KeepFailed is for how long the container of a job that has failed stays, to be looked
-	// into; 0 removes it at once. Only where Executor can do that.
+	// KeepFailed is how long the container of a failed job is retained for debugging, if Executor supports that.
+	// Zero removes it immediately.
 	KeepFailed time.Duration
 
-	Beat time.Duration // between heartbeats; 2 s
-	// Lease is how long after the last acknowledged beat was sent jobs with
-	// on_node_loss: fail go on. Lease and FenceGrace together stay below Lost.
-	Lease      time.Duration // 12 s
-	FenceGrace time.Duration // from TERM to KILL when the lease has run out; 2 s
-	Lost       time.Duration // when the leader counts this node lost; 15 s
-	Grace      time.Duration // from TERM to KILL when a job is canceled; 10 s
-	Farewell   time.Duration // how long Run waits at its end to tell the leader; 2 s
-	Adopt      time.Duration // how long an executor that doesn't answer is asked again; 1 min
+	Beat time.Duration // heartbeat interval; default 2 s
+	// Lease is how long jobs with on_node_loss: fail may keep running after the last acknowledged heartbeat was
+	// sent. Lease plus FenceGrace must be less than Lost.
+	Lease      time.Duration // default 12 s
+	FenceGrace time.Duration // from SIGTERM to SIGKILL when the lease expires; default 2 s
+	Lost       time.Duration // silence after which the leader declares this node lost; default 15 s
+	Grace      time.Duration // from SIGTERM to SIGKILL when a job is canceled; default 10 s
+	Farewell   time.Duration // how long Run waits at shutdown for the leader to acknowledge reports; default 2 s
+	Adopt      time.Duration // how long to retry adoption if the executor does not respond; default 1 min
 
-	Plans    int           // plans at a time; 4
-	LogBytes int64         // budget of all logs kept; 10 GiB
-	LogAge   time.Duration // logs are kept no longer; 30 days
-	LogCount int           // and not more than this; 50,000
+	Plans    int           // maximum number of concurrent plan jobs; default 4
+	LogBytes int64         // maximum total size of job logs; default 10 GiB
+	LogAge   time.Duration // maximum age of a job log; default 30 days
+	LogCount int           // maximum number of job logs; default 50,000
 
-	// Silent is told which nodes the leader does not hear, and for how long, with each
-	// answer to a beat; nil tells nobody.
+	// Silent, if not nil, is called for each heartbeat response with the nodes that the leader has not heard from,
+	// and for how long.
 	Silent func(map[fsm.NodeID]time.Duration)
 
-	// Others reports whether there are nodes that could run this one's jobs; nil is never. Without
-	// them a disk that hangs is waited for.
+	// Others reports whether other nodes could run this node's jobs. If it is nil or returns false, the runner keeps
+	// sending heartbeats while its disk hangs.
 	Others func() bool
-	// Hangs is told when the disk has begun to, and when it answers again; nil tells nobody.
+	// Hangs, if not nil, is called with true when the disk stops responding and with false when it recovers.
 	Hangs func(bool)
 
-	Full      func(bool)       // told whether a disk is full after each look; nil tells nobody
-	Marks     Watermarks       // of the disks that the data directory and images are on
-	Shelves   []EvictionSource // what may go from the data directory, besides logs and images
-	DiskEvery time.Duration    // how often the disks are looked at; 10 s
+	Full      func(bool)       // if not nil, called when a disk becomes full or stops being full
+	Marks     Watermarks       // for the disks that hold the data directory and the images
+	Shelves   []EvictionSource // evictable data in the data directory, other than logs and images
+	DiskEvery time.Duration    // interval between disk usage checks; default 10 s
 }
 
 func (c *Config) setDefaults() {
@@ -133,7 +130,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// Validate says what is missing or contradicts itself.
+// Validate returns an error if a required setting is missing or the timings are inconsistent.
 func (c *Config) Validate() error {
 	switch {
 	case c.Dir == "" || c.Node.ID == "":
@@ -149,7 +146,7 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// noCopies leaves logs where they are.
+// nopLogReplicator neither replicates nor seals logs.
 type nopLogReplicator struct{}
 
 func (nopLogReplicator) Torn(string)                  {}

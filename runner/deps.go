@@ -10,81 +10,78 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Checkout brings a commit's files to this node.
+// Checkout fetches commits and creates workspaces on this node.
 type Checkout interface {
-	// Ensure returns when the commit is in the mirror.
+	// Ensure fetches the commit into the mirror if it is not there yet.
 	Ensure(ctx context.Context, c fsm.Commit) error
-	// ReadFile is fs.ErrNotExist where the commit has no such file.
+	// ReadFile reads a file of the commit. It returns fs.ErrNotExist if there is no such file.
 	ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error)
-	// Changed lists the paths that a commit changes; known is false where that
-	// can't be told.
+	// Changed lists the paths that a commit changes. known is false if they cannot be determined.
 	Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error)
-	// Describe reads a commit's first line and its author.
+	// Describe returns a commit's subject line and author.
 	Describe(ctx context.Context, c fsm.Commit) (message, author string, err error)
 	Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clone, dir string) error
-	// ObjectsDir is the mirror's object store, which a checkout refers to.
+	// ObjectsDir returns the mirror's object directory, which workspaces use as a git alternate.
 	ObjectsDir(c fsm.Commit) string
-	// Have lists the repositories whose mirror is here.
+	// Have lists the repositories that have a mirror on this node.
 	Have() []string
 }
 
-// Executor runs the steps of a job: one of package executor's.
+// Executor runs the steps of a job. Package executor has the implementations.
 type Executor interface {
 	Start(ctx context.Context, t executor.Task) (executor.Run, error)
-	// Adopt finds what another process of this node has started;
-	// executor.ErrGone where nothing of it is left.
+	// Adopt reattaches to a job that an earlier run of narwhal started. It returns executor.ErrGone if the job no
+	// longer exists.
 	Adopt(ctx context.Context, t executor.Task) (executor.Run, error)
-	// Sweep removes all of this node's that keep does not claim.
+	// Sweep removes the containers and processes of all attempts on this node for which keep returns false.
 	Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error
 }
 
-// preparer is an Executor that can have something of an attempt ready: it is asked
-// before anything is put into the attempt's folder, which it may bring.
+// preparer is an Executor that can set up resources for an attempt in advance. It is called before anything is
+// written to the attempt's directory, so it may supply that directory.
 type preparer interface {
-	// Prepare's release is called when Start has returned, or is not called at all.
+	// Prepare returns a function to call once Start has returned, or once it is clear that Start will not be called.
 	Prepare(t executor.Task) (release func())
 }
 
-// stocker is an Executor that makes things ahead, which take room on the disk.
+// prewarmer is an Executor that pre-warms containers, which use disk space.
 type prewarmer interface {
-	// Stock says whether there is room for them: else what is there of them goes.
+	// Stock enables pre-warming if room is true. Otherwise it disables it and removes the pre-warmed containers.
 	Stock(room bool)
 }
 
-// Leader keeps a stream to whoever leads: link.Client.
+// Leader maintains a stream to the current leader. It is implemented by link.Client.
 type Leader interface {
 	Run(ctx context.Context, session link.Session) error
 }
 
-// Copies has the logs that are written here copied and sealed: copies.Copier.
+// LogReplicator replicates and seals the job logs written on this node. Package copies implements it.
 type LogReplicator interface {
-	// Torn says that the machine went down while a log was written. It comes before Watch and
-	// Over, at any start of the node since. It is noted beside the log, as its path with a suffix.
+	// Torn records that the host crashed while the log was being written, in a marker file whose name is path plus a
+	// suffix. It is called before Watch and Over, possibly at several starts.
 	Torn(path string)
-	// Watch begins with an attempt's log, at its path.
+	// Watch starts replicating the log of an attempt.
 	Watch(ref fsm.AttemptRef, path string)
-	// Over says that nothing more is written to it. It may come without a Watch.
+	// Over reports that the log is complete. It may be called without a prior Watch.
 	Over(ref fsm.AttemptRef, path string)
 }
 
-// ErrNoLog is returned when this node has no log of an attempt.
+// ErrNoLog is returned when this node has no log for an attempt.
 var ErrNoLog = errors.New("this node has no log of it")
 
-// caused is an error that knows what it means for the attempt, such as an image
-// that could not be had.
+// causeError is an error that determines the attempt's failure cause, such as a failed image pull.
 type causeError interface {
 	error
 	Cause() fsm.Cause
 }
 
-// permanent is an error that knows whether a retry would fail too, such as refused credentials.
+// permanentError is an error that reports whether a retry would also fail, as with rejected credentials.
 type permanentError interface {
 	error
 	Permanent() bool
 }
 
-// errored is the outcome of an attempt that err has ended; otherwise is its
-// cause unless err knows better.
+// erroredOutcome returns the outcome of an attempt that ended with err. cause applies unless err specifies its own.
 func erroredOutcome(err error, cause fsm.Cause) fsm.Outcome {
 	if c, ok := errors.AsType[causeError](err); ok {
 		cause = c.Cause()

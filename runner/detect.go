@@ -13,14 +13,14 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Of a machine's memory and disk some is left for narwhal and the system.
+// Some of the host's memory and disk space is reserved for narwhal and the operating system.
 const (
-	reserveMemory  = 256 << 20 // bytes, and at least
-	reserveDivisor = 10        // a tenth
+	reserveMemory  = 256 << 20 // minimum, in bytes
+	reserveDivisor = 10        // one tenth is reserved
 )
 
-// Detect measures what this machine can give to jobs: its logical CPUs, its
-// memory less a reserve, and the disk that is free below dataDir less a reserve.
+// Detect returns the resources that this host can offer to jobs: its logical CPUs, its memory minus a reserve, and
+// the free disk space of dataDir minus a reserve.
 func Detect(dataDir string) (pipeline.Resources, error) {
 	memory, err := mem.VirtualMemory()
 	if err != nil {
@@ -42,11 +42,11 @@ func Detect(dataDir string) (pipeline.Resources, error) {
 }
 
 func subtractReserve(total uint64, minReserve int64) int64 {
-	have := int64(total) // no machine has 8 EiB
+	have := int64(total) // cannot overflow below 8 EiB
 	return max(0, have-max(minReserve, have/reserveDivisor))
 }
 
-// Labels are an operator's with the built-in ones, which win.
+// Labels merges the operator's labels with the built-in labels. The built-in labels take precedence.
 func Labels(name string, custom map[string]string) map[string]string {
 	labels := maps.Clone(custom)
 	if labels == nil {
@@ -56,8 +56,8 @@ func Labels(name string, custom map[string]string) map[string]string {
 	return labels
 }
 
-// Sampler measures a machine's load since it was last asked. It is for one
-// goroutine.
+// Sampler returns a function that measures the host's load since the previous call. The function is not safe for
+// concurrent use.
 func Sampler(dataDir string) func() link.Load {
 	cpus := float64(runtime.NumCPU())
 	return func() link.Load {
@@ -66,10 +66,10 @@ func Sampler(dataDir string) func() link.Load {
 			load.CPU = used[0] / 100 * cpus
 		}
 		if m, err := mem.VirtualMemory(); err == nil {
-			load.Memory = int64(m.Used) // no machine has 8 EiB
+			load.Memory = int64(m.Used) // cannot overflow below 8 EiB
 		}
 		if d, err := disk.Usage(dataDir); err == nil {
-			load.Disk = int64(d.Free) // see above
+			load.Disk = int64(d.Free) // cannot overflow below 8 EiB
 		}
 		return load
 	}

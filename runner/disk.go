@@ -11,15 +11,13 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Mark is a level of a file system: a share of it that is in use or, where Percent
-// is 0, bytes that are free.
+// Watermark is a threshold of file system usage: a percentage in use or, if Percent is 0, a number of free bytes.
 type Watermark struct {
 	Percent int
 	Free    int64
 }
 
-// ParseMark reads a mark as operators write it: 85%, or the size that is free, such
-// as 20Gi.
+// ParseWatermark parses a percentage in use, such as 85%, or an amount of free space, such as 20Gi.
 func ParseWatermark(text string) (Watermark, error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
 		n, err := strconv.Atoi(percent)
@@ -35,7 +33,7 @@ func ParseWatermark(text string) (Watermark, error) {
 	return Watermark{Free: size}, err
 }
 
-// String says it in words.
+// String formats the watermark for messages, such as "85% in use".
 func (m Watermark) String() string {
 	if m.Percent > 0 {
 		return fmt.Sprintf("%d%% in use", m.Percent)
@@ -43,7 +41,7 @@ func (m Watermark) String() string {
 	return fmt.Sprintf("%s free", formatBytes(m.Free))
 }
 
-// used is how many bytes of a file system are in use at the mark.
+// used returns the bytes in use when a file system of the given size is at the watermark.
 func (m Watermark) used(size int64) int64 {
 	if m.Percent > 0 {
 		return size / 100 * int64(m.Percent)
@@ -51,14 +49,14 @@ func (m Watermark) used(size int64) int64 {
 	return max(0, size-m.Free)
 }
 
-// Marks say when a disk is cleared. The zero value leaves it alone.
+// Watermarks control eviction from a disk. The zero value disables eviction.
 type Watermarks struct {
-	High Watermark // above it what was least recently used goes …
-	Low  Watermark // … until no more than this is in use
+	High Watermark // above this, least recently used data is evicted
+	Low  Watermark // eviction stops here
 }
 
-// Validate says whether the two contradict each other, as far as can be told without
-// a disk.
+// Validate returns an error if the low watermark is above the high one. A percentage and a size cannot be compared
+// without the disk size, so such a pair is always accepted.
 func (m Watermarks) Validate() error {
 	if m.High.Percent > 0 && m.Low.Percent > 0 && m.Low.Percent >= m.High.Percent ||
 		m.High.Percent == 0 && m.Low.Percent == 0 && m.Low.Free < m.High.Free {
@@ -69,26 +67,26 @@ func (m Watermarks) Validate() error {
 
 func (m Watermarks) enabled() bool { return m != Watermarks{} }
 
-// level is how full a file system is, in bytes.
+// diskUsage is the size and usage of a file system, in bytes.
 type diskUsage struct{ size, used int64 }
 
 func (l diskUsage) String() string {
 	return fmt.Sprintf("%d%% of %s", l.used*100/max(1, l.size), formatBytes(l.size))
 }
 
-// strain is what is known of a disk besides its level.
+// diskPressure is the input to assessDisk other than the disk usage.
 type diskPressure struct {
-	full    bool // it was, when last looked at
-	idle    bool // no attempt is alive on this node
-	evicted bool // what could go has gone
+	full    bool // the disk was full at the last check
+	idle    bool // no attempt is running on this node
+	evicted bool // everything evictable has been evicted
 }
 
-// assess says how many bytes are to be made free, and whether the node takes no jobs.
+// assessDisk returns how many bytes to free, and whether the disk is full, in which case the node accepts no jobs.
 //
-// A disk is full when it is above the high mark with nothing more to remove, and at
-// once where two thirds of what is above that mark are used too. It ends at the low
-// mark, so that one job more does not fill it again; between the marks it ends with
-// the last job here, since nothing else would bring it any lower.
+// A disk becomes full if it is above the high watermark after eviction. It becomes full immediately if two thirds of
+// the space above that watermark is also in use. It stays full until usage drops to the low watermark, so that a
+// single job does not fill it again. Between the watermarks it also stops being full when the last job ends, because
+// nothing else would lower the usage.
 func assessDisk(l diskUsage, m Watermarks, s diskPressure) (free int64, full bool) {
 	high := m.High.used(l.size)
 	low := min(high, m.Low.used(l.size))
@@ -109,15 +107,15 @@ func assessDisk(l diskUsage, m Watermarks, s diskPressure) (free int64, full boo
 	return free, full
 }
 
-// Kept is one thing that a shelf has and that may go.
+// Evictable is one item that an EvictionSource can delete.
 type Evictable struct {
-	Bytes int64 // 0 where its size is not known
+	Bytes int64 // 0 if unknown
 	Used  time.Time
 }
 
-// share divides what is to be freed among shelves, so that over all of them what
-// was least recently used goes first. Where that is of unknown size it goes alone,
-// as one byte: how much is left to do is seen then.
+// splitEviction divides the bytes to free among the sources, so that the least recently used items across all
+// sources are evicted first. An item of unknown size is evicted on its own, with a quota of one byte; the caller
+// then measures the disk again.
 func splitEviction(sources [][]Evictable, free int64) []int64 {
 	type item struct {
 		Kept
@@ -144,7 +142,7 @@ func splitEviction(sources [][]Evictable, free int64) []int64 {
 	return quotas
 }
 
-// bytesText says a number of bytes as people would.
+// formatBytes formats a size with a binary unit.
 func formatBytes(n int64) string {
 	for _, unit := range []struct {
 		bytes int64

@@ -12,36 +12,34 @@ import (
 )
 
 const (
-	// imageAge is when an image counts as last used where the executor can't say.
+	// defaultImageAge is the assumed time since an image was last used, if the executor does not know.
 	defaultImageAge = 24 * time.Hour
-	// logAge is how long a log stays whatever room it takes: people read them.
+	// minLogAge is how long a job log is protected from eviction, so that users can read it.
 	minLogAge = 24 * time.Hour
-	// imagesWithin bounds one question about images.
+	// imageQueryTimeout limits one image query to the executor.
 	imageQueryTimeout = 30 * time.Second
 )
 
-// imageStore is an executor that keeps images.
+// imageStore is an executor that stores images.
 type imageStore interface {
-	// Images lists the names of those that are here.
+	// Images lists the names of the local images.
 	Images(ctx context.Context) ([]string, error)
-	// Tidy removes images, least recently used first, until want bytes are free or
-	// none is left that may go.
+	// Tidy removes images, least recently used first, until it has freed want bytes or no removable image is left.
 	Tidy(ctx context.Context, want int64) (freed int64, err error)
 }
 
-// datedImages is one that knows when the image that Tidy would remove next was last
-// used; ok is false where there is none.
+// imageLRU is an imageStore that knows when the next image that Tidy would remove was last used. ok is false if
+// there is no such image.
 type imageLRU interface {
 	NextImage(ctx context.Context) (used time.Time, ok bool, err error)
 }
 
-// rooted is one whose images lie in a folder of their own, on whatever disk.
+// imageRooter is an imageStore that keeps images in its own directory, possibly on another disk.
 type imageRooter interface {
 	Root(ctx context.Context) (string, error)
 }
 
-// diskLoop looks after the disks every now and then and after each attempt, and
-// finds out which images are here.
+// diskLoop checks the disks periodically and after each attempt. It also refreshes the list of local images.
 func (r *Runner) diskLoop(ctx context.Context) error {
 	ticker := time.NewTicker(r.cfg.DiskEvery)
 	defer ticker.Stop()
@@ -68,8 +66,7 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 	}
 }
 
-// places are the node's disks: that of the data directory, and that of the images
-// where it is another.
+// filesystems returns the file system of the data directory, and that of the images if it is a different one.
 func (r *Runner) filesystems(ctx context.Context) []filesystem {
 	data := filesystem{path: r.cfg.Dir, sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource())}
 	if r.images.store == nil {
@@ -82,8 +79,8 @@ func (r *Runner) filesystems(ctx context.Context) []filesystem {
 	return []filesystem{data}
 }
 
-// Borrowed lists the object stores that the checkouts of living attempts refer to:
-// their mirrors must stay.
+// ObjectDirsInUse lists the git object directories that the workspaces of running attempts and retained jobs use.
+// Their mirrors must not be evicted.
 func (r *Runner) ObjectDirsInUse() []string {
 	r.mu.Lock()
 	var commits []fsm.Commit
@@ -107,7 +104,7 @@ func (r *Runner) ObjectDirsInUse() []string {
 	return dirs
 }
 
-// logShelf is that of ended attempts' folders.
+// logEvictionSource evicts the directories of closed attempts.
 func (r *Runner) logEvictionSource() EvictionSource {
 	return EvictionSource{Name: "logs", List: func(ctx context.Context) ([]Evictable, error) {
 		logs, err := r.oldLogs(ctx, time.Now().Add(-minLogAge))
@@ -130,7 +127,7 @@ func (r *Runner) logEvictionSource() EvictionSource {
 	}}
 }
 
-// oldLogs are those of before, oldest first.
+// oldLogs returns the logs last written before the given time, oldest first.
 func (r *Runner) oldLogs(ctx context.Context, before time.Time) ([]storedLog, error) {
 	logs, err := r.storedLogs(ctx)
 	logs = slices.DeleteFunc(logs, func(l storedLog) bool { return !l.modified.Before(before) })
@@ -138,11 +135,11 @@ func (r *Runner) oldLogs(ctx context.Context, before time.Time) ([]storedLog, er
 	return logs, err
 }
 
-// imagesHere is what is known of the executor's images.
+// imageInventory caches the list of the executor's images.
 type imageInventory struct {
-	store imageStore // nil where the executor has none
+	store imageStore // nil if the executor has no images
 	warn  func(msg string, args ...any)
-	root  string // once it is known; of the disks' loop
+	root  string // empty until known; used only by diskLoop
 
 	mu     sync.Mutex
 	names  []string
@@ -154,15 +151,15 @@ func newImageInventory(e Executor, warn func(msg string, args ...any)) *imageInv
 	return &imageInventory{store: store, warn: warn}
 }
 
-// list gives the images' names.
+// list returns the image names.
 func (h *imageInventory) list() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.names
 }
 
-// folder is where they lie; empty where the executor can't say, or not on this
-// machine.
+// rootDir returns the directory that holds the images. It returns "" if the directory is unknown or not on this
+// host.
 func (h *imageInventory) rootDir(ctx context.Context) string {
 	store, ok := h.store.(imageRooter)
 	if !ok || h.root != "" {
@@ -170,7 +167,7 @@ func (h *imageInventory) rootDir(ctx context.Context) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, imageQueryTimeout)
 	defer cancel()
-	if root, err := store.Root(ctx); err == nil { // else it is asked again
+	if root, err := store.Root(ctx); err == nil { // on error, the next call retries
 		if _, err := os.Stat(root); err == nil {
 			h.root = root
 		}
@@ -178,7 +175,7 @@ func (h *imageInventory) rootDir(ctx context.Context) string {
 	return h.root
 }
 
-// refresh asks for the images; what is known stays where that fails.
+// refresh reloads the image list. If that fails, the previous list is kept.
 func (h *imageInventory) refresh(ctx context.Context) {
 	if h.store == nil {
 		return
@@ -198,7 +195,7 @@ func (h *imageInventory) refresh(ctx context.Context) {
 	h.failed, h.names = false, names
 }
 
-// shelf has the images go one at a time: their sizes are not known before.
+// evictionSource evicts images one at a time, because their sizes are not known in advance.
 func (h *imageInventory) evictionSource() EvictionSource {
 	return EvictionSource{Name: "images", Free: h.store.Tidy, List: func(ctx context.Context) ([]Evictable, error) {
 		dated, ok := h.store.(imageLRU)

@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/blob"
 )
 
-// smallDisk is a file system of 64 MiB.
+// smallDisk mounts a 64 MiB file system and returns its path.
 func smallDisk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -35,7 +35,7 @@ func smallDisk(t *testing.T) string {
 
 const mib = 1 << 20
 
-// fill makes a file, as large as it can while room is being made for it.
+// fill writes a file of the given size. It retries on ENOSPC while eviction frees space.
 func fill(t *testing.T, path string, bytes int) {
 	t.Helper()
 	f, err := os.Create(path)
@@ -67,7 +67,7 @@ func backdate(t *testing.T, path string, by time.Duration) {
 	}
 }
 
-// logged collects what is logged.
+// logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -85,9 +85,8 @@ func (l *logBuffer) count(substr string) int {
 	return strings.Count(l.text.String(), substr)
 }
 
-// TestDiskFillsUp has a real file system fill up under a node: what was least
-// recently used goes, over all kinds; where that is not enough the node takes no jobs
-// until there is room; what a running job has stays.
+// TestDiskFillsUp fills a real file system. The least recently used data across all sources is evicted. If that is
+// not enough, the node accepts no jobs until space is free. The files of a running job are never evicted.
 func TestDiskFillsUp(t *testing.T) {
 	n := newTestNode(t)
 	n.dir = smallDisk(t)
@@ -134,7 +133,7 @@ func TestDiskFillsUp(t *testing.T) {
 	n.exec.awaitRun(t, a)
 	work := filepath.Join(n.r.workspace(a), "work")
 
-	// 24 MiB of blobs and 8 of logs are there. 25 more are 89%: what is 14% goes.
+	// With 24 MiB of blobs and 8 MiB of logs, 25 MiB more brings usage to 89%, so 14% must be evicted.
 	fill(t, work, 25*mib)
 	n.leader.await(t, "the old log and the oldest blob to go", func() bool {
 		_, err := os.Stat(old)
@@ -147,7 +146,7 @@ func TestDiskFillsUp(t *testing.T) {
 		t.Error("it is full with room on it")
 	}
 
-	// 29 more are more than all that can go.
+	// Another 29 MiB is more than eviction can free.
 	fill(t, filepath.Join(n.r.workspace(a), "more"), 29*mib)
 	n.leader.await(t, "the leader to hear that the disk is full", func() bool { return n.leader.load.DiskFull && !store.Has(blobs[2]) })
 	n.leader.check(func() { n.leader.disconnect() })
@@ -165,13 +164,13 @@ func TestDiskFillsUp(t *testing.T) {
 			t.Errorf("what is in use, or fresh, has gone: %v", err)
 		}
 	}
-	// Each change is said once. On a slow machine there is room for a moment while the file grows.
+	// Each transition is logged once. On a slow host the disk may briefly recover while the file grows.
 	const fullMsg, recoveredMsg = "the disk is full: this node takes no jobs until there is room (75% in use)", "there is room on the disk again"
 	if full, recovered := logs.count(fullMsg), logs.count(recoveredMsg); full != recovered+1 {
 		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, recovered)
 	}
 
-	// Below the high mark is not enough while the job is there; its end is.
+	// Between the watermarks, the disk stays full until the job ends.
 	if err := os.Truncate(work, 20*mib); err != nil {
 		t.Fatal(err)
 	}
@@ -193,7 +192,7 @@ func TestDiskFillsUp(t *testing.T) {
 	n.shutdown()
 }
 
-// withImages is a machine that has images, on a disk of their own.
+// imageExecutor is a fakeExecutor that stores images on a separate disk.
 type imageExecutor struct {
 	*fakeExecutor
 	root    string
@@ -209,7 +208,7 @@ func (m *imageExecutor) Images(context.Context) ([]string, error) {
 	return slices.Clone(m.names), m.listErr
 }
 
-// Tidy removes the last image: each is a file of 8 MiB.
+// Tidy removes images from the end of the list. Each image is an 8 MiB file.
 func (m *imageExecutor) Tidy(_ context.Context, want int64) (freed int64, err error) {
 	m.update(func() {
 		for last := len(m.names) - 1; freed < want && last >= 0; last-- {
@@ -246,13 +245,13 @@ func TestImagesAreReportedAndEvicted(t *testing.T) {
 	})
 	m.update(func() { m.listErr = nil })
 
-	// 32 MiB of images and 25 of others' are 89% of their disk: two go.
+	// 32 MiB of images and 25 MiB of other files fill 89% of the disk, so two images are evicted.
 	fill(t, filepath.Join(m.root, "foreign"), 25*mib)
 	n.leader.await(t, "two images to go", func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
 	n.shutdown()
 }
 
-// dated is withImages that knows when the next one to go was last used.
+// lruImageExecutor is an imageExecutor that implements imageLRU.
 type lruImageExecutor struct {
 	*imageExecutor
 	next time.Time

@@ -27,7 +27,7 @@ func TestParseWatermark(t *testing.T) {
 	}{
 		{percent(85), percent(75), true}, {percent(75), percent(85), false}, {percent(80), percent(80), false},
 		{free(10), free(20), true}, {free(20), free(10), false},
-		{percent(85), free(10), true}, {free(10), percent(75), true}, // which of them is higher the disk's size tells
+		{percent(85), free(10), true}, {free(10), percent(75), true}, // not comparable without the disk size
 	} {
 		if err := (Watermarks{c.high, c.low}).Validate(); (err == nil) != c.ok {
 			t.Errorf("high %s, low %s: %v", c.high, c.low, err)
@@ -38,7 +38,7 @@ func TestParseWatermark(t *testing.T) {
 	}
 }
 
-// TestAssess tells of a disk of 1,000 bytes what is to go, and whether it is full.
+// All cases use a disk of 1,000 bytes.
 func TestAssessDisk(t *testing.T) {
 	percents := Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Percent: 75}}
 	sizes := Watermarks{High: Watermark{Free: 100}, Low: Watermark{Free: 300}}
@@ -110,8 +110,7 @@ func TestSplitEviction(t *testing.T) {
 	}
 }
 
-// TestStock: nothing is made ahead on a disk above its high mark, nor on a full one,
-// and what was goes before anything else does.
+// Pre-warming is disabled while any disk is full or above its high watermark. It is disabled before eviction starts.
 func TestPrewarmingStopsOnLowDiskSpace(t *testing.T) {
 	var events []string
 	used := map[string]int64{"/a": 100, "/b": 100}

@@ -13,52 +13,52 @@ import (
 	"github.com/shirou/gopsutil/v4/disk"
 )
 
-// Shelf is one kind of what a node keeps for later, and can do without: mirrors,
-// archives, images. What runs or is in use is not on it.
+// EvictionSource is one kind of data that a node can delete to free disk space, such as mirrors, archives or images.
+// It never includes data that is in use.
 type EvictionSource struct {
 	Name string
-	// List gives what may go, in any order.
+	// List returns the evictable items, in any order.
 	List func(ctx context.Context) ([]Evictable, error)
-	// Free has the least recently used go until that many bytes are free, or none
-	// is left that may go, and gives the bytes that it freed.
+	// Free deletes the least recently used items until it has freed that many bytes or nothing evictable is left. It
+	// returns the number of bytes freed.
 	Free func(ctx context.Context, bytes int64) (int64, error)
 }
 
-// place is a file system, and what lies on it.
+// filesystem is a file system and the eviction sources stored on it.
 type filesystem struct {
 	path    string
 	sources []EvictionSource
 }
 
-// fruitless is how long after it could free nothing a disk isn't cleared again: to
-// find what may go is work.
+// evictionCooldown is how long to skip eviction on a disk after nothing could be freed. Listing the candidates is
+// expensive.
 const evictionCooldown = time.Minute
 
-// diskWatch keeps room on the node's disks.
+// diskMonitor evicts data to keep the node's disks below their watermarks.
 type diskMonitor struct {
 	marks       Watermarks
 	filesystems func(ctx context.Context) []filesystem
 	measure     func(path string) (diskUsage, error)
 	running     func() int
-	setPrewarm  func(room bool) // nil where nothing is made ahead
+	setPrewarm  func(room bool) // nil if the executor does not pre-warm
 	log         *slog.Logger
 
-	cooldownUntil map[string]time.Time // until when a place is not cleared again; of look's goroutine
+	cooldownUntil map[string]time.Time // by path; used only by checkAll
 
-	lowSpace map[string]bool // the places above their high mark, and the full ones; of look's goroutine
+	lowSpace map[string]bool // paths that are full or above the high watermark; used only by checkAll
 
 	mu   sync.Mutex
-	full map[string]bool // by the place's path
+	full map[string]bool // by path
 }
 
-// Full reports whether the node can take no jobs.
+// Full reports whether any disk is full, in which case the node accepts no jobs.
 func (d *diskMonitor) Full() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.full) > 0
 }
 
-// look measures all disks, and clears those that are above their marks.
+// checkAll measures all disks and evicts data from those above the high watermark.
 func (d *diskMonitor) check(ctx context.Context) {
 	if !d.marks.enabled() {
 		return
@@ -94,10 +94,10 @@ func (d *diskMonitor) lookAt(ctx context.Context, p filesystem) error {
 	return evictErr
 }
 
-// clear has things go until the low mark is reached, or nothing is left.
+// evict deletes data until usage reaches the low watermark or nothing evictable is left.
 func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) error {
 	sources := slices.Clone(p.sources)
-	s.full = true // down to the low mark, once begun
+	s.full = true // once started, continue to the low watermark
 	var total int64
 	for ctx.Err() == nil {
 		l, err := d.measure(p.path)
@@ -121,8 +121,8 @@ func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) e
 	return ctx.Err()
 }
 
-// round has each shelf give up its share, and gives those that have more. What fails
-// is logged, and done without.
+// evictRound has each source free its quota, and returns the sources that may have more to evict. Errors are logged
+// and otherwise ignored.
 func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, free int64) (freed int64, remaining []EvictionSource) {
 	lists := make([][]Evictable, len(sources))
 	for i, source := range sources {
@@ -132,11 +132,11 @@ func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, 
 		}
 	}
 	for i, bytes := range splitEviction(lists, free) {
-		if ctx.Err() != nil { // whoever ends has no time for all of them
+		if ctx.Err() != nil { // do not delay shutdown
 			return freed, nil
 		}
 		if bytes == 0 {
-			if len(lists[i]) > 0 { // its turn may come
+			if len(lists[i]) > 0 { // it may get a quota in a later round
 				remaining = append(remaining, sources[i])
 			}
 			continue
@@ -159,8 +159,8 @@ func (d *diskMonitor) isFull(path string) bool {
 	return d.full[path]
 }
 
-// ration tells whether there is room for what is made ahead, when that changes. It goes
-// before anything that was in use does: it would keep the images that it is made of.
+// updatePrewarm disables pre-warming while any disk is low on space. Pre-warmed containers are removed before
+// anything else is evicted, because they pin their images.
 func (d *diskMonitor) updatePrewarm(path string, low bool) {
 	before := len(d.lowSpace)
 	if low {
@@ -173,7 +173,7 @@ func (d *diskMonitor) updatePrewarm(path string, low bool) {
 	}
 }
 
-// note keeps whether a disk is full, and says so when that changes.
+// setFull records whether a disk is full, and logs changes.
 func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
 	d.updatePrewarm(path, full || l.used > d.marks.High.used(l.size))
 	d.mu.Lock()
@@ -190,17 +190,17 @@ func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
 	d.log.Warn(fmt.Sprintf("the disk is full: this node takes no jobs until there is room (%s)", d.marks.Low), "path", path, "used", l.String())
 }
 
-// measure asks the file system that holds path. What is kept for root counts as
-// neither used nor free.
+// measureDisk returns the usage of the file system that holds path. Space reserved for root counts as neither used
+// nor free.
 func measureDisk(path string) (diskUsage, error) {
 	u, err := disk.Usage(path)
 	if err != nil {
 		return diskUsage{}, fmt.Errorf("measure disk: %w", err)
 	}
-	return diskUsage{size: int64(u.Used + u.Free), used: int64(u.Used)}, nil // no disk has 8 EiB
+	return diskUsage{size: int64(u.Used + u.Free), used: int64(u.Used)}, nil // cannot overflow below 8 EiB
 }
 
-// sameDisk reports whether two folders lie on one file system.
+// sameDisk reports whether two directories are on the same file system.
 func sameDisk(a, b string) bool {
 	device := func(path string) (uint64, bool) {
 		info, err := os.Stat(path)

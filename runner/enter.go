@@ -10,18 +10,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ErrNotRunning is returned when nobody can enter an attempt: it doesn't run here, and isn't
-// kept.
+// ErrNotRunning is returned by Enter when the attempt is neither running nor retained on this node.
 var ErrNotRunning = errors.New("it does not run on this node; one that has failed is there for as long as --keep-failed says")
 
-// letIn lets people enter an attempt while run is not nil.
+// setRun records the attempt's executor run. Shells can be opened while it is not nil.
 func (r *Runner) setRun(a *attempt, run executor.Run) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a.run = run
 }
 
-// Enter opens a way for a person in among the steps of a job, see executor.Enterer.
+// Enter opens a connection for a shell in a running or retained job. See executor.Enterer.
 func (r *Runner) Enter(ctx context.Context, job fsm.JobID, n int) (io.ReadWriteCloser, error) {
 	r.mu.Lock()
 	var run executor.Run

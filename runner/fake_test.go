@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// board wakes tests when something has changed.
+// monitor is a mutex with change notification, for tests that wait on the state of a fake.
 type monitor struct {
 	mu      sync.Mutex
 	changed chan struct{}
@@ -36,17 +36,17 @@ func (b *monitor) update(fn func()) {
 	b.changed = make(chan struct{})
 }
 
-// look reads under the lock.
+// withLock calls fn with the lock held.
 func (b *monitor) check(fn func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	fn()
 }
 
-// patience is far above what anything takes.
+// testTimeout is far longer than any wait should take.
 const testTimeout = 2 * time.Minute
 
-// await waits until ok, which is called under the board's lock.
+// await waits until ok returns true. It calls ok with the lock held.
 func (b *monitor) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	limit := time.After(testTimeout)
@@ -63,30 +63,30 @@ func (b *monitor) await(t *testing.T, what string, ok func() bool) {
 		b.mu.Unlock()
 		select {
 		case <-changed:
-		case <-time.After(5 * time.Millisecond): // not all that ok looks at is on this board
+		case <-time.After(5 * time.Millisecond): // ok may also read state that this monitor does not guard
 		case <-limit:
 			t.Fatalf("waited in vain: %s", what)
 		}
 	}
 }
 
-// fakeLeader is a leader's end of the real link, on an in-memory pipe.
+// fakeLeader is the leader's end of a real link over an in-memory pipe.
 type fakeLeader struct {
 	monitor
 	index           uint64
 	attempts        []link.Assignment
 	stale           map[fsm.AttemptRef]bool
-	noReportAcks    bool // takes reports without a word
-	noHeartbeatAcks bool // answers no beats
-	unreachable     bool // no stream can be had
+	noReportAcks    bool // record reports but do not acknowledge them
+	noHeartbeatAcks bool // do not acknowledge heartbeats
+	unreachable     bool // refuse new streams
 	disconnect      context.CancelFunc
 	hellos          []link.Hello
 	reports         []link.Report
 	acks            []link.Ack
 	beat            uint64
-	load            link.Load // of the last beat
-	beats           uint64    // how many came
-	images          []string  // as hellos and beats tell of them
+	load            link.Load // from the last heartbeat
+	beats           uint64    // number of heartbeats received
+	images          []string  // from the last hello or heartbeat that listed them
 }
 
 func newFakeLeader() *fakeLeader { return &fakeLeader{stale: map[fsm.AttemptRef]bool{}, index: 100} }
@@ -118,7 +118,7 @@ func (l *fakeLeader) stream(ctx context.Context, session link.Session) {
 	_ = session(ctx, ns)
 }
 
-// Serve is link.Handler.
+// Serve implements link.Handler.
 func (l *fakeLeader) Serve(ctx context.Context, _ fsm.NodeID, s link.Stream) error {
 	up, err := s.Recv()
 	if err != nil {
@@ -201,8 +201,7 @@ func (l *fakeLeader) assign(attempts ...link.Assignment) {
 	l.update(func() { l.index++; l.attempts = slices.Clone(attempts) })
 }
 
-// outcome is what was last reported of an attempt; nil where nothing was. Under
-// the lock.
+// outcome returns the last outcome reported for an attempt, or nil. The caller holds the lock.
 func (l *fakeLeader) outcome(ref fsm.AttemptRef) *fsm.Outcome {
 	var o *fsm.Outcome
 	for _, r := range l.reports {
@@ -220,15 +219,15 @@ func (l *fakeLeader) awaitOutcome(t *testing.T, ref fsm.AttemptRef) fsm.Outcome 
 	return *o
 }
 
-// machine is what containers are on: it survives restarts of the runner.
+// fakeExecutor simulates a container engine. Its jobs survive restarts of the runner.
 type fakeExecutor struct {
 	monitor
 	runs            map[fsm.AttemptRef]*fakeRun
 	swept           []fsm.AttemptRef
 	started         map[fsm.AttemptRef]int
 	violations      []string
-	ignoreStop      bool // Stop is heard, but nothing ends
-	prewarmDisabled bool // as Stock was told last
+	ignoreStop      bool // Stop is recorded but does not end the run
+	prewarmDisabled bool // set by Stock
 }
 
 type fakeRun struct {
@@ -295,7 +294,7 @@ func (m *fakeExecutor) Sweep(_ context.Context, keep func(fsm.AttemptRef) bool) 
 	return nil
 }
 
-// exit ends a run as if its steps had.
+// exit ends a run with the given outcome.
 func (m *fakeExecutor) exit(ref fsm.AttemptRef, o fsm.Outcome) {
 	m.update(func() {
 		if run := m.runs[ref]; run != nil && !run.finished {
@@ -336,7 +335,7 @@ func (f *fakeRun) Decide(_ context.Context, d executor.Decision) error {
 	return nil
 }
 
-// files is a repository.
+// fakeCheckout is an in-memory repository.
 type fakeCheckout struct {
 	content map[string]string
 	ensure  func(ctx context.Context) error
@@ -372,7 +371,7 @@ func (f *fakeCheckout) ObjectsDir(fsm.Commit) string { return "/objects" }
 
 func (f *fakeCheckout) Have() []string { return []string{"acme/api"} }
 
-// node is a runner under test, with what surrounds it.
+// testNode is a Runner under test together with its fakes.
 type testNode struct {
 	t        *testing.T
 	dir      string
@@ -380,7 +379,7 @@ type testNode struct {
 	exec     *fakeExecutor
 	checkout *fakeCheckout
 	adjust   func(*Config)
-	probe    func() error // in the place of the disk's, unless nil
+	probe    func() error // if not nil, replaces the disk probe
 
 	r           *Runner
 	stop        func() error
@@ -430,7 +429,7 @@ func (n *testNode) shutdown() {
 	}
 }
 
-// settled waits until every attempt is closed.
+// awaitAllClosed waits until every attempt is closed.
 func (n *testNode) awaitAllClosed() {
 	n.t.Helper()
 	n.leader.await(n.t, "all attempts to be closed", func() bool {

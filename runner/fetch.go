@@ -8,14 +8,14 @@ import (
 
 // Refresher is a Checkout that can also update the mirror's branches and tags for a build.
 type Refresher interface {
-	// EnsureFor is Ensure. A fetch that it makes also serves Refresh.
+	// EnsureFor is like Ensure. If it fetches, that also counts as the build's Refresh.
 	EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
 	// Refresh fetches at most once for each build.
 	Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error
 }
 
-// fetch brings the attempt's commit into the mirror, and the remote's current refs if the attempt
-// reads them.
+// fetch fetches the attempt's commit into the mirror. It also updates the branches and tags if the attempt may read
+// them.
 func (r *Runner) fetch(a *attempt, sysLog *systemLog) error {
 	c, build := a.work.Commit, a.ref.Job.Build
 	mirrors, ok := r.cfg.Checkout.(Refresher)

@@ -15,7 +15,7 @@ type accessDenied struct{}
 func (accessDenied) Error() string   { return "access denied" }
 func (accessDenied) Permanent() bool { return true }
 
-// refreshingFiles fails the fetch of each build with that build's error.
+// refreshingCheckout fails the fetch of each build with that build's error.
 type refreshingCheckout struct {
 	*fakeCheckout
 	errs      map[fsm.BuildID]error

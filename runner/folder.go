@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// dir is the attempt's folder. A cluster that was restored gives its numbers out again: what
-// it has forgotten may lie here still, and run.
+// dir returns the attempt's directory. The name includes the epoch, because a restored cluster reuses build numbers,
+// and an attempt from before the restore may still be stored or running here.
 func (r *Runner) dir(ref fsm.AttemptRef) string {
 	name := fmt.Sprintf("%s-%d", ref.Job, ref.N)
 	if ref.Token.Epoch > 1 {
@@ -20,8 +20,8 @@ func (r *Runner) dir(ref fsm.AttemptRef) string {
 	return filepath.Join(r.cfg.Dir, "attempts", name)
 }
 
-// rename gives an attempt's folder its name, where a narwhal of before has made it: that had no
-// epoch in the names. A container that has it mounted doesn't notice.
+// migrateDir renames an attempt directory created by an older release, which did not put the epoch in the name.
+// Containers that have the directory mounted are not affected.
 func (r *Runner) migrateDir(ref fsm.AttemptRef) error {
 	name := r.dir(ref)
 	if _, err := os.Lstat(name); ref.Token.Epoch <= 1 || !errors.Is(err, fs.ErrNotExist) {

@@ -8,8 +8,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestFoldersOfBefore has a node of a restored cluster be upgraded: its attempts' folders had
-// no epoch in their names.
+// TestMigrateDir simulates upgrading a node of a restored cluster from a release whose attempt directories had no
+// epoch in their names.
 func TestMigrateDir(t *testing.T) {
 	r := &Runner{cfg: Config{Dir: t.TempDir()}}
 	root := filepath.Join(r.cfg.Dir, "attempts")
@@ -21,12 +21,12 @@ func TestMigrateDir(t *testing.T) {
 	for _, tt := range []struct {
 		build fsm.BuildID
 		epoch uint64
-		want  string // what lies in its folder
+		want  string // entry expected in the attempt's directory
 	}{
-		{1, 2, "of 1.1-1"},   // it was named as before
-		{2, 1, "of 2.1-1"},   // it has no other name
-		{3, 2, "of 3.1-1.2"}, // the other is of what was forgotten
-		{4, 2, ""},           // it has none
+		{1, 2, "of 1.1-1"},   // has the old name, so it is renamed
+		{2, 1, "of 2.1-1"},   // names in epoch 1 have no suffix
+		{3, 2, "of 3.1-1.2"}, // 3.1-1 belongs to an attempt from before the restore
+		{4, 2, ""},           // has no directory
 	} {
 		ref := fsm.AttemptRef{Job: fsm.JobID{Build: tt.build, Seq: 1}, N: 1, Token: fsm.Token{Epoch: tt.epoch, Index: 7}}
 		if err := r.migrateDir(ref); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// TestDiskIsFullForAWhile: what is written meanwhile is lost, and nothing after it.
+// Lines written while the disk is full are lost, but later lines are not.
 func TestJobLogRecoversFromFullDisk(t *testing.T) {
 	dir := smallDisk(t)
 	path, others := filepath.Join(dir, "log"), filepath.Join(dir, "others")

@@ -9,30 +9,30 @@ import (
 	"time"
 )
 
-// errHangs ends the stream of a node whose disk hangs.
+// errDiskHung closes the stream to the leader when the disk hangs.
 var errDiskHung = errors.New("this node's disk does not answer")
 
-// hangWatch notices a disk that neither takes what it is given nor refuses it. Its node can
-// begin no attempt and tell of no end, while its beats, which need no disk, would keep all of
-// them its own and bring it more. So it falls silent, and is lost like any node that is.
+// hangDetector detects a disk on which writes neither succeed nor fail. Such a node cannot start attempts or report
+// outcomes. Heartbeats do not need the disk, so the node would keep its jobs and be assigned more. It therefore
+// stops sending heartbeats, and the leader treats it as lost.
 type hangDetector struct {
-	timeout time.Duration // how long the disk may take
-	probe   func() error  // returns when the disk has answered
-	enabled func() bool   // there are jobs that could run elsewhere; without, the disk is let sleep
+	timeout time.Duration // maximum duration of a probe
+	probe   func() error  // returns when the disk has responded
+	enabled func() bool   // true if other nodes could take over running jobs; otherwise the disk is not probed
 	notify  func(hangs bool)
 	log     *slog.Logger
 
 	mu        sync.Mutex
-	recovered chan struct{} // is closed when the disk answers in time again; nil while it does
+	recovered chan struct{} // closed when the disk recovers; nil while it is healthy
 }
 
-// run probes the disk until ctx ends.
+// run probes the disk until ctx is done.
 func (h *hangDetector) run(ctx context.Context) error {
 	for pause(ctx, h.timeout/3); ctx.Err() == nil; pause(ctx, h.timeout/3) {
 		if !h.enabled() || h.probeInTime() {
 			continue
 		}
-		for ctx.Err() == nil && !h.probeInTime() { // a late answer is no reason to take jobs again
+		for ctx.Err() == nil && !h.probeInTime() { // a late response does not count as recovery
 			h.log.Warn("the disk answers, but too late")
 		}
 		h.markRecovered()
@@ -40,14 +40,15 @@ func (h *hangDetector) run(ctx context.Context) error {
 	return nil
 }
 
-// answers reports whether the disk does so in time. It hangs as soon as that is up.
+// probeInTime reports whether the disk responds within the timeout. It marks the disk as hung as soon as the timeout
+// expires, without waiting for the probe.
 func (h *hangDetector) probeInTime() bool {
 	marked := make(chan struct{})
 	timer := time.AfterFunc(h.timeout, func() {
 		defer close(marked)
 		h.markHung()
 	})
-	if err := h.probe(); err != nil { // a refusal is an answer, and told by whoever needs the disk
+	if err := h.probe(); err != nil { // an error is a response; real writes will report it
 		h.log.Debug("probe the disk", "error", err)
 	}
 	if timer.Stop() {
@@ -64,7 +65,7 @@ func (h *hangDetector) markHung() {
 	h.mu.Lock()
 	h.recovered = make(chan struct{})
 	h.mu.Unlock()
-	h.notify(true) // first: the log may be on that disk
+	h.notify(true) // before logging, which may block on the same disk
 	h.log.Error("the disk takes nothing: this node falls silent, for its jobs to run elsewhere", "for", h.timeout)
 }
 
@@ -76,14 +77,14 @@ func (h *hangDetector) markRecovered() {
 	h.recovered = nil
 }
 
-// hanging is nil unless the disk hangs, and closed when it does so no more.
+// hanging returns nil if the disk is healthy, and otherwise a channel that is closed when it recovers.
 func (h *hangDetector) hanging() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.recovered
 }
 
-// await returns when the disk does not hang, or with ctx's error.
+// await blocks while the disk hangs. It returns ctx.Err().
 func (h *hangDetector) await(ctx context.Context) error {
 	if recovered := h.hanging(); recovered != nil {
 		select {
@@ -94,7 +95,7 @@ func (h *hangDetector) await(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// probeDisk has a byte written down. In place, so that it takes no new room.
+// probeDisk writes and syncs one byte. It overwrites in place, so it needs no free space.
 func probeDisk(path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

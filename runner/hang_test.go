@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// TestHangWatch has a disk that may take 15 s, and is asked 5 s after it has answered.
+// The probe timeout is 15 s, and each probe starts 5 s after the previous one returned.
 func TestHangDetector(t *testing.T) {
 	for name, c := range map[string]struct {
 		idle     bool
-		takes    []time.Duration // in seconds, for each probe; no time for those after them
+		takes    []time.Duration // duration of each probe in seconds; later probes are instant
 		err      error
-		from, to int // the seconds in which it hangs
+		from, to int // interval, in seconds, in which the disk counts as hung
 	}{
 		"slow":            {takes: []time.Duration{14, 14, 14}},
 		"full":            {err: syscall.ENOSPC},
@@ -51,8 +51,8 @@ func TestHangDetector(t *testing.T) {
 	}
 }
 
-// TestHangingDiskSilences a node only where its job could run elsewhere: alone it would lose
-// the attempt, and gain nothing.
+// A node with a hung disk stops its heartbeats only if other nodes could run its job. A single node would lose the
+// attempt for no benefit.
 func TestHungDiskStopsHeartbeats(t *testing.T) {
 	for name, others := range map[string]bool{"among others": true, "alone": false} {
 		t.Run(name, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestHungDiskStopsHeartbeats(t *testing.T) {
 					n.leader.check(func() { contact = n.leader.beats > 0 || len(n.leader.hellos) > 0 })
 					return contact
 				}
-				time.Sleep(30 * time.Second) // 20 s for it to be noticed
+				time.Sleep(30 * time.Second) // detection takes 20 s
 				if contact := contactWithin(time.Minute); contact == others {
 					t.Errorf("the leader hears of the node: %v, want %v", contact, !others)
 				}

@@ -19,37 +19,36 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Blobs is this node's store of blobs, and the road to those of others.
+// Blobs is this node's blob store, with access to the blobs on other nodes.
 type Blobs interface {
-	// Put stores what r brings, durably, up to limit bytes.
+	// Put durably stores the contents of r, which may be at most limit bytes.
 	Put(ctx context.Context, r io.Reader, limit int64) (digest string, size int64, err error)
-	// Path gives a blob's file, fetched from a holder where it isn't here. It is safe
-	// from eviction for a minute. ErrNoBlob where no holder has it any more.
+	// Path returns the local file of a blob, fetching it from another node if necessary. The file is protected from
+	// eviction for one minute. Path returns ErrNoBlob if no node has the blob.
 	Path(ctx context.Context, b fsm.Blob) (string, error)
-	// Copy has one more node hold a blob of this one, and names it: none where there
-	// is no other.
+	// Copy replicates a local blob to one more node and returns that node's ID, or "" if there is no other node.
 	Copy(ctx context.Context, b fsm.Blob) (fsm.NodeID, error)
 }
 
 // Caches is the replicated index of caches.
 type Caches interface {
-	// Find gives the entry of the key, else the newest of a restore key.
+	// Find returns the entry for key, or else the newest entry that matches a restore key.
 	Find(ctx context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error)
-	// Save leaves a key as it is that is there.
+	// Save adds an entry. It does not overwrite an existing key.
 	Save(ctx context.Context, e fsm.CacheEntry) error
 	Used(ctx context.Context, e fsm.CacheEntry) error
-	// Drop forgets an entry: nobody has its blob any more, or a newer one takes its place.
+	// Drop deletes an entry whose blob is lost, or that is about to be replaced.
 	Drop(ctx context.Context, e fsm.CacheEntry) error
 }
 
-// ErrNoBlob is returned when no node has a blob any more.
+// ErrNoBlob is returned when no node has a blob.
 var ErrNoBlob = errors.New("no node has it any more")
 
-// KeepLimits bound what one job may keep, in bytes. Zero is the default.
+// ArchiveLimits are the maximum sizes, in bytes, of the archives that one job may save. Zero selects the default.
 type ArchiveLimits struct {
-	Cache     int64 // of one archive; 2 GiB
-	Artifacts int64 // of the archive; 1 GiB
-	Reports   int64 // of the archive of test reports; 64 MiB
+	Cache     int64 // each cache archive; default 2 GiB
+	Artifacts int64 // the artifact archive; default 1 GiB
+	Reports   int64 // the test report archive; default 64 MiB
 }
 
 func (l ArchiveLimits) withDefaults() ArchiveLimits {
@@ -59,9 +58,8 @@ func (l ArchiveLimits) withDefaults() ArchiveLimits {
 	return l
 }
 
-// keeper moves archives between the attempts' folders and the blobs: what a job is
-// given before it starts, and what it leaves. It packs and unpacks nothing: that is
-// done in the job's own container, where the files are.
+// archiveTransfer moves archives between attempt directories and the blob store: inputs before a job starts, and
+// outputs after it ends. Packing and unpacking happen in the job's container, not here.
 type archiveTransfer struct {
 	node   fsm.NodeID
 	blobs  Blobs
@@ -69,21 +67,21 @@ type archiveTransfer struct {
 	limits ArchiveLimits
 	log    *slog.Logger
 	now    func() time.Time
-	// link lets an attempt's folder have the blob's own file. Only where the job
-	// can't write to what it is given.
+	// hardLink allows blobs to be hard-linked into the attempt directory instead of copied. It is safe only if the
+	// job cannot write to its inputs.
 	hardLink bool
 }
 
-// say writes a line of narwhal's own into the attempt's log.
+// logFunc writes a system line to the job log.
 type logFunc func(format string, args ...any)
 
-// bring gets what a job is given, and notes in the task what is to be unpacked and
-// what to be packed. The checkout is there, and nothing of the job has run yet.
+// fetchInputs fetches the job's caches and artifacts, and records in the task which archives to unpack and to pack.
+// It is called after the checkout and before the first step.
 func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, logf logFunc) error {
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil { // a container's user reads it; the folder above is closed
+	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil { // readable by the container user; the parent is private
 		return fmt.Errorf("make folder for archives: %w", err)
 	}
 	if err := k.fetchCaches(ctx, t, logf); err != nil {
@@ -92,8 +90,8 @@ func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, log
 	return k.fetchArtifacts(ctx, t, logf)
 }
 
-// collect takes what a job has left, and gives the outcome with it. Its error is
-// ctx's: it can be called again then.
+// collect saves the job's test reports, artifacts and caches, and returns the updated outcome. It fails only if ctx
+// is done, and can then be called again.
 func (k *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Outcome, logf logFunc) (fsm.Outcome, error) {
 	if want := t.Work.Spec.Artifacts; want != nil {
 		if len(want.JUnit) > 0 {
@@ -109,7 +107,7 @@ func (k *archiveTransfer) collect(ctx context.Context, t executor.Task, o fsm.Ou
 	return o, ctx.Err()
 }
 
-// supply puts a blob's file into the folder of archives that a job is given.
+// stageBlob places a blob in the job's input directory.
 func (k *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm.Blob, name string) error {
 	from, err := k.blobs.Path(ctx, b)
 	if err != nil {
@@ -122,7 +120,7 @@ func (k *archiveTransfer) stageBlob(ctx context.Context, t *executor.Task, b fsm
 	if k.hardLink {
 		if err := os.Link(from, to); err == nil {
 			return nil
-		} // the two may lie on two disks
+		} // fall back to copying: they may be on different file systems
 	}
 	return copyTo(ctx, to, from)
 }
@@ -141,7 +139,7 @@ func copyTo(ctx context.Context, to, from string) (err error) {
 	return errors.Join(err, out.Close())
 }
 
-// untilDone is a reader that ends with its context.
+// contextReader is a reader that fails once its context is done.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -154,18 +152,17 @@ func (u contextReader) Read(p []byte) (int, error) {
 	return u.r.Read(p)
 }
 
-// errOdd is returned for what a job has put in the place of an archive.
+// errNotRegular is returned when a job has replaced an archive with something other than a regular file.
 var errNotRegular = errors.New("it is no regular file: the job has put something in its place")
 
-// left opens an archive that a job has left; fs.ErrNotExist where there is none. The
-// folder is the job's, so that it is not trusted: no link in it is followed and no
-// fifo waited for.
+// openOutput opens an archive in the job's output directory. It returns fs.ErrNotExist if there is none. The job
+// controls that directory, so openOutput does not follow symbolic links or block on a FIFO.
 func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 	root, err := os.OpenRoot(t.Dir)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = root.Close() }() // which was only read
+	defer func() { _ = root.Close() }() // opened read-only
 	path := filepath.Join(executor.OutDir, name)
 	for _, p := range []string{executor.OutDir, path} {
 		info, err := root.Lstat(p)
@@ -196,7 +193,7 @@ func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 	return nil, errors.Join(err, f.Close())
 }
 
-// store makes a blob of an archive, on this node and on a second one.
+// store saves an archive as a blob on this node and replicates it to a second node.
 func (k *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, logf logFunc) (fsm.Blob, error) {
 	digest, size, err := k.blobs.Put(ctx, f, limit)
 	if err != nil {
@@ -214,8 +211,8 @@ func (k *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, lo
 	return b, nil
 }
 
-// keptFile is what a node remembers of an attempt's caches over its own restart:
-// the job may have changed what their keys came from.
+// pendingCachesFile persists an attempt's cache keys across a restart of the node. They cannot be recomputed,
+// because the job may have modified the checksummed files.
 const pendingCachesFile = "caches.json"
 
 func writePendingCaches(t executor.Task, caches []pendingCache) error {

@@ -24,12 +24,12 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// shelf is blobs as files, on this node and on "second".
+// fakeBlobs stores blobs as files and pretends to replicate them to the node "second".
 type fakeBlobs struct {
 	dir    string
 	copied []string
-	alone  bool  // no other node takes copies
-	err    error // of Path
+	alone  bool  // Copy fails
+	err    error // returned by Path
 }
 
 func (s *fakeBlobs) Put(_ context.Context, r io.Reader, limit int64) (string, int64, error) {
@@ -61,7 +61,7 @@ func (s *fakeBlobs) Copy(_ context.Context, b fsm.Blob) (fsm.NodeID, error) {
 	return "second", nil
 }
 
-// index is the caches of the replicated state, as its newest entries come last.
+// fakeCaches is an in-memory cache index, ordered from oldest to newest.
 type fakeCaches struct {
 	entries []fsm.CacheEntry
 	used    int
@@ -96,7 +96,7 @@ func (x *fakeCaches) Drop(_ context.Context, e fsm.CacheEntry) error {
 	return nil
 }
 
-// keptWorld is a keeper with its world, and what it has said.
+// archiveFixture is an archiveTransfer with fake dependencies and a captured job log.
 type archiveFixture struct {
 	*archiveTransfer
 	t         *testing.T
@@ -120,7 +120,7 @@ func (w *archiveFixture) logContains(text string) bool {
 	return slices.ContainsFunc(w.wantText, func(line string) bool { return strings.Contains(line, text) })
 }
 
-// task is an attempt whose checkout has the files.
+// task returns a task whose workspace contains the given files.
 func (w *archiveFixture) task(spec pipeline.Job, files map[string]string) executor.Task {
 	w.t.Helper()
 	dir := w.t.TempDir()
@@ -145,7 +145,7 @@ func (w *archiveFixture) write(path, text string) {
 	}
 }
 
-// leave packs files into an archive in the attempt's out folder.
+// writeOutput packs files into an archive in the attempt's output directory.
 func (w *archiveFixture) writeOutput(t executor.Task, name string, files map[string]string) {
 	w.t.Helper()
 	dir := w.t.TempDir()
@@ -181,7 +181,7 @@ func gomod(policy pipeline.CachePolicy) pipeline.Job {
 
 var passedOutcome = fsm.Outcome{Status: fsm.Passed}
 
-// run is a job from its start to its end, that leaves a cache where it is asked to.
+// run simulates a whole job, which writes each cache archive that its task lists.
 func (w *archiveFixture) run(spec pipeline.Job, sum string, o fsm.Outcome) executor.Task {
 	t := w.task(spec, map[string]string{"go.sum": sum})
 	w.mustFetchInputs(&t)
@@ -249,7 +249,7 @@ func TestCachePolicies(t *testing.T) {
 	}
 }
 
-// A job that only pushes renews its key; who pulls gets what it left last.
+// A job with the push policy replaces the entry for its key, so other jobs restore the latest archive.
 func TestCacheIsReplaced(t *testing.T) {
 	w := newArchiveFixture(t)
 	nightly := pipeline.Job{Cache: []pipeline.Cache{{Key: "deps", Paths: []string{"vendor"}, Policy: pipeline.CachePush}}}
@@ -261,7 +261,6 @@ func TestCacheIsReplaced(t *testing.T) {
 	}
 }
 
-// Whatever becomes of a cache, it fails no job.
 func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 	w := newArchiveFixture(t)
 	w.run(gomod(""), "one", passedOutcome)
@@ -295,7 +294,8 @@ func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 	}
 }
 
-// After a restart of the node the job's own changes to its files count for nothing.
+// The cache key is computed before the job runs. Changes that the job makes to the checksummed files do not affect
+// it, even after a restart.
 func TestCacheKeySurvivesRestart(t *testing.T) {
 	w := newArchiveFixture(t)
 	task := w.task(gomod(""), map[string]string{"go.sum": "one"})
@@ -412,11 +412,11 @@ func TestArtifactsWhen(t *testing.T) {
 	}
 }
 
-// What lies in out is the job's: it may have put anything there.
+// The job controls its output directory and may put anything there.
 func TestUntrustedOutputDirectory(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always, JUnit: []string{"*.xml"}}}
 	for name, c := range map[string]struct {
-		put  func(dir, file string) error // in the place of the archive
+		put  func(dir, file string) error // creates something at the archive's path
 		want string
 	}{
 		"link":            {func(_, file string) error { return os.Symlink("/etc/passwd", file) }, "no regular file"},
@@ -460,7 +460,7 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 	}
 }
 
-// A node that goes away in the middle takes it all again after its restart.
+// If a shutdown interrupts collection, the node collects everything again after its restart.
 func TestCollectCanBeRetried(t *testing.T) {
 	w := newArchiveFixture(t)
 	task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: pipeline.Always}}, nil)
@@ -497,8 +497,8 @@ func TestJUnitSummary(t *testing.T) {
 	}
 }
 
-// Artifacts that can't be kept because of what they are end the job where it ran: it
-// would leave the same on another node. What the node is to blame for is run again.
+// If the artifacts themselves are invalid, the job is not retried, because it would produce the same on another
+// node. If the node is at fault, the job is retried.
 func TestArtifactSaveFailureCause(t *testing.T) {
 	spec := pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"dist"}}}
 	for name, c := range map[string]struct {
@@ -539,8 +539,8 @@ func TestArtifactSaveFailureCause(t *testing.T) {
 	}
 }
 
-// Each kind of archive is bounded by its own limit while it is packed, not only when
-// it is kept.
+// The executor gets the size limits, so that each archive is limited while it is packed and not only when it is
+// stored.
 func TestArchiveLimitsReachTheExecutor(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.Keep = ArchiveLimits{Cache: 7, Artifacts: 5} }

@@ -17,43 +17,42 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ErrCrowded is returned when nobody can look into a job that has failed: those that run
-// by now have the node's memory.
+// ErrNoMemory is returned by Enter when running jobs have reserved the memory that a shell in a retained job would
+// need.
 var ErrNoMemory = errors.New("the jobs that run on its node by now have all of the memory: try again when one has ended")
 
-// reviver is an Executor that can keep the container of a job that has failed.
+// reviver is an Executor that can retain the container of a failed job and restart it for shells.
 type reviver interface {
 	Revive(ctx context.Context, t executor.Task, until time.Time) error
 	EnterKept(ctx context.Context, t executor.Task) (io.ReadWriteCloser, error)
 }
 
-// maxKept is how many jobs that have failed a node keeps: the oldest goes for one more.
+// maxRetained is the number of failed jobs that a node retains. Beyond it, the oldest is evicted.
 const maxRetained = 10
 
-// keptJob is a job that has failed, and whose container and checkout stay for a while.
+// retainedJob is a failed job whose container and workspace are kept for debugging.
 type retainedJob struct {
 	Ref     fsm.AttemptRef `json:"ref"`
 	Until   time.Time      `json:"until"`
-	Memory  int64          `json:"memory"`  // bytes that it may use while somebody is inside
-	Objects string         `json:"objects"` // the mirror that its checkout refers to
+	Memory  int64          `json:"memory"`  // bytes that it may use while a shell is open
+	Objects string         `json:"objects"` // the mirror object directory that its workspace uses
 
 	shells  int
-	evicted bool          // it goes before its time
-	ready   chan struct{} // closed when its container runs, or can't
+	evicted bool          // remove it before Until
+	ready   chan struct{} // closed when its container has started, or failed to start
 }
 
-// keptJobs are those of this node, on the disk as well, the oldest first: whatever ends
-// narwhal, none is forgotten, and none stays for longer.
+// retainedJobs lists the node's retained jobs, oldest first. The list is persisted, so that a restart or crash
+// neither forgets a job nor extends its retention.
 type retainedJobs struct {
 	path  string
-	check chan struct{} // holds a token when the next to go may be another
+	check chan struct{} // signaled when the next expiry may have changed
 
 	mu   sync.Mutex
 	list []*retainedJob
 }
 
-// openKept reads the list. One that can't be read is as good as none: what it named is
-// swept away like any other leftover.
+// loadRetained reads the list. An unreadable file counts as empty; the sweep then removes its containers as orphans.
 func loadRetained(path string, log *slog.Logger) *retainedJobs {
 	k := &retainedJobs{path: path, check: make(chan struct{}, 1)}
 	data, err := os.ReadFile(path)
@@ -74,7 +73,7 @@ func loadRetained(path string, log *slog.Logger) *retainedJobs {
 	return k
 }
 
-// write puts the list on the disk, under mu.
+// write persists the list. The caller holds mu.
 func (k *retainedJobs) write() error {
 	data, err := json.Marshal(k.list)
 	if err == nil {
@@ -92,7 +91,7 @@ func (k *retainedJobs) write() error {
 func (k *retainedJobs) add(j *retainedJob) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.list = slices.DeleteFunc(k.list, func(old *retainedJob) bool { return old.Ref == j.Ref }) // noted before a crash
+	k.list = slices.DeleteFunc(k.list, func(old *retainedJob) bool { return old.Ref == j.Ref }) // added before a crash
 	k.list = append(k.list, j)
 	for _, old := range k.list[:max(0, len(k.list)-maxRetained)] {
 		k.evictLocked(old)
@@ -101,13 +100,13 @@ func (k *retainedJobs) add(j *retainedJob) error {
 	return k.write()
 }
 
-// expire has one go now, under mu.
+// evictLocked marks a job for immediate removal. The caller holds mu.
 func (k *retainedJobs) evictLocked(j *retainedJob) {
 	j.evicted = true
 	signal(k.check)
 }
 
-// drop has one go before its time.
+// evict marks a job for immediate removal.
 func (k *retainedJobs) evict(j *retainedJob) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -133,7 +132,8 @@ func (k *retainedJobs) has(ref fsm.AttemptRef) bool {
 	return k.find(func(j *retainedJob) bool { return j.Ref == ref }) != nil
 }
 
-// over takes out those whose time is up, and says how long the next one has.
+// removeExpired removes the expired and evicted jobs from the list. It returns them and the time until the next
+// expiry.
 func (k *retainedJobs) removeExpired(now time.Time) (removed []*retainedJob, next time.Duration, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -153,7 +153,8 @@ func (k *retainedJobs) removeExpired(now time.Time) (removed []*retainedJob, nex
 	return removed, next, err
 }
 
-// admit lets somebody in where used, the memory of jobs that run, leaves room in offered.
+// acquireShell registers a shell in j. It returns ErrNoMemory unless j fits in capacity next to the memory used by
+// running jobs and by other retained jobs with shells.
 func (k *retainedJobs) acquireShell(j *retainedJob, used, capacity int64) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -175,7 +176,7 @@ func (k *retainedJobs) releaseShell(j *retainedJob) {
 	j.shells--
 }
 
-// yield has those go in which somebody uses memory that jobs are to have, the oldest first.
+// reclaimMemory evicts retained jobs with open shells, oldest first, until the running jobs fit in capacity.
 func (k *retainedJobs) reclaimMemory(used, capacity int64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

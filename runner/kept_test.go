@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// keeping is a machine that keeps jobs that have failed.
+// retainingExecutor is a fakeExecutor that can retain failed jobs.
 type retainingExecutor struct {
 	*fakeExecutor
 	kept []fsm.AttemptRef
@@ -46,8 +46,7 @@ func memory(bytes int64) func(*pipeline.Job) {
 	return func(j *pipeline.Job) { j.Resources.Memory = bytes }
 }
 
-// TestKeepsWhatHasFailed lets people into jobs that have failed, over a restart, until
-// another job needs the room.
+// Shells can be opened in failed jobs, also after a restart, until another job needs the memory.
 func TestFailedJobsAreRetained(t *testing.T) {
 	n := newTestNode(t)
 	m := &retainingExecutor{fakeExecutor: n.exec}
@@ -102,7 +101,6 @@ func TestFailedJobsAreRetained(t *testing.T) {
 	}
 }
 
-// TestKeepsNothingForLong has the time of a job that has failed end.
 func TestRetainedJobExpires(t *testing.T) {
 	n := newTestNode(t)
 	m := &retainingExecutor{fakeExecutor: n.exec}
@@ -118,7 +116,6 @@ func TestRetainedJobExpires(t *testing.T) {
 	n.shutdown()
 }
 
-// TestKeepsAFew has the oldest go for one more.
 func TestOldestRetainedJobIsEvicted(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	k := loadRetained(t.TempDir()+"/kept", quiet)
@@ -138,8 +135,7 @@ func TestOldestRetainedJobIsEvicted(t *testing.T) {
 	}
 }
 
-// TestKeepsNothingUnreadable starts with the list that an earlier version leaves where the
-// power fails: the node is worth more than what it kept.
+// An older release can leave a truncated list after a power failure. The node must still start.
 func TestUnreadableRetainedListIsIgnored(t *testing.T) {
 	n := newTestNode(t)
 	var logs logBuffer

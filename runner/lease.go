@@ -8,10 +8,9 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// lease is this node's right to run what must not run twice. It is counted from
-// when the last beat that the leader has acknowledged was sent, on this
-// machine's monotonic clock: the leader, who counts from when that beat
-// arrived, is always later.
+// lease is this node's permission to run jobs that must never run twice concurrently. It is measured on the local
+// monotonic clock from the time when the last acknowledged heartbeat was sent. The leader measures from the time
+// when that heartbeat arrived, so the node always times out first.
 type lease struct {
 	ttl time.Duration
 
@@ -19,25 +18,25 @@ type lease struct {
 	seq          uint64
 	sent         map[uint64]time.Time
 	until        time.Time
-	adoptedUntil time.Time     // until when adopted jobs go on without one
-	granted      chan struct{} // closed with the first acknowledgement
-	renewed      chan struct{} // holds a token after an acknowledgement
+	adoptedUntil time.Time     // adopted jobs may run until then without a lease
+	granted      chan struct{} // closed at the first acknowledgement
+	renewed      chan struct{} // signaled after each acknowledgement
 }
 
 func newLease(ttl time.Duration) *lease {
 	return &lease{ttl: ttl, sent: map[uint64]time.Time{}, granted: make(chan struct{}), renewed: make(chan struct{}, 1)}
 }
 
-// begin gives what was adopted time to hear of a leader: nobody here knows when the last
-// one was heard. Jobs whose supervisor holds the lease itself may end earlier; those of
-// versions before that have no other.
+// startAdoptionGrace gives adopted jobs one lease period to reach a leader, because the time of the last
+// acknowledgement is unknown after a restart. A job whose supervisor enforces the lease may stop earlier. For jobs
+// started by older releases, this is the only limit.
 func (l *lease) startAdoptionGrace(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.adoptedUntil = now.Add(l.ttl)
 }
 
-// beat numbers a beat that is sent now.
+// recordHeartbeat records a heartbeat sent at now and returns its sequence number.
 func (l *lease) recordHeartbeat(now time.Time) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,16 +45,15 @@ func (l *lease) recordHeartbeat(now time.Time) uint64 {
 	return l.seq
 }
 
-// forget drops the beats of a stream that has ended: an answer to them can't
-// come any more.
+// clearPending forgets the unacknowledged heartbeats of a closed stream, which can no longer be acknowledged.
 func (l *lease) clearPending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.sent)
 }
 
-// ack takes the leader's word that it has beat seq, and gives until when the lease may be
-// held by that; ok is false where it says nothing new.
+// ack processes the acknowledgement of heartbeat seq and returns the resulting lease expiry. ok is false if seq is
+// not pending.
 func (l *lease) ack(seq uint64) (until time.Time, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,7 +66,7 @@ func (l *lease) ack(seq uint64) (until time.Time, ok bool) {
 	return at.Add(l.ttl), ok
 }
 
-// hold has the lease until then.
+// extend sets the lease expiry.
 func (l *lease) extend(until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +79,7 @@ func (l *lease) extend(until time.Time) {
 	signal(l.renewed)
 }
 
-// waiting is how long the oldest beat has gone without an answer.
+// oldestPending returns the age of the oldest unacknowledged heartbeat.
 func (l *lease) oldestPending(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,26 +96,26 @@ func (l *lease) remaining(now time.Time) time.Duration {
 	return l.until.Sub(now)
 }
 
-// patience is left, or what adopted jobs have without a lease.
+// timeUntilFence is like remaining, but also counts the grace period of adopted jobs.
 func (l *lease) timeUntilFence(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return max(l.until.Sub(now), l.adoptedUntil.Sub(now))
 }
 
-// renewer is an executor whose jobs end by themselves when the lease has run out.
+// renewer is an executor whose jobs stop themselves when the lease expires.
 type renewer interface {
 	Renew(until time.Time) error
 }
 
-// heard takes the leader's word that it has beat seq.
+// renewLease renews the lease after the leader has acknowledged heartbeat seq.
 func (r *Runner) renewLease(seq uint64) {
 	until, ok := r.lease.ack(seq)
 	if !ok {
 		return
 	}
 	wasValid := r.lease.remaining(time.Now()) > 0
-	// First: a job that begins by the new lease goes by what is written there.
+	// Update the executor first: a job that starts under the new lease reads the expiry from there.
 	if e, is := r.cfg.Executor.(renewer); is {
 		if err := e.Renew(until); err != nil {
 			r.log.Warn("jobs that must not run twice will be stopped", "error", err)
@@ -125,12 +123,12 @@ func (r *Runner) renewLease(seq uint64) {
 	}
 	r.lease.extend(until)
 	if !wasValid {
-		r.wake() // what waited for a lease may start
+		r.wake() // start the attempts that were waiting for a lease
 	}
 }
 
-// awaitLease returns when this start of the node has had a lease. What an earlier one
-// was asked to run may have been given to another node since.
+// awaitLease blocks an exclusive attempt until this process has obtained its first lease. An attempt accepted before
+// a restart may have been reassigned to another node since.
 func (r *Runner) awaitLease(a *attempt) error {
 	if !a.exclusive() {
 		return nil
@@ -143,7 +141,7 @@ func (r *Runner) awaitLease(a *attempt) error {
 	}
 }
 
-// watchLease stops what must not outlive the lease, whenever it has run out.
+// watchLease stops the exclusive attempts whenever the lease expires.
 func (r *Runner) watchLease(ctx context.Context) error {
 	for ctx.Err() == nil {
 		remaining := r.lease.timeUntilFence(time.Now())
@@ -176,7 +174,7 @@ func (r *Runner) fence() {
 	}
 }
 
-// exclusive reports whether the job must never run twice at a time.
+// exclusive reports whether two attempts of the job must never run concurrently.
 func (a *attempt) exclusive() bool {
 	return a.work.Spec != nil && a.work.Spec.OnNodeLoss == pipeline.NodeLossFail
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// record is one line of the ledger. Exactly one of its pointers is set.
+// record is one ledger record. Exactly one field is set.
 type record struct {
 	Accepted *acceptedRecord `cbor:"1,keyasint,omitempty"`
 	Started  *fsm.AttemptRef `cbor:"2,keyasint,omitempty"` // its process was started
@@ -24,7 +24,7 @@ type record struct {
 type acceptedRecord struct {
 	Ref  fsm.AttemptRef `cbor:"1,keyasint"`
 	Work link.Work      `cbor:"2,keyasint"`
-	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot at the time
+	Boot string         `cbor:"3,keyasint,omitempty"` // Config.Boot when it was accepted
 }
 
 type endedRecord struct {
@@ -32,39 +32,38 @@ type endedRecord struct {
 	Outcome fsm.Outcome    `cbor:"2,keyasint"`
 }
 
-// closing ends what the ledger has to remember of an attempt, but for that it
-// has been: an attempt is never begun twice.
+// closedRecord closes an attempt. The ledger then remembers only that the attempt existed, so that it is never
+// started again.
 type closedRecord struct {
 	Ref fsm.AttemptRef `cbor:"1,keyasint"`
-	// Dropped says that its end was never told to a leader: it was superseded.
+	// Dropped means that the attempt was superseded and no leader accepted its outcome.
 	Dropped bool `cbor:"2,keyasint,omitempty"`
 }
 
-// entry is an attempt that is not closed.
+// ledgerEntry is an attempt that is not closed.
 type ledgerEntry struct {
 	Ref     fsm.AttemptRef
 	Work    link.Work
 	Boot    string
 	Started bool
-	Outcome *fsm.Outcome // set when it has ended
+	Outcome *fsm.Outcome // nil until it has ended
 }
 
-// maxClosed is how many closed attempts are remembered, the oldest go first. A
-// leader's wish is at most seconds old, so this is hours of margin.
+// maxClosed is the number of closed attempts to remember; the oldest are forgotten first. A stale assignment is at
+// most seconds old, so this leaves hours of margin.
 const maxClosed = 4096
 
-// book is what the ledger's records say, in the order in which they were first
-// met.
+// ledgerState is the result of applying the ledger's records. It keeps attempts in the order in which they were
+// accepted.
 type ledgerState struct {
 	open   map[fsm.AttemptRef]*ledgerEntry
-	order  []fsm.AttemptRef // of open; holds closed ones until the next compaction
+	order  []fsm.AttemptRef // keys of open; may include closed attempts until the next compaction
 	closed []closedRecord
 }
 
 func newLedgerState() *ledgerState { return &ledgerState{open: map[fsm.AttemptRef]*ledgerEntry{}} }
 
-// apply is idempotent: a record that a compaction has already taken in changes
-// nothing.
+// apply is idempotent, so replaying a record that a compaction already included has no effect.
 func (b *ledgerState) apply(r record) {
 	switch {
 	case r.Accepted != nil:
@@ -89,7 +88,7 @@ func (b *ledgerState) apply(r record) {
 	}
 }
 
-// entries lists what is open, oldest first.
+// entries lists the open attempts, oldest first.
 func (b *ledgerState) entries() []ledgerEntry {
 	out := make([]ledgerEntry, 0, len(b.open))
 	b.order = slices.DeleteFunc(b.order, func(ref fsm.AttemptRef) bool {
@@ -102,7 +101,7 @@ func (b *ledgerState) entries() []ledgerEntry {
 	return out
 }
 
-// records says the same as the book in as few records as there may be.
+// records returns the shortest list of records that reproduces the state.
 func (b *ledgerState) records() []record {
 	var out []record
 	for _, c := range b.closed[max(0, len(b.closed)-maxClosed):] {
@@ -120,29 +119,28 @@ func (b *ledgerState) records() []record {
 	return out
 }
 
-// ledger is the node's memory of its attempts: one append-only file. Many
-// callers' records travel in one fsync. After an error of the disk every
-// further call fails with it: what is on the disk is unknown then.
+// ledger persists the node's attempts in one append-only file. Concurrent appends share an fsync. After a disk error
+// every later call returns that error, because the file's contents are unknown.
 type ledger struct {
 	enc cbor.EncMode
 
-	mu    sync.Mutex // guards book and next
+	mu    sync.Mutex // guards state and next
 	state *ledgerState
 	next  *batch
 
-	fileMu sync.Mutex // held by the one that writes; guards file
+	fileMu sync.Mutex // held while writing; guards file
 	file   ledgerFile
 }
 
-// batch collects the records that go to the disk together.
+// batch collects the records that are written with one fsync.
 type batch struct {
 	buf  []byte
-	done bool // set with err, under ledger.disk
+	done bool // done and err are guarded by ledger.fileMu
 	err  error
 }
 
-// openLedger reads the ledger at path, or founds it. lost is how many bytes of
-// a torn end were cut off.
+// openLedger opens or creates the ledger at path. truncated is the size of the torn write that it removed from the
+// end.
 func openLedger(path string) (l *ledger, truncated int64, err error) {
 	enc, err := cbor.EncOptions{Time: cbor.TimeRFC3339Nano}.EncMode()
 	if err != nil {
@@ -168,7 +166,7 @@ func openLedger(path string) (l *ledger, truncated int64, err error) {
 	return l, truncated, nil
 }
 
-// append puts records on the disk, and returns when they are there.
+// append writes records and returns when they are durable.
 func (l *ledger) append(records ...record) error {
 	b, err := l.enqueue(records)
 	if err != nil {
@@ -177,7 +175,7 @@ func (l *ledger) append(records ...record) error {
 	return l.flush(b)
 }
 
-// note has records written with the next append. Losing them must do no harm.
+// appendLazy queues records for the next append. Use it only for records that may safely be lost in a crash.
 func (l *ledger) appendLazy(records ...record) error {
 	_, err := l.enqueue(records)
 	return err
@@ -201,8 +199,7 @@ func (l *ledger) enqueue(records []record) (*batch, error) {
 	return l.next, nil
 }
 
-// flush writes b unless another caller has. Whoever waits here while one fsync
-// runs shares the next.
+// flush writes b unless another caller already has. Callers that block here during one fsync share the next one.
 func (l *ledger) flush(b *batch) error {
 	l.fileMu.Lock()
 	defer l.fileMu.Unlock()
@@ -211,21 +208,21 @@ func (l *ledger) flush(b *batch) error {
 	}
 	oversized := l.file.size > l.file.compacted*8+compactAt
 	if oversized {
-		b.err = l.compact() // takes in b too
+		b.err = l.compact() // includes the records of b
 	} else {
 		l.mu.Lock()
 		l.next = &batch{}
 		l.mu.Unlock()
 	}
-	if !oversized || errors.Is(b.err, syscall.ENOSPC) { // the old file has room of its own
+	if !oversized || errors.Is(b.err, syscall.ENOSPC) { // the old file has preallocated space
 		b.err = l.file.write(b.buf)
 	}
 	b.done = true
 	return b.err
 }
 
-// compact writes the book as a new file in place of the old one. The caller
-// holds disk, or is alone.
+// compact replaces the file with one that holds only the current state. The caller holds fileMu or has exclusive
+// access.
 func (l *ledger) compact() error {
 	l.mu.Lock()
 	l.next = &batch{}
@@ -242,7 +239,7 @@ func (l *ledger) compact() error {
 	return l.file.replace(frames)
 }
 
-// close writes what was noted.
+// close flushes the queued records and closes the file.
 func (l *ledger) close() error {
 	l.mu.Lock()
 	b := l.next

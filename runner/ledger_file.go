@@ -13,21 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A ledger file is its magic, then frames: length of the payload (4 bytes, big
-// endian), CRC-32C of length and payload (4 bytes), payload.
+// A ledger file consists of the magic string followed by frames. A frame has the payload length (4 bytes, big
+// endian), the CRC-32C of the length and payload (4 bytes), and the payload.
 const (
 	ledgerMagic     = "narwhal ledger 1\n"
 	frameHeaderSize = 8
 	maxFrame        = 16 << 20
-	compactAt       = 4 << 20 // bytes; a file is not rewritten before it has grown so far
+	compactAt       = 4 << 20 // minimum file size for compaction, in bytes
 
-	// reserved bytes of the disk beyond the end of the file are the ledger's before it needs
-	// them: what runs when the disk becomes full has to end, and be told. They are made up for
-	// once the file has grown by half of them.
+	// preallocBytes is the space preallocated beyond the end of the file, so that running jobs can still record and
+	// report their outcomes when the disk is full. It is replenished when half of it is used.
 	preallocBytes = 1 << 20
 )
 
-// ErrNotLedger is returned when a file in the ledger's place is something else.
+// ErrNotLedger is returned when the ledger file has an unknown format.
 var ErrNotLedger = errors.New("not a ledger of this version")
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
@@ -40,7 +39,7 @@ func appendFrame(to, payload []byte) []byte {
 	return append(to, payload...)
 }
 
-// nextFrame cuts a frame off data; ok is false where none is whole.
+// nextFrame splits the first frame off data. ok is false if the frame is incomplete or corrupt.
 func nextFrame(data []byte) (payload, rest []byte, ok bool) {
 	if len(data) < frameHeaderSize {
 		return nil, data, false
@@ -54,21 +53,21 @@ func nextFrame(data []byte) (payload, rest []byte, ok bool) {
 	return payload, rest, sum == binary.BigEndian.Uint32(data[4:])
 }
 
-// ledgerFile is the file below a ledger. Its first error sticks.
+// ledgerFile is the file of a ledger. After the first write error, all writes return that error.
 type ledgerFile struct {
 	path      string
 	f         *os.File
 	size      int64
-	compacted int64 // its size after the last rewriting
-	allocated int64 // up to here the disk's room is the file's
+	compacted int64 // size after the last compaction
+	allocated int64 // offset up to which space is preallocated
 	err       error
 }
 
-// open reads every whole frame, and cuts off what follows the last one: a crash
-// tore it, so nobody was told that it is there. lost is how much that was.
+// open reads all complete frames and truncates the file after the last one. Any remainder is a write torn by a
+// crash, which was never confirmed to a caller. truncated is its size.
 func (lf *ledgerFile) open(path string, each func(payload []byte) error) (truncated int64, err error) {
 	lf.path = path
-	data, err := os.ReadFile(path) // the operator's data directory
+	data, err := os.ReadFile(path) // path is in the data directory, not user input
 	if errors.Is(err, os.ErrNotExist) || (err == nil && len(data) < len(ledgerMagic) && bytes.HasPrefix([]byte(ledgerMagic), data)) {
 		return int64(len(data)), lf.replace(nil)
 	}
@@ -90,7 +89,7 @@ func (lf *ledgerFile) open(path string, each func(payload []byte) error) (trunca
 		rest = after
 	}
 	lf.size = int64(len(data) - len(rest))
-	lf.f, err = os.OpenFile(path, os.O_WRONLY, 0o600) // see above
+	lf.f, err = os.OpenFile(path, os.O_WRONLY, 0o600) // same path as above
 	if err != nil {
 		return 0, err
 	}
@@ -106,8 +105,8 @@ func (lf *ledgerFile) open(path string, each func(payload []byte) error) (trunca
 	return int64(len(rest)), lf.preallocate()
 }
 
-// reserve takes room on the disk beyond the end of the file, where less than half of it is
-// left. Where there is none, or the file system can't, the ledger does without.
+// preallocate replenishes the space beyond the end of the file if less than half is left. It is not an error if the
+// disk is full or the file system does not support preallocation.
 func (lf *ledgerFile) preallocate() error {
 	if lf.allocated-lf.size > preallocBytes/2 {
 		return nil
@@ -123,7 +122,7 @@ func (lf *ledgerFile) preallocate() error {
 	return nil
 }
 
-// write appends frames and waits for the disk.
+// write appends frames and syncs the file.
 func (lf *ledgerFile) write(frames []byte) error {
 	if lf.err != nil || len(frames) == 0 {
 		return lf.err
@@ -142,8 +141,8 @@ func (lf *ledgerFile) write(frames []byte) error {
 	return lf.err
 }
 
-// replace puts a new file of these frames in the old one's place, at once. Where the disk
-// has no room for it, ENOSPC, the old one stays and can be written to.
+// replace atomically replaces the file with one that holds frames. If it fails with ENOSPC before the rename, the
+// old file remains writable.
 func (lf *ledgerFile) replace(frames []byte) error {
 	if lf.err != nil {
 		return lf.err
@@ -157,7 +156,7 @@ func (lf *ledgerFile) replace(frames []byte) error {
 		return err
 	}
 	if lf.f != nil {
-		_ = lf.f.Close() // nothing of it is used any more
+		_ = lf.f.Close() // the old file is obsolete
 	}
 	lf.f = f
 	lf.size = int64(len(ledgerMagic) + len(frames))

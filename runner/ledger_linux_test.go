@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// fillUp takes all the room that is left on a small disk.
+// fillUp allocates all free space on a small disk, and returns a function that releases it.
 func fillUp(t *testing.T, dir string) (release func()) {
 	t.Helper()
 	path := filepath.Join(dir, "others")
@@ -33,8 +33,7 @@ func fillUp(t *testing.T, dir string) (release func()) {
 	}
 }
 
-// TestLedgerOnAFullDisk has what runs end, and be written down, whatever length the
-// ledger has when the disk becomes full.
+// Running jobs can record their outcomes on a full disk, whatever the size of the ledger at that moment.
 func TestLedgerOnFullDisk(t *testing.T) {
 	dir := smallDisk(t)
 	path := filepath.Join(dir, "ledger")
@@ -66,6 +65,6 @@ func TestLedgerOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := mustOpen(t, path)
-	defer func() { _ = again.close() }() // only read
+	defer func() { _ = again.close() }() // nothing was written
 	checkState(t, "reopened", again.state, stateOf(all))
 }

@@ -31,7 +31,7 @@ func sampleRecords() []record {
 	}
 }
 
-// bookOf is what a ledger of these records must say.
+// stateOf returns the expected state of a ledger with these records.
 func stateOf(records []record) *ledgerState {
 	b := newLedgerState()
 	for _, r := range records {
@@ -78,13 +78,13 @@ func TestLedgerTornAtEveryByte(t *testing.T) {
 		t.Fatal(err)
 	}
 	for cut := range len(whole) + 1 {
-		n := 0 // records that are whole before the cut
+		n := 0 // complete records before the cut
 		for n < len(records) && sizes[n+1] <= int64(cut) {
 			n++
 		}
 		for _, tail := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x00\x00\x00\x01garbage"} {
 			if cut < len(ledgerMagic) && tail != "" {
-				continue // the magic is written before the file gets its name
+				continue // impossible: the magic is written before the rename
 			}
 			name := fmt.Sprintf("cut at %d, tail %q", cut, tail)
 			if cut == len(whole) && tail == "" {
@@ -111,7 +111,7 @@ func checkTornLedger(t *testing.T, name string, data []byte, records []record, n
 		t.Fatal(err)
 	}
 	again := mustOpen(t, path)
-	defer func() { _ = again.close() }() // only read
+	defer func() { _ = again.close() }() // nothing was written
 	checkState(t, name+", appended", again.state, stateOf(append(records[:n:n], extra)))
 }
 
@@ -156,7 +156,7 @@ func TestLedgerCompacts(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := mustOpen(t, path)
-	defer func() { _ = again.close() }() // only read
+	defer func() { _ = again.close() }() // nothing was written
 	checkState(t, "reopened", again.state, stateOf(all))
 }
 
@@ -172,13 +172,12 @@ func TestLedgerAfterDiskError(t *testing.T) {
 	}
 }
 
-// BenchmarkLedgerAppend puts attempts on the disk as a node under load does:
-// several at a time.
+// BenchmarkLedgerAppend appends attempts concurrently, as a node under load does.
 func BenchmarkLedgerAppend(b *testing.B) {
 	for _, writers := range []int{1, 8, 64} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
 			l := mustOpen(b, filepath.Join(b.TempDir(), "ledger"))
-			defer func() { _ = l.close() }() // its figures are taken
+			defer func() { _ = l.close() }() // the measurement is complete
 			var wg sync.WaitGroup
 			b.ResetTimer()
 			for w := range writers {

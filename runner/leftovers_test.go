@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// litter puts into an attempt's folder all that there can be.
+// populateAttemptDir creates every kind of entry that an attempt directory can contain.
 func populateAttemptDir(t *testing.T, n *testNode, r fsm.AttemptRef) (dir string) {
 	t.Helper()
 	dir = filepath.Join(n.dir, "attempts", r.Job.String()+"-1")
@@ -41,9 +41,8 @@ func namesIn(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// TestStartClearsFolders finds folders of attempts that nobody knows, that have ended
-// before their result was acknowledged, and that live: all but the last are cleared,
-// with no leader there.
+// At startup, even without a leader, the runner cleans the directories of unknown attempts and of ended but
+// unacknowledged attempts. It leaves those of running attempts alone.
 func TestStartupCleansAttemptDirs(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.LeaveRunning = true }
@@ -73,7 +72,7 @@ func TestStartupCleansAttemptDirs(t *testing.T) {
 	n.shutdown()
 }
 
-// TestSweepNeedsNoLeader: what is in no ledger is nobody's, whoever leads.
+// A job that is not in the ledger is an orphan, whoever the leader is.
 func TestSweepNeedsNoLeader(t *testing.T) {
 	n := newTestNode(t)
 	n.leader.unreachable = true
@@ -84,7 +83,7 @@ func TestSweepNeedsNoLeader(t *testing.T) {
 	n.shutdown()
 }
 
-// TestSweepWhatComesLate: an engine goes on making what a killed narwhal had asked for.
+// A container engine may still create a container that narwhal requested before it was killed.
 func TestSweepRemovesLateOrphans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newTestNode(t)
@@ -106,8 +105,7 @@ func TestSweepRemovesLateOrphans(t *testing.T) {
 	})
 }
 
-// TestSweepAfterLosingSight has the executor fail under an attempt: what it may have
-// left is looked for at once.
+// If the executor loses contact with a job, a sweep runs immediately.
 func TestSweepAfterExecutorFailure(t *testing.T) {
 	n := newTestNode(t)
 	n.start()

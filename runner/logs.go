@@ -19,14 +19,13 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// Logs are the logs of the attempts that have run on this node, those that run
-// now and those that are kept.
+// Logs provides the job logs stored on this node, for both running and finished attempts.
 type Logs struct{ r *Runner }
 
-// Logs gives access to them, from any goroutine.
+// Logs returns the node's job logs. The result is safe for concurrent use.
 func (r *Runner) Logs() Logs { return Logs{r} }
 
-// Path is the log's file, ErrNoLog where this node has none.
+// Path returns the path of a log file, or ErrNoLog if this node does not have it.
 func (l Logs) Path(job fsm.JobID, n int) (string, error) {
 	ref := fsm.AttemptRef{Job: job, N: n}
 	later, err := filepath.Glob(l.r.dir(ref) + ".*")
@@ -45,7 +44,7 @@ func (l Logs) Path(job fsm.JobID, n int) (string, error) {
 	return path, nil
 }
 
-// Open reads from a byte offset to what the log's end is now.
+// Open returns a reader from a byte offset to the current end of the log.
 func (l Logs) Open(job fsm.JobID, n int, offset int64) (*joblog.Reader, error) {
 	path, err := l.Path(job, n)
 	if err != nil {
@@ -54,8 +53,8 @@ func (l Logs) Open(job fsm.JobID, n int, offset int64) (*joblog.Reader, error) {
 	return joblog.Open(path, offset)
 }
 
-// Follow gives the lines from a byte offset on, and then each as it is written,
-// until the attempt has ended or ctx does.
+// Follow yields the lines from a byte offset on, including new lines as they are written, until the attempt ends or
+// ctx is done.
 func (l Logs) Follow(ctx context.Context, job fsm.JobID, n int, offset int64) (iter.Seq2[joblog.Line, error], error) {
 	path, err := l.Path(job, n)
 	if err != nil {
@@ -64,7 +63,7 @@ func (l Logs) Follow(ctx context.Context, job fsm.JobID, n int, offset int64) (i
 	return joblog.Follow(ctx, path, offset, l.Done(job, n)), nil
 }
 
-// Done is closed when nothing more is written to the attempt's log here.
+// Done returns a channel that is closed when this node has finished writing the attempt's log.
 func (l Logs) Done(job fsm.JobID, n int) <-chan struct{} {
 	l.r.mu.Lock()
 	defer l.r.mu.Unlock()
@@ -84,9 +83,9 @@ func (l Logs) Done(job fsm.JobID, n int) <-chan struct{} {
 
 const cleanupInterval = 10 * time.Minute
 
-// tidy removes what attempts have left in their folders besides their logs, which a
-// crash has kept them from doing, and the logs that are beyond the budget. It never
-// touches what is alive, nor a log that is not acknowledged.
+// cleanupLoop periodically removes the files that a crash left in attempt directories, and the logs that exceed the
+// retention limits. It never touches a running attempt, or the log of an attempt whose outcome is not yet
+// acknowledged.
 func (r *Runner) cleanupLoop(ctx context.Context) error {
 	ticker := time.NewTicker(cleanupInterval)
 	defer ticker.Stop()
@@ -117,7 +116,7 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 		dir := filepath.Join(root, e.Name())
 		r.cleanDir(ctx, dir)
 		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) && !r.dirInUse(e.Name(), func(state) bool { return true }) {
-			r.remove(ctx, dir) // its log is sealed
+			r.remove(ctx, dir) // the log was sealed and moved to the blob store
 		}
 	}
 	logs, err := r.storedLogs(ctx)
@@ -129,7 +128,7 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 	}
 }
 
-// keptLogs are the folders of attempts that are closed, which none becomes again.
+// storedLogs lists the directories of closed attempts. A closed attempt never reopens, so they are safe to delete.
 func (r *Runner) storedLogs(ctx context.Context) (logs []storedLog, err error) {
 	root := filepath.Join(r.cfg.Dir, "attempts")
 	entries, err := os.ReadDir(root)
@@ -163,8 +162,8 @@ func (r *Runner) remove(ctx context.Context, path string) {
 	}
 }
 
-// holds reports whether the folder is that of an attempt which isn't closed, and in
-// a state that counts, or of one that is kept.
+// dirInUse reports whether the named directory belongs to a retained job, or to an open attempt whose state
+// satisfies match.
 func (r *Runner) dirInUse(name string, match func(state) bool) bool {
 	if r.retained.find(func(k *retainedJob) bool { return filepath.Base(r.dir(k.Ref)) == name }) != nil {
 		return true
@@ -182,11 +181,11 @@ func (r *Runner) dirInUse(name string, match func(state) bool) bool {
 type storedLog struct {
 	name     string
 	bytes    int64
-	modified time.Time // last written to its folder
+	modified time.Time // modification time of the directory
 }
 
-// expired names the folders to remove: all before oldest, then the oldest ones
-// until the rest is within both budgets.
+// expiredLogs returns the directories to remove: all that are older than oldest, and then the oldest remaining ones
+// until the size and count limits are met.
 func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []string {
 	slices.SortFunc(logs, func(a, b storedLog) int { // newest first
 		return cmp.Or(b.modified.Compare(a.modified), strings.Compare(b.name, a.name))
@@ -202,8 +201,8 @@ func expiredLogs(logs []storedLog, oldest time.Time, bytes int64, count int) []s
 	return out
 }
 
-// dirSize is what a folder takes of the disk. A job can make its log as long as it
-// likes at no cost, with a hole: that is not to take others' logs away.
+// dirSize returns the disk space that a directory uses. Holes in sparse files do not count; otherwise a job could
+// evict other jobs' logs by making its own log huge at no cost.
 func dirSize(dir string) int64 {
 	var n int64
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {

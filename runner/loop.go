@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// loop decides again whenever something has changed. What it starts lives in
-// outer.
+// loop reconciles whenever it is woken. The attempts that it starts run under attemptCtx, which outlives ctx.
 func (r *Runner) loop(ctx, attemptCtx context.Context) error {
 	for {
 		select {
@@ -24,8 +23,8 @@ func (r *Runner) loop(ctx, attemptCtx context.Context) error {
 	}
 }
 
-// step does what reconcile asks for: all that is new goes to the disk with one
-// fsync, and only then is anything started or told.
+// step performs the actions that reconcile returns. It writes all new records with one fsync, and only then starts
+// attempts and queues reports.
 func (r *Runner) step(attemptCtx context.Context) error {
 	var effects stepEffects
 	r.mu.Lock()
@@ -57,21 +56,22 @@ func (r *Runner) step(attemptCtx context.Context) error {
 	return nil
 }
 
-// round collects what one decision brings.
+// stepEffects collects the side effects of one step.
 type stepEffects struct {
 	records []record
 	reports []link.Report
 	starts  []*attempt
 }
 
-// take enters one action. From here on the attempt is among those of a hello.
+// applyAction applies one action to the in-memory state and adds its side effects to effects. From then on, a hello
+// message lists the attempt.
 func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, act action, work *link.Work) {
 	a := r.attempts[act.ref]
 	switch act.verb {
 	case start:
 		a = newAttempt(act.ref, *work)
 		if a.exclusive() && r.lease.remaining(time.Now()) <= 0 {
-			return // decided again when the lease is renewed
+			return // reconciled again when the lease is renewed
 		}
 		a.initContexts(attemptCtx)
 		r.attempts[act.ref] = a
@@ -107,8 +107,8 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 	}
 }
 
-// have is what reconcile needs to know: all that is here, and what has been
-// here of the jobs that are wanted.
+// localStates returns the input of reconcile: the states of all open attempts, and the tombstones of the assigned
+// jobs.
 func (r *Runner) localStates() map[fsm.AttemptRef]state {
 	have := make(map[fsm.AttemptRef]state, len(r.attempts))
 	for _, a := range r.wanted.Attempts {
@@ -122,7 +122,7 @@ func (r *Runner) localStates() map[fsm.AttemptRef]state {
 	return have
 }
 
-// bury moves an attempt to those that are only known to have been.
+// addTombstone replaces an open attempt with a tombstone.
 func (r *Runner) addTombstone(ref fsm.AttemptRef, s state) {
 	delete(r.attempts, ref)
 	r.tombstones[ref.Job] = append(r.tombstones[ref.Job], tombstone{ref, s})
@@ -136,7 +136,7 @@ func (r *Runner) addTombstone(ref fsm.AttemptRef, s state) {
 	}
 }
 
-// dig marks a dropped attempt as told.
+// markReported changes the tombstone of a dropped attempt to closed, so that its loss is reported only once.
 func (r *Runner) markReported(ref fsm.AttemptRef) {
 	tombstones := r.tombstones[ref.Job]
 	if i := slices.IndexFunc(tombstones, func(g tombstone) bool { return g.ref == ref }); i >= 0 {

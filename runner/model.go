@@ -5,13 +5,13 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// What follows lets internal/testing/sim drive this package's decisions, which are pure,
-// with disks, clocks and processes of its own.
+// This file exports the package's pure decision functions for internal/testing/sim, which supplies simulated disks,
+// clocks and processes.
 
-// State is where an attempt stands on a node.
+// State is the state of an attempt on a node.
 type State = state
 
-// The states that a model has to set itself.
+// The states that a simulation sets directly.
 const (
 	Alive     = running
 	Canceling = canceling
@@ -22,14 +22,13 @@ const (
 	Dropped   = dropped
 )
 
-// Act is one thing that Reconcile asks for: "start", "cancel", "abort",
-// "refuse", "disown" or "resync".
+// Action is one result of Reconcile. Verb is "start", "cancel", "abort", "refuse", "disown" or "resync".
 type Action struct {
 	Verb string
 	Ref  fsm.AttemptRef
 }
 
-// Reconcile compares what a node has with what the leader wants of it.
+// Reconcile compares a node's attempts with the leader's assignments and returns the actions to take.
 func Reconcile(have map[fsm.AttemptRef]State, want link.Wanted) []Action {
 	actions := reconcile(have, want)
 	out := make([]Action, len(actions))
@@ -39,8 +38,8 @@ func Reconcile(have map[fsm.AttemptRef]State, want link.Wanted) []Action {
 	return out
 }
 
-// Settle is what an attempt in state s reports when what ran has ended as o;
-// report is false where it has been superseded.
+// FinalOutcome returns the outcome to report for an attempt in state s whose job ended with o. report is false if
+// the attempt was superseded.
 func FinalOutcome(s State, o fsm.Outcome) (result fsm.Outcome, report bool) {
 	return finalOutcome(s, o)
 }

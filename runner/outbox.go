@@ -8,16 +8,15 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// maxBatch bounds the reports of one message; a plan of many jobs is large.
+// maxBatch limits the number of reports in one message. Plans can be large, so each starts a new message.
 const maxBatch = 16
 
-// outbox holds the reports that no leader has acknowledged, in their order. An
-// outcome is on the disk before it is here.
+// outbox holds the unacknowledged reports, in order. An outcome is written to the ledger before it is added here.
 type outbox struct {
 	mu      sync.Mutex
 	reports []link.Report
 	lastID  uint64
-	wake    chan struct{} // holds a token when there may be something to send
+	wake    chan struct{} // signaled when there may be reports to send
 }
 
 func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
@@ -38,12 +37,12 @@ func (o *outbox) notify() {
 	}
 }
 
-// after gives the next reports behind the one with this ID.
+// after returns the next batch of reports with IDs greater than id.
 func (o *outbox) after(id uint64) []link.Report {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	at, _ := slices.BinarySearchFunc(o.reports, id+1, func(r link.Report, id uint64) int {
-		return int(r.ID) - int(id) // counted up from one
+		return int(r.ID) - int(id) // IDs count up from 1, so this cannot overflow
 	})
 	next := o.reports[at:]
 	for i, r := range next {
@@ -55,7 +54,7 @@ func (o *outbox) after(id uint64) []link.Report {
 	return slices.Clone(next)
 }
 
-// take removes the report that an acknowledgement names.
+// remove removes and returns an acknowledged report.
 func (o *outbox) remove(id uint64) (r link.Report, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -68,14 +67,14 @@ func (o *outbox) remove(id uint64) (r link.Report, ok bool) {
 	return r, true
 }
 
-// drop forgets all reports on an attempt.
+// drop discards all reports for an attempt.
 func (o *outbox) drop(ref fsm.AttemptRef) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.reports = slices.DeleteFunc(o.reports, func(r link.Report) bool { return r.Ref == ref })
 }
 
-// tells reports whether something on an attempt is still to be acknowledged.
+// hasPending reports whether an attempt has an unacknowledged report.
 func (o *outbox) hasPending(ref fsm.AttemptRef) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

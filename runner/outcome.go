@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// maxOutcome keeps an attempt's end, in bytes, well inside one entry of the
-	// replicated log, which takes 256 KiB: a leader can't take what is larger, and
-	// it would be reported forever.
+	// maxOutcome limits the encoded size of an outcome to well below the 256 KiB of a Raft log entry. The leader
+	// could not commit a larger outcome, and the node would resend it forever.
 	maxOutcome = 216 << 10
-	// maxMessage has room for all that can be wrong with a file.
+	// maxMessage is large enough to list all errors in a pipeline file.
 	maxMessage  = 16 << 10
 	maxStepName = 256
 )
 
-// fit makes an outcome one that the log takes. What it sheds is what is missed least,
-// first: what tests say, then their names, then steps; the message tells of it.
+// truncateOutcome shrinks an outcome to fit in a Raft log entry. It omits the least important data first: test
+// output, then test names, then steps. The message says what was omitted.
 func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	o.Message = truncateText(o.Message, maxMessage)
 	o.Steps = slices.Clone(o.Steps)
@@ -43,15 +42,15 @@ func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	return truncateSteps(o)
 }
 
-// shedSteps leaves out steps, those that passed or were skipped before all others
-// and of these the last ones first.
+// truncateSteps omits steps until the outcome fits: passed and skipped steps first, then the others, each from last
+// to first.
 func truncateSteps(o fsm.Outcome) fsm.Outcome {
 	all := o.Steps
 	excess := outcomeSize(o) - maxOutcome
 	if excess <= 0 || len(all) == 0 {
 		return o
 	}
-	excess += 256 // of the note
+	excess += 256 // space for the added message
 	emptySize := outcomeSize(fsm.Outcome{})
 	omitted := make(map[int]bool)
 	for _, unremarkable := range []bool{true, false} {
@@ -72,10 +71,10 @@ func truncateSteps(o fsm.Outcome) fsm.Outcome {
 	return o
 }
 
-// weight is the size of an outcome in the log, in bytes.
+// outcomeSize returns the encoded size of an outcome in the Raft log, in bytes.
 func outcomeSize(o fsm.Outcome) int {
 	data, err := fsm.EncodeCommand(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Outcome: o}})
-	if err != nil { // which the ledger finds too
+	if err != nil { // the ledger will report the same error
 		return 0
 	}
 	return len(data)
@@ -98,8 +97,7 @@ func appendMessage(message, more string) string {
 	return message + "; " + more
 }
 
-// clip makes valid UTF-8 of a text, which the log refuses to be without, of most
-// bytes at most.
+// truncateText returns text as valid UTF-8, which the Raft log requires, cut to at most limit bytes.
 func truncateText(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "\ufffd")
 	if len(text) <= limit {

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// aLog is what one entry of the replicated log takes.
+// maxRaftEntry is the maximum size of a Raft log entry.
 const maxRaftEntry = 256 << 10
 
 func encodedSize(t *testing.T, o fsm.Outcome) int {
@@ -24,8 +24,8 @@ func encodedSize(t *testing.T, o fsm.Outcome) int {
 	return len(data)
 }
 
-// manySteps are as many as a file may have, with names as long as they may be; the
-// one before the last has failed.
+// manySteps returns the maximum number of steps, with names of the maximum length. The second to last step has
+// failed.
 func manySteps() []fsm.StepResult {
 	steps := make([]fsm.StepResult, 1000)
 	at := time.Date(2026, 3, 1, 0, 0, 0, 123456789, time.UTC)
@@ -45,8 +45,7 @@ func manyTests(n, size int) *fsm.TestReport {
 	return r
 }
 
-// A result goes into the log, whatever a job has made of it: what is shed to make it
-// fit is said, and how the job ended stays.
+// Every outcome fits in a Raft log entry. Truncation preserves the status, and the message says what was omitted.
 func TestLargeOutcomes(t *testing.T) {
 	for name, c := range map[string]struct {
 		o        fsm.Outcome
@@ -94,7 +93,7 @@ func TestLargeOutcomes(t *testing.T) {
 	}
 }
 
-// A plan of the largest size goes through as it is.
+// A plan of the maximum size is not modified.
 func TestLargePlanIsNotTruncated(t *testing.T) {
 	p := pipeline.Pipeline{Jobs: []pipeline.Job{{Name: strings.Repeat("j", maxPlan-1000)}}}
 	if o := truncateOutcome(fsm.Outcome{Status: fsm.Passed, Plan: &p}); o.Plan == nil || o.Message != "" {
@@ -102,8 +101,8 @@ func TestLargePlanIsNotTruncated(t *testing.T) {
 	}
 }
 
-// A ledger of an earlier version may hold results that no log takes: they are made
-// to fit when the node starts.
+// A ledger from an older release may hold outcomes that are too large for the Raft log. They are truncated at
+// startup.
 func TestOversizedOutcomeInLedger(t *testing.T) {
 	n := newTestNode(t)
 	l := mustOpen(t, filepath.Join(n.dir, "ledger"))

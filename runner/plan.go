@@ -15,15 +15,14 @@ import (
 )
 
 const (
-	// maxPlan keeps a plan, in bytes, well inside one entry of the replicated log,
-	// which takes 256 KiB.
+	// maxPlan limits the size of a packed plan to well below the 256 KiB of a Raft log entry.
 	maxPlan = pipeline.MaxPacked
-	// maxPlain is the most bytes that travel as they are: packing takes time, and
-	// nodes of older versions can't unpack.
+	// maxUnpackedPlan is the size of the largest plan that is sent uncompressed. Compression takes time, and nodes
+	// of older releases cannot decompress a plan.
 	maxUnpackedPlan = 64 << 10
 )
 
-// plan reads the commit's file and makes the build's jobs of it.
+// plan runs a plan job: it reads the commit's pipeline file and computes the build's jobs.
 func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	select {
 	case r.planSlots <- struct{}{}:
@@ -85,7 +84,7 @@ func (r *Runner) planFile(a *attempt, sysLog *systemLog) fsm.Outcome {
 	return o
 }
 
-// planned is the outcome that brings a plan.
+// planOutcome returns a passed outcome that carries the plan, compressed if necessary.
 func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 	written, err := p.Written()
 	if err != nil {
@@ -98,17 +97,17 @@ func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 	if err != nil {
 		return fsm.Outcome{}, err
 	}
-	if len(written) > pipeline.MaxWritten || len(packed) > maxPlan { // by what the operator adds
+	if len(written) > pipeline.MaxWritten || len(packed) > maxPlan { // possible after Config.Adjust
 		return fsm.Outcome{}, fmt.Errorf("%s: its jobs have %d bytes written out and %d packed: at most %d and %d are allowed",
 			name, len(written), len(packed), pipeline.MaxWritten, maxPlan)
 	}
 	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }
 
-// errChanged is returned when git can't say what a commit changes.
+// errListChanges is returned when git cannot list the files that a commit changes.
 var errListChanges = errors.New("look for what the commit changes")
 
-// planOf makes the build's jobs of the commit's file.
+// buildPlan parses a pipeline file and computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
 	var none pipeline.Pipeline
 	file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage})
@@ -136,7 +135,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 	return p, nil
 }
 
-// factsOf gives what is known of the attempt's commit, but for what it changes.
+// commitFacts returns the facts about the attempt's commit, except for the changed paths.
 func commitFacts(a *attempt) pipeline.Facts {
 	c := a.work.Commit
 	facts := pipeline.Facts{

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ready is an executor that brings the attempt's folder.
+// preparingExecutor is an executor that creates the attempt's directory in Prepare.
 type preparingExecutor struct {
 	*fakeExecutor
 	t                  *testing.T

@@ -39,7 +39,7 @@ func TestWithProcesses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if line.Text == "begun" { // only now is it canceled, and following ends with it
+		if line.Text == "begun" { // cancel it now; that also ends Follow
 			stop := job(long)
 			stop.Cancel = true
 			n.leader.assign(stop)

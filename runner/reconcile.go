@@ -8,47 +8,47 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// state is where an attempt stands on this node.
+// state is the state of an attempt on this node.
 //
 //	running ──▶ canceling ─┬▶ ended ──▶ closed, or dropped
 //	   │  └───▶ fencing ───┘    ▲
-//	   │  └───▶ leaving ────────┤
+//	   │  └───▶ shuttingDown ───┤
 //	   │  └─────────────────────┘
 //	   └──────▶ aborting ─────────────▶ dropped
 //
-// A state only ever moves on to a later one of the list.
+// The state only ever moves to a higher value.
 type state int
 
 const (
-	running      state = iota + 1 // on the disk; prepared, run, or adopted
-	canceling                     // being stopped, is to report Canceled
-	fencing                       // being stopped, the lease has run out: is to report node_lost
-	shuttingDown                  // being stopped with this process: is to report node_lost
-	aborting                      // being stopped, superseded: reports nothing
-	ended                         // its outcome is on the disk and waits for the leader's word
-	closed                        // a leader has taken its outcome
-	dropped                       // superseded and gone: no outcome was told, or it was refused as stale
+	running      state = iota + 1 // in the ledger; being prepared, running or adopted
+	canceling                     // stopping on request; will report Canceled
+	fencing                       // stopping because the lease expired; will report node_lost
+	shuttingDown                  // stopping because narwhal is exiting; will report node_lost
+	aborting                      // stopping because it was superseded; will not report
+	ended                         // the outcome is in the ledger, awaiting acknowledgement
+	closed                        // a leader accepted the outcome
+	dropped                       // superseded; the outcome was not reported, or was rejected as stale
 )
 
-// String is for logs and scripts.
+// String returns the name used in logs and test scripts.
 func (s state) String() string {
 	names := []string{"unknown", "running", "canceling", "fencing", "leaving", "aborting", "ended", "closed", "dropped"}
 	return names[s]
 }
 
-// alive reports whether something of the attempt may run.
+// alive reports whether the attempt may have running processes.
 func (s state) alive() bool { return s >= running && s <= aborting }
 
-// verb is what reconcile asks for.
+// verb is the kind of an action.
 type verb string
 
 const (
-	start  verb = "start"  // put it on the disk and run it
-	cancel verb = "cancel" // stop it and report
+	start  verb = "start"  // add it to the ledger and run it
+	cancel verb = "cancel" // stop it and report the outcome
 	abort  verb = "abort"  // superseded: stop it, discard its result, keep its log
-	refuse verb = "refuse" // report its end without ever starting it: it is canceled
-	disown verb = "disown" // report node_lost: it was here and is gone
-	resync verb = "resync" // what to run is not known: dial again, to be told everything
+	refuse verb = "refuse" // report it as canceled without starting it
+	disown verb = "disown" // report node_lost: it was dropped but is still assigned
+	resync verb = "resync" // its job description is missing: reconnect to get all assignments again
 )
 
 type action struct {
@@ -56,16 +56,16 @@ type action struct {
 	ref  fsm.AttemptRef
 }
 
-// reconcile compares what this node has with what the leader wants of it. It is
-// pure, and may be called at any time with the newest of both: what it asks for
-// changes have, so that it asks once.
+// reconcile compares this node's attempts with the leader's assignments and returns the actions to take. It is pure
+// and may be called at any time with the latest inputs. Applying an action changes have, so each action is returned
+// only once.
 //
-//   - Of one job at most one attempt is alive: a newer one is started only when
-//     the older is gone, and never an older one than this node has seen.
-//   - No attempt is started twice, since what is closed stays known.
-//   - A wish older than an attempt's assignment doesn't supersede it: a leader
-//     that has been deposed may not know yet. One of before the cluster was restored
-//     it does: that assignment is forgotten, whatever its index.
+//   - At most one attempt of a job is alive. A newer attempt starts only after the older one has stopped, and an
+//     attempt older than one already seen never starts.
+//   - No attempt starts twice, because closed attempts are remembered.
+//   - A list of assignments that is older than an attempt does not supersede it, because it may come from a deposed
+//     leader. A list from a later epoch does, whatever its index: the cluster was restored and has forgotten the
+//     attempt.
 func reconcile(have map[fsm.AttemptRef]state, want link.Wanted) []action {
 	var actions []action
 	known := func(t fsm.Token) bool { return t.Index <= want.Index || t.Epoch < want.Epoch }
@@ -89,7 +89,8 @@ func reconcile(have map[fsm.AttemptRef]state, want link.Wanted) []action {
 	return actions
 }
 
-// decide is for one wanted attempt in state s, 0 where this node doesn't have it.
+// decideAction returns the action for one assignment, or "". s is the attempt's local state, or 0 if it is unknown
+// here.
 func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb {
 	switch {
 	case s == running && a.Cancel:
@@ -99,11 +100,11 @@ func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb 
 	case s != 0:
 		return ""
 	case tokenLess(a.Ref.Token, newest):
-		return "" // the wish is older than what this node has seen
+		return "" // stale: this node has seen a newer attempt
 	case a.Cancel:
 		return refuse
 	case busy:
-		return "" // asked again when the older attempt is gone
+		return "" // reconciled again when the older attempt has stopped
 	case a.Work == nil:
 		return resync
 	default:
@@ -111,8 +112,7 @@ func decideAction(s state, a link.Assignment, newest fsm.Token, busy bool) verb 
 	}
 }
 
-// jobs gives each job's newest token that is known here, and whether something
-// of it may run.
+// summarizeJobs returns, for each job, the newest token known on this node and whether an attempt is alive.
 func summarizeJobs(have map[fsm.AttemptRef]state) (newest map[fsm.JobID]fsm.Token, busy map[fsm.JobID]bool) {
 	newest, busy = map[fsm.JobID]fsm.Token{}, map[fsm.JobID]bool{}
 	for ref, s := range have {
@@ -141,15 +141,15 @@ func sortedByJob(have map[fsm.AttemptRef]state) []fsm.AttemptRef {
 	return refs
 }
 
-// settle is what an attempt in state s reports when what ran has ended as o;
-// report is false where it has been superseded.
+// finalOutcome returns the outcome to report for an attempt in state s whose job ended with o. report is false if
+// the attempt was superseded.
 func finalOutcome(s state, o fsm.Outcome) (result fsm.Outcome, report bool) {
 	switch s {
 	case aborting:
 		return fsm.Outcome{}, false
 	case canceling:
 		if o.Status == fsm.Passed {
-			return o, true // it was quicker
+			return o, true // it passed before the cancellation took effect
 		}
 		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "stopped on request"
 	case shuttingDown:

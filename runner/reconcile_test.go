@@ -18,8 +18,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the scripts give as what they want")
 
-// A script is cases: what the node has, what is wanted, a line of dashes, and
-// the actions. An attempt is JOB#N@TOKEN.
+// A script is a list of cases. Each case has the node's attempts ("have"), the assignments ("want"), a line of
+// dashes, and the expected actions. An attempt is written as JOB#N@TOKEN.
 func TestReconcileScripts(t *testing.T) {
 	paths, err := filepath.Glob("testdata/reconcile/*.txt")
 	if err != nil || len(paths) == 0 {
@@ -57,7 +57,7 @@ func runScript(t *testing.T, script string) string {
 			have, want, inWant, done = map[fsm.AttemptRef]state{}, link.Wanted{}, false, false
 			continue
 		case done:
-			continue // what it gave before
+			continue // skip the expected output
 		case text == "----":
 			done = true
 			out.WriteString(line)
@@ -118,8 +118,8 @@ func parseState(t *testing.T, text string) state {
 	return 0
 }
 
-// world is one node and what the cluster knows of three jobs, for a random
-// walk. The node's part is reconcile and settle; the rest is a model.
+// model is one node and the cluster's view of three jobs, for a property test. The node uses the real reconcile and
+// finalOutcome; everything else is simulated.
 type model struct {
 	have    map[fsm.AttemptRef]state
 	started map[fsm.AttemptRef]bool
@@ -128,9 +128,9 @@ type model struct {
 	results map[fsm.AttemptRef]fsm.Outcome
 
 	index   uint64
-	current map[fsm.JobID]link.Assignment // placed here
+	current map[fsm.JobID]link.Assignment // currently assigned to this node
 	n       map[fsm.JobID]int
-	history []link.Wanted // what leaders have believed, deposed ones too
+	history []link.Wanted // every assignment list so far; old ones stand for deposed leaders
 }
 
 func TestReconcileNeverRunsTwice(t *testing.T) {
@@ -160,7 +160,7 @@ func TestReconcileNeverRunsTwice(t *testing.T) {
 	})
 }
 
-// commit is one more entry in the log.
+// commit simulates committing one Raft log entry.
 func (w *model) commit() {
 	w.index++
 	want := link.Wanted{Index: w.index}
@@ -217,12 +217,12 @@ func (w *model) deliver(t *rapid.T, want link.Wanted) {
 
 func (w *model) pick(t *rapid.T) fsm.AttemptRef {
 	if len(w.have) == 0 {
-		t.Skip("nothing here") // the action, not the test: rapid draws another
+		t.Skip("nothing here") // skips the action, not the test: rapid draws another
 	}
 	return rapid.SampledFrom(sortedByJob(w.have)).Draw(t, "attempt")
 }
 
-// end is what the runner does when what ran has ended.
+// end simulates the runner's handling of a finished job.
 func (w *model) end(t *rapid.T, ref fsm.AttemptRef, o fsm.Outcome) {
 	s := w.have[ref]
 	if !s.alive() {
@@ -253,7 +253,7 @@ func (w *model) ack(ref fsm.AttemptRef) {
 	}
 }
 
-// refused is a leader that takes no result, whatever it goes on wanting.
+// reject simulates a leader that rejects an outcome as stale without changing its assignments.
 func (w *model) reject(ref fsm.AttemptRef) {
 	if w.have[ref] == ended {
 		w.have[ref] = dropped
@@ -268,7 +268,7 @@ func (w *model) fence() {
 	}
 }
 
-// crash forgets what was being stopped and why; what ran is adopted or gone.
+// crash simulates a restart: pending stops are forgotten, and each running job is either adopted or lost.
 func (w *model) crash(t *rapid.T) {
 	for _, ref := range sortedByJob(w.have) {
 		if !w.have[ref].alive() {
@@ -295,8 +295,8 @@ func (w *model) check(t *rapid.T) {
 	}
 }
 
-// settles shows that nothing is forgotten: when the newest wish is told and
-// what runs comes to its end, every wish is fulfilled.
+// checkConverges checks liveness: if the latest assignments are delivered and all running jobs end, every assignment
+// completes.
 func (w *model) checkConverges(t *rapid.T) {
 	for range 5 {
 		w.deliver(t, w.history[len(w.history)-1])

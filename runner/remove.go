@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxDepth is how many levels of folders are open at a time, each with a descriptor.
+// maxDepth limits how many nested directories are open at once. Each uses a file descriptor.
 const maxDepth = 100
 
-// removeTree is os.RemoveAll for what a job has made, which may be nested deeper than
-// there are descriptors: what lies deep is moved up into trash, a folder of ours on the
-// same file system, and removed from there. It follows no links.
+// removeTree is like os.RemoveAll, but handles trees that a job has nested deeper than the file descriptor limit. It
+// moves deep subtrees into trash, a directory on the same file system, and removes them from there. It does not
+// follow symbolic links.
 func removeTree(path, trash string) error {
 	r := remover{trash: trash, todo: []string{path}}
-	defer func() { _ = os.Remove(trash) }() // it stays while there is something in it
+	defer func() { _ = os.Remove(trash) }() // fails harmlessly if it is not empty
 	for len(r.todo) > 0 {
 		next := r.todo[len(r.todo)-1]
 		r.todo = r.todo[:len(r.todo)-1]
@@ -33,17 +33,17 @@ func removeTree(path, trash string) error {
 
 type remover struct {
 	trash string
-	moved int      // so far
-	todo  []string // folders, by their path
+	moved int      // next name to try in trash
+	todo  []string // paths still to remove
 }
 
-// remove removes what is at name in a folder. What is not there is no error.
+// remove removes name from a directory, recursively. A missing entry is not an error.
 func (r *remover) remove(dirFD int, name string, depth int) error {
 	err := unix.Unlinkat(dirFD, name, 0)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if !errors.Is(err, unix.EISDIR) && !errors.Is(err, unix.EPERM) { // POSIX has the one, Linux the other
+	if !errors.Is(err, unix.EISDIR) && !errors.Is(err, unix.EPERM) { // for a directory, Linux returns EISDIR and POSIX EPERM
 		return err
 	}
 	if depth == maxDepth {
@@ -58,7 +58,7 @@ func (r *remover) remove(dirFD int, name string, depth int) error {
 	return nil
 }
 
-// lift moves a folder into the trash, for its turn.
+// moveToTrash moves a directory into the trash and queues it for removal.
 func (r *remover) moveToTrash(dirFD int, name string) error {
 	if err := os.MkdirAll(r.trash, 0o700); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (r *remover) moveToTrash(dirFD int, name string) error {
 		to := filepath.Join(r.trash, strconv.Itoa(r.moved))
 		r.moved++
 		err := unix.Renameat2(dirFD, name, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
-		if errors.Is(err, fs.ErrExist) { // another removal's, or left by a crash
+		if errors.Is(err, fs.ErrExist) { // used by a concurrent removal, or left by a crash
 			continue
 		}
 		if err == nil {
@@ -77,8 +77,8 @@ func (r *remover) moveToTrash(dirFD int, name string) error {
 	}
 }
 
-// empty removes all that is in a folder. Names may be passed over while others go, so
-// it looks until there are none.
+// removeChildren removes everything in a directory. Reading a directory while deleting from it can skip entries, so
+// it rereads until the directory is empty.
 func (r *remover) removeChildren(dirFD int, name string, depth int) error {
 	fd, err := unix.Openat(dirFD, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

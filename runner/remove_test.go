@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nest makes folders in each other, a file in the innermost.
+// nest creates nested directories, with a file in the innermost one.
 func nest(t *testing.T, dir string, depth int) {
 	t.Helper()
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
@@ -32,7 +32,7 @@ func nest(t *testing.T, dir string, depth int) {
 	}
 }
 
-// TestRemoveDeepTree: deeper than there are descriptors, and than a path may be long.
+// The tree is deeper than both the file descriptor limit and the maximum path length.
 func TestRemoveDeepTree(t *testing.T) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
@@ -50,7 +50,7 @@ func TestRemoveDeepTree(t *testing.T) {
 	}()
 	root := t.TempDir()
 	tree, trash, outside := filepath.Join(root, "tree"), filepath.Join(root, "trash"), filepath.Join(root, "outside")
-	for _, dir := range []string{tree, filepath.Join(trash, "0"), outside, filepath.Join(tree, "side")} { // trash/0 is another's
+	for _, dir := range []string{tree, filepath.Join(trash, "0"), outside, filepath.Join(tree, "side")} { // trash/0 belongs to another removal
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}

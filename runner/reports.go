@@ -12,11 +12,11 @@ import (
 	"github.com/codepr/narwhal/junit"
 )
 
-// reportLimits bound the test reports of one job, unpacked.
+// reportLimits limit the unpacked test reports of one job.
 var reportLimits = archive.Limits{Bytes: 256 << 20, Entries: 10_000}
 
-// reports sums up the test reports that a job has left, without the secrets that it
-// was given; nil where there are none. What can't be read of them is told in the sum.
+// summarizeTests summarizes the job's JUnit reports, with its secrets masked. It returns nil if there are none.
+// Unreadable reports are listed in the summary.
 func (k *archiveTransfer) summarizeTests(ctx context.Context, t executor.Task) *fsm.TestReport {
 	f, err := openOutput(t, executor.JUnitFile, k.limits.withDefaults().Reports)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,17 +11,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// reviveWithin bounds the start of a container that is kept.
+// reviveTimeout limits the restart of a retained container.
 const reviveTimeout = time.Minute
 
-// keeps reports whether an attempt that has ended so is kept.
+// shouldRetain reports whether an attempt with outcome o is retained for debugging.
 func (r *Runner) shouldRetain(a *attempt, o fsm.Outcome) bool {
 	_, can := r.cfg.Executor.(reviver)
 	return can && r.cfg.KeepFailed > 0 && a.work.Kind == fsm.KindRun && a.work.Spec != nil && o.Status == fsm.Failed
 }
 
-// stay notes that an attempt is kept. It comes before the attempt is on the disk as ended:
-// there is no moment in which nobody claims its container.
+// retain adds an attempt to the retained jobs. It must be called before the attempt is recorded as ended, so that
+// the sweep never sees its container as an orphan.
 func (r *Runner) retain(a *attempt) *retainedJob {
 	k := &retainedJob{
 		Ref: a.ref, Until: time.Now().Add(r.cfg.KeepFailed), Memory: a.work.Spec.Resources.Memory,
@@ -33,7 +33,8 @@ func (r *Runner) retain(a *attempt) *retainedJob {
 	return k
 }
 
-// revive lets people into an attempt that is kept. The leader knows by now how it ended.
+// revive restarts the container of a retained job so that shells can be opened in it. The outcome is already in the
+// outbox, so this does not delay it.
 func (r *Runner) revive(a *attempt, k *retainedJob) {
 	defer close(k.ready)
 	ctx, cancel := context.WithTimeout(a.ctx, reviveTimeout)
@@ -44,7 +45,7 @@ func (r *Runner) revive(a *attempt, k *retainedJob) {
 	}
 }
 
-// enterKept is Enter for a job that has failed.
+// enterRetained implements Enter for a retained job.
 func (r *Runner) enterRetained(ctx context.Context, k *retainedJob) (io.ReadWriteCloser, error) {
 	select {
 	case <-k.ready:
@@ -62,7 +63,7 @@ func (r *Runner) enterRetained(ctx context.Context, k *retainedJob) (io.ReadWrit
 	return &shellConn{ReadWriteCloser: conn, release: func() { r.retained.releaseShell(k) }}, nil
 }
 
-// guest is somebody in a job that is kept.
+// shellConn is a shell connection to a retained job. Closing it releases the job's memory.
 type shellConn struct {
 	io.ReadWriteCloser
 	once    sync.Once
@@ -75,7 +76,7 @@ func (g *shellConn) Close() error {
 	return g.ReadWriteCloser.Close()
 }
 
-// memoryInUse is what the jobs that run have reserved.
+// memoryInUse returns the memory reserved by running jobs.
 func (r *Runner) memoryInUse() (bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +88,7 @@ func (r *Runner) memoryInUse() (bytes int64) {
 	return bytes
 }
 
-// watchKept removes those whose time is up.
+// expireRetainedLoop removes retained jobs as they expire.
 func (r *Runner) expireRetainedLoop(ctx context.Context) error {
 	for {
 		next := r.expireRetained(ctx)
@@ -104,7 +105,7 @@ func (r *Runner) expireRetainedLoop(ctx context.Context) error {
 	}
 }
 
-// dropKept removes what is over of those that are kept, and says when to look again.
+// expireRetained removes the expired and evicted retained jobs, and returns the time until the next expiry.
 func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 	removed, next, err := r.retained.removeExpired(time.Now())
 	if len(removed) == 0 {
@@ -112,7 +113,7 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 	}
 	for _, k := range removed {
 		select {
-		case <-k.ready: // or its container would be started after it was to go
+		case <-k.ready: // otherwise its container could start after the sweep
 		case <-ctx.Done():
 		}
 	}
@@ -126,7 +127,8 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 	return next
 }
 
-// keptShelf is that of jobs that have failed: they are the first to make room on a disk.
+// retainedEvictionSource evicts retained jobs. Their last-use time is zero, so they are evicted before anything
+// else.
 func (r *Runner) retainedEvictionSource() EvictionSource {
 	list := func(context.Context) (all []Evictable, err error) {
 		for _, k := range r.retained.all() {

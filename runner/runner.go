@@ -1,17 +1,18 @@
-// Package runner is what this node runs: it keeps the node's attempts, from the
-// leader's wish to the leader's acknowledgement of how each ended.
+// Package runner runs the job attempts that the leader assigns to this node. It tracks each attempt from its
+// assignment until the leader acknowledges its outcome.
 //
-// It doesn't decide what runs where (package sched), how a commit gets here
-// (package checkout) or what a container is (package executor): the latter two
-// it drives through Checkout and Executor.
+// Package sched decides where jobs run. The runner fetches commits through Checkout (package checkout) and runs
+// steps through Executor (package executor).
 //
-// Invariants: an attempt is in the ledger, on the disk, before anything of it
-// is started, and is never started twice; its outcome is there before a leader
-// hears of it, and stays until one has answered; of one job at most one attempt
-// is alive here; one that has been superseded reports nothing.
+// Invariants:
 //
-// Start reading at reconcile (reconcile.go), which decides, then at the loop
-// around it (loop.go) and at an attempt's life (attempt.go).
+//   - An attempt is written to the on-disk ledger before it starts, and never starts twice.
+//   - An outcome is written to the ledger before it is reported, and stays there until a leader acknowledges it.
+//   - At most one attempt of a job is alive on this node.
+//   - A superseded attempt reports nothing.
+//
+// Start reading at reconcile (reconcile.go), which makes the decisions. loop.go applies them, and attempt.go runs
+// one attempt.
 package runner
 
 import (
@@ -30,40 +31,40 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// Runner is a node's runner.
+// Runner runs the attempts assigned to one node.
 type Runner struct {
 	cfg       Config
 	log       *slog.Logger
 	ledger    *ledger
 	outbox    *outbox
 	lease     *lease
-	planSlots chan struct{} // a token for each plan at work
+	planSlots chan struct{} // semaphore for plan jobs
 	archives  *archiveTransfer
 	disk      *diskMonitor
 	hang      *hangDetector
 	images    *imageInventory
 	retained  *retainedJobs
 
-	wakeup          chan struct{} // holds a token when there may be something to decide
-	resync          chan struct{} // holds a token when the stream should be dialled again
-	attemptEnded    chan struct{} // holds a token when an attempt has ended
-	sweepNeeded     chan struct{} // holds a token when one may have left something behind
-	diskFullChanged chan struct{} // holds a token when the disk has become full, or has room again
+	wakeup          chan struct{} // signaled when the loop should reconcile
+	resync          chan struct{} // signaled when the stream should reconnect
+	attemptEnded    chan struct{} // signaled when an attempt has ended
+	sweepNeeded     chan struct{} // signaled when an attempt may have left an orphan
+	diskFullChanged chan struct{} // signaled when the disk becomes full or stops being full
 	syncedOnce      sync.Once
-	synced          chan struct{} // closed with the first wish of a leader
-	fatal           chan error    // holds the ledger's failure
+	synced          chan struct{} // closed when the first assignments arrive
+	fatal           chan error    // receives a ledger error
 
 	mu             sync.Mutex
 	attempts       map[fsm.AttemptRef]*attempt // alive or ended
 	tombstones     map[fsm.JobID][]tombstone   // closed or dropped
-	tombstoneOrder []fsm.JobID                 // of graves, oldest first; maxClosed at most
-	wanted         *link.Wanted                // nil until a stream has said
+	tombstoneOrder []fsm.JobID                 // the job of each tombstone, oldest first; at most maxClosed
+	wanted         *link.Wanted                // nil until the current stream has sent assignments
 	works          map[fsm.AttemptRef]*link.Work
 	closing        bool
 
-	approvalKey []byte // no job's: the keys to manual steps are made of it
+	approvalKey []byte // derives the keys of manual steps; never given to a job
 
-	attemptWG sync.WaitGroup // attempts' goroutines
+	attemptWG sync.WaitGroup // counts the attempt goroutines
 }
 
 type tombstone struct {
@@ -71,8 +72,7 @@ type tombstone struct {
 	state state
 }
 
-// New opens the ledger in cfg.Dir and takes over what it says. It starts
-// nothing.
+// New opens the ledger in cfg.Dir and restores the attempts recorded in it. It starts nothing.
 func New(cfg Config) (*Runner, error) {
 	cfg.setDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -102,7 +102,7 @@ func New(cfg Config) (*Runner, error) {
 		synced: make(chan struct{}), fatal: make(chan error, 1),
 		archives: &archiveTransfer{
 			node: cfg.Node.ID, blobs: cfg.Blobs, caches: cfg.Caches, limits: cfg.Keep, log: cfg.Log, now: time.Now,
-			hardLink: cfg.Node.Executor == "docker", // which mounts them read-only
+			hardLink: cfg.Node.Executor == "docker", // it mounts inputs read-only
 		},
 		attemptEnded: make(chan struct{}, 1), sweepNeeded: make(chan struct{}, 1), diskFullChanged: make(chan struct{}, 1),
 		images:   newImageInventory(cfg.Executor, cfg.Log.Warn),
@@ -127,7 +127,7 @@ func New(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// takeOver has the attempts that earlier starts of this node have written down.
+// restore loads the attempts that earlier runs of narwhal recorded in the ledger.
 func (r *Runner) restore(b *ledgerState) error {
 	for _, c := range b.closed {
 		s := closed
@@ -144,8 +144,8 @@ func (r *Runner) restore(b *ledgerState) error {
 			return err
 		}
 		a := newAttempt(e.Ref, e.Work)
-		// What the machine had not written when it went down is not known: of a job that it
-		// took before, nobody can say that it never began.
+		// A host crash may have lost the Started record. An attempt accepted before the last boot must therefore be
+		// assumed to have started.
 		a.mayHaveStarted = e.Started || e.Boot != "" && e.Boot != r.cfg.Boot
 		r.attempts[e.Ref] = a
 		if e.Outcome == nil && (e.Boot == "" || e.Boot != r.cfg.Boot) {
@@ -154,27 +154,27 @@ func (r *Runner) restore(b *ledgerState) error {
 		if e.Outcome != nil {
 			a.state = ended
 			close(a.done)
-			o := truncateOutcome(*e.Outcome) // an earlier version's may be too large
+			o := truncateOutcome(*e.Outcome) // an older release may have stored an oversized outcome
 			r.outbox.put(link.Report{Ref: e.Ref, Outcome: &o})
 		}
 	}
 	return nil
 }
 
-// Run runs what the leader wants until ctx ends, or the disk fails. Then it
-// stops what it has started, or leaves it to be adopted, and tells the leader if
-// it can within Farewell. It returns when nothing of its own is running.
+// Run runs the leader's assignments until ctx is done or the ledger fails. It then stops the running jobs, or leaves
+// them for adoption, and waits up to Config.Farewell for the leader to acknowledge their outcomes. It returns after
+// all its goroutines have exited.
 func (r *Runner) Run(ctx context.Context) error {
 	r.lease.startAdoptionGrace(time.Now())
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	// Streams and attempts outlive ctx by the farewell.
+	// Streams and attempts outlive ctx by up to Config.Farewell.
 	attemptCtx, endStreams := context.WithCancel(context.WithoutCancel(ctx))
 	defer endStreams()
 	var streams errgroup.Group
 	streams.Go(func() error { return r.cfg.Leader.Run(attemptCtx, r.session) })
 
-	if err := removeTree(r.trashDir(), r.trashDir()+".old"); err != nil { // a crash has left it
+	if err := removeTree(r.trashDir(), r.trashDir()+".old"); err != nil { // left by a crash
 		r.log.Warn("remove leftovers", "error", err)
 	}
 	r.adopt(attemptCtx)
@@ -202,7 +202,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	return errors.Join(err, streams.Wait(), r.ledger.close())
 }
 
-// handOver has the logs copied and sealed that earlier starts of this node have left.
+// sealFinishedLogs passes the logs of attempts that finished before this start to the log replicator.
 func (r *Runner) sealFinishedLogs() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -224,7 +224,7 @@ func (r *Runner) sealFinishedLogs() {
 	}
 }
 
-// Running counts the attempts of which something may run.
+// Running returns the number of attempts that are alive.
 func (r *Runner) Running() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -237,15 +237,15 @@ func (r *Runner) Running() int {
 	return n
 }
 
-// quit ends what runs, as LeaveRunning says, and waits until the leader knows,
-// for Farewell at most.
+// shutdown stops the running attempts, or detaches from them if LeaveRunning is set. It waits up to Config.Farewell
+// for the leader to acknowledge all reports.
 func (r *Runner) shutdown(ctx context.Context) {
 	r.mu.Lock()
 	r.closing = true
 	for _, a := range r.attempts {
 		switch {
 		case !a.state.alive():
-		case r.cfg.LeaveRunning: // what has not started does so at the next start
+		case r.cfg.LeaveRunning: // jobs that have not started yet start after the restart
 			a.detach(errDetached)
 		default:
 			a.requestStop(shuttingDown, r.cfg.Farewell/2)
@@ -264,12 +264,12 @@ func (r *Runner) shutdown(ctx context.Context) {
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.state.alive() {
-			a.detach(errDetached) // its end is found out at the next start
+			a.detach(errDetached) // the next start determines its outcome
 		}
 	}
 }
 
-// stopping reports whether something is still to end before this process does.
+// stopping reports whether shutdown is still waiting for an attempt to stop.
 func (r *Runner) stopping() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -281,10 +281,13 @@ func (r *Runner) stopping() bool {
 	return false
 }
 
-// sweep removes what is nobody's: at the start, when a leader has said what this
-// node should run, when an engine has surely ended what it was asked for before, when
-// an attempt may have left something, and now and then. The
-// ledger alone tells what is somebody's: nothing is started that is not in it.
+// sweep removes orphaned containers and processes. The ledger is enough to identify orphans, because nothing starts
+// before it is recorded there. A sweep runs:
+//
+//   - at startup, and when the first assignments arrive;
+//   - after sweepStartupDelay, when the container engine has finished any requests from before the restart;
+//   - when an attempt may have left an orphan;
+//   - every sweepInterval.
 func (r *Runner) sweep(ctx context.Context) error {
 	synced := r.synced
 	late := time.NewTimer(sweepStartupDelay)
@@ -301,7 +304,7 @@ func (r *Runner) sweep(ctx context.Context) error {
 		case <-wait.C:
 		case <-late.C:
 		case <-synced:
-			synced = nil // once
+			synced = nil // only once
 		case <-r.sweepNeeded:
 		}
 		wait.Stop()
@@ -311,11 +314,11 @@ func (r *Runner) sweep(ctx context.Context) error {
 
 const (
 	sweepInterval     = time.Hour
-	sweepStartupDelay = 30 * time.Second // after the start
-	sweepRetryDelay   = 10 * time.Second // after a failure
+	sweepStartupDelay = 30 * time.Second
+	sweepRetryDelay   = 10 * time.Second
 )
 
-// claims reports whether what runs for an attempt is to go on running, or is kept.
+// inUse reports whether an attempt is alive or retained, so that the sweep must not remove it.
 func (r *Runner) inUse(ref fsm.AttemptRef) bool {
 	if r.retained.has(ref) {
 		return true
@@ -326,10 +329,10 @@ func (r *Runner) inUse(ref fsm.AttemptRef) bool {
 	return a != nil && a.state.alive()
 }
 
-// nudge wakes the loop.
+// wake makes the loop reconcile.
 func (r *Runner) wake() { signal(r.wakeup) }
 
-// token puts one into a channel that holds one at most.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -337,7 +340,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// fail ends Run: the disk no longer says what this node has done.
+// fail makes Run return err. It is called when the ledger can no longer be written.
 func (r *Runner) fail(err error) {
 	select {
 	case r.fatal <- err:

@@ -138,7 +138,7 @@ func TestSupersededReportsNothing(t *testing.T) {
 	run := n.exec.awaitRun(t, old)
 	n.leader.assign(job(next))
 	n.exec.await(t, "the old one to be stopped", func() bool { return len(run.stops) == 1 })
-	n.exec.exit(old, passed()) // it ends, and only now may the next begin
+	n.exec.exit(old, passed()) // the next attempt may start only now
 	n.exec.awaitRun(t, next)
 	n.exec.exit(next, passed())
 	n.leader.awaitOutcome(t, next)
@@ -172,7 +172,7 @@ func TestReportsUntilAcknowledged(t *testing.T) {
 		t.Errorf("the second hello lists %v", runs)
 	}
 	n.shutdown()
-	n.start() // a third time, from the disk
+	n.start() // the outcome is sent a third time, from the ledger
 	n.leader.await(t, "the outcome again", func() bool { return len(n.leader.hellos) == 3 && len(n.leader.reports) > 2*first })
 	n.leader.update(func() { n.leader.noReportAcks = false; n.leader.disconnect() })
 	n.awaitAllClosed()
@@ -252,8 +252,7 @@ func TestRestartAdopts(t *testing.T) {
 	n.shutdown()
 }
 
-// TestRestartStartsWhatHadNotBegun ends narwhal while a job is checked out and
-// another is told to stop at that time.
+// narwhal shuts down while two jobs are being checked out. After the restart, one runs and the other is canceled.
 func TestRestartStartsUnstartedJobs(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.LeaveRunning = true }
@@ -294,8 +293,8 @@ func TestRestartStartsUnstartedJobs(t *testing.T) {
 	}
 }
 
-// TestRestartAfterStepsBegan finds nothing of a job of which the journal says that
-// its steps had begun, though the ledger did not get to it.
+// The job is gone after a restart. Its journal shows that steps had started, although the ledger does not, so it
+// must not start again.
 func TestRestartAfterStepsBegan(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = func(c *Config) { c.LeaveRunning = true }
@@ -316,8 +315,8 @@ func TestRestartAfterStepsBegan(t *testing.T) {
 	n.shutdown()
 }
 
-// TestRestartOfTheMachine finds an attempt that was accepted before the machine went down.
-// Its journal says nothing: that may not have come to the disk.
+// An attempt that was accepted before a reboot must not start again, even if its journal is empty: the journal may
+// not have reached the disk.
 func TestHostReboot(t *testing.T) {
 	n := newTestNode(t)
 	boot := "first"
@@ -339,7 +338,7 @@ func TestHostReboot(t *testing.T) {
 	n.shutdown()
 	n.checkout.ensure = nil
 	n.start()
-	n.exec.awaitRun(t, b) // the machine was up all the time
+	n.exec.awaitRun(t, b) // no reboot this time, so it starts
 	n.exec.exit(b, passed())
 	if o := n.leader.awaitOutcome(t, b); o.Status != fsm.Passed {
 		t.Errorf("outcome is %+v", o)
@@ -350,7 +349,7 @@ func TestHostReboot(t *testing.T) {
 
 func TestShutdownReportsToLeader(t *testing.T) {
 	n := newTestNode(t)
-	n.adjust = func(c *Config) { c.Farewell = testTimeout } // it ends once the leader knows
+	n.adjust = func(c *Config) { c.Farewell = testTimeout } // shutdown ends at the leader's acknowledgement
 	n.start()
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
@@ -401,7 +400,7 @@ func TestDeposedLeaderDoesNotAbort(t *testing.T) {
 	n.exec.awaitRun(t, a)
 	n.leader.update(func() { n.leader.index, n.leader.attempts = 400, nil; n.leader.disconnect() })
 	n.leader.await(t, "a second hello and a wish", func() bool { return len(n.leader.hellos) == 2 })
-	n.leader.assign() // index 401 knows nothing of entry 500
+	n.leader.assign() // index 401 predates the assignment at index 500
 	n.exec.exit(a, passed())
 	if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Passed {
 		t.Errorf("outcome is %+v", o)
@@ -417,7 +416,7 @@ func TestLeaseFences(t *testing.T) {
 		deploy, test := ref(1, 1, 7), ref(2, 1, 8)
 		n.leader.assign(job(deploy, failOnLoss), job(test))
 		synctest.Wait()
-		time.Sleep(time.Minute) // beats go and come
+		time.Sleep(time.Minute) // heartbeats are acknowledged
 		synctest.Wait()
 		stops := func(r fsm.AttemptRef) (out []time.Duration) {
 			n.exec.check(func() { out = slices.Clone(n.exec.runs[r].stops) })

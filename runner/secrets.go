@@ -11,10 +11,10 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// errNoSecret is returned when a job names a secret that nobody has set.
+// errNoSecret is returned when a job uses a secret that is not set.
 var errNoSecret = errors.New("not in the cluster's store")
 
-// give opens what the job may know for the executor.
+// decryptCredentials adds the job's decrypted secrets and registry credentials to the task.
 func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
 	if t.Secrets, err = r.decryptSecrets(t.Work); err != nil {
 		return err
@@ -23,9 +23,8 @@ func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
 	return err
 }
 
-// unseal opens the secrets that the job names. A pull request from a fork is given
-// none, whatever it names: its variables are not set. For all others a secret that
-// is missing is the job's end, before a deployment finds itself with an empty token.
+// decryptSecrets decrypts the secrets that the job lists. A pull request from a fork gets none, and the variables
+// stay unset. For any other job a missing secret is an error, so that a deployment never runs with an empty token.
 func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 	if w.Commit.Fork {
 		return nil, nil
@@ -50,8 +49,8 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 	return secrets, nil
 }
 
-// open unseals a secret. The seal is bound to the secret's scope, which the leader does not send,
-// so open tries each scope that applies to the repository.
+// decrypt decrypts one secret. The ciphertext is bound to the secret's scope, which the leader does not send, so
+// decrypt tries each scope that applies to the repository.
 func (r *Runner) decrypt(repo, name string, sealed []byte) (value string, err error) {
 	for _, scope := range fsm.SecretScopes(repo) {
 		if value, err = r.cfg.Unseal(scope, name, sealed); err == nil {
@@ -61,7 +60,7 @@ func (r *Runner) decrypt(repo, name string, sealed []byte) (value string, err er
 	return value, err
 }
 
-// registries opens the credentials for the job's images, by host.
+// decryptRegistries decrypts the registry credentials for the job's images, by host.
 func (r *Runner) decryptRegistries(w link.Work) (map[string]executor.Credentials, error) {
 	if w.Commit.Fork {
 		return nil, nil
@@ -72,11 +71,11 @@ func (r *Runner) decryptRegistries(w link.Work) (map[string]executor.Credentials
 		if err != nil {
 			return nil, fmt.Errorf("credentials of registry %s: %w", host, err)
 		}
-		var c struct { // as the API seals them
+		var c struct { // the format that the API stores
 			Username string `json:"username"`
 			Password string `json:"password"`
 		}
-		if json.Unmarshal([]byte(text), &c) != nil { // whose error would show a part of it
+		if json.Unmarshal([]byte(text), &c) != nil { // the error is dropped because it could quote the password
 			return nil, fmt.Errorf("credentials of registry %s: they can't be read: set them again", host)
 		}
 		all[host] = executor.Credentials{Username: c.Username, Password: c.Password}

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// unsealing opens what is "sealed" for the repository, or for all, under its name.
+// withFakeUnseal installs a fake decryption that accepts "scope|name|value".
 func withFakeUnseal(c *Config) {
 	c.Unseal = func(repo, name string, sealed []byte) (string, error) {
 		value, ok := strings.CutPrefix(string(sealed), repo+"|"+name+"|")
@@ -45,7 +45,7 @@ func TestSecrets(t *testing.T) {
 		sealed  map[string][]byte
 		fork    bool
 		want    map[string]string
-		wantErr string // instead
+		wantErr string // if set, the job must fail with this message
 	}{
 		"all there":      {sealed: sealed, want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
 		"one is missing": {sealed: without("STEP"), wantErr: "secret STEP: not in the cluster's store: set it with `narwhal secret set STEP --repo acme/api`"},
@@ -84,19 +84,19 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretsInReports hides them in what tests say, also where another start of the
-// node takes the job's reports; what can't be hidden is not shown at all.
+// Secrets are masked in test reports, also if the node restarts before it collects them. If the secrets cannot be
+// decrypted, the test details are omitted.
 func TestSecretsInReports(t *testing.T) {
 	for name, c := range map[string]struct {
 		restart bool
-		unseal  bool // which the second start can
+		unseal  bool // decryption works after the restart
 		fork    bool
 		text    string
 	}{
 		"at once":          {unseal: true, text: "*** is wrong"},
 		"after a restart":  {restart: true, unseal: true, text: "*** is wrong"},
 		"with another key": {restart: true},
-		"of a fork":        {restart: true, fork: true, text: "hunter22 is wrong"}, // which it was not given
+		"of a fork":        {restart: true, fork: true, text: "hunter22 is wrong"}, // a fork gets no secrets, so none are masked
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -145,7 +145,7 @@ func TestSecretsInReports(t *testing.T) {
 	}
 }
 
-// TestSecretsInNarwhalsWords hides them in how a job ended, as its log tells it.
+// Secrets are masked in the outcome line of the job log.
 func TestSecretsInSystemLog(t *testing.T) {
 	n := newTestNode(t)
 	n.adjust = withFakeUnseal

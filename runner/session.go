@@ -19,13 +19,13 @@ var (
 	errResync           = errors.New("the leader wants an attempt that it has not described")
 )
 
-// silence is how many beats may go without an answer before another stream is
-// tried.
+// maxMissedHeartbeats is the number of heartbeat intervals without an acknowledgement after which the node
+// reconnects.
 const maxMissedHeartbeats = 3
 
-// session is this node's side of one stream.
+// session runs the node's side of one stream to the leader.
 func (r *Runner) session(ctx context.Context, s link.NodeStream) error {
-	if err := r.hang.await(ctx); err != nil { // a hello renews the lease, too
+	if err := r.hang.await(ctx); err != nil { // a hello would count as a heartbeat
 		return err
 	}
 	hello := r.hello()
@@ -40,15 +40,15 @@ func (r *Runner) session(ctx context.Context, s link.NodeStream) error {
 	g.Go(func() error {
 		err := r.send(ctx, s, hello)
 		if errors.Is(err, io.EOF) {
-			return nil // why the stream broke is what Recv returns
+			return nil // Recv returns the reason why the stream closed
 		}
 		return err
 	})
 	return g.Wait()
 }
 
-// hello says all that is on this node's disk. What an earlier stream has asked
-// for is void from here on: the leader goes by this list.
+// hello returns the first message of a stream, which lists all open attempts. It discards the assignments from the
+// previous stream, because the leader now relies on this list.
 func (r *Runner) hello() *link.Hello {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -64,12 +64,12 @@ func (r *Runner) hello() *link.Hello {
 	return h
 }
 
-// send sends the hello, beats, and reports as soon as there are any.
+// send sends the hello, then periodic heartbeats, and reports as soon as they are queued.
 func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello) error {
 	ticker := time.NewTicker(r.cfg.Beat)
 	defer ticker.Stop()
 	have, images := hello.Have, hello.Images
-	if err := s.Send(&link.Up{Hello: hello}); err != nil { // alone: the leader answers it first
+	if err := s.Send(&link.Up{Hello: hello}); err != nil { // sent alone: the leader handles it first
 		return fmt.Errorf("send hello to leader: %w", err)
 	}
 	up := &link.Up{Beat: r.heartbeat()}
@@ -91,7 +91,7 @@ func (r *Runner) send(ctx context.Context, s link.NodeStream, hello *link.Hello)
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-r.outbox.wake:
-		case <-r.diskFullChanged: // or it is given jobs until the next beat
+		case <-r.diskFullChanged: // report it now, or jobs keep arriving until the next heartbeat
 			up.Beat = r.heartbeat()
 		case <-r.resync:
 			return errResync
@@ -120,7 +120,7 @@ func (r *Runner) heartbeat() *link.Beat {
 	return &link.Beat{Seq: r.lease.recordHeartbeat(time.Now()), Load: load}
 }
 
-// receive takes what the leader says until the stream ends.
+// receive handles the leader's messages until the stream ends.
 func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 	for ctx.Err() == nil {
 		down, err := s.Recv()
@@ -144,8 +144,8 @@ func (r *Runner) receive(ctx context.Context, s link.NodeStream) error {
 	return ctx.Err()
 }
 
-// want takes the leader's newest wish, and keeps what to run: that is sent only
-// the first time.
+// setAssignments stores the leader's latest assignments. It caches their job descriptions, because the leader sends
+// each only once.
 func (r *Runner) setAssignments(w link.Wanted) {
 	r.mu.Lock()
 	if r.wanted != nil && w.Index < r.wanted.Index {
@@ -168,7 +168,7 @@ func (r *Runner) setAssignments(w link.Wanted) {
 	r.wake()
 }
 
-// acknowledged closes what the leader has taken, or refused as stale.
+// handleAcks processes the reports that the leader has accepted or rejected as stale.
 func (r *Runner) handleAcks(acks []link.Ack) error {
 	for _, ack := range acks {
 		report, ok := r.outbox.remove(ack.ID)
@@ -183,7 +183,7 @@ func (r *Runner) handleAcks(acks []link.Ack) error {
 		}
 	}
 	if r.outbox.empty() {
-		r.wake() // a farewell may be waiting for it
+		r.wake() // shutdown may be waiting for an empty outbox
 	}
 	return nil
 }
@@ -195,8 +195,7 @@ func (r *Runner) handleAck(report link.Report, stale bool) error {
 	switch {
 	case a == nil:
 	case a.state == ended && stale:
-		// A leader that refuses a result and goes on wanting the attempt is
-		// told that it is gone.
+		// If the leader rejects the outcome but keeps the assignment, reconcile reports the dropped attempt as lost.
 		r.outbox.drop(a.ref)
 		r.addTombstone(a.ref, dropped)
 		return r.ledger.appendLazy(record{Closed: &closedRecord{Ref: a.ref, Dropped: true}})

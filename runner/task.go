@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// place says what the steps run in.
+// describeEnvironment describes where the steps run, for the job log.
 func (r *Runner) describeEnvironment(w link.Work) string {
 	if r.cfg.Node.Executor == "process" {
 		return "as processes of the machine, without an image"
@@ -23,14 +23,14 @@ func (r *Runner) describeEnvironment(w link.Work) string {
 	return "image " + w.Spec.Image
 }
 
-// trash is where what is being removed lies for a moment.
+// trashDir returns the scratch directory for removeTree.
 func (r *Runner) trashDir() string { return filepath.Join(r.cfg.Dir, "trash") }
 
-// What there is in an attempt's folder, besides what package executor puts there.
+// Entries of an attempt's directory. Package executor adds others.
 const (
 	workspaceDir = "src" // the checkout
 	logFile      = "log"
-	journalFile  = "journal" // the executor's
+	journalFile  = "journal" // written by the executor
 )
 
 func (r *Runner) workspace(ref fsm.AttemptRef) string { return filepath.Join(r.dir(ref), workspaceDir) }
@@ -40,7 +40,7 @@ func (r *Runner) task(a *attempt) executor.Task {
 	if a.exclusive() {
 		fence = r.cfg.FenceGrace
 	}
-	// What a task says of itself the executor gives to the steps.
+	// The executor adds the variables that it can derive from the task.
 	env := map[string]string{"NARWHAL_URL": r.cfg.URL, "NARWHAL_NODE": r.cfg.Node.Name}
 	if r.cfg.TraceParent != nil {
 		env["TRACEPARENT"] = r.cfg.TraceParent(a.ref.Job, a.ref.N)
@@ -56,8 +56,7 @@ func (r *Runner) task(a *attempt) executor.Task {
 	}
 }
 
-// clear removes what an attempt that is over needs no more: all but its log and the
-// journal.
+// cleanAttempt removes everything from a finished attempt's directory except its log and journal.
 func (r *Runner) cleanAttempt(ctx context.Context, ref fsm.AttemptRef) { r.cleanDir(ctx, r.dir(ref)) }
 
 func (r *Runner) cleanDir(ctx context.Context, dir string) {
@@ -67,7 +66,7 @@ func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, logFile), name == journalFile: // people read the log, which may have a mark beside it, and a sweep the journal
+		case strings.HasPrefix(name, logFile), name == journalFile: // the prefix also matches the log's marker file; the sweep reads the journal
 			continue
 		case name == workspaceDir && r.cfg.KeepWorkspace:
 			continue
@@ -76,8 +75,8 @@ func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	}
 }
 
-// words are narwhal's own in an attempt's log. A log that can't be written
-// keeps no job from running.
+// systemLog writes narwhal's own lines to a job log. A log that cannot be written does not prevent the job from
+// running.
 type systemLog struct {
 	w    *joblog.Writer
 	path string
@@ -88,7 +87,7 @@ type systemLog struct {
 func (r *Runner) wantText(a *attempt) *systemLog {
 	dir := r.dir(a.ref)
 	w := &systemLog{path: filepath.Join(dir, logFile), warn: r.log.Warn, ref: a.ref}
-	err := os.MkdirAll(dir, 0o755) // a container's user reads it; the folder above is closed
+	err := os.MkdirAll(dir, 0o755) // readable by the container user; the parent is private
 	if err == nil {
 		w.w, err = joblog.Create(w.path, 0)
 	}
@@ -105,14 +104,14 @@ func (w *systemLog) logf(format string, args ...any) {
 	}
 }
 
-// hide keeps the job's secrets out of what is said from then on.
+// maskSecrets masks the job's secrets in all later lines.
 func (w *systemLog) maskSecrets(t executor.Task) {
 	if w.w != nil {
 		w.w.Mask(t.Mask())
 	}
 }
 
-// close gives the log's size, with what others have written to it.
+// close closes the writer and returns the size of the log file, including the job's own output.
 func (w *systemLog) close() int64 {
 	if w.w == nil {
 		return 0

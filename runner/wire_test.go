@@ -19,15 +19,15 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// onlyLeader is a cluster whose leader never changes.
+// fixedLeader is a cluster whose leader never changes.
 type fixedLeader struct{}
 
 func (fixedLeader) Leader() (fsm.NodeID, bool) { return "n1", true }
 
 func (fixedLeader) Changed() <-chan struct{} { return nil }
 
-// TestOverTheWire runs jobs over the real link: gRPC on mutual TLS, and a
-// connection that breaks in the middle.
+// TestOverTheWire runs jobs over the real link, gRPC with mutual TLS, and breaks the connection while a job is
+// running.
 func TestOverTheWire(t *testing.T) {
 	n := newTestNode(t)
 	certificate, pool := selfSigned(t)

@@ -25,10 +25,10 @@ type artifactsError struct {
 
 func (l artifactsError) Error() string {
 	if !l.expired.IsZero() {
-		return fmt.Sprintf("the artifacts of job %s expired at %s: build the commit again, or let them live longer by expire_in",
+		return fmt.Sprintf("the artifacts of job %s expired at %s; rebuild the commit, or increase expire_in",
 			l.job, l.expired.UTC().Format("2006-01-02 15:04:05 MST"))
 	}
-	return fmt.Sprintf("the artifacts of job %s could not be had: %v", l.job, l.err)
+	return fmt.Sprintf("cannot fetch the artifacts of job %s: %v", l.job, l.err)
 }
 
 func (l artifactsError) Unwrap() error { return l.err }
@@ -76,7 +76,7 @@ func shouldSaveArtifacts(on pipeline.RunOn, s fsm.Status) bool {
 }
 
 // errNoArtifacts is returned when a job produced no artifacts.
-var errNoArtifacts = errors.New("there are none")
+var errNoArtifacts = errors.New("no artifacts")
 
 // saveFailureCause classifies an error from saving artifacts. An oversized, unsafe or corrupt archive is the job's
 // fault and would recur on any node. Other errors are the node's fault.
@@ -97,14 +97,14 @@ func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task,
 	case err == nil:
 		o.Artifacts = &a
 	case errors.Is(err, errNoArtifacts):
-		logf("artifacts: there are none")
+		logf("artifacts: no files to save")
 	case o.Status == fsm.Passed:
 		return fsm.Outcome{
-			Status: fsm.Errored, Cause: saveFailureCause(err), Message: fmt.Sprintf("the job passed, but its artifacts could not be kept: %v", err),
+			Status: fsm.Errored, Cause: saveFailureCause(err), Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
 			Steps: o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests,
 		}
 	default:
-		logf("artifacts could not be kept: %v", err)
+		logf("cannot save artifacts: %v", err)
 	}
 	return o
 }

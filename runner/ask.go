@@ -64,7 +64,7 @@ func (r *Runner) relayApprovals(ctx context.Context, a *attempt, t executor.Task
 func (r *Runner) reportWaiting(a *attempt, t executor.Task, reported []string) []string {
 	waiting, err := t.Waiting()
 	if err != nil {
-		r.log.Warn("look for steps that wait", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot list the steps that await approval", "attempt", a.ref.String(), "error", err)
 		return reported
 	}
 	r.mu.Lock()
@@ -88,7 +88,7 @@ func (r *Runner) deliverDecisions(ctx context.Context, a *attempt, t executor.Ta
 			decision.Key = t.Approvals[d.Step]
 		}
 		if err := run.Decide(ctx, decision); err != nil {
-			r.log.Debug("hand decision to attempt, trying again", "attempt", a.ref.String(), "step", d.Step, "error", err)
+			r.log.Debug("cannot deliver approval decision; retrying", "attempt", a.ref.String(), "step", d.Step, "error", err)
 			break
 		}
 		n++
@@ -123,14 +123,14 @@ func loadApprovalKey(dir string) ([]byte, error) {
 		return key, nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read key of approvals: %w", err)
+		return nil, fmt.Errorf("read approval key: %w", err)
 	}
 	key = make([]byte, approvalKeySize)
 	if _, err := rand.Read(key); err != nil {
-		return nil, fmt.Errorf("make key of approvals: %w", err)
+		return nil, fmt.Errorf("generate approval key: %w", err)
 	}
 	if err := os.WriteFile(path, key, 0o600); err != nil {
-		return nil, fmt.Errorf("keep key of approvals: %w", err)
+		return nil, fmt.Errorf("write approval key: %w", err)
 	}
 	return key, nil
 }

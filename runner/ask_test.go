@@ -28,29 +28,29 @@ func TestApprovalKeys(t *testing.T) {
 	a, b := ref(1, 1, 7), ref(1, 1, 8)
 	keys := n.r.approvalKeys(a, jobWithManualSteps())
 	if names := slices.Sorted(maps.Keys(keys)); !slices.Equal(names, []string{"ship", "undo"}) || keys["ship"] == keys["undo"] {
-		t.Errorf("keys are %v", keys)
+		t.Errorf("keys = %v, want distinct keys for ship and undo", keys)
 	}
 	if other := n.r.approvalKeys(b, jobWithManualSteps()); other["ship"] == keys["ship"] {
-		t.Error("another token's key is the same")
+		t.Error("attempts with different tokens have the same key")
 	}
 	if none := n.r.approvalKeys(a, &pipeline.Job{Steps: []pipeline.Step{{Name: "test"}}}); none != nil {
-		t.Errorf("a job that asks nobody has %v", none)
+		t.Errorf("job without manual steps has keys %v", none)
 	}
 	n.shutdown()
 	n.start()
 	if again := n.r.approvalKeys(a, jobWithManualSteps()); !maps.Equal(again, keys) {
-		t.Error("the keys are others after a restart")
+		t.Error("keys changed after a restart")
 	}
 	n.shutdown()
 	path := filepath.Join(n.dir, "approvals.key")
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the key's file: %v, %v", info, err)
+		t.Errorf("stat key file = %v, %v; want mode 0600", info, err)
 	}
 	if err := os.WriteFile(path, []byte("torn"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if key, err := loadApprovalKey(n.dir); err != nil || len(key) != approvalKeySize {
-		t.Errorf("a torn key is not made anew: %d bytes, %v", len(key), err)
+		t.Errorf("truncated key was not regenerated: %d bytes, %v", len(key), err)
 	}
 }
 
@@ -64,7 +64,7 @@ type flakyRun struct {
 func (d *flakyRun) Decide(_ context.Context, decision executor.Decision) error {
 	if d.failures > 0 {
 		d.failures--
-		return errors.New("it does not answer")
+		return errors.New("no response")
 	}
 	d.received = append(d.received, decision)
 	return nil
@@ -79,17 +79,17 @@ func TestDeliverDecisions(t *testing.T) {
 	task := executor.Task{Ref: a.ref, Approvals: n.r.approvalKeys(a.ref, jobWithManualSteps())}
 	run := &flakyRun{failures: 1}
 	if got := n.r.deliverDecisions(t.Context(), a, task, run, 0); got != 0 || len(run.received) > 0 {
-		t.Errorf("what was not heard counts as handed in: %d, %v", got, run.received)
+		t.Errorf("failed delivery was counted: %d, %v", got, run.received)
 	}
 	if got := n.r.deliverDecisions(t.Context(), a, task, run, 0); got != 2 {
-		t.Errorf("handed in %d of 2", got)
+		t.Errorf("delivered %d decisions, want 2", got)
 	}
 	if got := n.r.deliverDecisions(t.Context(), a, task, run, 2); got != 2 {
-		t.Errorf("a second time: %d", got)
+		t.Errorf("repeated call returned %d, want 2", got)
 	}
 	want := []executor.Decision{{Step: "ship", Approve: true, By: "ann", Key: task.Approvals["ship"]}, {Step: "undo", By: "bob"}}
 	if !slices.Equal(run.received, want) {
-		t.Errorf("heard %+v, want %+v", run.received, want)
+		t.Errorf("received %+v, want %+v", run.received, want)
 	}
 	n.shutdown()
 }

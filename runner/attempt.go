@@ -15,7 +15,7 @@ import (
 
 var (
 	errStopped  = errors.New("stopped")
-	errDetached = errors.New("left for the next start of narwhal")
+	errDetached = errors.New("left running for the next start of narwhal")
 )
 
 // attempt is an attempt on this node that is not yet closed.
@@ -132,7 +132,7 @@ func (r *Runner) perform(a *attempt, sysLog *systemLog, adopted bool) (fsm.Outco
 		// Planning has no side effects, so it is simply repeated after a restart.
 		o, err = r.plan(a, sysLog)
 	case a.work.Spec == nil:
-		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "the leader gave no steps to run"}, nil
+		return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "the leader sent a job without steps"}, nil
 	case adopted:
 		o, err = r.resume(a, sysLog)
 	default:
@@ -188,7 +188,7 @@ func (r *Runner) runJob(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 
 func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error {
 	if err := os.MkdirAll(t.Workspace, 0o755); err != nil { // readable by the container user; the parent is private
-		return fmt.Errorf("make workspace: %w", err)
+		return fmt.Errorf("create workspace: %w", err)
 	}
 	if a.work.Spec.Clone.Skip {
 		return nil
@@ -204,7 +204,7 @@ func (r *Runner) checkout(a *attempt, t executor.Task, sysLog *systemLog) error 
 func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 	t := r.task(a)
 	if err := r.decryptCredentials(&t); err != nil { // needed only to start the job and to mask test reports
-		r.log.Warn("open secrets of adopted attempt", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot decrypt the secrets of an adopted attempt", "attempt", a.ref.String(), "error", err)
 	}
 	sysLog.maskSecrets(t)
 	for deadline := time.Now().Add(r.cfg.Adopt); ; {
@@ -215,7 +215,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 				r.outbox.put(link.Report{Ref: a.ref, Started: true})
 			}
 			r.mu.Unlock()
-			sysLog.logf("narwhal was restarted on this node (start %d) and goes on with the job", r.cfg.Node.Incarnation)
+			sysLog.logf("narwhal was restarted on this node (start %d); resuming the job", r.cfg.Node.Incarnation)
 			return r.wait(a, t, run, sysLog)
 		}
 		if errors.Is(err, executor.ErrGone) && r.neverStarted(a, t) {
@@ -223,9 +223,9 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		}
 		if errors.Is(err, executor.ErrGone) || a.ctx.Err() != nil || time.Now().After(deadline) {
 			return fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost,
-				Message: fmt.Sprintf("narwhal was restarted on this node while the job ran, and it could not be adopted: %v", err)}, nil
+				Message: fmt.Sprintf("narwhal was restarted on this node while the job ran, and could not resume it: %v", err)}, nil
 		}
-		r.log.Warn("adopt attempt, trying again", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot adopt attempt; retrying", "attempt", a.ref.String(), "error", err)
 		pause(a.ctx, time.Second)
 	}
 }
@@ -247,7 +247,7 @@ func (r *Runner) startFromScratch(a *attempt, sysLog *systemLog) (fsm.Outcome, e
 		a.cancelPrep(errStopped)
 	}
 	r.mu.Unlock()
-	sysLog.logf("narwhal was restarted on this node (start %d) before the job began", r.cfg.Node.Incarnation)
+	sysLog.logf("narwhal was restarted on this node (start %d) before the job started", r.cfg.Node.Incarnation)
 	if err := removeTree(r.workspace(a.ref), r.trashDir()); err != nil {
 		return fsm.Outcome{}, fmt.Errorf("clear workspace: %w", err)
 	}
@@ -277,7 +277,7 @@ func (r *Runner) wait(a *attempt, t executor.Task, run executor.Run, sysLog *sys
 	o, err := run.Wait(a.ctx)
 	r.setRun(a, nil)
 	if err != nil {
-		return fsm.Outcome{}, fmt.Errorf("lost sight of the job: %w", err)
+		return fsm.Outcome{}, fmt.Errorf("lost contact with the job: %w", err)
 	}
 	return r.archives.collect(a.ctx, t, o, sysLog.logf)
 }
@@ -289,7 +289,7 @@ func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, grace t
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		r.log.Warn("stop attempt, trying again", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot stop attempt; retrying", "attempt", a.ref.String(), "error", err)
 		pause(ctx, time.Second)
 	}
 }
@@ -316,11 +316,11 @@ func (r *Runner) finish(a *attempt, o fsm.Outcome, sysLog *systemLog) (retained 
 	if report {
 		sysLog.logf("%s", formatOutcome(result))
 	} else {
-		sysLog.logf("superseded: the job runs elsewhere, this result does not count")
+		sysLog.logf("superseded: the job was reassigned, so this result is discarded")
 	}
 	if report && r.shouldRetain(a, result) {
 		retained = r.retain(a)
-		sysLog.logf("it can be looked into for %s: narwhal shell %s", r.cfg.KeepFailed, a.ref.Job)
+		sysLog.logf("the failed job is kept for %s; inspect it with: narwhal shell %s", r.cfg.KeepFailed, a.ref.Job)
 	}
 	result.LogBytes = sysLog.close()
 	if retained == nil {

@@ -54,7 +54,7 @@ func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, log
 		}
 	}
 	if err := writePendingCaches(*t, save); err != nil {
-		return fmt.Errorf("note caches: %w", err)
+		return fmt.Errorf("record pending caches: %w", err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func indexKey(c pipeline.Cache, key string) string {
 func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache, restore []string, logf logFunc) (exact bool, err error) {
 	e, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
 	if err == nil && !found {
-		logf("%s: there is none yet", want.Name)
+		logf("%s: not found", want.Name)
 		return false, nil
 	}
 	if err == nil {
@@ -97,15 +97,15 @@ func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pi
 	case ctx.Err() != nil:
 		return false, ctx.Err()
 	case errors.Is(err, ErrNoBlob):
-		logf("%s: it is lost, and will be made anew: %v", want.Name, err)
-		k.warnOnError("forget lost cache", e, k.caches.Drop(ctx, e))
+		logf("%s: the archive is lost and will be rebuilt: %v", want.Name, err)
+		k.warnOnError("cannot delete the entry of a lost cache", e, k.caches.Drop(ctx, e))
 		return false, nil
 	case err != nil:
-		logf("%s: it could not be had: %v", want.Name, err)
+		logf("%s: cannot fetch: %v", want.Name, err)
 		return false, nil
 	}
 	if k.now().Sub(e.UsedAt) > time.Hour {
-		k.warnOnError("note use of cache", e, k.caches.Used(ctx, e))
+		k.warnOnError("cannot record cache use", e, k.caches.Used(ctx, e))
 	}
 	name := want.Name
 	if exact = e.Key == want.Key; !exact {
@@ -127,7 +127,7 @@ func (k *archiveTransfer) warnOnError(msg string, e fsm.CacheEntry, err error) {
 func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, logf logFunc) {
 	save, err := readPendingCaches(t)
 	if err != nil {
-		logf("caches are not saved: %v", err)
+		logf("cannot save caches: %v", err)
 		return
 	}
 	for _, c := range save {
@@ -136,7 +136,7 @@ func (k *archiveTransfer) collectCaches(ctx context.Context, t executor.Task, lo
 		case ctx.Err() != nil:
 			return
 		case err != nil && !errors.Is(err, fs.ErrNotExist): // the supervisor logs an empty cache
-			logf("%s is not saved: %v", c.Name, err)
+			logf("cannot save %s: %v", c.Name, err)
 		}
 	}
 }

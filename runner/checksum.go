@@ -60,7 +60,7 @@ func (c *checksums) sum(ctx context.Context, pattern string) (string, error) {
 		return "", ctx.Err()
 	}
 	if err != nil {
-		c.logf("cache: no checksum of %s: %v", pattern, err)
+		c.logf("cache: cannot compute the checksum of %s: %v", pattern, err)
 		sum = noChecksum
 	}
 	if c.cached == nil {
@@ -88,7 +88,7 @@ func (c *checksums) compute(ctx context.Context, pattern string) (sum string, er
 			continue // such as a directory that matches the pattern
 		}
 		if files++; files > maxChecksumFiles {
-			return "", fmt.Errorf("it names more than %d files", maxChecksumFiles)
+			return "", fmt.Errorf("more than %d files match", maxChecksumFiles)
 		}
 		n, err := hashFile(ctx, h, root, path, remaining)
 		if err != nil {
@@ -97,7 +97,7 @@ func (c *checksums) compute(ctx context.Context, pattern string) (sum string, er
 		remaining -= n
 	}
 	if files == 0 {
-		return "", errors.New("the checkout has no such file")
+		return "", errors.New("no matching file in the workspace")
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16]), nil
 }
@@ -112,7 +112,7 @@ func hashFile(ctx context.Context, h hash.Hash, root *os.Root, path string, limi
 	fileHash := sha256.New()
 	n, err = io.Copy(fileHash, io.LimitReader(contextReader{ctx, f}, limit+1))
 	if err == nil && n > limit {
-		err = fmt.Errorf("its files have more than %d bytes", maxChecksumBytes)
+		err = fmt.Errorf("the matching files are larger than %d bytes in total", maxChecksumBytes)
 	}
 	fmt.Fprintf(h, "%q %x\n", path, fileHash.Sum(nil)) // writing to a hash cannot fail
 	return n, err

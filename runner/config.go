@@ -105,7 +105,7 @@ func (c *Config) setDefaults() {
 	}
 	if c.Unseal == nil {
 		c.Unseal = func(_, name string, _ []byte) (string, error) {
-			return "", fmt.Errorf("secret %s: this node has no key", name)
+			return "", fmt.Errorf("secret %s: this node has no decryption key", name)
 		}
 	}
 	if c.SecretHelp == nil {
@@ -134,14 +134,14 @@ func (c *Config) setDefaults() {
 func (c *Config) Validate() error {
 	switch {
 	case c.Dir == "" || c.Node.ID == "":
-		return fmt.Errorf("runner: a data directory and a node ID are needed")
+		return fmt.Errorf("runner: a data directory and a node ID are required")
 	case c.Leader == nil || c.Checkout == nil || c.Executor == nil || c.Log == nil:
-		return fmt.Errorf("runner: leader, checkout, executor and log are needed")
+		return fmt.Errorf("runner: leader, checkout, executor and log are required")
 	case c.Lease+c.FenceGrace >= c.Lost:
-		return fmt.Errorf("runner: the lease (%v) and its grace (%v) must end before the leader counts the node lost (%v)",
+		return fmt.Errorf("runner: the lease (%v) plus its grace period (%v) must be shorter than the node loss timeout (%v)",
 			c.Lease, c.FenceGrace, c.Lost)
 	case c.Lease <= 2*c.Beat:
-		return fmt.Errorf("runner: the lease (%v) must be longer than two beats (%v)", c.Lease, c.Beat)
+		return fmt.Errorf("runner: the lease (%v) must be longer than two heartbeat intervals (%v each)", c.Lease, c.Beat)
 	}
 	return nil
 }

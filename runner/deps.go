@@ -67,7 +67,7 @@ type LogReplicator interface {
 }
 
 // ErrNoLog is returned when this node has no log for an attempt.
-var ErrNoLog = errors.New("this node has no log of it")
+var ErrNoLog = errors.New("log not found on this node")
 
 // causeError is an error that determines the attempt's failure cause, such as a failed image pull.
 type causeError interface {

@@ -28,7 +28,7 @@ func Detect(dataDir string) (pipeline.Resources, error) {
 	}
 	free, err := disk.Usage(dataDir)
 	if err != nil {
-		return pipeline.Resources{}, fmt.Errorf("measure disk below %s: %w", dataDir, err)
+		return pipeline.Resources{}, fmt.Errorf("measure disk space of %s: %w", dataDir, err)
 	}
 	cpus, err := cpu.Counts(true)
 	if err != nil || cpus == 0 {

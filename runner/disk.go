@@ -22,13 +22,13 @@ func ParseWatermark(text string) (Watermark, error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
 		n, err := strconv.Atoi(percent)
 		if err != nil || n < 1 || n > 99 {
-			return Watermark{}, fmt.Errorf("want a share in use from 1%% to 99%%, or a size that stays free")
+			return Watermark{}, fmt.Errorf("must be a percentage in use from 1%% to 99%%, or an amount of free space such as 20Gi")
 		}
 		return Watermark{Percent: n}, nil
 	}
 	size, err := pipeline.ParseSize(text)
 	if err == nil && size <= 0 {
-		err = fmt.Errorf("want more than 0")
+		err = fmt.Errorf("must be greater than 0")
 	}
 	return Watermark{Free: size}, err
 }
@@ -60,7 +60,7 @@ type Watermarks struct {
 func (m Watermarks) Validate() error {
 	if m.High.Percent > 0 && m.Low.Percent > 0 && m.Low.Percent >= m.High.Percent ||
 		m.High.Percent == 0 && m.Low.Percent == 0 && m.Low.Free < m.High.Free {
-		return fmt.Errorf("the low mark of the disk (%s) must leave more free than the high one (%s)", m.Low, m.High)
+		return fmt.Errorf("the low disk watermark (%s) must leave more free space than the high watermark (%s)", m.Low, m.High)
 	}
 	return nil
 }

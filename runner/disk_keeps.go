@@ -187,7 +187,7 @@ func (h *imageInventory) refresh(ctx context.Context) {
 	defer h.mu.Unlock()
 	if err != nil {
 		if !h.failed && ctx.Err() == nil {
-			h.warn("list images", "error", err)
+			h.warn("cannot list images", "error", err)
 		}
 		h.failed = true
 		return

@@ -23,7 +23,7 @@ func smallDisk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Fatalf("a small file system takes the right to mount one: %v", err)
+		t.Fatalf("mount tmpfs (needs permission to mount): %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {
@@ -135,39 +135,39 @@ func TestDiskFillsUp(t *testing.T) {
 
 	// With 24 MiB of blobs and 8 MiB of logs, 25 MiB more brings usage to 89%, so 14% must be evicted.
 	fill(t, work, 25*mib)
-	n.leader.await(t, "the old log and the oldest blob to go", func() bool {
+	n.leader.await(t, "the old log and the oldest blob to be evicted", func() bool {
 		_, err := os.Stat(old)
 		return errors.Is(err, os.ErrNotExist) && !store.Has(blobs[0])
 	})
 	if !store.Has(blobs[1]) || !store.Has(blobs[2]) {
-		t.Error("more has gone than had to")
+		t.Error("evicted more than necessary")
 	}
 	if n.r.disk.Full() {
-		t.Error("it is full with room on it")
+		t.Error("disk is reported full after a successful eviction")
 	}
 
 	// Another 29 MiB is more than eviction can free.
 	fill(t, filepath.Join(n.r.workspace(a), "more"), 29*mib)
-	n.leader.await(t, "the leader to hear that the disk is full", func() bool { return n.leader.load.DiskFull && !store.Has(blobs[2]) })
+	n.leader.await(t, "a heartbeat that reports a full disk", func() bool { return n.leader.load.DiskFull && !store.Has(blobs[2]) })
 	n.leader.check(func() { n.leader.disconnect() })
-	n.leader.await(t, "a hello that says so too", func() bool {
+	n.leader.await(t, "a hello that reports a full disk", func() bool {
 		return len(n.leader.hellos) > 1 && n.leader.hellos[len(n.leader.hellos)-1].DiskFull
 	})
-	n.leader.await(t, "the others to hear that the disk is full", full.Load)
+	n.leader.await(t, "Config.Full to be called", full.Load)
 	n.exec.check(func() {
 		if !n.exec.prewarmDisabled {
-			t.Error("the executor has not heard that there is no room for what it makes ahead")
+			t.Error("pre-warming was not disabled")
 		}
 	})
 	for _, path := range []string{work, young} {
 		if _, err := os.Stat(path); err != nil {
-			t.Errorf("what is in use, or fresh, has gone: %v", err)
+			t.Errorf("a file that is in use or recent was evicted: %v", err)
 		}
 	}
 	// Each transition is logged once. On a slow host the disk may briefly recover while the file grows.
-	const fullMsg, recoveredMsg = "the disk is full: this node takes no jobs until there is room (75% in use)", "there is room on the disk again"
+	const fullMsg, recoveredMsg = "disk is full; not accepting jobs until the low watermark is reached (75% in use)", "disk has free space again"
 	if full, recovered := logs.count(fullMsg), logs.count(recoveredMsg); full != recovered+1 {
-		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, recovered)
+		t.Errorf("logged %d full and %d recovered messages, want one more full than recovered", full, recovered)
 	}
 
 	// Between the watermarks, the disk stays full until the job ends.
@@ -176,18 +176,18 @@ func TestDiskFillsUp(t *testing.T) {
 	}
 	var seen uint64
 	n.leader.check(func() { seen = n.leader.beats })
-	n.leader.await(t, "more beats", func() bool { return n.leader.beats > seen+5 })
+	n.leader.await(t, "more heartbeats", func() bool { return n.leader.beats > seen+5 })
 	n.leader.check(func() {
 		if !n.leader.load.DiskFull {
-			t.Error("it takes jobs again between the marks")
+			t.Error("node accepts jobs again between the watermarks")
 		}
 	})
 	n.exec.exit(a, passed())
-	n.leader.await(t, "the leader to hear that there is room", func() bool { return !n.leader.load.DiskFull })
+	n.leader.await(t, "a heartbeat that reports free space", func() bool { return !n.leader.load.DiskFull })
 	if full, recovered := logs.count(fullMsg), logs.count(recoveredMsg); full != recovered {
-		t.Errorf("it was said %d times that the disk is full, and %d times that there is room", full, recovered)
+		t.Errorf("logged %d full and %d recovered messages, want equal counts", full, recovered)
 	}
-	n.exec.await(t, "the executor to hear that there is room", func() bool { return !n.exec.prewarmDisabled })
+	n.exec.await(t, "pre-warming to be enabled again", func() bool { return !n.exec.prewarmDisabled })
 	n.awaitAllClosed()
 	n.shutdown()
 }
@@ -231,23 +231,23 @@ func TestImagesAreReportedAndEvicted(t *testing.T) {
 		c.Marks = Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Free: 20 * mib}}
 	}
 	n.start()
-	n.leader.await(t, "the leader to hear of them", func() bool {
+	n.leader.await(t, "the images to be reported", func() bool {
 		return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"})
 	})
 	m.update(func() { m.names = append(m.names, "busybox:1", "go:1") })
-	n.leader.await(t, "the leader to hear of more", func() bool {
+	n.leader.await(t, "the new images to be reported", func() bool {
 		return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest", "busybox:1", "go:1"})
 	})
-	m.update(func() { m.listErr = errors.New("the engine is away") })
+	m.update(func() { m.listErr = errors.New("engine unavailable") })
 	n.leader.check(func() { n.leader.disconnect() })
-	n.leader.await(t, "a hello with what is known", func() bool {
+	n.leader.await(t, "a hello with the cached image list", func() bool {
 		return len(n.leader.hellos) > 1 && len(n.leader.hellos[len(n.leader.hellos)-1].Images) == 4
 	})
 	m.update(func() { m.listErr = nil })
 
 	// 32 MiB of images and 25 MiB of other files fill 89% of the disk, so two images are evicted.
 	fill(t, filepath.Join(m.root, "foreign"), 25*mib)
-	n.leader.await(t, "two images to go", func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
+	n.leader.await(t, "two images to be evicted", func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
 	n.shutdown()
 }
 
@@ -273,15 +273,15 @@ func TestImageEvictionSource(t *testing.T) {
 		return items
 	}
 	if got := list(lruImageExecutor{plain, at, false}); !slices.Equal(got, []Evictable{{Used: at}}) {
-		t.Errorf("the shelf has %v", got)
+		t.Errorf("known last use: listed %v", got)
 	}
 	if got := list(lruImageExecutor{plain, at, true}); len(got) != 0 {
-		t.Errorf("with nothing to remove it has %v", got)
+		t.Errorf("no removable image: listed %v, want none", got)
 	}
 	if got := list(plain); len(got) != 1 || got[0].Bytes != 0 || time.Since(got[0].Used) < defaultImageAge {
-		t.Errorf("where it isn't known it has %v", got)
+		t.Errorf("unknown last use: listed %v, want one item with the default age", got)
 	}
 	if newImageInventory(newFakeExecutor(), nil).store != nil {
-		t.Error("an executor without images has some")
+		t.Error("executor without images has an image store")
 	}
 }

@@ -16,7 +16,7 @@ func TestParseWatermark(t *testing.T) {
 	}
 	for _, text := range []string{"", "%", "0%", "100%", "-1%", "8.5%", "85 %", "full", "0", "-1Gi"} {
 		if got, err := ParseWatermark(text); err == nil {
-			t.Errorf("%q is taken as %+v", text, got)
+			t.Errorf("ParseWatermark(%q) = %+v, want an error", text, got)
 		}
 	}
 	percent := func(n int) Watermark { return Watermark{Percent: n} }
@@ -57,24 +57,24 @@ func TestAssessDisk(t *testing.T) {
 		free  int64
 		full  bool
 	}{
-		{"no marks", Watermarks{}, 999, full, 0, false},
+		{"no watermarks", Watermarks{}, 999, full, 0, false},
 		{"plenty", percents, 100, normal, 0, false},
-		{"between the marks nothing goes", percents, 800, normal, 0, false},
-		{"at the high mark", percents, 850, normal, 0, false},
-		{"above it", percents, 860, normal, 110, false},
-		{"far above it jobs are refused at once", percents, 960, normal, 210, true},
-		{"above it with nothing more to remove", percents, 860, evicted, 0, true},
-		{"full, and it goes on until the low mark", percents, 800, full, 50, true},
-		{"between, with a job that may free more", percents, 800, fullEvicted, 0, true},
-		{"between, and nothing runs that would", percents, 800, fullIdle, 0, false},
-		{"above, and nothing runs", percents, 860, fullIdle, 0, true},
-		{"at the low mark it ends", percents, 750, full, 0, false},
-		{"at the low mark after clearing", percents, 750, fullEvicted, 0, false},
-		{"sizes: enough is free", sizes, 900, normal, 0, false},
-		{"sizes: too little is free", sizes, 901, normal, 201, false},
-		{"sizes: nothing is free", sizes, 1000, normal, 300, true},
-		{"a low mark above the high one is that one", Watermarks{High: Watermark{Percent: 50}, Low: Watermark{Free: 1}}, 600, normal, 100, false},
-		{"more to be free than there is", Watermarks{High: Watermark{Free: 2000}, Low: Watermark{Free: 3000}}, 10, normal, 10, false},
+		{"between the watermarks", percents, 800, normal, 0, false},
+		{"at the high watermark", percents, 850, normal, 0, false},
+		{"above the high watermark", percents, 860, normal, 110, false},
+		{"far above the high watermark: full immediately", percents, 960, normal, 210, true},
+		{"above the high watermark after eviction", percents, 860, evicted, 0, true},
+		{"full: evict down to the low watermark", percents, 800, full, 50, true},
+		{"between the watermarks with a running job", percents, 800, fullEvicted, 0, true},
+		{"between the watermarks and idle", percents, 800, fullIdle, 0, false},
+		{"above the high watermark and idle", percents, 860, fullIdle, 0, true},
+		{"at the low watermark", percents, 750, full, 0, false},
+		{"at the low watermark after eviction", percents, 750, fullEvicted, 0, false},
+		{"sizes: enough free space", sizes, 900, normal, 0, false},
+		{"sizes: too little free space", sizes, 901, normal, 201, false},
+		{"sizes: no free space", sizes, 1000, normal, 300, true},
+		{"low watermark is capped at the high one", Watermarks{High: Watermark{Percent: 50}, Low: Watermark{Free: 1}}, 600, normal, 100, false},
+		{"watermarks larger than the disk", Watermarks{High: Watermark{Free: 2000}, Low: Watermark{Free: 3000}}, 10, normal, 10, false},
 	} {
 		if free, isFull := assessDisk(diskUsage{1000, c.used}, c.marks, c.s); free != c.free || isFull != c.full {
 			t.Errorf("%s: free %d, full %v; want %d, %v", c.name, free, isFull, c.free, c.full)
@@ -95,14 +95,14 @@ func TestSplitEviction(t *testing.T) {
 		free    int64
 		want    []int64
 	}{
-		{"nothing there", [][]Evictable{nil, nil}, 10, []int64{0, 0}},
-		{"nothing to do", [][]Evictable{mirrors, files}, 0, []int64{0, 0}},
-		{"the oldest alone", [][]Evictable{mirrors, files}, 20, []int64{20, 0}},
-		{"in turn", [][]Evictable{mirrors, files}, 31, []int64{20, 15}},
-		{"and back to the first", [][]Evictable{mirrors, files}, 36, []int64{30, 15}},
-		{"all there is", [][]Evictable{mirrors, files}, 1000, []int64{30, 115}},
-		{"an image that is the oldest goes alone", [][]Evictable{mirrors, files, image(0)}, 1000, []int64{0, 0, 1}},
-		{"those that are older than an image go first", [][]Evictable{mirrors, files, image(3)}, 1000, []int64{20, 10, 0}},
+		{"no items", [][]Evictable{nil, nil}, 10, []int64{0, 0}},
+		{"nothing to free", [][]Evictable{mirrors, files}, 0, []int64{0, 0}},
+		{"oldest item only", [][]Evictable{mirrors, files}, 20, []int64{20, 0}},
+		{"two sources", [][]Evictable{mirrors, files}, 31, []int64{20, 15}},
+		{"first source again", [][]Evictable{mirrors, files}, 36, []int64{30, 15}},
+		{"all items", [][]Evictable{mirrors, files}, 1000, []int64{30, 115}},
+		{"oldest item has unknown size", [][]Evictable{mirrors, files, image(0)}, 1000, []int64{0, 0, 1}},
+		{"stops before an item of unknown size", [][]Evictable{mirrors, files, image(3)}, 1000, []int64{20, 10, 0}},
 	} {
 		if got := splitEviction(c.shelves, c.free); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -136,11 +136,11 @@ func TestPrewarmingStopsOnLowDiskSpace(t *testing.T) {
 		want        []string
 	}{
 		{"plenty", 100, 100, 0, nil},
-		{"above the mark, cleared at once", 100, 860, 200, []string{"none", "clear", "room"}},
-		{"above the mark, and nothing goes", 100, 860, 0, []string{"none", "clear"}},
-		{"still, and the other disk too", 900, 860, 0, nil},
-		{"the other one only", 900, 100, 0, nil},
-		{"full until the low mark", 800, 100, 0, nil},
+		{"above the watermark, eviction succeeds", 100, 860, 200, []string{"none", "clear", "room"}},
+		{"above the watermark, nothing to evict", 100, 860, 0, []string{"none", "clear"}},
+		{"both disks above the watermark", 900, 860, 0, nil},
+		{"only the other disk above the watermark", 900, 100, 0, nil},
+		{"full until the low watermark", 800, 100, 0, nil},
 		{"room", 700, 100, 0, []string{"room"}},
 	} {
 		events, used["/a"], used["/b"], freed = nil, step.a, step.b, step.freed

@@ -65,7 +65,7 @@ func (d *diskMonitor) check(ctx context.Context) {
 	}
 	for _, p := range d.filesystems(ctx) {
 		if err := d.lookAt(ctx, p); err != nil && ctx.Err() == nil {
-			d.log.Warn("keep room on the disk", "path", p.path, "error", err)
+			d.log.Warn("disk space check failed", "path", p.path, "error", err)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) e
 		total += freed
 	}
 	if total > 0 {
-		d.log.Info("made room on the disk", "path", p.path, "freed", formatBytes(total))
+		d.log.Info("freed disk space", "path", p.path, "freed", formatBytes(total))
 	}
 	return ctx.Err()
 }
@@ -128,7 +128,7 @@ func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, 
 	for i, source := range sources {
 		var err error
 		if lists[i], err = source.List(ctx); err != nil && ctx.Err() == nil {
-			d.log.Warn("look for what can go", "kind", source.Name, "error", err)
+			d.log.Warn("cannot list evictable data", "kind", source.Name, "error", err)
 		}
 	}
 	for i, bytes := range splitEviction(lists, free) {
@@ -143,7 +143,7 @@ func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, 
 		}
 		n, err := sources[i].Free(ctx, bytes)
 		if err != nil && ctx.Err() == nil {
-			d.log.Warn("make room on the disk", "kind", sources[i].Name, "error", err)
+			d.log.Warn("cannot free disk space", "kind", sources[i].Name, "error", err)
 		}
 		freed += n
 		if n >= bytes {
@@ -183,11 +183,11 @@ func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
 	}
 	if !full {
 		delete(d.full, path)
-		d.log.Info("there is room on the disk again: this node takes jobs", "path", path, "used", l.String())
+		d.log.Info("disk has free space again; accepting jobs", "path", path, "used", l.String())
 		return
 	}
 	d.full[path] = true
-	d.log.Warn(fmt.Sprintf("the disk is full: this node takes no jobs until there is room (%s)", d.marks.Low), "path", path, "used", l.String())
+	d.log.Warn(fmt.Sprintf("disk is full; not accepting jobs until the low watermark is reached (%s)", d.marks.Low), "path", path, "used", l.String())
 }
 
 // measureDisk returns the usage of the file system that holds path. Space reserved for root counts as neither used

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotRunning is returned by Enter when the attempt is neither running nor retained on this node.
-var ErrNotRunning = errors.New("it does not run on this node; one that has failed is there for as long as --keep-failed says")
+var ErrNotRunning = errors.New("the job is not running on this node; failed jobs are kept only for the duration set by --keep-failed")
 
 // setRun records the attempt's executor run. Shells can be opened while it is not nil.
 func (r *Runner) setRun(a *attempt, run executor.Run) {
@@ -36,5 +36,5 @@ func (r *Runner) Enter(ctx context.Context, job fsm.JobID, n int) (io.ReadWriteC
 	if k := r.retained.find(func(k *retainedJob) bool { return k.Ref.Job == job && k.Ref.N == n }); k != nil {
 		return r.enterRetained(ctx, k)
 	}
-	return nil, fmt.Errorf("enter job %s, attempt %d: %w", job, n, ErrNotRunning)
+	return nil, fmt.Errorf("open shell in job %s, attempt %d: %w", job, n, ErrNotRunning)
 }

@@ -65,7 +65,7 @@ func (b *monitor) await(t *testing.T, what string, ok func() bool) {
 		case <-changed:
 		case <-time.After(5 * time.Millisecond): // ok may also read state that this monitor does not guard
 		case <-limit:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func (m *fakeExecutor) Start(ctx context.Context, t executor.Task) (executor.Run
 	m.update(func() {
 		for ref, other := range m.runs {
 			if ref.Job == t.Ref.Job && !other.finished {
-				m.violations = append(m.violations, fmt.Sprintf("%s was started while %s runs", t.Ref, ref))
+				m.violations = append(m.violations, fmt.Sprintf("%s was started while %s was running", t.Ref, ref))
 			}
 		}
 		if m.started[t.Ref]++; m.started[t.Ref] > 1 {
@@ -364,7 +364,7 @@ func (f *fakeCheckout) Changed(context.Context, fsm.Commit) ([]string, bool, err
 }
 
 func (f *fakeCheckout) Describe(context.Context, fsm.Commit) (message, author string, err error) {
-	return "what it does", "otter", nil
+	return "commit subject", "otter", nil
 }
 
 func (f *fakeCheckout) ObjectsDir(fsm.Commit) string { return "/objects" }

@@ -29,7 +29,7 @@ func (r *Runner) migrateDir(ref fsm.AttemptRef) error {
 	}
 	err := os.Rename(r.dir(fsm.AttemptRef{Job: ref.Job, N: ref.N}), name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("rename the folder of attempt %s: %w", ref, err)
+		return fmt.Errorf("rename the directory of attempt %s: %w", ref, err)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // errDiskHung closes the stream to the leader when the disk hangs.
-var errDiskHung = errors.New("this node's disk does not answer")
+var errDiskHung = errors.New("this node's disk is not responding")
 
 // hangDetector detects a disk on which writes neither succeed nor fail. Such a node cannot start attempts or report
 // outcomes. Heartbeats do not need the disk, so the node would keep its jobs and be assigned more. It therefore
@@ -33,7 +33,7 @@ func (h *hangDetector) run(ctx context.Context) error {
 			continue
 		}
 		for ctx.Err() == nil && !h.probeInTime() { // a late response does not count as recovery
-			h.log.Warn("the disk answers, but too late")
+			h.log.Warn("disk responded after the timeout")
 		}
 		h.markRecovered()
 	}
@@ -49,7 +49,7 @@ func (h *hangDetector) probeInTime() bool {
 		h.markHung()
 	})
 	if err := h.probe(); err != nil { // an error is a response; real writes will report it
-		h.log.Debug("probe the disk", "error", err)
+		h.log.Debug("disk probe failed", "error", err)
 	}
 	if timer.Stop() {
 		return true
@@ -66,7 +66,7 @@ func (h *hangDetector) markHung() {
 	h.recovered = make(chan struct{})
 	h.mu.Unlock()
 	h.notify(true) // before logging, which may block on the same disk
-	h.log.Error("the disk takes nothing: this node falls silent, for its jobs to run elsewhere", "for", h.timeout)
+	h.log.Error("disk is not responding; stopping heartbeats so that jobs are rescheduled", "for", h.timeout)
 }
 
 func (h *hangDetector) markRecovered() {

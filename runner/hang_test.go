@@ -22,7 +22,7 @@ func TestHangDetector(t *testing.T) {
 		"full":            {err: syscall.ENOSPC},
 		"idle":            {idle: true, takes: []time.Duration{60}},
 		"hanging":         {takes: []time.Duration{60}, from: 20, to: 65},
-		"late, each time": {takes: []time.Duration{20, 20, 20, 3}, from: 20, to: 68},
+		"repeatedly late": {takes: []time.Duration{20, 20, 20, 3}, from: 20, to: 68},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestHangDetector(t *testing.T) {
 				for second := range 100 {
 					synctest.Wait()
 					if got, want := h.hanging() != nil, second >= c.from && second < c.to; got != want {
-						t.Fatalf("after %d s it hangs: %v, want %v", second, got, want)
+						t.Fatalf("after %d s: hung = %v, want %v", second, got, want)
 					}
 					time.Sleep(time.Second)
 				}
@@ -54,7 +54,7 @@ func TestHangDetector(t *testing.T) {
 // A node with a hung disk stops its heartbeats only if other nodes could run its job. A single node would lose the
 // attempt for no benefit.
 func TestHungDiskStopsHeartbeats(t *testing.T) {
-	for name, others := range map[string]bool{"among others": true, "alone": false} {
+	for name, others := range map[string]bool{"with other nodes": true, "alone": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, unblock := context.WithCancel(t.Context())
@@ -74,11 +74,11 @@ func TestHungDiskStopsHeartbeats(t *testing.T) {
 				}
 				time.Sleep(30 * time.Second) // detection takes 20 s
 				if contact := contactWithin(time.Minute); contact == others {
-					t.Errorf("the leader hears of the node: %v, want %v", contact, !others)
+					t.Errorf("node contacted the leader = %v, want %v", contact, !others)
 				}
 				unblock()
 				if !contactWithin(10 * time.Second) {
-					t.Error("the disk answers, and the node is silent")
+					t.Error("heartbeats did not resume after the disk recovered")
 				}
 				n.shutdown()
 			})

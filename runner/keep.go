@@ -42,7 +42,7 @@ type Caches interface {
 }
 
 // ErrNoBlob is returned when no node has a blob.
-var ErrNoBlob = errors.New("no node has it any more")
+var ErrNoBlob = errors.New("no node has a copy")
 
 // ArchiveLimits are the maximum sizes, in bytes, of the archives that one job may save. Zero selects the default.
 type ArchiveLimits struct {
@@ -82,7 +82,7 @@ func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, log
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil { // readable by the container user; the parent is private
-		return fmt.Errorf("make folder for archives: %w", err)
+		return fmt.Errorf("create archive directory: %w", err)
 	}
 	if err := k.fetchCaches(ctx, t, logf); err != nil {
 		return err
@@ -153,7 +153,7 @@ func (u contextReader) Read(p []byte) (int, error) {
 }
 
 // errNotRegular is returned when a job has replaced an archive with something other than a regular file.
-var errNotRegular = errors.New("it is no regular file: the job has put something in its place")
+var errNotRegular = errors.New("not a regular file: the job replaced the archive")
 
 // openOutput opens an archive in the job's output directory. It returns fs.ErrNotExist if there is none. The job
 // controls that directory, so openOutput does not follow symbolic links or block on a FIFO.
@@ -186,7 +186,7 @@ func openOutput(t executor.Task, name string, limit int64) (*os.File, error) {
 	case !info.Mode().IsRegular():
 		err = errNotRegular
 	case info.Size() > limit:
-		err = fmt.Errorf("%w: it has %d bytes packed, and the limit is %d", archive.ErrTooLarge, info.Size(), limit)
+		err = fmt.Errorf("%w: the archive is %d bytes, and the limit is %d", archive.ErrTooLarge, info.Size(), limit)
 	default:
 		return f, nil
 	}
@@ -202,7 +202,7 @@ func (k *archiveTransfer) store(ctx context.Context, f *os.File, limit int64, lo
 	b := fsm.Blob{Digest: digest, Size: size, Holders: []fsm.NodeID{k.node}}
 	second, err := k.blobs.Copy(ctx, b)
 	if err != nil {
-		logf("it is kept on this node only: %v", err)
+		logf("warning: the archive is stored on this node only: %v", err)
 		return b, nil
 	}
 	if second != "" {

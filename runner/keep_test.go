@@ -195,11 +195,11 @@ func (w *archiveFixture) run(spec pipeline.Job, sum string, o fsm.Outcome) execu
 func TestCacheSaveAndRestore(t *testing.T) {
 	w := newArchiveFixture(t)
 	first := w.run(gomod(""), "one", passedOutcome)
-	if len(first.Restore) > 0 || len(first.Caches) != 1 || !w.logContains("there is none yet") {
-		t.Errorf("the first run: %+v, %+v, %q", first.Restore, first.Caches, w.wantText)
+	if len(first.Restore) > 0 || len(first.Caches) != 1 || !w.logContains(": not found") {
+		t.Errorf("first run: restores %+v, caches %+v, log %q", first.Restore, first.Caches, w.wantText)
 	}
 	if len(w.index.entries) != 1 {
-		t.Fatalf("the index has %+v", w.index.entries)
+		t.Fatalf("cache index = %+v, want one entry", w.index.entries)
 	}
 	e := w.index.entries[0]
 	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here", "second"}) || e.Blob.Size == 0 || !e.SavedAt.Equal(w.now) {
@@ -211,23 +211,23 @@ func TestCacheSaveAndRestore(t *testing.T) {
 	w.now = w.now.Add(2 * time.Hour)
 	same := w.run(gomod(""), "one", passedOutcome)
 	if len(same.Restore) != 1 || len(same.Caches) > 0 || len(w.index.entries) != 1 || w.index.used != 1 {
-		t.Errorf("the same key: %+v, %+v; noted %d uses", same.Restore, same.Caches, w.index.used)
+		t.Errorf("same key: restores %+v, caches %+v, %d uses recorded", same.Restore, same.Caches, w.index.used)
 	}
 	r := same.Restore[0]
 	if !r.Optional || !slices.Equal(r.Paths, []string{"/go/pkg/mod"}) || r.Archive != "cache-0.tar.zst" {
 		t.Errorf("restores %+v", r)
 	}
 	if info, err := os.Stat(filepath.Join(same.Dir, "in", r.Archive)); err != nil || info.Mode().Perm()&0o222 != 0 || info.Size() != e.Blob.Size {
-		t.Errorf("the archive: %v", err)
+		t.Errorf("staged archive is missing, writable or has the wrong size: %v", err)
 	}
 	other := w.run(gomod(""), "two", passedOutcome)
 	if len(other.Restore) != 1 || !strings.Contains(other.Restore[0].Name, "(from gomod-") || len(other.Caches) != 1 || len(w.index.entries) != 2 {
-		t.Errorf("another key: %+v, %+v", other.Restore, other.Caches)
+		t.Errorf("different key: restores %+v, caches %+v", other.Restore, other.Caches)
 	}
 	elsewhere := gomod("")
 	elsewhere.Cache[0].Paths = []string{"vendor"}
 	if moved := w.run(elsewhere, "one", passedOutcome); len(moved.Restore) > 0 || len(w.index.entries) != 3 {
-		t.Errorf("other paths: %+v", moved.Restore)
+		t.Errorf("different paths: restores %+v", moved.Restore)
 	}
 }
 
@@ -257,7 +257,7 @@ func TestCacheIsReplaced(t *testing.T) {
 	first := w.index.entries[0]
 	w.run(nightly, "two", passedOutcome)
 	if len(w.index.entries) != 1 || w.index.entries[0].Key != first.Key || w.index.entries[0].Blob.Digest == first.Blob.Digest {
-		t.Errorf("after %+v there is %+v", first, w.index.entries)
+		t.Errorf("entry %+v was not replaced; index = %+v", first, w.index.entries)
 	}
 }
 
@@ -266,17 +266,17 @@ func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 	w.run(gomod(""), "one", passedOutcome)
 	w.index.err = errors.New("no leader")
 	if got := w.run(gomod(""), "one", passedOutcome); len(got.Restore) > 0 || !w.logContains("no leader") {
-		t.Errorf("an index that can't be asked: %q", w.wantText)
+		t.Errorf("index unavailable: log = %q", w.wantText)
 	}
 	w = newArchiveFixture(t)
 	w.run(gomod(""), "one", passedOutcome)
-	w.blobStore.err = errors.New("the line is cut")
-	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 || len(w.index.entries) != 1 || !w.logContains("the line is cut") {
-		t.Errorf("a holder that is away is no reason to forget it: %+v, %q", w.index.entries, w.wantText)
+	w.blobStore.err = errors.New("connection reset")
+	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 || len(w.index.entries) != 1 || !w.logContains("connection reset") {
+		t.Errorf("unreachable holder must keep the entry: index = %+v, log = %q", w.index.entries, w.wantText)
 	}
-	w.blobStore.err = fmt.Errorf("everybody says so: %w", ErrNoBlob)
-	if w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(w.index.entries) > 0 || !w.logContains("it is lost") {
-		t.Errorf("a lost one: %+v, %q", w.index.entries, w.wantText)
+	w.blobStore.err = fmt.Errorf("all holders: %w", ErrNoBlob)
+	if w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(w.index.entries) > 0 || !w.logContains("the archive is lost") {
+		t.Errorf("lost blob: index = %+v, log = %q", w.index.entries, w.wantText)
 	}
 	w.blobStore.err, w.blobStore.alone = nil, true
 	w.run(gomod(""), "one", passedOutcome)
@@ -305,7 +305,7 @@ func TestCacheKeySurvivesRestart(t *testing.T) {
 	w.mustCollect(executor.Task{Dir: task.Dir, Workspace: task.Workspace, Work: task.Work}, passedOutcome)
 	w.run(gomod(""), "one", passedOutcome)
 	if len(w.index.entries) != 1 {
-		t.Errorf("%+v", w.index.entries)
+		t.Errorf("cache index = %+v, want one entry", w.index.entries)
 	}
 }
 
@@ -327,7 +327,7 @@ func TestChecksums(t *testing.T) {
 	}
 	one, both := sum("${checksum:go.sum}"), sum("${checksum:**/package-lock.json}")
 	if len(one) != 32 || len(both) != 32 || one == both || sum("x-${checksum:go.sum}-${checksum:./go.sum}y") != "x-"+one+"-"+one+"y" {
-		t.Errorf("sums are %s and %s", one, both)
+		t.Errorf("checksums are %s and %s", one, both)
 	}
 	for _, plain := range []string{"", "plain", "${checksum:open", "${other}"} {
 		if got := sum(plain); got != plain {
@@ -337,15 +337,15 @@ func TestChecksums(t *testing.T) {
 	for _, none := range []string{"missing", "*.missing", "out", "loop", "../src/go.sum", "/etc/passwd", "d", "[", ""} {
 		w.wantText = nil
 		if got := sum("k-${checksum:" + none + "}"); got != "k-none" || len(w.wantText) != 1 {
-			t.Errorf("%q became %q, and was told %q", none, got, w.wantText)
+			t.Errorf("%q became %q with log %q, want k-none and one line", none, got, w.wantText)
 		}
 	}
 	if got := sum("${checksum:in}"); got == "none" {
-		t.Error("a link within the checkout can't be summed up")
+		t.Error("no checksum for a symbolic link within the workspace")
 	}
 	w.write(filepath.Join(task.Workspace, "b/package-lock.json"), "3")
 	if sum("${checksum:**/package-lock.json}") == both {
-		t.Error("another file, the same sum")
+		t.Error("checksum did not change with the file's contents")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -362,13 +362,13 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	o := w.mustCollect(build, passedOutcome)
 	a := o.Artifacts
 	if a == nil || a.Files != 1 || a.Bytes != 6 || !a.ExpireAt.Equal(w.now.Add(time.Hour)) || len(a.Archive.Holders) != 2 {
-		t.Fatalf("left %+v, %+v", o, a)
+		t.Fatalf("outcome = %+v, artifacts = %+v", o, a)
 	}
 	test := w.task(pipeline.Job{}, nil)
 	test.Work.Artifacts = map[string]fsm.Artifacts{"build": *a, "also": *a}
 	w.mustFetchInputs(&test)
 	if len(test.Restore) != 2 || test.Restore[0].Name != "artifacts of job also" || test.Restore[1].Archive != "artifacts-1.tar.zst" || test.Restore[1].Optional {
-		t.Errorf("gives %+v", test.Restore)
+		t.Errorf("restores = %+v", test.Restore)
 	}
 	f, err := os.Open(filepath.Join(test.Dir, "in", "artifacts-1.tar.zst"))
 	if err != nil {
@@ -380,17 +380,17 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 		t.Error(err)
 	}
 	if data, err := os.ReadFile(filepath.Join(to, "dist/app")); err != nil || string(data) != "binary" {
-		t.Errorf("%q, %v", data, err)
+		t.Errorf("unpacked file = %q, %v", data, err)
 	}
 	w.blobStore.err = ErrNoBlob
 	err = w.fetchInputs(context.Background(), &test, w.logf)
-	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "the artifacts of job also could not be had: no node has it") {
-		t.Errorf("lost ones: %+v", o)
+	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "cannot fetch the artifacts of job also: no node has a copy") {
+		t.Errorf("lost artifacts: outcome = %+v", o)
 	}
 	w.now = w.now.Add(2 * time.Hour)
 	err = w.fetchInputs(context.Background(), &test, w.logf)
 	if o := erroredOutcome(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
-		t.Errorf("expired ones: %+v", o)
+		t.Errorf("expired artifacts: outcome = %+v", o)
 	}
 }
 
@@ -419,19 +419,19 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 		put  func(dir, file string) error // creates something at the archive's path
 		want string
 	}{
-		"link":            {func(_, file string) error { return os.Symlink("/etc/passwd", file) }, "no regular file"},
-		"link inside":     {func(dir, file string) error { return os.Symlink("../caches.json", file) }, "no regular file"},
-		"fifo":            {func(_, file string) error { return syscall.Mkfifo(file, 0o666) }, "no regular file"},
-		"folder":          {func(_, file string) error { return os.Mkdir(file, 0o777) }, "no regular file"},
-		"text":            {func(_, file string) error { return os.WriteFile(file, []byte("text"), 0o666) }, "corrupt archive"},
-		"empty":           {func(_, file string) error { return os.WriteFile(file, nil, 0o666) }, "corrupt archive"},
-		"larger than may": {func(_, file string) error { return os.WriteFile(file, make([]byte, 3000), 0o666) }, "the limit is 2000"},
+		"link":        {func(_, file string) error { return os.Symlink("/etc/passwd", file) }, "not a regular file"},
+		"link inside": {func(dir, file string) error { return os.Symlink("../caches.json", file) }, "not a regular file"},
+		"fifo":        {func(_, file string) error { return syscall.Mkfifo(file, 0o666) }, "not a regular file"},
+		"folder":      {func(_, file string) error { return os.Mkdir(file, 0o777) }, "not a regular file"},
+		"text":        {func(_, file string) error { return os.WriteFile(file, []byte("text"), 0o666) }, "corrupt archive"},
+		"empty":       {func(_, file string) error { return os.WriteFile(file, nil, 0o666) }, "corrupt archive"},
+		"too large":   {func(_, file string) error { return os.WriteFile(file, make([]byte, 3000), 0o666) }, "the limit is 2000"},
 		"out is a link": {func(dir, _ string) error {
 			return errors.Join(os.Remove(filepath.Join(dir, "out")), os.Symlink("/etc", filepath.Join(dir, "out")))
-		}, "no regular file"},
+		}, "not a regular file"},
 		"out is a file": {func(dir, _ string) error {
 			return errors.Join(os.Remove(filepath.Join(dir, "out")), os.WriteFile(filepath.Join(dir, "out"), nil, 0o666))
-		}, "no regular file"},
+		}, "not a regular file"},
 	} {
 		w := newArchiveFixture(t)
 		w.limits = ArchiveLimits{Artifacts: 2000, Reports: 2000}
@@ -452,7 +452,7 @@ func TestUntrustedOutputDirectory(t *testing.T) {
 			t.Errorf("%s: reports are %+v", name, o.Tests)
 		}
 		if o := w.mustCollect(task, fsm.Outcome{Status: fsm.Failed}); o.Status != fsm.Failed || !w.logContains(c.want) {
-			t.Errorf("%s: a job that failed: %+v, %q", name, o, w.wantText)
+			t.Errorf("%s: failed job: outcome = %+v, log = %q", name, o, w.wantText)
 		}
 		if names, err := os.ReadDir(w.blobStore.dir); err != nil || len(names) > 0 {
 			t.Errorf("%s: stored %v, %v", name, names, err)
@@ -514,13 +514,13 @@ func TestArtifactSaveFailureCause(t *testing.T) {
 			w.limits.Artifacts = 1000
 			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": strings.Repeat("0", 17_000)})
 		}, fsm.CauseConfig, "too large: "},
-		"no archive": {func(w *archiveFixture, task executor.Task) {
-			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile), "what the job wrote in its place")
+		"not an archive": {func(w *archiveFixture, task executor.Task) {
+			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile), "arbitrary text")
 		}, fsm.CauseConfig, "corrupt archive"},
-		"no file": {func(w *archiveFixture, task executor.Task) {
+		"not a file": {func(w *archiveFixture, task executor.Task) {
 			w.write(filepath.Join(task.Dir, "out", executor.ArtifactsFile, "x"), "")
-		}, fsm.CauseConfig, "no regular file"},
-		"no disk": {func(w *archiveFixture, task executor.Task) {
+		}, fsm.CauseConfig, "not a regular file"},
+		"blob store failure": {func(w *archiveFixture, task executor.Task) {
 			w.writeOutput(task, executor.ArtifactsFile, map[string]string{"dist/app": "binary"})
 			if err := os.RemoveAll(w.blobStore.dir); err != nil {
 				t.Fatal(err)
@@ -533,7 +533,7 @@ func TestArtifactSaveFailureCause(t *testing.T) {
 			c.leave(w, task)
 			o := w.mustCollect(task, passedOutcome)
 			if o.Status != fsm.Errored || o.Cause != c.cause || o.Artifacts != nil || !strings.Contains(o.Message, c.wantErr) {
-				t.Errorf("it ended %s (%s): %s", o.Status, o.Cause, o.Message)
+				t.Errorf("outcome = %s (%s): %s", o.Status, o.Cause, o.Message)
 			}
 		})
 	}
@@ -548,7 +548,7 @@ func TestArchiveLimitsReachTheExecutor(t *testing.T) {
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
 	if task := n.exec.awaitRun(t, a).task; task.CacheLimit != 7 || task.ArtifactsLimit != 5 {
-		t.Errorf("the limits are %d and %d", task.CacheLimit, task.ArtifactsLimit)
+		t.Errorf("limits = %d and %d, want 7 and 5", task.CacheLimit, task.ArtifactsLimit)
 	}
 	n.exec.exit(a, passed())
 	n.awaitAllClosed()

@@ -19,7 +19,7 @@ import (
 
 // ErrNoMemory is returned by Enter when running jobs have reserved the memory that a shell in a retained job would
 // need.
-var ErrNoMemory = errors.New("the jobs that run on its node by now have all of the memory: try again when one has ended")
+var ErrNoMemory = errors.New("running jobs have reserved the node's memory; try again when one has finished")
 
 // reviver is an Executor that can retain the container of a failed job and restart it for shells.
 type reviver interface {
@@ -63,7 +63,7 @@ func loadRetained(path string, log *slog.Logger) *retainedJobs {
 		err = json.Unmarshal(data, &k.list)
 	}
 	if err != nil {
-		log.Warn("which failed jobs are kept can't be read: none is", "file", path, "error", err)
+		log.Warn("cannot read the list of retained failed jobs; discarding it", "file", path, "error", err)
 		k.list = nil
 	}
 	for _, j := range k.list {
@@ -83,7 +83,7 @@ func (k *retainedJobs) write() error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("note which failed jobs are kept: %w", err)
+		return fmt.Errorf("write the list of retained failed jobs: %w", err)
 	}
 	return nil
 }

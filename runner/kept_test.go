@@ -65,7 +65,7 @@ func TestFailedJobsAreRetained(t *testing.T) {
 		if o := n.leader.awaitOutcome(t, r); o.Status != fsm.Failed {
 			t.Errorf("outcome is %+v", o)
 		}
-		n.exec.await(t, r.String()+" to be kept", func() bool { return slices.Contains(m.kept, r) })
+		n.exec.await(t, r.String()+" to be retained", func() bool { return slices.Contains(m.kept, r) })
 	}
 	n.awaitAllClosed()
 	n.shutdown()
@@ -76,28 +76,28 @@ func TestFailedJobsAreRetained(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := enter(alsoFailed); !errors.Is(err, ErrNoMemory) {
-		t.Errorf("there is room for one, and for another: %v", err)
+		t.Errorf("second shell: got %v, want ErrNoMemory", err)
 	}
 	_ = in.Close()
 	if in, err = enter(alsoFailed); err != nil {
-		t.Errorf("the first has left: %v", err)
+		t.Errorf("second shell after the first was closed: %v", err)
 	}
 	if _, err := enter(passes); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("what passed is entered: %v", err)
+		t.Errorf("shell in a passed job: got %v, want ErrNotRunning", err)
 	}
 	n.r.cleanup(t.Context(), time.Now())
 	if _, err := os.Stat(n.r.workspace(alsoFailed)); err != nil {
-		t.Errorf("its checkout is tidied away: %v", err)
+		t.Errorf("cleanup removed the workspace of a retained job: %v", err)
 	}
 	n.leader.assign(job(next, memory(60)))
-	n.exec.await(t, "the one with somebody inside to go", func() bool { return slices.Equal(m.kept, []fsm.AttemptRef{failed}) })
+	n.exec.await(t, "the job with an open shell to be evicted", func() bool { return slices.Equal(m.kept, []fsm.AttemptRef{failed}) })
 	_ = in.Close()
 	n.exec.awaitRun(t, next)
 	n.exec.exit(next, passed())
 	n.awaitAllClosed()
 	n.shutdown()
 	if _, err := os.Stat(n.r.workspace(alsoFailed)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the checkout of what had to go is there: %v", err)
+		t.Errorf("workspace of the evicted job still exists: %v", err)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestRetainedJobExpires(t *testing.T) {
 	n.exec.exit(r, fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure})
 	n.leader.awaitOutcome(t, r)
 	n.awaitAllClosed()
-	n.exec.await(t, "it to go", func() bool { return len(n.r.retained.all()) == 0 && len(m.kept) == 0 })
+	n.exec.await(t, "the retained job to expire", func() bool { return len(n.r.retained.all()) == 0 && len(m.kept) == 0 })
 	n.shutdown()
 }
 
@@ -127,11 +127,11 @@ func TestOldestRetainedJobIsEvicted(t *testing.T) {
 	}
 	gone, next, err := k.removeExpired(now)
 	if err != nil || len(gone) != 2 || gone[0].Ref.Job.Build != 1 || next != time.Minute {
-		t.Errorf("%d go, the next in %s: %v", len(gone), next, err)
+		t.Errorf("removed %d jobs, next expiry in %s, error %v; want 2 and 1m", len(gone), next, err)
 	}
 	again := loadRetained(k.path, quiet)
 	if len(again.all()) != maxRetained || again.all()[0].Ref != ref(3, 1, 7) {
-		t.Errorf("%d are on the disk", len(again.all()))
+		t.Errorf("unexpected list of %d jobs on disk", len(again.all()))
 	}
 }
 
@@ -146,11 +146,11 @@ func TestUnreadableRetainedListIsIgnored(t *testing.T) {
 		}
 		n.start()
 		if kept := n.r.retained.all(); len(kept) > 0 {
-			t.Errorf("of %q it has kept %d", text, len(kept))
+			t.Errorf("list %q: loaded %d jobs, want none", text, len(kept))
 		}
 		n.shutdown()
 	}
-	if times := logs.count("can't be read"); times != 2 {
-		t.Errorf("it was said %d times", times)
+	if times := logs.count("cannot read the list"); times != 2 {
+		t.Errorf("warning was logged %d times, want 2", times)
 	}
 }

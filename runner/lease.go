@@ -118,7 +118,7 @@ func (r *Runner) renewLease(seq uint64) {
 	// Update the executor first: a job that starts under the new lease reads the expiry from there.
 	if e, is := r.cfg.Executor.(renewer); is {
 		if err := e.Renew(until); err != nil {
-			r.log.Warn("jobs that must not run twice will be stopped", "error", err)
+			r.log.Warn("cannot renew the executor's lease; jobs with on_node_loss: fail will be stopped", "error", err)
 		}
 	}
 	r.lease.extend(until)
@@ -168,7 +168,7 @@ func (r *Runner) fence() {
 	defer r.mu.Unlock()
 	for _, a := range r.attempts {
 		if a.exclusive() && a.state.alive() && a.state < fencing {
-			r.log.Warn("lease has run out, stopping the job", "attempt", a.ref.String())
+			r.log.Warn("lease expired; stopping the job", "attempt", a.ref.String())
 			a.requestStop(fencing, r.cfg.FenceGrace)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrNotLedger is returned when the ledger file has an unknown format.
-var ErrNotLedger = errors.New("not a ledger of this version")
+var ErrNotLedger = errors.New("not a ledger file, or an unsupported version")
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
@@ -116,7 +116,7 @@ func (lf *ledgerFile) preallocate() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reserve room for the ledger: %w", err)
+		return fmt.Errorf("preallocate ledger space: %w", err)
 	}
 	lf.allocated = lf.size + preallocBytes
 	return nil

@@ -43,7 +43,7 @@ func TestLedgerOnFullDisk(t *testing.T) {
 		t.Helper()
 		all = append(all, r)
 		if err := l.append(r); err != nil {
-			t.Fatalf("with a ledger of %d bytes: %v", l.file.size, err)
+			t.Fatalf("append to a ledger of %d bytes: %v", l.file.size, err)
 		}
 	}
 	const size = 256 << 10
@@ -59,7 +59,7 @@ func TestLedgerOnFullDisk(t *testing.T) {
 		compacted = compacted || l.file.size < int64(job)*size
 	}
 	if !compacted {
-		t.Errorf("the file was never rewritten, it has %d bytes", l.file.size)
+		t.Errorf("ledger was never compacted; size is %d bytes", l.file.size)
 	}
 	if err := l.close(); err != nil {
 		t.Fatal(err)

@@ -121,7 +121,7 @@ func TestLedgerRejectsUnknownFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := openLedger(path); err == nil {
-		t.Error("a file that is no ledger was opened")
+		t.Error("opened a file that is not a ledger")
 	}
 }
 
@@ -167,7 +167,7 @@ func TestLedgerAfterDiskError(t *testing.T) {
 	}
 	for range 2 {
 		if err := l.append(sampleRecords()[0]); err == nil {
-			t.Error("a record that is not on the disk was confirmed")
+			t.Error("append succeeded although the write failed")
 		}
 	}
 }

@@ -62,12 +62,12 @@ func TestStartupCleansAttemptDirs(t *testing.T) {
 	n.leader.update(func() { n.leader.unreachable = true })
 	n.start()
 	for _, r := range []fsm.AttemptRef{unknown, done} {
-		n.leader.await(t, "the folder of "+r.String()+" to be cleared", func() bool {
+		n.leader.await(t, "the directory of "+r.String()+" to be cleaned", func() bool {
 			return slices.Equal(namesIn(t, dirs[r]), []string{"journal", "log"})
 		})
 	}
 	if got := namesIn(t, dirs[alive]); len(got) != 8 {
-		t.Errorf("of the folder of an attempt that lives is left %v", got)
+		t.Errorf("directory of the running attempt contains %v, want 8 entries", got)
 	}
 	n.shutdown()
 }
@@ -98,7 +98,7 @@ func TestSweepRemovesLateOrphans(t *testing.T) {
 		synctest.Wait()
 		n.exec.check(func() {
 			if !slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) {
-				t.Errorf("swept: %v", n.exec.swept)
+				t.Errorf("swept %v, want only the orphan", n.exec.swept)
 			}
 		})
 		n.shutdown()
@@ -115,7 +115,7 @@ func TestSweepAfterExecutorFailure(t *testing.T) {
 	n.exec.update(func() {
 		n.exec.runs[orphan] = &fakeRun{m: n.exec, task: executor.Task{Ref: orphan}, ended: make(chan struct{})}
 	})
-	n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "lost sight of it"})
+	n.exec.exit(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "lost contact with the job"})
 	n.exec.await(t, "the orphan to be swept", func() bool { return slices.Equal(n.exec.swept, []fsm.AttemptRef{orphan}) })
 	n.awaitAllClosed()
 	n.shutdown()
@@ -125,18 +125,18 @@ func TestObjectDirsInUse(t *testing.T) {
 	n := newTestNode(t)
 	n.start()
 	if got := n.r.ObjectDirsInUse(); len(got) != 0 {
-		t.Errorf("with nothing alive: %v", got)
+		t.Errorf("before the attempt: got %v, want none", got)
 	}
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
 	n.exec.awaitRun(t, a)
 	if got := n.r.ObjectDirsInUse(); !slices.Equal(got, []string{"/objects"}) {
-		t.Errorf("with an attempt alive: %v", got)
+		t.Errorf("during the attempt: got %v, want /objects", got)
 	}
 	n.exec.exit(a, passed())
 	n.awaitAllClosed()
 	if got := n.r.ObjectDirsInUse(); len(got) != 0 {
-		t.Errorf("after its end: %v", got)
+		t.Errorf("after the attempt: got %v, want none", got)
 	}
 	n.shutdown()
 }

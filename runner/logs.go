@@ -103,7 +103,7 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 	root := filepath.Join(r.cfg.Dir, "attempts")
 	entries, err := os.ReadDir(root)
 	if err != nil {
-		r.log.Warn("look for old logs", "error", err)
+		r.log.Warn("cannot list old job logs", "error", err)
 		return
 	}
 	for _, e := range entries {
@@ -121,7 +121,7 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 	}
 	logs, err := r.storedLogs(ctx)
 	if err != nil {
-		r.log.Warn("look for old logs", "error", err)
+		r.log.Warn("cannot list old job logs", "error", err)
 	}
 	for _, name := range expiredLogs(logs, now.Add(-r.cfg.LogAge), r.cfg.LogBytes, r.cfg.LogCount) {
 		r.remove(ctx, filepath.Join(root, name))
@@ -158,7 +158,7 @@ func (r *Runner) remove(ctx context.Context, path string) {
 		}
 	}
 	if err != nil {
-		r.log.Warn("remove leftovers", "path", path, "error", err)
+		r.log.Warn("cannot remove leftover files", "path", path, "error", err)
 	}
 }
 

@@ -80,7 +80,7 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 	case cancel:
 		a.requestStop(canceling, r.cfg.Grace)
 	case abort:
-		r.log.Info("attempt superseded, stopping it", "attempt", act.ref.String())
+		r.log.Info("attempt superseded; stopping it", "attempt", act.ref.String())
 		a.requestStop(aborting, r.cfg.Grace)
 	case refuse:
 		a = newAttempt(act.ref, link.Work{})
@@ -97,9 +97,9 @@ func (r *Runner) applyAction(attemptCtx context.Context, effects *stepEffects, a
 	case disown:
 		r.markReported(act.ref)
 		effects.reports = append(effects.reports, link.Report{Ref: act.ref, Outcome: &fsm.Outcome{Status: fsm.Errored,
-			Cause: fsm.CauseNodeLost, Message: "the node was told to stop it, and threw its result away"}})
+			Cause: fsm.CauseNodeLost, Message: "the node stopped the attempt as superseded and discarded its result"}})
 	case resync:
-		r.log.Warn("asked to run an attempt that was not described", "attempt", act.ref.String())
+		r.log.Warn("received an assignment without its job description; reconnecting", "attempt", act.ref.String())
 		select {
 		case r.resync <- struct{}{}:
 		default:

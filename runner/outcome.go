@@ -32,12 +32,12 @@ func truncateOutcome(o fsm.Outcome) fsm.Outcome {
 	}
 	if o.Tests != nil {
 		o.Tests = withoutTestOutput(*o.Tests)
-		omitted := "what the tests say"
+		omitted := "test messages"
 		if outcomeSize(o) > maxOutcome {
-			omitted = "the tests' names"
-			o.Tests = o.Tests.Counts(omitted + " are left out")
+			omitted = "test names"
+			o.Tests = o.Tests.Counts(omitted + " were omitted")
 		}
-		o.Message = appendMessage(o.Message, omitted+" are left out: with them the result is too large for the cluster's log")
+		o.Message = appendMessage(o.Message, omitted+" were omitted because the result is too large to store")
 	}
 	return truncateSteps(o)
 }
@@ -67,7 +67,7 @@ func truncateSteps(o fsm.Outcome) fsm.Outcome {
 			o.Steps = append(o.Steps, all[i])
 		}
 	}
-	o.Message = appendMessage(o.Message, fmt.Sprintf("%d of its %d steps are left out: with them the result is too large for the cluster's log", len(omitted), len(all)))
+	o.Message = appendMessage(o.Message, fmt.Sprintf("%d of %d steps were omitted because the result is too large to store", len(omitted), len(all)))
 	return o
 }
 

@@ -54,20 +54,20 @@ func TestLargeOutcomes(t *testing.T) {
 	}{
 		"message": {fsm.Outcome{Status: fsm.Failed, Message: strings.Repeat("é", 300<<10)}, []string{"ééé"},
 			func(o fsm.Outcome) bool { return len(o.Message) < 20<<10 }},
-		"no text": {fsm.Outcome{Status: fsm.Failed, Message: "a\xffb", Steps: []fsm.StepResult{{Name: "c\xff", Status: fsm.Passed}}}, []string{"a\ufffdb"},
+		"invalid UTF-8": {fsm.Outcome{Status: fsm.Failed, Message: "a\xffb", Steps: []fsm.StepResult{{Name: "c\xff", Status: fsm.Passed}}}, []string{"a\ufffdb"},
 			func(o fsm.Outcome) bool { return o.Steps[0].Name == "c\ufffd" }},
 		"names": {fsm.Outcome{Status: fsm.Failed, Steps: []fsm.StepResult{{Name: strings.Repeat("n", 300<<10), Status: fsm.Failed}}}, nil,
 			func(o fsm.Outcome) bool { return len(o.Steps) == 1 && len(o.Steps[0].Name) < 1000 }},
-		"steps": {fsm.Outcome{Status: fsm.Failed, ExitCode: 2, Message: "step 998 failed", Steps: manySteps()}, []string{"step 998 failed", "steps are left out"},
+		"steps": {fsm.Outcome{Status: fsm.Failed, ExitCode: 2, Message: "step 998 failed", Steps: manySteps()}, []string{"step 998 failed", "steps were omitted"},
 			func(o fsm.Outcome) bool {
 				n := len(o.Steps)
 				return o.ExitCode == 2 && n > 100 && o.Steps[0].Name[0] == '0' && o.Steps[n-1].Status == fsm.Failed
 			}},
-		"texts": {fsm.Outcome{Status: fsm.Failed, Tests: manyTests(100, 4000)}, []string{"what the tests say"},
+		"texts": {fsm.Outcome{Status: fsm.Failed, Tests: manyTests(100, 4000)}, []string{"test messages"},
 			func(o fsm.Outcome) bool {
 				return o.Tests.Passed == 7 && len(o.Tests.Failures) == 100 && o.Tests.Failures[0].Text == ""
 			}},
-		"tests": {fsm.Outcome{Status: fsm.Failed, Tests: manyTests(2000, 1), Steps: manySteps()[:300]}, []string{"the tests' names"},
+		"tests": {fsm.Outcome{Status: fsm.Failed, Tests: manyTests(2000, 1), Steps: manySteps()[:300]}, []string{"test names"},
 			func(o fsm.Outcome) bool {
 				return o.Tests.Failed == 2000 && len(o.Tests.Failures) == 0 && len(o.Steps) == 300
 			}},
@@ -85,7 +85,7 @@ func TestLargeOutcomes(t *testing.T) {
 			}
 			for _, logs := range c.wantText {
 				if !strings.Contains(o.Message, logs) {
-					t.Errorf("it does not say %q: %.300s…", logs, o.Message)
+					t.Errorf("message lacks %q: %.300s…", logs, o.Message)
 				}
 			}
 			n.shutdown()
@@ -97,7 +97,7 @@ func TestLargeOutcomes(t *testing.T) {
 func TestLargePlanIsNotTruncated(t *testing.T) {
 	p := pipeline.Pipeline{Jobs: []pipeline.Job{{Name: strings.Repeat("j", maxPlan-1000)}}}
 	if o := truncateOutcome(fsm.Outcome{Status: fsm.Passed, Plan: &p}); o.Plan == nil || o.Message != "" {
-		t.Errorf("%s %s", o.Status, o.Message)
+		t.Errorf("plan was truncated: %s %s", o.Status, o.Message)
 	}
 }
 

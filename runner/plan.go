@@ -45,7 +45,7 @@ func (r *Runner) plan(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 		o.Ref = check
 		return o, nil
 	}
-	sysLog.logf("commit is here after %d ms", time.Since(began).Milliseconds())
+	sysLog.logf("fetched the commit in %d ms", time.Since(began).Milliseconds())
 	o := r.planFile(a, sysLog)
 	o.Ref, o.SkipMarker = check, r.skipMarker(a)
 	return o, nil
@@ -98,14 +98,14 @@ func planOutcome(name string, p pipeline.Pipeline) (fsm.Outcome, error) {
 		return fsm.Outcome{}, err
 	}
 	if len(written) > pipeline.MaxWritten || len(packed) > maxPlan { // possible after Config.Adjust
-		return fsm.Outcome{}, fmt.Errorf("%s: its jobs have %d bytes written out and %d packed: at most %d and %d are allowed",
+		return fsm.Outcome{}, fmt.Errorf("%s: the expanded jobs are too large: %d bytes, or %d compressed; the limits are %d and %d",
 			name, len(written), len(packed), pipeline.MaxWritten, maxPlan)
 	}
 	return fsm.Outcome{Status: fsm.Passed, Packed: packed, Warnings: p.Warnings}, nil
 }
 
 // errListChanges is returned when git cannot list the files that a commit changes.
-var errListChanges = errors.New("look for what the commit changes")
+var errListChanges = errors.New("cannot evaluate path filters")
 
 // buildPlan parses a pipeline file and computes the build's jobs.
 func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []byte) (pipeline.Pipeline, error) {
@@ -125,7 +125,7 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 		return none, err
 	}
 	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" {
-		sysLog.logf("none of the file's schedules is of branch %s: they are of %s, which is main where they name none", facts.Branch, file.Schedules[0].Branch)
+		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s (the default is main)", facts.Branch, file.Schedules[0].Branch)
 	}
 	if r.cfg.Adjust != nil {
 		if err := r.cfg.Adjust(a.prepCtx, &p); err != nil {

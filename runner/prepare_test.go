@@ -22,7 +22,7 @@ type preparingExecutor struct {
 func (r *preparingExecutor) Prepare(t executor.Task) func() {
 	r.prepared.Add(1)
 	if err := os.Mkdir(t.Dir, 0o755); err != nil {
-		r.t.Errorf("the folder is not its own to bring: %v", err)
+		r.t.Errorf("Prepare cannot create the attempt directory: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(t.Dir, "brought"), nil, 0o600); err != nil {
 		r.t.Error(err)

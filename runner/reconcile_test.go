@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the scripts give as what they want")
+var rewrite = flag.Bool("rewrite", false, "update the expected output in the test scripts")
 
 // A script is a list of cases. Each case has the node's attempts ("have"), the assignments ("want"), a line of
 // dashes, and the expected actions. An attempt is written as JOB#N@TOKEN.
@@ -93,7 +93,7 @@ func runScript(t *testing.T, script string) string {
 func scan(t *testing.T, text, format string, to ...any) {
 	t.Helper()
 	if _, err := fmt.Sscanf(text, format, to...); err != nil {
-		t.Fatalf("%q is no %s: %v", text, format, err)
+		t.Fatalf("%q does not match %s: %v", text, format, err)
 	}
 }
 
@@ -114,7 +114,7 @@ func parseState(t *testing.T, text string) state {
 			return s
 		}
 	}
-	t.Fatalf("%q is no state", text)
+	t.Fatalf("unknown state %q", text)
 	return 0
 }
 
@@ -191,11 +191,11 @@ func (w *model) deliver(t *rapid.T, want link.Wanted) {
 		switch a.verb {
 		case start:
 			if w.started[a.ref] {
-				t.Fatalf("%s is started again", a.ref)
+				t.Fatalf("%s was started twice", a.ref)
 			}
 			for ref := range w.have {
 				if ref.Job == a.ref.Job && ref.N > a.ref.N {
-					t.Fatalf("%s is started after %s", a.ref, ref)
+					t.Fatalf("%s was started after the newer %s", a.ref, ref)
 				}
 			}
 			w.started[a.ref], w.have[a.ref] = true, running
@@ -203,21 +203,21 @@ func (w *model) deliver(t *rapid.T, want link.Wanted) {
 			w.have[a.ref] = canceling
 		case abort:
 			if a.ref.Token.Index > want.Index {
-				t.Fatalf("%s is aborted by a leader that can't know of it", a.ref)
+				t.Fatalf("%s was aborted by an assignment list older than the attempt", a.ref)
 			}
 			w.have[a.ref], w.aborted[a.ref] = aborting, true
 		case refuse, disown:
 			w.have[a.ref] = ended
 			w.results[a.ref] = fsm.Outcome{Status: fsm.Errored}
 		case resync:
-			t.Fatalf("%s is described, and asked for", a.ref)
+			t.Fatalf("resync requested for %s, which has a job description", a.ref)
 		}
 	}
 }
 
 func (w *model) pick(t *rapid.T) fsm.AttemptRef {
 	if len(w.have) == 0 {
-		t.Skip("nothing here") // skips the action, not the test: rapid draws another
+		t.Skip("no attempts") // skips the action, not the test: rapid draws another
 	}
 	return rapid.SampledFrom(sortedByJob(w.have)).Draw(t, "attempt")
 }
@@ -287,7 +287,7 @@ func (w *model) check(t *rapid.T) {
 	alive := map[fsm.JobID]fsm.AttemptRef{}
 	for ref, s := range w.have {
 		if other, twice := alive[ref.Job]; s.alive() && twice {
-			t.Fatalf("%s and %s run at a time", ref, other)
+			t.Fatalf("%s and %s are running concurrently", ref, other)
 		}
 		if s.alive() {
 			alive[ref.Job] = ref
@@ -307,6 +307,6 @@ func (w *model) checkConverges(t *rapid.T) {
 		w.check(t)
 	}
 	if len(w.current) > 0 {
-		t.Fatalf("still wanted: %v, here: %v", w.current, w.have)
+		t.Fatalf("still assigned: %v; local states: %v", w.current, w.have)
 	}
 }

@@ -74,6 +74,6 @@ func TestRemoveDeepTree(t *testing.T) {
 		}
 	}
 	if err := removeTree(tree, trash); err != nil {
-		t.Errorf("what is not there: %v", err)
+		t.Errorf("remove a missing tree: %v", err)
 	}
 }

@@ -28,7 +28,7 @@ func (r *Runner) retain(a *attempt) *retainedJob {
 		Objects: r.cfg.Checkout.ObjectsDir(a.work.Commit), ready: make(chan struct{}),
 	}
 	if err := r.retained.add(k); err != nil {
-		r.log.Warn("keep a job that has failed", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot record a retained failed job", "attempt", a.ref.String(), "error", err)
 	}
 	return k
 }
@@ -40,7 +40,7 @@ func (r *Runner) revive(a *attempt, k *retainedJob) {
 	ctx, cancel := context.WithTimeout(a.ctx, reviveTimeout)
 	defer cancel()
 	if err := r.cfg.Executor.(reviver).Revive(ctx, r.task(a), k.Until); err != nil {
-		r.log.Warn("a job that has failed can't be looked into", "attempt", a.ref.String(), "error", err)
+		r.log.Warn("cannot restart the container of a failed job for shell access", "attempt", a.ref.String(), "error", err)
 		r.retained.evict(k)
 	}
 }
@@ -118,7 +118,7 @@ func (r *Runner) expireRetained(ctx context.Context) (next time.Duration) {
 		}
 	}
 	if err = errors.Join(err, r.cfg.Executor.Sweep(ctx, r.inUse)); err != nil {
-		r.log.Warn("remove jobs that had failed, trying again", "error", err)
+		r.log.Warn("cannot remove retained failed jobs; retrying", "error", err)
 		signal(r.sweepNeeded)
 	}
 	for _, k := range removed {

@@ -79,11 +79,11 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(filepath.Join(cfg.Dir, "attempts"), 0o700); err != nil {
-		return nil, fmt.Errorf("make attempts folder: %w", err)
+		return nil, fmt.Errorf("create attempts directory: %w", err)
 	}
 	var err error
 	if cfg.Dir, err = filepath.Abs(cfg.Dir); err != nil {
-		return nil, fmt.Errorf("find data directory: %w", err)
+		return nil, fmt.Errorf("resolve data directory: %w", err)
 	}
 	approvalKey, err := loadApprovalKey(cfg.Dir)
 	if err != nil {
@@ -94,7 +94,7 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 	if truncated > 0 {
-		cfg.Log.Warn("ledger had a torn end, cut off", "bytes", truncated)
+		cfg.Log.Warn("truncated an incomplete record at the end of the ledger", "bytes", truncated)
 	}
 	r := &Runner{
 		cfg: cfg, log: cfg.Log, ledger: l, approvalKey: approvalKey, outbox: newOutbox(), lease: newLease(cfg.Lease),
@@ -175,7 +175,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	streams.Go(func() error { return r.cfg.Leader.Run(attemptCtx, r.session) })
 
 	if err := removeTree(r.trashDir(), r.trashDir()+".old"); err != nil { // left by a crash
-		r.log.Warn("remove leftovers", "error", err)
+		r.log.Warn("cannot remove leftover files", "error", err)
 	}
 	r.adopt(attemptCtx)
 	r.sealFinishedLogs()
@@ -295,7 +295,7 @@ func (r *Runner) sweep(ctx context.Context) error {
 	for ctx.Err() == nil {
 		next := sweepInterval
 		if err := r.cfg.Executor.Sweep(ctx, r.inUse); err != nil && ctx.Err() == nil {
-			r.log.Warn("sweep leftovers, trying again", "error", err)
+			r.log.Warn("cannot remove orphaned jobs; retrying", "error", err)
 			next = sweepRetryDelay
 		}
 		wait := time.NewTimer(next)

@@ -35,7 +35,7 @@ func TestRunsAJob(t *testing.T) {
 	if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Passed || o.LogBytes == 0 {
 		t.Errorf("outcome is %+v", o)
 	}
-	n.leader.await(t, "the start", func() bool { return n.leader.reports[0].Started && n.leader.reports[0].Ref == a })
+	n.leader.await(t, "the start report", func() bool { return n.leader.reports[0].Started && n.leader.reports[0].Ref == a })
 	n.awaitAllClosed()
 	n.shutdown()
 	if _, err := os.Stat(run.task.Workspace); !errors.Is(err, os.ErrNotExist) {
@@ -61,11 +61,11 @@ func TestPlans(t *testing.T) {
 		want     fsm.Outcome
 		wantText []string
 	}{
-		"good":      {files: map[string]string{"narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
-		"hidden":    {files: map[string]string{".narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
-		"missing":   {want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml", ".narwhal.yml"}},
-		"bad":       {files: map[string]string{"narwhal.yml": "stepz: 1\nimage: []\n"}, want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml:1:", "narwhal.yml:2:"}},
-		"not there": {ensure: errors.New("no such commit"), want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout}, wantText: []string{"no such commit"}},
+		"good":           {files: map[string]string{"narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
+		"hidden":         {files: map[string]string{".narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
+		"missing":        {want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml", ".narwhal.yml"}},
+		"bad":            {files: map[string]string{"narwhal.yml": "stepz: 1\nimage: []\n"}, want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml:1:", "narwhal.yml:2:"}},
+		"unknown commit": {ensure: errors.New("no such commit"), want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout}, wantText: []string{"no such commit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -78,8 +78,8 @@ func TestPlans(t *testing.T) {
 			if o.Status != c.want.Status || o.Cause != c.want.Cause || (o.Plan != nil) != (o.Status == fsm.Passed) {
 				t.Errorf("outcome is %+v", o)
 			}
-			if o.Plan != nil && (o.Text == nil || o.Text.Message != "what it does" || o.Text.Author != "otter") {
-				t.Errorf("nobody told of the commit, and its plan says %+v", o.Text)
+			if o.Plan != nil && (o.Text == nil || o.Text.Message != "commit subject" || o.Text.Author != "otter") {
+				t.Errorf("commit text = %+v, want the subject and author from git", o.Text)
 			}
 			for _, w := range c.wantText {
 				if !strings.Contains(o.Message, w) {
@@ -109,7 +109,7 @@ func TestCancels(t *testing.T) {
 	n.awaitAllClosed()
 	n.shutdown()
 	if n.exec.started[never] != 0 {
-		t.Error("what was canceled before its start was started")
+		t.Error("an attempt that was canceled before it started was run")
 	}
 }
 
@@ -119,7 +119,7 @@ func TestCancelsDuringCheckout(t *testing.T) {
 	n.start()
 	a := job(ref(1, 1, 7))
 	n.leader.assign(a)
-	n.leader.await(t, "it to be here", func() bool { return n.r.Running() == 1 })
+	n.leader.await(t, "the attempt to be accepted", func() bool { return n.r.Running() == 1 })
 	a.Cancel = true
 	n.leader.assign(a)
 	if o := n.leader.awaitOutcome(t, a.Ref); o.Status != fsm.Canceled {
@@ -137,7 +137,7 @@ func TestSupersededReportsNothing(t *testing.T) {
 	n.leader.assign(job(old))
 	run := n.exec.awaitRun(t, old)
 	n.leader.assign(job(next))
-	n.exec.await(t, "the old one to be stopped", func() bool { return len(run.stops) == 1 })
+	n.exec.await(t, "the old attempt to be stopped", func() bool { return len(run.stops) == 1 })
 	n.exec.exit(old, passed()) // the next attempt may start only now
 	n.exec.awaitRun(t, next)
 	n.exec.exit(next, passed())
@@ -205,10 +205,10 @@ func TestRejectedOutcomeOfAssignedAttemptIsReportedLost(t *testing.T) {
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
 	n.exec.awaitRun(t, a)
-	n.leader.await(t, "the start", func() bool { return len(n.leader.reports) == 1 })
+	n.leader.await(t, "the start report", func() bool { return len(n.leader.reports) == 1 })
 	n.leader.update(func() { n.leader.stale[a] = true })
 	n.exec.exit(a, passed())
-	n.leader.await(t, "the result to be refused", func() bool { return len(n.leader.reports) == 2 })
+	n.leader.await(t, "the outcome to be rejected", func() bool { return len(n.leader.reports) == 2 })
 	n.awaitAllClosed()
 	n.leader.update(func() { n.leader.stale[a] = false })
 	n.leader.assign(job(a))
@@ -227,7 +227,7 @@ func TestRestartAdopts(t *testing.T) {
 	n.leader.await(t, "both to be reported", func() bool { return len(n.leader.reports) == 2 })
 	n.shutdown()
 	if o := n.leader.outcome(retained); o != nil {
-		t.Fatalf("what was left running reported %+v", o)
+		t.Fatalf("a job that was left running reported %+v", o)
 	}
 	n.exec.update(func() {
 		delete(n.exec.runs, lost)
@@ -269,7 +269,7 @@ func TestRestartStartsUnstartedJobs(t *testing.T) {
 	<-checkouts
 	n.shutdown()
 	if o := n.leader.outcome(resumed); o != nil {
-		t.Fatalf("what was left reported %+v", o)
+		t.Fatalf("a job that was left for the next start reported %+v", o)
 	}
 	n.checkout.ensure = nil
 	canceled := job(stopped)
@@ -302,7 +302,7 @@ func TestRestartAfterStepsBegan(t *testing.T) {
 	n.start()
 	a := ref(1, 1, 7)
 	n.leader.assign(job(a))
-	n.leader.await(t, "the attempt's folder", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(a), "log")); return err == nil })
+	n.leader.await(t, "the attempt's directory", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(a), "log")); return err == nil })
 	n.shutdown()
 	if err := os.WriteFile(filepath.Join(n.r.dir(a), "journal"), []byte(`{"kind":"process","pid":7}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -326,7 +326,7 @@ func TestHostReboot(t *testing.T) {
 	n.start()
 	a, b := ref(1, 1, 7), ref(2, 1, 8)
 	n.leader.assign(job(a))
-	n.leader.await(t, "the attempt's folder", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(a), "log")); return err == nil })
+	n.leader.await(t, "the attempt's directory", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(a), "log")); return err == nil })
 	n.shutdown()
 	boot = "second"
 	n.start()
@@ -334,7 +334,7 @@ func TestHostReboot(t *testing.T) {
 		t.Errorf("outcome is %+v", o)
 	}
 	n.leader.assign(job(b))
-	n.leader.await(t, "the attempt's folder", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(b), "log")); return err == nil })
+	n.leader.await(t, "the attempt's directory", func() bool { _, err := os.Stat(filepath.Join(n.r.dir(b), "log")); return err == nil })
 	n.shutdown()
 	n.checkout.ensure = nil
 	n.start()
@@ -399,7 +399,7 @@ func TestDeposedLeaderDoesNotAbort(t *testing.T) {
 	n.leader.assign(job(a))
 	n.exec.awaitRun(t, a)
 	n.leader.update(func() { n.leader.index, n.leader.attempts = 400, nil; n.leader.disconnect() })
-	n.leader.await(t, "a second hello and a wish", func() bool { return len(n.leader.hellos) == 2 })
+	n.leader.await(t, "a second hello", func() bool { return len(n.leader.hellos) == 2 })
 	n.leader.assign() // index 401 predates the assignment at index 500
 	n.exec.exit(a, passed())
 	if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Passed {
@@ -427,21 +427,21 @@ func TestLeaseFences(t *testing.T) {
 			return ok
 		}
 		if len(stops(deploy)) != 0 {
-			t.Fatal("stopped while the leader answers")
+			t.Fatal("job was stopped while heartbeats were acknowledged")
 		}
 		n.leader.update(func() { n.leader.noHeartbeatAcks = true })
 		time.Sleep(9 * time.Second)
 		synctest.Wait()
 		if len(stops(deploy)) != 0 {
-			t.Error("stopped before the lease has run out")
+			t.Error("job was stopped before the lease expired")
 		}
 		time.Sleep(3*time.Second + time.Millisecond)
 		synctest.Wait()
 		if !slices.Equal(stops(deploy), []time.Duration{2 * time.Second}) {
-			t.Errorf("stops of the deployment: %v", stops(deploy))
+			t.Errorf("stop requests for the deployment = %v, want one of 2s", stops(deploy))
 		}
 		if len(stops(test)) != 0 {
-			t.Error("a job that may run again was stopped")
+			t.Error("a job that is safe to rerun was stopped")
 		}
 		late := ref(3, 1, 9)
 		n.leader.assign(job(deploy, failOnLoss), job(test), job(late, failOnLoss))
@@ -454,7 +454,7 @@ func TestLeaseFences(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if !started(late) {
-			t.Error("the lease is back, but the deployment was not started")
+			t.Error("the deployment did not start after the lease was renewed")
 		}
 		var o *fsm.Outcome
 		n.leader.check(func() { o = n.leader.outcome(deploy) })
@@ -498,7 +498,7 @@ func TestCleanupSkipsRunningAttempts(t *testing.T) {
 	n.exec.awaitRun(t, a)
 	n.r.cleanup(t.Context(), time.Now())
 	if _, err := os.Stat(filepath.Dir(leftover)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("an old log is kept: %v", err)
+		t.Errorf("expired log was not removed: %v", err)
 	}
 	if _, err := os.Stat(n.r.workspace(a)); err != nil {
 		t.Errorf("a running attempt's workspace: %v", err)
@@ -511,10 +511,10 @@ func TestCleanupSkipsRunningAttempts(t *testing.T) {
 func TestValidate(t *testing.T) {
 	n := newTestNode(t)
 	for name, change := range map[string]func(*Config){
-		"lease reaches beyond lost": func(c *Config) { c.Lease = 14 * time.Second },
-		"lease shorter than beats":  func(c *Config) { c.Lease = 3 * time.Second },
-		"no node":                   func(c *Config) { c.Node.ID = "" },
-		"no executor":               func(c *Config) { c.Executor = nil },
+		"lease exceeds the loss timeout":    func(c *Config) { c.Lease = 14 * time.Second },
+		"lease shorter than two heartbeats": func(c *Config) { c.Lease = 3 * time.Second },
+		"no node":                           func(c *Config) { c.Node.ID = "" },
+		"no executor":                       func(c *Config) { c.Executor = nil },
 	} {
 		cfg := Config{Dir: n.dir, Node: fsm.Node{ID: "n1"}, Leader: n.leader, Checkout: n.checkout, Executor: n.exec}
 		change(&cfg)
@@ -550,13 +550,13 @@ func TestNothingStartsIfLedgerWriteFails(t *testing.T) {
 	select {
 	case <-n.done:
 	case <-time.After(testTimeout):
-		t.Fatal("the runner goes on without a disk")
+		t.Fatal("the runner kept running after a ledger failure")
 	}
 	if err := n.stop(); err == nil || !strings.Contains(err.Error(), "write ledger") {
 		t.Errorf("run: %v", err)
 	}
 	if n.exec.started[a] != 0 {
-		t.Error("started what is not on the disk")
+		t.Error("started an attempt that is not in the ledger")
 	}
 }
 
@@ -582,7 +582,7 @@ func TestPlanConcurrencyLimit(t *testing.T) {
 	n.awaitAllClosed()
 	n.shutdown()
 	if peak.Load() > 4 {
-		t.Errorf("%d plans at a time", peak.Load())
+		t.Errorf("%d concurrent plans, want at most 4", peak.Load())
 	}
 }
 
@@ -593,12 +593,12 @@ func TestDirSizeIgnoresHoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := dirSize(dir); n < 4 {
-		t.Errorf("%d bytes", n)
+		t.Errorf("size = %d bytes, want at least 4", n)
 	}
 	if err := os.Truncate(path, 11<<30); err != nil {
 		t.Fatal(err)
 	}
 	if n := dirSize(dir); n > 1<<20 {
-		t.Errorf("a hole is counted: %d bytes", n)
+		t.Errorf("size of a sparse file = %d bytes, want at most 1 MiB", n)
 	}
 }

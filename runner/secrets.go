@@ -12,7 +12,7 @@ import (
 )
 
 // errNoSecret is returned when a job uses a secret that is not set.
-var errNoSecret = errors.New("not in the cluster's store")
+var errNoSecret = errors.New("not found")
 
 // decryptCredentials adds the job's decrypted secrets and registry credentials to the task.
 func (r *Runner) decryptCredentials(t *executor.Task) (err error) {
@@ -44,7 +44,7 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 		secrets[name] = value
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("secret %s: %w: %s", strings.Join(missing, ", "), errNoSecret, r.cfg.SecretHelp(missing[0], w.Commit.Repo))
+		return nil, fmt.Errorf("secret %s %w; %s", strings.Join(missing, ", "), errNoSecret, r.cfg.SecretHelp(missing[0], w.Commit.Repo))
 	}
 	return secrets, nil
 }
@@ -69,14 +69,14 @@ func (r *Runner) decryptRegistries(w link.Work) (map[string]executor.Credentials
 	for host, sealed := range w.Registries {
 		text, err := r.decrypt(w.Commit.Repo, fsm.RegistrySecret(host), sealed)
 		if err != nil {
-			return nil, fmt.Errorf("credentials of registry %s: %w", host, err)
+			return nil, fmt.Errorf("credentials for registry %s: %w", host, err)
 		}
 		var c struct { // the format that the API stores
 			Username string `json:"username"`
 			Password string `json:"password"`
 		}
 		if json.Unmarshal([]byte(text), &c) != nil { // the error is dropped because it could quote the password
-			return nil, fmt.Errorf("credentials of registry %s: they can't be read: set them again", host)
+			return nil, fmt.Errorf("credentials for registry %s are malformed; set them again", host)
 		}
 		all[host] = executor.Credentials{Username: c.Username, Password: c.Password}
 	}

@@ -19,7 +19,7 @@ func withFakeUnseal(c *Config) {
 	c.Unseal = func(repo, name string, sealed []byte) (string, error) {
 		value, ok := strings.CutPrefix(string(sealed), repo+"|"+name+"|")
 		if !ok {
-			return "", errors.New("the seal is broken")
+			return "", errors.New("decryption failed")
 		}
 		return value, nil
 	}
@@ -47,10 +47,10 @@ func TestSecrets(t *testing.T) {
 		want    map[string]string
 		wantErr string // if set, the job must fail with this message
 	}{
-		"all there":      {sealed: sealed, want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
-		"one is missing": {sealed: without("STEP"), wantErr: "secret STEP: not in the cluster's store: set it with `narwhal secret set STEP --repo acme/api`"},
-		"a fork's":       {sealed: sealed, fork: true, want: nil},
-		"another's seal": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"), "OWN": sealed["OWN"], "STEP": sealed["STEP"]}, wantErr: "secret ALL: the seal is broken"},
+		"all present":                   {sealed: sealed, want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
+		"one is missing":                {sealed: without("STEP"), wantErr: "secret STEP not found; set it with `narwhal secret set STEP --repo acme/api`"},
+		"fork":                          {sealed: sealed, fork: true, want: nil},
+		"sealed for another repository": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"), "OWN": sealed["OWN"], "STEP": sealed["STEP"]}, wantErr: "secret ALL: decryption failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -67,14 +67,14 @@ func TestSecrets(t *testing.T) {
 			} else {
 				run := n.exec.awaitRun(t, a)
 				if !maps.Equal(run.task.Secrets, c.want) {
-					t.Errorf("given %v", run.task.Secrets)
+					t.Errorf("secrets = %v", run.task.Secrets)
 				}
 				credentials := map[string]executor.Credentials{"r.example.org": {Username: "ci", Password: "pass"}}
 				if c.fork {
 					credentials = nil
 				}
 				if !maps.Equal(run.task.Registries, credentials) {
-					t.Errorf("given other credentials")
+					t.Errorf("unexpected registry credentials")
 				}
 				n.exec.exit(a, passed())
 			}
@@ -93,10 +93,10 @@ func TestSecretsInReports(t *testing.T) {
 		fork    bool
 		text    string
 	}{
-		"at once":          {unseal: true, text: "*** is wrong"},
-		"after a restart":  {restart: true, unseal: true, text: "*** is wrong"},
-		"with another key": {restart: true},
-		"of a fork":        {restart: true, fork: true, text: "hunter22 is wrong"}, // a fork gets no secrets, so none are masked
+		"without a restart": {unseal: true, text: "*** is wrong"},
+		"after a restart":   {restart: true, unseal: true, text: "*** is wrong"},
+		"with another key":  {restart: true},
+		"fork":              {restart: true, fork: true, text: "hunter22 is wrong"}, // a fork gets no secrets, so none are masked
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -136,10 +136,10 @@ func TestSecretsInReports(t *testing.T) {
 				t.Fatal(err)
 			}
 			if shown := strings.Contains(string(data), "hunter22"); shown != c.fork {
-				t.Errorf("shown: %v in %s", shown, data)
+				t.Errorf("secret visible = %v in %s", shown, data)
 			}
 			if c.text == "" && (len(r.Failures) > 0 || len(r.Broken) != 1) || c.text != "" && r.Failures[0].Text != c.text {
-				t.Errorf("it says %s", data)
+				t.Errorf("unexpected report %s", data)
 			}
 		})
 	}
@@ -160,6 +160,6 @@ func TestSecretsInSystemLog(t *testing.T) {
 	n.awaitAllClosed()
 	n.shutdown()
 	if text, err := os.ReadFile(log); err != nil || !strings.Contains(string(text), "no file ***") {
-		t.Errorf("the log says %s, %v", text, err)
+		t.Errorf("log = %s, %v; want the secret masked", text, err)
 	}
 }

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	errHeartbeatTimeout = errors.New("the leader doesn't answer beats")
-	errResync           = errors.New("the leader wants an attempt that it has not described")
+	errHeartbeatTimeout = errors.New("the leader is not acknowledging heartbeats")
+	errResync           = errors.New("the leader sent an assignment without its job description")
 )
 
 // maxMissedHeartbeats is the number of heartbeat intervals without an acknowledgement after which the node
@@ -176,7 +176,7 @@ func (r *Runner) handleAcks(acks []link.Ack) error {
 			continue
 		}
 		if ack.Stale {
-			r.log.Info("report refused: the attempt has been superseded", "attempt", report.Ref.String())
+			r.log.Info("report rejected because the attempt was superseded", "attempt", report.Ref.String())
 		}
 		if err := r.handleAck(report, ack.Stale); err != nil {
 			return err

@@ -18,7 +18,7 @@ import (
 // describeEnvironment describes where the steps run, for the job log.
 func (r *Runner) describeEnvironment(w link.Work) string {
 	if r.cfg.Node.Executor == "process" {
-		return "as processes of the machine, without an image"
+		return "host processes (no image)"
 	}
 	return "image " + w.Spec.Image
 }
@@ -62,7 +62,7 @@ func (r *Runner) cleanAttempt(ctx context.Context, ref fsm.AttemptRef) { r.clean
 func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.log.Warn("look for leftovers", "path", dir, "error", err)
+		r.log.Warn("cannot list leftover files", "path", dir, "error", err)
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
@@ -92,7 +92,7 @@ func (r *Runner) wantText(a *attempt) *systemLog {
 		w.w, err = joblog.Create(w.path, 0)
 	}
 	if err != nil {
-		w.warn("open job log", "attempt", a.ref.String(), "error", err)
+		w.warn("cannot open job log", "attempt", a.ref.String(), "error", err)
 	}
 	r.cfg.Copies.Watch(a.ref, w.path)
 	return w
@@ -117,11 +117,11 @@ func (w *systemLog) close() int64 {
 		return 0
 	}
 	if err := w.w.Close(); err != nil {
-		w.warn("close job log", "attempt", w.ref.String(), "error", err)
+		w.warn("cannot close job log", "attempt", w.ref.String(), "error", err)
 	}
 	info, err := os.Stat(w.path)
 	if err != nil {
-		w.warn("measure job log", "attempt", w.ref.String(), "error", err)
+		w.warn("cannot stat job log", "attempt", w.ref.String(), "error", err)
 		return 0
 	}
 	return info.Size()

@@ -64,13 +64,13 @@ func (d *diskMonitor) check(ctx context.Context) {
 		return
 	}
 	for _, p := range d.filesystems(ctx) {
-		if err := d.lookAt(ctx, p); err != nil && ctx.Err() == nil {
+		if err := d.checkFilesystem(ctx, p); err != nil && ctx.Err() == nil {
 			d.log.Warn("disk space check failed", "path", p.path, "error", err)
 		}
 	}
 }
 
-func (d *diskMonitor) lookAt(ctx context.Context, p filesystem) error {
+func (d *diskMonitor) checkFilesystem(ctx context.Context, p filesystem) error {
 	l, err := d.measure(p.path)
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ func smallTree() files {
 // commit; taking it away again is not counted.
 func BenchmarkCheckout(b *testing.B) {
 	o := newOrigin(b)
-	c := o.at(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
 	s := open(b)
 	ensure(b, s, c)
 	for name, clone := range map[string]pipeline.Clone{"full": {}, "depth=1": {Depth: 1}} {
@@ -46,7 +46,7 @@ func BenchmarkCheckout(b *testing.B) {
 // BenchmarkEnsureWarm asks for a commit that the mirror has.
 func BenchmarkEnsureWarm(b *testing.B) {
 	o := newOrigin(b)
-	c := o.at(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
 	s := open(b)
 	ensure(b, s, c)
 	b.ReportAllocs()
@@ -60,7 +60,7 @@ func BenchmarkEnsureWarm(b *testing.B) {
 // BenchmarkRefresh is the cost for each build and node of a commit that the mirror already has.
 func BenchmarkRefresh(b *testing.B) {
 	o := newOrigin(b)
-	c := o.at(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
 	s := open(b)
 	ensure(b, s, c)
 	for build := fsm.BuildID(1); b.Loop(); build++ {

@@ -20,7 +20,7 @@ const maxChanged = 20_000
 // nothing to compare with, such as for a branch's first push, or a force push over a commit that
 // is gone.
 func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, known bool, err error) {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return nil, false, err
 	}
@@ -32,13 +32,13 @@ func (s *Mirrors) Changed(ctx context.Context, c fsm.Commit) (paths []string, kn
 		return nil, false, nil
 	}
 	var out pathList
-	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out},
+	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out},
 		"diff", "--name-only", "--no-renames", "--no-ext-diff", "-z", "--end-of-options", from, c.SHA, "--")
 	if out.paths > maxChanged {
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, fmt.Errorf("list changed files: %w", locally(err))
+		return nil, false, fmt.Errorf("list changed files: %w", localError(err))
 	}
 	paths = strings.Split(strings.TrimSuffix(out.text.String(), "\x00"), "\x00")
 	if len(paths) == 1 && paths[0] == "" {
@@ -88,9 +88,9 @@ func (m *mirror) mergeBase(ctx context.Context, target, sha string) (string, err
 		return "", err
 	}
 	var out bytes.Buffer
-	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &out}, "merge-base", tip.oid, sha)
+	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out}, "merge-base", tip.oid, sha)
 	if err != nil && !foundNothing(err) {
-		return "", locally(err)
+		return "", localError(err)
 	}
 	if base := strings.TrimSpace(out.String()); base != sha {
 		return base, nil
@@ -105,12 +105,12 @@ type pathList struct {
 	paths int
 }
 
-var errManyPaths = errors.New("more paths than are looked at")
+var errTooManyPaths = errors.New("more paths than are looked at")
 
 // Write implements io.Writer.
 func (l *pathList) Write(p []byte) (int, error) {
 	if l.paths += bytes.Count(p, []byte{0}); l.paths > maxChanged {
-		return 0, errManyPaths
+		return 0, errTooManyPaths
 	}
 	return l.text.Write(p)
 }

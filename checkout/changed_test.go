@@ -35,7 +35,7 @@ func TestChanged(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			s := open(t)
-			c := o.at(test.sha, test.ref)
+			c := o.commitAt(test.sha, test.ref)
 			c.Before, c.Event = test.before, test.event
 			ensure(t, s, c)
 			got, known, err := s.Changed(context.Background(), c)
@@ -70,7 +70,7 @@ func TestChangedUsesTheMergeBase(t *testing.T) {
 		{"already merged", "merged", "", "", false},
 		{"no common history", "unrelated", "", "", false},
 	} {
-		c := o.at(head, "refs/pull/1/head")
+		c := o.commitAt(head, "refs/pull/1/head")
 		c.Event, c.Base, c.Before = fsm.EventPullRequest, test.base, test.before
 		ensure(t, s, c)
 		got, known, err := s.Changed(t.Context(), c)
@@ -80,11 +80,11 @@ func TestChangedUsesTheMergeBase(t *testing.T) {
 	}
 }
 
-func TestChangedTakesNoOption(t *testing.T) {
+func TestChangedRejectsInvalidBefore(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
-	c := o.at(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
 	ensure(t, s, c)
 	for _, before := range []string{"--output=/tmp/x", "HEAD", c.SHA[:10], c.SHA + "..x"} {
 		c.Before = before
@@ -104,7 +104,7 @@ func TestChangedIsBounded(t *testing.T) {
 		for i := range paths {
 			many[fmt.Sprint("many/", i)] = "x"
 		}
-		s, c := open(t), o.at(o.commit("refs/heads/main", many, first), "refs/heads/main")
+		s, c := open(t), o.commitAt(o.commit("refs/heads/main", many, first), "refs/heads/main")
 		c.Before = first
 		ensure(t, s, c)
 		got, known, err := s.Changed(t.Context(), c)

@@ -93,8 +93,8 @@ type Mirrors struct {
 	cfg  Config
 	git  git
 	log  *slog.Logger
-	lock *os.File // flock: one process owns Dir
-	pool *pool    // of the readers
+	lock *os.File    // flock: one process owns Dir
+	pool *readerPool // of the readers
 
 	mu      sync.Mutex
 	mirrors map[string]*mirror // by directory name
@@ -128,7 +128,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	if err := os.MkdirAll(home, 0o700); err != nil {
 		return nil, fmt.Errorf("open mirrors: %w", err)
 	}
-	lock, err := takeDir(cfg.Dir)
+	lock, err := lockDir(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	}
 	s := &Mirrors{
 		cfg: cfg, log: log, lock: lock, mirrors: map[string]*mirror{},
-		git: newGit(program, home, cfg), pool: &pool{},
+		git: newGit(program, home, cfg), pool: &readerPool{},
 	}
 	if err := s.scan(); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -148,7 +148,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 // homeDir is git's HOME: empty, so that no one's settings are read.
 const homeDir = ".home"
 
-func takeDir(dir string) (*os.File, error) {
+func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, ".lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open mirrors: %w", err)
@@ -162,17 +162,17 @@ func takeDir(dir string) (*os.File, error) {
 // Ensure brings the commit into its mirror. Where it is there already that
 // costs no process. Callers that wait for one repository share a fetch.
 func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return markPermanent(err)
 	}
-	return markPermanent(m.obtain(ctx, c))
+	return markPermanent(m.ensureOrRepair(ctx, c))
 }
 
 // obtain is ensure, with a second try after a damaged mirror was renewed.
-func (m *mirror) obtain(ctx context.Context, c fsm.Commit) error {
+func (m *mirror) ensureOrRepair(ctx context.Context, c fsm.Commit) error {
 	err := m.ensure(ctx, c)
-	if err != nil && m.renew(ctx, c) {
+	if err != nil && m.repair(ctx, c) {
 		err = m.ensure(ctx, c)
 	}
 	return err
@@ -183,7 +183,7 @@ func (m *mirror) obtain(ctx context.Context, c fsm.Commit) error {
 // inside the commit only. The error is fs.ErrNotExist where there is no such
 // file. Files above 16 MiB are refused.
 func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return nil, err
 	}
@@ -191,24 +191,24 @@ func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]by
 		return nil, fmt.Errorf("read file %q: %w", path, ErrInvalid)
 	}
 	kind, data, err := m.contents(ctx, c.SHA+":"+path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errTooBig) && m.renew(ctx, c) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errTooBig) && m.repair(ctx, c) {
 		kind, data, err = m.contents(ctx, c.SHA+":"+path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = m.noSuchFile(ctx, c.SHA)
+		err = m.missingFileError(ctx, c.SHA)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read file %s of %s: %w", path, short(c.SHA), err)
+		return nil, fmt.Errorf("read file %s of %s: %w", path, shortSHA(c.SHA), err)
 	}
 	if kind != "blob" {
-		return nil, fmt.Errorf("read file %s of %s: %w", path, short(c.SHA), fs.ErrNotExist)
+		return nil, fmt.Errorf("read file %s of %s: %w", path, shortSHA(c.SHA), fs.ErrNotExist)
 	}
 	return data, nil
 }
 
 // noSuchFile tells a commit without the file from a commit that is not here: of
 // that nobody may say that it has no narwhal.yml.
-func (m *mirror) noSuchFile(ctx context.Context, sha string) error {
+func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 	ok, err := m.has(ctx, sha)
 	if err == nil && !ok {
 		err = fmt.Errorf("the commit is not here: %w", ErrNotFound)
@@ -220,7 +220,7 @@ func (m *mirror) noSuchFile(ctx context.Context, sha string) error {
 // is to be mounted read-only at the same path where git is to work in them. It
 // is empty for a commit that is not acceptable.
 func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return ""
 	}
@@ -249,4 +249,4 @@ func (s *Mirrors) Close() error {
 	return nil
 }
 
-func short(sha string) string { return sha[:min(len(sha), 12)] }
+func shortSHA(sha string) string { return sha[:min(len(sha), 12)] }

@@ -20,12 +20,12 @@ const user, secret = "bot", "hunter2/+x"
 var basic = base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 
 // private lets in who has the secret, and notes what every request brought.
-type private struct {
+type authFilter struct {
 	mu   sync.Mutex
 	seen []string // Authorization headers
 }
 
-func (p *private) filter(w http.ResponseWriter, r *http.Request, next http.Handler) {
+func (p *authFilter) filter(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	header := r.Header.Get("Authorization")
 	p.mu.Lock()
 	p.seen = append(p.seen, header)
@@ -59,7 +59,7 @@ func TestCredentials(t *testing.T) {
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	p := &private{}
+	p := &authFilter{}
 	var lines []string
 	var url string
 	server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -69,7 +69,7 @@ func TestCredentials(t *testing.T) {
 		p.filter(w, r, next)
 	})
 	url = server.URL
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = url + "/api.git"
 
 	err := open(t).Ensure(context.Background(), c)
@@ -85,16 +85,16 @@ func TestCredentials(t *testing.T) {
 	}
 
 	lines = nil
-	var asked []string
+	var requested []string
 	s := open(t, func(cfg *Config) {
 		cfg.Credentials = func(url string) (string, string, bool) {
-			asked = append(asked, url)
+			requested = append(requested, url)
 			return user, secret, true
 		}
 	})
-	dir := work(t, s, c, noClone)
-	if len(asked) == 0 || asked[0] != c.CloneURL {
-		t.Errorf("credentials were asked for %v", asked)
+	dir := newWorkspace(t, s, c, defaultClone)
+	if len(requested) == 0 || requested[0] != c.CloneURL {
+		t.Errorf("credentials were asked for %v", requested)
 	}
 	if len(lines) == 0 {
 		t.Error("no process named the URL: this shows nothing of command lines")
@@ -119,12 +119,12 @@ func TestCredentials(t *testing.T) {
 }
 
 // A server that sends git elsewhere is not followed, and the credentials stay.
-func TestRedirect(t *testing.T) {
+func TestRedirectToAnotherHost(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	other := &private{}
+	other := &authFilter{}
 	elsewhere := serve(t, root, other.filter)
 	first := serve(t, root, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		http.Redirect(w, r, elsewhere.URL+r.URL.String(), http.StatusFound)
@@ -132,7 +132,7 @@ func TestRedirect(t *testing.T) {
 	s := open(t, func(cfg *Config) {
 		cfg.Credentials = func(string) (string, string, bool) { return user, secret, true }
 	})
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = first.URL + "/api.git"
 	if err := s.Ensure(context.Background(), c); err == nil || strings.Contains(err.Error(), secret) {
 		t.Errorf("want an error without the secret, got %v", err)
@@ -144,9 +144,9 @@ func TestRedirect(t *testing.T) {
 
 // The header is bound to scheme, host and port, though one process may speak to
 // several.
-func TestCredentialsAreOfOneHost(t *testing.T) {
+func TestCredentialsAreScopedToOneHost(t *testing.T) {
 	t.Parallel()
-	p := &private{}
+	p := &authFilter{}
 	root := t.TempDir()
 	elsewhere := serve(t, root, p.filter)
 	s := open(t, func(cfg *Config) {
@@ -154,11 +154,11 @@ func TestCredentialsAreOfOneHost(t *testing.T) {
 	})
 	c := fsm.Commit{Repo: "a", CloneURL: "file://" + newOrigin(t).dir, SHA: strings.Repeat("ab", 20)}
 	m := mirrorOf(t, s, c)
-	if err := m.make(); err != nil {
+	if err := m.initialize(); err != nil {
 		t.Fatal(err)
 	}
 	home := remote{url: "http://127.0.0.1:1/api.git", scheme: "http", host: "127.0.0.1:1", path: "/api.git"}
-	err := s.git.run(context.Background(), call{gitDir: m.dir, remote: &home}, "ls-remote", "--end-of-options", elsewhere.URL+"/api.git")
+	err := s.git.run(context.Background(), invocation{gitDir: m.dir, remote: &home}, "ls-remote", "--end-of-options", elsewhere.URL+"/api.git")
 	if !errors.Is(err, ErrAuth) {
 		t.Errorf("want ErrAuth, got %v", err)
 	}
@@ -172,8 +172,8 @@ func TestCredentialsAreOfOneHost(t *testing.T) {
 	}
 }
 
-func TestScrub(t *testing.T) {
-	got := scrub("fatal: unable to access 'https://u:p/w@h/x': "+secret+" "+basic, secret, basic)
+func TestRedact(t *testing.T) {
+	got := redact("fatal: unable to access 'https://u:p/w@h/x': "+secret+" "+basic, secret, basic)
 	for _, word := range []string{"u:p", "p/w", secret, basic} {
 		if strings.Contains(got, word) {
 			t.Errorf("%q tells %q", got, word)

@@ -12,16 +12,16 @@ import (
 // Describe reads who wrote a commit, which Ensure has brought, and its message's first
 // line. Both are made fit to be shown: without what a terminal or a page would obey.
 func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return "", "", err
 	}
 	kind, data, err := m.contents(ctx, c.SHA)
 	if err != nil {
-		return "", "", fmt.Errorf("read commit %s: %w", short(c.SHA), err)
+		return "", "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
 	}
 	if kind != "commit" {
-		return "", "", fmt.Errorf("read commit %s: it is a %s: %w", short(c.SHA), kind, ErrInvalid)
+		return "", "", fmt.Errorf("read commit %s: it is a %s: %w", shortSHA(c.SHA), kind, ErrInvalid)
 	}
 	message, author = describe(string(data))
 	return message, author, nil
@@ -31,8 +31,8 @@ func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author s
 func describe(object string) (message, author string) {
 	headers, text, _ := strings.Cut(object, "\n\n")
 	for line := range strings.SplitSeq(headers, "\n") {
-		if who, ok := strings.CutPrefix(line, "author "); ok {
-			name, _, _ := strings.Cut(who, "<")
+		if ident, ok := strings.CutPrefix(line, "author "); ok {
+			name, _, _ := strings.Cut(ident, "<")
 			author = oneline.Of(name, oneline.MaxAuthor)
 			break
 		}

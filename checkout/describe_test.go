@@ -8,12 +8,12 @@ import (
 
 func TestDescribe(t *testing.T) {
 	o := newOrigin(t)
-	tree := plant(t, o.dir, "tree", "")
+	tree := writeRawObject(t, o.dir, "tree", "")
 	write := func(author, text string) string {
-		return plant(t, o.dir, "commit", "tree "+tree+"\nauthor "+author+" <a@b> 1700000000 +0000\ncommitter C <c@d> 1700000000 +0000\n"+text)
+		return writeRawObject(t, o.dir, "commit", "tree "+tree+"\nauthor "+author+" <a@b> 1700000000 +0000\ncommitter C <c@d> 1700000000 +0000\n"+text)
 	}
 	s := open(t)
-	for _, tt := range []struct{ author, text, message, wrote string }{
+	for _, tt := range []struct{ author, text, message, wantAuthor string }{
 		{"Otter", "\ncache: forget entries\n\nby age\n", "cache: forget entries", "Otter"},
 		{"Ött\xe9r  ", "\n\n\n  late  \nmore", "late", "Öttr"},
 		{"A", "", "", "A"},
@@ -23,17 +23,17 @@ func TestDescribe(t *testing.T) {
 	} {
 		sha := write(tt.author, tt.text)
 		o.git("update-ref", "refs/heads/main", sha)
-		c := o.at(sha, "refs/heads/main")
+		c := o.commitAt(sha, "refs/heads/main")
 		ensure(t, s, c)
 		message, author, err := s.Describe(t.Context(), c)
-		if err != nil || message != tt.message || author != tt.wrote {
-			t.Errorf("%q: %q by %q, %v; want %q by %q", tt.text, message, author, err, tt.message, tt.wrote)
+		if err != nil || message != tt.message || author != tt.wantAuthor {
+			t.Errorf("%q: %q by %q, %v; want %q by %q", tt.text, message, author, err, tt.message, tt.wantAuthor)
 		}
 	}
-	if _, _, err := s.Describe(t.Context(), o.at(strings.Repeat("ab", 20), "refs/heads/main")); err == nil {
+	if _, _, err := s.Describe(t.Context(), o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")); err == nil {
 		t.Error("a commit that is not there was described")
 	}
-	if _, _, err := s.Describe(t.Context(), o.at("HEAD", "refs/heads/main")); !errors.Is(err, ErrInvalid) {
+	if _, _, err := s.Describe(t.Context(), o.commitAt("HEAD", "refs/heads/main")); !errors.Is(err, ErrInvalid) {
 		t.Error(err)
 	}
 }

@@ -24,7 +24,7 @@ func TestProxyVariables(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
-	c := o.at(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
 	c.CloneURL = serve(t, root, nil).URL + "/api.git"
 	var proxied atomic.Int64
 	proxy := serve(t, root, countFetches(&proxied)).URL
@@ -48,7 +48,7 @@ func TestCAVariables(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
-	c := o.at(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
 	backend := serve(t, root, nil).Config.Handler
 	server := httptest.NewUnstartedServer(backend)
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)

@@ -17,7 +17,7 @@ import (
 // hours after their last uses: that of a was the earlier one. between is called
 // with their folders while no process has them. Not for parallel tests: for a
 // moment a git that is being started has the lock of the directory too.
-func aged(t *testing.T, between func(dirs []string)) (s *Mirrors, a, b *origin, dir string) {
+func openAgedMirrors(t *testing.T, whileClosed func(dirs []string)) (s *Mirrors, a, b *origin, dir string) {
 	t.Helper()
 	a, b = newOrigin(t), originAt(t, t.TempDir(), "acme/other.git", "sha1")
 	cfg := Config{Dir: t.TempDir(), Protocols: []string{"file"}}
@@ -29,8 +29,8 @@ func aged(t *testing.T, between func(dirs []string)) (s *Mirrors, a, b *origin, 
 	var dirs []string
 	for _, o := range []*origin{a, b} {
 		sha := o.commit("refs/heads/main", files{"f": o.name})
-		ensure(t, s, o.at(sha, "refs/heads/main"))
-		dirs = append(dirs, mirrorOf(t, s, o.at(sha, "")).dir)
+		ensure(t, s, o.commitAt(sha, "refs/heads/main"))
+		dirs = append(dirs, mirrorOf(t, s, o.commitAt(sha, "")).dir)
 	}
 	if got := s.Idle(nil); len(got) != 0 {
 		t.Errorf("mirrors that were used just now may go: %+v", got)
@@ -44,14 +44,14 @@ func aged(t *testing.T, between func(dirs []string)) (s *Mirrors, a, b *origin, 
 			t.Fatal(err)
 		}
 	}
-	if between != nil {
-		between(dirs)
+	if whileClosed != nil {
+		whileClosed(dirs)
 	}
 	return open(t, func(c *Config) { c.Dir = cfg.Dir }), a, b, cfg.Dir
 }
 
 func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
-	s, a, _, dir := aged(t, nil)
+	s, a, _, dir := openAgedMirrors(t, nil)
 	idle := s.Idle(nil)
 	if len(idle) != 2 || idle[0].Repo != "acme/api" || idle[0].Bytes < 100 || time.Since(idle[0].Used) < 3*time.Hour {
 		t.Fatalf("idle: %+v", idle)
@@ -70,7 +70,7 @@ func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
 	}
 	// It is made again when it is wanted, with what it had and what is new.
 	sha := a.git("rev-parse", "refs/heads/main")
-	ws := work(t, s, a.at(sha, "refs/heads/main"), pipeline.Clone{})
+	ws := newWorkspace(t, s, a.commitAt(sha, "refs/heads/main"), pipeline.Clone{})
 	if got := read(t, filepath.Join(ws, "f")); got != a.name {
 		t.Errorf("the file says %q", got)
 	}
@@ -84,8 +84,8 @@ func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
 
 // TestEvictSparesWhatIsUsed: a mirror stays that a workspace borrows from, that is
 // fetched into, or that has been used since it was found idle.
-func TestEvictSparesWhatIsUsed(t *testing.T) {
-	s, a, b, _ := aged(t, nil)
+func TestEvictSkipsMirrorsInUse(t *testing.T) {
+	s, a, b, _ := openAgedMirrors(t, nil)
 	var first, second *mirror
 	for _, m := range s.mirrors {
 		if m.Repo == "acme/api" {
@@ -94,20 +94,20 @@ func TestEvictSparesWhatIsUsed(t *testing.T) {
 			second = m
 		}
 	}
-	second.slot <- struct{}{}
+	second.writeLock <- struct{}{}
 	if freed, err := s.Evict(1<<40, []string{first.objects()}); freed != 0 || err != nil {
 		t.Errorf("freed %d, %v", freed, err)
 	}
-	<-second.slot
+	<-second.writeLock
 	if got := s.Idle(nil); len(got) != 2 {
 		t.Fatalf("idle: %+v", got)
 	}
-	found := s.idle(nil)
+	found := s.evictionCandidates(nil)
 	for _, o := range []*origin{a, b} { // both are wanted before they go
-		ensure(t, s, o.at(o.git("rev-parse", "refs/heads/main"), "refs/heads/main"))
+		ensure(t, s, o.commitAt(o.git("rev-parse", "refs/heads/main"), "refs/heads/main"))
 	}
 	for _, i := range found {
-		if gone, err := s.moveAway(i.mirror, nil); gone != "" || err != nil {
+		if gone, err := s.detach(i.mirror, nil); gone != "" || err != nil {
 			t.Errorf("%s went to %q, %v", i.Repo, gone, err)
 		}
 	}
@@ -115,18 +115,18 @@ func TestEvictSparesWhatIsUsed(t *testing.T) {
 
 // TestEvictWhileOthersWantIt takes a mirror away again and again from callers, each
 // of which must get its commit all the same.
-func TestEvictWhileOthersWantIt(t *testing.T) {
+func TestEvictConcurrentWithEnsure(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	c := o.at(o.commit("refs/heads/main", files{"f": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"f": "1"}), "refs/heads/main")
 	s := open(t)
 	ensure(t, s, c)
 	m := mirrorOf(t, s, c)
-	long := time.Now().Add(-2 * keptFor)
+	longAgo := time.Now().Add(-2 * minIdleTime)
 	for range 20 {
 		s.mu.Lock()
-		m.used = long
-		err := os.Chtimes(filepath.Join(m.dir, labelFile), long, long)
+		m.used = longAgo
+		err := os.Chtimes(filepath.Join(m.dir, labelFile), longAgo, longAgo)
 		s.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
@@ -154,12 +154,12 @@ func TestEvictWhileOthersWantIt(t *testing.T) {
 }
 
 func TestOpenClearsKilledFetches(t *testing.T) {
-	var left string
-	aged(t, func(dirs []string) {
-		left = filepath.Join(dirs[0], "objects", "pack", "tmp_pack_abc")
-		write(t, left, "half of it", 0o444)
+	var leftover string
+	openAgedMirrors(t, func(dirs []string) {
+		leftover = filepath.Join(dirs[0], "objects", "pack", "tmp_pack_abc")
+		write(t, leftover, "half of it", 0o444)
 	})
-	if exists(left) {
+	if exists(leftover) {
 		t.Error("a half-fetched pack is kept until the repository is fetched again")
 	}
 }

@@ -8,25 +8,27 @@ import (
 )
 
 // failure is the error of a git process. It contains no secret.
-type failure struct {
-	verb   string
-	said   string // the first lines of standard error
-	kind   error
-	remote *remote // nil if the process did not contact a server
+type gitError struct {
+	subcommand string
+	stderr     string // the first lines of standard error
+	kind       error
+	remote     *remote // nil if the process did not contact a server
 }
 
-func (f *failure) Error() string { return fmt.Sprintf("git %s: %s: %s", f.verb, f.kind, f.said) }
-func (f *failure) Unwrap() error { return f.kind }
+func (f *gitError) Error() string {
+	return fmt.Sprintf("git %s: %s: %s", f.subcommand, f.kind, f.stderr)
+}
+func (f *gitError) Unwrap() error { return f.kind }
 
 // foundNothing reports whether git exited with status 1 and no message, as queries do that have
 // no result.
 func foundNothing(err error) bool {
-	f, ok := errors.AsType[*failure](err)
-	return ok && f.said == "exit status 1"
+	f, ok := errors.AsType[*gitError](err)
+	return ok && f.stderr == "exit status 1"
 }
 
 // classify finds the kind of failure in git's output, which LC_ALL=C keeps in English.
-func classify(said string) error {
+func classify(stderr string) error {
 	kinds := []struct {
 		kind  error
 		words []string
@@ -49,7 +51,7 @@ func classify(said string) error {
 		}},
 	}
 	for _, k := range kinds {
-		if containsAny(said, k.words...) {
+		if containsAny(stderr, k.words...) {
 			return k.kind
 		}
 	}
@@ -63,9 +65,9 @@ func containsAny(text string, words ...string) bool {
 }
 
 // fix tells the user how to correct the failure. It is empty if a retry can succeed.
-func (f *failure) fix() string {
+func (f *gitError) fix() string {
 	switch {
-	case containsAny(f.said, "fsck error"):
+	case containsAny(f.stderr, "fsck error"):
 		return "the history contains an object that is unsafe to check out; find it with \"git fsck\" and remove it"
 	case f.remote == nil:
 		return ""
@@ -73,7 +75,7 @@ func (f *failure) fix() string {
 		return "add the protocol to --allow-protocol"
 	case errors.Is(f.kind, ErrAuth), errors.Is(f.kind, ErrNotFound):
 		return "check the URL " + f.remote.url + "; " + f.remote.accessHint()
-	case containsAny(f.said, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
+	case containsAny(f.stderr, "certificate verification failed", "ssl certificate problem", "problem with the ssl ca cert"):
 		return "set SSL_CERT_FILE in the node's environment to a file with the server's CA certificate"
 	}
 	return ""
@@ -114,7 +116,7 @@ func markPermanent(err error) error {
 		errors.Is(err, errNotYetPublished) || errors.Is(err, errNoPrerequisite) {
 		return err
 	}
-	if f, ok := errors.AsType[*failure](err); ok {
+	if f, ok := errors.AsType[*gitError](err); ok {
 		if fix := f.fix(); fix != "" {
 			return permanentError{fmt.Errorf("%w (%s)", err, fix)}
 		}

@@ -27,7 +27,7 @@ func TestPermanentErrors(t *testing.T) {
 		next.ServeHTTP(w, r)
 	})
 	s := open(t)
-	c := o.at(strings.Repeat("ab", 20), "refs/heads/main")
+	c := o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")
 	for url, fix := range map[string]string{
 		server.URL + "/401": "--git-credentials-file", server.URL + "/403": "--git-credentials-file",
 		server.URL + "/404": "check the URL", server.URL + "/api.git": "push the commit",
@@ -46,7 +46,7 @@ func TestPermanentErrors(t *testing.T) {
 }
 
 func TestPermanentOutputs(t *testing.T) {
-	for said, want := range map[string]bool{
+	for stderr, want := range map[string]bool{
 		"git@example.org: Permission denied (publickey).":                        true,
 		"Host key verification failed.":                                          true,
 		"fatal: remote error: access denied or repository not exported: /a":      true,
@@ -56,9 +56,9 @@ func TestPermanentOutputs(t *testing.T) {
 		"remote: API rate limit exceeded; The requested URL returned error: 403": false,
 		"error: inflate: data stream error":                                      false,
 	} {
-		err := markPermanent(&failure{verb: "fetch", said: said, kind: classify(said), remote: &remote{scheme: "ssh"}})
+		err := markPermanent(&gitError{subcommand: "fetch", stderr: stderr, kind: classify(stderr), remote: &remote{scheme: "ssh"}})
 		if isPermanent(err) != want {
-			t.Errorf("%q: permanent is %v", said, !want)
+			t.Errorf("%q: permanent is %v", stderr, !want)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	o := newOrigin(t)
 	s := open(t)
 	has := func(sha string) bool {
-		ok, err := mirrorOf(t, s, o.at(sha, "")).has(context.Background(), sha)
+		ok, err := mirrorOf(t, s, o.commitAt(sha, "")).has(context.Background(), sha)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	if has(first) {
 		t.Fatal("it is there before it was fetched")
 	}
-	ensure(t, s, o.at(first, "refs/heads/main"))
+	ensure(t, s, o.commitAt(first, "refs/heads/main"))
 	if !has(first) {
 		t.Fatal("it is not there after it was fetched")
 	}
@@ -41,7 +41,7 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 
 	// A forced push: what was there stays, since workspaces may borrow it.
 	forced := o.commit("refs/heads/main", files{"a": "2"})
-	ensure(t, s, o.at(forced, "refs/heads/main"))
+	ensure(t, s, o.commitAt(forced, "refs/heads/main"))
 	if !has(first) {
 		t.Error("a forced push took the old commit from the mirror")
 	}
@@ -49,38 +49,38 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	// A branch gives its name to a folder of branches, and the other way round.
 	o.git("update-ref", "-d", "refs/heads/main")
 	below := o.commit("refs/heads/main/one", files{"a": "3"})
-	ensure(t, s, o.at(below, "refs/heads/main/one"))
+	ensure(t, s, o.commitAt(below, "refs/heads/main/one"))
 	o.git("update-ref", "-d", "refs/heads/main/one")
 	above := o.commit("refs/heads/main", files{"a": "4"})
-	ensure(t, s, o.at(above, "refs/heads/main"))
+	ensure(t, s, o.commitAt(above, "refs/heads/main"))
 
 	// A branch that is gone by the time its build starts, on the server that
 	// gives any commit it has.
 	gone := o.commit("refs/heads/topic", files{"a": "5"})
 	o.git("update-ref", "-d", "refs/heads/topic")
-	ensure(t, s, o.at(gone, "refs/heads/topic"))
+	ensure(t, s, o.commitAt(gone, "refs/heads/topic"))
 
 	// A pull request's ref is no branch: only its SHA leads there.
 	pull := o.commit("refs/pull/7/head", files{"a": "6"})
-	ensure(t, s, o.at(pull, "refs/pull/7/head"))
-	m := mirrorOf(t, s, o.at(pull, ""))
+	ensure(t, s, o.commitAt(pull, "refs/pull/7/head"))
+	m := mirrorOf(t, s, o.commitAt(pull, ""))
 	if got := gitIn(t, m.dir, nil, "--git-dir="+m.dir, "rev-parse", "refs/narwhal/"+pull); got != pull {
 		t.Errorf("the pull request's ref is %q: nothing keeps %s", got, pull)
 	}
 
 	// An annotated tag's commit.
 	o.git("tag", "-a", "-m", "release", "v1", above)
-	ensure(t, s, o.at(above, "refs/tags/v1"))
+	ensure(t, s, o.commitAt(above, "refs/tags/v1"))
 
 	missing := strings.Repeat("ab", 20)
-	if err := s.Ensure(context.Background(), o.at(missing, "refs/heads/main")); !errors.Is(err, ErrNotFound) {
+	if err := s.Ensure(context.Background(), o.commitAt(missing, "refs/heads/main")); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a commit that nobody has: want ErrNotFound, got %v", err)
 	}
 	tree := gitIn(t, o.dir, nil, "rev-parse", above+"^{tree}")
-	if err := s.Ensure(context.Background(), o.at(tree, "refs/heads/main")); !errors.Is(err, ErrInvalid) {
+	if err := s.Ensure(context.Background(), o.commitAt(tree, "refs/heads/main")); !errors.Is(err, ErrInvalid) {
 		t.Errorf("a tree for a commit: want ErrInvalid, got %v", err)
 	}
-	nowhere := o.at(first, "refs/heads/main")
+	nowhere := o.commitAt(first, "refs/heads/main")
 	nowhere.CloneURL += "/nowhere"
 	if err := s.Ensure(context.Background(), nowhere); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a repository that is not there: want ErrNotFound, got %v", err)
@@ -88,23 +88,23 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 }
 
 // TestTagAfterItsCommit has a tag made, and moved, whose commit was fetched before.
-func TestTagAfterItsCommit(t *testing.T) {
+func TestTagCreatedAfterFetch(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
 	described := func(sha string) string {
 		t.Helper()
-		dir := work(t, s, o.at(sha, "refs/tags/v1"), noClone)
+		dir := newWorkspace(t, s, o.commitAt(sha, "refs/tags/v1"), defaultClone)
 		return gitIn(t, dir, nil, "describe", "--tags", "--always")
 	}
 	first := o.commit("refs/heads/main", files{"a": "1"})
-	ensure(t, s, o.at(first, "refs/heads/main"))
+	ensure(t, s, o.commitAt(first, "refs/heads/main"))
 	o.git("tag", "-a", "-m", "release", "v1", first)
 	if got := described(first); got != "v1" {
 		t.Errorf("the commit of v1 is described as %s", got)
 	}
 	next := o.commit("refs/heads/main", files{"a": "2"}, first)
-	ensure(t, s, o.at(next, "refs/heads/main"))
+	ensure(t, s, o.commitAt(next, "refs/heads/main"))
 	o.git("tag", "--force", "v1", next)
 	if got := described(next); got != "v1" {
 		t.Errorf("the commit that v1 was moved to is described as %s", got)
@@ -127,19 +127,19 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 	o := originAt(t, root, "api.git", "sha1")
 	server := serve(t, root, oldServer)
 	at := func(sha, ref string) fsm.Commit {
-		c := o.at(sha, ref)
+		c := o.commitAt(sha, ref)
 		c.CloneURL = server.URL + "/api.git"
 		return c
 	}
 	old := o.commit("refs/heads/main", files{"a": "1"})
 	o.commit("refs/heads/main", files{"a": "2"}) // old is reached by nothing
-	under := o.commit("refs/pull/1/head", files{"a": "3"})
-	o.commit("refs/pull/1/head", files{"a": "4"}, under) // pushed to since
+	ancestor := o.commit("refs/pull/1/head", files{"a": "3"})
+	o.commit("refs/pull/1/head", files{"a": "4"}, ancestor) // pushed to since
 	s := open(t)
 	if err := s.Ensure(context.Background(), at(old, "refs/heads/main")); !errors.Is(err, ErrNotFound) {
 		t.Errorf("want ErrNotFound, got %v", err)
 	}
-	ensure(t, s, at(under, "refs/pull/1/head"))
+	ensure(t, s, at(ancestor, "refs/pull/1/head"))
 	if err := s.Ensure(context.Background(), at(old, "refs/pull/1/head")); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a ref that leads elsewhere: want ErrNotFound, got %v", err)
 	}
@@ -147,17 +147,17 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 
 // together has all of these commits asked for at once, by one batch, and gives
 // how each ended.
-func together(t *testing.T, s *Mirrors, commits ...fsm.Commit) []error {
+func ensureInOneBatch(t *testing.T, s *Mirrors, commits ...fsm.Commit) []error {
 	t.Helper()
 	m := mirrorOf(t, s, commits[0])
-	m.slot <- struct{}{}
+	m.writeLock <- struct{}{}
 	errs := make([]error, len(commits))
 	var wg sync.WaitGroup
 	for i, c := range commits {
 		wg.Go(func() { errs[i] = s.Ensure(context.Background(), c) })
 	}
-	until(t, "all of them wait", func() bool { return m.waiters() == len(commits) })
-	<-m.slot
+	waitFor(t, "all of them wait", func() bool { return m.waiters() == len(commits) })
+	<-m.writeLock
 	wg.Wait()
 	return errs
 }
@@ -168,7 +168,7 @@ func (m *mirror) waiters() int {
 	return len(m.waiting)
 }
 
-func TestManyShareAFetch(t *testing.T) {
+func TestConcurrentCallersShareAFetch(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
@@ -182,12 +182,12 @@ func TestManyShareAFetch(t *testing.T) {
 	last := o.chain("refs/heads/main", 10)
 	var commits []fsm.Commit
 	for _, sha := range strings.Fields(o.git("rev-list", last)) {
-		c := o.at(sha, "refs/heads/main")
+		c := o.commitAt(sha, "refs/heads/main")
 		c.CloneURL = server.URL + "/api.git"
 		commits = append(commits, c, c)
 	}
 	s := open(t)
-	for i, err := range together(t, s, commits...) {
+	for i, err := range ensureInOneBatch(t, s, commits...) {
 		if err != nil {
 			t.Errorf("commit %d: %v", i, err)
 		}
@@ -205,17 +205,17 @@ func TestManyShareAFetch(t *testing.T) {
 
 // One commit that can't be had, or is made to attack git, is its own caller's
 // trouble.
-func TestBadCompanyInABatch(t *testing.T) {
+func TestBadCommitFailsOnlyItsCaller(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	blob := plant(t, o.dir, "blob", "x")
-	evil := plantCommit(t, o.dir, entry("100644", ".git", blob))
+	blob := writeRawObject(t, o.dir, "blob", "x")
+	evil := writeRawCommit(t, o.dir, treeEntry("100644", ".git", blob))
 	o.git("update-ref", "refs/heads/evil", evil)
 	good := o.commit("refs/heads/main", files{"a": "1"})
 	pull := o.commit("refs/pull/1/head", files{"a": "2"})
 	s := open(t)
-	errs := together(t, s, o.at(evil, "refs/heads/evil"), o.at(good, "refs/heads/main"),
-		o.at(strings.Repeat("ab", 20), "refs/heads/main"), o.at(pull, "refs/pull/1/head"))
+	errs := ensureInOneBatch(t, s, o.commitAt(evil, "refs/heads/evil"), o.commitAt(good, "refs/heads/main"),
+		o.commitAt(strings.Repeat("ab", 20), "refs/heads/main"), o.commitAt(pull, "refs/pull/1/head"))
 	for i, want := range []error{ErrCorrupt, nil, ErrNotFound, nil} {
 		if !errors.Is(errs[i], want) {
 			t.Errorf("caller %d: want %v, got %v", i, want, errs[i])
@@ -225,11 +225,11 @@ func TestBadCompanyInABatch(t *testing.T) {
 
 // gate is a server that holds its first request until the client goes away.
 type gate struct {
-	arrived, left chan struct{}
-	first         atomic.Bool
+	arrived, disconnected chan struct{}
+	first                 atomic.Bool
 }
 
-func newGate() *gate { return &gate{arrived: make(chan struct{}), left: make(chan struct{})} }
+func newGate() *gate { return &gate{arrived: make(chan struct{}), disconnected: make(chan struct{})} }
 
 func (g *gate) filter(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	if !g.first.CompareAndSwap(false, true) {
@@ -238,17 +238,17 @@ func (g *gate) filter(w http.ResponseWriter, r *http.Request, next http.Handler)
 	}
 	close(g.arrived)
 	<-r.Context().Done()
-	close(g.left)
+	close(g.disconnected)
 }
 
-func TestCanceledCallerHandsOn(t *testing.T) {
+func TestCanceledFetchIsTakenOver(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	o := originAt(t, root, "api.git", "sha1")
 	g := newGate()
 	server := serve(t, root, g.filter)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
 	s := open(t)
 	m := mirrorOf(t, s, c)
@@ -260,14 +260,14 @@ func TestCanceledCallerHandsOn(t *testing.T) {
 	wg.Go(func() { first = s.Ensure(ctx, c) })
 	<-g.arrived
 	wg.Go(func() { second = s.Ensure(context.Background(), c) })
-	waitCtx, leave := context.WithCancel(context.Background())
-	defer leave()
+	waitCtx, cancelWait := context.WithCancel(context.Background())
+	defer cancelWait()
 	wg.Go(func() { third = s.Ensure(waitCtx, c) })
-	until(t, "two wait", func() bool { return m.waiters() == 2 })
-	leave() // gives up before it had its turn
-	until(t, "one waits", func() bool { return m.waiters() == 1 })
+	waitFor(t, "two wait", func() bool { return m.waiters() == 2 })
+	cancelWait() // gives up before it had its turn
+	waitFor(t, "one waits", func() bool { return m.waiters() == 1 })
 	cancel() // gives up in the middle of the fetch
-	<-g.left
+	<-g.disconnected
 	wg.Wait()
 	if !errors.Is(first, context.Canceled) || second != nil || !errors.Is(third, context.Canceled) {
 		t.Errorf("got %v, %v, %v; want canceled, nil, canceled", first, second, third)
@@ -286,14 +286,14 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 	g := newGate()
 	server := serve(t, root, g.filter)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
 	s := open(t, func(c *Config) { c.Timeout = 10 * time.Second })
 	if err := s.Ensure(context.Background(), c); !errors.Is(err, ErrTransport) {
 		t.Errorf("want ErrTransport, got %v", err)
 	}
 	select {
-	case <-g.left:
+	case <-g.disconnected:
 	case <-time.After(2 * time.Minute):
 		t.Error("a child of git lives on")
 	}
@@ -301,7 +301,7 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 	ensure(t, s2, c) // the server is well again
 }
 
-func TestServerIsNotThere(t *testing.T) {
+func TestUnavailableServer(t *testing.T) {
 	t.Parallel()
 	server := serve(t, t.TempDir(), nil)
 	c := fsm.Commit{Repo: "a/b", CloneURL: server.URL + "/a/b.git", SHA: strings.Repeat("ab", 20), Ref: "refs/heads/main"}
@@ -321,12 +321,12 @@ func TestServerIsNotThere(t *testing.T) {
 }
 
 // Folding packs drops nothing, not even what no ref leads to.
-func TestTidyKeepsEverything(t *testing.T) {
+func TestRepackKeepsAllObjects(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
 	first := o.commit("refs/heads/main", files{"a": "1"})
-	c := o.at(first, "refs/heads/main")
+	c := o.commitAt(first, "refs/heads/main")
 	ensure(t, s, c)
 	m := mirrorOf(t, s, c)
 	var stream strings.Builder
@@ -343,14 +343,14 @@ func TestTidyKeepsEverything(t *testing.T) {
 		t.Fatalf("%d packs of %d objects (%v)", len(before), len(shas), err)
 	}
 	second := o.commit("refs/heads/main", files{"a": "2"})
-	ensure(t, s, o.at(second, "refs/heads/main"))
+	ensure(t, s, o.commitAt(second, "refs/heads/main"))
 	packs, err := filepath.Glob(filepath.Join(m.dir, "objects/pack/*.pack"))
 	if err != nil || len(packs) > 5 {
 		t.Errorf("%d packs are left (%v)", len(packs), err)
 	}
 	for _, sha := range append(shas, first, second) {
 		if kind, _, err := m.contents(context.Background(), sha); err != nil {
-			t.Errorf("%s %s is lost: %v", kind, short(sha), err)
+			t.Errorf("%s %s is lost: %v", kind, shortSHA(sha), err)
 		}
 	}
 }

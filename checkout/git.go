@@ -67,19 +67,19 @@ var tolerated = [...]string{
 }
 
 // blemishes is tolerated as git index-pack takes it.
-func blemishes() string { return strings.Join(tolerated[:], "=ignore,") + "=ignore" }
+func toleratedArg() string { return strings.Join(tolerated[:], "=ignore,") + "=ignore" }
 
 // configParameters encodes hardening, tolerated and extra for GIT_CONFIG_PARAMETERS, the variable
 // behind "git -c". GIT_CONFIG_COUNT needs git 2.31, and arguments would expose credentials.
 func configParameters(extra [][2]string) string {
-	var words []string
+	var params []string
 	for _, kv := range slices.Concat(hardening, extra) {
-		words = append(words, "'"+strings.ReplaceAll(kv[0]+"="+kv[1], "'", `'\''`)+"'")
+		params = append(params, "'"+strings.ReplaceAll(kv[0]+"="+kv[1], "'", `'\''`)+"'")
 	}
 	for _, id := range tolerated {
-		words = append(words, "'fetch.fsck."+id+"=ignore'")
+		params = append(params, "'fetch.fsck."+id+"=ignore'")
 	}
-	return strings.Join(words, " ")
+	return strings.Join(params, " ")
 }
 
 // git runs the git command line. It holds no state.
@@ -110,7 +110,7 @@ func newGit(program gitversion.Git, home string, cfg Config) git {
 }
 
 // call is one run of git.
-type call struct {
+type invocation struct {
 	gitDir   string // --git-dir, always explicit
 	workTree string // --work-tree, and where git runs; empty for none
 	remote   *remote
@@ -119,11 +119,11 @@ type call struct {
 	config   [][2]string
 	env      []string // additional variables
 	stdout   io.Writer
-	stderr   *excerpt // nil unless the caller needs more than the error
+	stderr   *truncatingBuffer // nil unless the caller needs more than the error
 }
 
 // command prepares a git process without starting it.
-func (g git) command(c call, args []string) (cmd *exec.Cmd, secrets []string) {
+func (g git) command(c invocation, args []string) (cmd *exec.Cmd, secrets []string) {
 	config := slices.Clone(c.config)
 	if c.remote != nil && g.creds != nil && c.remote.isHTTP() && !c.remote.anonymous {
 		if user, secret, ok := g.creds(cmp.Or(c.remote.superproject, c.remote.url)); ok {
@@ -145,16 +145,16 @@ func (g git) command(c call, args []string) (cmd *exec.Cmd, secrets []string) {
 		dir = c.workTree
 	}
 	cmd = &exec.Cmd{Path: g.program.Path, Args: append(append([]string{"git"}, full...), args...), Dir: dir, Env: env}
-	cmd.SysProcAttr = ownGroup()
+	cmd.SysProcAttr = newProcessGroup()
 	return cmd, secrets
 }
 
 // runOnce is run without redirects. The error is a *failure or the context's.
-func (g git) runOnce(ctx context.Context, c call, args []string) error {
+func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
 	cmd, secrets := g.command(c, args)
-	stderr := cmp.Or(c.stderr, &excerpt{limit: 8 << 10})
+	stderr := cmp.Or(c.stderr, &truncatingBuffer{limit: 8 << 10})
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = c.stdin, c.stdout, stderr
 	cmd.WaitDelay = 5 * time.Second
 	if err := cmd.Start(); err != nil {
@@ -167,13 +167,13 @@ func (g git) runOnce(ctx context.Context, c call, args []string) error {
 	if ctxErr := ctx.Err(); ctxErr != nil && err != nil {
 		killGroup(pid)
 		if errors.Is(ctxErr, context.DeadlineExceeded) {
-			return &failure{verb: args[0], said: "it took longer than allowed", kind: ErrTransport}
+			return &gitError{subcommand: args[0], stderr: "it took longer than allowed", kind: ErrTransport}
 		}
 		return ctxErr
 	}
 	if err != nil {
-		said := scrub(strings.TrimSpace(stderr.String()), secrets...)
-		return &failure{verb: args[0], said: firstLines(said, err), kind: classify(said), remote: c.remote}
+		stderr := redact(strings.TrimSpace(stderr.String()), secrets...)
+		return &gitError{subcommand: args[0], stderr: firstLines(stderr, err), kind: classify(stderr), remote: c.remote}
 	}
 	return nil
 }
@@ -185,12 +185,12 @@ func killGroup(pid int) {
 
 // firstLines keeps an error short enough for a build's page. What a server says
 // is in it: control characters, which could steer a terminal, are not.
-func firstLines(said string, err error) string {
-	if said == "" {
+func firstLines(stderr string, err error) string {
+	if stderr == "" {
 		return err.Error()
 	}
-	said, _, _ = strings.Cut(said, "\n\nPlease make sure you have") // markPermanent gives more specific advice
-	lines := strings.FieldsFunc(said, func(r rune) bool { return r == '\n' })
+	stderr, _, _ = strings.Cut(stderr, "\n\nPlease make sure you have") // markPermanent gives more specific advice
+	lines := strings.FieldsFunc(stderr, func(r rune) bool { return r == '\n' })
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return -1
@@ -202,14 +202,14 @@ func firstLines(said string, err error) string {
 // excerpt keeps the beginning of what is written, up to limit bytes, and lets the
 // rest go: a server can talk for ever. The buffer is not embedded: its ReadFrom, which
 // io.Copy would find, knows no limit.
-type excerpt struct {
-	kept  bytes.Buffer
+type truncatingBuffer struct {
+	buf   bytes.Buffer
 	limit int
 }
 
-func (e *excerpt) Write(p []byte) (int, error) {
-	e.kept.Write(p[:max(0, min(len(p), e.limit-e.kept.Len()))])
+func (e *truncatingBuffer) Write(p []byte) (int, error) {
+	e.buf.Write(p[:max(0, min(len(p), e.limit-e.buf.Len()))])
 	return len(p), nil
 }
 
-func (e *excerpt) String() string { return e.kept.String() }
+func (e *truncatingBuffer) String() string { return e.buf.String() }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	maxHeadsBytes = 4 << 20 // of what a server lists
-	headsWithin   = 30 * time.Second
+	maxHeadsBytes   = 4 << 20 // of what a server lists
+	listRefsTimeout = 30 * time.Second
 )
 
 // Head is what a branch or tag of a remote points at.
@@ -28,20 +28,20 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, headsWithin)
+	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
-	out := &bounded{limit: maxHeadsBytes}
+	out := &limitedBuffer{limit: maxHeadsBytes}
 	// Its own empty HOME is no repository: nothing of one is read.
-	err = s.git.run(ctx, call{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads", "--tags", "--end-of-options", r.url)
+	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads", "--tags", "--end-of-options", r.url)
 	switch {
 	case out.full:
-		return nil, fmt.Errorf("list the heads of %s: more than %d MiB of them: %w", scrub(url), maxHeadsBytes>>20, ErrInvalid)
+		return nil, fmt.Errorf("list the heads of %s: more than %d MiB of them: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("list the heads of %s: no answer within %s: %w", scrub(url), headsWithin, ErrTransport)
+		return nil, fmt.Errorf("list the heads of %s: no answer within %s: %w", redact(url), listRefsTimeout, ErrTransport)
 	case err != nil:
-		return nil, fmt.Errorf("list the heads of %s: %w", scrub(url), err)
+		return nil, fmt.Errorf("list the heads of %s: %w", redact(url), err)
 	}
-	return parseHeads(out.kept.String()), nil
+	return parseHeads(out.buf.String()), nil
 }
 
 // parseHeads reads what git ls-remote lists: "<oid>\t<ref>", and for an annotated tag
@@ -68,18 +68,18 @@ func parseHeads(text string) []Head {
 
 // bounded keeps what is written up to a limit, and refuses more. Its buffer is not
 // embedded for excerpt's reason.
-type bounded struct {
-	kept  bytes.Buffer
+type limitedBuffer struct {
+	buf   bytes.Buffer
 	limit int
 	full  bool
 }
 
-var errFull = errors.New("that is too much")
+var errOutputTooLarge = errors.New("that is too much")
 
-func (b *bounded) Write(p []byte) (int, error) {
-	if b.kept.Len()+len(p) > b.limit {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.buf.Len()+len(p) > b.limit {
 		b.full = true
-		return 0, errFull
+		return 0, errOutputTooLarge
 	}
-	return b.kept.Write(p)
+	return b.buf.Write(p)
 }

@@ -38,7 +38,7 @@ func TestHeads(t *testing.T) {
 	}
 }
 
-func TestHeadsOfHostileServers(t *testing.T) {
+func TestHeadsWithHostileInput(t *testing.T) {
 	sha := strings.Repeat("ab", 20)
 	got := parseHeads(sha + "\trefs/heads/ok\n" + sha + "\trefs/heads/--upload-pack=id/../x\n" + sha + "\trefs/heads/a b\n" +
 		sha + "\trefs/pull/1/head\n" + "zz\trefs/heads/x\n" + strings.Repeat("0", 40) + "\trefs/heads/zero\n" + sha + "\trefs/heads/other^{}\n" + sha + "\trefs/tags/\x1b[2J\nx")
@@ -74,17 +74,17 @@ func TestHeadsOfHostileServers(t *testing.T) {
 	if heads, err := s.Heads(t.Context(), many.URL+"/acme/api"); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "MiB") {
 		t.Errorf("%d heads, %v", len(heads), err)
 	}
-	said := &excerpt{limit: 100} // by git, before it fails
-	if _, err := io.Copy(said, strings.NewReader(strings.Repeat("x", 1000))); err != nil || len(said.String()) != 100 {
-		t.Errorf("kept are %d bytes, %v", len(said.String()), err)
+	stderr := &truncatingBuffer{limit: 100} // by git, before it fails
+	if _, err := io.Copy(stderr, strings.NewReader(strings.Repeat("x", 1000))); err != nil || len(stderr.String()) != 100 {
+		t.Errorf("kept are %d bytes, %v", len(stderr.String()), err)
 	}
 }
 
 // TestHeadsAreNotWaitedForForEver has a server that never answers, and the caller's end.
-func TestHeadsAreNotWaitedForForEver(t *testing.T) {
-	asked := make(chan struct{}, 10)
+func TestHeadsCanBeCanceled(t *testing.T) {
+	requested := make(chan struct{}, 10)
 	silent := serve(t, t.TempDir(), func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
-		asked <- struct{}{}
+		requested <- struct{}{}
 		<-r.Context().Done()
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -93,7 +93,7 @@ func TestHeadsAreNotWaitedForForEver(t *testing.T) {
 	defer stop()
 	s := open(t)
 	go func() {
-		<-asked
+		<-requested
 		cancel()
 	}()
 	if _, err := s.Heads(ctx, silent.URL+"/acme/api"); !errors.Is(err, context.Canceled) {
@@ -102,7 +102,7 @@ func TestHeadsAreNotWaitedForForEver(t *testing.T) {
 }
 
 // TestHeadsReadNoRepository puts a repository with settings where git might look for one.
-func TestHeadsReadNoRepository(t *testing.T) {
+func TestHeadsIgnoresLocalRepository(t *testing.T) {
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
 	s := open(t)

@@ -14,7 +14,7 @@ import (
 
 // home is the checkout on this machine that a commit was pushed from. A bundle has only the
 // pointers to LFS files, so their contents are copied from here.
-type home struct {
+type localCheckout struct {
 	dir string
 	to  *os.Root // the workspace; symbolic links in the commit cannot redirect a write
 }
@@ -22,16 +22,16 @@ type home struct {
 // copyLFS replaces the LFS pointers in the workspace with the files from the home checkout.
 func (w *workspace) copyLFS(ctx context.Context) (err error) {
 	var out bytes.Buffer
-	c := call{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
+	c := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
 	if err := w.mirror.git.run(ctx, c, "ls-files", "-z", "--cached", ":(attr:filter=lfs)"); err != nil {
-		return fmt.Errorf("clone.lfs: %w", locally(err))
+		return fmt.Errorf("clone.lfs: %w", localError(err))
 	}
 	to, err := os.OpenRoot(w.dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	h := home{dir: w.home, to: to}
+	h := localCheckout{dir: w.home, to: to}
 	for name := range strings.FieldsFuncSeq(out.String(), func(r rune) bool { return r == 0 }) {
 		if err := h.copy(name); err != nil {
 			return fmt.Errorf("clone.lfs: %w", err)
@@ -41,7 +41,7 @@ func (w *workspace) copyLFS(ctx context.Context) (err error) {
 }
 
 // copy brings one file or link. One that is gone stays as the commit has it.
-func (h home) copy(name string) error {
+func (h localCheckout) copy(name string) error {
 	from := filepath.Join(h.dir, name)
 	info, err := os.Lstat(from)
 	if errors.Is(err, fs.ErrNotExist) {

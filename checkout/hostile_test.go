@@ -15,7 +15,7 @@ import (
 // traps lays out everything by which someone's settings can make git run a
 // command, each with a canary of its own, and gives the environment that leads
 // git to them.
-func traps(t *testing.T) (env []string, canaries string) {
+func hostileConfig(t *testing.T) (env []string, canaries string) {
 	t.Helper()
 	home, canaries := t.TempDir(), t.TempDir()
 	script := func(name string) string {
@@ -49,9 +49,9 @@ var hostileFiles = files{
 	"src/main.go":         "package main\n",
 }
 
-func TestNothingOfARepositoryRuns(t *testing.T) {
+func TestCheckoutRunsNoCommands(t *testing.T) {
 	t.Parallel()
-	env, canaries := traps(t)
+	env, canaries := hostileConfig(t)
 	root := t.TempDir()
 	lib := originAt(t, root, "lib.git", "sha1")
 	libSHA := lib.commit("refs/heads/main", hostileFiles)
@@ -67,20 +67,20 @@ func TestNothingOfARepositoryRuns(t *testing.T) {
 	if _, err := tryGitWith(env, root, nil, "clone", "--quiet", o.dir, control); err != nil {
 		t.Fatal(err)
 	}
-	sprung, err := os.ReadDir(canaries)
-	if err != nil || len(sprung) < 2 {
-		t.Fatalf("a careless clone sprang only %v (%v): this test shows nothing", sprung, err)
+	triggered, err := os.ReadDir(canaries)
+	if err != nil || len(triggered) < 2 {
+		t.Fatalf("a careless clone sprang only %v (%v): this test shows nothing", triggered, err)
 	}
-	for _, e := range sprung {
+	for _, e := range triggered {
 		if err := os.Remove(filepath.Join(canaries, e.Name())); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	s := open(t, func(c *Config) { c.Env = env })
-	dir := work(t, s, o.at(sha, "refs/heads/main"), pipeline.Clone{Submodules: true})
-	if sprung, err := os.ReadDir(canaries); err != nil || len(sprung) > 0 {
-		t.Errorf("these ran: %v (%v)", sprung, err)
+	dir := newWorkspace(t, s, o.commitAt(sha, "refs/heads/main"), pipeline.Clone{Submodules: true})
+	if triggered, err := os.ReadDir(canaries); err != nil || len(triggered) > 0 {
+		t.Errorf("these ran: %v (%v)", triggered, err)
 	}
 	for path, text := range hostileFiles {
 		for _, base := range []string{dir, filepath.Join(dir, "lib")} {
@@ -89,7 +89,7 @@ func TestNothingOfARepositoryRuns(t *testing.T) {
 			}
 		}
 	}
-	for _, base := range []string{dir + "/.git", dir + "/.git/modules/lib", mirrorOf(t, s, o.at(sha, "")).dir} {
+	for _, base := range []string{dir + "/.git", dir + "/.git/modules/lib", mirrorOf(t, s, o.commitAt(sha, "")).dir} {
 		if exists(base + "/hooks") {
 			t.Errorf("%s has hooks", base)
 		}
@@ -98,7 +98,7 @@ func TestNothingOfARepositoryRuns(t *testing.T) {
 
 // TestLFSGoesNowhereElse has git-lfs be sent to another host, in each way in which it reads its
 // file otherwise than git does.
-func TestLFSGoesNowhereElse(t *testing.T) {
+func TestLFSRejectsOtherHosts(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
@@ -110,14 +110,14 @@ func TestLFSGoesNowhereElse(t *testing.T) {
 		"a value of two lines": {".lfsconfig": "[lfs]\n\tfetchinclude = \"a\\nlfs.url=" + url + "\"\n"},
 		"a link's text":        {".lfsconfig": "-> [lfs]url=" + url},
 	} {
-		c := o.at(o.commit("refs/heads/main", tree), "refs/heads/main")
+		c := o.commitAt(o.commit("refs/heads/main", tree), "refs/heads/main")
 		ensure(t, s, c)
 		if err := s.Checkout(t.Context(), c, pipeline.Clone{LFS: true}, t.TempDir()); !errors.Is(err, ErrForbidden) {
 			t.Errorf("%s: want ErrForbidden, got %v", name, err)
 		}
 	}
-	honest := o.at(o.commit("refs/heads/main", files{".lfsconfig": "[lfs]\n\tfetchexclude = docs\n", "a": "a"}), "refs/heads/main")
-	work(t, s, honest, pipeline.Clone{LFS: true})
+	harmless := o.commitAt(o.commit("refs/heads/main", files{".lfsconfig": "[lfs]\n\tfetchexclude = docs\n", "a": "a"}), "refs/heads/main")
+	newWorkspace(t, s, harmless, pipeline.Clone{LFS: true})
 }
 
 func TestDotGitInATree(t *testing.T) {
@@ -125,21 +125,21 @@ func TestDotGitInATree(t *testing.T) {
 	o := newOrigin(t)
 	base := o.commit("refs/heads/good", files{"a": "a"})
 	s := open(t)
-	ensure(t, s, o.at(base, "refs/heads/good"))
-	blob := plant(t, o.dir, "blob", "#!/bin/sh\ntouch canary\n")
-	hooks := plant(t, o.dir, "tree", entry("100755", "post-checkout", blob))
-	git := plant(t, o.dir, "tree", entry("40000", "hooks", hooks))
+	ensure(t, s, o.commitAt(base, "refs/heads/good"))
+	blob := writeRawObject(t, o.dir, "blob", "#!/bin/sh\ntouch canary\n")
+	hooks := writeRawObject(t, o.dir, "tree", treeEntry("100755", "post-checkout", blob))
+	git := writeRawObject(t, o.dir, "tree", treeEntry("40000", "hooks", hooks))
 	bad := map[string]fsm.Commit{}
 	for _, name := range []string{".git", ".GIT", "git~1", ".g\u200cit"} { // some file system takes each for .git
-		bad[name] = o.at(plantCommit(t, o.dir, entry("40000", name, git)), "refs/pull/1/head")
+		bad[name] = o.commitAt(writeRawCommit(t, o.dir, treeEntry("40000", name, git)), "refs/pull/1/head")
 		if err := s.Ensure(context.Background(), bad[name]); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("tree with %q: want ErrCorrupt from the fetch, got %v", name, err)
 		}
 	}
-	lendObjects(t, mirrorOf(t, s, o.at(base, "")), o)
+	addAlternate(t, mirrorOf(t, s, o.commitAt(base, "")), o)
 	for name, c := range bad { // were it in the mirror after all, it would not come out
 		dir := t.TempDir()
-		err := s.Checkout(context.Background(), c, noClone, dir)
+		err := s.Checkout(context.Background(), c, defaultClone, dir)
 		if !errors.Is(err, ErrCorrupt) || exists(filepath.Join(dir, ".git/hooks")) {
 			t.Errorf("tree with %q was checked out (%v)", name, err)
 		}
@@ -147,40 +147,40 @@ func TestDotGitInATree(t *testing.T) {
 }
 
 // lendObjects lets a mirror have what its checks would have kept out.
-func lendObjects(t *testing.T, m *mirror, o *origin) {
+func addAlternate(t *testing.T, m *mirror, o *origin) {
 	t.Helper()
 	write(t, filepath.Join(m.dir, "objects/info/alternates"), filepath.Join(o.dir, "objects")+"\n", 0o644)
 }
 
-func TestSymlinksLeadNowhere(t *testing.T) {
+func TestNoWritesThroughSymlinks(t *testing.T) {
 	t.Parallel()
 	outside := t.TempDir()
 	o := newOrigin(t)
 	good := o.commit("refs/heads/main", files{"out": "-> " + outside, "up": "-> ../../../../../../etc", "in": "-> dir/f", "dir/f": "f"})
 	s := open(t)
-	dir := work(t, s, o.at(good, "refs/heads/main"), noClone)
+	dir := newWorkspace(t, s, o.commitAt(good, "refs/heads/main"), defaultClone)
 	if target, err := os.Readlink(filepath.Join(dir, "out")); err != nil || target != outside {
 		t.Errorf("an honest link became %q (%v)", target, err)
 	}
 
 	// A tree in which a name is a link as well as a folder.
-	link := plant(t, o.dir, "blob", outside)
-	file := plant(t, o.dir, "blob", "owned")
-	sub := plant(t, o.dir, "tree", entry("100644", "owned", file))
-	sha := plantCommit(t, o.dir, entry("120000", "a", link), entry("40000", "a", sub))
+	link := writeRawObject(t, o.dir, "blob", outside)
+	file := writeRawObject(t, o.dir, "blob", "owned")
+	sub := writeRawObject(t, o.dir, "tree", treeEntry("100644", "owned", file))
+	sha := writeRawCommit(t, o.dir, treeEntry("120000", "a", link), treeEntry("40000", "a", sub))
 	o.git("update-ref", "refs/heads/evil", sha)
-	if err := s.Ensure(context.Background(), o.at(sha, "refs/heads/evil")); !errors.Is(err, ErrCorrupt) {
+	if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/evil")); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("want ErrCorrupt, got %v", err)
 	}
-	lendObjects(t, mirrorOf(t, s, o.at(sha, "")), o)
+	addAlternate(t, mirrorOf(t, s, o.commitAt(sha, "")), o)
 	// Whether git takes it is not the point: nothing may come to lie outside.
-	err := s.Checkout(context.Background(), o.at(sha, "refs/heads/evil"), noClone, t.TempDir())
+	err := s.Checkout(context.Background(), o.commitAt(sha, "refs/heads/evil"), defaultClone, t.TempDir())
 	if left, readErr := os.ReadDir(outside); readErr != nil || len(left) > 0 {
 		t.Errorf("the checkout (%v) wrote through a link: %v, %v", err, left, readErr)
 	}
 }
 
-func TestGitmodulesThatAttack(t *testing.T) {
+func TestMaliciousGitmodules(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
@@ -191,48 +191,48 @@ func TestGitmodulesThatAttack(t *testing.T) {
 		"command":           "[submodule \"x\"]\n\tpath = lib\n\turl = ../lib.git\n\tupdate = !touch canary\n",
 	} {
 		sha := o.commit("refs/heads/main", files{".gitmodules": text})
-		if err := s.Ensure(context.Background(), o.at(sha, "refs/heads/main")); !errors.Is(err, ErrCorrupt) {
+		if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/main")); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: want ErrCorrupt, got %v", name, err)
 		}
 	}
 	sha := o.commit("refs/heads/main", files{".gitmodules": "-> /etc/gitconfig"})
-	if err := s.Ensure(context.Background(), o.at(sha, "refs/heads/main")); !errors.Is(err, ErrCorrupt) {
+	if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/main")); !errors.Is(err, ErrCorrupt) {
 		t.Errorf(".gitmodules as a link: want ErrCorrupt, got %v", err)
 	}
 }
 
-func blemished(t *testing.T, o *origin) (sha string) {
+func malformedHistory(t *testing.T, o *origin) (sha string) {
 	t.Helper()
-	blob := plant(t, o.dir, "blob", "a")
-	tree := plant(t, o.dir, "tree", entry("0100644", "a", blob))
-	sha = plant(t, o.dir, "commit", "tree "+tree+"\nauthor A <a@b>1700000000 +0000\ncommitter A <a@b> 1700000000 +051800\n\nm\n")
-	const who = "A <a@b> 1700000000 +0000"
+	blob := writeRawObject(t, o.dir, "blob", "a")
+	tree := writeRawObject(t, o.dir, "tree", treeEntry("0100644", "a", blob))
+	sha = writeRawObject(t, o.dir, "commit", "tree "+tree+"\nauthor A <a@b>1700000000 +0000\ncommitter A <a@b> 1700000000 +051800\n\nm\n")
+	const ident = "A <a@b> 1700000000 +0000"
 	for _, headers := range []string{
 		"author A<a@b> 1 +0000\ncommitter <a@b> 1 +0000", "author A 1 +0000\ncommitter A> <a@b> 1 +0000",
 		"author A <a<b> 1 +0000\ncommitter A <a@b> 01 +0000", "author A <a@b> x +0000\ncommitter A <a@b> 99999999999999999999 +0000",
-		"committer " + who, "author " + who, "author " + who + "\nauthor " + who + "\ncommitter " + who,
+		"committer " + ident, "author " + ident, "author " + ident + "\nauthor " + ident + "\ncommitter " + ident,
 	} {
-		sha = plant(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\n"+headers+"\n\nm\x00\n")
+		sha = writeRawObject(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\n"+headers+"\n\nm\x00\n")
 	}
-	sha = plant(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\nauthor "+who+"\ncommitter "+who+"\n\nm\n")
-	o.git("update-ref", "refs/tags/old", plant(t, o.dir, "tag", "object "+sha+"\ntype commit\ntag old name\n\nno tagger\n"))
+	sha = writeRawObject(t, o.dir, "commit", "tree "+tree+"\nparent "+sha+"\nauthor "+ident+"\ncommitter "+ident+"\n\nm\n")
+	o.git("update-ref", "refs/tags/old", writeRawObject(t, o.dir, "tag", "object "+sha+"\ntype commit\ntag old name\n\nno tagger\n"))
 	o.git("update-ref", "refs/heads/main", sha)
 	return sha
 }
 
 // Old histories have blemishes that harm no one; they still build.
-func TestHarmlessBlemishes(t *testing.T) {
+func TestToleratedDefects(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	sha := blemished(t, o)
-	dir := work(t, open(t), o.at(sha, "refs/heads/main"), noClone)
+	sha := malformedHistory(t, o)
+	dir := newWorkspace(t, open(t), o.commitAt(sha, "refs/heads/main"), defaultClone)
 	if got := read(t, dir+"/a"); got != "a" {
 		t.Errorf("a is %q", got)
 	}
 }
 
 // What a server says reaches the build's page, where it can't act.
-func TestErrorsAreTame(t *testing.T) {
+func TestServerOutputIsSanitized(t *testing.T) {
 	err := errors.New("exit status 128")
 	got := firstLines("remote: \x1b[2Jgone\rx\nb\nc\nd\ne", err)
 	if want := "remote: [2Jgonex; b; c; d"; got != want {
@@ -241,7 +241,7 @@ func TestErrorsAreTame(t *testing.T) {
 	if got := firstLines("", err); got != "exit status 128" {
 		t.Errorf("got %q", got)
 	}
-	long := &excerpt{limit: 10}
+	long := &truncatingBuffer{limit: 10}
 	if n, err := long.Write([]byte(strings.Repeat("x", 100))); n != 100 || err != nil || len(long.String()) != 10 {
 		t.Errorf("an endless talk: %d, %v, kept %d", n, err, len(long.String()))
 	}

@@ -16,13 +16,13 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	if w.commit.CloneURL == "" {
 		return fmt.Errorf("clone.lfs: what was pushed has no server that its large files could be fetched from: %w", ErrForbidden)
 	}
-	c := call{gitDir: w.gitDir(), workTree: w.dir, remote: &w.mirror.remote, config: [][2]string{
+	c := invocation{gitDir: w.gitDir(), workTree: w.dir, remote: &w.mirror.remote, config: [][2]string{
 		{"filter.lfs.clean", "git-lfs clean -- %f"},
 		{"filter.lfs.smudge", "git-lfs smudge -- %f"},
 		{"filter.lfs.process", "git-lfs filter-process"},
 		{"filter.lfs.required", "true"},
 	}}
-	if err := w.judgeLFS(ctx, c); err != nil {
+	if err := w.checkLFSConfig(ctx, c); err != nil {
 		return err
 	}
 	return w.mirror.git.run(ctx, c, "lfs", "pull", "origin")
@@ -30,7 +30,7 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 
 // judgeLFS refuses other hosts and protocols than a submodule may have: git-lfs goes
 // wherever the repository sends it, and copies files of this machine for a file URL.
-func (w *workspace) judgeLFS(ctx context.Context, c call) error {
+func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 	file := filepath.Join(w.dir, ".lfsconfig")
 	info, err := os.Lstat(file)
 	if errors.Is(err, os.ErrNotExist) {
@@ -42,13 +42,13 @@ func (w *workspace) judgeLFS(ctx context.Context, c call) error {
 	if !info.Mode().IsRegular() { // git-lfs reads the text of a link that leads nowhere
 		return fmt.Errorf("clone.lfs: .lfsconfig is no file: %w", ErrForbidden)
 	}
-	var read bytes.Buffer
-	c.stdout = &read
+	var out bytes.Buffer
+	c.stdout = &out
 	if err := w.mirror.git.run(ctx, c, "config", "--file="+file, "--no-includes", "--list"); err != nil {
-		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", locally(err))
+		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", localError(err))
 	}
 	// Line by line, as git-lfs does, which takes the second line of a value for a setting.
-	for line := range strings.Lines(read.String()) {
+	for line := range strings.Lines(out.String()) {
 		key, url, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		if key = strings.ToLower(key); strings.HasPrefix(key, "include") {
 			return fmt.Errorf("clone.lfs: .lfsconfig includes another file: %w", ErrForbidden)

@@ -24,20 +24,20 @@ type mirror struct {
 	dir     string
 	remote  remote // zero for a mirror of pushed bundles
 	git     git
-	pool    *pool
+	pool    *readerPool
 	bundles BundleSource
 	log     *slog.Logger
 
-	readMu sync.Mutex // guards reader and idle
-	reader *reader
-	idle   *time.Timer
+	readMu    sync.Mutex // guards reader and idle
+	reader    *reader
+	idleTimer *time.Timer
 
 	// slot is held by the one caller that changes the mirror.
-	slot chan struct{}
-	made bool // guarded by slot: the folder was made, or found sound
+	writeLock   chan struct{}
+	initialized bool // guarded by slot: the folder was made, or found sound
 
 	waitMu  sync.Mutex
-	waiting []*want
+	waiting []*fetchRequest
 
 	refsMu sync.Mutex
 	refs   []ref // for workspaces; nil when they changed
@@ -45,7 +45,7 @@ type mirror struct {
 	fresh   freshness // of a remote's refs
 	imports imports   // of pushed bundles
 
-	used, noted time.Time // last use, and what the disk says of it; under Mirrors.mu
+	used, usedOnDisk time.Time // last use, and what the disk says of it; under Mirrors.mu
 }
 
 // label is what the mirror's folder says about itself: the file narwhal.json.
@@ -60,7 +60,7 @@ type label struct {
 const labelFile = "narwhal.json"
 
 // of gives the mirror for a commit, which it judges first.
-func (s *Mirrors) of(c fsm.Commit) (*mirror, error) {
+func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
 	}
@@ -94,14 +94,14 @@ func (s *Mirrors) of(c fsm.Commit) (*mirror, error) {
 	if m == nil {
 		m = &mirror{
 			label: l, dir: filepath.Join(s.cfg.Dir, name), remote: r, git: s.git, pool: s.pool,
-			bundles: s.cfg.Bundles, log: s.log, slot: make(chan struct{}, 1),
+			bundles: s.cfg.Bundles, log: s.log, writeLock: make(chan struct{}, 1),
 		}
 		s.mirrors[name] = m
 	}
 	if m.remote != r { // it was found at Open, and nobody has it yet
 		m.remote = r
 	}
-	m.noteUse()
+	m.recordUse()
 	return m, nil
 }
 
@@ -117,10 +117,10 @@ func (s *Mirrors) scan() error {
 		if strings.HasPrefix(e.Name(), ".") && !strings.HasPrefix(e.Name(), ".new-") || !e.IsDir() {
 			continue
 		}
-		if l, ok := readLabel(dir); ok && sound(dir) {
+		if l, ok := readLabel(dir); ok && isRepository(dir) {
 			m := &mirror{
 				label: l, dir: dir, git: s.git, pool: s.pool, bundles: s.cfg.Bundles,
-				log: s.log, slot: make(chan struct{}, 1),
+				log: s.log, writeLock: make(chan struct{}, 1),
 			}
 			// A fetch that was killed may have left as much as it had fetched.
 			if err := m.clearLeftovers(); err != nil {
@@ -157,7 +157,7 @@ func readLabel(dir string) (l label, ok bool) {
 }
 
 // sound reports whether git would take the folder for a repository.
-func sound(dir string) bool {
+func isRepository(dir string) bool {
 	head, err := os.ReadFile(filepath.Join(dir, "HEAD"))
 	if err != nil || !strings.HasPrefix(string(head), "ref: refs/") {
 		return false
@@ -172,11 +172,11 @@ func sound(dir string) bool {
 
 // make creates the mirror's folder where there is none that is sound, and
 // clears the locks that a killed git left. The caller holds the slot.
-func (m *mirror) make() error {
-	if m.made && sound(m.dir) {
+func (m *mirror) initialize() error {
+	if m.initialized && isRepository(m.dir) {
 		return nil
 	}
-	if l, ok := readLabel(m.dir); !ok || l.Source != m.Source || l.Hash != m.Hash || !sound(m.dir) {
+	if l, ok := readLabel(m.dir); !ok || l.Source != m.Source || l.Hash != m.Hash || !isRepository(m.dir) {
 		if err := m.create(); err != nil {
 			return fmt.Errorf("create mirror of %s: %w", m.Repo, err)
 		}
@@ -184,7 +184,7 @@ func (m *mirror) make() error {
 	if err := m.clearLeftovers(); err != nil {
 		return fmt.Errorf("clean mirror of %s: %w", m.Repo, err)
 	}
-	m.made = true
+	m.initialized = true
 	return nil
 }
 
@@ -244,11 +244,11 @@ func (m *mirror) clearLeftovers() error {
 			}
 			return nil
 		}
-		left := strings.HasSuffix(name, ".lock") || path == filepath.Join(m.dir, "packed-refs.new")
+		leftover := strings.HasSuffix(name, ".lock") || path == filepath.Join(m.dir, "packed-refs.new")
 		if strings.HasPrefix(path, objects+"/") { // a branch may be called tmp_x
-			left = left || strings.HasPrefix(name, "tmp_") || strings.HasSuffix(name, ".keep")
+			leftover = leftover || strings.HasPrefix(name, "tmp_") || strings.HasSuffix(name, ".keep")
 		}
-		if left {
+		if leftover {
 			return os.Remove(path)
 		}
 		return nil
@@ -265,16 +265,16 @@ func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("look up commit %s: %w", short(sha), err)
+		return false, fmt.Errorf("look up commit %s: %w", shortSHA(sha), err)
 	case o.kind != "commit":
-		return false, fmt.Errorf("%s is a %s and no commit: %w", short(sha), o.kind, ErrInvalid)
+		return false, fmt.Errorf("%s is a %s and no commit: %w", shortSHA(sha), o.kind, ErrInvalid)
 	}
 	return true, nil
 }
 
 // tagged reports whether the tag that names the commit, if one does, leads to it in the
 // mirror. It may have been made, or moved, after the commit was fetched.
-func (m *mirror) tagged(ctx context.Context, c fsm.Commit) (bool, error) {
+func (m *mirror) tagMatches(ctx context.Context, c fsm.Commit) (bool, error) {
 	if c.Tag() == "" {
 		return true, nil
 	}
@@ -292,7 +292,7 @@ func (m *mirror) tagged(ctx context.Context, c fsm.Commit) (bool, error) {
 // fs.ErrNotExist where there is none.
 func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
-		if err := r.ask("info", name); err != nil {
+		if err := r.request("info", name); err != nil {
 			return err
 		}
 		o, err = r.header()
@@ -305,7 +305,7 @@ func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 // line break. fs.ErrNotExist where there is none.
 func (m *mirror) contents(ctx context.Context, name string) (kind string, data []byte, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
-		if err := r.ask("contents", name); err != nil {
+		if err := r.request("contents", name); err != nil {
 			return err
 		}
 		o, err := r.header()

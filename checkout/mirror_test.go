@@ -46,11 +46,11 @@ func TestClosedMirrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ensure(t, s, o.at(sha, "refs/heads/main"))
+	ensure(t, s, o.commitAt(sha, "refs/heads/main"))
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Ensure(context.Background(), o.at(sha, "refs/heads/main")); err == nil {
+	if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/main")); err == nil {
 		t.Error("closed mirrors answer")
 	}
 }
@@ -67,10 +67,10 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being st
 	if err != nil {
 		t.Fatal(err)
 	}
-	ensure(t, s, o.at(sha, "refs/heads/main"))
-	ensure(t, s, other.at(otherSHA, "refs/heads/main"))
-	dir := mirrorOf(t, s, o.at(sha, "")).dir
-	broken := mirrorOf(t, s, other.at(otherSHA, "")).dir
+	ensure(t, s, o.commitAt(sha, "refs/heads/main"))
+	ensure(t, s, other.commitAt(otherSHA, "refs/heads/main"))
+	dir := mirrorOf(t, s, o.commitAt(sha, "")).dir
+	broken := mirrorOf(t, s, other.commitAt(otherSHA, "")).dir
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -108,8 +108,8 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being st
 		t.Errorf("Have gives %v", got)
 	}
 	next := o.commit("refs/heads/main", files{"a": "2"})
-	ensure(t, s, o.at(next, "refs/heads/main"))
-	ensure(t, s, other.at(otherSHA, "refs/heads/main"))
+	ensure(t, s, o.commitAt(next, "refs/heads/main"))
+	ensure(t, s, other.commitAt(otherSHA, "refs/heads/main"))
 	for _, name := range leftovers {
 		if exists(filepath.Join(dir, name)) {
 			t.Errorf("%s was kept", name)
@@ -126,7 +126,7 @@ func TestMirrorIsDeleted(t *testing.T) {
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
 	s := open(t)
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	ensure(t, s, c)
 	if err := os.RemoveAll(mirrorOf(t, s, c).dir); err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestReadFile(t *testing.T) {
 		"newline": "a\nb\n", "binary": "\x00\xff\n\x00",
 	})
 	s := open(t)
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	ensure(t, s, c)
 	for path, want := range map[string]string{
 		"narwhal.yml": "jobs: []\n", "empty": "", "dir/with space.yml": "spaced", "dir/missing": "its name is a word", "ümlaut": "ü",
@@ -188,7 +188,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("canceled: %v", err)
 	}
 
-	absent := o.at(strings.Repeat("ab", 20), "refs/heads/main")
+	absent := o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")
 	if _, err := s.ReadFile(context.Background(), absent, "narwhal.yml"); !errors.Is(err, ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("of a commit that is not here: want ErrNotFound alone, got %v", err)
 	}
@@ -201,11 +201,11 @@ func TestReadersAreBounded(t *testing.T) {
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
 	s := open(t)
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	ensure(t, s, c)
 	first := mirrorOf(t, s, c)
 	for i := range maxReaders + 3 {
-		m := &mirror{label: first.label, dir: first.dir, git: s.git, pool: s.pool, log: s.log, slot: make(chan struct{}, 1)}
+		m := &mirror{label: first.label, dir: first.dir, git: s.git, pool: s.pool, log: s.log, writeLock: make(chan struct{}, 1)}
 		s.mirrors[string(rune('a'+i))] = m // so that Close ends its reader
 		if ok, err := m.has(context.Background(), sha); !ok || err != nil {
 			t.Fatal(ok, err)
@@ -231,9 +231,9 @@ func TestReadersAreBounded(t *testing.T) {
 		t.Errorf("a mirror without a reader: %v, %v", ok, err)
 	}
 	first.readMu.Lock()
-	first.idleAfter(time.Nanosecond)
+	first.resetIdleTimer(time.Nanosecond)
 	first.readMu.Unlock()
-	until(t, "the idle reader ends", func() bool {
+	waitFor(t, "the idle reader ends", func() bool {
 		first.readMu.Lock()
 		defer first.readMu.Unlock()
 		return first.reader == nil

@@ -34,24 +34,24 @@ exec '`+real+`' "$@"
 
 func TestOldestGit(t *testing.T) {
 	useOldGit(t, "2.30.0")
-	env, canaries := traps(t)
+	env, canaries := hostileConfig(t)
 	o := newOrigin(t)
-	bundles := shelf{}
+	bundles := fakeBundles{}
 	s := open(t, func(c *Config) { c.Env, c.Bundles = env, bundles })
 
-	c := o.at(o.commit("refs/heads/main", files{"a": "1", "dir/b": "2"}), "refs/heads/main")
-	if got := read(t, work(t, s, c, noClone)+"/dir/b"); got != "2" {
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1", "dir/b": "2"}), "refs/heads/main")
+	if got := read(t, newWorkspace(t, s, c, defaultClone)+"/dir/b"); got != "2" {
 		t.Errorf("dir/b is %q", got)
 	}
-	if got := read(t, work(t, s, pushFrom(t, bundles, cloneOf(t, o), ""), noClone)+"/a"); got != "1" {
+	if got := read(t, newWorkspace(t, s, pushFrom(t, bundles, cloneOf(t, o), ""), defaultClone)+"/a"); got != "1" {
 		t.Errorf("the pushed a is %q", got)
 	}
-	work(t, s, o.at(o.commit("refs/heads/main", hostileFiles), "refs/heads/main"), noClone)
+	newWorkspace(t, s, o.commitAt(o.commit("refs/heads/main", hostileFiles), "refs/heads/main"), defaultClone)
 	if ran, err := os.ReadDir(canaries); err != nil || len(ran) > 0 {
 		t.Errorf("the user's configuration ran %v (%v)", ran, err)
 	}
-	unsafe := plantCommit(t, o.dir, entry("100644", ".git", plant(t, o.dir, "blob", "x")))
-	if err := s.Ensure(t.Context(), o.at(unsafe, "refs/pull/1/head")); !errors.Is(err, ErrCorrupt) {
+	unsafe := writeRawCommit(t, o.dir, treeEntry("100644", ".git", writeRawObject(t, o.dir, "blob", "x")))
+	if err := s.Ensure(t.Context(), o.commitAt(unsafe, "refs/pull/1/head")); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("want ErrCorrupt from fsck, got %v", err)
 	}
 }

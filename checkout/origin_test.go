@@ -57,11 +57,11 @@ func tryGit(dir string, stdin io.Reader, args ...string) (string, error) {
 func tryGitWith(env []string, dir string, stdin io.Reader, args ...string) (string, error) {
 	cmd := exec.Command("git", args...)
 	cmd.Dir, cmd.Stdin, cmd.Env = dir, stdin, env
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return string(out), fmt.Errorf("git %s: %w: %s", strings.Join(args, " "), err, said.String())
+		return string(out), fmt.Errorf("git %s: %w: %s", strings.Join(args, " "), err, stderr.String())
 	}
 	return strings.TrimSpace(string(out)), nil
 }
@@ -119,13 +119,13 @@ func (o *origin) chain(ref string, n int) string {
 }
 
 // plant writes an object that git's own commands would refuse to make.
-func plant(t testing.TB, repo, kind, content string) string {
+func writeRawObject(t testing.TB, repo, kind, content string) string {
 	t.Helper()
 	return gitIn(t, repo, strings.NewReader(content), "hash-object", "-t", kind, "-w", "--literally", "--stdin")
 }
 
 // entry is one of a tree's, in git's own form.
-func entry(mode, name, oid string) string {
+func treeEntry(mode, name, oid string) string {
 	raw := make([]byte, len(oid)/2)
 	if _, err := fmt.Sscanf(oid, "%x", &raw); err != nil {
 		panic(err)
@@ -134,14 +134,14 @@ func entry(mode, name, oid string) string {
 }
 
 // plantCommit gives a commit of a tree that is made of raw entries.
-func plantCommit(t testing.TB, repo string, entries ...string) string {
+func writeRawCommit(t testing.TB, repo string, entries ...string) string {
 	t.Helper()
-	tree := plant(t, repo, "tree", strings.Join(entries, ""))
-	return plant(t, repo, "commit", "tree "+tree+"\nauthor A <a@b> 1700000000 +0000\ncommitter A <a@b> 1700000000 +0000\n\nm\n")
+	tree := writeRawObject(t, repo, "tree", strings.Join(entries, ""))
+	return writeRawObject(t, repo, "commit", "tree "+tree+"\nauthor A <a@b> 1700000000 +0000\ncommitter A <a@b> 1700000000 +0000\n\nm\n")
 }
 
 // at is the commit as an event would tell of it.
-func (o *origin) at(sha, ref string) fsm.Commit {
+func (o *origin) commitAt(sha, ref string) fsm.Commit {
 	return fsm.Commit{Repo: strings.TrimSuffix(o.name, ".git"), CloneURL: "file://" + o.dir, SHA: sha, Ref: ref}
 }
 
@@ -172,7 +172,7 @@ func ensure(t testing.TB, s *Mirrors, c fsm.Commit) {
 }
 
 // work ensures the commit and gives a workspace of it.
-func work(t testing.TB, s *Mirrors, c fsm.Commit, clone pipeline.Clone) string {
+func newWorkspace(t testing.TB, s *Mirrors, c fsm.Commit, clone pipeline.Clone) string {
 	t.Helper()
 	ensure(t, s, c)
 	dir := t.TempDir()
@@ -184,7 +184,7 @@ func work(t testing.TB, s *Mirrors, c fsm.Commit, clone pipeline.Clone) string {
 
 func mirrorOf(t testing.TB, s *Mirrors, c fsm.Commit) *mirror {
 	t.Helper()
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +238,7 @@ func serve(t testing.TB, root string, filter func(w http.ResponseWriter, r *http
 }
 
 // until waits for what another goroutine is on its way to.
-func until(t testing.TB, what string, done func() bool) {
+func waitFor(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	end := time.After(2 * time.Minute)
 	tick := time.NewTicker(time.Millisecond)
@@ -252,4 +252,4 @@ func until(t testing.TB, what string, done func() bool) {
 	}
 }
 
-var noClone pipeline.Clone // the default: all of history, nothing else
+var defaultClone pipeline.Clone // the default: all of history, nothing else

@@ -22,8 +22,8 @@ import (
 
 // Limits of a plain tree. All of it is in memory for a moment.
 const (
-	plainFiles = 500
-	plainBytes = 4 << 20
+	maxPlainFiles = 500
+	maxPlainBytes = 4 << 20
 )
 
 // plainFile is a regular file of a plain tree.
@@ -47,7 +47,7 @@ func (m *mirror) plainTree(ctx context.Context, sha string) (all []plainFile, ok
 			return err
 		}
 		p := plainReader{reader: r}
-		if ok, err = p.folder("", root[0]); !ok || err != nil {
+		if ok, err = p.addTree("", root[0]); !ok || err != nil {
 			return err
 		}
 		if ok, err = p.contents(); ok {
@@ -79,8 +79,8 @@ func isPlain(name string) bool {
 
 // folder adds what is in a tree object. Entries come in the index's order as long
 // as they come in the tree's, which is checked.
-func (p *plainReader) folder(prefix string, tree []byte) (ok bool, err error) {
-	before := ""
+func (p *plainReader) addTree(prefix string, tree []byte) (ok bool, err error) {
+	prevKey := ""
 	for len(tree) > 0 {
 		mode, rest, found := bytes.Cut(tree, []byte(" "))
 		raw, rest, ended := bytes.Cut(rest, []byte{0})
@@ -93,17 +93,17 @@ func (p *plainReader) folder(prefix string, tree []byte) (ok bool, err error) {
 		if string(mode) == "40000" {
 			key += "/"
 		}
-		if !isPlain(name) || key <= before || name == strings.TrimSuffix(before, "/") {
+		if !isPlain(name) || key <= prevKey || name == strings.TrimSuffix(prevKey, "/") {
 			return false, nil
 		}
-		before = key
+		prevKey = key
 		switch string(mode) {
 		case "40000":
-			if ok, err := p.subfolder(prefix+key, oid); !ok || err != nil {
+			if ok, err := p.addSubtree(prefix+key, oid); !ok || err != nil {
 				return false, err
 			}
 		case "100644", "100755":
-			if len(p.files) == plainFiles {
+			if len(p.files) == maxPlainFiles {
 				return false, nil
 			}
 			p.files = append(p.files, plainFile{path: prefix + name, oid: oid, exec: string(mode) == "100755"})
@@ -114,15 +114,15 @@ func (p *plainReader) folder(prefix string, tree []byte) (ok bool, err error) {
 	return true, nil
 }
 
-func (p *plainReader) subfolder(prefix, oid string) (ok bool, err error) {
-	if p.trees++; p.trees > plainFiles || len(prefix) > 1024 {
+func (p *plainReader) addSubtree(prefix, oid string) (ok bool, err error) {
+	if p.trees++; p.trees > maxPlainFiles || len(prefix) > 1024 {
 		return false, nil
 	}
 	tree, err := p.objects([]string{oid}, maxObject)
 	if err != nil {
 		return false, err
 	}
-	return p.folder(prefix, tree[0])
+	return p.addTree(prefix, tree[0])
 }
 
 // contents reads the files, if they are small enough together.
@@ -131,7 +131,7 @@ func (p *plainReader) contents() (ok bool, err error) {
 	for i, f := range p.files {
 		oids[i] = f.oid
 	}
-	data, err := p.objects(oids, plainBytes)
+	data, err := p.objects(oids, maxPlainBytes)
 	if errors.Is(err, errTooBig) {
 		return false, nil
 	}
@@ -144,7 +144,7 @@ func (p *plainReader) contents() (ok bool, err error) {
 // objects reads several objects in one exchange, if they have no more than limit
 // bytes together: else the error is errTooBig, and the reader stays usable.
 func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
-	if err := r.ask("info", names...); err != nil {
+	if err := r.request("info", names...); err != nil {
 		return nil, err
 	}
 	var total int64
@@ -161,7 +161,7 @@ func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 	if total > limit {
 		return nil, errTooBig
 	}
-	if err := r.ask("contents", names...); err != nil {
+	if err := r.request("contents", names...); err != nil {
 		return nil, err
 	}
 	out := make([][]byte, len(names))
@@ -184,17 +184,17 @@ func (w *workspace) writePlain(ctx context.Context) (ok bool, err error) {
 		return false, err
 	}
 	index := newIndex(len(all))
-	made := ""
+	created := ""
 	for _, f := range all {
 		if err := ctx.Err(); err != nil {
 			return false, err
 		}
 		path := filepath.Join(w.dir, filepath.FromSlash(f.path))
-		if folder := filepath.Dir(path); folder != made && folder != w.dir {
-			if err := os.MkdirAll(folder, 0o777); err != nil {
+		if dir := filepath.Dir(path); dir != created && dir != w.dir {
+			if err := os.MkdirAll(dir, 0o777); err != nil {
 				return false, err
 			}
-			made = folder
+			created = dir
 		}
 		stat, err := writeFile(path, f)
 		if err != nil {
@@ -206,9 +206,9 @@ func (w *workspace) writePlain(ctx context.Context) (ok bool, err error) {
 }
 
 // writeFile writes a new file with the mode that git would give it.
-func writeFile(path string, of plainFile) (stat fileStat, err error) {
+func writeFile(path string, file plainFile) (stat fileStat, err error) {
 	mode := os.FileMode(0o666)
-	if of.exec {
+	if file.exec {
 		mode = 0o777
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
@@ -216,7 +216,7 @@ func writeFile(path string, of plainFile) (stat fileStat, err error) {
 		return stat, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if _, err := f.Write(of.data); err != nil {
+	if _, err := f.Write(file.data); err != nil {
 		return stat, err
 	}
 	info, err := f.Stat()

@@ -42,16 +42,16 @@ func TestPlainWorkspace(t *testing.T) {
 	s := open(t)
 	for seed := range 12 {
 		all := plainTrees.Example(seed)
-		c := o.at(o.commit("refs/heads/main", all), "refs/heads/main")
-		dir := work(t, s, c, noClone)
+		c := o.commitAt(o.commit("refs/heads/main", all), "refs/heads/main")
+		dir := newWorkspace(t, s, c, defaultClone)
 		if _, plain, err := mirrorOf(t, s, c).plainTree(t.Context(), c.SHA); !plain || err != nil {
 			t.Fatalf("tree %v is not plain: %v", all, err)
 		}
 		// diff-files goes by what the index remembers, without looking again.
-		if got := in(t, dir, "diff-files") + in(t, dir, "status", "--porcelain", "--ignored"); got != "" {
+		if got := stepGit(t, dir, "diff-files") + stepGit(t, dir, "status", "--porcelain", "--ignored"); got != "" {
 			t.Errorf("git status: %s", got)
 		}
-		if got, want := in(t, dir, "ls-files", "--stage"), stage(in(t, dir, "ls-tree", "-r", "HEAD")); got != want {
+		if got, want := stepGit(t, dir, "ls-files", "--stage"), toStageFormat(stepGit(t, dir, "ls-tree", "-r", "HEAD")); got != want {
 			t.Errorf("index:\n%s\nwant:\n%s", got, want)
 		}
 		for path, content := range all {
@@ -64,7 +64,7 @@ func TestPlainWorkspace(t *testing.T) {
 
 // stage brings the lines of ls-tree, "mode blob oid\tpath", to the form of ls-files
 // --stage.
-func stage(listing string) string {
+func toStageFormat(listing string) string {
 	lines := strings.Split(listing, "\n")
 	for i, line := range lines {
 		meta, path, _ := strings.Cut(line, "\t")
@@ -77,18 +77,18 @@ func stage(listing string) string {
 func TestModesOfAPlainTree(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	run, text := plant(t, o.dir, "blob", "#!/bin/sh\n"), plant(t, o.dir, "blob", "text\n")
-	sha := plantCommit(t, o.dir, entry("100755", "run", run), entry("100644", "text", text))
+	run, text := writeRawObject(t, o.dir, "blob", "#!/bin/sh\n"), writeRawObject(t, o.dir, "blob", "text\n")
+	sha := writeRawCommit(t, o.dir, treeEntry("100755", "run", run), treeEntry("100644", "text", text))
 	o.git("update-ref", "refs/heads/main", sha)
 	s := open(t)
-	dir := work(t, s, o.at(sha, "refs/heads/main"), noClone)
+	dir := newWorkspace(t, s, o.commitAt(sha, "refs/heads/main"), defaultClone)
 	for name, want := range map[string]os.FileMode{"run": 0o755, "text": 0o644} {
 		info, err := os.Lstat(filepath.Join(dir, name))
 		if err != nil || info.Mode() != want {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 	}
-	if got := in(t, dir, "status", "--porcelain"); got != "" {
+	if got := stepGit(t, dir, "status", "--porcelain"); got != "" {
 		t.Errorf("git status: %s", got)
 	}
 }
@@ -96,8 +96,8 @@ func TestModesOfAPlainTree(t *testing.T) {
 // TestNotPlain has trees that need git's judgement, each with what git makes of it.
 func TestNotPlain(t *testing.T) {
 	t.Parallel()
-	many, big := files{}, strings.Repeat("x", plainBytes+1)
-	for i := range plainFiles + 1 {
+	many, big := files{}, strings.Repeat("x", maxPlainBytes+1)
+	for i := range maxPlainFiles + 1 {
 		many[fmt.Sprintf("d%d/f%d", i%7, i)] = "x"
 	}
 	for name, tree := range map[string]files{
@@ -109,19 +109,19 @@ func TestNotPlain(t *testing.T) {
 		"not ASCII":          {"ä": "1"},
 		"backslash":          {`a\b`: "1"},
 		"too many files":     many,
-		"too large together": {"a": big[:plainBytes/2], "b": big[plainBytes/2:]},
+		"too large together": {"a": big[:maxPlainBytes/2], "b": big[maxPlainBytes/2:]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := newOrigin(t)
 			s := open(t)
-			c := o.at(o.commit("refs/heads/main", tree), "refs/heads/main")
+			c := o.commitAt(o.commit("refs/heads/main", tree), "refs/heads/main")
 			ensure(t, s, c)
 			if _, plain, err := mirrorOf(t, s, c).plainTree(t.Context(), c.SHA); plain || err != nil {
 				t.Fatalf("plain: %v, %v", plain, err)
 			}
-			dir := work(t, s, c, noClone)
-			if got := in(t, dir, "status", "--porcelain"); got != "" {
+			dir := newWorkspace(t, s, c, defaultClone)
+			if got := stepGit(t, dir, "status", "--porcelain"); got != "" {
 				t.Errorf("git status: %s", got)
 			}
 			if strings.HasPrefix(name, "attributes") && !strings.Contains(name, "folded") {
@@ -157,11 +157,11 @@ func TestCanceledPlainCheckout(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
-	c := o.at(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
 	ensure(t, s, c)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := s.Checkout(ctx, c, noClone, t.TempDir()); err != context.Canceled { //nolint:errorlint // that and nothing around it
+	if err := s.Checkout(ctx, c, defaultClone, t.TempDir()); err != context.Canceled { //nolint:errorlint // that and nothing around it
 		t.Errorf("checkout: %v", err)
 	}
 }

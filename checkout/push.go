@@ -57,7 +57,7 @@ func (i *imports) put(digest string, histories map[string]history) {
 	if i.byDigest == nil {
 		i.byDigest = map[string]*imported{}
 	}
-	maps.DeleteFunc(i.byDigest, func(_ string, old *imported) bool { return time.Since(old.used) > keptFor })
+	maps.DeleteFunc(i.byDigest, func(_ string, old *imported) bool { return time.Since(old.used) > minIdleTime })
 	i.byDigest[digest] = &imported{histories, time.Now()}
 }
 
@@ -68,9 +68,9 @@ func (i *imports) clear() {
 }
 
 // importAll brings commits from the bundles that `narwhal push` left.
-func (m *mirror) importAll(ctx context.Context, batch []*want) {
+func (m *mirror) importAll(ctx context.Context, batch []*fetchRequest) {
 	for _, w := range batch {
-		done, err := m.holds(ctx, w.commit) // several jobs of a build may be in the batch
+		done, err := m.hasCommitAndTags(ctx, w.commit) // several jobs of a build may be in the batch
 		if !done && err == nil {
 			err = m.importOne(ctx, w.commit)
 		}
@@ -78,9 +78,9 @@ func (m *mirror) importAll(ctx context.Context, batch []*want) {
 			return
 		}
 		if err != nil {
-			err = fmt.Errorf("import bundle %s of %s: %w", short(w.commit.Bundle), m.Repo, err)
+			err = fmt.Errorf("import bundle %s of %s: %w", shortSHA(w.commit.Bundle), m.Repo, err)
 		}
-		w.end(err)
+		w.finish(err)
 	}
 }
 
@@ -90,7 +90,7 @@ func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	}
 	path, err := m.bundles.Path(ctx, c.Bundle, c.Holders)
 	if err != nil {
-		if m.complete(ctx, c.SHA) { // the job can run without tags
+		if m.hasFullHistory(ctx, c.SHA) { // the job can run without tags
 			return nil
 		}
 		return err
@@ -109,7 +109,7 @@ func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	}
 	histories, all, err := m.resolveHistories(ctx, header)
 	for key := range histories {
-		all = all && m.complete(ctx, cmp.Or(key, c.SHA))
+		all = all && m.hasFullHistory(ctx, cmp.Or(key, c.SHA))
 	}
 	if err == nil && !all {
 		if err = m.importPack(ctx, c, header, pack); err == nil {
@@ -151,7 +151,7 @@ func (m *mirror) resolveHistories(ctx context.Context, header bundle.Header) (hi
 func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Header, pack io.Reader) error {
 	for _, need := range header.Needs {
 		if ok, err := m.has(ctx, need); err != nil || !ok {
-			return fmt.Errorf("it needs commit %s, which is not here: %w", short(need), cmp.Or(err, errNoPrerequisite))
+			return fmt.Errorf("it needs commit %s, which is not here: %w", shortSHA(need), cmp.Or(err, errNoPrerequisite))
 		}
 	}
 	var commits, shallow []string
@@ -163,12 +163,12 @@ func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Hea
 	}
 	for _, sha := range commits {
 		if ok, err := m.has(ctx, sha); err != nil || !ok {
-			return fmt.Errorf("commit %s is not in it: %w", short(sha), cmp.Or(err, ErrNotFound))
+			return fmt.Errorf("commit %s is not in it: %w", shortSHA(sha), cmp.Or(err, ErrNotFound))
 		}
 		if len(shallow) > 0 {
 			continue
 		}
-		if err := m.keep(sha); err != nil {
+		if err := m.pinCommit(sha); err != nil {
 			return err
 		}
 	}
@@ -178,7 +178,7 @@ func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Hea
 // indexPack runs git index-pack, which checks every object and every link as a fetch does. Git's
 // own import of a bundle checks nothing and needs the file protocol.
 func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string) error {
-	c := call{gitDir: m.dir, stdin: pack}
+	c := invocation{gitDir: m.dir, stdin: pack}
 	if len(shallow) > 0 {
 		file := filepath.Join(m.dir, "import-shallow.lock") // clearLeftovers removes it after a crash
 		if err := os.WriteFile(file, []byte(strings.Join(shallow, "\n")+"\n"), 0o644); err != nil {
@@ -187,21 +187,21 @@ func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string
 		defer os.Remove(file)
 		c.env = []string{"GIT_SHALLOW_FILE=" + file}
 	}
-	err := m.git.run(ctx, c, "index-pack", "--stdin", "--fix-thin", "--strict="+blemishes(), "--threads=1")
-	if f, ok := errors.AsType[*failure](err); ok && errors.Is(f.kind, ErrTransport) {
+	err := m.git.run(ctx, c, "index-pack", "--stdin", "--fix-thin", "--strict="+toleratedArg(), "--threads=1")
+	if f, ok := errors.AsType[*gitError](err); ok && errors.Is(f.kind, ErrTransport) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err
 }
 
 // complete reports whether the commit was imported with its whole history.
-func (m *mirror) complete(ctx context.Context, sha string) bool {
+func (m *mirror) hasFullHistory(ctx context.Context, sha string) bool {
 	o, err := m.info(ctx, "refs/narwhal/"+sha)
 	return err == nil && o.oid == sha
 }
 
 // keep gives a commit a ref of its own, by way of a lock as git does.
-func (m *mirror) keep(sha string) error {
+func (m *mirror) pinCommit(sha string) error {
 	path := filepath.Join(m.dir, "refs", "narwhal", sha)
 	// pack-refs takes empty folders away.
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -15,9 +15,9 @@ import (
 )
 
 // shelf keeps bundles for tests, by digest.
-type shelf map[string]string
+type fakeBundles map[string]string
 
-func (s shelf) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, error) {
+func (s fakeBundles) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, error) {
 	path, ok := s[digest]
 	if !ok {
 		return "", errors.New("no such bundle")
@@ -25,7 +25,7 @@ func (s shelf) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, e
 	return path, nil
 }
 
-func (s shelf) put(t *testing.T, data string) (digest string) {
+func (s fakeBundles) put(t *testing.T, data string) (digest string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "bundle")
 	write(t, path, data, 0o600)
@@ -47,7 +47,7 @@ func pushed(t *testing.T, all files) (*Mirrors, fsm.Commit) {
 	t.Helper()
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", all)
-	bundles := shelf{}
+	bundles := fakeBundles{}
 	digest := bundles.put(t, o.bundle("refs/heads/main"))
 	s := open(t, func(c *Config) { c.Bundles, c.Protocols = bundles, nil })
 	return s, fsm.Commit{Repo: "../../etc/acme", SHA: sha, Ref: "refs/heads/main", Bundle: digest}
@@ -56,11 +56,11 @@ func pushed(t *testing.T, all files) (*Mirrors, fsm.Commit) {
 func TestPushedBundle(t *testing.T) {
 	t.Parallel()
 	s, c := pushed(t, files{"a": "1", "b": "-> a"})
-	dir := work(t, s, c, noClone)
+	dir := newWorkspace(t, s, c, defaultClone)
 	if got := read(t, dir+"/a"); got != "1" {
 		t.Errorf("a is %q", got)
 	}
-	if got := in(t, dir, "status", "--porcelain", "--branch"); got != "## HEAD (no branch)" {
+	if got := stepGit(t, dir, "status", "--porcelain", "--branch"); got != "## HEAD (no branch)" {
 		t.Errorf("git status: %s", got)
 	}
 	m := mirrorOf(t, s, c)
@@ -80,7 +80,7 @@ func TestBundleBuildsOnAnother(t *testing.T) {
 	o := newOrigin(t)
 	first := o.commit("refs/heads/main", files{"a": strings.Repeat("line\n", 1000)})
 	second := o.commit("refs/heads/main", files{"a": strings.Repeat("line\n", 1000) + "more\n"}, first)
-	bundles := shelf{}
+	bundles := fakeBundles{}
 	s := open(t, func(c *Config) { c.Bundles = bundles })
 	whole := fsm.Commit{Repo: "acme/api", SHA: first, Ref: "refs/heads/main"}
 	o.git("update-ref", "refs/heads/first", first)
@@ -88,38 +88,38 @@ func TestBundleBuildsOnAnother(t *testing.T) {
 	thin := whole
 	thin.SHA, thin.Bundle = second, bundles.put(t, o.bundle("refs/heads/main", "^"+first))
 	err := s.Ensure(context.Background(), thin)
-	if !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), short(first)) {
+	if !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), shortSHA(first)) {
 		t.Errorf("without what it needs: want ErrNotFound and its name, got %v", err)
 	}
 	ensure(t, s, whole)
-	dir := work(t, s, thin, noClone)
+	dir := newWorkspace(t, s, thin, defaultClone)
 	if got := read(t, dir+"/a"); !strings.HasSuffix(got, "more\n") {
 		t.Error("the wrong file")
 	}
-	if got := in(t, dir, "log", "--format=%H"); got != second+"\n"+first {
+	if got := stepGit(t, dir, "log", "--format=%H"); got != second+"\n"+first {
 		t.Errorf("history is %s", got)
 	}
 }
 
-func TestBundlesThatAreRefused(t *testing.T) {
+func TestInvalidBundlesAreRejected(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": strings.Repeat("some text, ", 1000)})
 	good := o.bundle("refs/heads/main")
-	blob := plant(t, o.dir, "blob", "[submodule \"../../x\"]\n\tpath = x\n\turl = ../x\n")
-	evil := plantCommit(t, o.dir, entry("100644", ".gitmodules", blob))
+	blob := writeRawObject(t, o.dir, "blob", "[submodule \"../../x\"]\n\tpath = x\n\turl = ../x\n")
+	evil := writeRawCommit(t, o.dir, treeEntry("100644", ".gitmodules", blob))
 	o.git("update-ref", "refs/heads/evil", evil)
-	dotGit := plantCommit(t, o.dir, entry("100755", ".git", blob))
+	dotGit := writeRawCommit(t, o.dir, treeEntry("100755", ".git", blob))
 	o.git("update-ref", "refs/heads/dotgit", dotGit)
-	hole := plantCommit(t, o.dir, entry("100644", "gone", strings.Repeat("ab", 20)))
-	holed := "# v2 git bundle\n" + hole + " refs/heads/hole\n\n" +
+	hole := writeRawCommit(t, o.dir, treeEntry("100644", "gone", strings.Repeat("ab", 20)))
+	incomplete := "# v2 git bundle\n" + hole + " refs/heads/hole\n\n" +
 		gitIn(t, o.dir, strings.NewReader(hole+"\n"+o.git("rev-parse", hole+"^{tree}")+"\n"), "pack-objects", "--quiet", "--stdout")
 	other := originAt(t, t.TempDir(), "sha256.git", "sha256")
 	other.commit("refs/heads/main", files{"a": "1"})
 	flipped := []byte(good)
 	flipped[len(flipped)-40] ^= 0x20
 
-	bundles := shelf{}
+	bundles := fakeBundles{}
 	s := open(t, func(c *Config) { c.Bundles = bundles })
 	for name, c := range map[string]struct {
 		data, sha string
@@ -131,7 +131,7 @@ func TestBundlesThatAreRefused(t *testing.T) {
 		"half of one":                {good[:len(good)/2+20], sha, ErrCorrupt},
 		"no bundle":                  {"hello", sha, ErrCorrupt},
 		"an empty file":              {"", sha, ErrCorrupt},
-		"a missing object":           {holed, hole, ErrCorrupt},
+		"a missing object":           {incomplete, hole, ErrCorrupt},
 		"another hash":               {other.bundle("refs/heads/main"), sha, ErrInvalid},
 		"another commit":             {o.bundle("refs/heads/main"), strings.Repeat("ab", 20), ErrNotFound},
 	} {
@@ -155,15 +155,15 @@ func TestBundlesThatAreRefused(t *testing.T) {
 }
 
 // Old histories build too when they are pushed.
-func TestPushedBlemishes(t *testing.T) {
+func TestToleratedDefectsInBundle(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	sha := blemished(t, o)
-	bundles := shelf{}
+	sha := malformedHistory(t, o)
+	bundles := fakeBundles{}
 	s := open(t, func(c *Config) { c.Bundles = bundles })
 	c := fsm.Commit{Repo: "acme/api", SHA: sha, Bundle: bundles.put(t, o.bundle("refs/heads/main"))}
 	ensure(t, s, c)
-	if err := mirrorOf(t, s, c).keep(sha); err != nil { // a second time does no harm
+	if err := mirrorOf(t, s, c).pinCommit(sha); err != nil { // a second time does no harm
 		t.Error(err)
 	}
 	ref := filepath.Join(mirrorOf(t, s, c).dir, "refs/narwhal", sha)

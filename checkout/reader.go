@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	maxObject   = 16 << 20        // bytes of an object that is read into memory
-	maxReaders  = 16              // processes kept, over all mirrors
-	readerIdle  = 5 * time.Minute // until an idle one is ended
-	readerLimit = 30 * time.Second
+	maxObject         = 16 << 20        // bytes of an object that is read into memory
+	maxReaders        = 16              // processes kept, over all mirrors
+	readerIdleTimeout = 5 * time.Minute // until an idle one is ended
+	readerTimeout     = 30 * time.Second
 )
 
 var errTooBig = fmt.Errorf("it is larger than %d MiB", maxObject>>20)
@@ -62,7 +62,7 @@ func (g git) startReader(gitDir string) (*reader, error) {
 
 // startCatFile starts the process in the given process group, or in a new one if group is 0.
 func (g git) startCatFile(gitDir, mode string, group int) (*catFile, error) {
-	cmd, _ := g.command(call{gitDir: gitDir}, []string{"cat-file", mode, "--follow-symlinks"})
+	cmd, _ := g.command(invocation{gitDir: gitDir}, []string{"cat-file", mode, "--follow-symlinks"})
 	cmd.SysProcAttr.Pgid = group
 	in, errIn := cmd.StdinPipe()
 	out, errOut := cmd.StdoutPipe()
@@ -91,7 +91,7 @@ func (r *reader) stop() {
 
 // ask sends the command "info" or "contents" for each name. The request must fit into the pipe,
 // because git blocks until its responses are read.
-func (r *reader) ask(command string, names ...string) error {
+func (r *reader) request(command string, names ...string) error {
 	p, prefix := r.info, ""
 	if command == "contents" {
 		p = r.contents
@@ -126,8 +126,8 @@ func (r *reader) header() (object, error) {
 		return object{}, fmt.Errorf("git cat-file ended: %w", err)
 	}
 	line = strings.TrimSuffix(line, "\n")
-	for _, word := range []string{"symlink", "dangling", "loop", "notdir"} {
-		if n, found := strings.CutPrefix(line, word+" "); found {
+	for _, status := range []string{"symlink", "dangling", "loop", "notdir"} {
+		if n, found := strings.CutPrefix(line, status+" "); found {
 			if extra, err := strconv.ParseInt(n, 10, 64); err == nil {
 				if _, err := io.CopyN(io.Discard, r.out, extra+1); err != nil {
 					return object{}, fmt.Errorf("git cat-file ended: %w", err)
@@ -161,7 +161,7 @@ func (r *reader) body(size int64) ([]byte, error) {
 
 // pool bounds the readers of all mirrors: the one that was used longest ago
 // goes first. The zero value is ready.
-type pool struct {
+type readerPool struct {
 	mu     sync.Mutex
 	recent []*mirror // those with a reader, least recent first
 	closed bool
@@ -169,7 +169,7 @@ type pool struct {
 
 // touch says that m's reader was used just now, and gives the mirror whose
 // reader has to go for it, or nil.
-func (p *pool) touch(m *mirror) (victim *mirror, ok bool) {
+func (p *readerPool) touch(m *mirror) (victim *mirror, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -187,13 +187,13 @@ func (p *pool) touch(m *mirror) (victim *mirror, ok bool) {
 	return victim, true
 }
 
-func (p *pool) forget(m *mirror) {
+func (p *readerPool) forget(m *mirror) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drop(m)
 }
 
-func (p *pool) drop(m *mirror) {
+func (p *readerPool) drop(m *mirror) {
 	for i, other := range p.recent {
 		if other == m {
 			p.recent = append(p.recent[:i:i], p.recent[i+1:]...)
@@ -202,7 +202,7 @@ func (p *pool) drop(m *mirror) {
 	}
 }
 
-func (p *pool) close() {
+func (p *readerPool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.recent, p.closed = nil, true
@@ -229,12 +229,12 @@ func (m *mirror) withReader(ctx context.Context, fn func(*reader) error) error {
 			}
 			m.reader = r
 		}
-		err := m.lend(ctx, fn)
+		err := m.callReader(ctx, fn)
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			m.idleAfter(readerIdle)
+			m.resetIdleTimer(readerIdleTimeout)
 			return err
 		}
-		m.endReader()
+		m.stopReaderLocked()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -245,8 +245,8 @@ func (m *mirror) withReader(ctx context.Context, fn func(*reader) error) error {
 }
 
 // lend runs fn; when ctx ends or git hangs the reader is killed under it.
-func (m *mirror) lend(ctx context.Context, fn func(*reader) error) error {
-	ctx, cancel := context.WithTimeout(ctx, readerLimit)
+func (m *mirror) callReader(ctx context.Context, fn func(*reader) error) error {
+	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
 	pid := m.reader.cmd.Process.Pid
 	stop := context.AfterFunc(ctx, func() { killGroup(pid) })
@@ -255,12 +255,12 @@ func (m *mirror) lend(ctx context.Context, fn func(*reader) error) error {
 }
 
 // idleAfter ends the reader when it has not been used for that long.
-func (m *mirror) idleAfter(d time.Duration) {
-	if m.idle == nil {
-		m.idle = time.AfterFunc(d, m.stopReader)
+func (m *mirror) resetIdleTimer(d time.Duration) {
+	if m.idleTimer == nil {
+		m.idleTimer = time.AfterFunc(d, m.stopReader)
 		return
 	}
-	m.idle.Reset(d)
+	m.idleTimer.Reset(d)
 }
 
 // stopReader ends the reader, if there is one, and waits for its user.
@@ -268,12 +268,12 @@ func (m *mirror) stopReader() {
 	m.pool.forget(m)
 	m.readMu.Lock()
 	defer m.readMu.Unlock()
-	m.endReader()
+	m.stopReaderLocked()
 }
 
-func (m *mirror) endReader() {
-	if m.idle != nil {
-		m.idle.Stop()
+func (m *mirror) stopReaderLocked() {
+	if m.idleTimer != nil {
+		m.idleTimer.Stop()
 	}
 	if m.reader != nil {
 		m.reader.stop()

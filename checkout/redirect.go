@@ -22,11 +22,11 @@ var (
 
 // run runs git until it exits. If ctx ends or the timeout expires, it kills git and its child
 // processes. If an argument is the URL of c.remote, run follows redirects on the same host.
-func (g git) run(ctx context.Context, c call, args ...string) error {
+func (g git) run(ctx context.Context, c invocation, args ...string) error {
 	for redirects := 0; ; redirects++ {
 		err := g.runOnce(ctx, c, args)
-		f, failed := errors.AsType[*failure](err)
-		if !failed || c.remote == nil || !redirectStatus.MatchString(f.said) {
+		f, failed := errors.AsType[*gitError](err)
+		if !failed || c.remote == nil || !redirectStatus.MatchString(f.stderr) {
 			return err
 		}
 		i := slices.Index(args, c.remote.url)
@@ -51,8 +51,8 @@ func (g git) run(ctx context.Context, c call, args ...string) error {
 
 // location returns the Location header of the remote's response, or "" if there is none.
 func (g git) location(ctx context.Context, r remote) string {
-	trace := &excerpt{limit: 256 << 10} // never shown: it contains the request headers
-	c := call{
+	trace := &truncatingBuffer{limit: 256 << 10} // never shown: it contains the request headers
+	c := invocation{
 		gitDir: g.home, remote: &r, stderr: trace,
 		env: []string{"GIT_TRACE_CURL=2", "GIT_TRACE_CURL_NO_DATA=1", "GIT_TRACE_BARE=1"},
 	}
@@ -76,8 +76,8 @@ func (r remote) redirect(location string, protocols []string) (remote, error) {
 		return remote{}, fmt.Errorf("%s redirects to an invalid URL: %w", r.url, ErrInvalid)
 	}
 	to.User, to.RawQuery, to.Fragment = nil, "", ""
-	base, isRepository := strings.CutSuffix(to.String(), discovery)
-	if !isRepository {
+	base, found := strings.CutSuffix(to.String(), discovery)
+	if !found {
 		return remote{}, fmt.Errorf("%s redirects to %.200q, which is not a repository: %w; %s", r.url, base, ErrAuth, r.accessHint())
 	}
 	target, err := parseRemote(base, protocols)

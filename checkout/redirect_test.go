@@ -13,9 +13,9 @@ func TestRedirectOnTheSameHost(t *testing.T) {
 	lib := originAt(t, root, "lib.git", "sha1")
 	libSHA := lib.commit("refs/heads/main", files{"l": "lib"})
 	o := originAt(t, root, "api.git", "sha1")
-	c := o.at(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib"), "lib": "=> " + libSHA}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib"), "lib": "=> " + libSHA}), "refs/heads/main")
 	moved := map[string]string{"/oldest": "/old", "/old": "/api.git", "/lib": "/lib.git", "/loop": "/loop"}
-	p := &private{}
+	p := &authFilter{}
 	server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if to := moved[strings.TrimSuffix(r.URL.Path, "/info/refs")]; to != "" {
 			http.Redirect(w, r, to+"/info/refs?"+r.URL.RawQuery, http.StatusMovedPermanently)
@@ -27,7 +27,7 @@ func TestRedirectOnTheSameHost(t *testing.T) {
 		cfg.Credentials = func(string) (string, string, bool) { return user, secret, true }
 	})
 	c.CloneURL = server.URL + "/oldest"
-	if got := read(t, work(t, s, c, withSubmodules)+"/lib/l"); got != "lib" {
+	if got := read(t, newWorkspace(t, s, c, withSubmodules)+"/lib/l"); got != "lib" {
 		t.Errorf("lib/l is %q", got)
 	}
 	if heads, err := s.Heads(t.Context(), c.CloneURL); err != nil || len(heads) != 1 {

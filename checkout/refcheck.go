@@ -15,11 +15,11 @@ import (
 // created, or "" if there was no such ref. The caller has called EnsureFor. A branch or tag is read
 // from the fetch that the build's jobs need anyway.
 func (s *Mirrors) RefHead(ctx context.Context, c fsm.Commit, build fsm.BuildID) (string, error) {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return "", err
 	}
-	if (c.Branch() != "" || c.Tag() != "") && sound(m.dir) && m.refresh(ctx, build) == nil {
+	if (c.Branch() != "" || c.Tag() != "") && isRepository(m.dir) && m.refresh(ctx, build) == nil {
 		return m.fetchedHead(ctx, c)
 	}
 	return s.listHead(ctx, c)
@@ -60,18 +60,18 @@ func (s *Mirrors) listHead(ctx context.Context, c fsm.Commit) (string, error) {
 		args = append(args, "--tags")
 	}
 	args = append(args, "--end-of-options", r.url, c.Ref, c.Ref+"^{}")
-	ctx, cancel := context.WithTimeout(ctx, headsWithin)
+	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
-	out := &bounded{limit: maxHeadsBytes}
-	err = s.git.run(ctx, call{gitDir: s.git.home, remote: &r, stdout: out}, args...)
+	out := &limitedBuffer{limit: maxHeadsBytes}
+	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, args...)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no response within %s: %w", headsWithin, ErrTransport)
+		err = fmt.Errorf("no response within %s: %w", listRefsTimeout, ErrTransport)
 	}
 	if err != nil {
-		return "", fmt.Errorf("look up %s on %s: %w", c.Ref, scrub(c.CloneURL), err)
+		return "", fmt.Errorf("look up %s on %s: %w", c.Ref, redact(c.CloneURL), err)
 	}
 	head := ""
-	for line := range strings.Lines(out.kept.String()) {
+	for line := range strings.Lines(out.buf.String()) {
 		// The patterns also match longer names. The commit of an annotated tag follows the tag.
 		sha, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
 		if strings.TrimSuffix(name, "^{}") == c.Ref && checkSHA(sha) == nil {
@@ -92,27 +92,27 @@ func (s *Mirrors) IsAncestor(ctx context.Context, c fsm.Commit, head string) (bo
 	if err := s.Ensure(ctx, tip); err != nil {
 		return false, err
 	}
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return false, err
 	}
 	var notReachable bytes.Buffer
-	err = m.git.run(ctx, call{gitDir: m.dir, stdout: &notReachable}, "rev-list", "--max-count=1", c.SHA, "^"+head, "--")
+	err = m.git.run(ctx, invocation{gitDir: m.dir, stdout: &notReachable}, "rev-list", "--max-count=1", c.SHA, "^"+head, "--")
 	if err != nil {
-		return false, fmt.Errorf("compare %s with %s: %w", short(c.SHA), c.Ref, locally(err))
+		return false, fmt.Errorf("compare %s with %s: %w", shortSHA(c.SHA), c.Ref, localError(err))
 	}
 	return notReachable.Len() == 0, nil
 }
 
 // Message returns the full message of a commit that Ensure has fetched. The text is not sanitized.
 func (s *Mirrors) Message(ctx context.Context, c fsm.Commit) (string, error) {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return "", err
 	}
 	_, object, err := m.contents(ctx, c.SHA)
 	if err != nil {
-		return "", fmt.Errorf("read commit %s: %w", short(c.SHA), err)
+		return "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
 	}
 	_, message, _ := strings.Cut(string(object), "\n\n")
 	return message, nil

@@ -12,26 +12,26 @@ func TestRefHead(t *testing.T) {
 	o.git("-c", "user.name=A", "-c", "user.email=a@b", "tag", "-a", "-m", "m", "v1", second)
 	o.git("update-ref", "refs/pull/1/head", second)
 	s, withoutMirror := open(t), open(t)
-	if err := s.EnsureFor(t.Context(), o.at(first, "refs/heads/main"), 1); err != nil {
+	if err := s.EnsureFor(t.Context(), o.commitAt(first, "refs/heads/main"), 1); err != nil {
 		t.Fatal(err)
 	}
 	for ref, want := range map[string]string{
 		"refs/heads/main": first, "refs/tags/v1": second, "refs/pull/1/head": second, "refs/heads/deleted": "",
 	} {
 		for _, mirrors := range []*Mirrors{s, withoutMirror} {
-			if got, err := mirrors.RefHead(t.Context(), o.at(first, ref), 1); err != nil || got != want {
+			if got, err := mirrors.RefHead(t.Context(), o.commitAt(first, ref), 1); err != nil || got != want {
 				t.Errorf("%s: got %q, %v; want %q", ref, got, err, want)
 			}
 		}
 	}
 	o.git("update-ref", "refs/heads/main", second)
-	if err := s.EnsureFor(t.Context(), o.at(first, "refs/heads/main"), 2); err != nil {
+	if err := s.EnsureFor(t.Context(), o.commitAt(first, "refs/heads/main"), 2); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.RefHead(t.Context(), o.at(first, "refs/heads/main"), 2); err != nil || got != second {
+	if got, err := s.RefHead(t.Context(), o.commitAt(first, "refs/heads/main"), 2); err != nil || got != second {
 		t.Errorf("a later build sees %q, %v; want %q", got, err, second)
 	}
-	missing := o.at(first, "refs/heads/main")
+	missing := o.commitAt(first, "refs/heads/main")
 	missing.CloneURL += "-missing"
 	if _, err := s.RefHead(t.Context(), missing, 3); !errors.Is(err, ErrNotFound) {
 		t.Errorf("a repository that does not exist: got %v, want ErrNotFound", err)
@@ -43,10 +43,10 @@ func TestIsAncestorFetchesTheHead(t *testing.T) {
 	base := o.commit("refs/heads/main", files{"a": "1"})
 	feature := o.commit("refs/heads/feature", files{"a": "2"}, base)
 	s := open(t)
-	ensure(t, s, o.at(feature, "refs/heads/main"))
+	ensure(t, s, o.commitAt(feature, "refs/heads/main"))
 	head := o.commit("refs/heads/main", files{"a": "3"}, base)
 	for sha, want := range map[string]bool{base: true, feature: false, head: true} {
-		if got, err := s.IsAncestor(t.Context(), o.at(sha, "refs/heads/main"), head); err != nil || got != want {
+		if got, err := s.IsAncestor(t.Context(), o.commitAt(sha, "refs/heads/main"), head); err != nil || got != want {
 			t.Errorf("%s: got %v, %v; want %v", sha, got, err, want)
 		}
 	}
@@ -57,7 +57,7 @@ func TestMessageIncludesTheBody(t *testing.T) {
 	base := o.commit("refs/heads/main", files{"a": "1"})
 	sha := o.git("commit-tree", "-p", base, "-m", "release", "-m", "[skip ci]", base+"^{tree}")
 	o.git("update-ref", "refs/heads/main", sha)
-	s, c := open(t), o.at(sha, "refs/heads/main")
+	s, c := open(t), o.commitAt(sha, "refs/heads/main")
 	ensure(t, s, c)
 	if got, err := s.Message(t.Context(), c); err != nil || got != "release\n\n[skip ci]\n" {
 		t.Errorf("got %q, %v", got, err)

@@ -51,18 +51,18 @@ func (f *freshness) covers(build fsm.BuildID) (bool, error) {
 // EnsureFor is Ensure for a caller that knows that the given build exists. After the next fetch, Refresh
 // does not fetch again for that build or an earlier one.
 func (s *Mirrors) EnsureFor(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return markPermanent(err)
 	}
 	m.fresh.request(build)
-	return markPermanent(m.obtain(ctx, c))
+	return markPermanent(m.ensureOrRepair(ctx, c))
 }
 
 // Refresh updates the branches and tags of the mirror that EnsureFor has filled, with one fetch
 // for each build. After an error the commit can still be checked out.
 func (s *Mirrors) Refresh(ctx context.Context, c fsm.Commit, build fsm.BuildID) error {
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	switch {
 	case err != nil:
 		return err
@@ -80,8 +80,8 @@ func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
 		return err
 	}
 	select {
-	case m.slot <- struct{}{}:
-		defer func() { <-m.slot }()
+	case m.writeLock <- struct{}{}:
+		defer func() { <-m.writeLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -89,7 +89,7 @@ func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
 		return err
 	}
 	err := m.fetchRefs(ctx, refreshTimeout)
-	m.tidy(ctx)
+	m.repackIfNeeded(ctx)
 	return err
 }
 
@@ -99,7 +99,7 @@ func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := m.fetch(limited, "--prune", "+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*")
-	m.forgetRefs()
+	m.invalidateRefs()
 	if ctx.Err() == nil {
 		m.fresh.record(covered, err)
 	}

@@ -39,13 +39,13 @@ func TestEachBuildFetchesTagsOnce(t *testing.T) {
 	o := originAt(t, root, "api.git", "sha1")
 	var fetches atomic.Int64
 	server := serve(t, root, countFetches(&fetches))
-	c := o.at(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{"a": "1"}), "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
 	s := open(t)
 	check := func(build fsm.BuildID, wantTags string, wantFetches int64, wantWarning bool) {
 		t.Helper()
-		dir, warning := job(t, s, c, build, noClone)
-		if tags := in(t, dir, "tag"); tags != wantTags || fetches.Load() != wantFetches || (warning != nil) != wantWarning {
+		dir, warning := job(t, s, c, build, defaultClone)
+		if tags := stepGit(t, dir, "tag"); tags != wantTags || fetches.Load() != wantFetches || (warning != nil) != wantWarning {
 			t.Errorf("build %d: tags %q after %d fetches, warning %v; want %q after %d",
 				build, tags, fetches.Load(), warning, wantTags, wantFetches)
 		}
@@ -75,8 +75,8 @@ func TestUnusualRefNames(t *testing.T) {
 		sha := o.commit("refs/heads/"+name, files{"a": name})
 		o.git("update-ref", "refs/tags/"+name, sha)
 		for _, ref := range []string{"refs/heads/" + name, "refs/tags/" + name} {
-			dir := work(t, s, o.at(sha, ref), noClone)
-			if got := in(t, dir, "rev-parse", "refs/remotes/origin/"+name, "refs/tags/"+name); got != sha+"\n"+sha {
+			dir := newWorkspace(t, s, o.commitAt(sha, ref), defaultClone)
+			if got := stepGit(t, dir, "rev-parse", "refs/remotes/origin/"+name, "refs/tags/"+name); got != sha+"\n"+sha {
 				t.Errorf("%q: the refs point to %s", ref, got)
 			}
 		}

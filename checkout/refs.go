@@ -22,10 +22,10 @@ func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {
 		return m.refs, nil
 	}
 	var out bytes.Buffer
-	err := m.git.run(ctx, call{gitDir: m.dir, stdout: &out},
+	err := m.git.run(ctx, invocation{gitDir: m.dir, stdout: &out},
 		"for-each-ref", "--format=%(objectname) %(*objectname) %(refname)", "refs/heads/", "refs/tags/")
 	if err != nil {
-		return nil, locally(err)
+		return nil, localError(err)
 	}
 	refs := []ref{}
 	for line := range strings.Lines(out.String()) {
@@ -41,7 +41,7 @@ func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {
 }
 
 // forgetRefs is called when a fetch may have changed them.
-func (m *mirror) forgetRefs() {
+func (m *mirror) invalidateRefs() {
 	m.refsMu.Lock()
 	defer m.refsMu.Unlock()
 	m.refs = nil
@@ -49,17 +49,17 @@ func (m *mirror) forgetRefs() {
 
 // packRefs writes git's packed-refs file; own wins over known, and over those
 // that git can't have beside it: a name is a ref or a folder of refs.
-func packRefs(known []ref, own map[string]string) string {
-	all := make(map[string]string, len(known)+len(own))
+func packRefs(known []ref, overrides map[string]string) string {
+	all := make(map[string]string, len(known)+len(overrides))
 	for _, r := range known {
 		all[r.name] = r.oid
 	}
-	for name := range own {
+	for name := range overrides {
 		maps.DeleteFunc(all, func(other, _ string) bool {
 			return strings.HasPrefix(other, name+"/") || strings.HasPrefix(name, other+"/")
 		})
 	}
-	maps.Copy(all, own)
+	maps.Copy(all, overrides)
 	var b strings.Builder
 	b.WriteString("# pack-refs with: sorted \n")
 	for _, name := range slices.Sorted(maps.Keys(all)) {

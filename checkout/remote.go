@@ -11,14 +11,14 @@ import (
 )
 
 var (
-	shaPattern    = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
-	digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	hostPattern   = regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?)(:[0-9]{1,5})?$`)
-	portSuffix    = regexp.MustCompile(`:[0-9]+$`)
-	userPattern   = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
-	encodedCtl    = regexp.MustCompile(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
-	userinfo      = regexp.MustCompile(`://\S*@`) // a secret may hold slashes
-	unfitForNames = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+	shaPattern      = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
+	digestPattern   = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	hostPattern     = regexp.MustCompile(`^(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?)(:[0-9]{1,5})?$`)
+	portSuffix      = regexp.MustCompile(`:[0-9]+$`)
+	userPattern     = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	encodedCtl      = regexp.MustCompile(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
+	userinfo        = regexp.MustCompile(`://\S*@`) // a secret may hold slashes
+	unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 )
 
 // remote is a clone URL that has been judged.
@@ -48,8 +48,8 @@ func (r remote) hostname() string { return portSuffix.ReplaceAllString(strings.T
 // ssh's [user@]host:path where ssh is. Everything that git could take for an
 // option or a remote helper is refused, and so are secrets: a URL is logged.
 func parseRemote(raw string, allowed []string) (remote, error) {
-	bad := func(why string) (remote, error) {
-		return remote{}, fmt.Errorf("clone URL %q: %s: %w", scrub(raw), why, ErrInvalid)
+	bad := func(reason string) (remote, error) {
+		return remote{}, fmt.Errorf("clone URL %q: %s: %w", redact(raw), reason, ErrInvalid)
 	}
 	switch {
 	case raw == "":
@@ -61,17 +61,17 @@ func parseRemote(raw string, allowed []string) (remote, error) {
 	case hasControl(raw) || strings.ContainsAny(raw, " \\") || encodedCtl.MatchString(raw):
 		return bad("it has spaces, backslashes or control characters")
 	}
-	r, why := splitRemote(raw)
-	if why != "" {
-		return bad(why)
+	r, reason := splitRemote(raw)
+	if reason != "" {
+		return bad(reason)
 	}
 	if !slices.Contains(allowed, r.scheme) {
-		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w; add it to --allow-protocol", scrub(raw), r.scheme, ErrForbidden)
+		return remote{}, fmt.Errorf("clone URL %q: the protocol %s is %w; add it to --allow-protocol", redact(raw), r.scheme, ErrForbidden)
 	}
 	return r, nil
 }
 
-func splitRemote(raw string) (r remote, why string) {
+func splitRemote(raw string) (r remote, reason string) {
 	if strings.HasPrefix(raw, "/") {
 		return remote{url: raw, scheme: "file", path: raw}, ""
 	}
@@ -109,11 +109,11 @@ func splitRemote(raw string) (r remote, why string) {
 
 // splitSCP reads git@host:path. A second colon right after the first would
 // make it a remote helper (ext::…).
-func splitSCP(raw string) (r remote, why string) {
-	where, path, found := strings.Cut(raw, ":")
-	user, host, hasUser := strings.Cut(where, "@")
+func splitSCP(raw string) (r remote, reason string) {
+	userHost, path, found := strings.Cut(raw, ":")
+	user, host, hasUser := strings.Cut(userHost, "@")
 	if !hasUser {
-		user, host = "git", where
+		user, host = "git", userHost
 	}
 	if !found || path == "" || path[0] == ':' || path[0] == '-' ||
 		!hostPattern.MatchString(host) || !userPattern.MatchString(user) {
@@ -127,7 +127,7 @@ func (r remote) origin() string { return r.scheme + "://" + r.host + "/" }
 
 // mirrorName is a folder's name that people can read and no two sources share.
 func mirrorName(host, path, identity string) string {
-	name := strings.Trim(unfitForNames.ReplaceAllString(host+"-"+path, "-"), "-.")
+	name := strings.Trim(unsafeNameChars.ReplaceAllString(host+"-"+path, "-"), "-.")
 	name = strings.TrimSuffix(name, ".git")
 	sum := sha256.Sum256([]byte(identity))
 	return name[:min(len(name), 80)] + "-" + hex.EncodeToString(sum[:16]) + ".git"
@@ -159,7 +159,7 @@ func hasControl(s string) bool {
 }
 
 // scrub takes what may be a secret out of text that people will see.
-func scrub(text string, secrets ...string) string {
+func redact(text string, secrets ...string) string {
 	for _, secret := range secrets {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "***")

@@ -64,19 +64,19 @@ func TestGitRefusesProtocol(t *testing.T) {
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "a"})
 	s := open(t)
-	ensure(t, s, o.at(sha, "refs/heads/main"))
-	m := mirrorOf(t, s, o.at(sha, "refs/heads/main"))
+	ensure(t, s, o.commitAt(sha, "refs/heads/main"))
+	m := mirrorOf(t, s, o.commitAt(sha, "refs/heads/main"))
 	canary := t.TempDir() + "/canary"
 	for _, c := range []struct{ allowed, url string }{
 		{"https:ssh", "file://" + o.dir},
 		{"https:ssh:file", "ext::touch " + canary},
 	} {
-		err := m.git.run(context.Background(), call{gitDir: m.dir, protocol: c.allowed}, "fetch", "--end-of-options", c.url)
+		err := m.git.run(context.Background(), invocation{gitDir: m.dir, protocol: c.allowed}, "fetch", "--end-of-options", c.url)
 		if !errors.Is(err, ErrForbidden) {
 			t.Errorf("%s with %s: want ErrForbidden, got %v", c.url, c.allowed, err)
 		}
 	}
-	err := m.git.run(context.Background(), call{gitDir: m.dir}, "fetch", "--end-of-options", "--upload-pack=touch "+canary, "main")
+	err := m.git.run(context.Background(), invocation{gitDir: m.dir}, "fetch", "--end-of-options", "--upload-pack=touch "+canary, "main")
 	if err == nil {
 		t.Error("an option was taken for a URL")
 	}
@@ -119,13 +119,13 @@ func TestHostileCommits(t *testing.T) {
 	} {
 		c := good
 		change(&c)
-		for what, err := range map[string]error{
+		for method, err := range map[string]error{
 			"Ensure":   s.Ensure(context.Background(), c),
-			"Checkout": s.Checkout(context.Background(), c, noClone, t.TempDir()),
+			"Checkout": s.Checkout(context.Background(), c, defaultClone, t.TempDir()),
 			"ReadFile": func() error { _, err := s.ReadFile(context.Background(), c, "narwhal.yml"); return err }(),
 		} {
 			if !errors.Is(err, ErrInvalid) {
-				t.Errorf("%s of a commit with a bad %s: want ErrInvalid, got %v", what, name, err)
+				t.Errorf("%s of a commit with a bad %s: want ErrInvalid, got %v", method, name, err)
 			}
 		}
 		if dir := s.ObjectsDir(c); dir != "" {
@@ -149,7 +149,7 @@ func TestMirrorNames(t *testing.T) {
 		if strings.ContainsAny(name, "/\x00\n ") || name[0] == '.' || !strings.HasSuffix(name, ".git") || len(name) > 200 {
 			t.Errorf("%+v makes folder %q", c, name)
 		}
-		if other, twice := seen[name]; twice {
+		if other, duplicate := seen[name]; duplicate {
 			t.Errorf("%s and %s share folder %s", other, c.id, name)
 		}
 		seen[name] = c.id

@@ -21,13 +21,13 @@ var emptyTree = map[string]string{
 // renew is called when something went wrong with a commit. Where that is the mirror's fault,
 // since a disk may give back other bits than it was given, it fetches all anew; again says
 // that it is worth another try.
-func (m *mirror) renew(ctx context.Context, c fsm.Commit) (again bool) {
+func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	if m.remote.url == "" || m.readable(ctx, c.SHA) || ctx.Err() != nil {
 		return false
 	}
 	select {
-	case m.slot <- struct{}{}:
-		defer func() { <-m.slot }()
+	case m.writeLock <- struct{}{}:
+		defer func() { <-m.writeLock }()
 	case <-ctx.Done():
 		return false
 	}
@@ -35,7 +35,7 @@ func (m *mirror) renew(ctx context.Context, c fsm.Commit) (again bool) {
 		return true
 	}
 	m.log.Warn("a mirror can't be read any more: the repository is fetched anew; look after the disk", "repo", m.Repo, "dir", m.dir)
-	if err := m.fetchAnew(ctx, c); err != nil {
+	if err := m.refetch(ctx, c); err != nil {
 		m.log.Warn("a mirror that can't be read is left as it is", "repo", m.Repo, "error", err)
 		return false
 	}
@@ -45,27 +45,27 @@ func (m *mirror) renew(ctx context.Context, c fsm.Commit) (again bool) {
 // readable reports whether git can read what the mirror's refs lead to and, where the commit
 // is there, all of its files.
 func (m *mirror) readable(ctx context.Context, sha string) bool {
-	if !sound(m.dir) {
+	if !isRepository(m.dir) {
 		return true // there is nothing to read yet
 	}
-	if m.git.run(ctx, call{gitDir: m.dir}, "for-each-ref", "--format=%(subject)") != nil {
+	if m.git.run(ctx, invocation{gitDir: m.dir}, "for-each-ref", "--format=%(subject)") != nil {
 		return false
 	}
 	ok, err := m.has(ctx, sha)
 	if err != nil || !ok {
 		return err == nil || errors.Is(err, ErrInvalid)
 	}
-	return m.git.run(ctx, call{gitDir: m.dir}, "diff", "--numstat", "--text", "--no-renames", "--no-ext-diff", "--no-textconv",
+	return m.git.run(ctx, invocation{gitDir: m.dir}, "diff", "--numstat", "--text", "--no-renames", "--no-ext-diff", "--no-textconv",
 		"--end-of-options", emptyTree[m.Hash], sha, "--") == nil
 }
 
 // fetchAnew brings the packs of a new mirror into this one. What is there stays, since
 // workspaces borrow from it: of an object that is there twice git takes the copy that it
 // can read. The caller holds the slot.
-func (m *mirror) fetchAnew(ctx context.Context, c fsm.Commit) (err error) {
+func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	fresh := &mirror{
 		label: m.label, dir: filepath.Join(filepath.Dir(m.dir), ".new-"+filepath.Base(m.dir)), // Open would throw it away
-		remote: m.remote, git: m.git, pool: m.pool, log: m.log, slot: make(chan struct{}, 1),
+		remote: m.remote, git: m.git, pool: m.pool, log: m.log, writeLock: make(chan struct{}, 1),
 	}
 	defer func() {
 		fresh.stopReader()

@@ -10,7 +10,7 @@ import (
 )
 
 // rot changes bits of a mirror's packs: those of one object or, without one, of their ends.
-func rot(t *testing.T, m *mirror, oid string) {
+func corruptPacks(t *testing.T, m *mirror, oid string) {
 	t.Helper()
 	packs, err := filepath.Glob(filepath.Join(m.objects(), "pack", "*.pack"))
 	if err != nil || len(packs) == 0 {
@@ -46,32 +46,32 @@ func rot(t *testing.T, m *mirror, oid string) {
 
 // TestRottenMirror has a disk give back other bits than were written: the commit is fetched
 // again, and what was made of the mirror before goes on.
-func TestRottenMirror(t *testing.T) {
+func TestCorruptMirrorIsRepaired(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	long := strings.Repeat("some text\n", 1000)
 	first := o.commit("refs/heads/main", files{"a": "1", "dir/b": long + "1"})
 	next := o.commit("refs/heads/main", files{"a": "2", "dir/b": long + "2", "narwhal.yml": "jobs:\n" + long}, first)
-	for _, what := range []string{":narwhal.yml", ":dir/b", "^{tree}", "^{commit}", ""} {
-		t.Run("rotten"+what, func(t *testing.T) {
+	for _, object := range []string{":narwhal.yml", ":dir/b", "^{tree}", "^{commit}", ""} {
+		t.Run("rotten"+object, func(t *testing.T) {
 			s := open(t)
-			c := o.at(next, "refs/heads/main")
+			c := o.commitAt(next, "refs/heads/main")
 			o.git("update-ref", "refs/heads/main", first)
-			before := work(t, s, o.at(first, "refs/heads/main"), noClone)
+			before := newWorkspace(t, s, o.commitAt(first, "refs/heads/main"), defaultClone)
 			o.git("update-ref", "refs/heads/main", next)
 			ensure(t, s, c)
 			oid := ""
-			if what != "" {
-				oid = o.git("rev-parse", next+what)
+			if object != "" {
+				oid = o.git("rev-parse", next+object)
 			}
-			rot(t, mirrorOf(t, s, c), oid)
+			corruptPacks(t, mirrorOf(t, s, c), oid)
 			ensure(t, s, c)
-			if what != ":dir/b" { // which no plan reads
+			if object != ":dir/b" { // which no plan reads
 				if data, err := s.ReadFile(context.Background(), c, "narwhal.yml"); err != nil || string(data) != "jobs:\n"+long {
 					t.Errorf("read %d bytes: %v", len(data), err)
 				}
 			}
-			dir := work(t, s, c, noClone)
+			dir := newWorkspace(t, s, c, defaultClone)
 			if got := read(t, filepath.Join(dir, "dir/b")); got != long+"2" {
 				t.Errorf("checked out are %d bytes", len(got))
 			}

@@ -27,10 +27,10 @@ func (w *workspace) addSubmodules(ctx context.Context) error {
 	if _, nesting := w.root(); nesting == maxNesting {
 		return fmt.Errorf("clone.submodules: more than %d levels: %w", maxNesting, ErrForbidden)
 	}
-	c := call{gitDir: w.gitDir(), workTree: w.dir}
+	c := invocation{gitDir: w.gitDir(), workTree: w.dir}
 	// This resolves relative URLs and refuses names that leave .git/modules.
 	if err := w.mirror.git.run(ctx, c, "submodule", "--quiet", "init"); err != nil {
-		return locally(err)
+		return localError(err)
 	}
 	subs, err := w.submodules(ctx, c)
 	if err != nil {
@@ -90,9 +90,9 @@ func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error)
 		child.home = filepath.Join(w.home, sub.path)
 	}
 	if w.commit.Bundle != "" {
-		err = child.makeFromBundle(ctx, sub)
+		err = child.createFromBundle(ctx, sub)
 	} else {
-		err = child.makeFromRemote(ctx, sub)
+		err = child.createFromRemote(ctx, sub)
 	}
 	if err != nil {
 		return err
@@ -101,15 +101,15 @@ func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error)
 }
 
 // makeFromBundle checks out a pushed commit's submodule.
-func (w *workspace) makeFromBundle(ctx context.Context, sub submodule) error {
+func (w *workspace) createFromBundle(ctx context.Context, sub submodule) error {
 	from := w.parent
 	history, found := from.mirror.imports.get(from.commit.Bundle)[sub.sha]
 	if !found {
 		return fmt.Errorf("commit %s was %w in the checkout; run \"git submodule update --init --recursive\" first",
-			short(sub.sha), ErrNotFound)
+			shortSHA(sub.sha), ErrNotFound)
 	}
 	w.pushed, w.commit = history, fsm.Commit{SHA: sub.sha, Bundle: from.commit.Bundle}
-	return w.make(ctx)
+	return w.create(ctx)
 }
 
 // linkGitDir connects a submodule's files and its git directory. The paths are relative, because a
@@ -131,12 +131,12 @@ func (w *workspace) linkGitDir() error {
 // submodules joins what .gitmodules says of paths with the URLs that git has
 // resolved into the configuration. Only those are given that the commit has a
 // submodule at: any other path could lead through a link to another job's .git.
-func (w *workspace) submodules(ctx context.Context, c call) ([]submodule, error) {
-	local, err := w.settings(ctx, c, "--local", `^submodule\..*\.(url|update)$`)
+func (w *workspace) submodules(ctx context.Context, c invocation) ([]submodule, error) {
+	local, err := w.readConfig(ctx, c, "--local", `^submodule\..*\.(url|update)$`)
 	if err != nil {
 		return nil, err
 	}
-	paths, err := w.settings(ctx, c, "--file="+filepath.Join(c.workTree, ".gitmodules"), `^submodule\..*\.path$`)
+	paths, err := w.readConfig(ctx, c, "--file="+filepath.Join(c.workTree, ".gitmodules"), `^submodule\..*\.path$`)
 	if err != nil {
 		return nil, err
 	}
@@ -156,30 +156,30 @@ func (w *workspace) submodules(ctx context.Context, c call) ([]submodule, error)
 }
 
 // gitlinks returns the commit of each submodule in the index, by path.
-func (w *workspace) gitlinks(ctx context.Context, c call) (map[string]string, error) {
+func (w *workspace) gitlinks(ctx context.Context, c invocation) (map[string]string, error) {
 	var out bytes.Buffer
 	c.stdout = &out
 	if err := w.mirror.git.run(ctx, c, "ls-files", "--stage", "-z"); err != nil {
-		return nil, locally(err)
+		return nil, localError(err)
 	}
 	links := map[string]string{}
 	for entry := range strings.SplitSeq(out.String(), "\x00") {
-		if facts, path, found := strings.Cut(entry, "\t"); found && strings.HasPrefix(facts, "160000 ") {
-			links[path] = strings.Fields(facts)[1]
+		if meta, path, found := strings.Cut(entry, "\t"); found && strings.HasPrefix(meta, "160000 ") {
+			links[path] = strings.Fields(meta)[1]
 		}
 	}
 	return links, nil
 }
 
-func (w *workspace) settings(ctx context.Context, c call, where, pattern string) (map[string]string, error) {
+func (w *workspace) readConfig(ctx context.Context, c invocation, source, pattern string) (map[string]string, error) {
 	var out bytes.Buffer
 	c.stdout = &out
-	err := w.mirror.git.run(ctx, c, "config", where, "--null", "--get-regexp", pattern)
+	err := w.mirror.git.run(ctx, c, "config", source, "--null", "--get-regexp", pattern)
 	if foundNothing(err) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, locally(err)
+		return nil, localError(err)
 	}
 	found := map[string]string{}
 	for entry := range strings.SplitSeq(strings.TrimSuffix(out.String(), "\x00"), "\x00") {

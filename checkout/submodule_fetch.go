@@ -14,13 +14,13 @@ import (
 
 // makeFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has
 // other branches and may have been fetched with other credentials.
-func (w *workspace) makeFromRemote(ctx context.Context, sub submodule) error {
+func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 	if err := w.fetchSubmodule(ctx, sub); err != nil {
 		return err
 	}
-	c := call{gitDir: w.gitDir(), workTree: w.dir}
+	c := invocation{gitDir: w.gitDir(), workTree: w.dir}
 	if err := w.mirror.git.run(ctx, c, "read-tree", "-u", "--reset", "--end-of-options", sub.sha+"^{commit}"); err != nil {
-		return locally(err)
+		return localError(err)
 	}
 	return w.addSubmodules(ctx)
 }
@@ -48,7 +48,7 @@ func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
 			return err
 		}
 	}
-	return fmt.Errorf("fetch commit %s: %w", short(sub.sha), first)
+	return fmt.Errorf("fetch commit %s: %w", shortSHA(sub.sha), first)
 }
 
 // fetchPinned creates the submodule's git directory with the commit, its history up to
@@ -72,7 +72,7 @@ func (w *workspace) fetchPinned(ctx context.Context, r remote) error {
 	}
 	// git follows tags only if the refspec has a destination.
 	args = append(args, "--end-of-options", r.url, w.commit.SHA+":refs/narwhal/pinned")
-	if err := w.mirror.git.run(ctx, call{gitDir: w.gitDir(), remote: &r}, args...); err != nil {
+	if err := w.mirror.git.run(ctx, invocation{gitDir: w.gitDir(), remote: &r}, args...); err != nil {
 		return err
 	}
 	return errors.Join(write("HEAD", w.commit.SHA+"\n"), os.RemoveAll(filepath.Join(w.gitDir(), "refs", "narwhal")))

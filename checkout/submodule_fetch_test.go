@@ -29,13 +29,13 @@ func TestSubmoduleUsesOnlyTheRepositorysCredentials(t *testing.T) {
 		cfg.Credentials = func(url string) (string, string, bool) { return "bot", strings.Split(url, "/")[3], true }
 	})
 	other := originAt(t, root, "other/secret.git", "sha1")
-	direct := other.at(other.commit("refs/heads/main", files{"s": "secret"}), "refs/heads/main")
+	direct := other.commitAt(other.commit("refs/heads/main", files{"s": "secret"}), "refs/heads/main")
 	direct.CloneURL = server.URL + "/other/secret.git"
 	ensure(t, s, direct) // its mirror must not serve the submodule
 	o := originAt(t, root, "acme/api.git", "sha1")
 	for _, url := range []string{"../../other/secret.git", "../moved.git"} {
 		sha := o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", url), "lib": "=> " + direct.SHA})
-		c := o.at(sha, "refs/heads/main")
+		c := o.commitAt(sha, "refs/heads/main")
 		c.CloneURL = server.URL + "/acme/api.git"
 		ensure(t, s, c)
 		dir := t.TempDir()
@@ -59,12 +59,12 @@ func TestSubmoduleHasOnlyThePinnedHistory(t *testing.T) {
 	sha := o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + pinned})
 	s := open(t)
 	for depth, want := range map[int]string{0: "v1 v2 v3", 2: "v2 v3", 1: "v3"} {
-		dir := work(t, s, o.at(sha, "refs/heads/main"), pipeline.Clone{Submodules: true, Depth: depth}) + "/lib"
-		refs := strings.Fields(in(t, dir, "for-each-ref", "--format=%(refname:short)"))
+		dir := newWorkspace(t, s, o.commitAt(sha, "refs/heads/main"), pipeline.Clone{Submodules: true, Depth: depth}) + "/lib"
+		refs := strings.Fields(stepGit(t, dir, "for-each-ref", "--format=%(refname:short)"))
 		if got := strings.Join(refs, " "); got != want {
 			t.Errorf("depth %d: the refs are %q, want %q", depth, got, want)
 		}
-		objects := in(t, dir, "cat-file", "--batch-all-objects", "--batch-check")
+		objects := stepGit(t, dir, "cat-file", "--batch-all-objects", "--batch-check")
 		if got := strings.Count(objects, " commit "); got != len(strings.Fields(want)) {
 			t.Errorf("depth %d: %d commits, want only those of %s", depth, got, want)
 		}
@@ -91,9 +91,9 @@ func TestSubmoduleDepthLimitsTheTransfer(t *testing.T) {
 	pinned := originAt(t, root, "lib.git", "sha1").chain("refs/heads/main", 300)
 	o := originAt(t, root, "api.git", "sha1")
 	sha := o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + pinned})
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
-	work(t, open(t), c, pipeline.Clone{Submodules: true, Depth: 1})
+	newWorkspace(t, open(t), c, pipeline.Clone{Submodules: true, Depth: 1})
 	if got := sent.Load(); got > 10_000 {
 		t.Errorf("the server sent %d bytes for two commits", got)
 	}

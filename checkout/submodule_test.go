@@ -44,18 +44,18 @@ func TestSubmodules(t *testing.T) {
 	sha := o.commit("refs/heads/main", files{"a": "1", "vendor/x": "x",
 		".gitmodules": gitmodules("vendor/lib", "../lib.git", "absolute", server.URL+"/inner.git", "ghost", "../ghost.git"),
 		"vendor/lib":  "=> " + libSHA, "absolute": "=> " + innerOld})
-	c := o.at(sha, "refs/heads/main")
+	c := o.commitAt(sha, "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
 	s := open(t, func(cfg *Config) {
 		cfg.Credentials = func(string) (string, string, bool) { return "bot", "s3cret", true }
 	})
-	dir := work(t, s, c, withSubmodules)
+	dir := newWorkspace(t, s, c, withSubmodules)
 	for path, want := range map[string]string{"a": "1", "vendor/x": "x", "vendor/lib/l": "lib", "vendor/lib/nested/i": "old", "absolute/i": "old"} {
 		if got := read(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}
 	}
-	if got := in(t, dir, "status", "--porcelain"); got != "" {
+	if got := stepGit(t, dir, "status", "--porcelain"); got != "" {
 		t.Errorf("git status: %s", got)
 	}
 	config := read(t, dir+"/.git/config") + read(t, dir+"/.git/modules/vendor/lib/config")
@@ -63,13 +63,13 @@ func TestSubmodules(t *testing.T) {
 		t.Errorf("the credentials stayed in the workspace:\n%s", config)
 	}
 
-	plain := work(t, s, c, noClone)
+	plain := newWorkspace(t, s, c, defaultClone)
 	if exists(plain + "/vendor/lib/l") {
 		t.Error("submodules came unasked")
 	}
 }
 
-func TestSubmodulesThatAreRefused(t *testing.T) {
+func TestInvalidSubmodulesAreRejected(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	server := serve(t, root, nil)
@@ -95,7 +95,7 @@ func TestSubmodulesThatAreRefused(t *testing.T) {
 		commits[name] = o.commit(ref, files{".gitmodules": gitmodules("lib", c.url), "lib": "=> " + libSHA})
 	}
 	for name, c := range cases {
-		commit := o.at(commits[name], "refs/heads/main")
+		commit := o.commitAt(commits[name], "refs/heads/main")
 		commit.CloneURL = server.URL + "/api.git"
 		ensure(t, s, commit)
 		dir := t.TempDir()
@@ -111,9 +111,9 @@ func TestSubmodulesThatAreRefused(t *testing.T) {
 		}
 	}
 	text := "[submodule \"x\"]\n\tpath = ../lib\n\turl = ../lib.git\n"
-	c := o.at(o.commit("refs/heads/main", files{".gitmodules": text}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": text}), "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
-	if dir := work(t, s, c, withSubmodules); exists(filepath.Join(filepath.Dir(dir), "lib")) {
+	if dir := newWorkspace(t, s, c, withSubmodules); exists(filepath.Join(filepath.Dir(dir), "lib")) {
 		t.Error("a submodule left the tree")
 	}
 }
@@ -127,13 +127,13 @@ func TestSubmoduleBehindALink(t *testing.T) {
 	sha := o.commit("refs/heads/main", files{"link": "-> /tmp", "real": "=> " + strings.Repeat("ab", 20),
 		".gitmodules": gitmodules("link", "../lib.git", "real", "../lib.git")})
 	s := open(t)
-	c := o.at(sha, "refs/heads/main")
-	dir := work(t, s, c, noClone)
+	c := o.commitAt(sha, "refs/heads/main")
+	dir := newWorkspace(t, s, c, defaultClone)
 	for _, name := range []string{"link", "real"} {
-		in(t, dir, "config", "submodule."+name+".url", "file:///lib.git")
+		stepGit(t, dir, "config", "submodule."+name+".url", "file:///lib.git")
 	}
 	w := workspace{mirror: mirrorOf(t, s, c), commit: c, dir: dir}
-	subs, err := w.submodules(context.Background(), call{gitDir: w.gitDir(), workTree: dir})
+	subs, err := w.submodules(context.Background(), invocation{gitDir: w.gitDir(), workTree: dir})
 	if err != nil || len(subs) != 1 || subs[0] != (submodule{"real", "real", "file:///lib.git", strings.Repeat("ab", 20)}) {
 		t.Errorf("got %v, %v; want only the real one", subs, err)
 	}
@@ -155,7 +155,7 @@ func TestSubmodulesNestTooDeep(t *testing.T) {
 	}
 }
 
-func TestSubmodulesOfWhatWasPushed(t *testing.T) {
+func TestSubmoduleMissingFromBundle(t *testing.T) {
 	t.Parallel()
 	s, c := pushed(t, files{".gitmodules": gitmodules("lib", "../lib.git"), "lib": "=> " + strings.Repeat("ab", 20)})
 	ensure(t, s, c)

@@ -13,7 +13,7 @@ var allProtocols = []string{"https", "ssh", "http", "git", "file"}
 func CheckSubmoduleHosts(hosts []string) error {
 	for _, host := range hosts {
 		if !hostPattern.MatchString(host) {
-			return fmt.Errorf("%q is %w: want a host or host:port, such as github.com", scrub(host), ErrInvalid)
+			return fmt.Errorf("%q is %w: want a host or host:port, such as github.com", redact(host), ErrInvalid)
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func TestSubmodulesFollowDepth(t *testing.T) {
 	pinned := lib.git("rev-parse", lib.chain("refs/heads/main", 5)+"~1")
 	lib.git("tag", "-a", "-m", "release", "v1", pinned+"~1")
 	o := originAt(t, root, "acme/api.git", "sha1")
-	c := o.at(o.commit("refs/heads/main", files{
+	c := o.commitAt(o.commit("refs/heads/main", files{
 		".gitmodules": gitmodules("lib", "ssh://git@127.0.0.1:2222/acme/lib.git", "skipped", "../gone.git") + "\tupdate = none\n",
 		"lib":         "=> " + pinned, "skipped": "=> " + pinned,
 	}), "refs/heads/main")
@@ -72,23 +72,23 @@ func TestSubmodulesFollowDepth(t *testing.T) {
 		if err := os.Rename(dir, moved); err != nil {
 			t.Fatal(err)
 		}
-		if got := in(t, moved+"/lib", "rev-list", "--count", "HEAD"); got != want {
+		if got := stepGit(t, moved+"/lib", "rev-list", "--count", "HEAD"); got != want {
 			t.Errorf("depth %d: the submodule has %s commits, want %s", depth, got, want)
 		}
-		if got := in(t, moved, "submodule", "status", "lib"); !strings.HasPrefix(got, pinned+" lib (v1-1-g") {
+		if got := stepGit(t, moved, "submodule", "status", "lib"); !strings.HasPrefix(got, pinned+" lib (v1-1-g") {
 			t.Errorf("depth %d: git submodule status prints %q", depth, got)
 		}
 		if exists(moved + "/.git/modules/lib/objects/info/alternates") {
 			t.Error("the submodule borrows from a mirror that the container lacks")
 		}
-		in(t, moved+"/lib", "fsck")
+		stepGit(t, moved+"/lib", "fsck")
 	}
 }
 
 func TestSubmodulesOnAnAllowedHost(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
-	guard := &private{}
+	guard := &authFilter{}
 	other := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 		if strings.HasPrefix(r.URL.Path, "/private.git") {
 			guard.filter(w, r, next)
@@ -107,12 +107,12 @@ func TestSubmodulesOnAnAllowedHost(t *testing.T) {
 	o := originAt(t, root, "api.git", "sha1")
 	for name, want := range map[string]error{"public.git": nil, "private.git": ErrAuth} {
 		lib := originAt(t, root, name, "sha1")
-		direct := lib.at(lib.commit("refs/heads/main", files{"l": name}), "refs/heads/main")
+		direct := lib.commitAt(lib.commit("refs/heads/main", files{"l": name}), "refs/heads/main")
 		direct.CloneURL = other.URL + "/" + name
 		if want != nil { // a mirror that was fetched with credentials must not serve the submodule
 			ensure(t, s, direct)
 		}
-		c := o.at(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", direct.CloneURL), "lib": "=> " + direct.SHA}), "refs/heads/main")
+		c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", direct.CloneURL), "lib": "=> " + direct.SHA}), "refs/heads/main")
 		c.CloneURL = forge.URL + "/api.git"
 		ensure(t, s, c)
 		dir := t.TempDir()
@@ -130,7 +130,7 @@ func TestSubmoduleNamesThatOverlap(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/lib", files{"l": "lib"})
-	c := o.at(o.commit("refs/heads/main", files{
+	c := o.commitAt(o.commit("refs/heads/main", files{
 		".gitmodules": gitmodules("a", "../api.git") + "[submodule \"a/hooks\"]\n\tpath = b\n\turl = ../api.git\n",
 		"a":           "=> " + sha, "b": "=> " + sha,
 	}), "refs/heads/main")

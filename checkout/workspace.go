@@ -24,7 +24,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	if clone.Skip {
 		return nil
 	}
-	m, err := s.of(c)
+	m, err := s.mirrorFor(c)
 	if err != nil {
 		return markPermanent(err)
 	}
@@ -37,17 +37,17 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 			return markPermanent(ErrNoLFS)
 		}
 	}
-	err = w.make(ctx)
-	if err != nil && m.renew(ctx, c) {
+	err = w.create(ctx)
+	if err != nil && m.repair(ctx, c) {
 		if err = w.clear(); err == nil {
-			err = w.make(ctx)
+			err = w.create(ctx)
 		}
 	}
 	if err != nil {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return markPermanent(fmt.Errorf("check out %s of %s: %w", short(c.SHA), c.Repo, err))
+		return markPermanent(fmt.Errorf("check out %s of %s: %w", shortSHA(c.SHA), c.Repo, err))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (w *workspace) clear() error {
 
 // make writes what `git init` and `git clone` would in several processes. The index
 // and the files of any but a plain tree are written by one git process.
-func (w *workspace) make(ctx context.Context) error {
+func (w *workspace) create(ctx context.Context) error {
 	if err := w.writeGitDir(ctx); err != nil {
 		return err
 	}
@@ -89,9 +89,9 @@ func (w *workspace) make(ctx context.Context) error {
 		return err
 	}
 	if !plain {
-		c := call{gitDir: w.gitDir(), workTree: w.dir}
+		c := invocation{gitDir: w.gitDir(), workTree: w.dir}
 		if err := w.mirror.git.run(ctx, c, "read-tree", "-u", "--reset", "--end-of-options", w.commit.SHA); err != nil {
-			return locally(err)
+			return localError(err)
 		}
 	}
 	switch {
@@ -107,10 +107,10 @@ func (w *workspace) make(ctx context.Context) error {
 }
 
 // locally takes the meaning of a broken transfer from a process that made none.
-func locally(err error) error {
-	var f *failure
+func localError(err error) error {
+	var f *gitError
 	if errors.As(err, &f) && errors.Is(f.kind, ErrTransport) {
-		return fmt.Errorf("git %s: %s", f.verb, f.said)
+		return fmt.Errorf("git %s: %s", f.subcommand, f.stderr)
 	}
 	return err
 }
@@ -173,9 +173,9 @@ func configValue(text string) string {
 // points to the commit, even if it has moved on the server. With clone.depth, the workspace has
 // only that branch and the tags of the visible commits.
 func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (string, error) {
-	own := map[string]string{}
+	overrides := map[string]string{}
 	if branch := w.commit.Branch(); branch != "" {
-		own["refs/remotes/origin/"+branch] = w.commit.SHA
+		overrides["refs/remotes/origin/"+branch] = w.commit.SHA
 	}
 	known := w.pushed.tags
 	if w.commit.Bundle == "" {
@@ -189,7 +189,7 @@ func (w *workspace) packedRefs(ctx context.Context, visible map[string]bool) (st
 			return r.name != w.commit.Ref && (!visible[r.target] || !strings.HasPrefix(r.name, "refs/tags/"))
 		})
 	}
-	return packRefs(known, own), nil
+	return packRefs(known, overrides), nil
 }
 
 // shallow returns the commits whose parents are omitted, because of clone.depth or because the
@@ -226,10 +226,10 @@ func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map
 func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err error) {
 	kind, data, err := m.contents(ctx, sha)
 	if err != nil {
-		return nil, fmt.Errorf("read commit %s: %w", short(sha), err)
+		return nil, fmt.Errorf("read commit %s: %w", shortSHA(sha), err)
 	}
 	if kind != "commit" {
-		return nil, fmt.Errorf("%s is a %s and no commit: %w", short(sha), kind, ErrCorrupt)
+		return nil, fmt.Errorf("%s is a %s and no commit: %w", shortSHA(sha), kind, ErrCorrupt)
 	}
 	for line := range bytes.Lines(data) {
 		if len(line) == 1 { // the message follows

@@ -1,0 +1,6 @@
+package checkout
+
+// Deprecated: Use [IdleMirror].
+//
+//go:fix inline
+type Idle = IdleMirror

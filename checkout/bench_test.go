@@ -20,8 +20,8 @@ func smallTree() files {
 	return tree
 }
 
-// BenchmarkCheckout makes a workspace of 21 files from a mirror that has the
-// commit; taking it away again is not counted.
+// BenchmarkCheckout creates a workspace of 21 files from a mirror that has the commit. Removing the workspace is not
+// measured.
 func BenchmarkCheckout(b *testing.B) {
 	o := newOrigin(b)
 	c := o.commitAt(o.commit("refs/heads/main", smallTree()), "refs/heads/main")
@@ -43,7 +43,7 @@ func BenchmarkCheckout(b *testing.B) {
 	}
 }
 
-// BenchmarkEnsureWarm asks for a commit that the mirror has.
+// BenchmarkEnsureWarm measures Ensure for a commit that the mirror already has.
 func BenchmarkEnsureWarm(b *testing.B) {
 	o := newOrigin(b)
 	c := o.commitAt(o.commit("refs/heads/main", smallTree()), "refs/heads/main")

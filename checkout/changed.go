@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxChanged bounds the paths that Changed answers with; a commit that changes
-// more is as good as one that changes everything.
+// maxChanged limits the number of paths that Changed returns. A larger commit is treated as if it changed
+// everything.
 const maxChanged = 20_000
 
 // Changed lists the paths that the commit changes, including both sides of a rename. A push is
@@ -98,8 +98,8 @@ func (m *mirror) mergeBase(ctx context.Context, target, sha string) (string, err
 	return "", nil
 }
 
-// pathList is what git lists, as far as it may go: a few kilobytes of trees that hold each other
-// name millions of paths.
+// pathList collects git's output up to maxChanged paths. The limit is needed because a few kilobytes of nested trees
+// can expand to millions of paths.
 type pathList struct {
 	text  bytes.Buffer
 	paths int

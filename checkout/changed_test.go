@@ -94,7 +94,7 @@ func TestChangedRejectsInvalidBefore(t *testing.T) {
 	}
 }
 
-// TestChangedIsBounded: a commit may name more paths than a machine has memory for.
+// A commit can list more paths than fit in memory.
 func TestChangedIsBounded(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

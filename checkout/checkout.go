@@ -1,21 +1,21 @@
-// Package checkout owns a node's copies of git repositories: one bare mirror
-// per repository, and the workspaces that are made from it. It runs the git
-// command line, and nothing else of narwhal does so on a runner's behalf.
+// Package checkout manages a node's copies of git repositories: one bare mirror per repository, and the workspaces
+// created from it. It is the only package that runs git on behalf of the runner.
 //
-// It doesn't own the workspace's life after Checkout: once a job's step has
-// touched it, its .git is the job's and no git may run in it on the host.
+// Once Checkout returns, the workspace belongs to the job. After a step has run, its .git directory is untrusted,
+// and git must never run in it on the host.
 //
-// Invariants: what a forge, a webhook or a repository says (URLs, refs, SHAs,
-// paths, file names, attributes, submodules) never becomes a git option, a
-// command, a hook or a path outside the folder that it belongs in. Objects in
-// a mirror are never deleted while it lives, since workspaces borrow them; a whole
-// mirror goes only where no workspace in use borrows from it (evict.go). A
-// pack arrives whole or not at all, so a commit that is there has its tree.
-// One process owns the directory.
+// Invariants:
 //
-// Start reading at Mirrors, then mirror (mirror.go), fetch.go and refresh.go. git.go
-// hardens git, remote.go validates input, and failure.go decides which errors are
-// retried. Every git option that is used must exist in git 2.30 or have a fallback.
+//   - Input from a forge, webhook or repository (URLs, refs, SHAs, paths, file names, attributes, submodules) never
+//     becomes a git option, a command, a hook, or a path outside its intended directory.
+//   - Objects are never deleted from a mirror, because workspaces share them through git alternates. A whole mirror
+//     is evicted only if no active workspace uses it (evict.go).
+//   - Packs are installed atomically, so a commit that is present has its complete tree.
+//   - Only one process uses the directory at a time.
+//
+// Start reading at Mirrors, then mirror (mirror.go), fetch.go and refresh.go. git.go hardens git, remote.go
+// validates input, and failure.go decides which errors are retried. Every git option that is used must exist in git
+// 2.30 or have a fallback.
 package checkout
 
 import (
@@ -36,77 +36,73 @@ import (
 	"github.com/codepr/narwhal/internal/gitversion"
 )
 
-// What goes wrong. All of them mean that the job's cause is checkout; the
-// error's text is fit for the build's page and holds no secret.
+// Each of these errors fails the job with the cause "checkout". The messages contain no secrets and can be shown on
+// the build's page.
 var (
-	// ErrInvalid is returned when a URL, ref, SHA or path is not acceptable.
+	// ErrInvalid is returned when a URL, ref, SHA or path is invalid.
 	ErrInvalid = errors.New("not acceptable")
-	// ErrForbidden is returned when the operator does not allow the protocol.
+	// ErrForbidden is returned when the node's configuration does not allow a protocol or host.
 	ErrForbidden = errors.New("not allowed on this node")
 	// ErrNotFound is returned when there is no such repository or commit.
 	ErrNotFound = errors.New("not found")
-	// ErrAuth is returned when the server wants other credentials.
+	// ErrAuth is returned when the server requires credentials or rejects them.
 	ErrAuth = errors.New("access denied")
-	// ErrTransport is returned when the server can't be reached, breaks off or
-	// is too slow: worth another try.
+	// ErrTransport is returned when the server is unreachable, disconnects or times out. A retry may succeed.
 	ErrTransport = errors.New("transfer broke off")
-	// ErrCorrupt is returned when what arrived is not sound: broken objects,
-	// or objects that are made to attack git.
+	// ErrCorrupt is returned when the received objects are corrupt or malicious.
 	ErrCorrupt = errors.New("refused by git's checks")
-	// ErrNoLFS is returned when a job wants LFS and git-lfs is not installed.
+	// ErrNoLFS is returned when a job requests LFS files and git-lfs is not installed.
 	ErrNoLFS = errors.New("clone.lfs needs git-lfs, which is not installed on this node")
 )
 
-// BundleSource gives the local path of a bundle that `narwhal push` brought.
+// BundleSource returns the local path of a bundle uploaded by `narwhal push`.
 type BundleSource interface {
 	Path(ctx context.Context, digest string, holders []fsm.NodeID) (string, error)
 }
 
-// Config is what Open needs. Only Dir is required.
+// Config holds the settings for Open. Only Dir is required.
 type Config struct {
-	// Dir holds the mirrors; an absolute path.
+	// Dir is the absolute path of the directory that holds the mirrors.
 	Dir string
-	// Protocols are the schemes that clone URLs may have. Default: https, ssh.
-	// Others are http, git and file.
+	// Protocols are the schemes allowed in clone URLs. Default: https, ssh. The other valid values are http, git and
+	// file.
 	Protocols []string
 	// SubmoduleHosts are the hosts, other than a repository's own, that its submodules may be
 	// fetched from. Each is a host or host:port. They get no credentials.
 	SubmoduleHosts []string
-	// Timeout bounds one git process. Default: 10 minutes.
+	// Timeout limits each git process. Default: 10 minutes.
 	Timeout time.Duration
-	// Bundles is asked for commits that have a bundle and no URL.
+	// Bundles supplies the commits that come from a bundle instead of a URL.
 	Bundles BundleSource
 	// Home is the checkout on this machine that all pushed commits come from, or empty. Their
 	// LFS files are copied from it.
 	Home string
-	// Credentials gives what a URL wants; ok is false where it wants none. They
-	// are handed to the one git process through its environment, for the URL's
-	// own host alone.
+	// Credentials returns the credentials for a URL, or ok == false if there are none. They are passed in the
+	// environment of a single git process, and are sent only to the URL's host.
 	Credentials func(url string) (user, secret string, ok bool)
-	// Env is the part of narwhal's environment that git gets; see Environment.
-	// Default PATH: the system's.
+	// Env is the part of narwhal's environment that is passed to git; see Environment. PATH defaults to the standard
+	// system directories.
 	Env []string
 }
 
-// Mirrors are a node's mirrors. Its methods may be called by many at once.
+// Mirrors is the set of a node's mirrors. It is safe for concurrent use.
 type Mirrors struct {
 	cfg  Config
 	git  git
 	log  *slog.Logger
-	lock *os.File    // flock: one process owns Dir
-	pool *readerPool // of the readers
+	lock *os.File    // flock on Dir, held until Close
+	pool *readerPool // limits the object readers
 
 	mu      sync.Mutex
 	mirrors map[string]*mirror // by directory name
 }
 
-// Open readies the directory: it takes it for this process and throws away
-// what a crash left half made. It fetches nothing.
+// Open locks the directory for this process and removes incomplete mirrors left by a crash. It fetches nothing.
 func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	if len(cfg.Protocols) == 0 {
 		cfg.Protocols = []string{"https", "ssh"}
 	}
-	for _, p := range cfg.Protocols { // git would take ext, which runs commands
+	for _, p := range cfg.Protocols { // git would also accept ext, which runs commands
 		if !slices.Contains(allProtocols, p) {
 			return nil, fmt.Errorf("open mirrors: protocol %q: %w", p, ErrForbidden)
 		}
@@ -145,7 +141,7 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 	return s, nil
 }
 
-// homeDir is git's HOME: empty, so that no one's settings are read.
+// homeDir is git's HOME. It is empty, so that git reads no user configuration.
 const homeDir = ".home"
 
 func lockDir(dir string) (*os.File, error) {
@@ -159,8 +155,8 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Ensure brings the commit into its mirror. Where it is there already that
-// costs no process. Callers that wait for one repository share a fetch.
+// Ensure fetches the commit into its mirror. If the commit is already there, no git process is started. Concurrent
+// callers for one repository share a fetch.
 func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -169,7 +165,7 @@ func (s *Mirrors) Ensure(ctx context.Context, c fsm.Commit) error {
 	return markPermanent(m.ensureOrRepair(ctx, c))
 }
 
-// obtain is ensure, with a second try after a damaged mirror was renewed.
+// ensureOrRepair calls ensure. If that fails because the mirror is corrupt, it repairs the mirror and tries again.
 func (m *mirror) ensureOrRepair(ctx context.Context, c fsm.Commit) error {
 	err := m.ensure(ctx, c)
 	if err != nil && m.repair(ctx, c) {
@@ -178,10 +174,9 @@ func (m *mirror) ensureOrRepair(ctx context.Context, c fsm.Commit) error {
 	return err
 }
 
-// ReadFile reads a file of the commit, which Ensure has brought, from the
-// object store and never through a work tree. A symbolic link is followed
-// inside the commit only. The error is fs.ErrNotExist where there is no such
-// file. Files above 16 MiB are refused.
+// ReadFile reads a file of a commit that Ensure has fetched. It reads from the object store, never from a working
+// tree, and follows symbolic links only within the commit. It returns fs.ErrNotExist if there is no such file, and
+// rejects files larger than 16 MiB.
 func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]byte, error) {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -206,8 +201,8 @@ func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]by
 	return data, nil
 }
 
-// noSuchFile tells a commit without the file from a commit that is not here: of
-// that nobody may say that it has no narwhal.yml.
+// missingFileError returns fs.ErrNotExist if the commit is in the mirror, and ErrNotFound if it is not. A missing
+// commit must not be mistaken for a commit without a narwhal.yml.
 func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 	ok, err := m.has(ctx, sha)
 	if err == nil && !ok {
@@ -216,9 +211,9 @@ func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 	return cmp.Or(err, fs.ErrNotExist)
 }
 
-// ObjectsDir is the folder that the commit's workspaces borrow objects from. It
-// is to be mounted read-only at the same path where git is to work in them. It
-// is empty for a commit that is not acceptable.
+// ObjectsDir returns the object directory that the commit's workspaces use as a git alternate. For git to work
+// inside a container, it must be mounted there read-only at the same path. ObjectsDir returns "" for an invalid
+// commit.
 func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -227,15 +222,15 @@ func (s *Mirrors) ObjectsDir(c fsm.Commit) string {
 	return m.objects()
 }
 
-// Have lists the repositories, by Commit.Repo, whose mirror is here.
+// Have lists the repositories, by Commit.Repo, that have a mirror on this node.
 func (s *Mirrors) Have() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.have()
 }
 
-// Close ends the processes that mirrors keep, and gives the directory back. No
-// other method may run or be called any more.
+// Close stops the mirrors' git processes and unlocks the directory. No other method may be called during or after
+// Close.
 func (s *Mirrors) Close() error {
 	s.pool.close()
 	s.mu.Lock()

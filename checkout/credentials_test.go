@@ -19,7 +19,7 @@ const user, secret = "bot", "hunter2/+x"
 
 var basic = base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
 
-// private lets in who has the secret, and notes what every request brought.
+// authFilter admits only requests with the right credentials, and records every Authorization header.
 type authFilter struct {
 	mu   sync.Mutex
 	seen []string // Authorization headers
@@ -38,7 +38,7 @@ func (p *authFilter) filter(w http.ResponseWriter, r *http.Request, next http.Ha
 	next.ServeHTTP(w, r)
 }
 
-// commandLines are those of all processes that name the URL.
+// commandLines returns the command lines of all processes that mention the URL.
 func commandLines(t *testing.T, url string) (lines []string) {
 	t.Helper()
 	paths, err := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -46,7 +46,7 @@ func commandLines(t *testing.T, url string) (lines []string) {
 		t.Error(err)
 	}
 	for _, path := range paths {
-		data, err := os.ReadFile(path) // a process may have ended meanwhile
+		data, err := os.ReadFile(path) // the process may have exited
 		if err == nil && bytes.Contains(data, []byte(url)) {
 			lines = append(lines, string(bytes.ReplaceAll(data, []byte{0}, []byte(" "))))
 		}
@@ -104,7 +104,7 @@ func TestCredentials(t *testing.T) {
 			t.Errorf("a command line tells the secret: %s", line)
 		}
 	}
-	for _, tree := range []string{dir, s.cfg.Dir} { // and no file keeps it
+	for _, tree := range []string{dir, s.cfg.Dir} { // no file may contain the secret either
 		if err := filepath.WalkDir(tree, func(path string, d os.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() {
 				if data := read(t, path); strings.Contains(data, secret) || strings.Contains(data, basic) {
@@ -118,7 +118,7 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-// A server that sends git elsewhere is not followed, and the credentials stay.
+// A redirect to another server is not followed, so that server never sees the credentials.
 func TestRedirectToAnotherHost(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
@@ -142,8 +142,7 @@ func TestRedirectToAnotherHost(t *testing.T) {
 	}
 }
 
-// The header is bound to scheme, host and port, though one process may speak to
-// several.
+// The Authorization header is scoped to one scheme, host and port, even if a git process contacts several.
 func TestCredentialsAreScopedToOneHost(t *testing.T) {
 	t.Parallel()
 	p := &authFilter{}

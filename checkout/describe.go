@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/internal/oneline"
 )
 
-// Describe reads who wrote a commit, which Ensure has brought, and its message's first
-// line. Both are made fit to be shown: without what a terminal or a page would obey.
+// Describe returns the subject line and author of a commit that Ensure has fetched. Control characters are removed,
+// so both are safe to show in a terminal or on a page.
 func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author string, err error) {
 	m, err := s.mirrorFor(c)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author s
 	return message, author, nil
 }
 
-// describe reads a commit object: headers, an empty line, the message.
+// describe parses a commit object, which consists of headers, an empty line and the message.
 func describe(object string) (message, author string) {
 	headers, text, _ := strings.Cut(object, "\n\n")
 	for line := range strings.SplitSeq(headers, "\n") {

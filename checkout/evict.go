@@ -11,23 +11,22 @@ import (
 )
 
 const (
-	// keptFor is how long a mirror is safe after its last use: whoever used it may
-	// be about to make a workspace of it.
+	// minIdleTime is how long a mirror is protected from eviction after its last use. The caller may be about to
+	// create a workspace from it.
 	minIdleTime = time.Hour
-	// notedEvery is how old a use may be that is not written down again.
+	// touchInterval is the minimum time between writes of a mirror's last-use time to disk.
 	touchInterval = 5 * time.Minute
 )
 
-// Idle is a mirror that may go.
+// IdleMirror describes a mirror that can be evicted.
 type IdleMirror struct {
 	Repo  string
-	Bytes int64     // of its files
-	Used  time.Time // some minutes behind at most
+	Bytes int64     // total size of its files
+	Used  time.Time // last use; may lag by a few minutes
 }
 
-// Idle lists the mirrors that may go, the least recently used first: those that
-// were not used for an hour, that nobody fetches into, and that aren't among lent,
-// the ObjectsDirs that workspaces in use borrow from.
+// Idle lists the evictable mirrors, least recently used first. A mirror is evictable if it has been unused for an
+// hour, no fetch is running, and its ObjectsDir is not in inUse.
 func (s *Mirrors) Idle(inUse []string) []IdleMirror {
 	var list []IdleMirror
 	for _, i := range s.evictionCandidates(inUse) {
@@ -36,8 +35,8 @@ func (s *Mirrors) Idle(inUse []string) []IdleMirror {
 	return list
 }
 
-// Evict removes whole mirrors that may go, the least recently used first, until
-// bytes are free or none is left. Ensure makes one again when it is wanted.
+// Evict removes evictable mirrors, least recently used first, until it has freed the given bytes or none is left.
+// Ensure recreates a mirror on demand.
 func (s *Mirrors) Evict(bytes int64, inUse []string) (freed int64, err error) {
 	for _, i := range s.evictionCandidates(inUse) {
 		if freed >= bytes {
@@ -79,7 +78,7 @@ func (s *Mirrors) evictionCandidates(inUse []string) []evictionCandidate {
 	return list
 }
 
-// idleSince reports whether the mirror may go, and its last use, under Mirrors.mu.
+// idleSince returns the mirror's last use and whether it is evictable. The caller holds Mirrors.mu.
 func (m *mirror) idleSince(inUse []string) (time.Time, bool) {
 	info, err := os.Stat(filepath.Join(m.dir, labelFile))
 	if err != nil || slices.Contains(inUse, m.objects()) || len(m.writeLock) > 0 {
@@ -92,9 +91,9 @@ func (m *mirror) idleSince(inUse []string) (time.Time, bool) {
 	return used, time.Since(used) > minIdleTime
 }
 
-// moveAway takes a mirror out of its place, unless it is used by now, to where the
-// next Open would throw it away too. It is one step for whoever wants the mirror at
-// this moment: they come before, and it stays, or they find none.
+// detach moves a mirror into a temporary directory and returns that directory, which the next Open would also
+// delete. It returns "" if the mirror is in use again. The move is atomic for other callers: either they use the
+// mirror first and it stays, or they find no mirror.
 func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +103,7 @@ func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 	select {
 	case m.writeLock <- struct{}{}:
 		defer func() { <-m.writeLock }()
-	default: // someone fetches
+	default: // a fetch is running
 		return "", nil
 	}
 	if trash, err = os.MkdirTemp(s.cfg.Dir, ".new-"); err == nil {
@@ -118,18 +117,18 @@ func (s *Mirrors) detach(m *mirror, inUse []string) (trash string, err error) {
 	}
 	m.initialized, m.usedOnDisk = false, time.Time{}
 	m.invalidateRefs()
-	m.stopReader() // it would go on answering from files that have gone
+	m.stopReader() // it would keep serving objects from the deleted files
 	return trash, nil
 }
 
-// noteUse keeps the mirror for an hour, also over a restart: by its label's time.
-// Under Mirrors.mu.
+// recordUse protects the mirror from eviction for minIdleTime. The time is persisted as the modification time of the
+// label file. The caller holds Mirrors.mu.
 func (m *mirror) recordUse() {
 	m.used = time.Now()
 	if m.used.Sub(m.usedOnDisk) < touchInterval {
 		return
 	}
-	if os.Chtimes(filepath.Join(m.dir, labelFile), m.used, m.used) == nil { // else there is none yet, and its label will be new
+	if os.Chtimes(filepath.Join(m.dir, labelFile), m.used, m.used) == nil { // on error the mirror does not exist yet, and will get a new label
 		m.usedOnDisk = m.used
 	}
 }
@@ -139,7 +138,7 @@ func (m *mirror) objects() string { return filepath.Join(m.dir, "objects") }
 func treeSize(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
-			return nil // it is changing: this is an estimate
+			return nil // the tree may be changing; an estimate is enough
 		}
 		if info, err := d.Info(); err == nil && info.Mode().IsRegular() {
 			bytes += info.Size()

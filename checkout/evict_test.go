@@ -13,10 +13,9 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// aged gives mirrors of two repositories, as another process finds them that starts
-// hours after their last uses: that of a was the earlier one. between is called
-// with their folders while no process has them. Not for parallel tests: for a
-// moment a git that is being started has the lock of the directory too.
+// openAgedMirrors creates mirrors of two repositories, backdates their last use by hours (a is the older), and
+// reopens them. whileClosed, if not nil, is called with their directories before reopening. Do not use it in
+// parallel tests: a git process that is starting briefly inherits the directory lock.
 func openAgedMirrors(t *testing.T, whileClosed func(dirs []string)) (s *Mirrors, a, b *origin, dir string) {
 	t.Helper()
 	a, b = newOrigin(t), originAt(t, t.TempDir(), "acme/other.git", "sha1")
@@ -68,7 +67,7 @@ func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
 	if left, err := filepath.Glob(filepath.Join(dir, ".new-*")); err != nil || len(left) > 0 {
 		t.Errorf("left %v, %v", left, err)
 	}
-	// It is made again when it is wanted, with what it had and what is new.
+	// The evicted mirror is recreated on demand.
 	sha := a.git("rev-parse", "refs/heads/main")
 	ws := newWorkspace(t, s, a.commitAt(sha, "refs/heads/main"), pipeline.Clone{})
 	if got := read(t, filepath.Join(ws, "f")); got != a.name {
@@ -82,8 +81,7 @@ func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
 	}
 }
 
-// TestEvictSparesWhatIsUsed: a mirror stays that a workspace borrows from, that is
-// fetched into, or that has been used since it was found idle.
+// A mirror is not evicted if a workspace uses it, a fetch is running, or it was used after it was listed as idle.
 func TestEvictSkipsMirrorsInUse(t *testing.T) {
 	s, a, b, _ := openAgedMirrors(t, nil)
 	var first, second *mirror
@@ -103,7 +101,7 @@ func TestEvictSkipsMirrorsInUse(t *testing.T) {
 		t.Fatalf("idle: %+v", got)
 	}
 	found := s.evictionCandidates(nil)
-	for _, o := range []*origin{a, b} { // both are wanted before they go
+	for _, o := range []*origin{a, b} { // use both before they are evicted
 		ensure(t, s, o.commitAt(o.git("rev-parse", "refs/heads/main"), "refs/heads/main"))
 	}
 	for _, i := range found {
@@ -113,8 +111,7 @@ func TestEvictSkipsMirrorsInUse(t *testing.T) {
 	}
 }
 
-// TestEvictWhileOthersWantIt takes a mirror away again and again from callers, each
-// of which must get its commit all the same.
+// Ensure and ReadFile succeed even if the mirror is evicted concurrently.
 func TestEvictConcurrentWithEnsure(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// failure is the error of a git process. It contains no secret.
+// gitError is the error of a git process. It contains no secret.
 type gitError struct {
 	subcommand string
 	stderr     string // the first lines of standard error

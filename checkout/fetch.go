@@ -11,10 +11,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// want is a caller that waits for a commit.
+// fetchRequest is a caller's pending request for a commit.
 type fetchRequest struct {
 	commit fsm.Commit
-	done   chan struct{} // closed once err says how it ended
+	done   chan struct{} // closed after err is set
 	err    error
 }
 
@@ -32,9 +32,8 @@ func (w *fetchRequest) finished() bool {
 	}
 }
 
-// ensure returns once the commit is in the mirror, and its tag as far as the server has
-// it. Whoever gets the slot fetches for all who wait; the others find their commit there
-// afterwards.
+// ensure returns once the commit is in the mirror, along with its tag if the server still has it. The caller that
+// acquires the write lock fetches on behalf of all waiting callers.
 func (m *mirror) ensure(ctx context.Context, c fsm.Commit) error {
 	if ok, err := m.hasCommitAndTags(ctx, c); ok || err != nil {
 		return err
@@ -78,8 +77,8 @@ func (m *mirror) removeWaiter(w *fetchRequest) {
 	}
 }
 
-// handOn gives what a canceled caller did not finish back to those who wait:
-// one of them takes the slot next.
+// requeue puts the unfinished requests of a canceled caller's batch back in the queue. One of their callers acquires
+// the write lock next.
 func (m *mirror) requeue(batch []*fetchRequest, except *fetchRequest) {
 	m.waitMu.Lock()
 	defer m.waitMu.Unlock()
@@ -90,7 +89,7 @@ func (m *mirror) requeue(batch []*fetchRequest, except *fetchRequest) {
 	}
 }
 
-// bring ends every want of the batch, unless ctx ends before.
+// fetchBatch finishes every request in the batch, unless ctx is done first.
 func (m *mirror) fetchBatch(ctx context.Context, batch []*fetchRequest) {
 	err := m.initialize()
 	if err == nil {
@@ -114,10 +113,10 @@ func (m *mirror) fetchBatch(ctx context.Context, batch []*fetchRequest) {
 	}
 }
 
-// there reports whether all of a commit that is wanted is in the mirror.
+// presenceCheck reports whether the mirror has everything that a request needs.
 type presenceCheck func(context.Context, fsm.Commit) (bool, error)
 
-// holds also requires the commit's tag, or the header of its bundle.
+// hasCommitAndTags requires the commit and also its tag, or the header of its bundle.
 func (m *mirror) hasCommitAndTags(ctx context.Context, c fsm.Commit) (bool, error) {
 	if ok, err := m.has(ctx, c.SHA); !ok || err != nil {
 		return false, err
@@ -128,12 +127,12 @@ func (m *mirror) hasCommitAndTags(ctx context.Context, c fsm.Commit) (bool, erro
 	return m.tagMatches(ctx, c)
 }
 
-// bare does without the tag: the server has it no more, or has moved it.
+// hasCommitOnly does not require the tag, which the server may have deleted or moved.
 func (m *mirror) hasCommitOnly(ctx context.Context, c fsm.Commit) (bool, error) {
 	return m.has(ctx, c.SHA)
 }
 
-// missing ends the wants whose commit is there, and gives the others.
+// finishPresent finishes the requests that the mirror can already satisfy, and returns the others.
 func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest, present presenceCheck) (rest []*fetchRequest, err error) {
 	for _, w := range batch {
 		if w.finished() {
@@ -154,9 +153,9 @@ func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest, prese
 	return rest, nil
 }
 
-// fetchAll fetches branches and tags, which brings what was pushed, however
-// many wait for it. What is still missing (pull requests, branches that moved
-// on) is asked for by SHA, and from servers that refuse that by ref.
+// fetchAll first fetches all branches and tags, which satisfies any number of requests for pushed commits. It then
+// fetches the remaining commits, such as pull requests or commits of a rewritten branch, by SHA. If the server
+// refuses that, it fetches them by ref.
 func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 	refsErr := m.fetchRefs(ctx, m.git.timeout)
 	reached, present := refsErr == nil || isRefError(refsErr), m.hasCommitOnly
@@ -178,8 +177,8 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 			m.finishAll(ctx, batch, err)
 			return
 		}
-		// One commit that the server does not have or give makes it refuse all:
-		// that one is tried by its ref and ends here, the others go on.
+		// One unavailable commit makes the server reject the whole fetch. Try that commit by its ref, which finishes
+		// its request, and repeat for the others.
 		if w := requestNamedIn(batch, shaErr); w != nil {
 			m.fetchRef(ctx, w, shaErr)
 		} else if len(batch) == 1 || errors.Is(shaErr, ErrTransport) || errors.Is(shaErr, ErrAuth) {
@@ -194,7 +193,7 @@ func (m *mirror) fetchAll(ctx context.Context, batch []*fetchRequest) {
 	}
 }
 
-// fetchEach is for when there is no telling whose commit it was that failed.
+// fetchEach fetches the commits one by one. It is used when the error does not identify the commit that failed.
 func (m *mirror) fetchEach(ctx context.Context, batch []*fetchRequest) {
 	for _, w := range batch {
 		err := m.fetch(ctx, shaRefspecs([]*fetchRequest{w})...)
@@ -202,8 +201,8 @@ func (m *mirror) fetchEach(ctx context.Context, batch []*fetchRequest) {
 	}
 }
 
-// isOfSomeRef tells a fetch that failed for some ref, or for the objects behind
-// it, from one that reached nothing: other refs' commits can still be had.
+// isRefError reports whether a fetch reached the server and failed only for a particular ref or its objects. The
+// commits of other refs can then still be fetched.
 func isRefError(err error) bool {
 	var f *gitError
 	return errors.As(err, &f) && (errors.Is(f.kind, ErrCorrupt) || strings.Contains(f.stderr, "cannot lock ref") ||
@@ -221,7 +220,7 @@ func shaRefspecs(batch []*fetchRequest) (specs []string) {
 	return specs
 }
 
-// named finds the want whose SHA the failure speaks of, or nil.
+// requestNamedIn returns the request whose SHA appears in err, or nil.
 func requestNamedIn(batch []*fetchRequest, err error) *fetchRequest {
 	if err != nil {
 		for _, w := range batch {
@@ -233,8 +232,8 @@ func requestNamedIn(batch []*fetchRequest, err error) *fetchRequest {
 	return nil
 }
 
-// fetchRef tries for one commit by its ref, where it is still missing, and ends
-// its want. Before is how asking for it by SHA ended.
+// fetchRef fetches one commit by its ref if it is still missing, and finishes the request. shaErr is the result of
+// fetching it by SHA.
 func (m *mirror) fetchRef(ctx context.Context, w *fetchRequest, shaErr error) {
 	c := w.commit
 	err := shaErr
@@ -276,8 +275,7 @@ func (m *mirror) finishAll(ctx context.Context, batch []*fetchRequest, err error
 	}
 }
 
-// fetch is one run of git fetch. Whatever it left when it was killed is
-// cleared: the caller holds the slot.
+// fetch runs git fetch once, and removes its leftover files if it fails. The caller holds the write lock.
 func (m *mirror) fetch(ctx context.Context, rest ...string) error {
 	args := []string{"fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-auto-maintenance",
 		"--no-recurse-submodules", "--no-show-forced-updates"}
@@ -293,12 +291,11 @@ func (m *mirror) fetch(ctx context.Context, rest ...string) error {
 	return nil
 }
 
-// maxPacks is how many packs, and with them new refs, are borne: looking an
-// object up tries each.
+// maxPacks is the number of packs that triggers a repack. Object lookups get slower with each pack.
 const maxPacks = 50
 
-// tidy folds many small packs into few. Nothing is dropped. It is only about
-// speed, so a failure is a line in the log.
+// repackIfNeeded merges many small packs into a few, without dropping any object. It is only an optimization, so a
+// failure is logged and otherwise ignored.
 func (m *mirror) repackIfNeeded(ctx context.Context) {
 	entries, err := os.ReadDir(filepath.Join(m.dir, "objects", "pack"))
 	if err != nil || len(entries) < 2*maxPacks || ctx.Err() != nil {

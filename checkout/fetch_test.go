@@ -39,14 +39,14 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 		t.Errorf("Have gives %v", got)
 	}
 
-	// A forced push: what was there stays, since workspaces may borrow it.
+	// After a force push the old commit stays, because workspaces may use it.
 	forced := o.commit("refs/heads/main", files{"a": "2"})
 	ensure(t, s, o.commitAt(forced, "refs/heads/main"))
 	if !has(first) {
 		t.Error("a forced push took the old commit from the mirror")
 	}
 
-	// A branch gives its name to a folder of branches, and the other way round.
+	// A branch name becomes a directory of branches, and then a branch again.
 	o.git("update-ref", "-d", "refs/heads/main")
 	below := o.commit("refs/heads/main/one", files{"a": "3"})
 	ensure(t, s, o.commitAt(below, "refs/heads/main/one"))
@@ -54,13 +54,12 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	above := o.commit("refs/heads/main", files{"a": "4"})
 	ensure(t, s, o.commitAt(above, "refs/heads/main"))
 
-	// A branch that is gone by the time its build starts, on the server that
-	// gives any commit it has.
+	// The branch is deleted before its build starts. This server allows fetching any commit by SHA.
 	gone := o.commit("refs/heads/topic", files{"a": "5"})
 	o.git("update-ref", "-d", "refs/heads/topic")
 	ensure(t, s, o.commitAt(gone, "refs/heads/topic"))
 
-	// A pull request's ref is no branch: only its SHA leads there.
+	// A pull request's ref is not a branch, so its commit is fetched by SHA.
 	pull := o.commit("refs/pull/7/head", files{"a": "6"})
 	ensure(t, s, o.commitAt(pull, "refs/pull/7/head"))
 	m := mirrorOf(t, s, o.commitAt(pull, ""))
@@ -87,7 +86,7 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	}
 }
 
-// TestTagAfterItsCommit has a tag made, and moved, whose commit was fetched before.
+// A tag is created, and later moved, after its commit has been fetched.
 func TestTagCreatedAfterFetch(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -115,7 +114,7 @@ func TestTagCreatedAfterFetch(t *testing.T) {
 	}
 }
 
-// oldServer speaks the protocol that gives only what a ref points at.
+// oldServer forces the old git protocol, which serves only commits that a ref points to.
 func oldServer(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	r.Header.Del("Git-Protocol")
 	next.ServeHTTP(w, r)
@@ -132,9 +131,9 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 		return c
 	}
 	old := o.commit("refs/heads/main", files{"a": "1"})
-	o.commit("refs/heads/main", files{"a": "2"}) // old is reached by nothing
+	o.commit("refs/heads/main", files{"a": "2"}) // old is now unreachable
 	ancestor := o.commit("refs/pull/1/head", files{"a": "3"})
-	o.commit("refs/pull/1/head", files{"a": "4"}, ancestor) // pushed to since
+	o.commit("refs/pull/1/head", files{"a": "4"}, ancestor) // ancestor is no longer the tip
 	s := open(t)
 	if err := s.Ensure(context.Background(), at(old, "refs/heads/main")); !errors.Is(err, ErrNotFound) {
 		t.Errorf("want ErrNotFound, got %v", err)
@@ -145,8 +144,7 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 	}
 }
 
-// together has all of these commits asked for at once, by one batch, and gives
-// how each ended.
+// ensureInOneBatch requests all commits concurrently, so that they form one batch, and returns each caller's error.
 func ensureInOneBatch(t *testing.T, s *Mirrors, commits ...fsm.Commit) []error {
 	t.Helper()
 	m := mirrorOf(t, s, commits[0])
@@ -203,8 +201,7 @@ func TestConcurrentCallersShareAFetch(t *testing.T) {
 	}
 }
 
-// One commit that can't be had, or is made to attack git, is its own caller's
-// trouble.
+// A missing or malicious commit does not fail the other requests in its batch.
 func TestBadCommitFailsOnlyItsCaller(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -223,7 +220,7 @@ func TestBadCommitFailsOnlyItsCaller(t *testing.T) {
 	}
 }
 
-// gate is a server that holds its first request until the client goes away.
+// gate is a server filter that blocks the first request until the client disconnects.
 type gate struct {
 	arrived, disconnected chan struct{}
 	first                 atomic.Bool
@@ -264,9 +261,9 @@ func TestCanceledFetchIsTakenOver(t *testing.T) {
 	defer cancelWait()
 	wg.Go(func() { third = s.Ensure(waitCtx, c) })
 	waitFor(t, "two wait", func() bool { return m.waiters() == 2 })
-	cancelWait() // gives up before it had its turn
+	cancelWait() // canceled while queued
 	waitFor(t, "one waits", func() bool { return m.waiters() == 1 })
-	cancel() // gives up in the middle of the fetch
+	cancel() // canceled during the fetch
 	<-g.disconnected
 	wg.Wait()
 	if !errors.Is(first, context.Canceled) || second != nil || !errors.Is(third, context.Canceled) {
@@ -277,8 +274,8 @@ func TestCanceledFetchIsTakenOver(t *testing.T) {
 	}
 }
 
-// A fetch that takes too long is killed with all the processes that it started:
-// the one that holds the connection is not git itself but its child.
+// A fetch that times out is killed with all its child processes. The connection is held by a child, not by git
+// itself.
 func TestTimeoutKillsTheGroup(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
@@ -298,7 +295,7 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 		t.Error("a child of git lives on")
 	}
 	s2 := open(t)
-	ensure(t, s2, c) // the server is well again
+	ensure(t, s2, c) // the gate blocks only the first request
 }
 
 func TestUnavailableServer(t *testing.T) {
@@ -320,7 +317,7 @@ func TestUnavailableServer(t *testing.T) {
 	}
 }
 
-// Folding packs drops nothing, not even what no ref leads to.
+// Repacking drops no objects, not even unreachable ones.
 func TestRepackKeepsAllObjects(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

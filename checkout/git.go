@@ -34,22 +34,22 @@ var hardening = [][2]string{
 	{"credential.helper", ""},
 	{"transfer.credentialsInUrl", "die"},
 	{"http.followRedirects", "false"}, // see redirect.go
-	{"http.lowSpeedLimit", "1000"},    // bytes a second …
-	{"http.lowSpeedTime", "30"},       // … for as many seconds end a transfer
+	{"http.lowSpeedLimit", "1000"},    // abort a transfer below this many bytes per second
+	{"http.lowSpeedTime", "30"},       // for this many seconds
 	{"submodule.recurse", "false"},
 	{"fetch.recurseSubmodules", "false"},
 	{"advice.detachedHead", "false"},
-	{"index.threads", "1"},    // builds are many, cores are few
-	{"checkout.workers", "2"}, // a tree of 1,700 files is there in a sixth less time; small ones take one
-	// Packs are installed whole and synced; loose objects of a broken fetch
-	// could be a commit without its tree.
+	{"index.threads", "1"},    // many builds share few cores
+	{"checkout.workers", "2"}, // a sixth faster for 1,700 files; small trees use one worker
+	// Always store a fetch as a pack, which is installed atomically and synced. With loose objects, an interrupted
+	// fetch could leave a commit without its tree.
 	{"fetch.unpackLimit", "1"},
 	{"transfer.unpackLimit", "1"},
 	{"core.fsync", "committed,-loose-object"},
 	// Fetched objects are checked, except for the tolerated defects.
 	{"fetch.fsckObjects", "true"},
 	{"transfer.fsckObjects", "true"},
-	// Nothing runs behind our back, and nothing is deleted: workspaces borrow.
+	// No background maintenance and no pruning, because workspaces share the mirror's objects.
 	{"gc.auto", "0"},
 	{"gc.pruneExpire", "never"},
 	{"maintenance.auto", "false"},
@@ -66,7 +66,7 @@ var tolerated = [...]string{
 	"badTagName", "missingTaggerEntry", "badFilemode", "zeroPaddedFilemode", "nullSha1",
 }
 
-// blemishes is tolerated as git index-pack takes it.
+// toleratedArg formats tolerated for the --strict option of git index-pack.
 func toleratedArg() string { return strings.Join(tolerated[:], "=ignore,") + "=ignore" }
 
 // configParameters encodes hardening, tolerated and extra for GIT_CONFIG_PARAMETERS, the variable
@@ -85,7 +85,7 @@ func configParameters(extra [][2]string) string {
 // git runs the git command line. It holds no state.
 type git struct {
 	program gitversion.Git
-	home    string // its HOME: an empty folder
+	home    string // HOME; an empty directory
 	env     []string
 	allowed string // GIT_ALLOW_PROTOCOL
 	timeout time.Duration
@@ -109,13 +109,13 @@ func newGit(program gitversion.Git, home string, cfg Config) git {
 	}
 }
 
-// call is one run of git.
+// invocation holds the options for one run of git.
 type invocation struct {
 	gitDir   string // --git-dir, always explicit
-	workTree string // --work-tree, and where git runs; empty for none
+	workTree string // --work-tree and the working directory; may be empty
 	remote   *remote
 	stdin    io.Reader
-	protocol string // GIT_ALLOW_PROTOCOL instead of the operator's; empty for that
+	protocol string // if set, overrides GIT_ALLOW_PROTOCOL
 	config   [][2]string
 	env      []string // additional variables
 	stdout   io.Writer
@@ -128,7 +128,7 @@ func (g git) command(c invocation, args []string) (cmd *exec.Cmd, secrets []stri
 	if c.remote != nil && g.creds != nil && c.remote.isHTTP() && !c.remote.anonymous {
 		if user, secret, ok := g.creds(cmp.Or(c.remote.superproject, c.remote.url)); ok {
 			basic := base64.StdEncoding.EncodeToString([]byte(user + ":" + secret))
-			// Bound to scheme and host: submodules elsewhere don't get it.
+			// The header is scoped to the scheme and host, so submodules on other hosts do not receive it.
 			config = append(config, [2]string{"http." + c.remote.origin() + ".extraHeader", "Authorization: Basic " + basic})
 			secrets = []string{secret, basic}
 		}
@@ -149,7 +149,7 @@ func (g git) command(c invocation, args []string) (cmd *exec.Cmd, secrets []stri
 	return cmd, secrets
 }
 
-// runOnce is run without redirects. The error is a *failure or the context's.
+// runOnce is like run, but does not follow redirects. The error is a *gitError or the context's error.
 func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
@@ -179,12 +179,12 @@ func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
 }
 
 func killGroup(pid int) {
-	// The group may be gone already: that is what is wanted.
+	// An error means that the group has already exited.
 	_ = syscall.Kill(-pid, syscall.SIGKILL)
 }
 
-// firstLines keeps an error short enough for a build's page. What a server says
-// is in it: control characters, which could steer a terminal, are not.
+// firstLines shortens git's error output for the build's page. The output includes text from the server, so control
+// characters are removed.
 func firstLines(stderr string, err error) string {
 	if stderr == "" {
 		return err.Error()
@@ -199,9 +199,8 @@ func firstLines(stderr string, err error) string {
 	}, strings.Join(lines[:min(len(lines), 4)], "; "))
 }
 
-// excerpt keeps the beginning of what is written, up to limit bytes, and lets the
-// rest go: a server can talk for ever. The buffer is not embedded: its ReadFrom, which
-// io.Copy would find, knows no limit.
+// truncatingBuffer keeps the first limit bytes written to it and discards the rest, because a server can send
+// unlimited output. The buffer is not embedded, because io.Copy would use its ReadFrom method and bypass the limit.
 type truncatingBuffer struct {
 	buf   bytes.Buffer
 	limit int

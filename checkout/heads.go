@@ -10,19 +10,18 @@ import (
 )
 
 const (
-	maxHeadsBytes   = 4 << 20 // of what a server lists
+	maxHeadsBytes   = 4 << 20 // of ls-remote output
 	listRefsTimeout = 30 * time.Second
 )
 
-// Head is what a branch or tag of a remote points at.
+// Head is a remote branch or tag and the commit that it points to.
 type Head struct {
 	Ref string `json:"ref"` // such as "refs/heads/main"
-	SHA string `json:"sha"` // a commit's, also for an annotated tag
+	SHA string `json:"sha"` // always a commit, also for an annotated tag
 }
 
-// Heads asks a remote for its branches and tags, as a fetch would reach it, and brings
-// nothing. They come in the order of their names, branches first. What git allows in no
-// ref is left out. It works where there is no mirror of it.
+// Heads lists a remote's branches and tags, with the same URL checks and credentials as a fetch. It fetches no
+// objects and needs no mirror. The result is sorted by name, so branches come first. Invalid ref names are omitted.
 func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	r, err := parseRemote(url, s.cfg.Protocols)
 	if err != nil {
@@ -31,7 +30,7 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	ctx, cancel := context.WithTimeout(ctx, listRefsTimeout)
 	defer cancel()
 	out := &limitedBuffer{limit: maxHeadsBytes}
-	// Its own empty HOME is no repository: nothing of one is read.
+	// The empty HOME serves as the git directory, so git reads no repository configuration.
 	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads", "--tags", "--end-of-options", r.url)
 	switch {
 	case out.full:
@@ -44,8 +43,8 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	return parseHeads(out.buf.String()), nil
 }
 
-// parseHeads reads what git ls-remote lists: "<oid>\t<ref>", and for an annotated tag
-// the commit that it names in the line behind, as "<oid>\t<ref>^{}".
+// parseHeads parses the output of git ls-remote. Each line is "<oid>\t<ref>". An annotated tag is followed by its
+// commit, as "<oid>\t<ref>^{}".
 func parseHeads(text string) []Head {
 	var heads []Head
 	for line := range strings.Lines(text) {
@@ -66,8 +65,7 @@ func parseHeads(text string) []Head {
 	return heads
 }
 
-// bounded keeps what is written up to a limit, and refuses more. Its buffer is not
-// embedded for excerpt's reason.
+// limitedBuffer fails writes beyond limit bytes. As in truncatingBuffer, the buffer is not embedded.
 type limitedBuffer struct {
 	buf   bytes.Buffer
 	limit int

@@ -56,7 +56,7 @@ func TestHeadsWithHostileInput(t *testing.T) {
 	if exists(ran) {
 		t.Error("a URL has run a command")
 	}
-	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) { // the old protocol, without an end
+	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) { // the old protocol, with an oversized ref list
 		if r.URL.Query().Get("service") == "" {
 			http.NotFound(w, r)
 			return
@@ -74,13 +74,13 @@ func TestHeadsWithHostileInput(t *testing.T) {
 	if heads, err := s.Heads(t.Context(), many.URL+"/acme/api"); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "MiB") {
 		t.Errorf("%d heads, %v", len(heads), err)
 	}
-	stderr := &truncatingBuffer{limit: 100} // by git, before it fails
+	stderr := &truncatingBuffer{limit: 100} // git's error output is limited too
 	if _, err := io.Copy(stderr, strings.NewReader(strings.Repeat("x", 1000))); err != nil || len(stderr.String()) != 100 {
 		t.Errorf("kept are %d bytes, %v", len(stderr.String()), err)
 	}
 }
 
-// TestHeadsAreNotWaitedForForEver has a server that never answers, and the caller's end.
+// The server never responds, and the caller cancels.
 func TestHeadsCanBeCanceled(t *testing.T) {
 	requested := make(chan struct{}, 10)
 	silent := serve(t, t.TempDir(), func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
@@ -101,7 +101,7 @@ func TestHeadsCanBeCanceled(t *testing.T) {
 	}
 }
 
-// TestHeadsReadNoRepository puts a repository with settings where git might look for one.
+// Heads must ignore the configuration of a repository in the working directory.
 func TestHeadsIgnoresLocalRepository(t *testing.T) {
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "1"})

@@ -12,14 +12,14 @@ import (
 	"strings"
 )
 
-// home is the checkout on this machine that a commit was pushed from. A bundle has only the
-// pointers to LFS files, so their contents are copied from here.
+// localCheckout is the checkout on this host that a commit was pushed from. A bundle has only the pointers to LFS
+// files, so their contents are copied from here.
 type localCheckout struct {
 	dir string
 	to  *os.Root // the workspace; symbolic links in the commit cannot redirect a write
 }
 
-// copyLFS replaces the LFS pointers in the workspace with the files from the home checkout.
+// copyLFS replaces the LFS pointers in the workspace with the files from the local checkout.
 func (w *workspace) copyLFS(ctx context.Context) (err error) {
 	var out bytes.Buffer
 	c := invocation{gitDir: w.gitDir(), workTree: w.dir, stdout: &out}
@@ -40,7 +40,7 @@ func (w *workspace) copyLFS(ctx context.Context) (err error) {
 	return nil
 }
 
-// copy brings one file or link. One that is gone stays as the commit has it.
+// copy copies one file or symbolic link. If the source no longer exists, the workspace keeps the committed version.
 func (h localCheckout) copy(name string) error {
 	from := filepath.Join(h.dir, name)
 	info, err := os.Lstat(from)
@@ -67,7 +67,7 @@ func (h localCheckout) copy(name string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }() // which was only read
+	defer func() { _ = in.Close() }() // opened read-only
 	out, err := h.to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644|info.Mode().Perm()&0o111)
 	if err != nil {
 		return err

@@ -12,9 +12,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// traps lays out everything by which someone's settings can make git run a
-// command, each with a canary of its own, and gives the environment that leads
-// git to them.
+// hostileConfig sets up every way in which user configuration can make git run a command. Each command creates its
+// own canary file. It returns the environment that points git to that configuration.
 func hostileConfig(t *testing.T) (env []string, canaries string) {
 	t.Helper()
 	home, canaries := t.TempDir(), t.TempDir()
@@ -39,7 +38,7 @@ func hostileConfig(t *testing.T) (env []string, canaries string) {
 		"GIT_ASKPASS=" + script("askpass-env"), "GIT_CONFIG_GLOBAL=" + home + "/.gitconfig", "GIT_CONFIG_SYSTEM=" + home + "/.gitconfig"}, canaries
 }
 
-// hostileFiles are files that mean something to git where they don't belong.
+// hostileFiles are files that git would obey if it mistook them for configuration.
 var hostileFiles = files{
 	".gitattributes": "* filter=evil diff=evil merge=evil\n",
 	".gitconfig":     "[core]\n\tfsmonitor = touch canary\n",
@@ -62,7 +61,7 @@ func TestCheckoutRunsNoCommands(t *testing.T) {
 	}
 	sha := o.commit("refs/heads/main", tree)
 
-	// The traps work: who isn't careful falls into them.
+	// Control: a plain git clone does trigger the canaries.
 	control := filepath.Join(t.TempDir(), "clone")
 	if _, err := tryGitWith(env, root, nil, "clone", "--quiet", o.dir, control); err != nil {
 		t.Fatal(err)
@@ -96,8 +95,8 @@ func TestCheckoutRunsNoCommands(t *testing.T) {
 	}
 }
 
-// TestLFSGoesNowhereElse has git-lfs be sent to another host, in each way in which it reads its
-// file otherwise than git does.
+// A .lfsconfig cannot point git-lfs to another host, including through the ways in which git-lfs parses the file
+// differently from git.
 func TestLFSRejectsOtherHosts(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -130,14 +129,14 @@ func TestDotGitInATree(t *testing.T) {
 	hooks := writeRawObject(t, o.dir, "tree", treeEntry("100755", "post-checkout", blob))
 	git := writeRawObject(t, o.dir, "tree", treeEntry("40000", "hooks", hooks))
 	bad := map[string]fsm.Commit{}
-	for _, name := range []string{".git", ".GIT", "git~1", ".g\u200cit"} { // some file system takes each for .git
+	for _, name := range []string{".git", ".GIT", "git~1", ".g\u200cit"} { // each is equivalent to .git on some file system
 		bad[name] = o.commitAt(writeRawCommit(t, o.dir, treeEntry("40000", name, git)), "refs/pull/1/head")
 		if err := s.Ensure(context.Background(), bad[name]); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("tree with %q: want ErrCorrupt from the fetch, got %v", name, err)
 		}
 	}
 	addAlternate(t, mirrorOf(t, s, o.commitAt(base, "")), o)
-	for name, c := range bad { // were it in the mirror after all, it would not come out
+	for name, c := range bad { // even if it gets into the mirror, the checkout must fail
 		dir := t.TempDir()
 		err := s.Checkout(context.Background(), c, defaultClone, dir)
 		if !errors.Is(err, ErrCorrupt) || exists(filepath.Join(dir, ".git/hooks")) {
@@ -146,7 +145,7 @@ func TestDotGitInATree(t *testing.T) {
 	}
 }
 
-// lendObjects lets a mirror have what its checks would have kept out.
+// addAlternate gives a mirror access to the origin's objects, bypassing the checks of a fetch.
 func addAlternate(t *testing.T, m *mirror, o *origin) {
 	t.Helper()
 	write(t, filepath.Join(m.dir, "objects/info/alternates"), filepath.Join(o.dir, "objects")+"\n", 0o644)
@@ -163,7 +162,7 @@ func TestNoWritesThroughSymlinks(t *testing.T) {
 		t.Errorf("an honest link became %q (%v)", target, err)
 	}
 
-	// A tree in which a name is a link as well as a folder.
+	// A tree in which one name is both a link and a directory.
 	link := writeRawObject(t, o.dir, "blob", outside)
 	file := writeRawObject(t, o.dir, "blob", "owned")
 	sub := writeRawObject(t, o.dir, "tree", treeEntry("100644", "owned", file))
@@ -173,7 +172,7 @@ func TestNoWritesThroughSymlinks(t *testing.T) {
 		t.Errorf("want ErrCorrupt, got %v", err)
 	}
 	addAlternate(t, mirrorOf(t, s, o.commitAt(sha, "")), o)
-	// Whether git takes it is not the point: nothing may come to lie outside.
+	// The checkout may succeed or fail, but must write nothing outside the workspace.
 	err := s.Checkout(context.Background(), o.commitAt(sha, "refs/heads/evil"), defaultClone, t.TempDir())
 	if left, readErr := os.ReadDir(outside); readErr != nil || len(left) > 0 {
 		t.Errorf("the checkout (%v) wrote through a link: %v, %v", err, left, readErr)
@@ -220,7 +219,7 @@ func malformedHistory(t *testing.T, o *origin) (sha string) {
 	return sha
 }
 
-// Old histories have blemishes that harm no one; they still build.
+// Old histories with harmless defects can still be built.
 func TestToleratedDefects(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -231,7 +230,7 @@ func TestToleratedDefects(t *testing.T) {
 	}
 }
 
-// What a server says reaches the build's page, where it can't act.
+// Server output is shown on the build's page, so it is shortened and stripped of control characters.
 func TestServerOutputIsSanitized(t *testing.T) {
 	err := errors.New("exit status 128")
 	got := firstLines("remote: \x1b[2Jgone\rx\nb\nc\nd\ne", err)

@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// pullLFS brings the large files themselves: from the remote's server, or where the
-// repository's .lfsconfig says.
+// pullLFS downloads the LFS files from the remote's server, or from the URL in the repository's .lfsconfig.
 func (w *workspace) pullLFS(ctx context.Context) error {
 	if w.commit.CloneURL == "" {
 		return fmt.Errorf("clone.lfs: what was pushed has no server that its large files could be fetched from: %w", ErrForbidden)
@@ -28,8 +27,8 @@ func (w *workspace) pullLFS(ctx context.Context) error {
 	return w.mirror.git.run(ctx, c, "lfs", "pull", "origin")
 }
 
-// judgeLFS refuses other hosts and protocols than a submodule may have: git-lfs goes
-// wherever the repository sends it, and copies files of this machine for a file URL.
+// checkLFSConfig rejects a .lfsconfig that names another host or a disallowed protocol. git-lfs contacts any URL
+// that the repository configures, and copies files from this host for a file URL.
 func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 	file := filepath.Join(w.dir, ".lfsconfig")
 	info, err := os.Lstat(file)
@@ -39,7 +38,7 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 	if err != nil {
 		return err
 	}
-	if !info.Mode().IsRegular() { // git-lfs reads the text of a link that leads nowhere
+	if !info.Mode().IsRegular() { // git-lfs would parse the target text of a dangling link
 		return fmt.Errorf("clone.lfs: .lfsconfig is no file: %w", ErrForbidden)
 	}
 	var out bytes.Buffer
@@ -47,7 +46,7 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 	if err := w.mirror.git.run(ctx, c, "config", "--file="+file, "--no-includes", "--list"); err != nil {
 		return fmt.Errorf("clone.lfs: read .lfsconfig: %w", localError(err))
 	}
-	// Line by line, as git-lfs does, which takes the second line of a value for a setting.
+	// Parse line by line, as git-lfs does: it treats the second line of a value as a separate setting.
 	for line := range strings.Lines(out.String()) {
 		key, url, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		if key = strings.ToLower(key); strings.HasPrefix(key, "include") {

@@ -17,8 +17,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// mirror is a bare repository that holds all of a remote's branches and tags,
-// and the commits that were asked for.
+// mirror is a bare repository with all of a remote's branches and tags, and any other commits that were requested.
 type mirror struct {
 	label
 	dir     string
@@ -28,29 +27,28 @@ type mirror struct {
 	bundles BundleSource
 	log     *slog.Logger
 
-	readMu    sync.Mutex // guards reader and idle
+	readMu    sync.Mutex // guards reader and idleTimer
 	reader    *reader
 	idleTimer *time.Timer
 
-	// slot is held by the one caller that changes the mirror.
+	// writeLock is a semaphore held by the one caller that modifies the mirror.
 	writeLock   chan struct{}
-	initialized bool // guarded by slot: the folder was made, or found sound
+	initialized bool // the directory was created or verified; guarded by writeLock
 
 	waitMu  sync.Mutex
 	waiting []*fetchRequest
 
 	refsMu sync.Mutex
-	refs   []ref // for workspaces; nil when they changed
+	refs   []ref // cached for workspaces; nil after a change
 
 	fresh   freshness // of a remote's refs
 	imports imports   // of pushed bundles
 
-	used, usedOnDisk time.Time // last use, and what the disk says of it; under Mirrors.mu
+	used, usedOnDisk time.Time // last use, and its persisted value; guarded by Mirrors.mu
 }
 
-// label is what the mirror's folder says about itself: the file narwhal.json.
-// It is written before the folder gets its name, so a folder that has the name
-// and the right label is whole.
+// label identifies a mirror. It is stored as narwhal.json before the directory is renamed into place, so a directory
+// with the right name and label is complete.
 type label struct {
 	Repo   string `json:"repo"`   // Commit.Repo
 	Source string `json:"source"` // the clone URL, or push:REPO
@@ -59,7 +57,7 @@ type label struct {
 
 const labelFile = "narwhal.json"
 
-// of gives the mirror for a commit, which it judges first.
+// mirrorFor validates a commit and returns its mirror.
 func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
 	if err := checkSHA(c.SHA); err != nil {
 		return nil, err
@@ -98,15 +96,15 @@ func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
 		}
 		s.mirrors[name] = m
 	}
-	if m.remote != r { // it was found at Open, and nobody has it yet
+	if m.remote != r { // a mirror found by Open has no remote until its first use
 		m.remote = r
 	}
 	m.recordUse()
 	return m, nil
 }
 
-// scan throws away what is half made, also in mirrors that are sound, and remembers
-// the rest for Have.
+// scan deletes incomplete mirrors, and leftover files in complete ones. It registers the complete mirrors so that
+// Have lists them.
 func (s *Mirrors) scan() error {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {
@@ -122,7 +120,7 @@ func (s *Mirrors) scan() error {
 				label: l, dir: dir, git: s.git, pool: s.pool, bundles: s.cfg.Bundles,
 				log: s.log, writeLock: make(chan struct{}, 1),
 			}
-			// A fetch that was killed may have left as much as it had fetched.
+			// An interrupted fetch may have left a large temporary pack.
 			if err := m.clearLeftovers(); err != nil {
 				s.log.Warn("clean mirror", "repo", l.Repo, "error", err)
 			}
@@ -156,7 +154,7 @@ func readLabel(dir string) (l label, ok bool) {
 	return l, !strings.HasPrefix(filepath.Base(dir), ".new-")
 }
 
-// sound reports whether git would take the folder for a repository.
+// isRepository reports whether git would recognize dir as a repository.
 func isRepository(dir string) bool {
 	head, err := os.ReadFile(filepath.Join(dir, "HEAD"))
 	if err != nil || !strings.HasPrefix(string(head), "ref: refs/") {
@@ -170,8 +168,8 @@ func isRepository(dir string) bool {
 	return true
 }
 
-// make creates the mirror's folder where there is none that is sound, and
-// clears the locks that a killed git left. The caller holds the slot.
+// initialize creates the mirror's directory unless a valid one exists, and removes the lock files left by a killed
+// git. The caller holds the write lock.
 func (m *mirror) initialize() error {
 	if m.initialized && isRepository(m.dir) {
 		return nil
@@ -188,8 +186,8 @@ func (m *mirror) initialize() error {
 	return nil
 }
 
-// create writes the repository by hand under another name, then renames it: a
-// crash leaves a whole mirror or none.
+// create writes an empty repository under a temporary name, without running git, and then renames it. A crash leaves
+// either a complete mirror or none.
 func (m *mirror) create() error {
 	m.stopReader()
 	m.imports.clear()
@@ -204,7 +202,7 @@ func (m *mirror) create() error {
 	if m.Hash == "sha256" {
 		config = "[core]\n\trepositoryformatversion = 1\n\tbare = true\n[extensions]\n\tobjectFormat = sha256\n"
 	}
-	config += "[gc]\n\tauto = 0\n\tpruneExpire = never\n" // for people who run git here
+	config += "[gc]\n\tauto = 0\n\tpruneExpire = never\n" // in case someone runs git here manually
 	data, err := json.Marshal(m.label)
 	if err != nil {
 		return err
@@ -219,7 +217,7 @@ func (m *mirror) create() error {
 			return err
 		}
 	}
-	// Containers of other users read the objects.
+	// Containers that run as other users must be able to read the objects.
 	if err := os.Chmod(tmp, 0o755); err != nil {
 		return err
 	}
@@ -229,8 +227,8 @@ func (m *mirror) create() error {
 	return syncDir(filepath.Dir(m.dir))
 }
 
-// clearLeftovers removes locks and half-written packs. Nobody else writes here
-// while the caller holds the slot, so all of them are a dead process's.
+// clearLeftovers removes lock files and partial packs. The caller holds the write lock, so any such file belongs to
+// a dead process.
 func (m *mirror) clearLeftovers() error {
 	objects := filepath.Join(m.dir, "objects")
 	return filepath.WalkDir(m.dir, func(path string, d fs.DirEntry, err error) error {
@@ -245,7 +243,7 @@ func (m *mirror) clearLeftovers() error {
 			return nil
 		}
 		leftover := strings.HasSuffix(name, ".lock") || path == filepath.Join(m.dir, "packed-refs.new")
-		if strings.HasPrefix(path, objects+"/") { // a branch may be called tmp_x
+		if strings.HasPrefix(path, objects+"/") { // outside objects/, tmp_x could be a branch
 			leftover = leftover || strings.HasPrefix(name, "tmp_") || strings.HasSuffix(name, ".keep")
 		}
 		if leftover {
@@ -272,8 +270,8 @@ func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 	return true, nil
 }
 
-// tagged reports whether the tag that names the commit, if one does, leads to it in the
-// mirror. It may have been made, or moved, after the commit was fetched.
+// tagMatches reports whether the commit's tag, if it has one, points to the commit in the mirror. The tag may have
+// been created or moved after the commit was fetched.
 func (m *mirror) tagMatches(ctx context.Context, c fsm.Commit) (bool, error) {
 	if c.Tag() == "" {
 		return true, nil
@@ -288,8 +286,8 @@ func (m *mirror) tagMatches(ctx context.Context, c fsm.Commit) (bool, error) {
 	return o.oid == c.SHA, nil
 }
 
-// info looks an object up by a name that git understands and that holds no line break.
-// fs.ErrNotExist where there is none.
+// info looks up an object by a git revision name, which must not contain a newline. It returns fs.ErrNotExist if
+// there is no such object.
 func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
 		if err := r.request("info", name); err != nil {
@@ -301,8 +299,8 @@ func (m *mirror) info(ctx context.Context, name string) (o object, err error) {
 	return o, err
 }
 
-// contents reads an object by a name that git understands and that holds no
-// line break. fs.ErrNotExist where there is none.
+// contents reads an object by a git revision name, which must not contain a newline. It returns fs.ErrNotExist if
+// there is no such object.
 func (m *mirror) contents(ctx context.Context, name string) (kind string, data []byte, err error) {
 	err = m.withReader(ctx, func(r *reader) error {
 		if err := r.request("contents", name); err != nil {

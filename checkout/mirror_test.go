@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func TestOneProcessOwnsTheDirectory(t *testing.T) { // not parallel: a git that is being started has the lock for a moment
+func TestOneProcessOwnsTheDirectory(t *testing.T) { // not parallel: a starting git process briefly inherits the lock
 	cfg := Config{Dir: t.TempDir()}
 	log := slog.New(slog.DiscardHandler)
 	first, err := Open(cfg, log)
@@ -55,10 +55,10 @@ func TestClosedMirrors(t *testing.T) {
 	}
 }
 
-func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being started has the lock for a moment
+func TestOpenAfterACrash(t *testing.T) { // not parallel: a starting git process briefly inherits the lock
 	o := newOrigin(t)
 	sha := o.commit("refs/heads/main", files{"a": "1"})
-	o.git("update-ref", "refs/heads/tmp_branch", sha) // a name that git's own leftovers have
+	o.git("update-ref", "refs/heads/tmp_branch", sha) // named like git's temporary files
 	other := originAt(t, t.TempDir(), "acme/other.git", "sha1")
 	otherSHA := other.commit("refs/heads/main", files{"a": "1"})
 	cfg := Config{Dir: t.TempDir(), Protocols: []string{"file"}}
@@ -75,7 +75,7 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being st
 		t.Fatal(err)
 	}
 
-	// What a git that was killed leaves in a mirror that is sound.
+	// Files that a killed git leaves in a valid mirror.
 	leftovers := []string{
 		"packed-refs.lock", "packed-refs.new", "HEAD.lock", "config.lock", "shallow.lock", "refs/heads/main.lock", "refs/narwhal/" + sha + ".lock",
 		"objects/pack/tmp_pack_abc", "objects/pack/tmp_idx_abc", "objects/pack/pack-123.keep", "objects/info/commit-graph.lock",
@@ -83,7 +83,7 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being st
 	for _, name := range leftovers {
 		write(t, filepath.Join(dir, name), "left", 0o444)
 	}
-	// What a crash leaves of mirrors that were being made, or lost a part.
+	// Incomplete or damaged mirrors left by a crash.
 	write(t, filepath.Join(cfg.Dir, ".new-123", "narwhal.json"), `{"repo":"x"}`, 0o644)
 	write(t, filepath.Join(cfg.Dir, "h-x.git", "HEAD"), "ref: refs/heads/main\n", 0o644)
 	write(t, filepath.Join(cfg.Dir, "h-y.git", "narwhal.json"), "{", 0o644)
@@ -120,7 +120,7 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a git that is being st
 	}
 }
 
-// A mirror that someone deletes under a running node is made again.
+// A mirror that is deleted while the node is running is recreated.
 func TestMirrorIsDeleted(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -176,7 +176,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("after a refusal: %q, %v", got, err)
 	}
 
-	// The process that answers died meanwhile: another one does.
+	// A reader process that has died is replaced.
 	m := mirrorOf(t, s, c)
 	killGroup(m.reader.cmd.Process.Pid)
 	if got, err := s.ReadFile(context.Background(), c, "narwhal.yml"); err != nil || string(got) != "jobs: []\n" {
@@ -194,8 +194,7 @@ func TestReadFile(t *testing.T) {
 	}
 }
 
-// Readers are processes: there are never more of them than maxReaders, and an
-// idle one goes.
+// At most maxReaders reader processes run at once, and idle readers are stopped.
 func TestReadersAreBounded(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -206,7 +205,7 @@ func TestReadersAreBounded(t *testing.T) {
 	first := mirrorOf(t, s, c)
 	for i := range maxReaders + 3 {
 		m := &mirror{label: first.label, dir: first.dir, git: s.git, pool: s.pool, log: s.log, writeLock: make(chan struct{}, 1)}
-		s.mirrors[string(rune('a'+i))] = m // so that Close ends its reader
+		s.mirrors[string(rune('a'+i))] = m // so that Close stops its reader
 		if ok, err := m.has(context.Background(), sha); !ok || err != nil {
 			t.Fatal(ok, err)
 		}

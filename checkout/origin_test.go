@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// origin is a repository on a server: tests push to it by writing into it.
+// origin is a remote repository. Tests simulate pushes by writing to it directly.
 type origin struct {
 	t    testing.TB
 	dir  string
@@ -34,11 +34,11 @@ type origin struct {
 	hash string
 }
 
-// files of a commit: path to text. A text "-> x" is a symbolic link to x, and
-// "=> sha" a submodule at sha.
+// files maps the paths of a commit to their contents. The contents "-> x" mean a symbolic link to x, and "=> sha" a
+// submodule at sha.
 type files map[string]string
 
-// gitIn runs git as the test's own person, without anyone's settings.
+// gitIn runs git with a fixed identity and without user or system configuration.
 func gitIn(t testing.TB, dir string, stdin io.Reader, args ...string) string {
 	t.Helper()
 	out, err := tryGit(dir, stdin, args...)
@@ -68,7 +68,7 @@ func tryGitWith(env []string, dir string, stdin io.Reader, args ...string) (stri
 
 func newOrigin(t testing.TB) *origin { return originAt(t, t.TempDir(), "acme/api.git", "sha1") }
 
-// originAt makes root/name, a bare repository.
+// originAt creates the bare repository root/name.
 func originAt(t testing.TB, root, name, hash string) *origin {
 	t.Helper()
 	dir := filepath.Join(root, name)
@@ -81,8 +81,7 @@ func (o *origin) git(args ...string) string {
 	return gitIn(o.t, o.dir, nil, args...)
 }
 
-// commit puts a commit with these files and parents on ref, which may have been
-// anywhere, and gives its SHA.
+// commit creates a commit with the given files and parents, force-updates ref to it, and returns its SHA.
 func (o *origin) commit(ref string, all files, parents ...string) string {
 	o.t.Helper()
 	var s strings.Builder
@@ -107,7 +106,7 @@ func (o *origin) commit(ref string, all files, parents ...string) string {
 	return gitIn(o.t, o.dir, strings.NewReader(s.String()), "fast-import", "--quiet", "--force", "--date-format=raw")
 }
 
-// chain puts n commits on ref, one on top of the other, and gives the last.
+// chain creates a linear history of n commits on ref and returns the last.
 func (o *origin) chain(ref string, n int) string {
 	o.t.Helper()
 	var s strings.Builder
@@ -118,13 +117,13 @@ func (o *origin) chain(ref string, n int) string {
 	return gitIn(o.t, o.dir, strings.NewReader(s.String()), "fast-import", "--quiet", "--force", "--date-format=raw")
 }
 
-// plant writes an object that git's own commands would refuse to make.
+// writeRawObject writes an object without git's validation.
 func writeRawObject(t testing.TB, repo, kind, content string) string {
 	t.Helper()
 	return gitIn(t, repo, strings.NewReader(content), "hash-object", "-t", kind, "-w", "--literally", "--stdin")
 }
 
-// entry is one of a tree's, in git's own form.
+// treeEntry encodes a tree entry in git's binary format.
 func treeEntry(mode, name, oid string) string {
 	raw := make([]byte, len(oid)/2)
 	if _, err := fmt.Sscanf(oid, "%x", &raw); err != nil {
@@ -133,19 +132,19 @@ func treeEntry(mode, name, oid string) string {
 	return mode + " " + name + "\x00" + string(raw)
 }
 
-// plantCommit gives a commit of a tree that is made of raw entries.
+// writeRawCommit writes a commit whose tree consists of the raw entries, and returns its SHA.
 func writeRawCommit(t testing.TB, repo string, entries ...string) string {
 	t.Helper()
 	tree := writeRawObject(t, repo, "tree", strings.Join(entries, ""))
 	return writeRawObject(t, repo, "commit", "tree "+tree+"\nauthor A <a@b> 1700000000 +0000\ncommitter A <a@b> 1700000000 +0000\n\nm\n")
 }
 
-// at is the commit as an event would tell of it.
+// commitAt returns the commit as a webhook event would describe it.
 func (o *origin) commitAt(sha, ref string) fsm.Commit {
 	return fsm.Commit{Repo: strings.TrimSuffix(o.name, ".git"), CloneURL: "file://" + o.dir, SHA: sha, Ref: ref}
 }
 
-// open opens mirrors over the file protocol, unless change says otherwise.
+// open opens mirrors that allow the file and http protocols. The change functions modify the configuration.
 func open(t testing.TB, change ...func(*Config)) *Mirrors {
 	t.Helper()
 	cfg := Config{Dir: filepath.Join(t.TempDir(), "mirrors"), Protocols: []string{"file", "http"}, Timeout: time.Minute}
@@ -171,7 +170,7 @@ func ensure(t testing.TB, s *Mirrors, c fsm.Commit) {
 	}
 }
 
-// work ensures the commit and gives a workspace of it.
+// newWorkspace fetches the commit, checks it out, and returns the directory.
 func newWorkspace(t testing.TB, s *Mirrors, c fsm.Commit, clone pipeline.Clone) string {
 	t.Helper()
 	ensure(t, s, c)
@@ -215,7 +214,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// serve serves the repositories under root by smart HTTP, behind the filter.
+// serve serves the repositories under root over git's smart HTTP protocol, through an optional filter.
 func serve(t testing.TB, root string, filter func(w http.ResponseWriter, r *http.Request, next http.Handler)) *httptest.Server {
 	t.Helper()
 	program, err := exec.LookPath("git")
@@ -237,7 +236,7 @@ func serve(t testing.TB, root string, filter func(w http.ResponseWriter, r *http
 	return server
 }
 
-// until waits for what another goroutine is on its way to.
+// waitFor polls until done returns true.
 func waitFor(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	end := time.After(2 * time.Minute)
@@ -252,4 +251,4 @@ func waitFor(t testing.TB, what string, done func() bool) {
 	}
 }
 
-var defaultClone pipeline.Clone // the default: all of history, nothing else
+var defaultClone pipeline.Clone // full history, no submodules, no LFS

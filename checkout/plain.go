@@ -14,13 +14,12 @@ import (
 	"strings"
 )
 
-// A tree is plain when writing it takes none of git's judgement: it is small, has
-// only folders and regular files, names that mean the same on every file system,
-// and no attributes. Most are. They are written from here, with objects from the
-// mirror's reader: starting a git process costs more than all the rest. Any other
-// tree is git's to write, or to refuse.
+// A tree is "plain" if it can be written without any of git's checkout logic: it is small, has only directories and
+// regular files, has names that mean the same on every file system, and has no attributes. Most trees are plain.
+// This file writes them directly, with objects from the mirror's reader, because starting a git process would take
+// longer than the rest of the checkout. Git writes, or rejects, all other trees.
 
-// Limits of a plain tree. All of it is in memory for a moment.
+// Limits of a plain tree. The whole tree is held in memory while it is written.
 const (
 	maxPlainFiles = 500
 	maxPlainBytes = 4 << 20
@@ -34,8 +33,8 @@ type plainFile struct {
 	data []byte
 }
 
-// plainTree reads the commit's tree, in the index's order; ok is false where it is
-// not plain. It changes nothing.
+// plainTree reads the files of the commit's tree, in index order. ok is false if the tree is not plain. It writes
+// nothing.
 func (m *mirror) plainTree(ctx context.Context, sha string) (all []plainFile, ok bool, err error) {
 	if m.Hash != "sha1" {
 		return nil, false, nil
@@ -55,7 +54,7 @@ func (m *mirror) plainTree(ctx context.Context, sha string) (all []plainFile, ok
 		}
 		return err
 	})
-	if errors.Is(err, errIncomplete) { // git finds it, or says what is missing
+	if errors.Is(err, errIncomplete) { // let git find the object or report it
 		return nil, false, nil
 	}
 	return all, ok, err
@@ -69,7 +68,7 @@ type plainReader struct {
 	trees int
 }
 
-// plainName leaves out what NTFS, HFS+ and shells read in another way than git.
+// plainName excludes names that NTFS, HFS+ or a shell interpret differently from git.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_.+@=,-]*[A-Za-z0-9_+@=,-]$`)
 
 func isPlain(name string) bool {
@@ -77,15 +76,15 @@ func isPlain(name string) bool {
 	return plainName.MatchString(name) && folded != ".git" && folded != ".gitattributes"
 }
 
-// folder adds what is in a tree object. Entries come in the index's order as long
-// as they come in the tree's, which is checked.
+// addTree adds the entries of a tree object. It verifies that they are in tree order, which guarantees that the
+// files are in index order.
 func (p *plainReader) addTree(prefix string, tree []byte) (ok bool, err error) {
 	prevKey := ""
 	for len(tree) > 0 {
 		mode, rest, found := bytes.Cut(tree, []byte(" "))
 		raw, rest, ended := bytes.Cut(rest, []byte{0})
 		if !found || !ended || len(rest) < sha1.Size {
-			return false, nil // git says what is wrong with it
+			return false, nil // let git report the malformed tree
 		}
 		oid := hex.EncodeToString(rest[:sha1.Size])
 		tree = rest[sha1.Size:]
@@ -107,7 +106,7 @@ func (p *plainReader) addTree(prefix string, tree []byte) (ok bool, err error) {
 				return false, nil
 			}
 			p.files = append(p.files, plainFile{path: prefix + name, oid: oid, exec: string(mode) == "100755"})
-		default: // a symbolic link, a submodule, or a mode of long ago
+		default: // a symbolic link, a submodule or a legacy mode
 			return false, nil
 		}
 	}
@@ -125,7 +124,7 @@ func (p *plainReader) addSubtree(prefix, oid string) (ok bool, err error) {
 	return p.addTree(prefix, tree[0])
 }
 
-// contents reads the files, if they are small enough together.
+// contents reads the files. ok is false if their total size exceeds maxPlainBytes.
 func (p *plainReader) contents() (ok bool, err error) {
 	oids := make([]string, len(p.files))
 	for i, f := range p.files {
@@ -141,8 +140,8 @@ func (p *plainReader) contents() (ok bool, err error) {
 	return err == nil, err
 }
 
-// objects reads several objects in one exchange, if they have no more than limit
-// bytes together: else the error is errTooBig, and the reader stays usable.
+// objects reads several objects in one batch. If their total size exceeds limit, it returns errTooBig and the reader
+// remains usable.
 func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 	if err := r.request("info", names...); err != nil {
 		return nil, err
@@ -151,7 +150,7 @@ func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 	for range names {
 		o, err := r.header()
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, errIncomplete // and no fs.ErrNotExist: what else was answered is unread
+			return nil, errIncomplete // not fs.ErrNotExist: responses are unread, so the reader must restart
 		}
 		if err != nil {
 			return nil, err
@@ -177,7 +176,7 @@ func (r *reader) objects(names []string, limit int64) ([][]byte, error) {
 	return out, nil
 }
 
-// writePlain writes a plain tree and its index; ok is false where git has to.
+// writePlain writes a plain tree and its index. ok is false if the tree is not plain.
 func (w *workspace) writePlain(ctx context.Context) (ok bool, err error) {
 	all, ok, err := w.mirror.plainTree(ctx, w.commit.SHA)
 	if !ok || err != nil {
@@ -226,13 +225,13 @@ func writeFile(path string, file plainFile) (stat fileStat, err error) {
 	return statOf(info), nil
 }
 
-// fileStat is what git's index remembers of a file, to see that it is unchanged.
+// fileStat is the file metadata that git's index stores to detect changes.
 type fileStat struct {
 	ctimeSec, ctimeNsec, mtimeSec, mtimeNsec uint32
 	dev, ino, uid, gid, size                 uint32
 }
 
-// index is git's, version 2, without extensions: see gitformat-index.
+// index builds a git index file, version 2, without extensions. See gitformat-index.
 type index struct{ b []byte }
 
 func newIndex(entries int) *index {
@@ -256,7 +255,7 @@ func (x *index) add(f plainFile, s fileStat) {
 	x.b = append(x.b, oid...)
 	x.b = binary.BigEndian.AppendUint16(x.b, uint16(min(len(f.path), 0xfff)))
 	x.b = append(x.b, f.path...)
-	for pad := 8 - (len(x.b)-begin)%8; pad > 0; pad-- { // one NUL at least
+	for pad := 8 - (len(x.b)-begin)%8; pad > 0; pad-- { // at least one NUL
 		x.b = append(x.b, 0)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// plainTrees makes trees of folders and files from names that sort in surprising ways.
+// plainTrees generates trees from names whose sort order is easy to get wrong.
 var plainTrees = rapid.Custom(func(t *rapid.T) files {
 	name := rapid.SampledFrom([]string{"a", "b", "a.b", "a-b", "a0", "B", ".github", ".gitignore", "A_1", "x+y", "README.md"})
 	content := rapid.SampledFrom([]string{"", "text\n", "#!/bin/sh\n", strings.Repeat("long\r\n", 5000), "\x00\xff"})
@@ -25,7 +25,7 @@ var plainTrees = rapid.Custom(func(t *rapid.T) files {
 	return all
 })
 
-// clashes reports whether a name would be a file and a folder.
+// clashes reports whether adding path would make one name both a file and a directory.
 func clashes(all files, path string) bool {
 	for p := range all {
 		if strings.HasPrefix(p, path+"/") || strings.HasPrefix(path, p+"/") {
@@ -35,7 +35,7 @@ func clashes(all files, path string) bool {
 	return false
 }
 
-// TestPlainWorkspace compares what is written from here with what git would write.
+// TestPlainWorkspace compares a directly written workspace with what git would write.
 func TestPlainWorkspace(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -47,7 +47,7 @@ func TestPlainWorkspace(t *testing.T) {
 		if _, plain, err := mirrorOf(t, s, c).plainTree(t.Context(), c.SHA); !plain || err != nil {
 			t.Fatalf("tree %v is not plain: %v", all, err)
 		}
-		// diff-files goes by what the index remembers, without looking again.
+		// diff-files relies on the metadata in the index without refreshing it.
 		if got := stepGit(t, dir, "diff-files") + stepGit(t, dir, "status", "--porcelain", "--ignored"); got != "" {
 			t.Errorf("git status: %s", got)
 		}
@@ -62,8 +62,7 @@ func TestPlainWorkspace(t *testing.T) {
 	}
 }
 
-// stage brings the lines of ls-tree, "mode blob oid\tpath", to the form of ls-files
-// --stage.
+// toStageFormat converts the lines of ls-tree, "mode blob oid\tpath", to the format of ls-files --stage.
 func toStageFormat(listing string) string {
 	lines := strings.Split(listing, "\n")
 	for i, line := range lines {
@@ -93,7 +92,7 @@ func TestModesOfAPlainTree(t *testing.T) {
 	}
 }
 
-// TestNotPlain has trees that need git's judgement, each with what git makes of it.
+// These trees are not plain, so git must check them out.
 func TestNotPlain(t *testing.T) {
 	t.Parallel()
 	many, big := files{}, strings.Repeat("x", maxPlainBytes+1)
@@ -152,7 +151,7 @@ func TestIsPlain(t *testing.T) {
 	}
 }
 
-// TestCanceledPlainCheckout ends before it has written anything.
+// The context is canceled before anything is written.
 func TestCanceledPlainCheckout(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -67,7 +67,7 @@ func (i *imports) clear() {
 	i.byDigest = nil
 }
 
-// importAll brings commits from the bundles that `narwhal push` left.
+// importAll imports commits from the bundles uploaded by `narwhal push`.
 func (m *mirror) importAll(ctx context.Context, batch []*fetchRequest) {
 	for _, w := range batch {
 		done, err := m.hasCommitAndTags(ctx, w.commit) // several jobs of a build may be in the batch
@@ -194,16 +194,16 @@ func (m *mirror) indexPack(ctx context.Context, pack io.Reader, shallow []string
 	return err
 }
 
-// complete reports whether the commit was imported with its whole history.
+// hasFullHistory reports whether the commit was imported with its whole history.
 func (m *mirror) hasFullHistory(ctx context.Context, sha string) bool {
 	o, err := m.info(ctx, "refs/narwhal/"+sha)
 	return err == nil && o.oid == sha
 }
 
-// keep gives a commit a ref of its own, by way of a lock as git does.
+// pinCommit creates a ref for a commit. Like git, it writes a lock file and renames it.
 func (m *mirror) pinCommit(sha string) error {
 	path := filepath.Join(m.dir, "refs", "narwhal", sha)
-	// pack-refs takes empty folders away.
+	// pack-refs removes empty directories.
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}

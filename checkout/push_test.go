@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// shelf keeps bundles for tests, by digest.
+// fakeBundles maps digests to bundle files.
 type fakeBundles map[string]string
 
 func (s fakeBundles) Path(_ context.Context, digest string, _ []fsm.NodeID) (string, error) {
@@ -35,7 +35,7 @@ func (s fakeBundles) put(t *testing.T, data string) (digest string) {
 	return digest
 }
 
-// bundle makes one of what the arguments of git rev-list name.
+// bundle creates a bundle from the given git rev-list arguments.
 func (o *origin) bundle(revs ...string) string {
 	o.t.Helper()
 	path := filepath.Join(o.t.TempDir(), "bundle")
@@ -154,7 +154,7 @@ func TestInvalidBundlesAreRejected(t *testing.T) {
 	}
 }
 
-// Old histories build too when they are pushed.
+// Old histories with harmless defects can also be pushed.
 func TestToleratedDefectsInBundle(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -163,7 +163,7 @@ func TestToleratedDefectsInBundle(t *testing.T) {
 	s := open(t, func(c *Config) { c.Bundles = bundles })
 	c := fsm.Commit{Repo: "acme/api", SHA: sha, Bundle: bundles.put(t, o.bundle("refs/heads/main"))}
 	ensure(t, s, c)
-	if err := mirrorOf(t, s, c).pinCommit(sha); err != nil { // a second time does no harm
+	if err := mirrorOf(t, s, c).pinCommit(sha); err != nil { // pinning is idempotent
 		t.Error(err)
 	}
 	ref := filepath.Join(mirrorOf(t, s, c).dir, "refs/narwhal", sha)

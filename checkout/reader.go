@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	maxObject         = 16 << 20        // bytes of an object that is read into memory
-	maxReaders        = 16              // processes kept, over all mirrors
-	readerIdleTimeout = 5 * time.Minute // until an idle one is ended
+	maxObject         = 16 << 20        // largest object read into memory, in bytes
+	maxReaders        = 16              // across all mirrors
+	readerIdleTimeout = 5 * time.Minute // an idle reader is stopped after this
 	readerTimeout     = 30 * time.Second
 )
 
@@ -89,8 +89,8 @@ func (r *reader) stop() {
 	}
 }
 
-// ask sends the command "info" or "contents" for each name. The request must fit into the pipe,
-// because git blocks until its responses are read.
+// request sends the command "info" or "contents" for each name. The request must fit into the pipe, because git
+// blocks until its responses are read.
 func (r *reader) request(command string, names ...string) error {
 	p, prefix := r.info, ""
 	if command == "contents" {
@@ -111,15 +111,14 @@ func (r *reader) request(command string, names ...string) error {
 	return err
 }
 
-// object is what git says of one before its contents.
+// object is the header that git sends before an object's contents.
 type object struct {
 	oid, kind string
 	size      int64
 }
 
-// header reads an answer's first line: "<oid> <kind> <size>" or, where there is
-// no such object, fs.ErrNotExist. With --follow-symlinks some answers carry
-// that many bytes more, which are read too.
+// header reads the first line of a response, "<oid> <kind> <size>". It returns fs.ErrNotExist if there is no such
+// object. With --follow-symlinks, some failure responses have a body, which header discards.
 func (r *reader) header() (object, error) {
 	line, err := r.out.ReadString('\n')
 	if err != nil {
@@ -147,7 +146,7 @@ func (r *reader) header() (object, error) {
 	return object{fields[0], fields[1], size}, err
 }
 
-// body reads what follows a header of contents.
+// body reads the contents that follow a header.
 func (r *reader) body(size int64) ([]byte, error) {
 	if size > maxObject {
 		return nil, errTooBig
@@ -159,16 +158,16 @@ func (r *reader) body(size int64) ([]byte, error) {
 	return data[:size], nil
 }
 
-// pool bounds the readers of all mirrors: the one that was used longest ago
-// goes first. The zero value is ready.
+// readerPool limits the number of readers across all mirrors by evicting the least recently used. The zero value is
+// ready to use.
 type readerPool struct {
 	mu     sync.Mutex
-	recent []*mirror // those with a reader, least recent first
+	recent []*mirror // mirrors with a reader, least recently used first
 	closed bool
 }
 
-// touch says that m's reader was used just now, and gives the mirror whose
-// reader has to go for it, or nil.
+// touch records a use of m's reader. It returns the mirror whose reader must be stopped to stay within the limit, or
+// nil. ok is false if the pool is closed.
 func (p *readerPool) touch(m *mirror) (victim *mirror, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -208,8 +207,8 @@ func (p *readerPool) close() {
 	p.recent, p.closed = nil, true
 }
 
-// withReader lends the mirror's reader to fn, and starts it where there is
-// none. A reader that broke is ended; a dead one is replaced once.
+// withReader calls fn with the mirror's reader, starting one if necessary. After an error other than fs.ErrNotExist
+// the reader is stopped. If an existing reader had died, fn is retried once with a new one.
 func (m *mirror) withReader(ctx context.Context, fn func(*reader) error) error {
 	victim, open := m.pool.touch(m)
 	if !open {
@@ -244,7 +243,7 @@ func (m *mirror) withReader(ctx context.Context, fn func(*reader) error) error {
 	}
 }
 
-// lend runs fn; when ctx ends or git hangs the reader is killed under it.
+// callReader calls fn. If ctx is done or git hangs, it kills the reader to unblock fn.
 func (m *mirror) callReader(ctx context.Context, fn func(*reader) error) error {
 	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
@@ -254,7 +253,7 @@ func (m *mirror) callReader(ctx context.Context, fn func(*reader) error) error {
 	return fn(m.reader)
 }
 
-// idleAfter ends the reader when it has not been used for that long.
+// resetIdleTimer schedules the reader to be stopped after d without use.
 func (m *mirror) resetIdleTimer(d time.Duration) {
 	if m.idleTimer == nil {
 		m.idleTimer = time.AfterFunc(d, m.stopReader)
@@ -263,7 +262,7 @@ func (m *mirror) resetIdleTimer(d time.Duration) {
 	m.idleTimer.Reset(d)
 }
 
-// stopReader ends the reader, if there is one, and waits for its user.
+// stopReader waits for the reader's current user, if any, and then stops the reader.
 func (m *mirror) stopReader() {
 	m.pool.forget(m)
 	m.readMu.Lock()

@@ -93,7 +93,7 @@ func (m *mirror) refresh(ctx context.Context, build fsm.BuildID) error {
 	return err
 }
 
-// fetchRefs makes the mirror's branches and tags equal to the remote's. The caller holds the slot.
+// fetchRefs makes the mirror's branches and tags equal to the remote's. The caller holds the write lock.
 func (m *mirror) fetchRefs(ctx context.Context, timeout time.Duration) error {
 	covered := m.fresh.request(0)
 	limited, cancel := context.WithTimeout(ctx, timeout)

@@ -13,8 +13,8 @@ import (
 // object; otherwise it equals oid.
 type ref struct{ name, oid, target string }
 
-// clonedRefs are the mirror's branches and tags under the names that a clone gives
-// them, sorted. They are read once and kept until a fetch.
+// clonedRefs returns the mirror's branches and tags, sorted, under the names that they have in a clone. The result
+// is cached until the next fetch.
 func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {
 	m.refsMu.Lock()
 	defer m.refsMu.Unlock()
@@ -40,15 +40,15 @@ func (m *mirror) clonedRefs(ctx context.Context) ([]ref, error) {
 	return refs, nil
 }
 
-// forgetRefs is called when a fetch may have changed them.
+// invalidateRefs clears the cache of clonedRefs.
 func (m *mirror) invalidateRefs() {
 	m.refsMu.Lock()
 	defer m.refsMu.Unlock()
 	m.refs = nil
 }
 
-// packRefs writes git's packed-refs file; own wins over known, and over those
-// that git can't have beside it: a name is a ref or a folder of refs.
+// packRefs returns the contents of a packed-refs file. A ref in overrides replaces a known ref with the same name.
+// It also removes the known refs that conflict with it, because a name cannot be both a ref and a directory of refs.
 func packRefs(known []ref, overrides map[string]string) string {
 	all := make(map[string]string, len(known)+len(overrides))
 	for _, r := range known {

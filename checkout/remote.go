@@ -17,13 +17,13 @@ var (
 	portSuffix      = regexp.MustCompile(`:[0-9]+$`)
 	userPattern     = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 	encodedCtl      = regexp.MustCompile(`(?i)%(0[0-9a-f]|1[0-9a-f]|7f)`)
-	userinfo        = regexp.MustCompile(`://\S*@`) // a secret may hold slashes
+	userinfo        = regexp.MustCompile(`://\S*@`) // a password may contain slashes
 	unsafeNameChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 )
 
-// remote is a clone URL that has been judged.
+// remote is a validated clone URL.
 type remote struct {
-	url    string // as it arrived
+	url    string // unmodified
 	scheme string
 	host   string // empty for file
 	path   string
@@ -44,9 +44,9 @@ func (r remote) authority() string {
 // hostname is the host in lower case, without the port.
 func (r remote) hostname() string { return portSuffix.ReplaceAllString(strings.ToLower(r.host), "") }
 
-// parseRemote accepts scheme://host/path for the schemes that are allowed, and
-// ssh's [user@]host:path where ssh is. Everything that git could take for an
-// option or a remote helper is refused, and so are secrets: a URL is logged.
+// parseRemote accepts scheme://host/path for the allowed schemes, and [user@]host:path if ssh is allowed. It rejects
+// anything that git could interpret as an option or a remote helper. It also rejects credentials, because URLs are
+// logged.
 func parseRemote(raw string, allowed []string) (remote, error) {
 	bad := func(reason string) (remote, error) {
 		return remote{}, fmt.Errorf("clone URL %q: %s: %w", redact(raw), reason, ErrInvalid)
@@ -107,8 +107,7 @@ func splitRemote(raw string) (r remote, reason string) {
 	return r, ""
 }
 
-// splitSCP reads git@host:path. A second colon right after the first would
-// make it a remote helper (ext::…).
+// splitSCP parses git@host:path. It rejects a double colon, which would select a remote helper such as ext::.
 func splitSCP(raw string) (r remote, reason string) {
 	userHost, path, found := strings.Cut(raw, ":")
 	user, host, hasUser := strings.Cut(userHost, "@")
@@ -122,10 +121,10 @@ func splitSCP(raw string) (r remote, reason string) {
 	return remote{url: raw, scheme: "ssh", host: host, path: path}, ""
 }
 
-// origin is what credentials are bound to: scheme and host.
+// origin returns the scheme and host, which are the scope of credentials.
 func (r remote) origin() string { return r.scheme + "://" + r.host + "/" }
 
-// mirrorName is a folder's name that people can read and no two sources share.
+// mirrorName returns a directory name that is readable and unique for each source.
 func mirrorName(host, path, identity string) string {
 	name := strings.Trim(unsafeNameChars.ReplaceAllString(host+"-"+path, "-"), "-.")
 	name = strings.TrimSuffix(name, ".git")
@@ -158,7 +157,7 @@ func hasControl(s string) bool {
 	return strings.ContainsFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f })
 }
 
-// scrub takes what may be a secret out of text that people will see.
+// redact removes the given secrets, and any credentials in URLs, from text that is shown to users.
 func redact(text string, secrets ...string) string {
 	for _, secret := range secrets {
 		if secret != "" {

@@ -58,7 +58,7 @@ func TestOpenRefusesProtocol(t *testing.T) {
 	}
 }
 
-// Git itself is told as well: what parseRemote lets through by mistake ends there.
+// Git enforces the protocol list too, in case parseRemote accepts a URL by mistake.
 func TestGitRefusesProtocol(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -12,15 +12,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// emptyTree is that of a folder without files, which every git knows.
+// emptyTree is the ID of the empty tree for each hash. Git knows it without storing it.
 var emptyTree = map[string]string{
 	"sha1":   "4b825dc642cb6eb9a060e54bf8d69288fbee4904",
 	"sha256": "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321",
 }
 
-// renew is called when something went wrong with a commit. Where that is the mirror's fault,
-// since a disk may give back other bits than it was given, it fetches all anew; again says
-// that it is worth another try.
+// repair is called after an operation on a commit has failed. If the mirror is corrupt, for example because of a
+// faulty disk, repair fetches the whole repository again. It reports whether the operation should be retried.
 func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	if m.remote.url == "" || m.readable(ctx, c.SHA) || ctx.Err() != nil {
 		return false
@@ -31,7 +30,7 @@ func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	case <-ctx.Done():
 		return false
 	}
-	if m.readable(ctx, c.SHA) { // another caller was faster
+	if m.readable(ctx, c.SHA) { // another caller has repaired it
 		return true
 	}
 	m.log.Warn("a mirror can't be read any more: the repository is fetched anew; look after the disk", "repo", m.Repo, "dir", m.dir)
@@ -42,8 +41,8 @@ func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	return true
 }
 
-// readable reports whether git can read what the mirror's refs lead to and, where the commit
-// is there, all of its files.
+// readable reports whether git can read the targets of the mirror's refs and, if the commit is present, all of its
+// files.
 func (m *mirror) readable(ctx context.Context, sha string) bool {
 	if !isRepository(m.dir) {
 		return true // there is nothing to read yet
@@ -59,12 +58,11 @@ func (m *mirror) readable(ctx context.Context, sha string) bool {
 		"--end-of-options", emptyTree[m.Hash], sha, "--") == nil
 }
 
-// fetchAnew brings the packs of a new mirror into this one. What is there stays, since
-// workspaces borrow from it: of an object that is there twice git takes the copy that it
-// can read. The caller holds the slot.
+// refetch fetches into a temporary mirror and moves its packs into this one. The existing packs stay, because
+// workspaces use them; if an object exists twice, git uses the readable copy. The caller holds the write lock.
 func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	fresh := &mirror{
-		label: m.label, dir: filepath.Join(filepath.Dir(m.dir), ".new-"+filepath.Base(m.dir)), // Open would throw it away
+		label: m.label, dir: filepath.Join(filepath.Dir(m.dir), ".new-"+filepath.Base(m.dir)), // Open deletes it after a crash
 		remote: m.remote, git: m.git, pool: m.pool, log: m.log, writeLock: make(chan struct{}, 1),
 	}
 	defer func() {
@@ -79,14 +77,14 @@ func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	if err != nil {
 		return err
 	}
-	// A pack is there for git once it has its index.
+	// Move the indexes last: git sees a pack once its index exists.
 	slices.SortStableFunc(entries, func(a, b os.DirEntry) int { return isIndex(a) - isIndex(b) })
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
 			return fmt.Errorf("take over a pack: %w", err)
 		}
 	}
-	m.stopReader() // it would go on with what it has open
+	m.stopReader() // it would keep using the packs that it has open
 	return syncDir(to)
 }
 

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// rot changes bits of a mirror's packs: those of one object or, without one, of their ends.
+// corruptPacks overwrites bytes in a mirror's packs: within the object oid or, if oid is empty, at the end of each
+// pack.
 func corruptPacks(t *testing.T, m *mirror, oid string) {
 	t.Helper()
 	packs, err := filepath.Glob(filepath.Join(m.objects(), "pack", "*.pack"))
@@ -29,7 +30,7 @@ func corruptPacks(t *testing.T, m *mirror, oid string) {
 			if at, err = strconv.Atoi(before[strings.LastIndexByte(before, '\n')+1:]); err != nil {
 				t.Fatal(err)
 			}
-			at += 4 // its header stays
+			at += 4 // keep the object's header intact
 		}
 		copy(data[at:], "\xff\xff\xff\xff")
 		if err := os.Remove(pack); err != nil { // it is read-only
@@ -41,11 +42,10 @@ func corruptPacks(t *testing.T, m *mirror, oid string) {
 	if changed == 0 {
 		t.Fatalf("%s is in no pack", oid)
 	}
-	m.stopReader() // what it has in memory is sound
+	m.stopReader() // it may have cached the intact data
 }
 
-// TestRottenMirror has a disk give back other bits than were written: the commit is fetched
-// again, and what was made of the mirror before goes on.
+// After disk corruption the commit is fetched again, and existing workspaces keep working.
 func TestCorruptMirrorIsRepaired(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
@@ -66,7 +66,7 @@ func TestCorruptMirrorIsRepaired(t *testing.T) {
 			}
 			corruptPacks(t, mirrorOf(t, s, c), oid)
 			ensure(t, s, c)
-			if object != ":dir/b" { // which no plan reads
+			if object != ":dir/b" { // planning does not read this file
 				if data, err := s.ReadFile(context.Background(), c, "narwhal.yml"); err != nil || string(data) != "jobs:\n"+long {
 					t.Errorf("read %d bytes: %v", len(data), err)
 				}

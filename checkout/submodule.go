@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxNesting is how deep submodules may have submodules.
+// maxNesting is the maximum depth of nested submodules.
 const maxNesting = 8
 
 // addSubmodules checks out the submodules recursively. Git never contacts a URL that
@@ -100,7 +100,7 @@ func (w *workspace) addSubmodule(ctx context.Context, sub submodule) (err error)
 	return child.linkGitDir()
 }
 
-// makeFromBundle checks out a pushed commit's submodule.
+// createFromBundle checks out a pushed commit's submodule.
 func (w *workspace) createFromBundle(ctx context.Context, sub submodule) error {
 	from := w.parent
 	history, found := from.mirror.imports.get(from.commit.Bundle)[sub.sha]
@@ -128,9 +128,9 @@ func (w *workspace) linkGitDir() error {
 	return errors.Join(err, config.Close(), os.WriteFile(filepath.Join(w.dir, ".git"), []byte("gitdir: "+toGitDir+"\n"), 0o644))
 }
 
-// submodules joins what .gitmodules says of paths with the URLs that git has
-// resolved into the configuration. Only those are given that the commit has a
-// submodule at: any other path could lead through a link to another job's .git.
+// submodules joins the paths in .gitmodules with the URLs that git has resolved into the configuration. It returns
+// only the paths at which the commit has a submodule, because any other path could lead through a symbolic link to
+// another job's .git.
 func (w *workspace) submodules(ctx context.Context, c invocation) ([]submodule, error) {
 	local, err := w.readConfig(ctx, c, "--local", `^submodule\..*\.(url|update)$`)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// makeFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has
-// other branches and may have been fetched with other credentials.
+// createFromRemote checks out a submodule from its remote. It uses no mirror, because a mirror has other branches
+// and may have been fetched with other credentials.
 func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 	if err := w.fetchSubmodule(ctx, sub); err != nil {
 		return err

@@ -22,8 +22,7 @@ func gitmodules(entries ...string) string { // path, url, path, url …
 
 var withSubmodules = pipeline.Clone{Submodules: true}
 
-// A private server: what submodules need of the credentials they get, and the
-// protocol is the one that people use.
+// Submodules on a private HTTP server are fetched with the repository's credentials.
 func TestSubmodules(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
@@ -118,9 +117,9 @@ func TestInvalidSubmodulesAreRejected(t *testing.T) {
 	}
 }
 
-// A path in .gitmodules at which the commit has a link and no submodule: git
-// must never run where the link leads, which could be another job's workspace.
-// Git itself doesn't register such a one; should it ever, we don't go there.
+// .gitmodules names a path at which the commit has a symbolic link instead of a submodule. Git must never run in the
+// link's target, which could be another job's workspace. Git does not register such a submodule today; this test
+// covers the case that it does.
 func TestSubmoduleBehindALink(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

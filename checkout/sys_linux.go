@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// ownGroup puts a process in a group of its own, so that all that it starts can
-// be ended with it, and has it die when narwhal does.
+// newProcessGroup starts a process in its own group, so that it can be killed together with its children. The
+// process is also killed when narwhal exits.
 func newProcessGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

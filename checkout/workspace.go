@@ -16,10 +16,10 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Checkout makes a workspace in dir, an empty folder, from the commit that Ensure
-// has brought: its files, and a .git that borrows the mirror's objects. With
-// clone.Skip the folder stays empty. After an error the folder is to be thrown
-// away. The workspace's origin is the clone URL, its HEAD the commit itself.
+// Checkout creates a workspace in the empty directory dir, from a commit that Ensure has fetched. The workspace has
+// the commit's files and a .git directory that uses the mirror's objects as an alternate. Its origin is the clone
+// URL, and its HEAD is detached at the commit. With clone.Skip, dir stays empty. After an error, the caller must
+// discard dir.
 func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clone, dir string) error {
 	if clone.Skip {
 		return nil
@@ -52,7 +52,7 @@ func (s *Mirrors) Checkout(ctx context.Context, c fsm.Commit, clone pipeline.Clo
 	return nil
 }
 
-// workspace is one that is being made. No step has run in it yet, so git may.
+// workspace is a workspace under construction. No step has run in it yet, so it is safe to run git there.
 type workspace struct {
 	mirrors *Mirrors
 	mirror  *mirror // of the repository that is built, also in a submodule
@@ -69,7 +69,7 @@ type workspace struct {
 
 func (w *workspace) gitDir() string { return cmp.Or(w.moduleDir, filepath.Join(w.dir, ".git")) }
 
-// clear takes out what a try has left.
+// clear removes the files of a failed checkout.
 func (w *workspace) clear() error {
 	entries, err := os.ReadDir(w.dir)
 	for _, e := range entries {
@@ -78,8 +78,8 @@ func (w *workspace) clear() error {
 	return err
 }
 
-// make writes what `git init` and `git clone` would in several processes. The index
-// and the files of any but a plain tree are written by one git process.
+// create writes the git directory directly, which avoids the several processes of `git init` and `git clone`. Unless
+// the tree is plain, one git process then writes the index and the files.
 func (w *workspace) create(ctx context.Context) error {
 	if err := w.writeGitDir(ctx); err != nil {
 		return err
@@ -106,7 +106,8 @@ func (w *workspace) create(ctx context.Context) error {
 	return w.addSubmodules(ctx)
 }
 
-// locally takes the meaning of a broken transfer from a process that made none.
+// localError removes ErrTransport, the default classification, from the error of a git command that did not use the
+// network.
 func localError(err error) error {
 	var f *gitError
 	if errors.As(err, &f) && errors.Is(f.kind, ErrTransport) {
@@ -146,8 +147,8 @@ func (w *workspace) writeGitDir(ctx context.Context) error {
 	return nil
 }
 
-// config is the workspace's own: nothing of the repository's or the server's
-// choice but the URL, whose characters parseRemote has judged.
+// config returns the workspace's git configuration. The only external input is the URL, which parseRemote has
+// validated.
 func (w *workspace) config() string {
 	var b strings.Builder
 	version := 0
@@ -222,7 +223,7 @@ func (w *workspace) shallow(ctx context.Context) (boundary []string, visible map
 	return boundary, visible, nil
 }
 
-// parents reads a commit's.
+// parents returns the parents of a commit.
 func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err error) {
 	kind, data, err := m.contents(ctx, sha)
 	if err != nil {

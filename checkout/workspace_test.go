@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// in runs git in a workspace as a job's step would.
+// stepGit runs git in a workspace as a job's step would.
 func stepGit(t testing.TB, dir string, args ...string) string {
 	t.Helper()
 	return gitIn(t, dir, nil, append([]string{"-c", "safe.directory=*"}, args...)...)
@@ -68,7 +68,7 @@ func TestWorkspaceIsAClone(t *testing.T) {
 				t.Errorf("link is %q (%v)", target, err)
 			}
 
-			// A step can work as it is used to.
+			// Ordinary git commands work in a step.
 			stepGit(t, dir, "checkout", "--quiet", "-b", "release", "origin/topic/x")
 			stepGit(t, dir, "-c", "protocol.file.allow=always", "fetch", "--quiet", "origin")
 			if got := read(t, dir+"/a"); got != "topic" {
@@ -86,7 +86,7 @@ func TestWorkspaceOfAMovedBranch(t *testing.T) {
 	s := open(t)
 	ensure(t, s, o.commitAt(old, "refs/heads/main"))
 	o.git("update-ref", "-d", "refs/heads/main")
-	below := o.commit("refs/heads/main/below", files{"a": "new"}) // it has a name's folder for it
+	below := o.commit("refs/heads/main/below", files{"a": "new"}) // the old branch name is now a directory
 	dir := newWorkspace(t, s, o.commitAt(below, "refs/heads/main/below"), defaultClone)
 	if got := read(t, dir+"/a"); got != "new" {
 		t.Errorf("a is %q", got)
@@ -102,15 +102,15 @@ func TestWorkspaceOfAMovedBranch(t *testing.T) {
 	}
 }
 
-// shallowClone is what git makes of the same commit and depth.
+// shallowClone clones the branch with git itself, for comparison.
 func shallowClone(t *testing.T, o *origin, branch string, depth int) string {
 	dir := filepath.Join(t.TempDir(), "clone")
 	gitIn(t, o.dir, nil, "clone", "--quiet", fmt.Sprintf("--depth=%d", depth), "--branch="+branch, "file://"+o.dir, dir)
 	return dir
 }
 
-// edge lists the commits of .git/shallow, but for the root: git may name it,
-// though nothing is left out there.
+// shallowCommits lists the commits in .git/shallow, except the root commit, which git may list although it has no
+// parents.
 func shallowCommits(t *testing.T, dir, root string) []string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(dir, ".git/shallow"))
@@ -124,8 +124,8 @@ func TestDepth(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	last := o.chain("refs/heads/main", 6)
-	// side leaves from the second commit of six and comes back by a merge, so
-	// that the same commits are near by one road and far by the other.
+	// side branches off the second of the six commits and is merged back, so some commits are reachable at two
+	// different depths.
 	side := o.commit("refs/heads/side", files{"n": "s"}, last+"~4")
 	side = o.commit("refs/heads/side", files{"n": "t"}, side)
 	merge := o.commit("refs/heads/merged", files{"n": "m"}, last, side)
@@ -202,7 +202,7 @@ func TestCheckoutErrors(t *testing.T) {
 	}
 }
 
-// Attributes that need no program of anyone's still hold.
+// Attributes that need no external program still apply.
 func TestAttributes(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)

@@ -105,7 +105,7 @@ type pathList struct {
 	paths int
 }
 
-var errTooManyPaths = errors.New("more paths than are looked at")
+var errTooManyPaths = errors.New("too many changed paths")
 
 // Write implements io.Writer.
 func (l *pathList) Write(p []byte) (int, error) {

@@ -25,12 +25,12 @@ func TestChanged(t *testing.T) {
 		want                   string
 		known                  bool
 	}{
-		{"a push", second, first, "refs/heads/main", fsm.EventPush, "a new old", true},
-		{"a push of nothing new", second, second, "refs/heads/main", fsm.EventPush, "", true},
-		{"a pull request, from where it left its base", topic, third, "refs/heads/topic", fsm.EventPullRequest, "docs/read me.md", true},
-		{"a push from another branch's head", topic, third, "refs/heads/topic", fsm.EventPush, "docs/read me.md main-only", true},
-		{"a first push", second, "", "refs/heads/main", fsm.EventPush, "", false},
-		{"a forced push over what is gone", second, gone, "refs/heads/main", fsm.EventPush, "", false},
+		{"push", second, first, "refs/heads/main", fsm.EventPush, "a new old", true},
+		{"push without changes", second, second, "refs/heads/main", fsm.EventPush, "", true},
+		{"pull request uses the merge base", topic, third, "refs/heads/topic", fsm.EventPullRequest, "docs/read me.md", true},
+		{"push from another branch's head", topic, third, "refs/heads/topic", fsm.EventPush, "docs/read me.md main-only", true},
+		{"first push", second, "", "refs/heads/main", fsm.EventPush, "", false},
+		{"force push over a deleted commit", second, gone, "refs/heads/main", fsm.EventPush, "", false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -109,7 +109,7 @@ func TestChangedIsBounded(t *testing.T) {
 		ensure(t, s, c)
 		got, known, err := s.Changed(t.Context(), c)
 		if want := paths <= maxChanged; err != nil || known != want || want && len(got) != paths {
-			t.Errorf("of %d paths %d are told, known %v, %v", paths, len(got), known, err)
+			t.Errorf("%d changed paths: got %d, known %v, %v", paths, len(got), known, err)
 		}
 	}
 }

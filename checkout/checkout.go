@@ -40,7 +40,7 @@ import (
 // the build's page.
 var (
 	// ErrInvalid is returned when a URL, ref, SHA or path is invalid.
-	ErrInvalid = errors.New("not acceptable")
+	ErrInvalid = errors.New("invalid")
 	// ErrForbidden is returned when the node's configuration does not allow a protocol or host.
 	ErrForbidden = errors.New("not allowed on this node")
 	// ErrNotFound is returned when there is no such repository or commit.
@@ -48,9 +48,9 @@ var (
 	// ErrAuth is returned when the server requires credentials or rejects them.
 	ErrAuth = errors.New("access denied")
 	// ErrTransport is returned when the server is unreachable, disconnects or times out. A retry may succeed.
-	ErrTransport = errors.New("transfer broke off")
+	ErrTransport = errors.New("transfer failed")
 	// ErrCorrupt is returned when the received objects are corrupt or malicious.
-	ErrCorrupt = errors.New("refused by git's checks")
+	ErrCorrupt = errors.New("rejected by git's integrity checks")
 	// ErrNoLFS is returned when a job requests LFS files and git-lfs is not installed.
 	ErrNoLFS = errors.New("clone.lfs needs git-lfs, which is not installed on this node")
 )
@@ -114,11 +114,11 @@ func Open(cfg Config, log *slog.Logger) (*Mirrors, error) {
 		cfg.Timeout = 10 * time.Minute
 	}
 	if !filepath.IsAbs(cfg.Dir) {
-		return nil, fmt.Errorf("open mirrors %s: want an absolute path", cfg.Dir)
+		return nil, fmt.Errorf("open mirrors %s: the path must be absolute", cfg.Dir)
 	}
 	program, err := gitversion.Find()
 	if err != nil {
-		return nil, fmt.Errorf("open mirrors: git is needed on every node that runs jobs: %w", err)
+		return nil, fmt.Errorf("open mirrors: git is required on every node that runs jobs: %w", err)
 	}
 	home := filepath.Join(cfg.Dir, homeDir)
 	if err := os.MkdirAll(home, 0o700); err != nil {
@@ -150,7 +150,7 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("open mirrors: %w", err)
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("open mirrors %s: another narwhal uses it: %w", dir, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("open mirrors %s: in use by another narwhal process: %w", dir, err), f.Close())
 	}
 	return f, nil
 }
@@ -206,7 +206,7 @@ func (s *Mirrors) ReadFile(ctx context.Context, c fsm.Commit, path string) ([]by
 func (m *mirror) missingFileError(ctx context.Context, sha string) error {
 	ok, err := m.has(ctx, sha)
 	if err == nil && !ok {
-		err = fmt.Errorf("the commit is not here: %w", ErrNotFound)
+		err = fmt.Errorf("commit %w in the mirror", ErrNotFound)
 	}
 	return cmp.Or(err, fs.ErrNotExist)
 }

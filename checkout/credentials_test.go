@@ -81,7 +81,7 @@ func TestCredentials(t *testing.T) {
 	})
 	err = wrong.Ensure(context.Background(), c)
 	if !errors.Is(err, ErrAuth) || strings.Contains(err.Error(), "wr0ng-secret") {
-		t.Errorf("with the wrong ones: want ErrAuth without the secret, got %v", err)
+		t.Errorf("with wrong credentials: want ErrAuth without the secret, got %v", err)
 	}
 
 	lines = nil
@@ -94,21 +94,21 @@ func TestCredentials(t *testing.T) {
 	})
 	dir := newWorkspace(t, s, c, defaultClone)
 	if len(requested) == 0 || requested[0] != c.CloneURL {
-		t.Errorf("credentials were asked for %v", requested)
+		t.Errorf("credentials were requested for %v, want the clone URL", requested)
 	}
 	if len(lines) == 0 {
-		t.Error("no process named the URL: this shows nothing of command lines")
+		t.Error("no process mentioned the URL, so the command line check proves nothing")
 	}
 	for _, line := range lines {
 		if strings.Contains(line, secret) || strings.Contains(line, basic) {
-			t.Errorf("a command line tells the secret: %s", line)
+			t.Errorf("a command line contains the secret: %s", line)
 		}
 	}
 	for _, tree := range []string{dir, s.cfg.Dir} { // no file may contain the secret either
 		if err := filepath.WalkDir(tree, func(path string, d os.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() {
 				if data := read(t, path); strings.Contains(data, secret) || strings.Contains(data, basic) {
-					t.Errorf("%s holds the secret", path)
+					t.Errorf("%s contains the secret", path)
 				}
 			}
 			return err
@@ -138,7 +138,7 @@ func TestRedirectToAnotherHost(t *testing.T) {
 		t.Errorf("want an error without the secret, got %v", err)
 	}
 	if len(other.seen) > 0 {
-		t.Errorf("the other server was asked, with %v", other.seen)
+		t.Errorf("the other server received requests with the headers %v", other.seen)
 	}
 }
 
@@ -162,11 +162,11 @@ func TestCredentialsAreScopedToOneHost(t *testing.T) {
 		t.Errorf("want ErrAuth, got %v", err)
 	}
 	if len(p.seen) == 0 {
-		t.Error("the other server was not asked: this shows nothing")
+		t.Error("the other server received no request, so the test proves nothing")
 	}
 	for _, header := range p.seen {
 		if header != "" {
-			t.Errorf("another host was told %q", header)
+			t.Errorf("another host received the header %q", header)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestRedact(t *testing.T) {
 	got := redact("fatal: unable to access 'https://u:p/w@h/x': "+secret+" "+basic, secret, basic)
 	for _, word := range []string{"u:p", "p/w", secret, basic} {
 		if strings.Contains(got, word) {
-			t.Errorf("%q tells %q", got, word)
+			t.Errorf("%q contains %q", got, word)
 		}
 	}
 }

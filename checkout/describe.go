@@ -21,7 +21,7 @@ func (s *Mirrors) Describe(ctx context.Context, c fsm.Commit) (message, author s
 		return "", "", fmt.Errorf("read commit %s: %w", shortSHA(c.SHA), err)
 	}
 	if kind != "commit" {
-		return "", "", fmt.Errorf("read commit %s: it is a %s: %w", shortSHA(c.SHA), kind, ErrInvalid)
+		return "", "", fmt.Errorf("read commit %s: the object is a %s, not a commit: %w", shortSHA(c.SHA), kind, ErrInvalid)
 	}
 	message, author = describe(string(data))
 	return message, author, nil

@@ -31,7 +31,7 @@ func TestDescribe(t *testing.T) {
 		}
 	}
 	if _, _, err := s.Describe(t.Context(), o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")); err == nil {
-		t.Error("a commit that is not there was described")
+		t.Error("Describe succeeded for a missing commit")
 	}
 	if _, _, err := s.Describe(t.Context(), o.commitAt("HEAD", "refs/heads/main")); !errors.Is(err, ErrInvalid) {
 		t.Error(err)

@@ -47,7 +47,7 @@ func (s *Mirrors) Evict(bytes int64, inUse []string) (freed int64, err error) {
 			err = errors.Join(err, moveErr)
 			continue
 		}
-		s.log.Info("remove a mirror that was not used for long", "repo", i.Repo, "used", i.Used, "bytes", i.Bytes)
+		s.log.Info("evicting unused mirror", "repo", i.Repo, "used", i.Used, "bytes", i.Bytes)
 		if rmErr := os.RemoveAll(trash); rmErr != nil {
 			err = errors.Join(err, fmt.Errorf("remove mirror of %s: %w", i.Repo, rmErr))
 			continue

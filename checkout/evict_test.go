@@ -32,7 +32,7 @@ func openAgedMirrors(t *testing.T, whileClosed func(dirs []string)) (s *Mirrors,
 		dirs = append(dirs, mirrorOf(t, s, o.commitAt(sha, "")).dir)
 	}
 	if got := s.Idle(nil); len(got) != 0 {
-		t.Errorf("mirrors that were used just now may go: %+v", got)
+		t.Errorf("recently used mirrors are listed as idle: %+v", got)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -56,28 +56,28 @@ func TestEvictLeastRecentlyUsedFirst(t *testing.T) {
 		t.Fatalf("idle: %+v", idle)
 	}
 	if freed, err := s.Evict(0, nil); freed != 0 || err != nil {
-		t.Errorf("asked for nothing it freed %d, %v", freed, err)
+		t.Errorf("Evict(0) = %d, %v; want 0", freed, err)
 	}
 	if freed, err := s.Evict(1, nil); freed != idle[0].Bytes || err != nil {
 		t.Errorf("freed %d, %v", freed, err)
 	}
 	if got := s.Have(); !slices.Equal(got, []string{"acme/other"}) {
-		t.Errorf("Have gives %v", got)
+		t.Errorf("Have() = %v", got)
 	}
 	if left, err := filepath.Glob(filepath.Join(dir, ".new-*")); err != nil || len(left) > 0 {
-		t.Errorf("left %v, %v", left, err)
+		t.Errorf("leftover directories: %v, %v", left, err)
 	}
 	// The evicted mirror is recreated on demand.
 	sha := a.git("rev-parse", "refs/heads/main")
 	ws := newWorkspace(t, s, a.commitAt(sha, "refs/heads/main"), pipeline.Clone{})
 	if got := read(t, filepath.Join(ws, "f")); got != a.name {
-		t.Errorf("the file says %q", got)
+		t.Errorf("file contains %q", got)
 	}
 	if freed, err := s.Evict(1<<40, nil); freed != idle[1].Bytes || err != nil {
-		t.Errorf("freed %d, %v: the first one is in use again", freed, err)
+		t.Errorf("freed %d, %v; want only the second mirror, because the first is in use again", freed, err)
 	}
 	if got := s.Have(); !slices.Equal(got, []string{"acme/api"}) {
-		t.Errorf("Have gives %v", got)
+		t.Errorf("Have() = %v", got)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestEvictSkipsMirrorsInUse(t *testing.T) {
 	}
 	for _, i := range found {
 		if gone, err := s.detach(i.mirror, nil); gone != "" || err != nil {
-			t.Errorf("%s went to %q, %v", i.Repo, gone, err)
+			t.Errorf("%s was moved to %q, %v", i.Repo, gone, err)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func TestEvictConcurrentWithEnsure(t *testing.T) {
 		}
 		wg.Wait()
 		if err := <-done; err != nil {
-			t.Fatalf("while it was evicted: %v", err)
+			t.Fatalf("during eviction: %v", err)
 		}
 	}
 }
@@ -154,9 +154,9 @@ func TestOpenClearsKilledFetches(t *testing.T) {
 	var leftover string
 	openAgedMirrors(t, func(dirs []string) {
 		leftover = filepath.Join(dirs[0], "objects", "pack", "tmp_pack_abc")
-		write(t, leftover, "half of it", 0o444)
+		write(t, leftover, "partial pack", 0o444)
 	})
 	if exists(leftover) {
-		t.Error("a half-fetched pack is kept until the repository is fetched again")
+		t.Error("Open did not remove a partial pack")
 	}
 }

@@ -285,7 +285,7 @@ func (m *mirror) fetch(ctx context.Context, rest ...string) error {
 	args = append(append(args, "--end-of-options", m.remote.url), rest...)
 	err := m.git.run(ctx, invocation{gitDir: m.dir, remote: &m.remote}, args...)
 	if err != nil {
-		m.log.Debug("fetch ended badly", "repo", m.Repo, "error", err)
+		m.log.Debug("git fetch failed", "repo", m.Repo, "error", err)
 		return errors.Join(err, m.clearLeftovers())
 	}
 	return nil
@@ -312,6 +312,6 @@ func (m *mirror) repackIfNeeded(ctx context.Context) {
 		err = m.git.run(ctx, c, "pack-refs", "--all", "--prune")
 	}
 	if err != nil {
-		m.log.Warn("tidy mirror", "repo", m.Repo, "error", errors.Join(err, m.clearLeftovers()))
+		m.log.Warn("cannot repack mirror", "repo", m.Repo, "error", errors.Join(err, m.clearLeftovers()))
 	}
 }

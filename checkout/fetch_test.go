@@ -29,21 +29,21 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	}
 	first := o.commit("refs/heads/main", files{"a": "1"})
 	if has(first) {
-		t.Fatal("it is there before it was fetched")
+		t.Fatal("commit is in the mirror before the fetch")
 	}
 	ensure(t, s, o.commitAt(first, "refs/heads/main"))
 	if !has(first) {
-		t.Fatal("it is not there after it was fetched")
+		t.Fatal("commit is missing after the fetch")
 	}
 	if got := s.Have(); len(got) != 1 || got[0] != "acme/api" {
-		t.Errorf("Have gives %v", got)
+		t.Errorf("Have() = %v", got)
 	}
 
 	// After a force push the old commit stays, because workspaces may use it.
 	forced := o.commit("refs/heads/main", files{"a": "2"})
 	ensure(t, s, o.commitAt(forced, "refs/heads/main"))
 	if !has(first) {
-		t.Error("a forced push took the old commit from the mirror")
+		t.Error("a force push removed the old commit from the mirror")
 	}
 
 	// A branch name becomes a directory of branches, and then a branch again.
@@ -64,7 +64,7 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 	ensure(t, s, o.commitAt(pull, "refs/pull/7/head"))
 	m := mirrorOf(t, s, o.commitAt(pull, ""))
 	if got := gitIn(t, m.dir, nil, "--git-dir="+m.dir, "rev-parse", "refs/narwhal/"+pull); got != pull {
-		t.Errorf("the pull request's ref is %q: nothing keeps %s", got, pull)
+		t.Errorf("ref for the pull request's commit = %q, want %s", got, pull)
 	}
 
 	// An annotated tag's commit.
@@ -73,16 +73,16 @@ func TestEnsureFollowsTheServer(t *testing.T) {
 
 	missing := strings.Repeat("ab", 20)
 	if err := s.Ensure(context.Background(), o.commitAt(missing, "refs/heads/main")); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a commit that nobody has: want ErrNotFound, got %v", err)
+		t.Errorf("unknown commit: want ErrNotFound, got %v", err)
 	}
 	tree := gitIn(t, o.dir, nil, "rev-parse", above+"^{tree}")
 	if err := s.Ensure(context.Background(), o.commitAt(tree, "refs/heads/main")); !errors.Is(err, ErrInvalid) {
-		t.Errorf("a tree for a commit: want ErrInvalid, got %v", err)
+		t.Errorf("tree instead of a commit: want ErrInvalid, got %v", err)
 	}
 	nowhere := o.commitAt(first, "refs/heads/main")
 	nowhere.CloneURL += "/nowhere"
 	if err := s.Ensure(context.Background(), nowhere); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a repository that is not there: want ErrNotFound, got %v", err)
+		t.Errorf("unknown repository: want ErrNotFound, got %v", err)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestServerThatRefusesSHAs(t *testing.T) {
 	}
 	ensure(t, s, at(ancestor, "refs/pull/1/head"))
 	if err := s.Ensure(context.Background(), at(old, "refs/pull/1/head")); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a ref that leads elsewhere: want ErrNotFound, got %v", err)
+		t.Errorf("ref that does not contain the commit: want ErrNotFound, got %v", err)
 	}
 }
 
@@ -154,7 +154,7 @@ func ensureInOneBatch(t *testing.T, s *Mirrors, commits ...fsm.Commit) []error {
 	for i, c := range commits {
 		wg.Go(func() { errs[i] = s.Ensure(context.Background(), c) })
 	}
-	waitFor(t, "all of them wait", func() bool { return m.waiters() == len(commits) })
+	waitFor(t, "all callers to be queued", func() bool { return m.waiters() == len(commits) })
 	<-m.writeLock
 	wg.Wait()
 	return errs
@@ -197,7 +197,7 @@ func TestConcurrentCallersShareAFetch(t *testing.T) {
 		ensure(t, s, c)
 	}
 	if n := fetches.Load(); n != 1 {
-		t.Errorf("what was there was fetched again")
+		t.Errorf("commits that were already present were fetched again")
 	}
 }
 
@@ -260,9 +260,9 @@ func TestCanceledFetchIsTakenOver(t *testing.T) {
 	waitCtx, cancelWait := context.WithCancel(context.Background())
 	defer cancelWait()
 	wg.Go(func() { third = s.Ensure(waitCtx, c) })
-	waitFor(t, "two wait", func() bool { return m.waiters() == 2 })
+	waitFor(t, "two queued callers", func() bool { return m.waiters() == 2 })
 	cancelWait() // canceled while queued
-	waitFor(t, "one waits", func() bool { return m.waiters() == 1 })
+	waitFor(t, "one queued caller", func() bool { return m.waiters() == 1 })
 	cancel() // canceled during the fetch
 	<-g.disconnected
 	wg.Wait()
@@ -270,7 +270,7 @@ func TestCanceledFetchIsTakenOver(t *testing.T) {
 		t.Errorf("got %v, %v, %v; want canceled, nil, canceled", first, second, third)
 	}
 	if n := m.waiters(); n != 0 {
-		t.Errorf("%d are left waiting", n)
+		t.Errorf("%d callers are still queued", n)
 	}
 }
 
@@ -292,7 +292,7 @@ func TestTimeoutKillsTheGroup(t *testing.T) {
 	select {
 	case <-g.disconnected:
 	case <-time.After(2 * time.Minute):
-		t.Error("a child of git lives on")
+		t.Error("a child process of git is still connected")
 	}
 	s2 := open(t)
 	ensure(t, s2, c) // the gate blocks only the first request

@@ -167,7 +167,7 @@ func (g git) runOnce(ctx context.Context, c invocation, args []string) error {
 	if ctxErr := ctx.Err(); ctxErr != nil && err != nil {
 		killGroup(pid)
 		if errors.Is(ctxErr, context.DeadlineExceeded) {
-			return &gitError{subcommand: args[0], stderr: "it took longer than allowed", kind: ErrTransport}
+			return &gitError{subcommand: args[0], stderr: "timed out", kind: ErrTransport}
 		}
 		return ctxErr
 	}

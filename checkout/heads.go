@@ -34,11 +34,11 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads", "--tags", "--end-of-options", r.url)
 	switch {
 	case out.full:
-		return nil, fmt.Errorf("list the heads of %s: more than %d MiB of them: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
+		return nil, fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)
 	case errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("list the heads of %s: no answer within %s: %w", redact(url), listRefsTimeout, ErrTransport)
+		return nil, fmt.Errorf("list refs of %s: no response within %s: %w", redact(url), listRefsTimeout, ErrTransport)
 	case err != nil:
-		return nil, fmt.Errorf("list the heads of %s: %w", redact(url), err)
+		return nil, fmt.Errorf("list refs of %s: %w", redact(url), err)
 	}
 	return parseHeads(out.buf.String()), nil
 }
@@ -72,7 +72,7 @@ type limitedBuffer struct {
 	full  bool
 }
 
-var errOutputTooLarge = errors.New("that is too much")
+var errOutputTooLarge = errors.New("output too large")
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.buf.Len()+len(p) > b.limit {

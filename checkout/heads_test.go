@@ -33,7 +33,7 @@ func TestHeads(t *testing.T) {
 			}
 		}
 		if have := s.Have(); len(have) != 0 {
-			t.Errorf("looking has made the mirrors %v", have)
+			t.Errorf("Heads created the mirrors %v", have)
 		}
 	}
 }
@@ -43,7 +43,7 @@ func TestHeadsWithHostileInput(t *testing.T) {
 	got := parseHeads(sha + "\trefs/heads/ok\n" + sha + "\trefs/heads/--upload-pack=id/../x\n" + sha + "\trefs/heads/a b\n" +
 		sha + "\trefs/pull/1/head\n" + "zz\trefs/heads/x\n" + strings.Repeat("0", 40) + "\trefs/heads/zero\n" + sha + "\trefs/heads/other^{}\n" + sha + "\trefs/tags/\x1b[2J\nx")
 	if want := []Head{{"refs/heads/ok", sha}}; !slices.Equal(got, want) {
-		t.Errorf("read %v", got)
+		t.Errorf("parseHeads = %v, want only refs/heads/ok", got)
 	}
 
 	s := open(t, func(c *Config) { c.Protocols = []string{"http"} })
@@ -54,7 +54,7 @@ func TestHeadsWithHostileInput(t *testing.T) {
 		}
 	}
 	if exists(ran) {
-		t.Error("a URL has run a command")
+		t.Error("a URL caused a command to run")
 	}
 	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) { // the old protocol, with an oversized ref list
 		if r.URL.Query().Get("service") == "" {
@@ -76,7 +76,7 @@ func TestHeadsWithHostileInput(t *testing.T) {
 	}
 	stderr := &truncatingBuffer{limit: 100} // git's error output is limited too
 	if _, err := io.Copy(stderr, strings.NewReader(strings.Repeat("x", 1000))); err != nil || len(stderr.String()) != 100 {
-		t.Errorf("kept are %d bytes, %v", len(stderr.String()), err)
+		t.Errorf("buffer kept %d bytes, %v; want 100", len(stderr.String()), err)
 	}
 }
 
@@ -112,9 +112,9 @@ func TestHeadsIgnoresLocalRepository(t *testing.T) {
 	t.Chdir(dir)
 	got, err := s.Heads(t.Context(), "file://"+o.dir)
 	if err != nil || len(got) != 1 || got[0].SHA != sha {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Heads = %v, %v", got, err)
 	}
 	if left, err := os.ReadDir(s.git.home); err != nil || len(left) != 0 {
-		t.Errorf("git has left %v, %v", left, err)
+		t.Errorf("git left files in its HOME: %v, %v", left, err)
 	}
 }

@@ -68,7 +68,7 @@ func TestCheckoutRunsNoCommands(t *testing.T) {
 	}
 	triggered, err := os.ReadDir(canaries)
 	if err != nil || len(triggered) < 2 {
-		t.Fatalf("a careless clone sprang only %v (%v): this test shows nothing", triggered, err)
+		t.Fatalf("the control clone triggered only %v (%v), so the test proves nothing", triggered, err)
 	}
 	for _, e := range triggered {
 		if err := os.Remove(filepath.Join(canaries, e.Name())); err != nil {
@@ -79,7 +79,7 @@ func TestCheckoutRunsNoCommands(t *testing.T) {
 	s := open(t, func(c *Config) { c.Env = env })
 	dir := newWorkspace(t, s, o.commitAt(sha, "refs/heads/main"), pipeline.Clone{Submodules: true})
 	if triggered, err := os.ReadDir(canaries); err != nil || len(triggered) > 0 {
-		t.Errorf("these ran: %v (%v)", triggered, err)
+		t.Errorf("triggered canaries: %v (%v)", triggered, err)
 	}
 	for path, text := range hostileFiles {
 		for _, base := range []string{dir, filepath.Join(dir, "lib")} {
@@ -103,11 +103,11 @@ func TestLFSRejectsOtherHosts(t *testing.T) {
 	s := open(t)
 	const url = "http://169.254.169.254/latest"
 	for name, tree := range map[string]files{
-		"a setting":            {".lfsconfig": "[lfs]\n\turl = " + url + "\n"},
-		"of a remote":          {".lfsconfig": "[remote \"origin\"]\n\tlfsurl = " + url + "\n"},
-		"another file":         {".lfsconfig": "[include]\n\tpath = x/c\n", "x/c": "[lfs]\n\turl = " + url + "\n"},
-		"a value of two lines": {".lfsconfig": "[lfs]\n\tfetchinclude = \"a\\nlfs.url=" + url + "\"\n"},
-		"a link's text":        {".lfsconfig": "-> [lfs]url=" + url},
+		"lfs.url":              {".lfsconfig": "[lfs]\n\turl = " + url + "\n"},
+		"remote lfsurl":        {".lfsconfig": "[remote \"origin\"]\n\tlfsurl = " + url + "\n"},
+		"included file":        {".lfsconfig": "[include]\n\tpath = x/c\n", "x/c": "[lfs]\n\turl = " + url + "\n"},
+		"multi-line value":     {".lfsconfig": "[lfs]\n\tfetchinclude = \"a\\nlfs.url=" + url + "\"\n"},
+		"symbolic link target": {".lfsconfig": "-> [lfs]url=" + url},
 	} {
 		c := o.commitAt(o.commit("refs/heads/main", tree), "refs/heads/main")
 		ensure(t, s, c)
@@ -159,7 +159,7 @@ func TestNoWritesThroughSymlinks(t *testing.T) {
 	s := open(t)
 	dir := newWorkspace(t, s, o.commitAt(good, "refs/heads/main"), defaultClone)
 	if target, err := os.Readlink(filepath.Join(dir, "out")); err != nil || target != outside {
-		t.Errorf("an honest link became %q (%v)", target, err)
+		t.Errorf("harmless link points to %q (%v)", target, err)
 	}
 
 	// A tree in which one name is both a link and a directory.
@@ -184,10 +184,10 @@ func TestMaliciousGitmodules(t *testing.T) {
 	o := newOrigin(t)
 	s := open(t)
 	for name, text := range map[string]string{
-		"name that leaves":  "[submodule \"../../x\"]\n\tpath = lib\n\turl = ../lib.git\n",
-		"option for a URL":  "[submodule \"x\"]\n\tpath = lib\n\turl = --upload-pack=touch\n",
-		"option for a path": "[submodule \"x\"]\n\tpath = --x\n\turl = ../lib.git\n",
-		"command":           "[submodule \"x\"]\n\tpath = lib\n\turl = ../lib.git\n\tupdate = !touch canary\n",
+		"path traversal in name": "[submodule \"../../x\"]\n\tpath = lib\n\turl = ../lib.git\n",
+		"option as URL":          "[submodule \"x\"]\n\tpath = lib\n\turl = --upload-pack=touch\n",
+		"option as path":         "[submodule \"x\"]\n\tpath = --x\n\turl = ../lib.git\n",
+		"command":                "[submodule \"x\"]\n\tpath = lib\n\turl = ../lib.git\n\tupdate = !touch canary\n",
 	} {
 		sha := o.commit("refs/heads/main", files{".gitmodules": text})
 		if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/main")); !errors.Is(err, ErrCorrupt) {
@@ -242,6 +242,6 @@ func TestServerOutputIsSanitized(t *testing.T) {
 	}
 	long := &truncatingBuffer{limit: 10}
 	if n, err := long.Write([]byte(strings.Repeat("x", 100))); n != 100 || err != nil || len(long.String()) != 10 {
-		t.Errorf("an endless talk: %d, %v, kept %d", n, err, len(long.String()))
+		t.Errorf("oversized write = %d, %v; kept %d bytes", n, err, len(long.String()))
 	}
 }

@@ -54,7 +54,7 @@ func TestEachPushHasItsOwnTags(t *testing.T) {
 
 	first.Bundle = strings.Repeat("ab", 32)
 	if _, warning := job(t, s, first, 1, defaultClone); warning == nil {
-		t.Error("the bundle is gone, but there is no warning about the tags")
+		t.Error("the bundle is missing, but there is no warning about the tags")
 	}
 }
 
@@ -111,8 +111,8 @@ func TestPushWithSubmodules(t *testing.T) {
 	}
 
 	for name, c := range map[string]fsm.Commit{
-		"no pipeline file asks for it": pushFrom(t, bundles, dev, withoutConfig),
-		"it is not checked out":        pushFrom(t, bundles, cloneOf(t, o), ""),
+		"not requested by the pipeline file": pushFrom(t, bundles, dev, withoutConfig),
+		"not checked out":                    pushFrom(t, bundles, cloneOf(t, o), ""),
 	} {
 		ensure(t, s, c)
 		if err := s.Checkout(t.Context(), c, withSubmodules, t.TempDir()); !errors.Is(err, ErrNotFound) || !isPermanent(err) {

@@ -13,7 +13,7 @@ import (
 // pullLFS downloads the LFS files from the remote's server, or from the URL in the repository's .lfsconfig.
 func (w *workspace) pullLFS(ctx context.Context) error {
 	if w.commit.CloneURL == "" {
-		return fmt.Errorf("clone.lfs: what was pushed has no server that its large files could be fetched from: %w", ErrForbidden)
+		return fmt.Errorf("clone.lfs: a commit from \"narwhal push\" has no server to fetch LFS files from: %w", ErrForbidden)
 	}
 	c := invocation{gitDir: w.gitDir(), workTree: w.dir, remote: &w.mirror.remote, config: [][2]string{
 		{"filter.lfs.clean", "git-lfs clean -- %f"},
@@ -39,7 +39,7 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 		return err
 	}
 	if !info.Mode().IsRegular() { // git-lfs would parse the target text of a dangling link
-		return fmt.Errorf("clone.lfs: .lfsconfig is no file: %w", ErrForbidden)
+		return fmt.Errorf("clone.lfs: .lfsconfig is not a regular file: %w", ErrForbidden)
 	}
 	var out bytes.Buffer
 	c.stdout = &out
@@ -57,10 +57,10 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 		}
 		r, err := parseRemote(url, w.mirrors.cfg.Protocols)
 		if err != nil {
-			return fmt.Errorf("clone.lfs: %s of .lfsconfig: %w", key, err)
+			return fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
 		}
 		if r.host != w.mirror.remote.host {
-			return fmt.Errorf("clone.lfs: %s of .lfsconfig: its host %q is not the repository's: %w", key, r.host, ErrForbidden)
+			return fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key, r.host, ErrForbidden)
 		}
 	}
 	return nil

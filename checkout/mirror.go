@@ -81,7 +81,7 @@ func (s *Mirrors) mirrorFor(c fsm.Commit) (*mirror, error) {
 		host, path = r.host, r.path
 	} else {
 		if !digestPattern.MatchString(c.Bundle) {
-			return nil, fmt.Errorf("bundle %q: want a SHA-256: %w", c.Bundle, ErrInvalid)
+			return nil, fmt.Errorf("bundle digest %q is %w: want a SHA-256 hash", c.Bundle, ErrInvalid)
 		}
 		l.Source = "push:" + c.Repo
 	}
@@ -122,12 +122,12 @@ func (s *Mirrors) scan() error {
 			}
 			// An interrupted fetch may have left a large temporary pack.
 			if err := m.clearLeftovers(); err != nil {
-				s.log.Warn("clean mirror", "repo", l.Repo, "error", err)
+				s.log.Warn("cannot remove leftover files from mirror", "repo", l.Repo, "error", err)
 			}
 			s.mirrors[e.Name()] = m
 			continue
 		}
-		s.log.Warn("throw away half-made mirror", "dir", e.Name())
+		s.log.Warn("deleting incomplete mirror", "dir", e.Name())
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("open mirrors: %w", err)
 		}
@@ -265,7 +265,7 @@ func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("look up commit %s: %w", shortSHA(sha), err)
 	case o.kind != "commit":
-		return false, fmt.Errorf("%s is a %s and no commit: %w", shortSHA(sha), o.kind, ErrInvalid)
+		return false, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), o.kind, ErrInvalid)
 	}
 	return true, nil
 }

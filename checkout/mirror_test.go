@@ -34,7 +34,7 @@ func TestOneProcessOwnsTheDirectory(t *testing.T) { // not parallel: a starting 
 		t.Fatal(err)
 	}
 	if _, err := Open(Config{Dir: "relative"}, log); err == nil {
-		t.Error("a relative directory was taken")
+		t.Error("Open accepted a relative directory")
 	}
 }
 
@@ -51,7 +51,7 @@ func TestClosedMirrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Ensure(context.Background(), o.commitAt(sha, "refs/heads/main")); err == nil {
-		t.Error("closed mirrors answer")
+		t.Error("Ensure succeeded after Close")
 	}
 }
 
@@ -101,18 +101,18 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a starting git process
 	}()
 	for _, name := range []string{".new-123", "h-x.git", "h-y.git", filepath.Base(broken)} {
 		if exists(filepath.Join(cfg.Dir, name)) {
-			t.Errorf("%s was kept", name)
+			t.Errorf("%s was not removed", name)
 		}
 	}
 	if got := s.Have(); !slices.Equal(got, []string{"acme/api"}) {
-		t.Errorf("Have gives %v", got)
+		t.Errorf("Have() = %v", got)
 	}
 	next := o.commit("refs/heads/main", files{"a": "2"})
 	ensure(t, s, o.commitAt(next, "refs/heads/main"))
 	ensure(t, s, other.commitAt(otherSHA, "refs/heads/main"))
 	for _, name := range leftovers {
 		if exists(filepath.Join(dir, name)) {
-			t.Errorf("%s was kept", name)
+			t.Errorf("%s was not removed", name)
 		}
 	}
 	if got := gitIn(t, dir, nil, "--git-dir="+dir, "rev-parse", "refs/heads/tmp_branch"); got != sha {
@@ -170,10 +170,10 @@ func TestReadFile(t *testing.T) {
 		}
 	}
 	if _, err := s.ReadFile(context.Background(), c, "huge"); !errors.Is(err, errTooBig) {
-		t.Errorf("huge: want it refused, got %v", err)
+		t.Errorf("huge: want errTooBig, got %v", err)
 	}
 	if got, err := s.ReadFile(context.Background(), c, "narwhal.yml"); err != nil || string(got) != "jobs: []\n" {
-		t.Errorf("after a refusal: %q, %v", got, err)
+		t.Errorf("after an oversized file: %q, %v", got, err)
 	}
 
 	// A reader process that has died is replaced.
@@ -190,7 +190,7 @@ func TestReadFile(t *testing.T) {
 
 	absent := o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")
 	if _, err := s.ReadFile(context.Background(), absent, "narwhal.yml"); !errors.Is(err, ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("of a commit that is not here: want ErrNotFound alone, got %v", err)
+		t.Errorf("missing commit: want ErrNotFound and not fs.ErrNotExist, got %v", err)
 	}
 }
 
@@ -221,10 +221,10 @@ func TestReadersAreBounded(t *testing.T) {
 		return n
 	}
 	if n := running(); n != maxReaders {
-		t.Errorf("%d readers run, want %d", n, maxReaders)
+		t.Errorf("%d readers are running, want %d", n, maxReaders)
 	}
 	if first.reader != nil {
-		t.Error("the one that was used longest ago was kept")
+		t.Error("the least recently used reader was not stopped")
 	}
 	if ok, err := first.has(context.Background(), sha); !ok || err != nil {
 		t.Errorf("a mirror without a reader: %v, %v", ok, err)
@@ -232,7 +232,7 @@ func TestReadersAreBounded(t *testing.T) {
 	first.readMu.Lock()
 	first.resetIdleTimer(time.Nanosecond)
 	first.readMu.Unlock()
-	waitFor(t, "the idle reader ends", func() bool {
+	waitFor(t, "the idle reader to stop", func() bool {
 		first.readMu.Lock()
 		defer first.readMu.Unlock()
 		return first.reader == nil

@@ -245,7 +245,7 @@ func waitFor(t testing.TB, what string, done func() bool) {
 	for !done() {
 		select {
 		case <-end:
-			t.Fatalf("waited in vain: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		case <-tick.C:
 		}
 	}

@@ -60,7 +60,7 @@ func (m *mirror) plainTree(ctx context.Context, sha string) (all []plainFile, ok
 	return all, ok, err
 }
 
-var errIncomplete = errors.New("an object of the tree is not there")
+var errIncomplete = errors.New("an object of the tree is missing")
 
 type plainReader struct {
 	*reader
@@ -250,7 +250,7 @@ func (x *index) add(f plainFile, s fileStat) {
 	}
 	oid, err := hex.DecodeString(f.oid)
 	if err != nil {
-		panic("checkout: an object ID that was made from bytes is none: " + f.oid)
+		panic("checkout: invalid object ID: " + f.oid)
 	}
 	x.b = append(x.b, oid...)
 	x.b = binary.BigEndian.AppendUint16(x.b, uint16(min(len(f.path), 0xfff)))

@@ -100,15 +100,15 @@ func TestNotPlain(t *testing.T) {
 		many[fmt.Sprintf("d%d/f%d", i%7, i)] = "x"
 	}
 	for name, tree := range map[string]files{
-		"attributes":         {".gitattributes": "*.txt text eol=crlf\n", "a.txt": "one\ntwo\n"},
-		"attributes below":   {"d/.gitattributes": "*.txt text eol=crlf\n", "d/a.txt": "one\ntwo\n"},
-		"attributes folded":  {".GitAttributes": "*.txt text eol=crlf\n", "d/a.txt": "one\n"},
-		"symbolic link":      {"a": "1", "link": "-> a"},
-		"space":              {"a b": "1"},
-		"not ASCII":          {"ä": "1"},
-		"backslash":          {`a\b`: "1"},
-		"too many files":     many,
-		"too large together": {"a": big[:maxPlainBytes/2], "b": big[maxPlainBytes/2:]},
+		"attributes":           {".gitattributes": "*.txt text eol=crlf\n", "a.txt": "one\ntwo\n"},
+		"attributes below":     {"d/.gitattributes": "*.txt text eol=crlf\n", "d/a.txt": "one\ntwo\n"},
+		"attributes folded":    {".GitAttributes": "*.txt text eol=crlf\n", "d/a.txt": "one\n"},
+		"symbolic link":        {"a": "1", "link": "-> a"},
+		"space":                {"a b": "1"},
+		"not ASCII":            {"ä": "1"},
+		"backslash":            {`a\b`: "1"},
+		"too many files":       many,
+		"total size too large": {"a": big[:maxPlainBytes/2], "b": big[maxPlainBytes/2:]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

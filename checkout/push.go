@@ -86,7 +86,7 @@ func (m *mirror) importAll(ctx context.Context, batch []*fetchRequest) {
 
 func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 	if m.bundles == nil {
-		return fmt.Errorf("this node keeps no bundles: %w", ErrForbidden)
+		return fmt.Errorf("pushed bundles are %w", ErrForbidden)
 	}
 	path, err := m.bundles.Path(ctx, c.Bundle, c.Holders)
 	if err != nil {
@@ -105,7 +105,7 @@ func (m *mirror) importOne(ctx context.Context, c fsm.Commit) (err error) {
 		return fmt.Errorf("%w: %w", err, ErrCorrupt)
 	}
 	if header.Hash != m.Hash {
-		return fmt.Errorf("its objects are %s: %w", header.Hash, ErrInvalid)
+		return fmt.Errorf("the bundle's object format %s does not match the commit: %w", header.Hash, ErrInvalid)
 	}
 	histories, all, err := m.resolveHistories(ctx, header)
 	for key := range histories {
@@ -151,7 +151,7 @@ func (m *mirror) resolveHistories(ctx context.Context, header bundle.Header) (hi
 func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Header, pack io.Reader) error {
 	for _, need := range header.Needs {
 		if ok, err := m.has(ctx, need); err != nil || !ok {
-			return fmt.Errorf("it needs commit %s, which is not here: %w", shortSHA(need), cmp.Or(err, errNoPrerequisite))
+			return fmt.Errorf("the bundle requires commit %s: %w", shortSHA(need), cmp.Or(err, errNoPrerequisite))
 		}
 	}
 	var commits, shallow []string
@@ -163,7 +163,7 @@ func (m *mirror) importPack(ctx context.Context, c fsm.Commit, header bundle.Hea
 	}
 	for _, sha := range commits {
 		if ok, err := m.has(ctx, sha); err != nil || !ok {
-			return fmt.Errorf("commit %s is not in it: %w", shortSHA(sha), cmp.Or(err, ErrNotFound))
+			return fmt.Errorf("look up commit %s in the bundle: %w", shortSHA(sha), cmp.Or(err, ErrNotFound))
 		}
 		if len(shallow) > 0 {
 			continue

@@ -65,13 +65,13 @@ func TestPushedBundle(t *testing.T) {
 	}
 	m := mirrorOf(t, s, c)
 	if filepath.Dir(m.dir) != s.cfg.Dir {
-		t.Errorf("a repository's name chose the folder %s", m.dir)
+		t.Errorf("the repository name moved the mirror to %s", m.dir)
 	}
 	if got := gitIn(t, m.dir, nil, "--git-dir="+m.dir, "rev-parse", "refs/narwhal/"+c.SHA); got != c.SHA {
-		t.Errorf("nothing keeps the commit: its ref is %q", got)
+		t.Errorf("ref for the pushed commit = %q", got)
 	}
 	if got := s.Have(); len(got) != 1 || got[0] != c.Repo {
-		t.Errorf("Have gives %v", got)
+		t.Errorf("Have() = %v", got)
 	}
 }
 
@@ -89,12 +89,12 @@ func TestBundleBuildsOnAnother(t *testing.T) {
 	thin.SHA, thin.Bundle = second, bundles.put(t, o.bundle("refs/heads/main", "^"+first))
 	err := s.Ensure(context.Background(), thin)
 	if !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), shortSHA(first)) {
-		t.Errorf("without what it needs: want ErrNotFound and its name, got %v", err)
+		t.Errorf("missing prerequisite: want ErrNotFound that names it, got %v", err)
 	}
 	ensure(t, s, whole)
 	dir := newWorkspace(t, s, thin, defaultClone)
 	if got := read(t, dir+"/a"); !strings.HasSuffix(got, "more\n") {
-		t.Error("the wrong file")
+		t.Error("file a lacks the change from the second bundle")
 	}
 	if got := stepGit(t, dir, "log", "--format=%H"); got != second+"\n"+first {
 		t.Errorf("history is %s", got)
@@ -125,15 +125,15 @@ func TestInvalidBundlesAreRejected(t *testing.T) {
 		data, sha string
 		want      error
 	}{
-		"a .gitmodules that attacks": {o.bundle("refs/heads/evil"), evil, ErrCorrupt},
-		"a tree with .git":           {o.bundle("refs/heads/dotgit"), dotGit, ErrCorrupt},
-		"a flipped bit":              {string(flipped), sha, ErrCorrupt},
-		"half of one":                {good[:len(good)/2+20], sha, ErrCorrupt},
-		"no bundle":                  {"hello", sha, ErrCorrupt},
-		"an empty file":              {"", sha, ErrCorrupt},
-		"a missing object":           {incomplete, hole, ErrCorrupt},
-		"another hash":               {other.bundle("refs/heads/main"), sha, ErrInvalid},
-		"another commit":             {o.bundle("refs/heads/main"), strings.Repeat("ab", 20), ErrNotFound},
+		"malicious .gitmodules": {o.bundle("refs/heads/evil"), evil, ErrCorrupt},
+		"a tree with .git":      {o.bundle("refs/heads/dotgit"), dotGit, ErrCorrupt},
+		"a flipped bit":         {string(flipped), sha, ErrCorrupt},
+		"truncated":             {good[:len(good)/2+20], sha, ErrCorrupt},
+		"not a bundle":          {"hello", sha, ErrCorrupt},
+		"an empty file":         {"", sha, ErrCorrupt},
+		"a missing object":      {incomplete, hole, ErrCorrupt},
+		"another hash":          {other.bundle("refs/heads/main"), sha, ErrInvalid},
+		"another commit":        {o.bundle("refs/heads/main"), strings.Repeat("ab", 20), ErrNotFound},
 	} {
 		commit := fsm.Commit{Repo: "acme/" + name, SHA: c.sha, Ref: "refs/heads/main", Bundle: bundles.put(t, c.data)}
 		if err := s.Ensure(context.Background(), commit); !errors.Is(err, c.want) {
@@ -141,12 +141,12 @@ func TestInvalidBundlesAreRejected(t *testing.T) {
 		}
 		left, err := filepath.Glob(filepath.Join(mirrorOf(t, s, commit).dir, "objects/pack/tmp_*"))
 		if err != nil || len(left) > 0 {
-			t.Errorf("%s: %v is left (%v)", name, left, err)
+			t.Errorf("%s: leftover files %v (%v)", name, left, err)
 		}
 	}
 	absent := fsm.Commit{Repo: "acme/api", SHA: sha, Bundle: strings.Repeat("ab", 32)}
 	if err := s.Ensure(context.Background(), absent); err == nil || !strings.Contains(err.Error(), "no such bundle") {
-		t.Errorf("a bundle that nobody has: %v", err)
+		t.Errorf("unknown bundle: %v", err)
 	}
 	none := open(t)
 	if err := none.Ensure(context.Background(), absent); !errors.Is(err, ErrForbidden) {
@@ -168,6 +168,6 @@ func TestToleratedDefectsInBundle(t *testing.T) {
 	}
 	ref := filepath.Join(mirrorOf(t, s, c).dir, "refs/narwhal", sha)
 	if data, err := os.ReadFile(ref); err != nil || !bytes.Equal(data, []byte(sha+"\n")) {
-		t.Errorf("its ref is %q (%v)", data, err)
+		t.Errorf("ref = %q (%v)", data, err)
 	}
 }

@@ -21,7 +21,7 @@ const (
 	readerTimeout     = 30 * time.Second
 )
 
-var errTooBig = fmt.Errorf("it is larger than %d MiB", maxObject>>20)
+var errTooBig = fmt.Errorf("larger than %d MiB", maxObject>>20)
 
 // reader is a long-lived `git cat-file`, so that looking up an object costs no fork. It is used
 // by one caller at a time. Git before 2.36 has no --batch-command and needs one process for each
@@ -104,7 +104,7 @@ func (r *reader) request(command string, names ...string) error {
 		b.WriteString(prefix + name + "\n")
 	}
 	if b.Len() > 60<<10 {
-		return fmt.Errorf("ask git cat-file: %d objects at once are too many", len(names))
+		return fmt.Errorf("git cat-file: request for %d objects is too large", len(names))
 	}
 	r.out = p.out
 	_, err := io.WriteString(p.in, b.String())
@@ -122,14 +122,14 @@ type object struct {
 func (r *reader) header() (object, error) {
 	line, err := r.out.ReadString('\n')
 	if err != nil {
-		return object{}, fmt.Errorf("git cat-file ended: %w", err)
+		return object{}, fmt.Errorf("read from git cat-file: %w", err)
 	}
 	line = strings.TrimSuffix(line, "\n")
 	for _, status := range []string{"symlink", "dangling", "loop", "notdir"} {
 		if n, found := strings.CutPrefix(line, status+" "); found {
 			if extra, err := strconv.ParseInt(n, 10, 64); err == nil {
 				if _, err := io.CopyN(io.Discard, r.out, extra+1); err != nil {
-					return object{}, fmt.Errorf("git cat-file ended: %w", err)
+					return object{}, fmt.Errorf("read from git cat-file: %w", err)
 				}
 				return object{}, fs.ErrNotExist
 			}
@@ -140,7 +140,7 @@ func (r *reader) header() (object, error) {
 	}
 	fields := strings.Fields(line)
 	if len(fields) != 3 {
-		return object{}, fmt.Errorf("git cat-file answered %q", line)
+		return object{}, fmt.Errorf("unexpected response from git cat-file: %q", line)
 	}
 	size, err := strconv.ParseInt(fields[2], 10, 64)
 	return object{fields[0], fields[1], size}, err
@@ -153,7 +153,7 @@ func (r *reader) body(size int64) ([]byte, error) {
 	}
 	data := make([]byte, size+1)
 	if _, err := io.ReadFull(r.out, data); err != nil {
-		return nil, fmt.Errorf("git cat-file ended: %w", err)
+		return nil, fmt.Errorf("read from git cat-file: %w", err)
 	}
 	return data[:size], nil
 }

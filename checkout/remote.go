@@ -49,17 +49,17 @@ func (r remote) hostname() string { return portSuffix.ReplaceAllString(strings.T
 // logged.
 func parseRemote(raw string, allowed []string) (remote, error) {
 	bad := func(reason string) (remote, error) {
-		return remote{}, fmt.Errorf("clone URL %q: %s: %w", redact(raw), reason, ErrInvalid)
+		return remote{}, fmt.Errorf("clone URL %q is %w: %s", redact(raw), reason, ErrInvalid)
 	}
 	switch {
 	case raw == "":
 		return bad("it is empty")
 	case len(raw) > 2048:
-		return remote{}, fmt.Errorf("clone URL of %d bytes: too long: %w", len(raw), ErrInvalid)
+		return remote{}, fmt.Errorf("clone URL is %[2]w: %[1]d bytes is too long", len(raw), ErrInvalid)
 	case raw[0] == '-':
 		return bad("it begins with a dash")
 	case hasControl(raw) || strings.ContainsAny(raw, " \\") || encodedCtl.MatchString(raw):
-		return bad("it has spaces, backslashes or control characters")
+		return bad("it contains spaces, backslashes or control characters")
 	}
 	r, reason := splitRemote(raw)
 	if reason != "" {
@@ -81,28 +81,28 @@ func splitRemote(raw string) (r remote, reason string) {
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Opaque != "" || u.Fragment != "" {
-		return r, "it is no URL"
+		return r, "it cannot be parsed"
 	}
 	r = remote{url: raw, scheme: scheme, host: u.Host, path: u.Path}
 	if u.User != nil {
 		if _, secret := u.User.Password(); secret || scheme != "ssh" {
-			return r, "credentials don't belong in a URL"
+			return r, "it contains credentials; use --git-credentials-file instead"
 		}
 		if !userPattern.MatchString(u.User.Username()) {
-			return r, "its user is not one"
+			return r, "the user name is malformed"
 		}
 	}
 	if scheme == "file" {
 		if u.Host != "" || !strings.HasPrefix(u.Path, "/") {
-			return r, "it is not file:///path"
+			return r, "a file URL must have the form file:///path"
 		}
 		return r, ""
 	}
 	if !hostPattern.MatchString(u.Host) {
-		return r, "its host is not one"
+		return r, "the host is malformed"
 	}
 	if strings.Trim(u.Path, "/") == "" || strings.HasPrefix(u.Path, "/-") {
-		return r, "it has no repository's path"
+		return r, "it has no valid repository path"
 	}
 	return r, ""
 }
@@ -141,14 +141,14 @@ func checkRef(ref string) error {
 		bad = bad || part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock")
 	}
 	if bad {
-		return fmt.Errorf("ref %q: %w", ref, ErrInvalid)
+		return fmt.Errorf("ref %q is %w", ref, ErrInvalid)
 	}
 	return nil
 }
 
 func checkSHA(sha string) error {
 	if !shaPattern.MatchString(sha) || strings.Trim(sha, "0") == "" {
-		return fmt.Errorf("commit %q: want 40 or 64 hexadecimal digits: %w", sha, ErrInvalid)
+		return fmt.Errorf("commit %q is %w: want 40 or 64 hexadecimal digits", sha, ErrInvalid)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func TestCloneURLs(t *testing.T) {
 			t.Errorf("%q was accepted as %+v (%v)", raw, r, err)
 		}
 		if err != nil && (strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "ter2@")) {
-			t.Errorf("%q: the error tells the secret: %v", raw, err)
+			t.Errorf("%q: the error contains the secret: %v", raw, err)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestGitRefusesProtocol(t *testing.T) {
 	}
 	err := m.git.run(context.Background(), invocation{gitDir: m.dir}, "fetch", "--end-of-options", "--upload-pack=touch "+canary, "main")
 	if err == nil {
-		t.Error("an option was taken for a URL")
+		t.Error("an option was accepted as a URL")
 	}
 	if exists(canary) {
 		t.Error("a command was run")
@@ -111,9 +111,9 @@ func TestHostileCommits(t *testing.T) {
 	good := fsm.Commit{Repo: "acme/api", CloneURL: "file:///nowhere", SHA: sha, Ref: "refs/heads/main"}
 	for name, change := range map[string]func(*fsm.Commit){
 		"short SHA": func(c *fsm.Commit) { c.SHA = "abc" }, "upper case": func(c *fsm.Commit) { c.SHA = strings.Repeat("A", 40) },
-		"option for a SHA": func(c *fsm.Commit) { c.SHA = "--output=/tmp/x" }, "SHA of zeros": func(c *fsm.Commit) { c.SHA = strings.Repeat("0", 40) },
-		"SHA and line": func(c *fsm.Commit) { c.SHA += "\n" }, "SHA of 41": func(c *fsm.Commit) { c.SHA += "a" },
-		"ref": func(c *fsm.Commit) { c.Ref = "refs/heads/../x" }, "option for a ref": func(c *fsm.Commit) { c.Ref = "--upload-pack=x" },
+		"option as SHA": func(c *fsm.Commit) { c.SHA = "--output=/tmp/x" }, "SHA of zeros": func(c *fsm.Commit) { c.SHA = strings.Repeat("0", 40) },
+		"SHA with newline": func(c *fsm.Commit) { c.SHA += "\n" }, "SHA of 41 digits": func(c *fsm.Commit) { c.SHA += "a" },
+		"ref": func(c *fsm.Commit) { c.Ref = "refs/heads/../x" }, "option as ref": func(c *fsm.Commit) { c.Ref = "--upload-pack=x" },
 		"URL":    func(c *fsm.Commit) { c.CloneURL = "ext::x" },
 		"bundle": func(c *fsm.Commit) { c.CloneURL, c.Bundle = "", "../../etc/passwd" },
 	} {
@@ -129,7 +129,7 @@ func TestHostileCommits(t *testing.T) {
 			}
 		}
 		if dir := s.ObjectsDir(c); dir != "" {
-			t.Errorf("%s: ObjectsDir gave %s", name, dir)
+			t.Errorf("%s: ObjectsDir = %s, want none", name, dir)
 		}
 	}
 	for _, path := range []string{"", ".", "/etc/passwd", "../x", "a/../b", "a//b", "a/", "a\nb", "a\x00b", "./a"} {
@@ -147,10 +147,10 @@ func TestMirrorNames(t *testing.T) {
 	} {
 		name := mirrorName(c.host, c.path, c.id)
 		if strings.ContainsAny(name, "/\x00\n ") || name[0] == '.' || !strings.HasSuffix(name, ".git") || len(name) > 200 {
-			t.Errorf("%+v makes folder %q", c, name)
+			t.Errorf("%+v: unsafe directory name %q", c, name)
 		}
 		if other, duplicate := seen[name]; duplicate {
-			t.Errorf("%s and %s share folder %s", other, c.id, name)
+			t.Errorf("%s and %s share the directory %s", other, c.id, name)
 		}
 		seen[name] = c.id
 	}

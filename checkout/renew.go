@@ -33,9 +33,9 @@ func (m *mirror) repair(ctx context.Context, c fsm.Commit) (retry bool) {
 	if m.readable(ctx, c.SHA) { // another caller has repaired it
 		return true
 	}
-	m.log.Warn("a mirror can't be read any more: the repository is fetched anew; look after the disk", "repo", m.Repo, "dir", m.dir)
+	m.log.Warn("mirror is corrupt; fetching the repository again (check the disk for errors)", "repo", m.Repo, "dir", m.dir)
 	if err := m.refetch(ctx, c); err != nil {
-		m.log.Warn("a mirror that can't be read is left as it is", "repo", m.Repo, "error", err)
+		m.log.Warn("cannot repair corrupt mirror", "repo", m.Repo, "error", err)
 		return false
 	}
 	return true
@@ -81,7 +81,7 @@ func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 	slices.SortStableFunc(entries, func(a, b os.DirEntry) int { return isIndex(a) - isIndex(b) })
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
-			return fmt.Errorf("take over a pack: %w", err)
+			return fmt.Errorf("move pack into mirror: %w", err)
 		}
 	}
 	m.stopReader() // it would keep using the packs that it has open

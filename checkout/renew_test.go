@@ -40,7 +40,7 @@ func corruptPacks(t *testing.T, m *mirror, oid string) {
 		changed++
 	}
 	if changed == 0 {
-		t.Fatalf("%s is in no pack", oid)
+		t.Fatalf("%s is not in any pack", oid)
 	}
 	m.stopReader() // it may have cached the intact data
 }
@@ -73,13 +73,13 @@ func TestCorruptMirrorIsRepaired(t *testing.T) {
 			}
 			dir := newWorkspace(t, s, c, defaultClone)
 			if got := read(t, filepath.Join(dir, "dir/b")); got != long+"2" {
-				t.Errorf("checked out are %d bytes", len(got))
+				t.Errorf("checked-out file has wrong contents (%d bytes)", len(got))
 			}
 			if got := gitIn(t, before, nil, "status", "--porcelain"); got != "" {
-				t.Errorf("a workspace of before has changed: %s", got)
+				t.Errorf("the earlier workspace has changed: %s", got)
 			}
 			if left, err := filepath.Glob(filepath.Join(s.cfg.Dir, ".new-*")); err != nil || len(left) > 0 {
-				t.Errorf("left behind are %v, %v", left, err)
+				t.Errorf("leftover directories: %v, %v", left, err)
 			}
 		})
 	}

@@ -59,12 +59,12 @@ func TestSubmodules(t *testing.T) {
 	}
 	config := read(t, dir+"/.git/config") + read(t, dir+"/.git/modules/vendor/lib/config")
 	if strings.Contains(config, "s3cret") || strings.Contains(config, "Authorization") {
-		t.Errorf("the credentials stayed in the workspace:\n%s", config)
+		t.Errorf("the workspace contains credentials:\n%s", config)
 	}
 
 	plain := newWorkspace(t, s, c, defaultClone)
 	if exists(plain + "/vendor/lib/l") {
-		t.Error("submodules came unasked")
+		t.Error("submodules were checked out without clone.submodules")
 	}
 }
 
@@ -73,7 +73,7 @@ func TestInvalidSubmodulesAreRejected(t *testing.T) {
 	root := t.TempDir()
 	server := serve(t, root, nil)
 	elsewhere := serve(t, root, func(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
-		t.Errorf("another host was asked for %s", r.URL)
+		t.Errorf("another host received a request for %s", r.URL)
 	})
 	lib := originAt(t, root, "lib.git", "sha1")
 	libSHA := lib.commit("refs/heads/main", files{"l": "lib"})
@@ -83,10 +83,10 @@ func TestInvalidSubmodulesAreRejected(t *testing.T) {
 		url  string
 		want error
 	}{
-		"another host":     {elsewhere.URL + "/lib.git", ErrForbidden},
-		"the file system":  {"file://" + lib.dir, ErrForbidden},
-		"credentials":      {"http://user:secret@127.0.0.1/lib.git", ErrInvalid},
-		"one that is gone": {server.URL + "/gone.git", ErrNotFound},
+		"another host":       {elsewhere.URL + "/lib.git", ErrForbidden},
+		"the file system":    {"file://" + lib.dir, ErrForbidden},
+		"credentials":        {"http://user:secret@127.0.0.1/lib.git", ErrInvalid},
+		"missing repository": {server.URL + "/gone.git", ErrNotFound},
 	}
 	commits := map[string]string{}
 	for name, c := range cases {
@@ -103,17 +103,17 @@ func TestInvalidSubmodulesAreRejected(t *testing.T) {
 			t.Errorf("%s: want %v, got %v", name, c.want, err)
 		}
 		if err != nil && strings.Contains(err.Error(), "user:secret") {
-			t.Errorf("%s: the error tells the secret: %v", name, err)
+			t.Errorf("%s: the error contains the secret: %v", name, err)
 		}
 		if exists(dir + "/lib/l") {
-			t.Errorf("%s: it was cloned", name)
+			t.Errorf("%s: the submodule was cloned", name)
 		}
 	}
 	text := "[submodule \"x\"]\n\tpath = ../lib\n\turl = ../lib.git\n"
 	c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": text}), "refs/heads/main")
 	c.CloneURL = server.URL + "/api.git"
 	if dir := newWorkspace(t, s, c, withSubmodules); exists(filepath.Join(filepath.Dir(dir), "lib")) {
-		t.Error("a submodule left the tree")
+		t.Error("a submodule was checked out outside the workspace")
 	}
 }
 
@@ -146,7 +146,7 @@ func TestSubmodulesNestTooDeep(t *testing.T) {
 		w = &workspace{parent: w, dir: dir}
 	}
 	if err := w.addSubmodules(context.Background()); err != nil {
-		t.Errorf("the deepest may have none: %v", err)
+		t.Errorf("maximum depth without further submodules: %v", err)
 	}
 	write(t, dir+"/.gitmodules", gitmodules("s", "../s.git"), 0o644)
 	if err := w.addSubmodules(context.Background()); !errors.Is(err, ErrForbidden) {

@@ -79,7 +79,7 @@ func TestSubmodulesFollowDepth(t *testing.T) {
 			t.Errorf("depth %d: git submodule status prints %q", depth, got)
 		}
 		if exists(moved + "/.git/modules/lib/objects/info/alternates") {
-			t.Error("the submodule borrows from a mirror that the container lacks")
+			t.Error("the submodule uses a mirror that is not mounted in the container")
 		}
 		stepGit(t, moved+"/lib", "fsck")
 	}

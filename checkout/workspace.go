@@ -230,7 +230,7 @@ func (m *mirror) parents(ctx context.Context, sha string) (parents []string, err
 		return nil, fmt.Errorf("read commit %s: %w", shortSHA(sha), err)
 	}
 	if kind != "commit" {
-		return nil, fmt.Errorf("%s is a %s and no commit: %w", shortSHA(sha), kind, ErrCorrupt)
+		return nil, fmt.Errorf("%s is a %s, not a commit: %w", shortSHA(sha), kind, ErrCorrupt)
 	}
 	for line := range bytes.Lines(data) {
 		if len(line) == 1 { // the message follows

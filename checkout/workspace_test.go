@@ -141,26 +141,26 @@ func TestDepth(t *testing.T) {
 			dir := newWorkspace(t, s, o.commitAt(c.sha, "refs/heads/"+c.branch), pipeline.Clone{Depth: depth})
 			clone := shallowClone(t, o, c.branch, depth)
 			if got, want := sortedLines(stepGit(t, dir, "log", "--format=%H %P")), sortedLines(stepGit(t, clone, "log", "--format=%H %P")); !slices.Equal(got, want) {
-				t.Errorf("%s, depth %d: history is\n%v, of a clone\n%v", c.branch, depth, got, want)
+				t.Errorf("%s, depth %d: history is\n%v, a clone has\n%v", c.branch, depth, got, want)
 			}
 			if c.branch == "main" && stepGit(t, dir, "rev-list", "--count", "HEAD") != fmt.Sprint(depth) {
-				t.Errorf("depth %d shows another number of commits", depth)
+				t.Errorf("depth %d: wrong number of commits", depth)
 			}
 			if got, want := shallowCommits(t, dir, root), shallowCommits(t, clone, root); !slices.Equal(got, want) {
-				t.Errorf("%s, depth %d: shallow is %v, of a clone %v", c.branch, depth, got, want)
+				t.Errorf("%s, depth %d: shallow is %v, a clone has %v", c.branch, depth, got, want)
 			}
 			if (len(shallowCommits(t, dir, root)) > 0) != exists(filepath.Join(dir, ".git/shallow")) {
-				t.Errorf("%s, depth %d: an empty file says that it is shallow", c.branch, depth)
+				t.Errorf("%s, depth %d: .git/shallow exists although no history is omitted", c.branch, depth)
 			}
 			refs := []string{"for-each-ref", "--format=%(refname)", "refs/remotes/origin/[a-z]*", "refs/tags/"}
 			if got, want := stepGit(t, dir, refs...), stepGit(t, clone, refs...); got != want {
-				t.Errorf("%s, depth %d: refs are %s, of a clone %s", c.branch, depth, got, want)
+				t.Errorf("%s, depth %d: refs are %s, a clone has %s", c.branch, depth, got, want)
 			}
 		}
 	}
 	tagged := newWorkspace(t, s, o.commitAt(last, "refs/tags/v1"), pipeline.Clone{Depth: 1})
 	if got := stepGit(t, tagged, "describe", "--exact-match"); got != "v1" {
-		t.Errorf("a tag's own build is of %q", got)
+		t.Errorf("git describe in a tag build = %q, want v1", got)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestCheckoutErrors(t *testing.T) {
 	for name, clone := range map[string]pipeline.Clone{"all": defaultClone, "depth": {Depth: 2}} {
 		missing := o.commitAt(strings.Repeat("ab", 20), "refs/heads/main")
 		if err := s.Checkout(context.Background(), missing, clone, t.TempDir()); err == nil || errors.Is(err, ErrTransport) {
-			t.Errorf("%s: a commit that is not here: %v", name, err)
+			t.Errorf("%s: missing commit: got %v, want an error other than ErrTransport", name, err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -198,7 +198,7 @@ func TestCheckoutErrors(t *testing.T) {
 		}
 	}
 	if err := s.Checkout(context.Background(), c, defaultClone, filepath.Join(t.TempDir(), "no", "such", "\x00")); err == nil {
-		t.Error("a folder that can't be")
+		t.Error("Checkout succeeded with an invalid directory name")
 	}
 }
 
@@ -212,6 +212,6 @@ func TestAttributes(t *testing.T) {
 		t.Errorf("x.bat is %q", got)
 	}
 	if got := read(t, dir+"/y.bin"); got != "version https://git-lfs\n" {
-		t.Errorf("y.bin is %q, want the pointer as it is", got)
+		t.Errorf("y.bin is %q, want the unmodified pointer", got)
 	}
 }

@@ -41,7 +41,7 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 	if _, err := gitversion.Find(); err != nil {
 		return Created{}, err
 	}
-	c := creation{dir: dir, scratch: scratch}
+	c := builder{dir: dir, scratch: scratch}
 	out, err := c.create(ctx, rev)
 	if err != nil {
 		return Created{}, fmt.Errorf("make bundle: %w", err)
@@ -50,7 +50,7 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 }
 
 // creation is a bundle that is being made.
-type creation struct {
+type builder struct {
 	dir        string // in the checkout; later its top
 	objects    string // the checkout's object directory
 	index      string // its index file
@@ -60,14 +60,14 @@ type creation struct {
 }
 
 // newObjects is the directory for the objects of uncommitted changes.
-func (c *creation) newObjects() string { return filepath.Join(c.scratch, "objects") }
+func (c *builder) newObjects() string { return filepath.Join(c.scratch, "objects") }
 
 // readEnv lets git read the objects of uncommitted changes, and the real history.
-func (c *creation) readEnv() []string {
-	return []string{borrow(c.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
+func (c *builder) readEnv() []string {
+	return []string{alternatesEnv(c.newObjects()), "GIT_NO_REPLACE_OBJECTS=1"}
 }
 
-func (c *creation) create(ctx context.Context, rev string) (out Created, err error) {
+func (c *builder) create(ctx context.Context, rev string) (out Created, err error) {
 	if err := c.locate(ctx); err != nil {
 		return out, err
 	}
@@ -104,7 +104,7 @@ func (c *creation) create(ctx context.Context, rev string) (out Created, err err
 }
 
 // locate finds the checkout's top directory and git's files.
-func (c *creation) locate(ctx context.Context) error {
+func (c *builder) locate(ctx context.Context) error {
 	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index", "--git-path", "shallow")
 	if err != nil {
 		return fmt.Errorf("%s is no git checkout: %w", c.dir, err)
@@ -131,7 +131,7 @@ func (c *creation) locate(ctx context.Context) error {
 }
 
 // resolve gives the commit that rev names; empty for a checkout without a commit.
-func (c *creation) resolve(ctx context.Context, rev string) (string, error) {
+func (c *builder) resolve(ctx context.Context, rev string) (string, error) {
 	if rev == "" {
 		sha, err := c.git(ctx, nil, "rev-parse", "--verify", "--quiet", "HEAD^{commit}")
 		var exit *exec.ExitError
@@ -149,8 +149,8 @@ func (c *creation) resolve(ctx context.Context, rev string) (string, error) {
 
 // snapshot returns head if the working tree equals it, else a new commit. The new objects and a
 // temporary index are written to scratch.
-func (c *creation) snapshot(ctx context.Context, head string) (string, error) {
-	env, err := c.ownIndex()
+func (c *builder) snapshot(ctx context.Context, head string) (string, error) {
+	env, err := c.tempIndex()
 	if err != nil {
 		return "", err
 	}
@@ -160,20 +160,20 @@ func (c *creation) snapshot(ctx context.Context, head string) (string, error) {
 	}
 	args := []string{"commit-tree", tree, "-m", "uncommitted changes"}
 	if head != "" {
-		same, err := c.git(ctx, nil, "rev-parse", "--verify", head+"^{tree}")
+		headTree, err := c.git(ctx, nil, "rev-parse", "--verify", head+"^{tree}")
 		if err != nil {
 			return "", err
 		}
-		if same == tree {
+		if headTree == tree {
 			return head, nil
 		}
 		args = append(args, "-p", head)
 	}
-	return c.git(ctx, append(env, c.identity(ctx)...), args...)
+	return c.git(ctx, append(env, c.fallbackIdentity(ctx)...), args...)
 }
 
 // writeTree stores the working tree, including uncommitted changes in submodules.
-func (c *creation) writeTree(ctx context.Context, env []string) (string, error) {
+func (c *builder) writeTree(ctx context.Context, env []string) (string, error) {
 	if _, err := c.git(ctx, env, "add", "--all", "--", ":/"); err != nil {
 		return "", err
 	}
@@ -181,7 +181,7 @@ func (c *creation) writeTree(ctx context.Context, env []string) (string, error) 
 	if err != nil || !c.submodules {
 		return tree, err
 	}
-	err = c.eachSubmodule(ctx, tree, func(sub *creation, path, pinned string) error {
+	err = c.eachSubmodule(ctx, tree, func(sub *builder, path, pinned string) error {
 		sha, err := sub.resolve(ctx, "")
 		if err == nil {
 			sha, err = sub.snapshot(ctx, sha)
@@ -198,7 +198,7 @@ func (c *creation) writeTree(ctx context.Context, env []string) (string, error) 
 }
 
 // ownIndex copies the checkout's index, so that only changed files are read.
-func (c *creation) ownIndex() (env []string, err error) {
+func (c *builder) tempIndex() (env []string, err error) {
 	dir, err := os.MkdirTemp(c.scratch, "index-")
 	if err != nil {
 		return nil, err
@@ -208,7 +208,7 @@ func (c *creation) ownIndex() (env []string, err error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) { // a checkout that nothing was added to has none
 		return nil, err
 	}
-	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + c.newObjects(), borrow(c.objects)}, nil
+	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + c.newObjects(), alternatesEnv(c.objects)}, nil
 }
 
 // copyFile copies the time too: git takes a file that is as old as the index for
@@ -230,12 +230,12 @@ func copyFile(to, from string) error {
 
 // borrow lets git read another object store. The quotes are for colons, which
 // part such folders from each other.
-func borrow(objects string) string {
+func alternatesEnv(objects string) string {
 	return `GIT_ALTERNATE_OBJECT_DIRECTORIES="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(objects) + `"`
 }
 
 // identity stands in where the developer has told git no name.
-func (c *creation) identity(ctx context.Context) (env []string) {
+func (c *builder) fallbackIdentity(ctx context.Context) (env []string) {
 	if _, err := c.git(ctx, nil, "var", "GIT_COMMITTER_IDENT"); err == nil {
 		return nil
 	}
@@ -245,7 +245,7 @@ func (c *creation) identity(ctx context.Context) (env []string) {
 	}
 }
 
-func (c *creation) describe(ctx context.Context, out *Created) error {
+func (c *builder) describe(ctx context.Context, out *Created) error {
 	text, err := c.git(ctx, c.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8", "--format=%s%n%an", out.SHA, "--")
 	if err != nil {
 		return err
@@ -266,15 +266,15 @@ func (c *creation) describe(ctx context.Context, out *Created) error {
 
 // git runs git as the developer would, with their settings, and gives what it
 // prints.
-func (c *creation) git(ctx context.Context, env []string, args ...string) (string, error) {
+func (c *builder) git(ctx context.Context, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = c.dir
-	cmd.Env = append(append(slices.DeleteFunc(cmd.Environ(), ofARepository), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0"), env...)
+	cmd.Env = append(append(slices.DeleteFunc(cmd.Environ(), isRepoVariable), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0"), env...)
 	cmd.WaitDelay = 5 * time.Second // of what git has started and left behind
-	var out, said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &said
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		if text := strings.TrimSpace(said.String()); text != "" {
+		if text := strings.TrimSpace(stderr.String()); text != "" {
 			return "", fmt.Errorf("git %s: %w: %s", args[0], err, text)
 		}
 		return "", fmt.Errorf("git %s: %w", args[0], err)
@@ -284,7 +284,7 @@ func (c *creation) git(ctx context.Context, env []string, args ...string) (strin
 
 // ofARepository finds the variables by which git hands its repository to a hook:
 // from there they would have us write into it.
-func ofARepository(variable string) bool {
+func isRepoVariable(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
 	return slices.Contains([]string{
 		"GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_PREFIX", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY",

@@ -24,11 +24,11 @@ func git(t *testing.T, dir string, args ...string) string {
 	cmd := exec.Command("git", args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GIT_CONFIG_NOSYSTEM=1", "GIT_CONFIG_GLOBAL=/dev/null", "LC_ALL=C")
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("git %v: %v: %s", args, err, said.String())
+		t.Fatalf("git %v: %v: %s", args, err, stderr.String())
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -61,7 +61,7 @@ func write(t *testing.T, dir, path, text string) {
 }
 
 // everything is what lies in dir: each path's mode and the sum of its bytes.
-func everything(t *testing.T, dir string) map[string]string {
+func snapshotDir(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -93,14 +93,14 @@ func create(t *testing.T, dir, rev string, untouched ...string) bundle.Created {
 	t.Helper()
 	var before []map[string]string
 	for _, u := range untouched {
-		before = append(before, everything(t, u))
+		before = append(before, snapshotDir(t, u))
 	}
-	made, err := bundle.Create(context.Background(), dir, rev, t.TempDir())
+	created, err := bundle.Create(context.Background(), dir, rev, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, u := range untouched {
-		if after := everything(t, u); !maps.Equal(before[i], after) {
+		if after := snapshotDir(t, u); !maps.Equal(before[i], after) {
 			for path := range after {
 				if before[i][path] != after[path] {
 					t.Errorf("Create changed %s", path)
@@ -109,28 +109,28 @@ func create(t *testing.T, dir, rev string, untouched ...string) bundle.Created {
 			t.Errorf("Create changed %s", u)
 		}
 	}
-	if info, err := os.Stat(made.Path); err != nil || info.Size() != made.Size || made.Size == 0 {
-		t.Errorf("%s is said to have %d bytes (%v)", made.Path, made.Size, err)
+	if info, err := os.Stat(created.Path); err != nil || info.Size() != created.Size || created.Size == 0 {
+		t.Errorf("%s is said to have %d bytes (%v)", created.Path, created.Size, err)
 	}
-	return made
+	return created
 }
 
 // unpack gives the files of the bundle's commit: "path text", sorted.
-func unpack(t *testing.T, made bundle.Created) (files []string) {
+func unpack(t *testing.T, created bundle.Created) (files []string) {
 	t.Helper()
-	f, err := os.Open(made.Path)
+	f, err := os.Open(created.Path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
 	header, _, err := bundle.ReadHeader(f)
-	if err != nil || len(header.Needs) > 0 || header.Refs["refs/heads/push"] != made.SHA {
-		t.Errorf("header is %+v (%v), want the commit %s and no needs", header, err, made.SHA)
+	if err != nil || len(header.Needs) > 0 || header.Refs["refs/heads/push"] != created.SHA {
+		t.Errorf("header is %+v (%v), want the commit %s and no needs", header, err, created.SHA)
 	}
 	dir := t.TempDir()
 	git(t, dir, "init", "--quiet", "--bare", "--template=", "--object-format="+header.Hash)
-	git(t, dir, "-c", "fetch.fsckObjects=true", "fetch", "--quiet", made.Path, "refs/heads/push:refs/heads/x")
-	for _, line := range strings.Split(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", made.SHA), "\n") {
+	git(t, dir, "-c", "fetch.fsckObjects=true", "fetch", "--quiet", created.Path, "refs/heads/push:refs/heads/x")
+	for _, line := range strings.Split(git(t, dir, "-c", "core.quotePath=false", "ls-tree", "-r", created.SHA), "\n") {
 		if entry, path, found := strings.Cut(line, "\t"); found {
 			files = append(files, path+" "+git(t, dir, "cat-file", "blob", strings.Fields(entry)[2]))
 		}
@@ -138,26 +138,26 @@ func unpack(t *testing.T, made bundle.Created) (files []string) {
 	return files
 }
 
-func want(t *testing.T, made bundle.Created, files ...string) {
+func checkFiles(t *testing.T, created bundle.Created, files ...string) {
 	t.Helper()
-	if got := unpack(t, made); !slices.Equal(got, files) {
+	if got := unpack(t, created); !slices.Equal(got, files) {
 		t.Errorf("the bundle has\n%q, want\n%q", got, files)
 	}
 }
 
-var clean = []string{".gitignore *.log", "a a", "b b", "dir/c c"}
+var cleanFiles = []string{".gitignore *.log", "a a", "b b", "dir/c c"}
 
 func TestCreateClean(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)
 	git(t, dir, "remote", "add", "origin", "git@example.org:acme/api.git")
 	write(t, dir, "x.log", "ignored")
-	made := create(t, dir, "", dir)
-	if made.SHA != git(t, dir, "rev-parse", "HEAD") || made.Dirty || made.Ref != "refs/heads/main" ||
-		made.Message != "first" || made.Author != "Ann" || made.Repo != "acme/api" {
-		t.Errorf("got %+v", made)
+	created := create(t, dir, "", dir)
+	if created.SHA != git(t, dir, "rev-parse", "HEAD") || created.Dirty || created.Ref != "refs/heads/main" ||
+		created.Message != "first" || created.Author != "Ann" || created.Repo != "acme/api" {
+		t.Errorf("got %+v", created)
 	}
-	want(t, made, clean...)
+	checkFiles(t, created, cleanFiles...)
 }
 
 func TestCreateRev(t *testing.T) {
@@ -169,15 +169,15 @@ func TestCreateRev(t *testing.T) {
 	git(t, dir, "commit", "--quiet", "--all", "--message", "second")
 	write(t, dir, "a", "dirty")
 	for _, rev := range []string{"HEAD~1", "v1", first[:10]} {
-		made := create(t, dir, rev, dir)
-		if made.SHA != first || made.Dirty || made.Message != "first" {
-			t.Errorf("%s: got %+v", rev, made)
+		created := create(t, dir, rev, dir)
+		if created.SHA != first || created.Dirty || created.Message != "first" {
+			t.Errorf("%s: got %+v", rev, created)
 		}
-		want(t, made, clean...)
+		checkFiles(t, created, cleanFiles...)
 	}
 	for _, rev := range []string{"nothing", "HEAD:a", "--all", "--output=x", "-h"} {
-		if made, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil || !strings.Contains(err.Error(), "names no commit") {
-			t.Errorf("%s: got %+v, %v", rev, made, err)
+		if created, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil || !strings.Contains(err.Error(), "names no commit") {
+			t.Errorf("%s: got %+v, %v", rev, created, err)
 		}
 	}
 }
@@ -201,11 +201,11 @@ func TestCreateDirty(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := git(t, dir, "status", "--porcelain")
-	made := create(t, filepath.Join(dir, "dir"), "", dir) // from a folder inside: all of it counts
-	if !made.Dirty || made.SHA == head || made.Ref != "refs/heads/main" || made.Author != "Ann" || made.Message != "uncommitted changes" {
-		t.Errorf("got %+v", made)
+	created := create(t, filepath.Join(dir, "dir"), "", dir) // from a folder inside: all of it counts
+	if !created.Dirty || created.SHA == head || created.Ref != "refs/heads/main" || created.Author != "Ann" || created.Message != "uncommitted changes" {
+		t.Errorf("got %+v", created)
 	}
-	want(t, made, ".gitignore *.log", "a as it lies", "dir/c c", "dir/deep/new new", "dir/ümlaut x u")
+	checkFiles(t, created, ".gitignore *.log", "a as it lies", "dir/c c", "dir/deep/new new", "dir/ümlaut x u")
 	if got := git(t, dir, "status", "--porcelain"); got != status {
 		t.Errorf("status was\n%s\nand is\n%s", status, got)
 	}
@@ -228,11 +228,11 @@ func TestCreateSeesARacyChange(t *testing.T) {
 	write(t, dir, "a", "A")
 	set("a")
 	set(".git/index")
-	made := create(t, dir, "", dir)
-	if !made.Dirty {
+	created := create(t, dir, "", dir)
+	if !created.Dirty {
 		t.Error("the change was overlooked")
 	}
-	want(t, made, ".gitignore *.log", "a A", "b b", "dir/c c")
+	checkFiles(t, created, ".gitignore *.log", "a A", "b b", "dir/c c")
 }
 
 func TestCreateUnborn(t *testing.T) {
@@ -240,11 +240,11 @@ func TestCreateUnborn(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "fresh")
 	git(t, ".", "init", "--quiet", "--template=", "--initial-branch=trunk", dir)
 	write(t, dir, "a", "a")
-	made := create(t, dir, "", dir)
-	if !made.Dirty || made.Ref != "refs/heads/trunk" || made.Repo != "fresh" {
-		t.Errorf("got %+v", made)
+	created := create(t, dir, "", dir)
+	if !created.Dirty || created.Ref != "refs/heads/trunk" || created.Repo != "fresh" {
+		t.Errorf("got %+v", created)
 	}
-	want(t, made, "a a")
+	checkFiles(t, created, "a a")
 }
 
 func TestCreateDetachedAndSHA256(t *testing.T) {
@@ -253,11 +253,11 @@ func TestCreateDetachedAndSHA256(t *testing.T) {
 	git(t, ".", "init", "--quiet", "--template=", "--initial-branch=main", "--object-format=sha256", dir)
 	checkoutAt(t, dir)
 	git(t, dir, "checkout", "--quiet", "--detach")
-	made := create(t, dir, "", dir)
-	if made.Ref != bundle.Detached || len(made.SHA) != 64 || made.Dirty {
-		t.Errorf("got %+v", made)
+	created := create(t, dir, "", dir)
+	if created.Ref != bundle.Detached || len(created.SHA) != 64 || created.Dirty {
+		t.Errorf("got %+v", created)
 	}
-	want(t, made, clean...)
+	checkFiles(t, created, cleanFiles...)
 }
 
 func TestCreateWorktree(t *testing.T) {
@@ -267,21 +267,21 @@ func TestCreateWorktree(t *testing.T) {
 	git(t, dir, "worktree", "add", "--quiet", "-b", "topic", tree)
 	write(t, tree, "b", "topic")
 	write(t, dir, "a", "not this one")
-	made := create(t, tree, "", dir, tree)
-	if !made.Dirty || made.Ref != "refs/heads/topic" {
-		t.Errorf("got %+v", made)
+	created := create(t, tree, "", dir, tree)
+	if !created.Dirty || created.Ref != "refs/heads/topic" {
+		t.Errorf("got %+v", created)
 	}
-	want(t, made, ".gitignore *.log", "a a", "b topic", "dir/c c")
+	checkFiles(t, created, ".gitignore *.log", "a a", "b topic", "dir/c c")
 }
 
 func TestCreateFromAPathWithColons(t *testing.T) {
 	t.Parallel()
 	dir := checkoutAt(t, filepath.Join(t.TempDir(), `a:b "c" \d`))
 	write(t, dir, "a", "A")
-	want(t, create(t, dir, "", dir), ".gitignore *.log", "a A", "b b", "dir/c c")
+	checkFiles(t, create(t, dir, "", dir), ".gitignore *.log", "a A", "b b", "dir/c c")
 }
 
-func TestCreateRefusals(t *testing.T) {
+func TestCreateErrors(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)
 	write(t, dir, "a", "2")
@@ -310,12 +310,12 @@ func TestCreateInAHook(t *testing.T) {
 	t.Setenv("GIT_WORK_TREE", other)
 	t.Setenv("GIT_INDEX_FILE", filepath.Join(other, ".git/index"))
 	t.Setenv("GIT_OBJECT_DIRECTORY", filepath.Join(other, ".git/objects"))
-	before := everything(t, other)
-	made, err := bundle.Create(context.Background(), dir, "", t.TempDir())
+	before := snapshotDir(t, other)
+	created, err := bundle.Create(context.Background(), dir, "", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if after := everything(t, other); !maps.Equal(before, after) {
+	if after := snapshotDir(t, other); !maps.Equal(before, after) {
 		t.Error("Create wrote into the repository of the hook")
 	}
 	for _, name := range []string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY"} {
@@ -323,7 +323,7 @@ func TestCreateInAHook(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want(t, made, ".gitignore *.log", "a A", "b b", "dir/c c")
+	checkFiles(t, created, ".gitignore *.log", "a A", "b b", "dir/c c")
 }
 
 // The API and the replicated log accept only a short line of valid UTF-8.

@@ -41,9 +41,9 @@ func ReadHeader(r io.Reader) (Header, io.Reader, error) {
 			return Header{}, nil, err
 		}
 		if line == "" {
-			return h, in, startsPack(in)
+			return h, in, checkPackMagic(in)
 		}
-		if err := h.read(line); err != nil {
+		if err := h.parseLine(line); err != nil {
 			return Header{}, nil, err
 		}
 	}
@@ -58,14 +58,14 @@ func headerLine(in *bufio.Reader) (string, error) {
 	return string(line[:len(line)-1]), nil
 }
 
-func startsPack(in *bufio.Reader) error {
+func checkPackMagic(in *bufio.Reader) error {
 	if magic, err := in.Peek(4); err != nil || string(magic) != "PACK" {
 		return fmt.Errorf("%w: it holds no pack", ErrNotBundle)
 	}
 	return nil
 }
 
-func (h *Header) read(line string) error {
+func (h *Header) parseLine(line string) error {
 	switch {
 	case line[0] == '@' && len(h.Refs)+len(h.Needs) > 0:
 		return fmt.Errorf("%w: %q comes too late in its header", ErrNotBundle, line)

@@ -11,7 +11,7 @@ import (
 )
 
 // notInNames matches the characters that the API rejects in a repository's name.
-var notInNames = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
+var invalidNameChars = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
 
 // repoName is the origin's path, such as acme/api, or else the name of the directory.
 func repoName(origin, dir string) string {
@@ -25,7 +25,7 @@ func repoName(origin, dir string) string {
 		parts = parts[max(0, len(parts)-2):]
 	}
 	for i, part := range parts {
-		parts[i] = notInNames.ReplaceAllString(part, "_")
+		parts[i] = invalidNameChars.ReplaceAllString(part, "_")
 		if i > 0 { // only the whole name must not begin with a dash
 			part = strings.TrimLeft(part, "-")
 		}

@@ -15,7 +15,7 @@ import (
 const maxRefs = 8_000
 
 // packing collects the contents of a bundle from a checkout and its submodules.
-type packing struct {
+type packContents struct {
 	refs    map[string]string // object IDs by name, without "refs/"
 	shallow []string
 	stores  []string // object directories
@@ -23,8 +23,8 @@ type packing struct {
 
 // pack writes the bundle from a temporary repository that borrows the objects. A bundle is made
 // from refs, and the checkout must not get any.
-func (c *creation) pack(ctx context.Context, sha, file string) error {
-	p := packing{refs: map[string]string{}, stores: []string{c.newObjects()}}
+func (c *builder) pack(ctx context.Context, sha, file string) error {
+	p := packContents{refs: map[string]string{}, stores: []string{c.newObjects()}}
 	if err := p.add(ctx, c, sha, ""); err != nil {
 		return err
 	}
@@ -32,9 +32,9 @@ func (c *creation) pack(ctx context.Context, sha, file string) error {
 	if err != nil {
 		return err
 	}
-	own, bare := filepath.Join(c.scratch, "git"), creation{dir: c.scratch}
+	gitDir, bare := filepath.Join(c.scratch, "git"), builder{dir: c.scratch}
 	env := []string{"GIT_DEFAULT_REF_FORMAT=files"} // for packed-refs
-	if _, err := bare.git(ctx, env, "init", "--quiet", "--bare", "--template=", "--object-format="+format, own); err != nil {
+	if _, err := bare.git(ctx, env, "init", "--quiet", "--bare", "--template=", "--object-format="+format, gitDir); err != nil {
 		return err
 	}
 	var refs []string
@@ -45,11 +45,11 @@ func (c *creation) pack(ctx context.Context, sha, file string) error {
 		if len(lines) == 0 {
 			continue
 		}
-		if err := os.WriteFile(filepath.Join(own, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(gitDir, name), []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 			return err
 		}
 	}
-	_, err = bare.git(ctx, nil, "--git-dir="+own, "bundle", "create", "--quiet", file, "--glob=refs/*")
+	_, err = bare.git(ctx, nil, "--git-dir="+gitDir, "bundle", "create", "--quiet", file, "--glob=refs/*")
 	if err != nil && c.isPartial(ctx) {
 		return fmt.Errorf("this is a partial clone that lacks part of its history; use a full or a shallow clone: %w", err)
 	}
@@ -57,13 +57,13 @@ func (c *creation) pack(ctx context.Context, sha, file string) error {
 }
 
 // isPartial reports whether the checkout was cloned with --filter.
-func (c *creation) isPartial(ctx context.Context) bool {
+func (c *builder) isPartial(ctx context.Context) bool {
 	_, err := c.git(ctx, nil, "config", "--get-regexp", `^remote\..*\.promisor$`, "true")
 	return err == nil
 }
 
 // add adds a commit of c with its tags and submodules. Its refs get the prefix.
-func (p *packing) add(ctx context.Context, c *creation, sha, prefix string) error {
+func (p *packContents) add(ctx context.Context, c *builder, sha, prefix string) error {
 	p.refs[prefix+headRef] = sha
 	p.stores = append(p.stores, c.objects)
 	boundary, err := c.shallowBoundary(ctx, sha)
@@ -84,7 +84,7 @@ func (p *packing) add(ctx context.Context, c *creation, sha, prefix string) erro
 			p.refs[prefix+tagRefs+name] = oid
 		}
 	}
-	return c.eachSubmodule(ctx, sha, func(sub *creation, _, pinned string) error {
+	return c.eachSubmodule(ctx, sha, func(sub *builder, _, pinned string) error {
 		if _, err := sub.git(ctx, sub.readEnv(), "cat-file", "-e", pinned); err != nil {
 			return nil //nolint:nilerr // a job that needs the submodule reports that it is missing
 		}
@@ -93,7 +93,7 @@ func (p *packing) add(ctx context.Context, c *creation, sha, prefix string) erro
 }
 
 // shallowBoundary returns the ancestors of sha whose parents a shallow clone lacks.
-func (c *creation) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
+func (c *builder) shallowBoundary(ctx context.Context, sha string) ([]string, error) {
 	data, err := os.ReadFile(c.shallow)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -110,7 +110,7 @@ func (c *creation) shallowBoundary(ctx context.Context, sha string) ([]string, e
 
 // mentionsSubmodules reports whether the pipeline file may ask for submodules. They can be large,
 // so they are not bundled otherwise. An empty sha stands for the working tree.
-func (c *creation) mentionsSubmodules(ctx context.Context, sha string) bool {
+func (c *builder) mentionsSubmodules(ctx context.Context, sha string) bool {
 	args := []string{"grep", "--quiet", "-e", "submodules", sha}
 	if sha == "" {
 		args = []string{"grep", "--quiet", "--untracked", "-e", "submodules"}
@@ -120,7 +120,7 @@ func (c *creation) mentionsSubmodules(ctx context.Context, sha string) bool {
 }
 
 // eachSubmodule calls visit for each submodule of a tree or commit that is checked out.
-func (c *creation) eachSubmodule(ctx context.Context, tree string, visit func(sub *creation, path, pinned string) error) error {
+func (c *builder) eachSubmodule(ctx context.Context, tree string, visit func(sub *builder, path, pinned string) error) error {
 	if !c.submodules {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (c *creation) eachSubmodule(ctx context.Context, tree string, visit func(su
 			continue
 		}
 		pinned, path, _ := strings.Cut(rest, "\t")
-		sub := &creation{dir: filepath.Join(c.dir, path), scratch: c.scratch, submodules: true}
+		sub := &builder{dir: filepath.Join(c.dir, path), scratch: c.scratch, submodules: true}
 		if _, err := os.Lstat(filepath.Join(sub.dir, ".git")); err != nil {
 			continue
 		}

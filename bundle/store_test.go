@@ -105,9 +105,9 @@ func TestPutOpenPath(t *testing.T) {
 }
 
 // broken gives some bytes, then an error.
-type broken struct{ io.Reader }
+type failingReader struct{ io.Reader }
 
-func (b broken) Read(p []byte) (int, error) {
+func (b failingReader) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	if errors.Is(err, io.EOF) {
 		err = errors.New("the line went dead")
@@ -115,13 +115,13 @@ func (b broken) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestPutThatFails(t *testing.T) {
+func TestPutErrors(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, bundle.Config{Dir: dir})
 	if _, _, err := s.Put(context.Background(), strings.NewReader("123456"), 5); !errors.Is(err, bundle.ErrTooLarge) {
 		t.Errorf("one byte over the limit: want ErrTooLarge, got %v", err)
 	}
-	if _, _, err := s.Put(context.Background(), broken{strings.NewReader("123")}, 5); err == nil || !strings.Contains(err.Error(), "line went dead") {
+	if _, _, err := s.Put(context.Background(), failingReader{strings.NewReader("123")}, 5); err == nil || !strings.Contains(err.Error(), "line went dead") {
 		t.Errorf("a broken reader: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -137,7 +137,7 @@ func TestPutThatFails(t *testing.T) {
 	}
 }
 
-func TestOpenThrowsLeftoversAway(t *testing.T) {
+func TestOpenRemovesPartialFiles(t *testing.T) {
 	dir := t.TempDir()
 	digest := put(t, open(t, bundle.Config{Dir: dir}), "kept")
 	if err := os.WriteFile(filepath.Join(dir, "new-123"), []byte("half"), 0o600); err != nil {
@@ -159,7 +159,7 @@ func (h holders) fetch(_ context.Context, node fsm.NodeID, _ string) (io.ReadClo
 	return h[node]()
 }
 
-func gives(data string) func() (io.ReadCloser, error) {
+func respondWith(data string) func() (io.ReadCloser, error) {
 	return func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(data)), nil }
 }
 
@@ -167,8 +167,8 @@ func TestNextHolderIsTried(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, bundle.Config{Dir: dir, Limit: 20, Fetch: holders{
 		"down":   func() (io.ReadCloser, error) { return nil, errors.New("it is down") },
-		"breaks": func() (io.ReadCloser, error) { return io.NopCloser(broken{strings.NewReader("right")}), nil },
-		"lies":   gives("another, whole"), "floods": gives(strings.Repeat("x", 21)), "holds": gives("right"),
+		"breaks": func() (io.ReadCloser, error) { return io.NopCloser(failingReader{strings.NewReader("right")}), nil },
+		"lies":   respondWith("another, whole"), "floods": respondWith(strings.Repeat("x", 21)), "holds": respondWith("right"),
 	}.fetch})
 	// What the liar gives is here already, under its own name: that one stays.
 	other := put(t, s, "another, whole")
@@ -194,7 +194,7 @@ func TestNextHolderIsTried(t *testing.T) {
 	}
 }
 
-func TestManyShareATransfer(t *testing.T) {
+func TestConcurrentCallersShareATransfer(t *testing.T) {
 	const callers = 10
 	var transfers atomic.Int64
 	release := make(chan struct{})
@@ -255,7 +255,7 @@ func TestCanceledCaller(t *testing.T) {
 func TestEviction(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, bundle.Config{Dir: dir, Budget: 30})
-	age := func(digest string, by time.Duration) {
+	backdate := func(digest string, by time.Duration) {
 		then := time.Now().Add(-by)
 		if err := os.Chtimes(filepath.Join(dir, digest+".bundle"), then, then); err != nil {
 			t.Fatal(err)
@@ -268,11 +268,11 @@ func TestEviction(t *testing.T) {
 	if got := names(t, dir); len(got) != 5 {
 		t.Errorf("what was used within the hour was evicted: %v are left", got)
 	}
-	age(digests[0], 3*time.Hour)
-	age(digests[1], 5*time.Hour)
-	age(digests[2], 4*time.Hour)
-	age(digests[3], 2*time.Hour)
-	age(digests[4], 50*time.Minute)
+	backdate(digests[0], 3*time.Hour)
+	backdate(digests[1], 5*time.Hour)
+	backdate(digests[2], 4*time.Hour)
+	backdate(digests[3], 2*time.Hour)
+	backdate(digests[4], 50*time.Minute)
 	if r, _, err := s.Open(digests[1]); err != nil { // a use makes it young
 		t.Fatal(err)
 	} else {
@@ -336,7 +336,7 @@ func FuzzReadHeader(f *testing.F) {
 	})
 }
 
-func TestHeaderWithoutEnd(t *testing.T) {
+func TestHeaderTooLong(t *testing.T) {
 	line := strings.Repeat("ab", 20) + " refs/heads/main\n"
 	if _, _, err := bundle.ReadHeader(strings.NewReader("# v2 git bundle\n" + strings.Repeat(line, 20_000) + "\nPACK")); !errors.Is(err, bundle.ErrNotBundle) {
 		t.Errorf("want ErrNotBundle, got %v", err)

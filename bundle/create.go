@@ -16,27 +16,28 @@ import (
 	"github.com/codepr/narwhal/internal/oneline"
 )
 
-// Created is a bundle that was made from a checkout, and what it holds.
+// Created describes a bundle that Create has written.
 type Created struct {
-	Path    string // of the bundle's file
-	Root    string // of the checkout
+	Path    string // the bundle file
+	Root    string // the top directory of the checkout
 	Size    int64  // bytes
 	Repo    string // such as acme/api
 	SHA     string
 	Ref     string // the branch that is checked out
-	Message string // the commit's first line
+	Message string // the commit's subject line
 	Author  string
-	Dirty   bool // the commit is of changes that are not committed
+	Dirty   bool // the commit was created from uncommitted changes
 }
 
-// Detached is the ref of a push from a checkout that is on no branch.
+// Detached is the ref of a push from a checkout with a detached HEAD.
 const Detached = "refs/narwhal/detached"
 
-// Create makes a bundle in the folder scratch, which is empty and the caller's to
-// remove. It holds the commit rev of the checkout around dir. With an empty rev it
-// is what lies in the checkout: HEAD, or where files differ from it a new commit
-// on top, with all that .gitignore doesn't name. The bundle also has the tags in the
-// commit's history and, if the pipeline file mentions them, its submodules.
+// Create writes a bundle to scratch, an empty directory that the caller must remove. The bundle contains the commit
+// rev of the checkout that contains dir.
+//
+// If rev is empty, Create bundles the working tree: HEAD if the tree is clean, and otherwise a new commit on top of
+// HEAD with all files that are not ignored. The bundle also has the tags in the commit's history and, if the
+// pipeline file mentions them, its submodules.
 func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 	if _, err := gitversion.Find(); err != nil {
 		return Created{}, err
@@ -49,9 +50,9 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 	return out, nil
 }
 
-// creation is a bundle that is being made.
+// builder holds the state for creating one bundle.
 type builder struct {
-	dir        string // in the checkout; later its top
+	dir        string // a directory in the checkout; its top directory after locate
 	objects    string // the checkout's object directory
 	index      string // its index file
 	shallow    string // its list of shallow commits, which may not exist
@@ -130,7 +131,8 @@ func (c *builder) locate(ctx context.Context) error {
 	return nil
 }
 
-// resolve gives the commit that rev names; empty for a checkout without a commit.
+// resolve returns the commit that rev names, or HEAD if rev is empty. It returns "" for a repository without
+// commits.
 func (c *builder) resolve(ctx context.Context, rev string) (string, error) {
 	if rev == "" {
 		sha, err := c.git(ctx, nil, "rev-parse", "--verify", "--quiet", "HEAD^{commit}")
@@ -197,7 +199,8 @@ func (c *builder) writeTree(ctx context.Context, env []string) (string, error) {
 	return c.git(ctx, env, "write-tree")
 }
 
-// ownIndex copies the checkout's index, so that only changed files are read.
+// tempIndex copies the checkout's index, so that git reads only the changed files. It returns the environment that
+// selects the copy.
 func (c *builder) tempIndex() (env []string, err error) {
 	dir, err := os.MkdirTemp(c.scratch, "index-")
 	if err != nil {
@@ -205,14 +208,14 @@ func (c *builder) tempIndex() (env []string, err error) {
 	}
 	index := filepath.Join(dir, "index")
 	err = copyFile(index, c.index)
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // a checkout that nothing was added to has none
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // a new repository has no index
 		return nil, err
 	}
 	return []string{"GIT_INDEX_FILE=" + index, "GIT_OBJECT_DIRECTORY=" + c.newObjects(), alternatesEnv(c.objects)}, nil
 }
 
-// copyFile copies the time too: git takes a file that is as old as the index for
-// one that may have changed since, and looks into it.
+// copyFile also copies the modification time. Git rereads any file that is as new as the index, because the file may
+// have changed within the same clock tick.
 func copyFile(to, from string) error {
 	info, err := os.Stat(from)
 	if err != nil {
@@ -228,13 +231,13 @@ func copyFile(to, from string) error {
 	return os.Chtimes(to, info.ModTime(), info.ModTime())
 }
 
-// borrow lets git read another object store. The quotes are for colons, which
-// part such folders from each other.
+// alternatesEnv returns the variable that lets git read another object directory. The path is quoted because a colon
+// would be read as a list separator.
 func alternatesEnv(objects string) string {
 	return `GIT_ALTERNATE_OBJECT_DIRECTORIES="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(objects) + `"`
 }
 
-// identity stands in where the developer has told git no name.
+// fallbackIdentity returns an author and committer if the user has not configured any.
 func (c *builder) fallbackIdentity(ctx context.Context) (env []string) {
 	if _, err := c.git(ctx, nil, "var", "GIT_COMMITTER_IDENT"); err == nil {
 		return nil
@@ -258,19 +261,18 @@ func (c *builder) describe(ctx context.Context, out *Created) error {
 	}
 	origin, err := c.git(ctx, nil, "config", "--get", "remote.origin.url")
 	if err != nil {
-		origin = "" // it has none
+		origin = "" // there is no origin
 	}
 	out.Repo = repoName(origin, c.dir)
 	return nil
 }
 
-// git runs git as the developer would, with their settings, and gives what it
-// prints.
+// git runs git with the user's own configuration and returns its output.
 func (c *builder) git(ctx context.Context, env []string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = c.dir
 	cmd.Env = append(append(slices.DeleteFunc(cmd.Environ(), isRepoVariable), "LC_ALL=C", "GIT_OPTIONAL_LOCKS=0"), env...)
-	cmd.WaitDelay = 5 * time.Second // of what git has started and left behind
+	cmd.WaitDelay = 5 * time.Second // for child processes that outlive git
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
@@ -282,8 +284,8 @@ func (c *builder) git(ctx context.Context, env []string, args ...string) (string
 	return strings.TrimSuffix(out.String(), "\n"), nil
 }
 
-// ofARepository finds the variables by which git hands its repository to a hook:
-// from there they would have us write into it.
+// isRepoVariable reports whether variable is one of those that git sets to pass its repository to a hook. If they
+// were inherited, Create would write to that repository.
 func isRepoVariable(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
 	return slices.Contains([]string{

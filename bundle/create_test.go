@@ -18,7 +18,7 @@ import (
 	"github.com/codepr/narwhal/bundle"
 )
 
-// git runs git as the test's own person, without anyone's settings.
+// git runs git without user or system configuration.
 func git(t *testing.T, dir string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command("git", args...)
@@ -33,7 +33,7 @@ func git(t *testing.T, dir string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// checkoutAt makes a checkout with one commit of a, b, dir/c and a .gitignore.
+// checkoutAt creates a checkout with one commit that contains a, b, dir/c and .gitignore.
 func checkoutAt(t *testing.T, dir string) string {
 	t.Helper()
 	git(t, ".", "init", "--quiet", "--template=", "--initial-branch=main", dir)
@@ -60,7 +60,7 @@ func write(t *testing.T, dir, path, text string) {
 	}
 }
 
-// everything is what lies in dir: each path's mode and the sum of its bytes.
+// snapshotDir returns the mode and content hash of every path under dir.
 func snapshotDir(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -88,7 +88,7 @@ func snapshotDir(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// create makes a bundle and checks that nothing changed under the folders.
+// create creates a bundle and checks that the untouched directories were not modified.
 func create(t *testing.T, dir, rev string, untouched ...string) bundle.Created {
 	t.Helper()
 	var before []map[string]string
@@ -115,7 +115,7 @@ func create(t *testing.T, dir, rev string, untouched ...string) bundle.Created {
 	return created
 }
 
-// unpack gives the files of the bundle's commit: "path text", sorted.
+// unpack returns the files of the bundle's commit as sorted "path contents" strings.
 func unpack(t *testing.T, created bundle.Created) (files []string) {
 	t.Helper()
 	f, err := os.Open(created.Path)
@@ -188,7 +188,7 @@ func TestCreateDirty(t *testing.T) {
 	head := git(t, dir, "rev-parse", "HEAD")
 	write(t, dir, "a", "staged")
 	git(t, dir, "add", "a")
-	write(t, dir, "a", "as it lies") // differs from what is staged
+	write(t, dir, "a", "as it lies") // differs from the staged version
 	if err := os.Remove(filepath.Join(dir, "b")); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +201,7 @@ func TestCreateDirty(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := git(t, dir, "status", "--porcelain")
-	created := create(t, filepath.Join(dir, "dir"), "", dir) // from a folder inside: all of it counts
+	created := create(t, filepath.Join(dir, "dir"), "", dir) // from a subdirectory, the whole checkout is bundled
 	if !created.Dirty || created.SHA == head || created.Ref != "refs/heads/main" || created.Author != "Ann" || created.Message != "uncommitted changes" {
 		t.Errorf("got %+v", created)
 	}
@@ -211,7 +211,7 @@ func TestCreateDirty(t *testing.T) {
 	}
 }
 
-// A change right after `git add`, of the same length, within the clock's tick.
+// A file is changed within the same clock tick as `git add`, and its size stays the same.
 func TestCreateSeesARacyChange(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)
@@ -302,7 +302,7 @@ func TestCreateErrors(t *testing.T) {
 	}
 }
 
-// In a hook git's variables name a repository, which is not to be written to.
+// In a git hook, the environment points to a repository that Create must not modify.
 func TestCreateInAHook(t *testing.T) {
 	dir, other := checkout(t), checkout(t)
 	write(t, dir, "a", "A")
@@ -319,14 +319,14 @@ func TestCreateInAHook(t *testing.T) {
 		t.Error("Create wrote into the repository of the hook")
 	}
 	for _, name := range []string{"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY"} {
-		if err := os.Unsetenv(name); err != nil { // t.Setenv brings it back to what it was
+		if err := os.Unsetenv(name); err != nil { // t.Setenv restores it after the test
 			t.Fatal(err)
 		}
 	}
 	checkFiles(t, created, ".gitignore *.log", "a A", "b b", "dir/c c")
 }
 
-// The API and the replicated log accept only a short line of valid UTF-8.
+// The API and the Raft log accept only a short line of valid UTF-8.
 func TestCreateShortensTheMessage(t *testing.T) {
 	t.Parallel()
 	dir := checkout(t)

@@ -1,11 +1,12 @@
-// Package bundle owns what `narwhal push` brings: it makes git bundles out of a
-// developer's checkout (create.go, pack.go), reads their headers (header.go), and is a
-// node's store of them (store.go), which is a blob.Store.
+// Package bundle handles the git bundles that `narwhal push` uploads. It creates them from a developer's checkout
+// (create.go, pack.go), reads their headers (header.go), and stores them on a node in a blob.Store (store.go).
 //
-// Invariants: a bundle's name is the SHA-256 of its bytes, and none is handed out
-// under a name that its bytes don't have. One is in the store whole or not at
-// all. Creating one changes nothing in the checkout that it is made from: no
-// index, no object, no ref.
+// Invariants:
+//
+//   - A bundle's name is the SHA-256 of its bytes, and the store never returns a bundle whose bytes do not match its
+//     name.
+//   - A bundle is added to the store atomically.
+//   - Creating a bundle does not modify the checkout's index, objects or refs.
 //
 // Start reading at Store and Create.
 package bundle

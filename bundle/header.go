@@ -12,7 +12,7 @@ import (
 // ErrNotBundle is returned when a file is not a git bundle.
 var ErrNotBundle = errors.New("not a git bundle")
 
-// Header is what stands before a bundle's pack.
+// Header is the part of a bundle that precedes the pack.
 type Header struct {
 	Hash  string            // sha1 or sha256
 	Needs []string          // commits that the receiver must have
@@ -26,8 +26,8 @@ const (
 
 var oidPattern = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
 
-// ReadHeader reads a bundle of version 2 or 3 up to its pack, which the second
-// result goes on with. Bundles that leave objects out by a filter are refused.
+// ReadHeader reads the header of a version 2 or 3 bundle, and returns it with a reader for the pack. It rejects
+// filtered bundles, which omit objects.
 func ReadHeader(r io.Reader) (Header, io.Reader, error) {
 	in := bufio.NewReaderSize(r, maxHeaderLine)
 	h := Header{Hash: "sha1", Refs: map[string]string{}}

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// notInNames matches the characters that the API rejects in a repository's name.
+// invalidNameChars matches the characters that the API rejects in a repository's name.
 var invalidNameChars = regexp.MustCompile(`[^\pL\pM\pN_.+~@-]+`)
 
 // repoName is the origin's path, such as acme/api, or else the name of the directory.
@@ -36,8 +36,8 @@ func repoName(origin, dir string) string {
 	return strings.Join(parts, "/")
 }
 
-// originPath returns the path of a clone URL. whole is true if all of it names the repository, as
-// with GitLab's subgroups. Otherwise it may begin with the directory that the server lives in.
+// originPath returns the path of a clone URL. whole is true if all of it names the repository, as with GitLab's
+// subgroups. Otherwise it may begin with the server's base path.
 func originPath(origin string) (path string, whole bool) {
 	if u, err := url.Parse(origin); err == nil && u.Host != "" {
 		return u.Path, strings.Contains(u.Host, "gitlab") || u.Scheme == "ssh" && u.User.Username() == "git"

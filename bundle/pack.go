@@ -14,15 +14,15 @@ import (
 // maxRefs keeps a bundle's header below maxHeaderLines. The oldest tags are omitted beyond it.
 const maxRefs = 8_000
 
-// packing collects the contents of a bundle from a checkout and its submodules.
+// packContents collects the contents of a bundle from a checkout and its submodules.
 type packContents struct {
 	refs    map[string]string // object IDs by name, without "refs/"
 	shallow []string
 	stores  []string // object directories
 }
 
-// pack writes the bundle from a temporary repository that borrows the objects. A bundle is made
-// from refs, and the checkout must not get any.
+// pack writes the bundle from a temporary repository that uses the checkout's objects as alternates. Git creates a
+// bundle from refs, and no ref may be added to the checkout itself.
 func (c *builder) pack(ctx context.Context, sha, file string) error {
 	p := packContents{refs: map[string]string{}, stores: []string{c.newObjects()}}
 	if err := p.add(ctx, c, sha, ""); err != nil {

@@ -10,31 +10,31 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What the store's methods fail with.
+// Errors returned by Store.
 var (
-	// ErrNotFound is returned when the bundle is not here.
+	// ErrNotFound is returned when the bundle is not in the store.
 	ErrNotFound = blob.ErrNotFound
 	// ErrTooLarge is returned when a bundle is larger than its limit.
 	ErrTooLarge = blob.ErrTooLarge
 )
 
-// Config is what Open needs.
+// Config holds the settings for Open.
 type Config struct {
 	Dir string
-	// Budget is how many bytes are kept. Default: package blob's.
+	// Budget is the total size, in bytes, above which bundles are evicted. The default is that of blob.Config.
 	Budget int64
-	// Needed is package blob's.
+	// Needed returns the digests of the bundles that are still needed; see blob.Config.
 	Needed func() map[string]bool
-	// Limit is how many bytes one that is fetched may have. Default: package blob's.
+	// Limit is the maximum size of a fetched bundle, in bytes. The default is that of blob.Config.
 	Limit int64
 	// Fetch reads a bundle from a node that holds it.
 	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
 }
 
-// Store keeps bundles on this node's disk: blobs with a name of their own.
+// Store stores bundles on this node's disk, as blobs with the suffix ".bundle".
 type Store struct{ *blob.Store }
 
-// Open readies the folder and throws away what a crash left half written.
+// Open creates the directory if necessary and removes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget, Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
 	if err != nil {
@@ -43,16 +43,16 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	return &Store{s}, nil
 }
 
-// Open reads a bundle that is here, and tells its bytes.
+// Open opens a local bundle and returns its size.
 func (s *Store) Open(digest string) (io.ReadCloser, int64, error) {
 	f, size, err := s.Store.Open(digest)
 	if err != nil {
-		return nil, 0, err // f would be an interface that isn't nil
+		return nil, 0, err // returning f would yield a non-nil interface
 	}
 	return f, size, nil
 }
 
-// Path gives the bundle's file, from one of the holders where it is not here.
+// Path returns the bundle's local file. If necessary, it first fetches the bundle from one of the holders.
 func (s *Store) Path(ctx context.Context, digest string, holders []fsm.NodeID) (string, error) {
 	return s.Store.Path(ctx, fsm.Blob{Digest: digest, Holders: holders})
 }

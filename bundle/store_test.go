@@ -77,7 +77,7 @@ func TestPutOpenPath(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "folder")
 	s := open(t, bundle.Config{Dir: dir})
 	digest := put(t, s, "hello")
-	put(t, s, "hello") // again
+	put(t, s, "hello") // Put is idempotent
 	put(t, s, "")
 	r, size, err := s.Open(digest)
 	if err != nil || size != 5 {
@@ -104,7 +104,7 @@ func TestPutOpenPath(t *testing.T) {
 	}
 }
 
-// broken gives some bytes, then an error.
+// failingReader returns an error instead of io.EOF.
 type failingReader struct{ io.Reader }
 
 func (b failingReader) Read(p []byte) (int, error) {
@@ -152,7 +152,7 @@ func TestOpenRemovesPartialFiles(t *testing.T) {
 	}
 }
 
-// holders are nodes by what they answer.
+// holders maps each node to its response to a fetch.
 type holders map[fsm.NodeID]func() (io.ReadCloser, error)
 
 func (h holders) fetch(_ context.Context, node fsm.NodeID, _ string) (io.ReadCloser, error) {
@@ -170,7 +170,7 @@ func TestNextHolderIsTried(t *testing.T) {
 		"breaks": func() (io.ReadCloser, error) { return io.NopCloser(failingReader{strings.NewReader("right")}), nil },
 		"lies":   respondWith("another, whole"), "floods": respondWith(strings.Repeat("x", 21)), "holds": respondWith("right"),
 	}.fetch})
-	// What the liar gives is here already, under its own name: that one stays.
+	// One holder returns the wrong bytes. They match another stored bundle, which must not be deleted.
 	other := put(t, s, "another, whole")
 	path, err := s.Path(context.Background(), digestOf("right"), []fsm.NodeID{"down", "breaks", "lies", "floods", "holds"})
 	if err != nil || read(t, path) != "right" {
@@ -216,14 +216,14 @@ func TestConcurrentCallersShareATransfer(t *testing.T) {
 	for range callers {
 		<-started
 	}
-	close(release) // whoever comes later finds it here
+	close(release) // later callers find the bundle in the store
 	wg.Wait()
 	if n := transfers.Load(); n != 1 {
 		t.Errorf("%d transfers, want 1", n)
 	}
 }
 
-// The caller whose transfer others wait for gives up: one of them goes on.
+// If the caller that runs a shared transfer is canceled, a waiting caller takes over.
 func TestCanceledCaller(t *testing.T) {
 	arrived := make(chan struct{}, 2)
 	var first atomic.Bool
@@ -273,7 +273,7 @@ func TestEviction(t *testing.T) {
 	backdate(digests[2], 4*time.Hour)
 	backdate(digests[3], 2*time.Hour)
 	backdate(digests[4], 50*time.Minute)
-	if r, _, err := s.Open(digests[1]); err != nil { // a use makes it young
+	if r, _, err := s.Open(digests[1]); err != nil { // Open counts as a use
 		t.Fatal(err)
 	} else {
 		r.Close()
@@ -281,7 +281,7 @@ func TestEviction(t *testing.T) {
 	if _, err := s.Path(context.Background(), digests[2], nil); err != nil {
 		t.Fatal(err)
 	}
-	last := put(t, s, "0000000009") // 60 bytes: two are old enough to go, and one more would not do
+	last := put(t, s, "0000000009") // 60 bytes in total, but only two bundles are old enough to evict
 	want := []string{digests[1], digests[2], digests[4], last}
 	var got []string
 	for _, name := range names(t, dir) {

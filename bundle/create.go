@@ -45,7 +45,7 @@ func Create(ctx context.Context, dir, rev, scratch string) (Created, error) {
 	c := builder{dir: dir, scratch: scratch}
 	out, err := c.create(ctx, rev)
 	if err != nil {
-		return Created{}, fmt.Errorf("make bundle: %w", err)
+		return Created{}, fmt.Errorf("create bundle: %w", err)
 	}
 	return out, nil
 }
@@ -108,11 +108,11 @@ func (c *builder) create(ctx context.Context, rev string) (out Created, err erro
 func (c *builder) locate(ctx context.Context) error {
 	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index", "--git-path", "shallow")
 	if err != nil {
-		return fmt.Errorf("%s is no git checkout: %w", c.dir, err)
+		return fmt.Errorf("%s is not a git checkout: %w", c.dir, err)
 	}
 	lines := strings.Split(text, "\n")
 	if len(lines) != 4 {
-		return fmt.Errorf("git rev-parse answered %q", text)
+		return fmt.Errorf("unexpected output from git rev-parse: %q", text)
 	}
 	// Relative paths start at the physical directory in which git ran.
 	ranIn, err := filepath.Abs(c.dir)
@@ -144,7 +144,7 @@ func (c *builder) resolve(ctx context.Context, rev string) (string, error) {
 	}
 	sha, err := c.git(ctx, nil, "rev-parse", "--verify", "--quiet", "--end-of-options", rev+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("%q names no commit in this repository", rev)
+		return "", fmt.Errorf("%q is not a commit in this repository", rev)
 	}
 	return sha, nil
 }

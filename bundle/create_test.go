@@ -110,7 +110,7 @@ func create(t *testing.T, dir, rev string, untouched ...string) bundle.Created {
 		}
 	}
 	if info, err := os.Stat(created.Path); err != nil || info.Size() != created.Size || created.Size == 0 {
-		t.Errorf("%s is said to have %d bytes (%v)", created.Path, created.Size, err)
+		t.Errorf("%s does not have the reported size of %d bytes (%v)", created.Path, created.Size, err)
 	}
 	return created
 }
@@ -125,7 +125,7 @@ func unpack(t *testing.T, created bundle.Created) (files []string) {
 	defer f.Close()
 	header, _, err := bundle.ReadHeader(f)
 	if err != nil || len(header.Needs) > 0 || header.Refs["refs/heads/push"] != created.SHA {
-		t.Errorf("header is %+v (%v), want the commit %s and no needs", header, err, created.SHA)
+		t.Errorf("header is %+v (%v), want the commit %s and no prerequisites", header, err, created.SHA)
 	}
 	dir := t.TempDir()
 	git(t, dir, "init", "--quiet", "--bare", "--template=", "--object-format="+header.Hash)
@@ -176,7 +176,7 @@ func TestCreateRev(t *testing.T) {
 		checkFiles(t, created, cleanFiles...)
 	}
 	for _, rev := range []string{"nothing", "HEAD:a", "--all", "--output=x", "-h"} {
-		if created, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil || !strings.Contains(err.Error(), "names no commit") {
+		if created, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil || !strings.Contains(err.Error(), "is not a commit") {
 			t.Errorf("%s: got %+v, %v", rev, created, err)
 		}
 	}
@@ -188,7 +188,7 @@ func TestCreateDirty(t *testing.T) {
 	head := git(t, dir, "rev-parse", "HEAD")
 	write(t, dir, "a", "staged")
 	git(t, dir, "add", "a")
-	write(t, dir, "a", "as it lies") // differs from the staged version
+	write(t, dir, "a", "unstaged") // differs from the staged version
 	if err := os.Remove(filepath.Join(dir, "b")); err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestCreateDirty(t *testing.T) {
 	if !created.Dirty || created.SHA == head || created.Ref != "refs/heads/main" || created.Author != "Ann" || created.Message != "uncommitted changes" {
 		t.Errorf("got %+v", created)
 	}
-	checkFiles(t, created, ".gitignore *.log", "a as it lies", "dir/c c", "dir/deep/new new", "dir/ümlaut x u")
+	checkFiles(t, created, ".gitignore *.log", "a unstaged", "dir/c c", "dir/deep/new new", "dir/ümlaut x u")
 	if got := git(t, dir, "status", "--porcelain"); got != status {
 		t.Errorf("status was\n%s\nand is\n%s", status, got)
 	}
@@ -230,7 +230,7 @@ func TestCreateSeesARacyChange(t *testing.T) {
 	set(".git/index")
 	created := create(t, dir, "", dir)
 	if !created.Dirty {
-		t.Error("the change was overlooked")
+		t.Error("the change was not detected")
 	}
 	checkFiles(t, created, ".gitignore *.log", "a A", "b b", "dir/c c")
 }
@@ -292,13 +292,13 @@ func TestCreateErrors(t *testing.T) {
 	if _, err := bundle.Create(t.Context(), partial, "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "partial clone") {
 		t.Errorf("a partial clone: %v", err)
 	}
-	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "no git checkout") {
+	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "not a git checkout") {
 		t.Errorf("no checkout: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if _, err := bundle.Create(ctx, dir, "", t.TempDir()); err == nil {
-		t.Error("canceled: it went on")
+		t.Error("Create succeeded with a canceled context")
 	}
 }
 

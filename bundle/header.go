@@ -47,20 +47,20 @@ func ReadHeader(r io.Reader) (Header, io.Reader, error) {
 			return Header{}, nil, err
 		}
 	}
-	return Header{}, nil, fmt.Errorf("%w: its header has no end", ErrNotBundle)
+	return Header{}, nil, fmt.Errorf("%w: header is too long", ErrNotBundle)
 }
 
 func headerLine(in *bufio.Reader) (string, error) {
 	line, err := in.ReadSlice('\n')
 	if err != nil {
-		return "", fmt.Errorf("%w: its header breaks off", ErrNotBundle)
+		return "", fmt.Errorf("%w: header is truncated", ErrNotBundle)
 	}
 	return string(line[:len(line)-1]), nil
 }
 
 func checkPackMagic(in *bufio.Reader) error {
 	if magic, err := in.Peek(4); err != nil || string(magic) != "PACK" {
-		return fmt.Errorf("%w: it holds no pack", ErrNotBundle)
+		return fmt.Errorf("%w: no pack after the header", ErrNotBundle)
 	}
 	return nil
 }
@@ -68,24 +68,24 @@ func checkPackMagic(in *bufio.Reader) error {
 func (h *Header) parseLine(line string) error {
 	switch {
 	case line[0] == '@' && len(h.Refs)+len(h.Needs) > 0:
-		return fmt.Errorf("%w: %q comes too late in its header", ErrNotBundle, line)
+		return fmt.Errorf("%w: capability %q must come before the refs", ErrNotBundle, line)
 	case line == "@object-format=sha1":
 		return nil
 	case line == "@object-format=sha256":
 		h.Hash = "sha256"
 		return nil
 	case line[0] == '@':
-		return fmt.Errorf("%w that can be used here: %q", ErrNotBundle, line)
+		return fmt.Errorf("%w: unsupported capability %q", ErrNotBundle, line)
 	}
 	needed := line[0] == '-'
 	oid, name, _ := strings.Cut(strings.TrimPrefix(line, "-"), " ")
 	switch {
 	case !oidPattern.MatchString(oid) || (len(oid) == 64) != (h.Hash == "sha256"):
-		return fmt.Errorf("%w: bad line in its header", ErrNotBundle)
+		return fmt.Errorf("%w: malformed header line", ErrNotBundle)
 	case needed:
 		h.Needs = append(h.Needs, oid)
 	case name == "":
-		return fmt.Errorf("%w: a ref without a name", ErrNotBundle)
+		return fmt.Errorf("%w: ref without a name", ErrNotBundle)
 	default:
 		h.Refs[name] = oid
 	}

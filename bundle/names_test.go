@@ -17,7 +17,7 @@ func TestRepositoryNames(t *testing.T) {
 	}
 	for dir, want := range map[string]string{"/": "repository", "/x/-rf": "repository", "/x/a\nb": "repository", "/x/a b": "a_b", "/x/größe (2)": "größe_2_"} {
 		if got := repoName("", dir); got != want {
-			t.Errorf("folder %q: got %q, want %q", dir, got, want)
+			t.Errorf("directory %q: got %q, want %q", dir, got, want)
 		}
 	}
 }

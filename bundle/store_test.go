@@ -47,7 +47,7 @@ func put(t *testing.T, s *bundle.Store, data string) string {
 	t.Helper()
 	digest, size, err := s.Put(context.Background(), strings.NewReader(data), 1<<20)
 	if err != nil || size != int64(len(data)) || digest != digestOf(data) {
-		t.Fatalf("put gave %s, %d, %v; want %s, %d", digest, size, err, digestOf(data), len(data))
+		t.Fatalf("Put = %s, %d, %v; want %s, %d", digest, size, err, digestOf(data), len(data))
 	}
 	return digest
 }
@@ -100,7 +100,7 @@ func TestPutOpenPath(t *testing.T) {
 		}
 	}
 	if got := names(t, dir); len(got) != 2 {
-		t.Errorf("the folder holds %v", got)
+		t.Errorf("directory contains %v, want 2 files", got)
 	}
 }
 
@@ -110,7 +110,7 @@ type failingReader struct{ io.Reader }
 func (b failingReader) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	if errors.Is(err, io.EOF) {
-		err = errors.New("the line went dead")
+		err = errors.New("connection reset")
 	}
 	return n, err
 }
@@ -121,8 +121,8 @@ func TestPutErrors(t *testing.T) {
 	if _, _, err := s.Put(context.Background(), strings.NewReader("123456"), 5); !errors.Is(err, bundle.ErrTooLarge) {
 		t.Errorf("one byte over the limit: want ErrTooLarge, got %v", err)
 	}
-	if _, _, err := s.Put(context.Background(), failingReader{strings.NewReader("123")}, 5); err == nil || !strings.Contains(err.Error(), "line went dead") {
-		t.Errorf("a broken reader: %v", err)
+	if _, _, err := s.Put(context.Background(), failingReader{strings.NewReader("123")}, 5); err == nil || !strings.Contains(err.Error(), "connection reset") {
+		t.Errorf("failing reader: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -130,10 +130,10 @@ func TestPutErrors(t *testing.T) {
 		t.Errorf("want canceled, got %v", err)
 	}
 	if got := names(t, dir); len(got) > 0 {
-		t.Errorf("%v is left", got)
+		t.Errorf("leftover files: %v", got)
 	}
 	if _, _, err := s.Put(context.Background(), strings.NewReader("12345"), 5); err != nil {
-		t.Errorf("just the limit: %v", err)
+		t.Errorf("exactly at the limit: %v", err)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestOpenRemovesPartialFiles(t *testing.T) {
 	}
 	s := open(t, bundle.Config{Dir: dir})
 	if got := names(t, dir); !slices.Equal(got, []string{digest + ".bundle"}) {
-		t.Errorf("the folder holds %v", got)
+		t.Errorf("directory contains %v, want only the complete bundle", got)
 	}
 	if _, err := s.Path(context.Background(), digest, nil); err != nil {
 		t.Error(err)
@@ -174,13 +174,13 @@ func TestNextHolderIsTried(t *testing.T) {
 	other := put(t, s, "another, whole")
 	path, err := s.Path(context.Background(), digestOf("right"), []fsm.NodeID{"down", "breaks", "lies", "floods", "holds"})
 	if err != nil || read(t, path) != "right" {
-		t.Fatalf("%s, %v", path, err)
+		t.Fatalf("Path = %s, %v", path, err)
 	}
 	if got := names(t, dir); len(got) != 2 {
-		t.Errorf("the folder holds %v", got)
+		t.Errorf("directory contains %v, want 2 files", got)
 	}
 	if path, err := s.Path(context.Background(), other, nil); err != nil || read(t, path) != "another, whole" {
-		t.Errorf("a liar took a bundle from the store: %v", err)
+		t.Errorf("a holder's wrong response removed another bundle: %v", err)
 	}
 
 	_, err = s.Path(context.Background(), digestOf("nobody's"), []fsm.NodeID{"down", "lies", "floods"})
@@ -189,7 +189,7 @@ func TestNextHolderIsTried(t *testing.T) {
 	}
 	for _, want := range []string{"node down: it is down", "node lies: its bytes"} {
 		if err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%v doesn't say %q", err, want)
+			t.Errorf("error %v lacks %q", err, want)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestConcurrentCallersShareATransfer(t *testing.T) {
 		wg.Go(func() {
 			started <- struct{}{}
 			if path, err := s.Path(context.Background(), digestOf("data"), []fsm.NodeID{"n"}); err != nil || filepath.Base(path) != digestOf("data")+".bundle" {
-				t.Errorf("%s, %v", path, err)
+				t.Errorf("Path = %s, %v", path, err)
 			}
 		})
 	}
@@ -266,7 +266,7 @@ func TestEviction(t *testing.T) {
 		digests = append(digests, put(t, s, fmt.Sprintf("%010d", i)))
 	}
 	if got := names(t, dir); len(got) != 5 {
-		t.Errorf("what was used within the hour was evicted: %v are left", got)
+		t.Errorf("bundles used within the last hour were evicted; remaining: %v", got)
 	}
 	backdate(digests[0], 3*time.Hour)
 	backdate(digests[1], 5*time.Hour)
@@ -289,12 +289,12 @@ func TestEviction(t *testing.T) {
 	}
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		t.Errorf("left are %v, want %v", got, want)
+		t.Errorf("remaining bundles = %v, want %v", got, want)
 	}
 
 	small := open(t, bundle.Config{Dir: dir, Budget: 1})
 	if path, err := small.Path(context.Background(), put(t, small, "larger than the budget"), nil); err != nil {
-		t.Errorf("what was just put is gone: %s, %v", path, err)
+		t.Errorf("a new bundle was evicted immediately: %s, %v", path, err)
 	}
 }
 
@@ -325,7 +325,7 @@ func FuzzReadHeader(f *testing.F) {
 		}
 		for _, oid := range h.Needs {
 			if len(oid) != length || strings.Trim(oid, "0123456789abcdef") != "" {
-				t.Errorf("%s commit %q is needed", h.Hash, oid)
+				t.Errorf("%s header has the invalid prerequisite %q", h.Hash, oid)
 			}
 		}
 		pack, err := io.ReadAll(rest)

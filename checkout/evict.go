@@ -30,7 +30,7 @@ type IdleMirror struct {
 func (s *Mirrors) Idle(inUse []string) []IdleMirror {
 	var list []IdleMirror
 	for _, i := range s.evictionCandidates(inUse) {
-		list = append(list, i.Idle)
+		list = append(list, i.IdleMirror)
 	}
 	return list
 }
@@ -58,7 +58,7 @@ func (s *Mirrors) Evict(bytes int64, inUse []string) (freed int64, err error) {
 }
 
 type evictionCandidate struct {
-	Idle
+	IdleMirror
 	*mirror
 }
 

@@ -256,7 +256,7 @@ func (m *mirror) clearLeftovers() error {
 // has reports whether the commit is in the mirror.
 func (m *mirror) has(ctx context.Context, sha string) (bool, error) {
 	if _, err := os.Stat(filepath.Join(m.dir, "HEAD")); err != nil {
-		return false, nil //nolint:nilerr // no mirror, so no commit in it
+		return false, nil //nolint:nilerr // a missing mirror has no commits
 	}
 	o, err := m.info(ctx, sha)
 	switch {

@@ -3,7 +3,7 @@ package checkout
 import (
 	"bytes"
 	"context"
-	"crypto/sha1" //nolint:gosec // git's, as a checksum
+	"crypto/sha1" //nolint:gosec // git's index format requires SHA-1
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -261,6 +261,6 @@ func (x *index) add(f plainFile, s fileStat) {
 }
 
 func (x *index) bytes() []byte {
-	sum := sha1.Sum(x.b) //nolint:gosec // git's, as a checksum
+	sum := sha1.Sum(x.b) //nolint:gosec // git's index format requires SHA-1
 	return append(x.b, sum[:]...)
 }

@@ -160,7 +160,7 @@ func TestCanceledPlainCheckout(t *testing.T) {
 	ensure(t, s, c)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := s.Checkout(ctx, c, defaultClone, t.TempDir()); err != context.Canceled { //nolint:errorlint // that and nothing around it
+	if err := s.Checkout(ctx, c, defaultClone, t.TempDir()); err != context.Canceled { //nolint:errorlint // the error must not be wrapped
 		t.Errorf("checkout: %v", err)
 	}
 }

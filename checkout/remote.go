@@ -49,13 +49,13 @@ func (r remote) hostname() string { return portSuffix.ReplaceAllString(strings.T
 // logged.
 func parseRemote(raw string, allowed []string) (remote, error) {
 	bad := func(reason string) (remote, error) {
-		return remote{}, fmt.Errorf("clone URL %q is %w: %s", redact(raw), reason, ErrInvalid)
+		return remote{}, fmt.Errorf("clone URL %q is %w: %s", redact(raw), ErrInvalid, reason)
 	}
 	switch {
 	case raw == "":
 		return bad("it is empty")
 	case len(raw) > 2048:
-		return remote{}, fmt.Errorf("clone URL is %[2]w: %[1]d bytes is too long", len(raw), ErrInvalid)
+		return remote{}, fmt.Errorf("clone URL is %w: %d bytes is too long", ErrInvalid, len(raw))
 	case raw[0] == '-':
 		return bad("it begins with a dash")
 	case hasControl(raw) || strings.ContainsAny(raw, " \\") || encodedCtl.MatchString(raw):

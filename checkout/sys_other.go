@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func newProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// statOf leaves out what differs between systems: git then looks at the file
-// itself the first time.
+// statOf omits the fields that are not portable. Git then reads the file the first time it checks
+// for changes.
 func statOf(info fs.FileInfo) fileStat { return fileStat{size: uint32(info.Size())} }

@@ -211,7 +211,7 @@ func sameDisk(a, b string) bool {
 		if !ok {
 			return 0, false
 		}
-		return uint64(s.Dev), true //nolint:unconvert // it is not the same type everywhere
+		return uint64(s.Dev), true //nolint:unconvert // the type of Dev differs between platforms
 	}
 	x, known := device(a)
 	y, ok := device(b)

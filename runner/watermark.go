@@ -118,8 +118,8 @@ type Evictable struct {
 // then measures the disk again.
 func splitEviction(sources [][]Evictable, free int64) []int64 {
 	type item struct {
-		Kept
-		shelf int
+		Evictable
+		source int
 	}
 	var all []item
 	for i, list := range sources {
@@ -127,13 +127,13 @@ func splitEviction(sources [][]Evictable, free int64) []int64 {
 			all = append(all, item{k, i})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b item) int { return cmp.Or(a.Used.Compare(b.Used), a.shelf-b.shelf) })
+	slices.SortStableFunc(all, func(a, b item) int { return cmp.Or(a.Used.Compare(b.Used), a.source-b.source) })
 	quotas := make([]int64, len(sources))
 	for i, k := range all {
 		if free <= 0 || k.Bytes == 0 && i > 0 {
 			break
 		}
-		quotas[k.shelf] += max(1, k.Bytes)
+		quotas[k.source] += max(1, k.Bytes)
 		free -= k.Bytes
 		if k.Bytes == 0 {
 			break

@@ -23,7 +23,7 @@ type Config struct {
 	Dir string
 	// Budget is the total size, in bytes, above which bundles are evicted. The default is that of blob.Config.
 	Budget int64
-	// Needed returns the digests of the bundles that are still needed; see blob.Config.
+	// Needed returns the digests of the bundles that are still needed. They are evicted last.
 	Needed func() map[string]bool
 	// Limit is the maximum size of a fetched bundle, in bytes. The default is that of blob.Config.
 	Limit int64

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // mirror is a bare repository with all of a remote's branches and tags, and any other commits that were requested.
@@ -224,7 +225,7 @@ func (m *mirror) create() error {
 	if err := os.Rename(tmp, m.dir); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(m.dir))
+	return atomicfile.SyncDir(filepath.Dir(m.dir))
 }
 
 // clearLeftovers removes lock files and partial packs. The caller holds the write lock, so any such file belongs to
@@ -324,12 +325,4 @@ func writeSynced(path string, data []byte) error {
 	}
 	_, err = f.Write(data)
 	return errors.Join(err, f.Sync(), f.Close())
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // emptyTree is the ID of the empty tree for each hash. Git knows it without storing it.
@@ -85,7 +86,7 @@ func (m *mirror) refetch(ctx context.Context, c fsm.Commit) (err error) {
 		}
 	}
 	m.stopReader() // it would keep using the packs that it has open
-	return syncDir(to)
+	return atomicfile.SyncDir(to)
 }
 
 func isIndex(e os.DirEntry) int {

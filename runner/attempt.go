@@ -10,6 +10,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -226,7 +227,7 @@ func (r *Runner) resume(a *attempt, sysLog *systemLog) (fsm.Outcome, error) {
 				Message: fmt.Sprintf("narwhal was restarted on this node while the job ran, and could not resume it: %v", err)}, nil
 		}
 		r.log.Warn("cannot adopt attempt; retrying", "attempt", a.ref.String(), "error", err)
-		pause(a.ctx, time.Second)
+		backoff.Sleep(a.ctx, time.Second)
 	}
 }
 
@@ -290,16 +291,7 @@ func (r *Runner) stop(ctx context.Context, a *attempt, run executor.Run, grace t
 			return
 		}
 		r.log.Warn("cannot stop attempt; retrying", "attempt", a.ref.String(), "error", err)
-		pause(ctx, time.Second)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
+		backoff.Sleep(ctx, time.Second)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // smallDisk mounts a 64 MiB file system and returns its path.
@@ -54,7 +55,7 @@ func fill(t *testing.T, path string, bytes int) {
 			if !errors.Is(err, syscall.ENOSPC) || time.Now().After(deadline) {
 				t.Fatal(err)
 			}
-			pause(t.Context(), 5*time.Millisecond)
+			backoff.Sleep(t.Context(), 5*time.Millisecond)
 		}
 	}
 }

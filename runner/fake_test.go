@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 )
@@ -99,7 +100,7 @@ func (l *fakeLeader) Run(ctx context.Context, session link.Session) error {
 		if !unreachable {
 			l.stream(ctx, session)
 		}
-		pause(ctx, 10*time.Millisecond)
+		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
 	return nil
 }

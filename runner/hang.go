@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // errDiskHung closes the stream to the leader when the disk hangs.
@@ -28,7 +30,7 @@ type hangDetector struct {
 
 // run probes the disk until ctx is done.
 func (h *hangDetector) run(ctx context.Context) error {
-	for pause(ctx, h.timeout/3); ctx.Err() == nil; pause(ctx, h.timeout/3) {
+	for backoff.Sleep(ctx, h.timeout/3) && ctx.Err() == nil {
 		if !h.enabled() || h.probeInTime() {
 			continue
 		}

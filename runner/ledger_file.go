@@ -8,9 +8,10 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // A ledger file consists of the magic string followed by frames. A frame has the payload length (4 bytes, big
@@ -147,7 +148,7 @@ func (lf *ledgerFile) replace(frames []byte) error {
 	if lf.err != nil {
 		return lf.err
 	}
-	f, err := replaceFile(lf.path, append([]byte(ledgerMagic), frames...))
+	f, err := atomicfile.Replace(lf.path, append([]byte(ledgerMagic), frames...))
 	if err != nil {
 		err = fmt.Errorf("rewrite ledger: %w", err)
 		if f != nil || !errors.Is(err, unix.ENOSPC) {
@@ -169,33 +170,4 @@ func (lf *ledgerFile) close() error {
 		lf.err = errors.New("ledger is closed")
 	}
 	return lf.f.Close()
-}
-
-// replaceFile puts a new file in the old one's place: after a power cut there is one of the
-// two, whole. It gives the new one, open; nil where the old one is still in its place.
-func replaceFile(path string, data []byte) (*os.File, error) {
-	next := path + ".new"
-	f, err := os.OpenFile(next, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600) // the operator's data directory
-	if err != nil {
-		return nil, err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err == nil {
-		err = os.Rename(next, path)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close(), os.Remove(next))
-	}
-	return f, syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir) // the operator's data directory
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

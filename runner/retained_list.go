@@ -15,6 +15,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // ErrNoMemory is returned by Enter when running jobs have reserved the memory that a shell in a retained job would
@@ -77,10 +78,7 @@ func loadRetained(path string, log *slog.Logger) *retainedJobs {
 func (k *retainedJobs) write() error {
 	data, err := json.Marshal(k.list)
 	if err == nil {
-		var f *os.File
-		if f, err = replaceFile(k.path, data); f != nil {
-			err = errors.Join(err, f.Close())
-		}
+		err = atomicfile.Write(k.path, data)
 	}
 	if err != nil {
 		return fmt.Errorf("write the list of retained failed jobs: %w", err)

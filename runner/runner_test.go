@@ -14,6 +14,7 @@ import (
 
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -566,7 +567,7 @@ func TestPlanConcurrencyLimit(t *testing.T) {
 	n.checkout.ensure = func(ctx context.Context) error {
 		peak.Store(max(peak.Load(), active.Add(1)))
 		defer active.Add(-1)
-		pause(ctx, 5*time.Millisecond)
+		backoff.Sleep(ctx, 5*time.Millisecond)
 		return nil
 	}
 	n.start()

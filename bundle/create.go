@@ -106,7 +106,8 @@ func (c *builder) create(ctx context.Context, rev string) (out Created, err erro
 
 // locate finds the checkout's top directory and git's files.
 func (c *builder) locate(ctx context.Context) error {
-	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index", "--git-path", "shallow")
+	text, err := c.git(ctx, nil, "rev-parse", "--show-toplevel", "--git-path", "objects", "--git-path", "index",
+		"--git-path", "shallow")
 	if err != nil {
 		return fmt.Errorf("%s is not a git checkout: %w", c.dir, err)
 	}
@@ -249,7 +250,8 @@ func (c *builder) fallbackIdentity(ctx context.Context) (env []string) {
 }
 
 func (c *builder) describe(ctx context.Context, out *Created) error {
-	text, err := c.git(ctx, c.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8", "--format=%s%n%an", out.SHA, "--")
+	text, err := c.git(ctx, c.readEnv(), "show", "--no-patch", "--no-show-signature", "--encoding=UTF-8",
+		"--format=%s%n%an", out.SHA, "--")
 	if err != nil {
 		return err
 	}

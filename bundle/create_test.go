@@ -176,7 +176,8 @@ func TestCreateRev(t *testing.T) {
 		checkFiles(t, created, cleanFiles...)
 	}
 	for _, rev := range []string{"nothing", "HEAD:a", "--all", "--output=x", "-h"} {
-		if created, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil || !strings.Contains(err.Error(), "is not a commit") {
+		if created, err := bundle.Create(context.Background(), dir, rev, t.TempDir()); err == nil ||
+			!strings.Contains(err.Error(), "is not a commit") {
 			t.Errorf("%s: got %+v, %v", rev, created, err)
 		}
 	}
@@ -202,7 +203,8 @@ func TestCreateDirty(t *testing.T) {
 	}
 	status := git(t, dir, "status", "--porcelain")
 	created := create(t, filepath.Join(dir, "dir"), "", dir) // from a subdirectory, the whole checkout is bundled
-	if !created.Dirty || created.SHA == head || created.Ref != "refs/heads/main" || created.Author != "Ann" || created.Message != "uncommitted changes" {
+	if !created.Dirty || created.SHA == head || created.Ref != "refs/heads/main" || created.Author != "Ann" ||
+		created.Message != "uncommitted changes" {
 		t.Errorf("got %+v", created)
 	}
 	checkFiles(t, created, ".gitignore *.log", "a unstaged", "dir/c c", "dir/deep/new new", "dir/ümlaut x u")
@@ -292,7 +294,8 @@ func TestCreateErrors(t *testing.T) {
 	if _, err := bundle.Create(t.Context(), partial, "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "partial clone") {
 		t.Errorf("a partial clone: %v", err)
 	}
-	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil || !strings.Contains(err.Error(), "not a git checkout") {
+	if _, err := bundle.Create(context.Background(), t.TempDir(), "", t.TempDir()); err == nil ||
+		!strings.Contains(err.Error(), "not a git checkout") {
 		t.Errorf("no checkout: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

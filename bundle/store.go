@@ -36,7 +36,8 @@ type Store struct{ *blob.Store }
 
 // Open creates the directory if necessary and removes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
-	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget, Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
+	s, err := blob.Open(blob.Config{Dir: cfg.Dir, Suffix: ".bundle", Floor: time.Hour, Budget: cfg.Budget,
+		Needed: cfg.Needed, Limit: cfg.Limit, Fetch: cfg.Fetch}, log)
 	if err != nil {
 		return nil, err
 	}

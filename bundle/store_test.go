@@ -121,7 +121,8 @@ func TestPutErrors(t *testing.T) {
 	if _, _, err := s.Put(context.Background(), strings.NewReader("123456"), 5); !errors.Is(err, bundle.ErrTooLarge) {
 		t.Errorf("one byte over the limit: want ErrTooLarge, got %v", err)
 	}
-	if _, _, err := s.Put(context.Background(), failingReader{strings.NewReader("123")}, 5); err == nil || !strings.Contains(err.Error(), "connection reset") {
+	if _, _, err := s.Put(context.Background(), failingReader{strings.NewReader("123")}, 5); err == nil ||
+		!strings.Contains(err.Error(), "connection reset") {
 		t.Errorf("failing reader: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -208,7 +209,8 @@ func TestConcurrentCallersShareATransfer(t *testing.T) {
 	for range callers {
 		wg.Go(func() {
 			started <- struct{}{}
-			if path, err := s.Path(context.Background(), digestOf("data"), []fsm.NodeID{"n"}); err != nil || filepath.Base(path) != digestOf("data")+".bundle" {
+			if path, err := s.Path(context.Background(), digestOf("data"), []fsm.NodeID{"n"}); err != nil ||
+				filepath.Base(path) != digestOf("data")+".bundle" {
 				t.Errorf("Path = %s, %v", path, err)
 			}
 		})
@@ -301,10 +303,13 @@ func TestEviction(t *testing.T) {
 func FuzzReadHeader(f *testing.F) {
 	sha, long := strings.Repeat("ab", 20), strings.Repeat("cd", 32)
 	for _, seed := range []string{
-		"", "# v2 git bundle\n", "# v2 git bundle\n\nPACK", "# v4 git bundle\n\nPACK", "# v2 git bundle\n" + sha + " refs/heads/main\n\nPACKdata",
-		"# v2 git bundle\n-" + sha + " comment\n-" + sha + "\n" + sha + " HEAD\n\nPACK", "# v3 git bundle\n@object-format=sha256\n" + long + " HEAD\n\nPACK",
+		"", "# v2 git bundle\n", "# v2 git bundle\n\nPACK", "# v4 git bundle\n\nPACK",
+		"# v2 git bundle\n" + sha + " refs/heads/main\n\nPACKdata",
+		"# v2 git bundle\n-" + sha + " comment\n-" + sha + "\n" + sha + " HEAD\n\nPACK",
+		"# v3 git bundle\n@object-format=sha256\n" + long + " HEAD\n\nPACK",
 		"# v3 git bundle\n@filter=blob:none\n\nPACK", "# v2 git bundle\n" + sha + "\n\nPACK", "# v2 git bundle\n" + long + " HEAD\n\nPACK",
-		"# v2 git bundle\n--upload-pack=x HEAD\n\nPACK", "# v2 git bundle\n" + strings.Repeat("a", 5000) + "\n\nPACK", "# v2 git bundle\n\nPAC",
+		"# v2 git bundle\n--upload-pack=x HEAD\n\nPACK", "# v2 git bundle\n" + strings.Repeat("a", 5000) + "\n\nPACK",
+		"# v2 git bundle\n\nPAC",
 		"# v3 git bundle\n" + sha + " HEAD\n@object-format=sha256\n\nPACK",
 	} {
 		f.Add([]byte(seed))
@@ -338,7 +343,8 @@ func FuzzReadHeader(f *testing.F) {
 
 func TestHeaderTooLong(t *testing.T) {
 	line := strings.Repeat("ab", 20) + " refs/heads/main\n"
-	if _, _, err := bundle.ReadHeader(strings.NewReader("# v2 git bundle\n" + strings.Repeat(line, 20_000) + "\nPACK")); !errors.Is(err, bundle.ErrNotBundle) {
+	if _, _, err := bundle.ReadHeader(strings.NewReader("# v2 git bundle\n" + strings.Repeat(line,
+		20_000) + "\nPACK")); !errors.Is(err, bundle.ErrNotBundle) {
 		t.Errorf("want ErrNotBundle, got %v", err)
 	}
 }

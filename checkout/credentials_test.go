@@ -157,7 +157,8 @@ func TestCredentialsAreScopedToOneHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	home := remote{url: "http://127.0.0.1:1/api.git", scheme: "http", host: "127.0.0.1:1", path: "/api.git"}
-	err := s.git.run(context.Background(), invocation{gitDir: m.dir, remote: &home}, "ls-remote", "--end-of-options", elsewhere.URL+"/api.git")
+	err := s.git.run(context.Background(), invocation{gitDir: m.dir, remote: &home}, "ls-remote", "--end-of-options",
+		elsewhere.URL+"/api.git")
 	if !errors.Is(err, ErrAuth) {
 		t.Errorf("want ErrAuth, got %v", err)
 	}

@@ -10,7 +10,8 @@ func TestDescribe(t *testing.T) {
 	o := newOrigin(t)
 	tree := writeRawObject(t, o.dir, "tree", "")
 	write := func(author, text string) string {
-		return writeRawObject(t, o.dir, "commit", "tree "+tree+"\nauthor "+author+" <a@b> 1700000000 +0000\ncommitter C <c@d> 1700000000 +0000\n"+text)
+		return writeRawObject(t, o.dir, "commit",
+			"tree "+tree+"\nauthor "+author+" <a@b> 1700000000 +0000\ncommitter C <c@d> 1700000000 +0000\n"+text)
 	}
 	s := open(t)
 	for _, tt := range []struct{ author, text, message, wantAuthor string }{

@@ -128,7 +128,8 @@ func (m *mirror) recordUse() {
 	if m.used.Sub(m.usedOnDisk) < touchInterval {
 		return
 	}
-	if os.Chtimes(filepath.Join(m.dir, labelFile), m.used, m.used) == nil { // on error the mirror does not exist yet, and will get a new label
+	// On error the mirror does not exist yet, and will get a new label.
+	if os.Chtimes(filepath.Join(m.dir, labelFile), m.used, m.used) == nil {
 		m.usedOnDisk = m.used
 	}
 }

@@ -133,7 +133,8 @@ func (m *mirror) hasCommitOnly(ctx context.Context, c fsm.Commit) (bool, error) 
 }
 
 // finishPresent finishes the requests that the mirror can already satisfy, and returns the others.
-func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest, present presenceCheck) (rest []*fetchRequest, err error) {
+func (m *mirror) finishPresent(ctx context.Context, batch []*fetchRequest,
+	present presenceCheck) (rest []*fetchRequest, err error) {
 	for _, w := range batch {
 		if w.finished() {
 			continue

@@ -331,7 +331,8 @@ func TestRepackKeepsAllObjects(t *testing.T) {
 		fmt.Fprintf(&stream, "blob\nmark :1\ndata %d\n%s\nget-mark :1\ncheckpoint\n", i+1, strings.Repeat("x", i+1))
 	}
 	packer := originAt(t, t.TempDir(), "packer.git", "sha1")
-	shas := strings.Fields(gitIn(t, packer.dir, strings.NewReader(stream.String()), "-c", "fastimport.unpackLimit=0", "fast-import", "--quiet"))
+	shas := strings.Fields(gitIn(t, packer.dir, strings.NewReader(stream.String()), "-c", "fastimport.unpackLimit=0",
+		"fast-import", "--quiet"))
 	if err := os.CopyFS(filepath.Join(m.dir, "objects/pack"), os.DirFS(filepath.Join(packer.dir, "objects/pack"))); err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,8 @@ func (s *Mirrors) Heads(ctx context.Context, url string) ([]Head, error) {
 	defer cancel()
 	out := &limitedBuffer{limit: maxHeadsBytes}
 	// The empty HOME serves as the git directory, so git reads no repository configuration.
-	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads", "--tags", "--end-of-options", r.url)
+	err = s.git.run(ctx, invocation{gitDir: s.git.home, remote: &r, stdout: out}, "ls-remote", "--quiet", "--heads",
+		"--tags", "--end-of-options", r.url)
 	switch {
 	case out.full:
 		return nil, fmt.Errorf("list refs of %s: the list exceeds %d MiB: %w", redact(url), maxHeadsBytes>>20, ErrInvalid)

@@ -41,22 +41,26 @@ func TestHeads(t *testing.T) {
 func TestHeadsWithHostileInput(t *testing.T) {
 	sha := strings.Repeat("ab", 20)
 	got := parseHeads(sha + "\trefs/heads/ok\n" + sha + "\trefs/heads/--upload-pack=id/../x\n" + sha + "\trefs/heads/a b\n" +
-		sha + "\trefs/pull/1/head\n" + "zz\trefs/heads/x\n" + strings.Repeat("0", 40) + "\trefs/heads/zero\n" + sha + "\trefs/heads/other^{}\n" + sha + "\trefs/tags/\x1b[2J\nx")
+		sha + "\trefs/pull/1/head\n" + "zz\trefs/heads/x\n" + strings.Repeat("0",
+		40) + "\trefs/heads/zero\n" + sha + "\trefs/heads/other^{}\n" + sha + "\trefs/tags/\x1b[2J\nx")
 	if want := []Head{{"refs/heads/ok", sha}}; !slices.Equal(got, want) {
 		t.Errorf("parseHeads = %v, want only refs/heads/ok", got)
 	}
 
 	s := open(t, func(c *Config) { c.Protocols = []string{"http"} })
 	ran := filepath.Join(t.TempDir(), "ran")
-	for _, url := range []string{"ext::touch " + ran, "--upload-pack=touch " + ran, "file:///etc", "https://h/acme/api", "http://u:hunter2@h/acme/api", ""} {
-		if _, err := s.Heads(t.Context(), url); !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrForbidden) || strings.Contains(fmt.Sprint(err), "hunter2") {
+	for _, url := range []string{"ext::touch " + ran, "--upload-pack=touch " + ran, "file:///etc",
+		"https://h/acme/api", "http://u:hunter2@h/acme/api", ""} {
+		if _, err := s.Heads(t.Context(), url); !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrForbidden) ||
+			strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
 	if exists(ran) {
 		t.Error("a URL caused a command to run")
 	}
-	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) { // the old protocol, with an oversized ref list
+	// The old protocol, with an oversized ref list.
+	many := serve(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		if r.URL.Query().Get("service") == "" {
 			http.NotFound(w, r)
 			return

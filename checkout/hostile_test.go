@@ -24,7 +24,9 @@ func hostileConfig(t *testing.T) (env []string, canaries string) {
 	}
 	for _, hook := range []string{"post-checkout", "reference-transaction", "post-index-change", "post-update"} {
 		for _, dir := range []string{"hooks", "template/hooks"} {
-			write(t, filepath.Join(home, dir, hook), "#!/bin/sh\ntouch "+filepath.Join(canaries, filepath.Base(filepath.Dir(filepath.Join(home, dir)))+"-"+hook)+"\n", 0o755)
+			write(t, filepath.Join(home, dir, hook),
+				"#!/bin/sh\ntouch "+filepath.Join(canaries,
+					filepath.Base(filepath.Dir(filepath.Join(home, dir)))+"-"+hook)+"\n", 0o755)
 		}
 	}
 	write(t, filepath.Join(home, "attributes"), "* filter=evil\n", 0o644)
@@ -43,7 +45,8 @@ var hostileFiles = files{
 	".gitattributes": "* filter=evil diff=evil merge=evil\n",
 	".gitconfig":     "[core]\n\tfsmonitor = touch canary\n",
 	".lfsconfig":     "[lfs]\n\turl = https://evil.example/\n",
-	"config":         "[core]\n\tfsmonitor = touch canary\n", "HEAD": "ref: refs/heads/main\n", "objects/x": "", "refs/x": "", // a bare repository
+	// A bare repository.
+	"config": "[core]\n\tfsmonitor = touch canary\n", "HEAD": "ref: refs/heads/main\n", "objects/x": "", "refs/x": "",
 	"hooks/post-checkout": "#!/bin/sh\ntouch canary\n",
 	"src/main.go":         "package main\n",
 }

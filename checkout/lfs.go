@@ -60,7 +60,8 @@ func (w *workspace) checkLFSConfig(ctx context.Context, c invocation) error {
 			return fmt.Errorf("clone.lfs: %s in .lfsconfig: %w", key, err)
 		}
 		if r.host != w.mirror.remote.host {
-			return fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key, r.host, ErrForbidden)
+			return fmt.Errorf("clone.lfs: %s in .lfsconfig: host %q differs from the repository's host: %w", key,
+				r.host, ErrForbidden)
 		}
 	}
 	return nil

@@ -77,7 +77,8 @@ func TestOpenAfterACrash(t *testing.T) { // not parallel: a starting git process
 
 	// Files that a killed git leaves in a valid mirror.
 	leftovers := []string{
-		"packed-refs.lock", "packed-refs.new", "HEAD.lock", "config.lock", "shallow.lock", "refs/heads/main.lock", "refs/narwhal/" + sha + ".lock",
+		"packed-refs.lock", "packed-refs.new", "HEAD.lock", "config.lock", "shallow.lock", "refs/heads/main.lock",
+		"refs/narwhal/" + sha + ".lock",
 		"objects/pack/tmp_pack_abc", "objects/pack/tmp_idx_abc", "objects/pack/pack-123.keep", "objects/info/commit-graph.lock",
 	}
 	for _, name := range leftovers {

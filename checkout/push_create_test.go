@@ -102,11 +102,13 @@ func TestPushWithSubmodules(t *testing.T) {
 	if text, version := read(t, dir+nested+"/n"), stepGit(t, dir+nested, "describe"); text != "0002" || version != "v3" {
 		t.Errorf("the committed submodule has %q at %s", text, version)
 	}
-	if status := stepGit(t, dir, "status", "--porcelain"); status != "" || stepGit(t, dir, "rev-parse", "--is-shallow-repository") != "false" {
+	if status := stepGit(t, dir, "status", "--porcelain"); status != "" ||
+		stepGit(t, dir, "rev-parse", "--is-shallow-repository") != "false" {
 		t.Errorf("the superproject is shallow or has the status %q", status)
 	}
 	dir = newWorkspace(t, s, pushFrom(t, bundles, dev, ""), withSubmodules)
-	if text, commits := read(t, dir+nested+"/n"), stepGit(t, dir+nested, "rev-list", "--count", "HEAD"); text != "uncommitted" || commits != "2" {
+	if text, commits := read(t, dir+nested+"/n"), stepGit(t, dir+nested, "rev-list", "--count",
+		"HEAD"); text != "uncommitted" || commits != "2" {
 		t.Errorf("the changed submodule has %q and %s commits", text, commits)
 	}
 

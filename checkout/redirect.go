@@ -78,7 +78,8 @@ func (r remote) redirect(location string, protocols []string) (remote, error) {
 	to.User, to.RawQuery, to.Fragment = nil, "", ""
 	base, found := strings.CutSuffix(to.String(), discovery)
 	if !found {
-		return remote{}, fmt.Errorf("%s redirects to %.200q, which is not a repository: %w; %s", r.url, base, ErrAuth, r.accessHint())
+		return remote{}, fmt.Errorf("%s redirects to %.200q, which is not a repository: %w; %s", r.url, base, ErrAuth,
+			r.accessHint())
 	}
 	target, err := parseRemote(base, protocols)
 	if err != nil {

@@ -13,7 +13,8 @@ func TestRedirectOnTheSameHost(t *testing.T) {
 	lib := originAt(t, root, "lib.git", "sha1")
 	libSHA := lib.commit("refs/heads/main", files{"l": "lib"})
 	o := originAt(t, root, "api.git", "sha1")
-	c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", "../lib"), "lib": "=> " + libSHA}), "refs/heads/main")
+	c := o.commitAt(o.commit("refs/heads/main",
+		files{".gitmodules": gitmodules("lib", "../lib"), "lib": "=> " + libSHA}), "refs/heads/main")
 	moved := map[string]string{"/oldest": "/old", "/old": "/api.git", "/lib": "/lib.git", "/loop": "/loop"}
 	p := &authFilter{}
 	server := serve(t, root, func(w http.ResponseWriter, r *http.Request, next http.Handler) {

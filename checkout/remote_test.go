@@ -86,7 +86,8 @@ func TestGitRefusesProtocol(t *testing.T) {
 }
 
 func TestRefs(t *testing.T) {
-	for _, ref := range []string{"refs/heads/main", "refs/tags/v1.0", "refs/pull/7/head", "refs/heads/-x", "refs/heads/a@b", "refs/heads/ümlaut", "refs/heads/tmp_x"} {
+	for _, ref := range []string{"refs/heads/main", "refs/tags/v1.0", "refs/pull/7/head", "refs/heads/-x",
+		"refs/heads/a@b", "refs/heads/ümlaut", "refs/heads/tmp_x"} {
 		if err := checkRef(ref); err != nil {
 			t.Errorf("%s: %v", ref, err)
 		}
@@ -95,9 +96,12 @@ func TestRefs(t *testing.T) {
 		}
 	}
 	for _, ref := range []string{
-		"main", "HEAD", "-main", "--upload-pack=x", "refs/heads/a..b", "refs/heads/../../config", "refs/heads/a.lock", "refs/heads/a.lock/b",
-		"refs/heads/a@{1}", "refs/heads/.a", "refs/heads//a", "refs/heads/", "refs/heads/a.", "refs/heads/a b", "refs/heads/a\nb", "refs/heads/a\x7f",
-		"refs/heads/a:b", "refs/heads/a*", "refs/heads/a?", "refs/heads/a[", "refs/heads/a~1", "refs/heads/a^", "refs/heads/a\\b", "/refs/heads/a",
+		"main", "HEAD", "-main", "--upload-pack=x", "refs/heads/a..b", "refs/heads/../../config", "refs/heads/a.lock",
+		"refs/heads/a.lock/b",
+		"refs/heads/a@{1}", "refs/heads/.a", "refs/heads//a", "refs/heads/", "refs/heads/a.", "refs/heads/a b",
+		"refs/heads/a\nb", "refs/heads/a\x7f",
+		"refs/heads/a:b", "refs/heads/a*", "refs/heads/a?", "refs/heads/a[", "refs/heads/a~1", "refs/heads/a^",
+		"refs/heads/a\\b", "/refs/heads/a",
 	} {
 		if err := checkRef(ref); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%q: want ErrInvalid, got %v", ref, err)
@@ -111,7 +115,8 @@ func TestHostileCommits(t *testing.T) {
 	good := fsm.Commit{Repo: "acme/api", CloneURL: "file:///nowhere", SHA: sha, Ref: "refs/heads/main"}
 	for name, change := range map[string]func(*fsm.Commit){
 		"short SHA": func(c *fsm.Commit) { c.SHA = "abc" }, "upper case": func(c *fsm.Commit) { c.SHA = strings.Repeat("A", 40) },
-		"option as SHA": func(c *fsm.Commit) { c.SHA = "--output=/tmp/x" }, "SHA of zeros": func(c *fsm.Commit) { c.SHA = strings.Repeat("0", 40) },
+		"option as SHA":    func(c *fsm.Commit) { c.SHA = "--output=/tmp/x" },
+		"SHA of zeros":     func(c *fsm.Commit) { c.SHA = strings.Repeat("0", 40) },
 		"SHA with newline": func(c *fsm.Commit) { c.SHA += "\n" }, "SHA of 41 digits": func(c *fsm.Commit) { c.SHA += "a" },
 		"ref": func(c *fsm.Commit) { c.Ref = "refs/heads/../x" }, "option as ref": func(c *fsm.Commit) { c.Ref = "--upload-pack=x" },
 		"URL":    func(c *fsm.Commit) { c.CloneURL = "ext::x" },

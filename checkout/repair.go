@@ -55,7 +55,8 @@ func (m *mirror) readable(ctx context.Context, sha string) bool {
 	if err != nil || !ok {
 		return err == nil || errors.Is(err, ErrInvalid)
 	}
-	return m.git.run(ctx, invocation{gitDir: m.dir}, "diff", "--numstat", "--text", "--no-renames", "--no-ext-diff", "--no-textconv",
+	return m.git.run(ctx, invocation{gitDir: m.dir}, "diff", "--numstat", "--text", "--no-renames", "--no-ext-diff",
+		"--no-textconv",
 		"--end-of-options", emptyTree[m.Hash], sha, "--") == nil
 }
 

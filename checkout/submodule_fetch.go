@@ -30,7 +30,8 @@ func (w *workspace) createFromRemote(ctx context.Context, sub submodule) error {
 func (w *workspace) fetchSubmodule(ctx context.Context, sub submodule) error {
 	root, _ := w.root()
 	cfg := w.mirrors.cfg
-	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols, hosts: cfg.SubmoduleHosts}
+	policy := submodulePolicy{origin: root.mirror.remote, repo: root.commit.Repo, protocols: cfg.Protocols,
+		hosts: cfg.SubmoduleHosts}
 	remotes, err := policy.remotes(sub.url)
 	if err != nil {
 		return err

@@ -38,7 +38,8 @@ func TestSubmodules(t *testing.T) {
 	innerOld := inner.commit("refs/heads/main", files{"i": "old"})
 	inner.commit("refs/heads/main", files{"i": "new"}, innerOld)
 	lib := originAt(t, root, "lib.git", "sha1")
-	libSHA := lib.commit("refs/heads/main", files{"l": "lib", ".gitmodules": gitmodules("nested", "../inner.git"), "nested": "=> " + innerOld})
+	libSHA := lib.commit("refs/heads/main", files{"l": "lib", ".gitmodules": gitmodules("nested", "../inner.git"),
+		"nested": "=> " + innerOld})
 	o := originAt(t, root, "api.git", "sha1")
 	sha := o.commit("refs/heads/main", files{"a": "1", "vendor/x": "x",
 		".gitmodules": gitmodules("vendor/lib", "../lib.git", "absolute", server.URL+"/inner.git", "ghost", "../ghost.git"),
@@ -49,7 +50,8 @@ func TestSubmodules(t *testing.T) {
 		cfg.Credentials = func(string) (string, string, bool) { return "bot", "s3cret", true }
 	})
 	dir := newWorkspace(t, s, c, withSubmodules)
-	for path, want := range map[string]string{"a": "1", "vendor/x": "x", "vendor/lib/l": "lib", "vendor/lib/nested/i": "old", "absolute/i": "old"} {
+	for path, want := range map[string]string{"a": "1", "vendor/x": "x", "vendor/lib/l": "lib",
+		"vendor/lib/nested/i": "old", "absolute/i": "old"} {
 		if got := read(t, filepath.Join(dir, path)); got != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}

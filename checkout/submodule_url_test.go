@@ -112,7 +112,8 @@ func TestSubmodulesOnAnAllowedHost(t *testing.T) {
 		if want != nil { // a mirror that was fetched with credentials must not serve the submodule
 			ensure(t, s, direct)
 		}
-		c := o.commitAt(o.commit("refs/heads/main", files{".gitmodules": gitmodules("lib", direct.CloneURL), "lib": "=> " + direct.SHA}), "refs/heads/main")
+		c := o.commitAt(o.commit("refs/heads/main",
+			files{".gitmodules": gitmodules("lib", direct.CloneURL), "lib": "=> " + direct.SHA}), "refs/heads/main")
 		c.CloneURL = forge.URL + "/api.git"
 		ensure(t, s, c)
 		dir := t.TempDir()

@@ -160,7 +160,8 @@ func (w *workspace) config() string {
 		b.WriteString("[extensions]\n\tobjectFormat = sha256\n")
 	}
 	if w.commit.CloneURL != "" {
-		fmt.Fprintf(&b, "[remote \"origin\"]\n\turl = %s\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n", configValue(w.commit.CloneURL))
+		fmt.Fprintf(&b, "[remote \"origin\"]\n\turl = %s\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n",
+			configValue(w.commit.CloneURL))
 	}
 	return b.String()
 }

@@ -47,7 +47,8 @@ func TestWorkspaceIsAClone(t *testing.T) {
 			}
 			stepGit(t, dir, "fsck", "--strict")
 			for _, args := range [][]string{
-				{"log", "--format=%H"}, {"describe", "--tags"}, {"ls-files", "--stage"}, {"remote", "-v"}, {"config", "remote.origin.fetch"},
+				{"log", "--format=%H"}, {"describe", "--tags"}, {"ls-files", "--stage"}, {"remote", "-v"},
+				{"config", "remote.origin.fetch"},
 				{"rev-parse", "HEAD", "--is-shallow-repository"},
 			} {
 				if got, want := stepGit(t, dir, args...), stepGit(t, clone, args...); got != want {
@@ -140,7 +141,8 @@ func TestDepth(t *testing.T) {
 		for _, depth := range c.depths {
 			dir := newWorkspace(t, s, o.commitAt(c.sha, "refs/heads/"+c.branch), pipeline.Clone{Depth: depth})
 			clone := shallowClone(t, o, c.branch, depth)
-			if got, want := sortedLines(stepGit(t, dir, "log", "--format=%H %P")), sortedLines(stepGit(t, clone, "log", "--format=%H %P")); !slices.Equal(got, want) {
+			if got, want := sortedLines(stepGit(t, dir, "log", "--format=%H %P")), sortedLines(stepGit(t, clone,
+				"log", "--format=%H %P")); !slices.Equal(got, want) {
 				t.Errorf("%s, depth %d: history is\n%v, a clone has\n%v", c.branch, depth, got, want)
 			}
 			if c.branch == "main" && stepGit(t, dir, "rev-list", "--count", "HEAD") != fmt.Sprint(depth) {
@@ -206,7 +208,8 @@ func TestCheckoutErrors(t *testing.T) {
 func TestAttributes(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
-	sha := o.commit("refs/heads/main", files{".gitattributes": "*.bat text eol=crlf\n*.bin filter=lfs\n", "x.bat": "a\nb\n", "y.bin": "version https://git-lfs\n"})
+	sha := o.commit("refs/heads/main", files{".gitattributes": "*.bat text eol=crlf\n*.bin filter=lfs\n",
+		"x.bat": "a\nb\n", "y.bin": "version https://git-lfs\n"})
 	dir := newWorkspace(t, open(t), o.commitAt(sha, "refs/heads/main"), defaultClone)
 	if got := read(t, dir+"/x.bat"); got != "a\r\nb\r\n" {
 		t.Errorf("x.bat is %q", got)

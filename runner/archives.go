@@ -81,7 +81,8 @@ func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, log
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil { // readable by the container user; the parent is private
+	// Readable by the container user; the parent is private.
+	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil {
 		return fmt.Errorf("create archive directory: %w", err)
 	}
 	if err := k.fetchCaches(ctx, t, logf); err != nil {

@@ -107,8 +107,10 @@ type archiveFixture struct {
 }
 
 func newArchiveFixture(t *testing.T) *archiveFixture {
-	w := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{}, now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
-	w.archiveTransfer = &archiveTransfer{node: "here", blobs: w.blobStore, caches: w.index, log: slog.New(slog.DiscardHandler), now: func() time.Time { return w.now }, hardLink: true}
+	w := &archiveFixture{t: t, blobStore: &fakeBlobs{dir: t.TempDir()}, index: &fakeCaches{},
+		now: time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)}
+	w.archiveTransfer = &archiveTransfer{node: "here", blobs: w.blobStore, caches: w.index,
+		log: slog.New(slog.DiscardHandler), now: func() time.Time { return w.now }, hardLink: true}
 	return w
 }
 
@@ -153,7 +155,8 @@ func (w *archiveFixture) writeOutput(t executor.Task, name string, files map[str
 		w.write(filepath.Join(dir, path), text)
 	}
 	var buf bytes.Buffer
-	if _, err := archive.Pack(context.Background(), &buf, archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}}); err != nil {
+	if _, err := archive.Pack(context.Background(), &buf,
+		archive.PackOptions{Places: archive.Places{Root: dir}, Paths: []string{"."}}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.write(filepath.Join(t.Dir, "out", name), buf.String())
@@ -176,7 +179,8 @@ func (w *archiveFixture) mustCollect(t executor.Task, o fsm.Outcome) fsm.Outcome
 }
 
 func gomod(policy pipeline.CachePolicy) pipeline.Job {
-	return pipeline.Job{Cache: []pipeline.Cache{{Key: "gomod-${checksum:go.sum}", RestoreKeys: []string{"gomod-"}, Paths: []string{"/go/pkg/mod"}, Policy: policy}}}
+	return pipeline.Job{Cache: []pipeline.Cache{{Key: "gomod-${checksum:go.sum}", RestoreKeys: []string{"gomod-"},
+		Paths: []string{"/go/pkg/mod"}, Policy: policy}}}
 }
 
 var passedOutcome = fsm.Outcome{Status: fsm.Passed}
@@ -202,7 +206,8 @@ func TestCacheSaveAndRestore(t *testing.T) {
 		t.Fatalf("cache index = %+v, want one entry", w.index.entries)
 	}
 	e := w.index.entries[0]
-	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here", "second"}) || e.Blob.Size == 0 || !e.SavedAt.Equal(w.now) {
+	if e.Scope != "pull/1" || e.Repo != "acme/api" || !slices.Equal(e.Blob.Holders, []fsm.NodeID{"here", "second"}) ||
+		e.Blob.Size == 0 || !e.SavedAt.Equal(w.now) {
 		t.Errorf("saved %+v", e)
 	}
 	if strings.Contains(e.Key, "$") || !strings.Contains(e.Key, "/gomod-") || len(e.Key) != len("12345678/gomod-")+32 {
@@ -217,11 +222,13 @@ func TestCacheSaveAndRestore(t *testing.T) {
 	if !r.Optional || !slices.Equal(r.Paths, []string{"/go/pkg/mod"}) || r.Archive != "cache-0.tar.zst" {
 		t.Errorf("restores %+v", r)
 	}
-	if info, err := os.Stat(filepath.Join(same.Dir, "in", r.Archive)); err != nil || info.Mode().Perm()&0o222 != 0 || info.Size() != e.Blob.Size {
+	if info, err := os.Stat(filepath.Join(same.Dir, "in", r.Archive)); err != nil || info.Mode().Perm()&0o222 != 0 ||
+		info.Size() != e.Blob.Size {
 		t.Errorf("staged archive is missing, writable or has the wrong size: %v", err)
 	}
 	other := w.run(gomod(""), "two", passedOutcome)
-	if len(other.Restore) != 1 || !strings.Contains(other.Restore[0].Name, "(from gomod-") || len(other.Caches) != 1 || len(w.index.entries) != 2 {
+	if len(other.Restore) != 1 || !strings.Contains(other.Restore[0].Name, "(from gomod-") ||
+		len(other.Caches) != 1 || len(w.index.entries) != 2 {
 		t.Errorf("different key: restores %+v, caches %+v", other.Restore, other.Caches)
 	}
 	elsewhere := gomod("")
@@ -271,7 +278,8 @@ func TestCacheErrorsDoNotFailTheJob(t *testing.T) {
 	w = newArchiveFixture(t)
 	w.run(gomod(""), "one", passedOutcome)
 	w.blobStore.err = errors.New("connection reset")
-	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 || len(w.index.entries) != 1 || !w.logContains("connection reset") {
+	if got := w.run(gomod(""), "one", fsm.Outcome{Status: fsm.Failed}); len(got.Restore) > 0 ||
+		len(w.index.entries) != 1 || !w.logContains("connection reset") {
 		t.Errorf("unreachable holder must keep the entry: index = %+v, log = %q", w.index.entries, w.wantText)
 	}
 	w.blobStore.err = fmt.Errorf("all holders: %w", ErrNoBlob)
@@ -367,7 +375,8 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	test := w.task(pipeline.Job{}, nil)
 	test.Work.Artifacts = map[string]fsm.Artifacts{"build": *a, "also": *a}
 	w.mustFetchInputs(&test)
-	if len(test.Restore) != 2 || test.Restore[0].Name != "artifacts of job also" || test.Restore[1].Archive != "artifacts-1.tar.zst" || test.Restore[1].Optional {
+	if len(test.Restore) != 2 || test.Restore[0].Name != "artifacts of job also" ||
+		test.Restore[1].Archive != "artifacts-1.tar.zst" || test.Restore[1].Optional {
 		t.Errorf("restores = %+v", test.Restore)
 	}
 	f, err := os.Open(filepath.Join(test.Dir, "in", "artifacts-1.tar.zst"))
@@ -384,12 +393,14 @@ func TestArtifactsPassBetweenJobs(t *testing.T) {
 	}
 	w.blobStore.err = ErrNoBlob
 	err = w.fetchInputs(context.Background(), &test, w.logf)
-	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost || !strings.Contains(o.Message, "cannot fetch the artifacts of job also: no node has a copy") {
+	if o := erroredOutcome(err, fsm.CauseConfig); err == nil || o.Cause != fsm.CauseNodeLost ||
+		!strings.Contains(o.Message, "cannot fetch the artifacts of job also: no node has a copy") {
 		t.Errorf("lost artifacts: outcome = %+v", o)
 	}
 	w.now = w.now.Add(2 * time.Hour)
 	err = w.fetchInputs(context.Background(), &test, w.logf)
-	if o := erroredOutcome(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
+	if o := erroredOutcome(err, fsm.CauseNodeLost); err == nil || o.Cause != fsm.CauseConfig ||
+		!strings.Contains(o.Message, "the artifacts of job also expired at 2026-03-01 01:00:00 UTC") {
 		t.Errorf("expired artifacts: outcome = %+v", o)
 	}
 }
@@ -400,8 +411,10 @@ func TestArtifactsWhen(t *testing.T) {
 		s    fsm.Status
 		want bool
 	}{
-		{pipeline.OnSuccess, fsm.Passed, true}, {pipeline.OnSuccess, fsm.Failed, false}, {pipeline.OnFailure, fsm.Passed, false}, {pipeline.OnFailure, fsm.Failed, true},
-		{pipeline.Always, fsm.Passed, true}, {pipeline.Always, fsm.Failed, true}, {pipeline.Always, fsm.Errored, false}, {pipeline.Always, fsm.Canceled, false},
+		{pipeline.OnSuccess, fsm.Passed, true}, {pipeline.OnSuccess, fsm.Failed, false},
+		{pipeline.OnFailure, fsm.Passed, false}, {pipeline.OnFailure, fsm.Failed, true},
+		{pipeline.Always, fsm.Passed, true}, {pipeline.Always, fsm.Failed, true},
+		{pipeline.Always, fsm.Errored, false}, {pipeline.Always, fsm.Canceled, false},
 	} {
 		w := newArchiveFixture(t)
 		task := w.task(pipeline.Job{Artifacts: &pipeline.Artifacts{Paths: []string{"x"}, When: c.on}}, nil)
@@ -491,7 +504,8 @@ func TestJUnitSummary(t *testing.T) {
 	for _, s := range []fsm.Status{fsm.Passed, fsm.Failed, fsm.Errored} {
 		o := w.mustCollect(task, fsm.Outcome{Status: s})
 		r := o.Tests
-		if r == nil || r.Passed != 1 || r.Failed != 1 || r.Skipped != 1 || r.Failures[0].Text != "no" || len(r.Broken) != 1 || o.Status != s {
+		if r == nil || r.Passed != 1 || r.Failed != 1 || r.Skipped != 1 || r.Failures[0].Text != "no" ||
+			len(r.Broken) != 1 || o.Status != s {
 			t.Errorf("%s: %+v", s, r)
 		}
 	}

@@ -100,8 +100,9 @@ func (k *archiveTransfer) collectArtifacts(ctx context.Context, t executor.Task,
 		logf("artifacts: no files to save")
 	case o.Status == fsm.Passed:
 		return fsm.Outcome{
-			Status: fsm.Errored, Cause: saveFailureCause(err), Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
-			Steps: o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests,
+			Status: fsm.Errored, Cause: saveFailureCause(err),
+			Message: fmt.Sprintf("the job passed, but its artifacts could not be saved: %v", err),
+			Steps:   o.Steps, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime, Tests: o.Tests,
 		}
 	default:
 		logf("cannot save artifacts: %v", err)

@@ -43,7 +43,8 @@ type attempt struct {
 }
 
 func newAttempt(ref fsm.AttemptRef, work link.Work) *attempt {
-	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4), decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
+	return &attempt{ref: ref, work: work, state: running, stops: make(chan time.Duration, 4),
+		decisionAdded: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // initContexts derives the attempt's contexts from ctx.

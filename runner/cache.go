@@ -41,7 +41,8 @@ func (k *archiveTransfer) fetchCaches(ctx context.Context, t *executor.Task, log
 			return err
 		}
 		file := fmt.Sprintf("cache-%d.tar.zst", i)
-		want := pendingCache{Name: "cache " + key, Key: indexKey(c, key), Scope: t.Work.Scopes[0], File: file, Replace: c.Policy == pipeline.CachePush}
+		want := pendingCache{Name: "cache " + key, Key: indexKey(c, key), Scope: t.Work.Scopes[0], File: file,
+			Replace: c.Policy == pipeline.CachePush}
 		exact := false
 		if c.Policy != pipeline.CachePush {
 			if exact, err = k.fetchCache(ctx, t, c, want, restore, logf); err != nil {
@@ -84,7 +85,8 @@ func indexKey(c pipeline.Cache, key string) string {
 
 // fetchCache fetches one cache. exact reports whether the primary key matched, in which case the cache need not be
 // saved again.
-func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache, restore []string, logf logFunc) (exact bool, err error) {
+func (k *archiveTransfer) fetchCache(ctx context.Context, t *executor.Task, c pipeline.Cache, want pendingCache,
+	restore []string, logf logFunc) (exact bool, err error) {
 	e, found, err := k.caches.Find(ctx, t.Work.Commit.Repo, t.Work.Scopes, want.Key, restore)
 	if err == nil && !found {
 		logf("%s: not found", want.Name)
@@ -161,5 +163,6 @@ func (k *archiveTransfer) collectCache(ctx context.Context, t executor.Task, c p
 		}
 	}
 	now := k.now()
-	return k.caches.Save(ctx, fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b, SavedAt: now, UsedAt: now})
+	return k.caches.Save(ctx, fsm.CacheEntry{Repo: t.Work.Commit.Repo, Scope: c.Scope, Key: c.Key, Blob: b,
+		SavedAt: now, UsedAt: now})
 }

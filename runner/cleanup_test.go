@@ -72,7 +72,7 @@ func TestStartupCleansAttemptDirs(t *testing.T) {
 	n.shutdown()
 }
 
-// A job that is not in the ledger is an orphan, whoever the leader is.
+// A job that is not in the ledger is an orphan, so the sweep needs no leader.
 func TestSweepNeedsNoLeader(t *testing.T) {
 	n := newTestNode(t)
 	n.leader.unreachable = true

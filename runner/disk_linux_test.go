@@ -248,7 +248,8 @@ func TestImagesAreReportedAndEvicted(t *testing.T) {
 
 	// 32 MiB of images and 25 MiB of other files fill 89% of the disk, so two images are evicted.
 	fill(t, filepath.Join(m.root, "foreign"), 25*mib)
-	n.leader.await(t, "two images to be evicted", func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
+	n.leader.await(t, "two images to be evicted",
+		func() bool { return slices.Equal(n.leader.images, []string{"alpine:3", "debian:latest"}) })
 	n.shutdown()
 }
 

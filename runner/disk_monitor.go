@@ -123,7 +123,8 @@ func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) e
 
 // evictRound has each source free its quota, and returns the sources that may have more to evict. Errors are logged
 // and otherwise ignored.
-func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, free int64) (freed int64, remaining []EvictionSource) {
+func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, free int64) (freed int64,
+	remaining []EvictionSource) {
 	lists := make([][]Evictable, len(sources))
 	for i, source := range sources {
 		var err error
@@ -187,7 +188,8 @@ func (d *diskMonitor) setFull(path string, l diskUsage, full bool) {
 		return
 	}
 	d.full[path] = true
-	d.log.Warn(fmt.Sprintf("disk is full; not accepting jobs until the low watermark is reached (%s)", d.marks.Low), "path", path, "used", l.String())
+	d.log.Warn(fmt.Sprintf("disk is full; not accepting jobs until the low watermark is reached (%s)", d.marks.Low),
+		"path", path, "used", l.String())
 }
 
 // measureDisk returns the usage of the file system that holds path. Space reserved for root counts as neither used

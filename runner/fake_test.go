@@ -389,13 +389,15 @@ type testNode struct {
 }
 
 func newTestNode(t *testing.T) *testNode {
-	return &testNode{t: t, dir: t.TempDir(), leader: newFakeLeader(), exec: newFakeExecutor(), checkout: &fakeCheckout{content: map[string]string{}}}
+	return &testNode{t: t, dir: t.TempDir(), leader: newFakeLeader(), exec: newFakeExecutor(),
+		checkout: &fakeCheckout{content: map[string]string{}}}
 }
 
 func (n *testNode) start() {
 	n.t.Helper()
 	n.incarnation++
-	cfg := Config{Dir: n.dir, Cluster: "c", URL: "http://x", Node: fsm.Node{ID: "n1", Name: "one", Incarnation: n.incarnation, Executor: "fake"},
+	cfg := Config{Dir: n.dir, Cluster: "c", URL: "http://x",
+		Node:   fsm.Node{ID: "n1", Name: "one", Incarnation: n.incarnation, Executor: "fake"},
 		Leader: n.leader, Checkout: n.checkout, Executor: n.exec, Log: slog.New(slog.DiscardHandler)}
 	if n.adjust != nil {
 		n.adjust(&cfg)

@@ -26,7 +26,8 @@ func TestHangDetector(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := &hangDetector{timeout: 15 * time.Second, notify: func(bool) {}, enabled: func() bool { return !c.idle }, log: slog.New(slog.DiscardHandler)}
+				h := &hangDetector{timeout: 15 * time.Second, notify: func(bool) {},
+					enabled: func() bool { return !c.idle }, log: slog.New(slog.DiscardHandler)}
 				h.probe = func() error {
 					if len(c.takes) > 0 {
 						time.Sleep(c.takes[0] * time.Second)

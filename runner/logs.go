@@ -115,7 +115,8 @@ func (r *Runner) cleanup(ctx context.Context, now time.Time) {
 		}
 		dir := filepath.Join(root, e.Name())
 		r.cleanDir(ctx, dir)
-		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) && !r.dirInUse(e.Name(), func(state) bool { return true }) {
+		if _, err := os.Stat(filepath.Join(dir, logFile)); errors.Is(err, fs.ErrNotExist) &&
+			!r.dirInUse(e.Name(), func(state) bool { return true }) {
 			r.remove(ctx, dir) // the log was sealed and moved to the blob store
 		}
 	}

@@ -40,7 +40,8 @@ func manySteps() []fsm.StepResult {
 func manyTests(n, size int) *fsm.TestReport {
 	r := &fsm.TestReport{Passed: 7, Failed: n}
 	for i := range n {
-		r.Failures = append(r.Failures, fsm.TestCase{Suite: "s", Name: fmt.Sprint(i, strings.Repeat("n", 200)), Text: strings.Repeat("t", size)})
+		r.Failures = append(r.Failures, fsm.TestCase{Suite: "s", Name: fmt.Sprint(i, strings.Repeat("n", 200)),
+			Text: strings.Repeat("t", size)})
 	}
 	return r
 }
@@ -54,11 +55,13 @@ func TestLargeOutcomes(t *testing.T) {
 	}{
 		"message": {fsm.Outcome{Status: fsm.Failed, Message: strings.Repeat("é", 300<<10)}, []string{"ééé"},
 			func(o fsm.Outcome) bool { return len(o.Message) < 20<<10 }},
-		"invalid UTF-8": {fsm.Outcome{Status: fsm.Failed, Message: "a\xffb", Steps: []fsm.StepResult{{Name: "c\xff", Status: fsm.Passed}}}, []string{"a\ufffdb"},
+		"invalid UTF-8": {fsm.Outcome{Status: fsm.Failed, Message: "a\xffb",
+			Steps: []fsm.StepResult{{Name: "c\xff", Status: fsm.Passed}}}, []string{"a\ufffdb"},
 			func(o fsm.Outcome) bool { return o.Steps[0].Name == "c\ufffd" }},
 		"names": {fsm.Outcome{Status: fsm.Failed, Steps: []fsm.StepResult{{Name: strings.Repeat("n", 300<<10), Status: fsm.Failed}}}, nil,
 			func(o fsm.Outcome) bool { return len(o.Steps) == 1 && len(o.Steps[0].Name) < 1000 }},
-		"steps": {fsm.Outcome{Status: fsm.Failed, ExitCode: 2, Message: "step 998 failed", Steps: manySteps()}, []string{"step 998 failed", "steps were omitted"},
+		"steps": {fsm.Outcome{Status: fsm.Failed, ExitCode: 2, Message: "step 998 failed", Steps: manySteps()},
+			[]string{"step 998 failed", "steps were omitted"},
 			func(o fsm.Outcome) bool {
 				n := len(o.Steps)
 				return o.ExitCode == 2 && n > 100 && o.Steps[0].Name[0] == '0' && o.Steps[n-1].Status == fsm.Failed
@@ -108,7 +111,8 @@ func TestOversizedOutcomeInLedger(t *testing.T) {
 	l := mustOpen(t, filepath.Join(n.dir, "ledger"))
 	a := ref(1, 1, 7)
 	large := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: strings.Repeat("x", 300<<10)}
-	if err := l.append(record{Accepted: &acceptedRecord{Ref: a, Work: *job(a).Work}}, record{Ended: &endedRecord{Ref: a, Outcome: large}}); err != nil {
+	if err := l.append(record{Accepted: &acceptedRecord{Ref: a, Work: *job(a).Work}},
+		record{Ended: &endedRecord{Ref: a, Outcome: large}}); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.close(); err != nil {

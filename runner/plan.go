@@ -125,7 +125,8 @@ func (r *Runner) buildPlan(a *attempt, sysLog *systemLog, name string, data []by
 		return none, err
 	}
 	if len(file.Schedules) > 0 && len(p.Schedules) == 0 && facts.Branch != "" {
-		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s (the default is main)", facts.Branch, file.Schedules[0].Branch)
+		sysLog.logf("no schedule applies to branch %s; the first schedule is for branch %s (the default is main)",
+			facts.Branch, file.Schedules[0].Branch)
 	}
 	if r.cfg.Adjust != nil {
 		if err := r.cfg.Adjust(a.prepCtx, &p); err != nil {

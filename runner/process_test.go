@@ -15,7 +15,8 @@ import (
 // TestWithProcesses runs real steps with the real process executor.
 func TestWithProcesses(t *testing.T) {
 	n := newTestNode(t)
-	processes := executor.NewProcess(executor.ProcessConfig{Node: "n1", Attempts: filepath.Join(n.dir, "attempts")}, slog.New(slog.DiscardHandler))
+	processes := executor.NewProcess(executor.ProcessConfig{Node: "n1", Attempts: filepath.Join(n.dir, "attempts")},
+		slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { _ = processes.Close() })
 	n.adjust = func(c *Config) { c.Executor = processes }
 	n.start()
@@ -23,7 +24,8 @@ func TestWithProcesses(t *testing.T) {
 		return func(j *pipeline.Job) { j.Steps[0].Command = []string{command} }
 	}
 	good, bad, long := ref(1, 1, 7), ref(2, 1, 8), ref(3, 1, 9)
-	n.leader.assign(job(good, withCommand("echo on $NARWHAL_NODE as $NARWHAL_FENCE_TOKEN")), job(bad, withCommand("exit 3")), job(long, withCommand("echo begun; sleep 600")))
+	n.leader.assign(job(good, withCommand("echo on $NARWHAL_NODE as $NARWHAL_FENCE_TOKEN")),
+		job(bad, withCommand("exit 3")), job(long, withCommand("echo begun; sleep 600")))
 	if o := n.leader.awaitOutcome(t, good); o.Status != fsm.Passed || len(o.Steps) != 1 {
 		t.Errorf("good: %+v", o)
 	}

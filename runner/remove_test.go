@@ -50,14 +50,16 @@ func TestRemoveDeepTree(t *testing.T) {
 	}()
 	root := t.TempDir()
 	tree, trash, outside := filepath.Join(root, "tree"), filepath.Join(root, "trash"), filepath.Join(root, "outside")
-	for _, dir := range []string{tree, filepath.Join(trash, "0"), outside, filepath.Join(tree, "side")} { // trash/0 belongs to another removal
+	// Trash/0 belongs to another removal.
+	for _, dir := range []string{tree, filepath.Join(trash, "0"), outside, filepath.Join(tree, "side")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 	nest(t, tree, 5000)
 	nest(t, filepath.Join(tree, "side"), 3000)
-	if err := errors.Join(os.WriteFile(filepath.Join(outside, "keep"), nil, 0o644), os.Symlink(outside, filepath.Join(tree, "link"))); err != nil {
+	if err := errors.Join(os.WriteFile(filepath.Join(outside, "keep"), nil, 0o644),
+		os.Symlink(outside, filepath.Join(tree, "link"))); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 3000 {
@@ -68,7 +70,8 @@ func TestRemoveDeepTree(t *testing.T) {
 	if err := removeTree(tree, trash); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]error{tree: fs.ErrNotExist, filepath.Join(trash, "1"): fs.ErrNotExist, filepath.Join(trash, "0"): nil, filepath.Join(outside, "keep"): nil} {
+	for path, want := range map[string]error{tree: fs.ErrNotExist, filepath.Join(trash, "1"): fs.ErrNotExist,
+		filepath.Join(trash, "0"): nil, filepath.Join(outside, "keep"): nil} {
 		if _, err := os.Lstat(path); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", path, err, want)
 		}

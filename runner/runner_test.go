@@ -62,11 +62,17 @@ func TestPlans(t *testing.T) {
 		want     fsm.Outcome
 		wantText []string
 	}{
-		"good":           {files: map[string]string{"narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
-		"hidden":         {files: map[string]string{".narwhal.yml": "steps: [{name: a, command: make}]"}, want: fsm.Outcome{Status: fsm.Passed}},
-		"missing":        {want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml", ".narwhal.yml"}},
-		"bad":            {files: map[string]string{"narwhal.yml": "stepz: 1\nimage: []\n"}, want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig}, wantText: []string{"narwhal.yml:1:", "narwhal.yml:2:"}},
-		"unknown commit": {ensure: errors.New("no such commit"), want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout}, wantText: []string{"no such commit"}},
+		"good": {files: map[string]string{"narwhal.yml": "steps: [{name: a, command: make}]"},
+			want: fsm.Outcome{Status: fsm.Passed}},
+		"hidden": {files: map[string]string{".narwhal.yml": "steps: [{name: a, command: make}]"},
+			want: fsm.Outcome{Status: fsm.Passed}},
+		"missing": {want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig},
+			wantText: []string{"narwhal.yml", ".narwhal.yml"}},
+		"bad": {files: map[string]string{"narwhal.yml": "stepz: 1\nimage: []\n"},
+			want:     fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig},
+			wantText: []string{"narwhal.yml:1:", "narwhal.yml:2:"}},
+		"unknown commit": {ensure: errors.New("no such commit"),
+			want: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout}, wantText: []string{"no such commit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -573,7 +579,8 @@ func TestPlanConcurrencyLimit(t *testing.T) {
 	n.start()
 	var wanted []link.Assignment
 	for i := range 12 {
-		wanted = append(wanted, link.Assignment{Ref: fsm.AttemptRef{Job: fsm.JobID{Build: fsm.BuildID(i + 1)}, N: 1, Token: fsm.Token{Index: uint64(i + 1)}},
+		wanted = append(wanted, link.Assignment{Ref: fsm.AttemptRef{Job: fsm.JobID{Build: fsm.BuildID(i + 1)}, N: 1,
+			Token: fsm.Token{Index: uint64(i + 1)}},
 			Work: &link.Work{Kind: fsm.KindPlan, Name: "plan", Commit: commit()}})
 	}
 	n.leader.assign(wanted...)

@@ -44,7 +44,8 @@ func (r *Runner) decryptSecrets(w link.Work) (map[string]string, error) {
 		secrets[name] = value
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("secret %s %w; %s", strings.Join(missing, ", "), errNoSecret, r.cfg.SecretHelp(missing[0], w.Commit.Repo))
+		return nil, fmt.Errorf("secret %s %w; %s", strings.Join(missing, ", "), errNoSecret,
+			r.cfg.SecretHelp(missing[0], w.Commit.Repo))
 	}
 	return secrets, nil
 }

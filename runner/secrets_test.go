@@ -47,10 +47,13 @@ func TestSecrets(t *testing.T) {
 		want    map[string]string
 		wantErr string // if set, the job must fail with this message
 	}{
-		"all present":                   {sealed: sealed, want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
-		"one is missing":                {sealed: without("STEP"), wantErr: "secret STEP not found; set it with `narwhal secret set STEP --repo acme/api`"},
-		"fork":                          {sealed: sealed, fork: true, want: nil},
-		"sealed for another repository": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"), "OWN": sealed["OWN"], "STEP": sealed["STEP"]}, wantErr: "secret ALL: decryption failed"},
+		"all present": {sealed: sealed,
+			want: map[string]string{"ALL": "for everybody", "OWN": "for one", "STEP": "for a step"}},
+		"one is missing": {sealed: without("STEP"),
+			wantErr: "secret STEP not found; set it with `narwhal secret set STEP --repo acme/api`"},
+		"fork": {sealed: sealed, fork: true, want: nil},
+		"sealed for another repository": {sealed: map[string][]byte{"ALL": []byte("other/api|ALL|x"),
+			"OWN": sealed["OWN"], "STEP": sealed["STEP"]}, wantErr: "secret ALL: decryption failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t)
@@ -61,7 +64,8 @@ func TestSecrets(t *testing.T) {
 			wanted.Work.Secrets, wanted.Work.Registries, wanted.Work.Commit.Fork = c.sealed, registries, c.fork
 			n.leader.assign(wanted)
 			if c.wantErr != "" {
-				if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Errored || o.Cause != fsm.CauseConfig || !strings.Contains(o.Message, c.wantErr) {
+				if o := n.leader.awaitOutcome(t, a); o.Status != fsm.Errored || o.Cause != fsm.CauseConfig ||
+					!strings.Contains(o.Message, c.wantErr) {
 					t.Errorf("outcome is %+v", o)
 				}
 			} else {

@@ -66,7 +66,8 @@ func (r *Runner) cleanDir(ctx context.Context, dir string) {
 	}
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, logFile), name == journalFile: // the prefix also matches the log's marker file; the sweep reads the journal
+		// The prefix also matches the log's marker file; the sweep reads the journal.
+		case strings.HasPrefix(name, logFile), name == journalFile:
 			continue
 		case name == workspaceDir && r.cfg.KeepWorkspace:
 			continue

@@ -9,7 +9,8 @@ import (
 )
 
 func TestParseWatermark(t *testing.T) {
-	for text, want := range map[string]Watermark{"85%": {Percent: 85}, "1%": {Percent: 1}, "20Gi": {Free: 20 << 30}, "512Mi": {Free: 512 << 20}} {
+	for text, want := range map[string]Watermark{"85%": {Percent: 85}, "1%": {Percent: 1}, "20Gi": {Free: 20 << 30},
+		"512Mi": {Free: 512 << 20}} {
 		if got, err := ParseWatermark(text); got != want || err != nil {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
@@ -73,7 +74,8 @@ func TestAssessDisk(t *testing.T) {
 		{"sizes: enough free space", sizes, 900, normal, 0, false},
 		{"sizes: too little free space", sizes, 901, normal, 201, false},
 		{"sizes: no free space", sizes, 1000, normal, 300, true},
-		{"low watermark is capped at the high one", Watermarks{High: Watermark{Percent: 50}, Low: Watermark{Free: 1}}, 600, normal, 100, false},
+		{"low watermark is capped at the high one", Watermarks{High: Watermark{Percent: 50}, Low: Watermark{Free: 1}},
+			600, normal, 100, false},
 		{"watermarks larger than the disk", Watermarks{High: Watermark{Free: 2000}, Low: Watermark{Free: 3000}}, 10, normal, 10, false},
 	} {
 		if free, isFull := assessDisk(diskUsage{1000, c.used}, c.marks, c.s); free != c.free || isFull != c.full {
@@ -122,7 +124,8 @@ func TestPrewarmingStopsOnLowDiskSpace(t *testing.T) {
 			return freed, nil
 		}}
 	d := &diskMonitor{
-		marks: Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Percent: 75}}, running: func() int { return 1 }, log: slog.New(slog.DiscardHandler),
+		marks:   Watermarks{High: Watermark{Percent: 85}, Low: Watermark{Percent: 75}},
+		running: func() int { return 1 }, log: slog.New(slog.DiscardHandler),
 		cooldownUntil: map[string]time.Time{}, lowSpace: map[string]bool{}, full: map[string]bool{},
 		filesystems: func(context.Context) []filesystem {
 			return []filesystem{{path: "/a"}, {path: "/b", sources: []EvictionSource{source}}}

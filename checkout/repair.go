@@ -56,8 +56,7 @@ func (m *mirror) readable(ctx context.Context, sha string) bool {
 		return err == nil || errors.Is(err, ErrInvalid)
 	}
 	return m.git.run(ctx, invocation{gitDir: m.dir}, "diff", "--numstat", "--text", "--no-renames", "--no-ext-diff",
-		"--no-textconv",
-		"--end-of-options", emptyTree[m.Hash], sha, "--") == nil
+		"--no-textconv", "--end-of-options", emptyTree[m.Hash], sha, "--") == nil
 }
 
 // refetch fetches into a temporary mirror and moves its packs into this one. The existing packs stay, because

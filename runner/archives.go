@@ -81,7 +81,7 @@ func (k *archiveTransfer) fetchInputs(ctx context.Context, t *executor.Task, log
 	if len(t.Work.Spec.Cache) == 0 && len(t.Work.Artifacts) == 0 {
 		return nil
 	}
-	// Readable by the container user; the parent is private.
+	// The container's user must be able to read the directory. Its parent is private.
 	if err := os.MkdirAll(filepath.Join(t.Dir, executor.InDir), 0o755); err != nil {
 		return fmt.Errorf("create archive directory: %w", err)
 	}

@@ -123,8 +123,8 @@ func (d *diskMonitor) evict(ctx context.Context, p filesystem, s diskPressure) e
 
 // evictRound has each source free its quota, and returns the sources that may have more to evict. Errors are logged
 // and otherwise ignored.
-func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource, free int64) (freed int64,
-	remaining []EvictionSource) {
+func (d *diskMonitor) evictRound(ctx context.Context, sources []EvictionSource,
+	free int64) (freed int64, remaining []EvictionSource) {
 	lists := make([][]Evictable, len(sources))
 	for i, source := range sources {
 		var err error

@@ -68,8 +68,8 @@ func (r *Runner) diskLoop(ctx context.Context) error {
 
 // filesystems returns the file system of the data directory, and that of the images if it is a different one.
 func (r *Runner) filesystems(ctx context.Context) []filesystem {
-	data := filesystem{path: r.cfg.Dir, sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(),
-		r.retainedEvictionSource())}
+	data := filesystem{path: r.cfg.Dir,
+		sources: append(slices.Clone(r.cfg.Shelves), r.logEvictionSource(), r.retainedEvictionSource())}
 	if r.images.store == nil {
 		return []filesystem{data}
 	}

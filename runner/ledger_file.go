@@ -69,8 +69,8 @@ type ledgerFile struct {
 func (lf *ledgerFile) open(path string, each func(payload []byte) error) (truncated int64, err error) {
 	lf.path = path
 	data, err := os.ReadFile(path) // path is in the data directory, not user input
-	if errors.Is(err, os.ErrNotExist) || (err == nil && len(data) < len(ledgerMagic) &&
-		bytes.HasPrefix([]byte(ledgerMagic), data)) {
+	if errors.Is(err, os.ErrNotExist) ||
+		(err == nil && len(data) < len(ledgerMagic) && bytes.HasPrefix([]byte(ledgerMagic), data)) {
 		return int64(len(data)), lf.replace(nil)
 	}
 	if err != nil {

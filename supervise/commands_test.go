@@ -21,7 +21,7 @@ func inBothPlaces(t *testing.T, test func(t *testing.T, j *job)) {
 		child := j.withSatellite()
 		j.task.Steps[0].Satellite = "sat"
 		test(t, j)
-		ends(t, child)
+		expectCleanExit(t, child)
 	})
 }
 

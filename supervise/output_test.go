@@ -33,7 +33,7 @@ func TestEndlessOutput(t *testing.T) {
 	if err != nil || !strings.Contains(lines[len(lines)-1].Text, "limit of 8 MiB") {
 		t.Errorf("the last line is %+v, %v", lines[len(lines)-1], err)
 	}
-	ends(t, child)
+	expectCleanExit(t, child)
 }
 
 // TestOutputWithoutLines checks that what has no line ends is cut, not gathered.

@@ -43,7 +43,7 @@ func (j *job) withSatellite() *exec.Cmd {
 }
 
 // ends waits for the satellite to end by itself.
-func ends(t *testing.T, child *exec.Cmd) {
+func expectCleanExit(t *testing.T, child *exec.Cmd) {
 	t.Helper()
 	waitGone(t, child.Process.Pid)
 	if err := child.Wait(); err != nil || child.Stderr.(*bytes.Buffer).Len() > 0 {
@@ -75,7 +75,7 @@ func TestSatellite(t *testing.T) {
 	if s := o.Steps[3]; s.Tries != 2 || o.Steps[1].CPUTime < time.Millisecond || o.Steps[1].PeakMemory == 0 {
 		t.Errorf("steps %+v", o.Steps)
 	}
-	ends(t, child)
+	expectCleanExit(t, child)
 }
 
 func TestSatelliteStops(t *testing.T) {
@@ -124,7 +124,7 @@ func TestSatelliteStops(t *testing.T) {
 			if told := strings.Contains(j.printed(), "2 tell"); told != (name == "step") {
 				t.Errorf("printed %q", j.printed())
 			}
-			ends(t, child)
+			expectCleanExit(t, child)
 		})
 	}
 }
@@ -135,7 +135,7 @@ func TestWhatIsLeftInASatelliteIsKilled(t *testing.T) {
 	child := j.withSatellite()
 	j.task.Steps[0].Satellite = "sat"
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	ends(t, child)
+	expectCleanExit(t, child)
 	for _, name := range []string{"loud", "silent"} {
 		text, err := os.ReadFile(filepath.Join(j.dir, name))
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 
 // saveFor bounds the packing of all that a job keeps: the job's own timeout may be
 // what ended it.
-const saveFor = 10 * time.Minute
+const saveTimeout = 10 * time.Minute
 
 // Saved is an archive that lies in OutDir.
 type Saved struct {
@@ -49,32 +49,32 @@ func (r *run) unpack(ctx context.Context, in Restore) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	began := time.Now()
+	start := time.Now()
 	// Who packed it could have made any link by itself, in a job as this one.
 	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{Places: r.places(), Paths: in.Paths, OutsideLinks: true})
 	if err != nil {
 		return err
 	}
-	r.log.Printf("restored %s: %s in %s", in.Name, contents(sum), time.Since(began).Round(time.Millisecond))
+	r.log.Printf("restored %s: %s in %s", in.Name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
 	return nil
 }
 
 func (r *run) places() archive.Places {
-	return archive.Places{Root: r.task.Dir, Home: lookup(r.site.env, "HOME")}
+	return archive.Places{Root: r.task.Dir, Home: lookupEnv(r.host.env, "HOME")}
 }
 
 // save packs what the job leaves, and says how the job ends then.
-func (r *run) save(ctx context.Context, end ending) ending {
-	began := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
+func (r *run) save(ctx context.Context, res exitResult) exitResult {
+	start := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
 	switch {
-	case ctx.Err() != nil && passed(end) && r.owes():
-		return stopped(ctx) // who needs them would find nothing
-	case ctx.Err() != nil || end.status == fsm.Canceled || !began:
-		return end // whoever canceled doesn't wait, and what didn't run left nothing
+	case ctx.Err() != nil && passed(res) && r.mustSaveArtifacts():
+		return stoppedResult(ctx) // who needs them would find nothing
+	case ctx.Err() != nil || res.status == fsm.Canceled || !start:
+		return res // whoever canceled doesn't wait, and what didn't run left nothing
 	}
-	saving, cancel := context.WithTimeout(ctx, saveFor)
+	saving, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	if passed(end) {
+	if passed(res) {
 		for _, c := range r.task.Caches {
 			opts := archive.PackOptions{Places: r.places(), Paths: c.Paths, HardLinks: true}
 			if err := r.pack(saving, c.Name, c.File, c.Key, r.task.CacheLimit, opts); err != nil {
@@ -82,25 +82,25 @@ func (r *run) save(ctx context.Context, end ending) ending {
 			}
 		}
 	}
-	err := r.saveArtifacts(saving, passed(end))
+	err := r.saveArtifacts(saving, passed(res))
 	switch {
 	case err == nil:
-		return end
-	case ctx.Err() != nil && passed(end):
-		return stopped(ctx)
-	case passed(end) && (errors.Is(err, archive.ErrTooLarge) || errors.Is(err, archive.ErrOutsideLink)):
-		return misconfigured("%v", err)
-	case passed(end):
-		return broken("%v", err)
+		return res
+	case ctx.Err() != nil && passed(res):
+		return stoppedResult(ctx)
+	case passed(res) && (errors.Is(err, archive.ErrTooLarge) || errors.Is(err, archive.ErrOutsideLink)):
+		return configError("%v", err)
+	case passed(res):
+		return internalError("%v", err)
 	}
 	r.log.Printf("%v", err)
-	return end
+	return res
 }
 
 // owes reports whether others may count on what the job leaves when it passes.
-func (r *run) owes() bool {
+func (r *run) mustSaveArtifacts() bool {
 	a := r.task.Artifacts
-	return a != nil && len(a.Paths) > 0 && wanted(a.When, false)
+	return a != nil && len(a.Paths) > 0 && shouldRun(a.When, false)
 }
 
 func (r *run) saveArtifacts(ctx context.Context, success bool) error {
@@ -113,7 +113,7 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 		opts := archive.PackOptions{Places: r.places(), Paths: a.JUnit}
 		errs = append(errs, r.pack(ctx, "test reports", a.JUnitFile, "", r.task.ArtifactsLimit, opts))
 	}
-	if a.File != "" && len(a.Paths) > 0 && wanted(a.When, !success) {
+	if a.File != "" && len(a.Paths) > 0 && shouldRun(a.When, !success) {
 		opts := archive.PackOptions{Places: r.places(), Paths: a.Paths, Exclude: a.Exclude}
 		errs = append(errs, r.pack(ctx, "artifacts", a.File, "", r.task.ArtifactsLimit, opts))
 	}
@@ -123,11 +123,11 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 // pack makes one archive. Its name is there once it is whole, and not at all
 // where nothing is in it.
 func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opts archive.PackOptions) error {
-	began := time.Now()
+	start := time.Now()
 	path := filepath.Join(r.dir, OutDir, filepath.Base(file))
 	// In a container, a link reaches only files that the job can read anyway. Elsewhere this code
 	// runs in the node's own process.
-	opts.FollowLinks = r.site.contained()
+	opts.FollowLinks = r.host.inContainer()
 	sum, err := packFile(ctx, path, limit, opts)
 	if errors.Is(err, archive.ErrOutsideLink) {
 		return fmt.Errorf("save %s: %w; without a container it is not followed: copy the files into the workspace", name, err)
@@ -147,7 +147,7 @@ func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opt
 	if sum.Files == 0 {
 		return nil
 	}
-	r.log.Printf("saved %s: %s in %s", name, contents(sum), time.Since(began).Round(time.Millisecond))
+	r.log.Printf("saved %s: %s in %s", name, formatSummary(sum), time.Since(start).Round(time.Millisecond))
 	return r.journal.Append(Record{Kind: RecordSaved, Saved: &Saved{File: file, Key: key, Files: sum.Files, Bytes: sum.Bytes}})
 }
 
@@ -165,7 +165,7 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 			_ = os.Remove(part)
 		}
 	}()
-	sum, err = archive.Pack(ctx, &capped{w: out, left: limit, limit: limit}, opts)
+	sum, err = archive.Pack(ctx, &limitedWriter{w: out, remaining: limit, limit: limit}, opts)
 	if err == nil && sum.Files > 0 {
 		err = out.Sync() // the machine may go down before another node has it, and after the job has passed
 	}
@@ -177,20 +177,20 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 
 // capped is a writer that takes no more than limit bytes; 0 is any. A job must not
 // fill its node's disk by what it leaves.
-type capped struct {
-	w           io.Writer
-	left, limit int64
+type limitedWriter struct {
+	w                io.Writer
+	remaining, limit int64
 }
 
-func (c *capped) Write(p []byte) (int, error) {
+func (c *limitedWriter) Write(p []byte) (int, error) {
 	if c.limit > 0 {
-		if c.left -= int64(len(p)); c.left < 0 {
+		if c.remaining -= int64(len(p)); c.remaining < 0 {
 			return 0, fmt.Errorf("%w: packed it has more than the %.1f MiB that a node takes: name less, or exclude what is not needed", archive.ErrTooLarge, float64(c.limit)/(1<<20))
 		}
 	}
 	return c.w.Write(p)
 }
 
-func contents(sum archive.Summary) string {
+func formatSummary(sum archive.Summary) string {
 	return fmt.Sprintf("%d files, %.1f MiB", sum.Files, float64(sum.Bytes)/(1<<20))
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // withFolders gives the job's attempt a folder beside the workspace, as nodes do.
-func withFolders(t *testing.T, commands ...string) (j *job, workspace string) {
+func newArchiveJob(t *testing.T, commands ...string) (j *job, workspace string) {
 	t.Helper()
 	j = newJob(t, commands...)
 	workspace = filepath.Join(j.dir, "src")
@@ -29,7 +29,7 @@ func withFolders(t *testing.T, commands ...string) (j *job, workspace string) {
 	return j, workspace
 }
 
-func (j *job) out() (names []string) {
+func (j *job) outFiles() (names []string) {
 	j.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(j.dir, supervise.OutDir))
 	if err != nil {
@@ -41,7 +41,7 @@ func (j *job) out() (names []string) {
 	return names
 }
 
-func (j *job) listed(name string) (paths []string) {
+func (j *job) archivePaths(name string) (paths []string) {
 	j.t.Helper()
 	file, err := os.Open(filepath.Join(j.dir, supervise.OutDir, name))
 	if err != nil {
@@ -61,7 +61,7 @@ func (j *job) listed(name string) (paths []string) {
 }
 
 func TestArchives(t *testing.T) {
-	make := "mkdir -p dist cache; echo app > dist/app; echo log > dist/log; echo x > cache/x; echo '<testsuite/>' > r.xml"
+	build := "mkdir -p dist cache; echo app > dist/app; echo log > dist/log; echo x > cache/x; echo '<testsuite/>' > r.xml"
 	want := &supervise.Artifacts{Paths: []string{"dist"}, Exclude: []string{"dist/log"}, File: "artifacts", JUnit: []string{"*.xml"}, JUnitFile: "junit"}
 	for name, c := range map[string]struct {
 		last string
@@ -76,18 +76,18 @@ func TestArchives(t *testing.T) {
 		"passed, on failure": {"true", pipeline.OnFailure, []string{"cache-0", "junit"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j, _ := withFolders(t, make, c.last)
+			j, _ := newArchiveJob(t, build, c.last)
 			artifacts := *want
 			artifacts.When = c.when
 			j.task.Artifacts = &artifacts
 			j.task.Caches = []supervise.Cache{{Name: "cache c-1", Key: "c-1", Paths: []string{"cache"}, File: "cache-0"},
 				{Name: "cache none", Key: "none", Paths: []string{"nowhere"}, File: "cache-1"}}
 			j.run(t.Context())
-			if got := j.out(); !slices.Equal(got, c.out) {
-				t.Fatalf("out holds %q, want %q; narwhal said %s", got, c.out, j.said())
+			if got := j.outFiles(); !slices.Equal(got, c.out) {
+				t.Fatalf("out holds %q, want %q; narwhal said %s", got, c.out, j.systemLog())
 			}
-			if slices.Contains(c.out, "artifacts") && !slices.Equal(j.listed("artifacts"), []string{"dist/app"}) {
-				t.Errorf("the artifacts are %q", j.listed("artifacts"))
+			if slices.Contains(c.out, "artifacts") && !slices.Equal(j.archivePaths("artifacts"), []string{"dist/app"}) {
+				t.Errorf("the artifacts are %q", j.archivePaths("artifacts"))
 			}
 			var saved []string
 			for _, r := range j.records() {
@@ -102,14 +102,14 @@ func TestArchives(t *testing.T) {
 	}
 }
 
-func TestCacheThereAndBack(t *testing.T) {
+func TestCacheRoundTrip(t *testing.T) {
 	home := t.TempDir()
-	j, _ := withFolders(t, "mkdir -p deps ~/.m2; echo one > deps/one; echo two > ~/.m2/two")
+	j, _ := newArchiveJob(t, "mkdir -p deps ~/.m2; echo one > deps/one; echo two > ~/.m2/two")
 	paths := []string{"deps", "~/.m2"}
 	j.task.Env = append(j.task.Env, "HOME="+home)
 	j.task.Caches = []supervise.Cache{{Name: "cache d", Key: "d", Paths: paths, File: "d"}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	next, _ := withFolders(t, "cat deps/one ~/.m2/two")
+	next, _ := newArchiveJob(t, "cat deps/one ~/.m2/two")
 	other := t.TempDir()
 	next.task.Env = append(next.task.Env, "HOME="+other)
 	next.task.Restore = []supervise.Restore{{Name: "cache d", Archive: "d", Paths: paths, Optional: true},
@@ -122,11 +122,11 @@ func TestCacheThereAndBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, next.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := next.printed(); got != "0 one\n0 two\n" {
+	if got := next.output(); got != "0 one\n0 two\n" {
 		t.Errorf("printed %q", got)
 	}
-	if !strings.Contains(next.said(), "restored cache d: 2 files") || !strings.Contains(next.said(), "cache e could not be restored") {
-		t.Errorf("narwhal said %q", next.said())
+	if !strings.Contains(next.systemLog(), "restored cache d: 2 files") || !strings.Contains(next.systemLog(), "cache e could not be restored") {
+		t.Errorf("narwhal said %q", next.systemLog())
 	}
 	// What the job can't do without is another matter, and what is broken.
 	next.task.Restore = []supervise.Restore{{Name: "artifacts of build", Archive: "d"}}
@@ -136,19 +136,19 @@ func TestCacheThereAndBack(t *testing.T) {
 	expect(t, next.run(t.Context()), fsm.Errored, "", 0, "artifacts of build could not be restored: ")
 }
 
-func TestArchivesOfAJobThatIsEnded(t *testing.T) {
-	j, _ := withFolders(t, "echo a > a; sleep 600")
+func TestArchivesAfterTimeoutOrPackError(t *testing.T) {
+	j, _ := newArchiveJob(t, "echo a > a; sleep 600")
 	j.task.Timeout = 5 * time.Second // the file has to be there by then, on a busy machine too
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"a"}, When: pipeline.Always, File: "artifacts"}
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"a"}, File: "cache-0"}}
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer")
-	if got := j.out(); !slices.Equal(got, []string{"artifacts"}) {
+	if got := j.outFiles(); !slices.Equal(got, []string{"artifacts"}) {
 		t.Errorf("out holds %q", got)
 	}
-	j, workspace := withFolders(t, "echo a > a")
+	j, workspace := newArchiveJob(t, "echo a > a")
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"["}, File: "artifacts"}
 	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "save artifacts: ")
-	if got := j.out(); len(got) != 0 {
+	if got := j.outFiles(); len(got) != 0 {
 		t.Errorf("out holds %q", got)
 	}
 	if _, err := os.Stat(filepath.Join(workspace, "a")); err != nil {
@@ -159,21 +159,21 @@ func TestArchivesOfAJobThatIsEnded(t *testing.T) {
 // TestArchivesThatAreTooLarge keeps a job from filling the disk by what it leaves:
 // random bytes don't become fewer. Each kind has a limit of its own, and artifacts that
 // are beyond theirs are the job's fault: it would be no better on another node.
-func TestArchivesThatAreTooLarge(t *testing.T) {
-	j, _ := withFolders(t, "head -c 200000 /dev/urandom > big; head -c 1000000 /dev/zero > zeros")
+func TestArchiveSizeLimits(t *testing.T) {
+	j, _ := newArchiveJob(t, "head -c 200000 /dev/urandom > big; head -c 1000000 /dev/zero > zeros")
 	j.task.CacheLimit, j.task.ArtifactsLimit = 100_000, 1_000_000
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"zeros"}, File: "artifacts"}
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"big"}, File: "cache-0"}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.out(); !slices.Equal(got, []string{"artifacts"}) {
+	if got := j.outFiles(); !slices.Equal(got, []string{"artifacts"}) {
 		t.Errorf("out holds %q", got)
 	}
 	for _, a := range []supervise.Artifacts{{Paths: []string{"big"}, File: "artifacts"}, {JUnit: []string{"big"}, JUnitFile: "junit"}} {
-		j, _ = withFolders(t, "head -c 200000 /dev/urandom > big")
+		j, _ = newArchiveJob(t, "head -c 200000 /dev/urandom > big")
 		j.task.CacheLimit, j.task.ArtifactsLimit = 1_000_000, 100_000
 		j.task.Artifacts = &a
 		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "too large: packed it has more than the 0.1 MiB")
-		if got := j.out(); len(got) != 0 {
+		if got := j.outFiles(); len(got) != 0 {
 			t.Errorf("out holds %q", got)
 		}
 	}
@@ -181,8 +181,8 @@ func TestArchivesThatAreTooLarge(t *testing.T) {
 
 // TestStoppedBeforeItsArtifactsAreKept: a job whose steps have passed has not done what it was for
 // until its artifacts are there.
-func TestStoppedBeforeItsArtifactsAreKept(t *testing.T) {
-	j, _ := withFolders(t, "echo app > app; sleep 600 &") // whose end is waited for before they are packed
+func TestCancelBeforeArtifactsAreSaved(t *testing.T) {
+	j, _ := newArchiveJob(t, "echo app > app; sleep 600 &") // whose end is waited for before they are packed
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"app"}, File: "artifacts"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -193,7 +193,7 @@ func TestStoppedBeforeItsArtifactsAreKept(t *testing.T) {
 		ended = slices.ContainsFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordStep })
 	}
 	cancel()
-	if o, kept := <-done, j.out(); o.Status == fsm.Passed && len(kept) == 0 {
+	if o, kept := <-done, j.outFiles(); o.Status == fsm.Passed && len(kept) == 0 {
 		t.Errorf("it has passed, and left nothing: %+v", o)
 	}
 }

@@ -122,14 +122,14 @@ func ChownHelper(dir string, requests io.Reader, responses io.Writer) int {
 		if err := decoder.Decode(&req); errors.Is(err, io.EOF) {
 			return 0
 		} else if err != nil {
-			return exitBroken
+			return exitInternal
 		}
 		var failure string
 		if err := workspace.apply(req); err != nil {
 			failure = err.Error()
 		}
 		if err := json.NewEncoder(responses).Encode(failure); err != nil {
-			return exitBroken
+			return exitInternal
 		}
 	}
 }
@@ -138,11 +138,11 @@ func ChownHelper(dir string, requests io.Reader, responses io.Writer) int {
 type chownClient struct {
 	conn      *os.File
 	responses *json.Decoder
-	wait      func() exit
+	wait      func() processExit
 }
 
 // startChownHelper runs this program as ChownHelper.
-func startChownHelper(p parent, dir string) (*chownClient, error) {
+func startChownHelper(p launcher, dir string) (*chownClient, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("start chown helper: %w", err)

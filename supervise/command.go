@@ -11,52 +11,52 @@ import (
 
 // command runs argv in a session of its own until it has ended and all that it
 // printed has been taken. It is told to end when ctx does.
-func (s *site) command(ctx context.Context, step int, argv, env []string, out *output) ending {
-	guest := s.enter()
-	pid, wait, err := s.parent.start(argv, &syscall.ProcAttr{
-		Dir: s.task.Dir, Env: env, Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
+func (h *execHost) command(ctx context.Context, step int, argv, env []string, out *output) exitResult {
+	tracked := h.trackOOM()
+	pid, wait, err := h.launcher.start(argv, &syscall.ProcAttr{
+		Dir: h.task.Dir, Env: env, Files: out.files(), Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
-		return s.leave(guest, broken("%s could not be started: %v", argv[0], err))
+		return h.attributeOOM(tracked, internalError("%s could not be started: %v", argv[0], err))
 	}
-	yieldTo(pid, s.task.Nice, s.task.OOMScore)
-	s.started(step, pid)
+	lowerPriority(pid, h.task.Nice, h.task.OOMScore)
+	h.started(step, pid)
 	var (
-		end   exit
-		told  bool // to end, whatever it made of that
-		watch sync.WaitGroup
-		quiet = make(chan struct{}) // it has exited, and what is being stopped with it too
+		res         processExit
+		interrupted bool // to end, whatever it made of that
+		watch       sync.WaitGroup
+		done        = make(chan struct{}) // it has exited, and what is being stopped with it too
 	)
 	watch.Go(func() {
 		exited := make(chan struct{})
 		var guard sync.WaitGroup
-		guard.Go(func() { told = s.guard(ctx, pid, exited) })
-		end = wait()
+		guard.Go(func() { interrupted = h.stopOnCancel(ctx, pid, exited) })
+		res = wait()
 		close(exited)
 		guard.Wait()
-		close(quiet)
+		close(done)
 		out.interrupt()
 	})
-	out.copy(quiet)
+	out.copy(done)
 	watch.Wait()
-	out.settle()
-	if alive(pid) {
-		s.mu.Lock()
-		s.sessions = append(s.sessions, pid)
-		s.mu.Unlock()
+	out.readBuffered()
+	if groupExists(pid) {
+		h.mu.Lock()
+		h.sessions = append(h.sessions, pid)
+		h.mu.Unlock()
 	}
-	verdict := judge(ctx, end.status, told)
-	verdict.usage = end.usage
-	return s.leave(guest, verdict)
+	result := commandResult(ctx, res.status, interrupted)
+	result.usage = res.usage
+	return h.attributeOOM(tracked, result)
 }
 
 // memory is what the job has used at most, in bytes, and how many of its processes
 // were killed for want of it: nothing where it has no limit of its own.
-func (s *site) memory() (peak int64, kills int) {
+func (h *execHost) memory() (peak int64, kills int) {
 	switch {
-	case s.task.Memory != nil:
-		return s.task.Memory()
-	case s.task.MemoryLimit == "":
+	case h.task.Memory != nil:
+		return h.task.Memory()
+	case h.task.MemoryLimit == "":
 		return 0, 0
 	default:
 		return peakMemory(), oomKills()
@@ -65,7 +65,7 @@ func (s *site) memory() (peak int64, kills int) {
 
 // guard stops the process group when ctx ends before it has, and reports whether
 // it did.
-func (s *site) guard(ctx context.Context, pid int, exited <-chan struct{}) (told bool) {
+func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan struct{}) (interrupted bool) {
 	select {
 	case <-exited:
 		return false
@@ -76,24 +76,24 @@ func (s *site) guard(ctx context.Context, pid int, exited <-chan struct{}) (told
 		return false
 	default:
 	}
-	s.signal(pid, syscall.SIGTERM)
-	if !s.endsIn(ctx, pid, exited) {
-		s.signal(pid, syscall.SIGKILL)
+	h.signal(pid, syscall.SIGTERM)
+	if !h.waitGrace(ctx, pid, exited) {
+		h.signal(pid, syscall.SIGKILL)
 	}
 	return true
 }
 
 // signal tells a process group to end. Who may not says so: the step then runs on.
-func (s *site) signal(group int, sig syscall.Signal) {
+func (h *execHost) signal(group int, sig syscall.Signal) {
 	if err := syscall.Kill(-group, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-		s.say("a step can't be stopped: signal %d to its processes: %v", sig, err)
+		h.logf("a step can't be stopped: signal %d to its processes: %v", sig, err)
 	}
 }
 
 // endsIn waits for the grace that the stop gives, or the task, and reports
 // whether the group has ended by itself.
-func (s *site) endsIn(ctx context.Context, pid int, exited <-chan struct{}) bool {
-	stop := s.task.stop(ctx)
+func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{}) bool {
+	stop := h.task.stopCause(ctx)
 	grace := time.NewTimer(stop.Grace)
 	defer grace.Stop()
 	select {
@@ -102,21 +102,21 @@ func (s *site) endsIn(ctx context.Context, pid int, exited <-chan struct{}) bool
 		return false
 	case <-stop.Now:
 		return false
-	case <-s.now:
+	case <-h.now:
 		return false
 	}
 	// The shell may be gone while what it ran is still tidying up. Nothing tells
 	// of the end of a process that is not a child, so this has to look.
-	look := time.NewTicker(20 * time.Millisecond)
-	defer look.Stop()
-	for busy(pid) {
+	poll := time.NewTicker(20 * time.Millisecond)
+	defer poll.Stop()
+	for groupRunning(pid) {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-grace.C:
 			return false
 		case <-stop.Now:
 			return false
-		case <-s.now:
+		case <-h.now:
 			return false
 		}
 	}
@@ -131,22 +131,22 @@ type Stop struct {
 	Fenced bool
 }
 
-func (s *Stop) Error() string { return "stopped with a grace of " + s.Grace.String() }
+func (h *Stop) Error() string { return "stopped with a grace of " + h.Grace.String() }
 
 // stop is how what ctx ended is to be stopped.
-func (t *Task) stop(ctx context.Context) *Stop {
+func (t *Task) stopCause(ctx context.Context) *Stop {
 	stop := &Stop{Grace: t.grace()}
 	_ = errors.As(context.Cause(ctx), &stop)
 	return stop
 }
 
 // alive reports whether the process group has members, be they another user's.
-func alive(group int) bool { return !errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) }
+func groupExists(group int) bool { return !errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) }
 
 // busy reports whether the process group has members that are more than zombies,
 // which some machines' first process leaves lying for seconds.
-func busy(group int) bool {
-	if !alive(group) {
+func groupRunning(group int) bool {
+	if !groupExists(group) {
 		return false
 	}
 	procs, err := Processes()
@@ -154,14 +154,14 @@ func busy(group int) bool {
 }
 
 // killSessions kills what the commands left behind in their sessions.
-func (s *site) killSessions() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, leader := range s.sessions {
+func (h *execHost) killSessions() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, leader := range h.sessions {
 		// Its leader has been waited for: one that is there has got its number since.
-		if _, taken := stat(leader); !taken {
+		if _, reused := readProc(leader); !reused {
 			_ = syscall.Kill(-leader, syscall.SIGKILL)
 		}
 	}
-	s.sessions = nil
+	h.sessions = nil
 }

@@ -14,11 +14,11 @@ import (
 )
 
 // inBothPlaces runs a test with the job's first step in the supervisor's own container, and in a satellite.
-func inBothPlaces(t *testing.T, test func(t *testing.T, j *job)) {
+func inBothContainers(t *testing.T, test func(t *testing.T, j *job)) {
 	t.Run("local", func(t *testing.T) { test(t, newJob(t, "")) })
 	t.Run("satellite", func(t *testing.T) {
 		j := newJob(t, "")
-		child := j.withSatellite()
+		child := j.startStepContainer()
 		j.task.Steps[0].Satellite = "sat"
 		test(t, j)
 		expectCleanExit(t, child)
@@ -38,7 +38,7 @@ func (j *job) logLines() (texts []string) {
 }
 
 func TestFailedCommandIsNamed(t *testing.T) {
-	inBothPlaces(t, func(t *testing.T, j *job) {
+	inBothContainers(t, func(t *testing.T, j *job) {
 		j.task.Steps[0].Command = []string{"cd /; export A=a", "echo $A$PWD", "test -f missing && echo b", "echo c"}
 		expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, `step s0: "test -f missing && echo b" exited with code 1`)
 		want := []string{"step s0 (1 of 1)", "$ cd /; export A=a", "$ echo $A$PWD", "a/", "$ test -f missing && echo b"}
@@ -49,7 +49,7 @@ func TestFailedCommandIsNamed(t *testing.T) {
 }
 
 func TestCommandIsMaskedBeforeItIsShortened(t *testing.T) {
-	inBothPlaces(t, func(t *testing.T, j *job) {
+	inBothContainers(t, func(t *testing.T, j *job) {
 		secret := strings.Repeat("hunter22", 10)
 		j.task.SecretValues = map[string]string{"TOKEN": secret}
 		step := &j.task.Steps[0]
@@ -65,12 +65,12 @@ func TestCommandIsMaskedBeforeItIsShortened(t *testing.T) {
 }
 
 func TestPausedLineIsVisibleAndWhole(t *testing.T) {
-	inBothPlaces(t, func(t *testing.T, j *job) {
+	inBothContainers(t, func(t *testing.T, j *job) {
 		j.task.Steps[0].Command = []string{"printf 'test ... '; until test -e seen; do sleep 0.01; done; echo ok"}
 		ctx, cancel := context.WithCancel(t.Context())
 		var following sync.WaitGroup
 		following.Go(func() {
-			j.until(ctx, "test ... ")
+			j.waitForLine(ctx, "test ... ")
 			if err := os.WriteFile(filepath.Join(j.dir, "seen"), nil, 0o644); err != nil {
 				t.Error(err)
 			}
@@ -78,7 +78,7 @@ func TestPausedLineIsVisibleAndWhole(t *testing.T) {
 		expect(t, j.run(ctx), fsm.Passed, "", 0, "")
 		cancel()
 		following.Wait()
-		if got := j.printed(); got != "0 test ... ok\n" {
+		if got := j.output(); got != "0 test ... ok\n" {
 			t.Errorf("printed %q", got)
 		}
 	})

@@ -25,7 +25,7 @@ type RunningStep struct {
 }
 
 // Answer is what a supervisor says of its job.
-type Answer struct {
+type StatusResponse struct {
 	Since    time.Time     `json:"since"`
 	Running  []RunningStep `json:"running"` // by step
 	Steps    int           `json:"steps"`
@@ -34,33 +34,33 @@ type Answer struct {
 }
 
 // question is what a connection to the control socket asks, once.
-type question struct {
+type controlRequest struct {
 	Stop   *time.Duration `json:"stop,omitempty"` // the grace; nil asks for the status alone
 	Decide *Decision      `json:"decide,omitempty"`
 }
 
 const (
-	maxAnswer  = 1 << 20
-	askTimeout = 5 * time.Second
+	maxResponseSize = 1 << 20
+	controlTimeout  = 5 * time.Second
 )
 
 // Status asks the supervisor behind the socket how its job is doing.
-func Status(ctx context.Context, socket string) (Answer, error) {
-	return ask(ctx, socket, question{})
+func Status(ctx context.Context, socket string) (StatusResponse, error) {
+	return sendControl(ctx, socket, controlRequest{})
 }
 
 // AskStop tells the supervisor behind the socket to end its job, within grace,
 // and returns when it has begun to. A second call may shorten the grace.
-func AskStop(ctx context.Context, socket string, grace time.Duration) error {
-	answer, err := ask(ctx, socket, question{Stop: &grace})
-	if err == nil && !answer.Stopping {
+func RequestStop(ctx context.Context, socket string, grace time.Duration) error {
+	resp, err := sendControl(ctx, socket, controlRequest{Stop: &grace})
+	if err == nil && !resp.Stopping {
 		err = errors.New("ask supervisor: it does not stop")
 	}
 	return err
 }
 
-func ask(ctx context.Context, socket string, q question) (a Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func sendControl(ctx context.Context, socket string, req controlRequest) (a StatusResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	conn, err := dial(ctx, socket)
 	if err != nil {
@@ -68,10 +68,10 @@ func ask(ctx context.Context, socket string, q question) (a Answer, err error) {
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer func() { _ = conn.Close() }()
-	if err := json.NewEncoder(conn).Encode(q); err != nil {
+	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return a, fmt.Errorf("ask supervisor: %w", err)
 	}
-	if err := json.NewDecoder(io.LimitReader(conn, maxAnswer)).Decode(&a); err != nil {
+	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&a); err != nil {
 		return a, fmt.Errorf("ask supervisor: %w", errors.Join(err, ctx.Err()))
 	}
 	for i := range a.Running {
@@ -82,7 +82,7 @@ func ask(ctx context.Context, socket string, q question) (a Answer, err error) {
 
 // serveControl answers on the control socket until the returned function is
 // called, which waits for what goes on.
-func (r *run) serveControl() (closing func(), err error) {
+func (r *run) serveControl() (closeFn func(), err error) {
 	if r.task.SocketDir == "" {
 		return func() {}, nil
 	}
@@ -100,7 +100,7 @@ func (r *run) serveControl() (closing func(), err error) {
 			// One at a time: an answer is short, and nobody can make this one wait
 			// longer than a second.
 			_ = conn.SetDeadline(time.Now().Add(time.Second))
-			r.reply(conn)
+			r.handleControl(conn)
 			_ = conn.Close()
 		}
 	})
@@ -110,24 +110,24 @@ func (r *run) serveControl() (closing func(), err error) {
 	}, nil
 }
 
-func (r *run) reply(conn net.Conn) {
-	var q question
-	if err := json.NewDecoder(io.LimitReader(conn, 4<<10)).Decode(&q); err != nil {
+func (r *run) handleControl(conn net.Conn) {
+	var req controlRequest
+	if err := json.NewDecoder(io.LimitReader(conn, 4<<10)).Decode(&req); err != nil {
 		return
 	}
-	if q.Stop != nil {
-		r.stopper.stop(*q.Stop)
+	if req.Stop != nil {
+		r.stopper.stop(*req.Stop)
 	}
-	if q.Decide != nil {
-		r.decide(*q.Decide)
+	if req.Decide != nil {
+		r.decide(*req.Decide)
 	}
-	_ = json.NewEncoder(conn).Encode(r.answer())
+	_ = json.NewEncoder(conn).Encode(r.status())
 }
 
-func (r *run) answer() Answer {
+func (r *run) status() StatusResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := Answer{Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names()}
+	a := StatusResponse{Since: r.since, Steps: len(r.task.Steps), Stopping: r.stopper.ctx.Err() != nil, Decided: r.task.Desk.names()}
 	for _, s := range r.running {
 		a.Running = append(a.Running, s)
 	}
@@ -154,17 +154,19 @@ func newStopper(ctx context.Context) (context.Context, *stopper) {
 
 // stop ends the context. The shortest of the graces that it was called with
 // counts.
-func (s *stopper) stop(grace time.Duration) { s.end(&Stop{Grace: grace, Now: s.now}) }
+func (s *stopper) stop(grace time.Duration) { s.cancelWith(&Stop{Grace: grace, Now: s.now}) }
 
 // fence is stop for a job whose node may not run it any more.
-func (s *stopper) fence(grace time.Duration) { s.end(&Stop{Grace: grace, Now: s.now, Fenced: true}) }
+func (s *stopper) fence(grace time.Duration) {
+	s.cancelWith(&Stop{Grace: grace, Now: s.now, Fenced: true})
+}
 
-func (s *stopper) end(why *Stop) {
-	s.cancel(why)
+func (s *stopper) cancelWith(cause *Stop) {
+	s.cancel(cause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.timers) < 100 { // a job that asks for ever has its own self to blame
-		s.timers = append(s.timers, time.AfterFunc(why.Grace, func() { s.once.Do(func() { close(s.now) }) }))
+		s.timers = append(s.timers, time.AfterFunc(cause.Grace, func() { s.once.Do(func() { close(s.now) }) }))
 	}
 }
 

@@ -32,8 +32,8 @@ func TestControl(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	j.until(t.Context(), "up")
-	j.until(t.Context(), "also")
+	j.waitForLine(t.Context(), "up")
+	j.waitForLine(t.Context(), "also")
 	socket := filepath.Join(j.task.SocketDir, supervise.ControlSocket)
 	a, err := supervise.Status(t.Context(), socket)
 	if err != nil || len(a.Running) != 2 || a.Steps != 3 || a.Stopping || a.Since.IsZero() {
@@ -44,13 +44,13 @@ func TestControl(t *testing.T) {
 			t.Errorf("running %+v", s)
 		}
 	}
-	if err := supervise.AskStop(t.Context(), socket, time.Hour); err != nil {
+	if err := supervise.RequestStop(t.Context(), socket, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if a, err := supervise.Status(t.Context(), socket); err != nil || !a.Stopping {
 		t.Errorf("status %+v, %v", a, err)
 	}
-	if err := supervise.AskStop(t.Context(), socket, 0); err != nil { // no more patience
+	if err := supervise.RequestStop(t.Context(), socket, 0); err != nil { // no more patience
 		t.Fatal(err)
 	}
 	if err := child.Wait(); child.ProcessState.ExitCode() <= 0 {
@@ -69,7 +69,7 @@ func TestControl(t *testing.T) {
 }
 
 // TestHostileControlSocket asks where a job has put what it likes.
-func TestHostileControlSocket(t *testing.T) {
+func TestUntrustedControlSocket(t *testing.T) {
 	dir := t.TempDir()
 	other, err := net.Listen("unix", filepath.Join(dir, "other"))
 	if err != nil {
@@ -97,7 +97,7 @@ func TestHostileControlSocket(t *testing.T) {
 		t.Errorf("where nothing is: %v", err)
 	}
 	long := strings.Repeat("n", 1<<20)
-	for _, answer := range []string{"", "{", "[]", `{"running": "x"}`, `{"steps": ` + long, `{"running":[{"name":"` + long[:1<<19] + `"}]}`} {
+	for _, resp := range []string{"", "{", "[]", `{"running": "x"}`, `{"steps": ` + long, `{"running":[{"name":"` + long[:1<<19] + `"}]}`} {
 		served := make(chan struct{})
 		go func() {
 			defer close(served)
@@ -106,16 +106,16 @@ func TestHostileControlSocket(t *testing.T) {
 				return
 			}
 			_, _ = conn.Read(make([]byte, 1024))
-			_, _ = conn.Write([]byte(answer))
+			_, _ = conn.Write([]byte(resp))
 			_ = conn.Close()
 		}()
 		a, err := supervise.Status(t.Context(), filepath.Join(dir, "other"))
 		<-served
 		if err == nil && (len(a.Running) != 1 || len(a.Running[0].Name) > 4096) {
-			t.Errorf("%.20q is taken for %+v", answer, a)
+			t.Errorf("%.20q is taken for %+v", resp, a)
 		}
 		if err != nil && len(err.Error()) > 1000 {
-			t.Errorf("%.20q makes an error of %d bytes", answer, len(err.Error()))
+			t.Errorf("%.20q makes an error of %d bytes", resp, len(err.Error()))
 		}
 	}
 }

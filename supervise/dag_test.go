@@ -41,7 +41,7 @@ func TestParallelSteps(t *testing.T) {
 	j.task.Timeout = time.Minute
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
-	got := strings.Split(strings.TrimSpace(j.printed()), "\n")
+	got := strings.Split(strings.TrimSpace(j.output()), "\n")
 	for _, want := range []string{"1 half of a a line", "2 half of b a line"} {
 		whole := slices.Contains(got, want)
 		parts := slices.Contains(got, want[:11]) && slices.Contains(got, want[:1]+"  a line") // flushed in between
@@ -57,7 +57,7 @@ func TestParallelSteps(t *testing.T) {
 	}
 }
 
-func TestStepsAfterAFailure(t *testing.T) {
+func TestStepConditionsAfterFailure(t *testing.T) {
 	j := newJob(t, "true", "exit 3", "echo not", "echo tell; exit 4", "echo tidy", "echo other", "echo out")
 	for i, on := range []pipeline.RunOn{"", "", "", pipeline.OnFailure, pipeline.Always} {
 		j.task.Steps[i].On = on
@@ -69,29 +69,29 @@ func TestStepsAfterAFailure(t *testing.T) {
 	if got := statuses(o); got != "passed failed skipped failed passed passed skipped" {
 		t.Errorf("steps %s", got)
 	}
-	if got := lines(j.printed()); !slices.Equal(got, []string{"3 tell", "4 tidy", "5 other"}) {
+	if got := sortedLines(j.output()); !slices.Equal(got, []string{"3 tell", "4 tidy", "5 other"}) {
 		t.Errorf("printed %q", got)
 	}
-	if !strings.Contains(j.said(), "step s6 is left out: it isn't Tuesday") {
-		t.Errorf("narwhal said %q", j.said())
+	if !strings.Contains(j.systemLog(), "step s6 is left out: it isn't Tuesday") {
+		t.Errorf("narwhal said %q", j.systemLog())
 	}
 	j = newJob(t, "true", "echo not")
 	j.task.Steps[1].On = pipeline.OnFailure
 	o = j.run(t.Context())
-	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "passed skipped" || j.printed() != "" {
-		t.Errorf("steps %s, printed %q", statuses(o), j.printed())
+	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "passed skipped" || j.output() != "" {
+		t.Errorf("steps %s, printed %q", statuses(o), j.output())
 	}
 }
 
 // lines are the lines of a text, sorted: those of parallel steps have no order.
-func lines(text string) []string {
+func sortedLines(text string) []string {
 	list := strings.Split(strings.TrimSpace(text), "\n")
 	slices.Sort(list)
 	return list
 }
 
 // said are narwhal's own lines.
-func (j *job) said() string {
+func (j *job) systemLog() string {
 	j.t.Helper()
 	all, err := joblog.Read(j.log(), 0, 0)
 	if err != nil {
@@ -124,18 +124,18 @@ func TestAllowedFailures(t *testing.T) {
 	}
 }
 
-func TestAStepsTimeoutIsAFailureOfTheStep(t *testing.T) {
+func TestStepTimeoutIsStepFailure(t *testing.T) {
 	j := newJob(t, "sleep 600", "echo tell", "echo not", "echo tidy")
 	j.task.Steps[0].Timeout = 50 * time.Millisecond
 	j.task.Steps[1].On, j.task.Steps[3].On = pipeline.OnFailure, pipeline.Always
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "step s0: it took longer than its timeout of 50ms")
-	if got := j.printed(); got != "1 tell\n3 tidy\n" || o.Steps[0].Cause != fsm.CauseTimeout {
+	if got := j.output(); got != "1 tell\n3 tidy\n" || o.Steps[0].Cause != fsm.CauseTimeout {
 		t.Errorf("printed %q, steps %+v", got, o.Steps)
 	}
 }
 
-func TestTheJobsEndEndsAll(t *testing.T) {
+func TestStoppingJobStopsAllSteps(t *testing.T) {
 	stops := map[string]func(j *job, cancel context.CancelFunc){
 		"timeout": func(j *job, _ context.CancelFunc) { j.task.Timeout = 300 * time.Millisecond },
 		"cancel":  func(_ *job, cancel context.CancelFunc) { cancel() },
@@ -160,8 +160,8 @@ func TestTheJobsEndEndsAll(t *testing.T) {
 			}
 			o := j.run(ctx)
 			<-ended
-			if o.Status == fsm.Passed || j.printed() != "" || o.Steps[2].Status != fsm.Skipped || o.Steps[3].Status != fsm.Skipped {
-				t.Errorf("%+v, printed %q", o, j.printed())
+			if o.Status == fsm.Passed || j.output() != "" || o.Steps[2].Status != fsm.Skipped || o.Steps[3].Status != fsm.Skipped {
+				t.Errorf("%+v, printed %q", o, j.output())
 			}
 			if o.Steps[0].Status == fsm.Passed || o.Steps[1].Status == fsm.Passed {
 				t.Errorf("steps %s", statuses(o))
@@ -172,17 +172,17 @@ func TestTheJobsEndEndsAll(t *testing.T) {
 
 func awaitFiles(t *testing.T, paths ...string) {
 	for deadline := time.Now().Add(2 * time.Minute); ; {
-		there := 0
+		found := 0
 		for _, path := range paths {
 			if _, err := os.Stat(path); err == nil {
-				there++
+				found++
 			}
 		}
-		if there == len(paths) {
+		if found == len(paths) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("%d of %q are there", there, paths)
+			t.Errorf("%d of %q are there", found, paths)
 			return
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -200,11 +200,11 @@ func TestRetry(t *testing.T) {
 	if got := statuses(o); got != "passed passed failed" || o.Steps[0].Tries != 3 || o.Steps[1].Tries != 2 || o.Steps[2].Tries != 0 {
 		t.Errorf("steps %s: %+v", got, o.Steps)
 	}
-	if got := j.printed(); got != "0 try\n0 try\n0 try\n" {
+	if got := j.output(); got != "0 try\n0 try\n0 try\n" {
 		t.Errorf("printed %q", got)
 	}
-	if !strings.Contains(j.said(), "exited with code 1; trying again (3 of 6) in 2ms") {
-		t.Errorf("narwhal said %q", j.said())
+	if !strings.Contains(j.systemLog(), "exited with code 1; trying again (3 of 6) in 2ms") {
+		t.Errorf("narwhal said %q", j.systemLog())
 	}
 	j = newJob(t, "exit 1")
 	j.task.Steps[0].Retry = &pipeline.Retry{Max: 1, Backoff: time.Hour}
@@ -219,7 +219,7 @@ func TestShells(t *testing.T) {
 	j := newJob(t, "false | true; echo sh goes on", "echo $BASH; false | true; echo not reached")
 	j.task.Steps[1].Shell = pipeline.ShellBash
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s1")
-	if got := j.printed(); !strings.HasPrefix(got, "0 sh goes on\n1 /") || strings.Contains(got, "reached") {
+	if got := j.output(); !strings.HasPrefix(got, "0 sh goes on\n1 /") || strings.Contains(got, "reached") {
 		t.Errorf("printed %q", got)
 	}
 	j = newJob(t, "true")
@@ -250,7 +250,7 @@ func TestUsage(t *testing.T) {
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		t.Fatal(err)
 	}
-	j.main(nil)
+	j.runMain(nil)
 	o, _ = supervise.Outcome(j.records())
 	if expect(t, o, fsm.Passed, "", 0, ""); o.Steps[0].CPUTime < 5*time.Millisecond || o.Steps[0].PeakMemory < 150<<20 {
 		t.Errorf("usage %+v", o.Steps)

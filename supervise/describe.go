@@ -35,25 +35,25 @@ func (r *run) announce(i int) {
 }
 
 // describe returns the message for a step that did not pass. If a command failed, the message names it.
-func (r *run) describe(i int, end ending) string {
-	command := script.Describe(r.mask.String(end.command))
-	if command == "" || end.status != fsm.Failed {
-		return "step " + r.label(i) + ": " + end.message
+func (r *run) describe(i int, res exitResult) string {
+	command := script.Describe(r.mask.String(res.command))
+	if command == "" || res.status != fsm.Failed {
+		return "step " + r.label(i) + ": " + res.message
 	}
 	name := r.task.Steps[i].Name
 	prefix := "step " + name + ": "
 	if script.Unnamed(i, name) {
 		prefix = ""
 	}
-	switch code, exited := strings.CutPrefix(end.message, exitMessage); {
+	switch code, exited := strings.CutPrefix(res.message, exitMessage); {
 	case exited:
 		return prefix + command + " exited with code " + code
-	case strings.HasPrefix(end.message, signalMessage):
-		return prefix + command + " was " + end.message
+	case strings.HasPrefix(res.message, signalMessage):
+		return prefix + command + " was " + res.message
 	case prefix == "":
-		return command + ": " + end.message
+		return command + ": " + res.message
 	default:
-		return prefix + end.message + " (command: " + command + ")"
+		return prefix + res.message + " (command: " + command + ")"
 	}
 }
 

@@ -23,69 +23,69 @@ const (
 )
 
 // ending is how a step, or a job, came to its end.
-type ending struct {
-	status  fsm.Status
-	cause   fsm.Cause
-	exit    int
-	message string
-	command string // the last command that started, not masked; empty if none did
-	usage   usage
-	allowed bool // it is a failure that the job goes on after
+type exitResult struct {
+	status   fsm.Status
+	cause    fsm.Cause
+	exitCode int
+	message  string
+	command  string // the last command that started, not masked; empty if none did
+	usage    usage
+	allowed  bool // it is a failure that the job goes on after
 }
 
-func misconfigured(format string, args ...any) ending {
-	return ending{status: fsm.Errored, cause: fsm.CauseConfig, message: fmt.Sprintf(format, args...)}
+func configError(format string, args ...any) exitResult {
+	return exitResult{status: fsm.Errored, cause: fsm.CauseConfig, message: fmt.Sprintf(format, args...)}
 }
 
 // broken is for what the job can't help. Where its node's disk is full, another may do.
-func broken(format string, args ...any) ending {
-	end := ending{status: fsm.Errored, message: fmt.Sprintf(format, args...)}
+func internalError(format string, args ...any) exitResult {
+	res := exitResult{status: fsm.Errored, message: fmt.Sprintf(format, args...)}
 	for _, arg := range args {
 		if err, ok := arg.(error); ok && errors.Is(err, syscall.ENOSPC) {
-			end.cause = fsm.CauseNodeLost
+			res.cause = fsm.CauseNodeLost
 		}
 	}
-	return end
+	return res
 }
 
 // bounded ends ctx after d, for the reason what. A d of 0 bounds nothing.
-func bounded(ctx context.Context, d time.Duration, what error) (context.Context, context.CancelFunc) {
+func withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, d, fmt.Errorf("%w of %s", what, d))
+	return context.WithTimeoutCause(ctx, d, fmt.Errorf("%w of %s", cause, d))
 }
 
 // stopped says how a job or step ends whose context has.
-func stopped(ctx context.Context) ending {
+func stoppedResult(ctx context.Context) exitResult {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, errJobTimeout) || errors.Is(cause, errStepTimeout) {
-		return ending{status: fsm.Failed, cause: fsm.CauseTimeout, message: cause.Error()}
+		return exitResult{status: fsm.Failed, cause: fsm.CauseTimeout, message: cause.Error()}
 	}
 	if errors.Is(cause, errDiskLimit) {
-		return ending{status: fsm.Failed, cause: fsm.CauseFailure, message: cause.Error()}
+		return exitResult{status: fsm.Failed, cause: fsm.CauseFailure, message: cause.Error()}
 	}
 	if stop, ok := errors.AsType[*Stop](cause); ok && stop.Fenced {
-		return ending{status: fsm.Errored, cause: fsm.CauseNodeLost, message: fenced}
+		return exitResult{status: fsm.Errored, cause: fsm.CauseNodeLost, message: fencedMessage}
 	}
-	return ending{status: fsm.Canceled, cause: fsm.CauseCanceled, message: "canceled"}
+	return exitResult{status: fsm.Canceled, cause: fsm.CauseCanceled, message: "canceled"}
 }
 
 // judge says how a command ended. One that was told to end has not passed, though
 // it may tidy up and exit with 0 as a good process does.
-func judge(ctx context.Context, status syscall.WaitStatus, told bool) ending {
+func commandResult(ctx context.Context, status syscall.WaitStatus, interrupted bool) exitResult {
 	switch {
-	case !told && status.Exited() && status.ExitStatus() == 0:
-		return ending{status: fsm.Passed}
+	case !interrupted && status.Exited() && status.ExitStatus() == 0:
+		return exitResult{status: fsm.Passed}
 	case ctx.Err() != nil:
-		end := stopped(ctx)
-		end.exit = exitCode(status)
-		return end
+		res := stoppedResult(ctx)
+		res.exitCode = exitCode(status)
+		return res
 	case status.Signaled():
-		return ending{status: fsm.Failed, cause: fsm.CauseFailure, exit: exitCode(status),
+		return exitResult{status: fsm.Failed, cause: fsm.CauseFailure, exitCode: exitCode(status),
 			message: fmt.Sprintf(signalMessage+"%d (%s)", status.Signal(), status.Signal())}
 	default:
-		return ending{status: fsm.Failed, cause: fsm.CauseFailure, exit: exitCode(status),
+		return exitResult{status: fsm.Failed, cause: fsm.CauseFailure, exitCode: exitCode(status),
 			message: fmt.Sprintf(exitMessage+"%d", status.ExitStatus())}
 	}
 }

@@ -10,11 +10,11 @@ import (
 )
 
 // A job whose node has no room is tried on another one.
-func TestFullDiskIsTheNodes(t *testing.T) {
-	if got := broken("%v", fmt.Errorf("append to journal: %w", syscall.ENOSPC)); got.cause != fsm.CauseNodeLost || got.message != "append to journal: no space left on device" {
+func TestFullDiskCountsAsNodeLost(t *testing.T) {
+	if got := internalError("%v", fmt.Errorf("append to journal: %w", syscall.ENOSPC)); got.cause != fsm.CauseNodeLost || got.message != "append to journal: no space left on device" {
 		t.Errorf("%+v", got)
 	}
-	if got := broken("%v", errors.New("another")); got.cause != "" {
+	if got := internalError("%v", errors.New("another")); got.cause != "" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 // TestFoldersAreOpened: whoever runs narwhal can remove what a container's root has made,
 // and no link leads out of the workspace.
-func TestFoldersAreOpened(t *testing.T) {
-	nobody(t) // it takes root
+func TestWorkspaceIsMadeRemovable(t *testing.T) {
+	nobodyCredential(t) // it takes root
 	outside := t.TempDir()
 	for open, want := range map[bool]fs.FileMode{false: 0o555, true: 0o777} {
 		j := newJob(t, "mkdir -p made/by; touch made/by/root; chmod 555 made/by; ln -s "+outside+" made/link")

@@ -17,13 +17,13 @@ import (
 const (
 	frameRun   = 'r' // to the satellite: an order
 	frameStop  = 's' // a time.Duration, the grace; 0 ends an earlier one
-	frameLeave = 'l' // no order comes any more
+	frameClose = 'l' // no order comes any more
 
 	frameOutput  = 'o' // from it: what the step printed
 	frameFlush   = 'f' // end the current line
 	framePartial = 'h' // show the unfinished line
 	frameCommand = 'c' // the text of the command that starts now
-	frameSay     = 'n' // narwhal's own words
+	frameLog     = 'n' // narwhal's own words
 	framePid     = 'p' // of what runs
 	frameResult  = 'e' // the report of an order
 )
@@ -32,7 +32,7 @@ const (
 const maxFrame = 8 << 20
 
 // order is a try of a step.
-type order struct {
+type stepRequest struct {
 	Task    Task     `json:"task"` // without steps
 	Step    Step     `json:"step"`
 	Index   int      `json:"index"`
@@ -40,7 +40,7 @@ type order struct {
 }
 
 // report is what became of an order.
-type report struct {
+type stepResponse struct {
 	Status    fsm.Status    `json:"status"`
 	Cause     fsm.Cause     `json:"cause,omitempty"`
 	Exit      int           `json:"exit"`
@@ -52,13 +52,13 @@ type report struct {
 }
 
 // wire sends frames. Several may at a time.
-type wire struct {
+type frameEncoder struct {
 	mu  sync.Mutex
 	to  io.Writer
 	buf []byte
 }
 
-func (w *wire) send(kind byte, payload []byte) error {
+func (w *frameEncoder) send(kind byte, payload []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.buf = append(w.buf[:0], kind)
@@ -68,8 +68,8 @@ func (w *wire) send(kind byte, payload []byte) error {
 	return err
 }
 
-func (w *wire) tell(kind byte, what any) error {
-	payload, err := json.Marshal(what)
+func (w *frameEncoder) sendJSON(kind byte, v any) error {
+	payload, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
@@ -80,13 +80,13 @@ func (w *wire) tell(kind byte, what any) error {
 }
 
 // frames reads what a wire sends.
-type frames struct {
+type frameDecoder struct {
 	in  *bufio.Reader
 	buf []byte
 }
 
 // next gives a frame, which stays until the next call.
-func (f *frames) next() (kind byte, payload []byte, err error) {
+func (f *frameDecoder) next() (kind byte, payload []byte, err error) {
 	var head [5]byte
 	if _, err := io.ReadFull(f.in, head[:]); err != nil {
 		return 0, nil, err
@@ -104,36 +104,36 @@ func (f *frames) next() (kind byte, payload []byte, err error) {
 }
 
 // wireSink sends what a step prints.
-type wireSink struct {
-	wire *wire
-	half bool // the last byte did not end a line
+type frameSink struct {
+	enc     *frameEncoder
+	midLine bool // the last byte did not end a line
 }
 
-func (s *wireSink) Write(p []byte) {
+func (s *frameSink) Write(p []byte) {
 	if len(p) > 0 {
-		s.half = p[len(p)-1] != '\n'
-		_ = s.wire.send(frameOutput, p) // nobody is left who would read it
+		s.midLine = p[len(p)-1] != '\n'
+		_ = s.enc.send(frameOutput, p) // nobody is left who would read it
 	}
 }
 
-func (s *wireSink) Pending() bool { return s.half }
+func (s *frameSink) Pending() bool { return s.midLine }
 
-func (s *wireSink) Flush() {
-	if s.half {
-		s.half = false
-		_ = s.wire.send(frameFlush, nil)
+func (s *frameSink) Flush() {
+	if s.midLine {
+		s.midLine = false
+		_ = s.enc.send(frameFlush, nil)
 	}
 }
 
-func (s *wireSink) FlushPartial() {
-	if s.half {
-		_ = s.wire.send(framePartial, nil)
+func (s *frameSink) FlushPartial() {
+	if s.midLine {
+		_ = s.enc.send(framePartial, nil)
 	}
 }
 
-func (s *wireSink) Command(text string) {
-	s.half = false
-	_ = s.wire.send(frameCommand, []byte(text))
+func (s *frameSink) Command(text string) {
+	s.midLine = false
+	_ = s.enc.send(frameCommand, []byte(text))
 }
 
-func (s *wireSink) Close() {}
+func (s *frameSink) Close() {}

@@ -32,15 +32,15 @@ func TestGraph(t *testing.T) {
 				}
 			}
 		}
-		waits := far(steps)
+		deps := transitiveDependencies(steps)
 		var running, done []int
 		ran := make([]bool, len(steps))
 		g := newGraph(steps)
 		for {
-			start, leave := g.next()
-			for _, i := range append(slices.Clone(start), leave...) {
-				for _, k := range waits[i] {
-					if !slices.Contains(done, k) && !slices.Contains(leave, k) {
+			start, skip := g.next()
+			for _, i := range append(slices.Clone(start), skip...) {
+				for _, k := range deps[i] {
+					if !slices.Contains(done, k) && !slices.Contains(skip, k) {
 						t.Fatalf("seed %d: step %d came before step %d had ended", seed, i, k)
 					}
 				}
@@ -48,7 +48,7 @@ func TestGraph(t *testing.T) {
 			for _, i := range start {
 				ran[i] = true
 			}
-			running, done = append(running, start...), append(done, leave...)
+			running, done = append(running, start...), append(done, skip...)
 			if len(running) == 0 {
 				break
 			}
@@ -62,8 +62,8 @@ func TestGraph(t *testing.T) {
 			t.Fatalf("seed %d: %d of %d steps ended", seed, len(done), len(steps))
 		}
 		for i := range steps {
-			broken := slices.ContainsFunc(waits[i], func(k int) bool { return ran[k] && fails[k] && !steps[k].AllowFailure })
-			want := steps[i].Skip == "" && map[pipeline.RunOn]bool{pipeline.OnSuccess: !broken, pipeline.OnFailure: broken, pipeline.Always: true}[steps[i].On]
+			failed := slices.ContainsFunc(deps[i], func(k int) bool { return ran[k] && fails[k] && !steps[k].AllowFailure })
+			want := steps[i].Skip == "" && map[pipeline.RunOn]bool{pipeline.OnSuccess: !failed, pipeline.OnFailure: failed, pipeline.Always: true}[steps[i].On]
 			if ran[i] != want {
 				t.Fatalf("seed %d: step %d (%+v) ran: %v, want %v", seed, i, steps[i], ran[i], want)
 			}
@@ -72,30 +72,30 @@ func TestGraph(t *testing.T) {
 }
 
 // far gives all that each step waits for, directly or not.
-func far(steps []Step) [][]int {
-	waits := make([][]int, len(steps))
+func transitiveDependencies(steps []Step) [][]int {
+	deps := make([][]int, len(steps))
 	for i, s := range steps {
-		near := s.Needs
+		direct := s.Needs
 		if !s.Parallel {
-			near = nil
+			direct = nil
 			for k := range i {
-				near = append(near, k)
+				direct = append(direct, k)
 			}
 		}
-		for _, k := range near {
-			waits[i] = append(append(waits[i], k), waits[k]...)
+		for _, k := range direct {
+			deps[i] = append(append(deps[i], k), deps[k]...)
 		}
 	}
-	return waits
+	return deps
 }
 
-func TestAgain(t *testing.T) {
-	failure := ending{status: "failed", cause: "failure", exit: 7}
-	timeout := ending{status: "failed", cause: "timeout"}
-	oom := ending{status: "failed", cause: "oom", exit: 137}
+func TestRetryPolicy(t *testing.T) {
+	failure := exitResult{status: "failed", cause: "failure", exitCode: 7}
+	timeout := exitResult{status: "failed", cause: "timeout"}
+	oom := exitResult{status: "failed", cause: "oom", exitCode: 137}
 	for i, c := range []struct {
 		retry *pipeline.Retry
-		end   ending
+		end   exitResult
 		tries int
 		want  bool
 	}{
@@ -105,9 +105,9 @@ func TestAgain(t *testing.T) {
 		{&pipeline.Retry{Max: 2}, failure, 3, false},
 		{&pipeline.Retry{Max: 2}, timeout, 1, true},
 		{&pipeline.Retry{Max: 2}, oom, 1, true},
-		{&pipeline.Retry{Max: 2}, ending{status: "errored", cause: "config"}, 1, false},
-		{&pipeline.Retry{Max: 2}, ending{status: "canceled", cause: "canceled"}, 1, false},
-		{&pipeline.Retry{Max: 2}, ending{status: "errored"}, 1, false},
+		{&pipeline.Retry{Max: 2}, exitResult{status: "errored", cause: "config"}, 1, false},
+		{&pipeline.Retry{Max: 2}, exitResult{status: "canceled", cause: "canceled"}, 1, false},
+		{&pipeline.Retry{Max: 2}, exitResult{status: "errored"}, 1, false},
 		{&pipeline.Retry{Max: 2, When: []pipeline.Class{"timeout"}}, failure, 1, false},
 		{&pipeline.Retry{Max: 2, When: []pipeline.Class{"timeout"}}, timeout, 1, true},
 		{&pipeline.Retry{Max: 2, When: []pipeline.Class{"always"}}, oom, 1, true},
@@ -115,16 +115,16 @@ func TestAgain(t *testing.T) {
 		{&pipeline.Retry{Max: 2, ExitCodes: []int{8}}, failure, 1, false},
 		{&pipeline.Retry{Max: 2, ExitCodes: []int{8}}, timeout, 1, true},
 	} {
-		if got := again(c.retry, c.end, c.tries); got != c.want {
+		if got := shouldRetry(c.retry, c.end, c.tries); got != c.want {
 			t.Errorf("case %d: %v", i, got)
 		}
 	}
 	r := &pipeline.Retry{Backoff: 3e9}
-	var pauses []string
+	var delays []string
 	for _, tries := range []int{1, 2, 3, 100, 100_000} {
-		pauses = append(pauses, backoff(r, tries).String())
+		delays = append(delays, retryDelay(r, tries).String())
 	}
-	if got := fmt.Sprint(pauses); got != "[3s 6s 12s 24h0m0s 24h0m0s]" {
+	if got := fmt.Sprint(delays); got != "[3s 6s 12s 24h0m0s 24h0m0s]" {
 		t.Errorf("pauses %s", got)
 	}
 }

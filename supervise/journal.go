@@ -21,16 +21,16 @@ type RecordKind string
 
 // The kinds.
 const (
-	RecordBegun   RecordKind = "begun"   // a process that had waited for its job was given it
-	RecordStart   RecordKind = "start"   // a step is about to run: from here on it may have
-	RecordProcess RecordKind = "process" // a step started a session of processes
-	RecordWait    RecordKind = "wait"    // a step waits for a person
-	RecordGo      RecordKind = "go"      // a person has decided on it
-	RecordStep    RecordKind = "step"    // a step ended
-	RecordStop    RecordKind = "stop"    // narwhal asked for the job's end
-	RecordTold    RecordKind = "told"    // the supervisor was told to end the job, whoever that did
-	RecordSaved   RecordKind = "saved"   // an archive is whole
-	RecordEnd     RecordKind = "end"     // the job ended; the last one counts
+	RecordBegun       RecordKind = "begun"   // a process that had waited for its job was given it
+	RecordStart       RecordKind = "start"   // a step is about to run: from here on it may have
+	RecordProcess     RecordKind = "process" // a step started a session of processes
+	RecordWait        RecordKind = "wait"    // a step waits for a person
+	RecordDecided     RecordKind = "go"      // a person has decided on it
+	RecordStep        RecordKind = "step"    // a step ended
+	RecordStop        RecordKind = "stop"    // narwhal asked for the job's end
+	RecordInterrupted RecordKind = "told"    // the supervisor was told to end the job, whoever that did
+	RecordSaved       RecordKind = "saved"   // an archive is whole
+	RecordEnd         RecordKind = "end"     // the job ended; the last one counts
 )
 
 // Record is a line of the journal.
@@ -79,7 +79,7 @@ func (j *Journal) Append(r Record) error {
 func (j *Journal) Close() error { return j.file.Close() }
 
 // Note appends one record to the journal at path.
-func Note(path string, r Record) error {
+func AppendRecord(path string, r Record) error {
 	j, err := OpenJournal(path)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func Note(path string, r Record) error {
 // nothing of the job runs.
 const (
 	maxJournal  = 16 << 20
-	lastJournal = 4 << 20
+	journalTail = 4 << 20
 	// maxRecords is how many of the first are kept at least, and of the last: twice what
 	// the largest job has.
 	maxRecords = 32 << 10
@@ -117,23 +117,23 @@ func ReadJournal(path string) ([]Record, error) {
 	}
 	first, last := int64(maxJournal), int64(0)
 	if info.Size() > maxJournal {
-		first, last = maxJournal-lastJournal, lastJournal
+		first, last = maxJournal-journalTail, journalTail
 	}
-	var some someRecords
-	err = some.read(io.LimitReader(file, first))
+	var buf recordBuffer
+	err = buf.read(io.LimitReader(file, first))
 	if err == nil && last > 0 {
-		err = some.read(io.NewSectionReader(file, info.Size()-last, last))
+		err = buf.read(io.NewSectionReader(file, info.Size()-last, last))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read journal: %w", err)
 	}
-	return append(some.first, some.last...), nil
+	return append(buf.first, buf.last...), nil
 }
 
 // someRecords are the first maxRecords of a journal, and the last.
-type someRecords struct{ first, last []Record }
+type recordBuffer struct{ first, last []Record }
 
-func (s *someRecords) read(from io.Reader) error {
+func (s *recordBuffer) read(from io.Reader) error {
 	in := bufio.NewReader(from)
 	for {
 		line, err := in.ReadBytes('\n')
@@ -145,7 +145,7 @@ func (s *someRecords) read(from io.Reader) error {
 		}
 		var r Record
 		switch {
-		case json.Unmarshal(bytes.TrimSpace(line), &r) != nil || !r.sound():
+		case json.Unmarshal(bytes.TrimSpace(line), &r) != nil || !r.sanitize():
 		case len(s.first) < maxRecords:
 			s.first = append(s.first, r)
 		default:
@@ -159,7 +159,7 @@ func (s *someRecords) read(from io.Reader) error {
 
 // BoundJournal leaves of a journal that is longer than what is read of it what tells of
 // a job that has ended. It is for when nothing writes to it any more.
-func BoundJournal(path string) error {
+func CompactJournal(path string) error {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() <= maxJournal {
 		return nil
@@ -169,7 +169,7 @@ func BoundJournal(path string) error {
 		return err
 	}
 	var text bytes.Buffer
-	for _, r := range lasting(records) {
+	for _, r := range essentialRecords(records) {
 		line, err := json.Marshal(r)
 		if err != nil {
 			return fmt.Errorf("bound journal: %w", err)
@@ -185,7 +185,7 @@ func BoundJournal(path string) error {
 
 // lasting are the records that tell what became of a job, of each kind no more than it
 // can have had: the last ones.
-func lasting(records []Record) (kept []Record) {
+func essentialRecords(records []Record) (kept []Record) {
 	count := make(map[RecordKind]int)
 	for _, r := range slices.Backward(records) {
 		if r.Kind != RecordProcess && count[r.Kind] < maxSteps {
@@ -218,22 +218,22 @@ func Has(records []Record, kind RecordKind) bool {
 }
 
 // sound brings a record within bounds, and reports whether it makes sense.
-func (r *Record) sound() bool {
+func (r *Record) sanitize() bool {
 	switch r.Kind {
-	case RecordBegun, RecordStart, RecordProcess, RecordStop, RecordTold, RecordWait, RecordGo:
+	case RecordBegun, RecordStart, RecordProcess, RecordStop, RecordInterrupted, RecordWait, RecordDecided:
 		return true
 	case RecordStep:
-		return r.Result != nil && soundStep(r.Result)
+		return r.Result != nil && sanitizeStep(r.Result)
 	case RecordSaved:
 		return r.Saved != nil && r.Saved.Files >= 0 && r.Saved.Bytes >= 0 && len(r.Saved.Key) <= maxMessage
 	case RecordEnd:
-		return r.Outcome != nil && soundOutcome(r.Outcome)
+		return r.Outcome != nil && sanitizeOutcome(r.Outcome)
 	default:
 		return false
 	}
 }
 
-func soundOutcome(o *fsm.Outcome) bool {
+func sanitizeOutcome(o *fsm.Outcome) bool {
 	// A job that runs steps brings no jobs, and which blobs are its own is not for
 	// it to say.
 	o.Plan, o.Packed, o.Artifacts, o.Tests = nil, nil, nil, nil
@@ -243,35 +243,35 @@ func soundOutcome(o *fsm.Outcome) bool {
 		return false
 	}
 	for i := range o.Steps {
-		if !soundStep(&o.Steps[i]) {
+		if !sanitizeStep(&o.Steps[i]) {
 			return false
 		}
 	}
-	return soundEnd(o.Status, o.Cause)
+	return validResult(o.Status, o.Cause)
 }
 
 // soundEnd reports whether a job can come to such an end, by its steps or by what the
 // executor says of its containers. Others' words, such as that it was replaced, are
 // not for it to use, and what is no word at all is for nobody.
-func soundEnd(status fsm.Status, cause fsm.Cause) bool {
+func validResult(status fsm.Status, cause fsm.Cause) bool {
 	switch status {
 	case fsm.Passed:
 		return cause == ""
 	case fsm.Failed, fsm.Errored, fsm.Canceled:
-		return slices.Contains(ends, cause)
+		return slices.Contains(validCauses, cause)
 	default:
 		return false
 	}
 }
 
-var ends = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseOOM, fsm.CauseCanceled,
+var validCauses = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseOOM, fsm.CauseCanceled,
 	fsm.CauseConfig, fsm.CauseRejected, fsm.CauseNodeLost}
 
-func soundStep(s *fsm.StepResult) bool {
+func sanitizeStep(s *fsm.StepResult) bool {
 	s.Name, s.Title = clip(s.Name), clip(s.Title)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
 	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // a job of which that is said has no journal
-	return s.Status == fsm.Skipped && s.Cause == "" || noImage || soundEnd(s.Status, s.Cause)
+	return s.Status == fsm.Skipped && s.Cause == "" || noImage || validResult(s.Status, s.Cause)
 }
 
 func clip(text string) string {

@@ -23,7 +23,7 @@ func TestLongJournal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "journal")
-			if err := supervise.Note(path, supervise.Record{Kind: supervise.RecordBegun}); err != nil {
+			if err := supervise.AppendRecord(path, supervise.Record{Kind: supervise.RecordBegun}); err != nil {
 				t.Fatal(err)
 			}
 			file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
@@ -36,7 +36,7 @@ func TestLongJournal(t *testing.T) {
 			if err := file.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if err := supervise.Note(path, supervise.Record{Kind: supervise.RecordEnd, Outcome: &fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3}}); err != nil {
+			if err := supervise.AppendRecord(path, supervise.Record{Kind: supervise.RecordEnd, Outcome: &fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3}}); err != nil {
 				t.Fatal(err)
 			}
 			for range 2 {
@@ -48,7 +48,7 @@ func TestLongJournal(t *testing.T) {
 				if !ok || o.Status != fsm.Failed || o.ExitCode != 3 || !supervise.Has(records, supervise.RecordBegun) {
 					t.Fatalf("ended %v: %+v", ok, o)
 				}
-				if err := supervise.BoundJournal(path); err != nil {
+				if err := supervise.CompactJournal(path); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -59,7 +59,7 @@ func (l *Lease) Close() error {
 }
 
 // leaseLeft is for how long the lease at path holds. One that can't be read does not.
-func leaseLeft(path string) time.Duration {
+func leaseRemaining(path string) time.Duration {
 	data, err := os.ReadFile(path)
 	if err != nil || len(data) != 8 {
 		return 0
@@ -76,38 +76,38 @@ func uptime() time.Duration {
 
 // leaseLook is how often the lease is looked at, at least: timers stand still while
 // the machine sleeps.
-const leaseLook = time.Second
+const leasePollInterval = time.Second
 
 // LeaseEnd returns when the lease at path has run out, or ctx has ended.
-func LeaseEnd(ctx context.Context, path string) (over bool) {
+func WaitLeaseExpiry(ctx context.Context, path string) (expired bool) {
 	for ctx.Err() == nil {
-		left := leaseLeft(path)
+		left := leaseRemaining(path)
 		if left <= 0 {
 			return true
 		}
-		sleep(ctx, min(left, leaseLook))
+		sleep(ctx, min(left, leasePollInterval))
 	}
 	return false
 }
 
 // watchLease ends the job when its node's lease has run out. The returned function ends
 // the watch.
-func (r *run) watchLease(ctx context.Context) (closing func()) {
+func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 	if r.task.Lease == "" {
 		return func() {}
 	}
-	if leaseLeft(r.task.Lease) <= 0 { // no step is to begin
+	if leaseRemaining(r.task.Lease) <= 0 { // no step is to begin
 		r.stopper.fence(r.task.FenceGrace)
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // also of a job that is being stopped
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if !LeaseEnd(ctx, r.task.Lease) {
+		if !WaitLeaseExpiry(ctx, r.task.Lease) {
 			return
 		}
-		r.log.Printf("%s", fenced)
+		r.log.Printf("%s", fencedMessage)
 		r.stopper.fence(r.task.FenceGrace)
-		if sleep(ctx, r.task.FenceGrace) && r.site.contained() {
+		if sleep(ctx, r.task.FenceGrace) && r.host.inContainer() {
 			killOthers() // also what has left the steps' sessions
 		}
 	})
@@ -117,4 +117,4 @@ func (r *run) watchLease(ctx context.Context) (closing func()) {
 	}
 }
 
-const fenced = "fenced: the node could not reach the leader for as long as its lease, and the job was stopped"
+const fencedMessage = "fenced: the node could not reach the leader for as long as its lease, and the job was stopped"

@@ -41,24 +41,24 @@ func Linger(ctx context.Context, dir string) (code int, ok bool) {
 	}
 	if err != nil { // the job must not run once more
 		fmt.Fprintln(os.Stderr, "narwhal: stay after the job:", err)
-		return exitBroken, true
+		return exitInternal, true
 	}
-	ctx, stop := untilTold(ctx)
+	ctx, stop := withStopSignal(ctx)
 	defer stop()
 	var reaping sync.WaitGroup // never waited for: it ends with this process
-	reaping.Go(newReaper().linger)
+	reaping.Go(newReaper().reapOrphans)
 	sleep(ctx, time.Until(until))
 	return 0, true
 }
 
 // lingerEvery is how often a process without children looks whether it has been left some.
-const lingerEvery = time.Second
+const reapPollInterval = time.Second
 
 // linger reaps what was orphaned, where nothing is started that tells of a child.
-func (r *reaper) linger() {
+func (r *reaper) reapOrphans() {
 	for {
-		if _, _, err := await(-1); err != nil {
-			time.Sleep(lingerEvery)
+		if _, _, err := wait4(-1); err != nil {
+			time.Sleep(reapPollInterval)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // TestLingerOnlyWhereKept runs a job where nothing was said of keeping it, and never where
 // that can't be read: it would be run twice.
-func TestLingerOnlyWhereKept(t *testing.T) {
+func TestLingerOnlyAfterKeep(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, InDir), 0o755); err != nil {
 		t.Fatal(err)
@@ -19,7 +19,7 @@ func TestLingerOnlyWhereKept(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, InDir, untilFile), []byte("soon"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if code, kept := Linger(t.Context(), dir); !kept || code != exitBroken {
+	if code, kept := Linger(t.Context(), dir); !kept || code != exitInternal {
 		t.Errorf("a time that can't be read: %v, %d", kept, code)
 	}
 }

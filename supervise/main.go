@@ -11,7 +11,7 @@ import (
 )
 
 // exitBroken is the exit code of a supervisor that could not even keep a journal.
-const exitBroken = 125
+const exitInternal = 125
 
 // Main is a container's first process: it runs the task that WriteSpec left in
 // dir, with environ (what the image and the engine gave) below the task's own
@@ -21,34 +21,34 @@ func Main(ctx context.Context, dir string, environ []string) int {
 	task, err := readSpec(dir)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
-		return exitBroken
+		return exitInternal
 	}
-	ctx, stop := untilTold(ctx)
+	ctx, stop := withStopSignal(ctx)
 	defer stop()
 	var reaping sync.WaitGroup // never waited for: it ends with this process
 	r := newReaper()
 	reaping.Go(r.run)
 	journal := filepath.Join(dir, JournalFile)
-	if task.SecretValues, err = prepare(dir); err != nil {
+	if task.SecretValues, err = loadSecrets(dir); err != nil {
 		o := fsm.Outcome{Status: fsm.Errored, Message: err.Error()}
-		return exitOf(o, Note(journal, Record{Kind: RecordEnd, Outcome: &o}))
+		return processExitCode(o, AppendRecord(journal, Record{Kind: RecordEnd, Outcome: &o}))
 	}
-	return exitOf(supervise(ctx, task, r, environ, filepath.Join(dir, LogFile), journal))
+	return processExitCode(supervise(ctx, task, r, environ, filepath.Join(dir, LogFile), journal))
 }
 
 // prepare hides this process from the steps, and what it alone may know.
-func prepare(dir string) (map[string]string, error) {
-	if err := hide(); err != nil {
+func loadSecrets(dir string) (map[string]string, error) {
+	if err := setNonDumpable(); err != nil {
 		return nil, err
 	}
-	return takeSecrets(dir)
+	return consumeSecretsFile(dir)
 }
 
-func exitOf(o fsm.Outcome, err error) int {
+func processExitCode(o fsm.Outcome, err error) int {
 	switch {
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
-		return exitBroken
+		return exitInternal
 	case o.Status == fsm.Passed:
 		return 0
 	default:

@@ -24,113 +24,113 @@ type Decision struct {
 }
 
 // Lock is what only key opens.
-func Lock(key string) string {
+func HashKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hex.EncodeToString(sum[:])
 }
 
 // Desk is where decisions are handed in. They may come before the step's turn; the
 // first one on a step counts.
-type Desk struct {
+type Approvals struct {
 	mu      sync.Mutex
 	decided []Decision
 	changed chan struct{} // closed with the next decision
 }
 
 // NewDesk makes one.
-func NewDesk() *Desk { return &Desk{changed: make(chan struct{})} }
+func NewApprovals() *Approvals { return &Approvals{changed: make(chan struct{})} }
 
 // Decide hands a decision in.
-func (d *Desk) Decide(word Decision) {
+func (d *Approvals) Decide(decision Decision) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if slices.ContainsFunc(d.decided, func(old Decision) bool { return old.Step == word.Step }) {
+	if slices.ContainsFunc(d.decided, func(old Decision) bool { return old.Step == decision.Step }) {
 		return
 	}
-	d.decided = append(d.decided, word)
+	d.decided = append(d.decided, decision)
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
 
 // on gives the decision on a step; what is closed when there may be one otherwise.
-func (d *Desk) on(step string) (word Decision, ok bool, changed <-chan struct{}) {
+func (d *Approvals) lookup(step string) (decision Decision, ok bool, changed <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, word := range d.decided {
-		if word.Step == step {
-			return word, true, nil
+	for _, decision := range d.decided {
+		if decision.Step == step {
+			return decision, true, nil
 		}
 	}
 	return Decision{}, false, d.changed
 }
 
 // names are the steps that have been decided on.
-func (d *Desk) names() []string {
+func (d *Approvals) names() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var names []string
-	for _, word := range d.decided {
-		names = append(names, word.Step)
+	for _, decision := range d.decided {
+		names = append(names, decision.Step)
 	}
 	return names
 }
 
 // AskDecide hands a decision to the supervisor behind the socket. Doing so again
 // changes nothing.
-func AskDecide(ctx context.Context, socket string, word Decision) error {
-	answer, err := ask(ctx, socket, question{Decide: &word})
-	if err == nil && !slices.Contains(answer.Decided, word.Step) {
+func SendDecision(ctx context.Context, socket string, decision Decision) error {
+	resp, err := sendControl(ctx, socket, controlRequest{Decide: &decision})
+	if err == nil && !slices.Contains(resp.Decided, decision.Step) {
 		err = errors.New("ask supervisor: it does not take the decision")
 	}
 	return err
 }
 
 // decide takes a decision from the control socket, which the job has too.
-func (r *run) decide(word Decision) {
+func (r *run) decide(decision Decision) {
 	for i := range r.task.Steps {
 		step := &r.task.Steps[i]
-		if step.Manual && step.Name == word.Step && (!word.Approve || opens(word.Key, step.Lock)) {
-			r.task.Desk.Decide(word)
+		if step.Manual && step.Name == decision.Step && (!decision.Approve || keyMatches(decision.Key, step.Lock)) {
+			r.task.Desk.Decide(decision)
 			return
 		}
 	}
 }
 
-func opens(key, lock string) bool {
-	return lock == "" || subtle.ConstantTimeCompare([]byte(Lock(key)), []byte(lock)) == 1
+func keyMatches(key, lock string) bool {
+	return lock == "" || subtle.ConstantTimeCompare([]byte(HashKey(key)), []byte(lock)) == 1
 }
 
 // await waits for a person, where the step wants one. Its ending is one of Passed
 // where the step may go on.
-func (r *run) await(ctx context.Context, i int) ending {
+func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 	step := &r.task.Steps[i]
 	if !step.Manual {
-		return ending{status: fsm.Passed}
+		return exitResult{status: fsm.Passed}
 	}
-	word, ok, changed := r.task.Desk.on(step.Name)
+	decision, ok, changed := r.task.Desk.lookup(step.Name)
 	if !ok {
 		r.log.Printf("step %s waits for a person: %s, or reject", step.Name, fsm.Approval(r.task.Job, step.Name))
 		if err := r.journal.Append(Record{Kind: RecordWait, Step: i}); err != nil {
-			return broken("%v", err)
+			return internalError("%v", err)
 		}
-		began := time.Now()
-		for ; !ok; word, ok, changed = r.task.Desk.on(step.Name) {
+		start := time.Now()
+		for ; !ok; decision, ok, changed = r.task.Desk.lookup(step.Name) {
 			select {
 			case <-changed:
 			case <-ctx.Done():
-				return stopped(ctx)
+				return stoppedResult(ctx)
 			}
 		}
-		if err := r.journal.Append(Record{Kind: RecordGo, Step: i}); err != nil {
-			return broken("%v", err)
+		if err := r.journal.Append(Record{Kind: RecordDecided, Step: i}); err != nil {
+			return internalError("%v", err)
 		}
-		r.log.Printf("step %s has waited %s for a person", step.Name, time.Since(began).Round(time.Second))
+		r.log.Printf("step %s has waited %s for a person", step.Name, time.Since(start).Round(time.Second))
 	}
-	if !word.Approve {
-		return ending{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + clip(word.By)}
+	if !decision.Approve {
+		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + clip(decision.By)}
 	}
-	r.log.Printf("step %s was approved by %s", step.Name, clip(word.By))
-	return ending{status: fsm.Passed}
+	r.log.Printf("step %s was approved by %s", step.Name, clip(decision.By))
+	return exitResult{status: fsm.Passed}
 }
 
 // WaitingSteps are the places of the steps that wait for a person, as the journal
@@ -143,7 +143,7 @@ func WaitingSteps(records []Record) []int {
 			if !slices.Contains(waiting, r.Step) {
 				waiting = append(waiting, r.Step)
 			}
-		case RecordGo, RecordStep:
+		case RecordDecided, RecordStep:
 			waiting = slices.DeleteFunc(waiting, func(i int) bool { return i == r.Step })
 		case RecordEnd:
 			waiting = nil

@@ -18,12 +18,12 @@ import (
 // manualJob has a manual step s1.
 func manualJob(t *testing.T, commands ...string) *job {
 	j := newJob(t, commands...)
-	j.task.Job, j.task.Desk, j.task.Steps[1].Manual = "42.1", supervise.NewDesk(), true
+	j.task.Job, j.task.Desk, j.task.Steps[1].Manual = "42.1", supervise.NewApprovals(), true
 	return j
 }
 
 // asked follows the log until the job says that step s1 waits.
-func (j *job) asked(ctx context.Context) {
+func (j *job) waitForApprovalPrompt(ctx context.Context) {
 	for line, err := range joblog.Follow(ctx, j.log(), 0, nil) {
 		if err != nil {
 			j.t.Errorf("waiting for the question: %v", err)
@@ -41,20 +41,20 @@ func TestManualStep(t *testing.T) {
 	j.task.Steps[3].Parallel = true
 	done := make(chan fsm.Outcome, 1)
 	go func() { done <- j.run(t.Context()) }()
-	j.asked(t.Context())
-	j.until(t.Context(), "beside")
-	if strings.Contains(j.printed(), "deploy") {
+	j.waitForApprovalPrompt(t.Context())
+	j.waitForLine(t.Context(), "beside")
+	if strings.Contains(j.output(), "deploy") {
 		t.Error("nobody has approved")
 	}
 	j.task.Desk.Decide(supervise.Decision{Step: "other", Approve: true})
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", Approve: true, By: "me"})
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", By: "too late"})
 	expect(t, <-done, fsm.Passed, "", 0, "")
-	if got := j.printed(); !strings.Contains(got, "1 deploy\n2 after\n") {
+	if got := j.output(); !strings.Contains(got, "1 deploy\n2 after\n") {
 		t.Errorf("printed %q", got)
 	}
 	records := j.records()
-	at := slices.IndexFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordGo })
+	at := slices.IndexFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordDecided })
 	if got := supervise.WaitingSteps(records[:at]); !slices.Equal(got, []int{1}) {
 		t.Errorf("before the decision %v wait", got)
 	}
@@ -63,7 +63,7 @@ func TestManualStep(t *testing.T) {
 	}
 }
 
-func TestManualStepApprovedAhead(t *testing.T) {
+func TestManualStepApprovedEarly(t *testing.T) {
 	j := manualJob(t, "echo test", "echo deploy")
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", Approve: true, By: "me"})
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
@@ -88,7 +88,7 @@ func TestManualStepRejected(t *testing.T) {
 		} else {
 			expect(t, o, fsm.Failed, fsm.CauseRejected, 0, "step s1: rejected by me")
 		}
-		if got := j.printed(); got != want {
+		if got := j.output(); got != want {
 			t.Errorf("printed %q, want %q", got, want)
 		}
 	}
@@ -99,22 +99,22 @@ func TestManualStepIsCanceledAndTimesOut(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan fsm.Outcome, 1)
 	go func() { done <- j.run(ctx) }()
-	j.asked(t.Context())
+	j.waitForApprovalPrompt(t.Context())
 	cancel()
 	if o := <-done; o.Status != fsm.Canceled || o.Steps[1].Status != fsm.Canceled {
 		t.Errorf("canceled: %+v", o)
 	}
 	j = manualJob(t, "true", "echo deploy")
 	j.task.Timeout = 2 * time.Second
-	if o := j.run(t.Context()); o.Status != fsm.Failed || o.Cause != fsm.CauseTimeout || j.printed() != "" {
+	if o := j.run(t.Context()); o.Status != fsm.Failed || o.Cause != fsm.CauseTimeout || j.output() != "" {
 		t.Errorf("timed out: %+v", o)
 	}
 }
 
 // TestManualStepByControl decides as narwhal does, and as the job itself could try to.
-func TestManualStepByControl(t *testing.T) {
+func TestManualStepOverControlSocket(t *testing.T) {
 	j := manualJob(t, "echo test", "echo deploy")
-	j.task.Steps[1].Lock = supervise.Lock("key")
+	j.task.Steps[1].Lock = supervise.HashKey("key")
 	j.task.SocketDir = j.dir
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		t.Fatal(err)
@@ -124,22 +124,22 @@ func TestManualStepByControl(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	j.asked(t.Context())
+	j.waitForApprovalPrompt(t.Context())
 	socket := filepath.Join(j.dir, supervise.ControlSocket)
-	for _, word := range []supervise.Decision{
+	for _, decision := range []supervise.Decision{
 		{Step: "s0", Approve: true, Key: "key"}, {Step: "s1", Approve: true}, {Step: "s1", Approve: true, Key: j.task.Steps[1].Lock},
 	} {
-		if err := supervise.AskDecide(t.Context(), socket, word); err == nil {
-			t.Errorf("%+v is taken", word)
+		if err := supervise.SendDecision(t.Context(), socket, decision); err == nil {
+			t.Errorf("%+v is taken", decision)
 		}
 	}
-	if err := supervise.AskDecide(t.Context(), socket, supervise.Decision{Step: "s1", Approve: true, By: "me", Key: "key"}); err != nil {
+	if err := supervise.SendDecision(t.Context(), socket, supervise.Decision{Step: "s1", Approve: true, By: "me", Key: "key"}); err != nil {
 		t.Error(err)
 	}
 	if err := child.Wait(); err != nil {
 		t.Error(err)
 	}
-	if got := j.printed(); got != "0 test\n1 deploy\n" {
+	if got := j.output(); got != "0 test\n1 deploy\n" {
 		t.Errorf("printed %q", got)
 	}
 }

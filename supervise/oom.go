@@ -12,44 +12,44 @@ import (
 // crowd tells whose process was killed for want of memory. The kernel only counts those
 // that were, in all of the container: where something else runs beside a command, which
 // it was has to be told by other signs.
-type crowd struct {
-	mu     sync.Mutex
-	inside map[*guest]bool
-	owned  int // kills of which it is known whose they were
+type oomTracker struct {
+	mu         sync.Mutex
+	running    map[*trackedCommand]bool
+	attributed int // kills of which it is known whose they were
 }
 
-func newCrowd() *crowd { return &crowd{inside: make(map[*guest]bool)} }
+func newOOMTracker() *oomTracker { return &oomTracker{running: make(map[*trackedCommand]bool)} }
 
 // guest is a command while it runs.
-type guest struct {
-	kills, owned int  // when it began
-	shared       bool // something else has run meanwhile
+type trackedCommand struct {
+	kills, attributed int  // when it began
+	shared            bool // something else has run meanwhile
 }
 
 // enter is for a command that begins.
-func (s *site) enter() *guest {
-	if s.task.MemoryLimit == "" {
+func (h *execHost) trackOOM() *trackedCommand {
+	if h.task.MemoryLimit == "" {
 		return nil
 	}
-	beside := s.crowded()
-	_, kills := s.memory()
-	c := s.crowd
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	g := &guest{kills: kills, owned: c.owned, shared: beside || len(c.inside) > 0}
-	for other := range c.inside {
+	background := h.hasBackgroundProcesses()
+	_, kills := h.memory()
+	tracker := h.oom
+	tracker.mu.Lock()
+	defer tracker.mu.Unlock()
+	cmd := &trackedCommand{kills: kills, attributed: tracker.attributed, shared: background || len(tracker.running) > 0}
+	for other := range tracker.running {
 		other.shared = true
 	}
-	c.inside[g] = true
-	return g
+	tracker.running[cmd] = true
+	return cmd
 }
 
 // crowded reports whether something of the job runs that an earlier step has left.
-func (s *site) crowded() bool {
-	s.mu.Lock()
-	left := slices.ContainsFunc(s.sessions, alive)
-	s.mu.Unlock()
-	if left || !s.contained() { // a machine always has other processes
+func (h *execHost) hasBackgroundProcesses() bool {
+	h.mu.Lock()
+	left := slices.ContainsFunc(h.sessions, groupExists)
+	h.mu.Unlock()
+	if left || !h.inContainer() { // a machine always has other processes
 		return left
 	}
 	others, err := Processes()
@@ -57,26 +57,26 @@ func (s *site) crowded() bool {
 }
 
 // leave is for a command that has ended so.
-func (s *site) leave(g *guest, end ending) ending {
-	if g == nil {
-		return end
+func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult {
+	if cmd == nil {
+		return res
 	}
-	c := s.crowd
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.inside, g)
-	peak, now := s.memory()
-	if end.cause != fsm.CauseFailure || now <= g.kills {
-		return end
+	tracker := h.oom
+	tracker.mu.Lock()
+	defer tracker.mu.Unlock()
+	delete(tracker.running, cmd)
+	peak, kills := h.memory()
+	if res.cause != fsm.CauseFailure || kills <= cmd.kills {
+		return res
 	}
 	switch {
-	case !g.shared, end.exit == 128+int(syscall.SIGKILL), end.usage.peak > s.task.MemoryBytes/2 && s.task.MemoryBytes > 0:
+	case !cmd.shared, res.exitCode == 128+int(syscall.SIGKILL), res.usage.peak > h.task.MemoryBytes/2 && h.task.MemoryBytes > 0:
 		// It had nobody beside it, or it was killed itself, or the largest of its
 		// processes was larger than all others together.
-		c.owned = min(c.owned+now-g.kills, now)
-		return tooMuch(end, s.task.MemoryLimit, peak)
-	case now-g.kills > c.owned-g.owned:
-		end.message += fmt.Sprintf("; meanwhile a process of the job was killed for going beyond the memory limit of %s, and whether it was this step's can't be told", s.task.MemoryLimit)
+		tracker.attributed = min(tracker.attributed+kills-cmd.kills, kills)
+		return oomResult(res, h.task.MemoryLimit, peak)
+	case kills-cmd.kills > tracker.attributed-cmd.attributed:
+		res.message += fmt.Sprintf("; meanwhile a process of the job was killed for going beyond the memory limit of %s, and whether it was this step's can't be told", h.task.MemoryLimit)
 	}
-	return end
+	return res
 }

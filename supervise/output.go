@@ -20,9 +20,9 @@ const (
 	flushAfter = 100 * time.Millisecond
 	// lastWords is how long what the steps have left running may hold the output once the job is
 	// over, such as the tee of `exec > >(tee log)`, for which no shell waits.
-	lastWords = 200 * time.Millisecond
+	defaultOutputGrace = 200 * time.Millisecond
 	// drainFor is how long what has been killed is given to let go of the output.
-	drainFor = 300 * time.Millisecond
+	drainTimeout = 300 * time.Millisecond
 )
 
 // buffers are kept between jobs: a short job should not cost a large one.
@@ -87,7 +87,7 @@ func (o *output) interrupt() { _ = o.read.SetReadDeadline(time.Unix(1, 0)) }
 
 // copy hands output on until nobody holds the pipe any more, or quiet is closed
 // and interrupt called.
-func (o *output) copy(quiet <-chan struct{}) {
+func (o *output) copy(done <-chan struct{}) {
 	timed := false
 	for {
 		n, err := o.read.Read(*o.buffer)
@@ -97,7 +97,7 @@ func (o *output) copy(quiet <-chan struct{}) {
 		switch pending := o.sink.Pending(); {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			select {
-			case <-quiet: // an interrupt, not a pause
+			case <-done: // an interrupt, not a pause
 			default:
 				o.sink.FlushPartial()
 			}
@@ -114,7 +114,7 @@ func (o *output) copy(quiet <-chan struct{}) {
 		}
 		// After the deadline was set: an interrupt that it overwrote is seen here.
 		select {
-		case <-quiet:
+		case <-done:
 			return
 		default:
 		}
@@ -124,21 +124,21 @@ func (o *output) copy(quiet <-chan struct{}) {
 // settle takes what a process that has exited left in the pipe. What others go on
 // to print comes later: no more than the pipe holds is taken. It reports whether
 // nobody holds the pipe any more.
-func (o *output) settle() (ended bool) {
+func (o *output) readBuffered() (eof bool) {
 	conn, err := o.read.SyscallConn()
 	if err != nil {
 		return true
 	}
 	_ = conn.Control(func(fd uintptr) {
-		for taken := 0; taken < pipeSize; {
+		for total := 0; total < pipeSize; {
 			n, err := syscall.Read(int(fd), *o.buffer)
 			if n <= 0 && !errors.Is(err, syscall.EINTR) {
-				ended = err == nil
+				eof = err == nil
 				return
 			}
 			if n > 0 {
 				o.forward(n)
-				taken += n
+				total += n
 			}
 		}
 	})
@@ -147,7 +147,7 @@ func (o *output) settle() (ended bool) {
 	}
 	o.sink.Flush()
 	_ = o.read.SetReadDeadline(time.Time{})
-	return ended
+	return eof
 }
 
 // finish gives the pipe up on behalf of the step, which has ended. It reports
@@ -155,7 +155,7 @@ func (o *output) settle() (ended bool) {
 func (o *output) finish() bool {
 	_ = o.write.Close()
 	o.write = nil
-	if !o.settle() {
+	if !o.readBuffered() {
 		return false
 	}
 	o.close()

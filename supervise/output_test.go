@@ -12,9 +12,9 @@ import (
 
 // TestEndlessOutput prints a gigabyte, in lines and without any, here and from a
 // satellite.
-func TestEndlessOutput(t *testing.T) {
+func TestHugeOutput(t *testing.T) {
 	j := newJob(t, "yes 0123456789012345678901234567890123456789 | head -c 1000000000", "head -c 1000000000 /dev/zero", "head -c 300000000 /dev/zero", "echo later")
-	child := j.withSatellite()
+	child := j.startStepContainer()
 	j.task.Steps[2].Satellite = "sat"
 	j.task.LogLimit = 8 << 20
 	var before, after runtime.MemStats
@@ -37,7 +37,7 @@ func TestEndlessOutput(t *testing.T) {
 }
 
 // TestOutputWithoutLines checks that what has no line ends is cut, not gathered.
-func TestOutputWithoutLines(t *testing.T) {
+func TestOutputWithoutLineBreaks(t *testing.T) {
 	j := newJob(t, "head -c 3000000 /dev/zero | tr '\\0' x", "head -c 3000000 /dev/zero | tr '\\0' y")
 	j.task.Steps[1].Parallel = true
 	j.task.SecretValues = map[string]string{"A": "yyyyyyyy"}

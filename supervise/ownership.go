@@ -34,7 +34,7 @@ func (r *run) takeWorkspace(job user) error {
 		job: job, uids: []int{job.UID}, running: make(map[int]int),
 	}
 	if job.UID != 0 && slices.ContainsFunc(r.task.Steps, func(s Step) bool { return s.Satellite != "" }) {
-		helper, err := startChownHelper(r.site.parent, r.task.Dir)
+		helper, err := startChownHelper(r.host.launcher, r.task.Dir)
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (r *run) lendWorkspace(i int) (done func()) {
 		return func() {}
 	}
 	u := r.ownership.job
-	if satellite := r.satellites.rooms[i]; satellite != nil {
+	if satellite := r.stepContainers.runners[i]; satellite != nil {
 		peer, err := peercred.Of(satellite.conn)
 		if err != nil {
 			return func() {} // the connection is closed, which fails the step

@@ -32,33 +32,33 @@ var installers = []installer{
 // install sees to a step's dependencies. Those that are there as commands are
 // not installed again: that keeps a step fast, and running without a network, in
 // an image that was made for it. Unless ok, the step ends as end says.
-func (s *site) install(ctx context.Context, i int, step *Step, env []string, out *output) (used usage, end ending, ok bool) {
+func (h *execHost) install(ctx context.Context, i int, step *Step, env []string, out *output) (used usage, res exitResult, ok bool) {
 	for _, name := range step.Dependencies {
 		if !pipeline.IsPackage(name) {
-			return used, misconfigured("dependency %q is not the name of a package", name), false
+			return used, configError("dependency %q is not the name of a package", name), false
 		}
 	}
-	missing := missing(step.Dependencies, env)
+	missing := missingCommands(step.Dependencies, env)
 	if len(missing) == 0 {
-		return used, end, true
+		return used, res, true
 	}
 	names := strings.Join(missing, ", ")
-	if !s.task.Install {
-		return used, misconfigured("%s not found on %s, where narwhal installs no packages: install them there, or run the job in a container",
-			names, s.task.where()), false
+	if !h.task.Install {
+		return used, configError("%s not found on %s, where narwhal installs no packages: install them there, or run the job in a container",
+			names, h.task.where()), false
 	}
 	for _, in := range installers {
 		if path := lookPath(in.name, env); path != "" {
-			end = s.installWith(ctx, i, in, path, missing, env, out)
-			return end.usage, end, passed(end)
+			res = h.installWith(ctx, i, in, path, missing, env, out)
+			return res.usage, res, passed(res)
 		}
 	}
-	return used, misconfigured("%s has nothing to install %s with: no apk, apt-get, dnf, microdnf, yum, zypper or pacman",
-		s.task.where(), names), false
+	return used, configError("%s has nothing to install %s with: no apk, apt-get, dnf, microdnf, yum, zypper or pacman",
+		h.task.where(), names), false
 }
 
 // missing are the dependencies that are no command.
-func missing(names, env []string) (list []string) {
+func missingCommands(names, env []string) (list []string) {
 	for _, name := range names {
 		if lookPath(name, env) == "" {
 			list = append(list, name)
@@ -67,31 +67,31 @@ func missing(names, env []string) (list []string) {
 	return list
 }
 
-func (s *site) installWith(ctx context.Context, i int, in installer, path string, names, env []string, out *output) (end ending) {
+func (h *execHost) installWith(ctx context.Context, i int, in installer, path string, names, env []string, out *output) (res exitResult) {
 	var refreshed bool
 	select {
-	case refreshed = <-s.installs:
-		defer func() { s.installs <- refreshed }()
+	case refreshed = <-h.installLock:
+		defer func() { h.installLock <- refreshed }()
 	case <-ctx.Done():
-		return stopped(ctx)
+		return stoppedResult(ctx)
 	}
-	s.say("installing %s with %s", strings.Join(names, ", "), in.name)
-	env = overlay([]string{"DEBIAN_FRONTEND=noninteractive"}, env)
-	calls := [][]string{append(append([]string{path}, in.install...), names...)}
+	h.logf("installing %s with %s", strings.Join(names, ", "), in.name)
+	env = mergeEnv([]string{"DEBIAN_FRONTEND=noninteractive"}, env)
+	commands := [][]string{append(append([]string{path}, in.install...), names...)}
 	if in.refresh != nil && !refreshed {
-		calls = append([][]string{append([]string{path}, in.refresh...)}, calls...)
+		commands = append([][]string{append([]string{path}, in.refresh...)}, commands...)
 	}
 	var used usage
-	for _, argv := range calls {
-		end = s.command(ctx, i, argv, env, out)
-		used.add(end.usage)
-		if end.usage = used; !passed(end) {
-			if end.cause == fsm.CauseFailure {
-				end.message = fmt.Sprintf("%s could not install %s: %s", in.name, strings.Join(names, ", "), end.message)
+	for _, argv := range commands {
+		res = h.command(ctx, i, argv, env, out)
+		used.add(res.usage)
+		if res.usage = used; !passed(res) {
+			if res.cause == fsm.CauseFailure {
+				res.message = fmt.Sprintf("%s could not install %s: %s", in.name, strings.Join(names, ", "), res.message)
 			}
-			return end
+			return res
 		}
 	}
 	refreshed = true
-	return end
+	return res
 }

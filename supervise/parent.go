@@ -8,13 +8,13 @@ import (
 )
 
 // parent starts processes and learns of their end.
-type parent interface {
+type launcher interface {
 	// start runs argv[0], a path. wait must be called once.
-	start(argv []string, attr *syscall.ProcAttr) (pid int, wait func() exit, err error)
+	start(argv []string, attr *syscall.ProcAttr) (pid int, wait func() processExit, err error)
 }
 
 // exit is what the kernel tells of a process that has ended.
-type exit struct {
+type processExit struct {
 	status syscall.WaitStatus
 	usage  usage // with that of those that it waited for
 }
@@ -24,7 +24,7 @@ const peakSlack = 1 << 20
 
 // above leaves out a peak that may be this process's: the kernel starts what is
 // executed with the peak of who forked it, which here is floor.
-func (e exit) above(floor int64) exit {
+func (e processExit) dropInheritedPeak(floor int64) processExit {
 	if e.usage.peak <= floor+peakSlack {
 		e.usage.peak = 0
 	}
@@ -33,19 +33,19 @@ func (e exit) above(floor int64) exit {
 
 // direct waits for each process by its number: for a process that has other
 // children, which are nobody's business here.
-type direct struct{}
+type directLauncher struct{}
 
-func (direct) start(argv []string, attr *syscall.ProcAttr) (int, func() exit, error) {
+func (directLauncher) start(argv []string, attr *syscall.ProcAttr) (int, func() processExit, error) {
 	pid, err := syscall.ForkExec(argv[0], argv, attr)
 	if err != nil {
 		return 0, nil, err
 	}
 	floor := ownPeak()
-	return pid, func() exit {
+	return pid, func() processExit {
 		for {
-			_, end, err := await(pid)
+			_, res, err := wait4(pid)
 			if !errors.Is(err, syscall.EINTR) {
-				return end.above(floor)
+				return res.dropInheritedPeak(floor)
 			}
 		}
 	}, nil
@@ -54,41 +54,41 @@ func (direct) start(argv []string, attr *syscall.ProcAttr) (int, func() exit, er
 // reaper waits for any process, as the first process of a container must: what
 // was orphaned becomes its child.
 type reaper struct {
-	mu      sync.Mutex // held from a fork until its number is in waiting
-	waiting map[int]chan exit
-	more    chan struct{} // there is a child again
+	mu       sync.Mutex // held from a fork until its number is in waiting
+	waiting  map[int]chan processExit
+	newChild chan struct{} // there is a child again
 }
 
 func newReaper() *reaper {
-	return &reaper{waiting: make(map[int]chan exit), more: make(chan struct{}, 1)}
+	return &reaper{waiting: make(map[int]chan processExit), newChild: make(chan struct{}, 1)}
 }
 
-func (r *reaper) start(argv []string, attr *syscall.ProcAttr) (int, func() exit, error) {
+func (r *reaper) start(argv []string, attr *syscall.ProcAttr) (int, func() processExit, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	pid, err := syscall.ForkExec(argv[0], argv, attr)
 	if err != nil {
 		return 0, nil, err
 	}
-	ended := make(chan exit, 1)
+	ended := make(chan processExit, 1)
 	r.waiting[pid] = ended
 	select {
-	case r.more <- struct{}{}:
+	case r.newChild <- struct{}{}:
 	default:
 	}
 	floor := ownPeak()
-	return pid, func() exit { return (<-ended).above(floor) }, nil
+	return pid, func() processExit { return (<-ended).dropInheritedPeak(floor) }, nil
 }
 
 // run reaps for as long as this process lives.
 func (r *reaper) run() {
 	for {
-		pid, end, err := await(-1)
+		pid, res, err := wait4(-1)
 		if errors.Is(err, syscall.EINTR) {
 			continue
 		}
 		if err != nil { // no child is left, so nothing can be orphaned either
-			<-r.more
+			<-r.newChild
 			continue
 		}
 		r.mu.Lock()
@@ -96,18 +96,18 @@ func (r *reaper) run() {
 		delete(r.waiting, pid)
 		r.mu.Unlock()
 		if ended != nil {
-			ended <- end
+			ended <- res
 		}
 	}
 }
 
 // await waits for one process, or any.
-func await(which int) (pid int, end exit, err error) {
+func wait4(target int) (pid int, res processExit, err error) {
 	var ru syscall.Rusage
-	pid, err = syscall.Wait4(which, &end.status, 0, &ru)
-	end.usage = usage{
+	pid, err = syscall.Wait4(target, &res.status, 0, &ru)
+	res.usage = usage{
 		cpu:  time.Duration(ru.Utime.Nano() + ru.Stime.Nano()),
 		peak: ru.Maxrss << 10, // in KiB
 	}
-	return pid, end, err
+	return pid, res, err
 }

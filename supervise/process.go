@@ -16,7 +16,7 @@ func lookPath(name string, env []string) string {
 		}
 		return ""
 	}
-	for _, dir := range filepath.SplitList(lookup(env, "PATH")) {
+	for _, dir := range filepath.SplitList(lookupEnv(env, "PATH")) {
 		if path := filepath.Join(dir, name); filepath.IsAbs(path) && executable(path) {
 			return path
 		}
@@ -29,7 +29,7 @@ func executable(path string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
-func lookup(env []string, key string) string {
+func lookupEnv(env []string, key string) string {
 	for i := len(env) - 1; i >= 0; i-- {
 		if k, v, ok := strings.Cut(env[i], "="); ok && k == key {
 			return v
@@ -39,7 +39,7 @@ func lookup(env []string, key string) string {
 }
 
 // overlay puts layers of KEY=VALUE on each other: one entry a key, the last one.
-func overlay(layers ...[]string) []string {
+func mergeEnv(layers ...[]string) []string {
 	at := make(map[string]int)
 	var env []string
 	for _, layer := range layers {
@@ -61,7 +61,7 @@ func overlay(layers ...[]string) []string {
 
 // yieldTo makes a process give way to this one: it gets the processor later and
 // is killed earlier when memory is short. What isn't allowed is left.
-func yieldTo(pid, nice, oomScore int) {
+func lowerPriority(pid, nice, oomScore int) {
 	if nice != 0 {
 		if own, err := syscall.Getpriority(syscall.PRIO_PROCESS, 0); err == nil {
 			own = 20 - own // the kernel's answer is turned over to be never negative

@@ -33,7 +33,7 @@ func Processes() ([]Proc, error) {
 		if err != nil || pid == self {
 			continue
 		}
-		if p, ok := stat(pid); ok && p.Session != 0 && !p.zombie {
+		if p, ok := readProc(pid); ok && p.Session != 0 && !p.zombie {
 			procs = append(procs, p)
 		}
 	}
@@ -50,7 +50,7 @@ func readNames(dir string) ([]string, error) {
 }
 
 // stat reads /proc/PID/stat. ok is false where there is no such process.
-func stat(pid int) (p Proc, ok bool) {
+func readProc(pid int) (p Proc, ok bool) {
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return p, false
@@ -79,7 +79,7 @@ func (p Proc) Environ() []string {
 
 // Kill ends the process at once, unless its number is another's by now.
 func (p Proc) Kill() {
-	if now, ok := stat(p.Pid); ok && now.Start == p.Start {
+	if now, ok := readProc(p.Pid); ok && now.Start == p.Start {
 		_ = syscall.Kill(p.Pid, syscall.SIGKILL)
 	}
 }
@@ -93,14 +93,14 @@ func KillAll(match func(Proc) bool) (killed int, err error) {
 		if err != nil {
 			return killed, err
 		}
-		fresh := false
+		found := false
 		for _, p := range procs {
 			if !seen[p] && match(p) {
 				p.Kill()
-				seen[p], fresh = true, true
+				seen[p], found = true, true
 			}
 		}
-		if !fresh {
+		if !found {
 			break
 		}
 	}
@@ -108,7 +108,7 @@ func KillAll(match func(Proc) bool) (killed int, err error) {
 }
 
 // Marked matches the processes whose environment holds every one of marks.
-func Marked(marks []string) func(Proc) bool {
+func MatchEnv(marks []string) func(Proc) bool {
 	return func(p Proc) bool {
 		environ := p.Environ()
 		for _, mark := range marks {
@@ -122,10 +122,10 @@ func Marked(marks []string) func(Proc) bool {
 
 // Recorded matches the processes of the sessions that a journal names, if the
 // machine has not been restarted since.
-func Recorded(records []Record) func(Proc) bool {
+func MatchSessions(records []Record) func(Proc) bool {
 	sessions := make(map[int]uint64)
 	for _, r := range records {
-		if r.Kind == RecordProcess && r.Pid > 1 && r.Boot == boot() && r.Boot != "" {
+		if r.Kind == RecordProcess && r.Pid > 1 && r.Boot == bootID() && r.Boot != "" {
 			sessions[r.Pid] = r.Start
 		}
 	}
@@ -136,15 +136,15 @@ func Recorded(records []Record) func(Proc) bool {
 		}
 		// A session keeps its number from being given out again, so a leader that
 		// is there must be the recorded one, or all of the session has ended.
-		leader, alive := stat(p.Session)
+		leader, alive := readProc(p.Session)
 		return !alive || leader.Start == start
 	}
 }
 
 // Boot names the time since the machine was started; it is empty where that can't be told.
-func Boot() string { return boot() }
+func BootID() string { return bootID() }
 
-var boot = sync.OnceValue(func() string {
+var bootID = sync.OnceValue(func() string {
 	data, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
@@ -155,7 +155,7 @@ var boot = sync.OnceValue(func() string {
 // killOthers kills all that runs in the container whose first process this is, and
 // returns when nothing does, or soon: there may be some that it may not kill.
 func killOthers() {
-	for until := time.Now().Add(drainFor); time.Now().Before(until); time.Sleep(time.Millisecond) {
+	for until := time.Now().Add(drainTimeout); time.Now().Before(until); time.Sleep(time.Millisecond) {
 		if err := syscall.Kill(-1, syscall.SIGKILL); err != nil {
 			return
 		}

@@ -10,13 +10,13 @@ import (
 
 // openPTY makes a terminal of the kernel's: what is written to person is typed in, and
 // what is read from it would be seen. Programs get the other end.
-func openPTY() (person, program *os.File, err error) {
-	person, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+func openPTY() (master, slave *os.File, err error) {
+	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open terminal: %w", err)
 	}
 	var number int
-	err = control(person, func(fd int) error {
+	err = withFD(master, func(fd int) error {
 		if err := unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err != nil {
 			return err
 		}
@@ -24,17 +24,17 @@ func openPTY() (person, program *os.File, err error) {
 		return err
 	})
 	if err == nil {
-		program, err = os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|unix.O_NOCTTY, 0)
+		slave, err = os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|unix.O_NOCTTY, 0)
 	}
 	if err != nil {
-		_ = person.Close()
+		_ = master.Close()
 		return nil, nil, fmt.Errorf("open terminal: %w", err)
 	}
-	return person, program, nil
+	return master, slave, nil
 }
 
 // control works on a file's descriptor, which stays one that can be given up reading from.
-func control(f *os.File, do func(fd int) error) error {
+func withFD(f *os.File, do func(fd int) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func control(f *os.File, do func(fd int) error) error {
 }
 
 func resize(f *os.File, s Size) error {
-	return control(f, func(fd int) error {
+	return withFD(f, func(fd int) error {
 		return unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: s.Rows, Col: s.Columns})
 	})
 }

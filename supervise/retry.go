@@ -10,22 +10,22 @@ import (
 )
 
 // classes are the failure classes of what a step can end by.
-var classes = map[fsm.Cause]pipeline.Class{
+var failureClasses = map[fsm.Cause]pipeline.Class{
 	fsm.CauseFailure: pipeline.ClassFailure,
 	fsm.CauseTimeout: pipeline.ClassTimeout,
 	fsm.CauseOOM:     pipeline.ClassOOM,
 }
 
 // again reports whether a step that has been tried so often is tried once more.
-func again(r *pipeline.Retry, end ending, tries int) bool {
-	class, known := classes[end.cause]
+func shouldRetry(r *pipeline.Retry, res exitResult, tries int) bool {
+	class, known := failureClasses[res.cause]
 	switch {
-	case r == nil || !known || end.status != fsm.Failed || tries > r.Max:
+	case r == nil || !known || res.status != fsm.Failed || tries > r.Max:
 		return false
 	case len(r.When) > 0 && !slices.Contains(r.When, class) && !slices.Contains(r.When, pipeline.ClassAlways):
 		return false
 	default:
-		return class != pipeline.ClassFailure || len(r.ExitCodes) == 0 || slices.Contains(r.ExitCodes, end.exit)
+		return class != pipeline.ClassFailure || len(r.ExitCodes) == 0 || slices.Contains(r.ExitCodes, res.exitCode)
 	}
 }
 
@@ -33,12 +33,12 @@ func again(r *pipeline.Retry, end ending, tries int) bool {
 const maxBackoff = 24 * time.Hour
 
 // backoff is the pause after so many tries, from 1.
-func backoff(r *pipeline.Retry, tries int) time.Duration {
-	pause := r.Backoff
-	for n := 1; n < tries && pause < maxBackoff; n++ {
-		pause *= 2
+func retryDelay(r *pipeline.Retry, tries int) time.Duration {
+	delay := r.Backoff
+	for n := 1; n < tries && delay < maxBackoff; n++ {
+		delay *= 2
 	}
-	return min(pause, maxBackoff)
+	return min(delay, maxBackoff)
 }
 
 // sleep reports whether ctx has not ended meanwhile.

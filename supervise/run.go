@@ -22,22 +22,22 @@ type run struct {
 	log     *joblog.Writer
 	journal *Journal
 	mask    *mask.Set
-	site    *site
+	host    *execHost
 	stopper *stopper
 	since   time.Time
 
 	hasSecrets bool // a step names a secret
 
-	satellites *satellites
-	ownership  *ownership // nil unless Task.Chown is set
+	stepContainers *stepContainers
+	ownership      *ownership // nil unless Task.Chown is set
 
-	over      chan struct{} // closed when no step will print any more
-	lingering sync.WaitGroup
+	stepsDone  chan struct{} // closed when no step will print any more
+	background sync.WaitGroup
 
-	mu      sync.Mutex
-	results []fsm.StepResult    // by step
-	running map[int]RunningStep // by step
-	left    []*output           // of steps that have ended, whose pipes others hold
+	mu          sync.Mutex
+	results     []fsm.StepResult    // by step
+	running     map[int]RunningStep // by step
+	openOutputs []*output           // of steps that have ended, whose pipes others hold
 }
 
 // Run runs the task's steps, each when those that it waits for have ended. What
@@ -46,12 +46,12 @@ type run struct {
 // is stopped and the outcome is Canceled. The error is about log and journal
 // alone: a job that could not be run is an outcome.
 func Run(ctx context.Context, task Task, logPath, journalPath string) (fsm.Outcome, error) {
-	return supervise(ctx, task, direct{}, nil, logPath, journalPath)
+	return supervise(ctx, task, directLauncher{}, nil, logPath, journalPath)
 }
 
 // supervise is Run with a way to have children, and an environment below the
 // task's own.
-func supervise(ctx context.Context, task Task, p parent, below []string, logPath, journalPath string) (o fsm.Outcome, err error) {
+func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, logPath, journalPath string) (o fsm.Outcome, err error) {
 	journal, err := OpenJournal(journalPath)
 	if err != nil {
 		return o, err
@@ -62,199 +62,199 @@ func supervise(ctx context.Context, task Task, p parent, below []string, logPath
 		return o, err
 	}
 	if task.Desk == nil {
-		task.Desk = NewDesk()
+		task.Desk = NewApprovals()
 	}
 	r := newRun(&task, p, log, journal)
 	r.dir = filepath.Dir(journalPath)
-	r.site.env = overlay(below, task.Env)
+	r.host.env = mergeEnv(baseEnv, task.Env)
 	log.Mask(r.mask)
 	ctx, r.stopper = newStopper(ctx)
 	defer r.stopper.close()
-	r.site.now = r.stopper.now
-	unwatched := r.watchLease(ctx)
-	end := r.whole(r.noting(ctx))
-	if r.site.contained() {
+	r.host.now = r.stopper.now
+	stopWatching := r.watchLease(ctx)
+	res := r.runJob(r.recordInterrupt(ctx))
+	if r.host.inContainer() {
 		killOthers() // who still runs could write to the journal after its end
-		if err := openFolders(&task); err != nil {
+		if err := makeRemovable(&task); err != nil {
 			log.Printf("not all that the job leaves can be removed: %v", err)
 		}
 	}
-	unwatched()
-	if err := log.Close(); err != nil && passed(end) {
-		end = broken("its log could not be kept: %v", err)
+	stopWatching()
+	if err := log.Close(); err != nil && passed(res) {
+		res = internalError("its log could not be kept: %v", err)
 	}
-	o = r.outcome(end)
+	o = r.outcome(res)
 	o.LogBytes = log.Size()
 	return o, journal.Append(Record{Kind: RecordEnd, Outcome: &o})
 }
 
 // noting has the journal tell when ctx is ended, by whoever that is.
-func (r *run) noting(ctx context.Context) context.Context {
-	r.lingering.Go(func() {
+func (r *run) recordInterrupt(ctx context.Context) context.Context {
+	r.background.Go(func() {
 		select {
 		case <-ctx.Done():
-			_ = r.journal.Append(Record{Kind: RecordTold}) // for whom it matters, the end says no less
-		case <-r.over:
+			_ = r.journal.Append(Record{Kind: RecordInterrupted}) // for whom it matters, the end says no less
+		case <-r.stepsDone:
 		}
 	})
 	return ctx
 }
 
-func newRun(task *Task, p parent, log *joblog.Writer, journal *Journal) *run {
+func newRun(task *Task, p launcher, log *joblog.Writer, journal *Journal) *run {
 	values := make([]string, 0, len(task.SecretValues))
 	for _, value := range task.SecretValues {
 		values = append(values, value)
 	}
 	r := &run{
 		task: task, log: log, journal: journal, mask: mask.New(values), since: time.Now().UTC(),
-		over: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
+		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
 	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
-	r.site = &site{task: task, parent: p, say: log.Printf, started: r.started, installs: newInstalls(), crowd: newCrowd()}
+	r.host = &execHost{task: task, launcher: p, logf: log.Printf, started: r.recordProcess, installLock: newInstallLock(), oom: newOOMTracker()}
 	return r
 }
 
-func (r *run) outcome(end ending) fsm.Outcome {
+func (r *run) outcome(res exitResult) fsm.Outcome {
 	o := fsm.Outcome{
-		Status: end.status, Cause: end.cause, ExitCode: end.exit, Message: r.mask.String(end.message), Steps: r.results,
+		Status: res.status, Cause: res.cause, ExitCode: res.exitCode, Message: r.mask.String(res.message), Steps: r.results,
 	}
 	for _, s := range r.results {
 		o.CPUTime += s.CPUTime
 		o.PeakMemory = max(o.PeakMemory, s.PeakMemory)
 	}
-	if r.site.contained() {
-		o.PeakMemory = max(o.PeakMemory, peakMemory()+r.satellites.peak())
+	if r.host.inContainer() {
+		o.PeakMemory = max(o.PeakMemory, peakMemory()+r.stepContainers.peak())
 	}
 	return o
 }
 
 // whole runs the job with all that is around its steps.
-func (r *run) whole(ctx context.Context) ending {
+func (r *run) runJob(ctx context.Context) exitResult {
 	for i := range r.task.Steps { // what isn't reached is left out
 		r.results[i] = r.newResult(i)
 	}
-	r.satellites = newSatellites(r)
-	closing, err := r.serveControl()
+	r.stepContainers = newStepContainers(r)
+	closeFn, err := r.serveControl()
 	if err != nil {
-		return broken("%v", err)
+		return internalError("%v", err)
 	}
-	defer closing()
-	end := r.bounded(ctx)
-	r.clean(ctx)
+	defer closeFn()
+	res := r.runWithTimeout(ctx)
+	r.cleanUp(ctx)
 	r.ownership.release()
-	return r.save(ctx, end)
+	return r.save(ctx, res)
 }
 
 // bounded is what the job's timeout bounds.
-func (r *run) bounded(ctx context.Context) ending {
+func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
-		return broken("the working directory %s is not there", r.task.Dir)
+		return internalError("the working directory %s is not there", r.task.Dir)
 	}
-	if end := r.becomeJobUser(); !passed(end) {
-		return end
+	if res := r.becomeJobUser(); !passed(res) {
+		return res
 	}
-	ctx, cancel := bounded(ctx, r.task.Timeout, errJobTimeout)
+	ctx, cancel := withTimeout(ctx, r.task.Timeout, errJobTimeout)
 	defer cancel()
-	for _, prepare := range []func(context.Context) error{r.satellites.connect, r.restore, r.services} {
+	for _, prepare := range []func(context.Context) error{r.stepContainers.connect, r.restore, r.awaitServices} {
 		if err := prepare(ctx); err != nil {
 			if ctx.Err() != nil {
-				return stopped(ctx)
+				return stoppedResult(ctx)
 			}
-			return broken("%v", err)
+			return internalError("%v", err)
 		}
 	}
-	return r.withinDisk(ctx, r.steps)
+	return r.withDiskLimit(ctx, r.runSteps)
 }
 
 // steps runs the steps. The job ends as the first one did that failed and may not.
-func (r *run) steps(ctx context.Context) ending {
+func (r *run) runSteps(ctx context.Context) exitResult {
 	type ended struct {
-		step int
-		end  ending
+		runStep int
+		end     exitResult
 	}
 	var (
-		graph   = newGraph(r.task.Steps)
-		ends    = make(chan ended)
-		workers sync.WaitGroup
-		running int
-		verdict = ending{status: fsm.Passed}
-		reached int
+		graph     = newGraph(r.task.Steps)
+		ends      = make(chan ended)
+		workers   sync.WaitGroup
+		running   int
+		jobResult = exitResult{status: fsm.Passed}
+		reached   int
 	)
 	defer workers.Wait()
 	for {
 		if ctx.Err() == nil {
-			start, leave := graph.next()
-			for _, i := range leave {
-				r.leaveOut(i)
+			start, skip := graph.next()
+			for _, i := range skip {
+				r.skipStep(i)
 			}
 			for _, i := range start {
-				workers.Go(func() { ends <- ended{i, r.step(ctx, i)} })
+				workers.Go(func() { ends <- ended{i, r.runStep(ctx, i)} })
 			}
 			running += len(start)
-			reached += len(start) + len(leave)
+			reached += len(start) + len(skip)
 		}
 		if running == 0 {
 			break
 		}
 		e := <-ends
 		running--
-		bad := !passed(e.end) && !e.end.allowed
-		graph.end(e.step, bad)
-		if bad && passed(verdict) {
-			verdict = e.end
-		} else if bad && ctx.Err() == nil {
+		failed := !passed(e.end) && !e.end.allowed
+		graph.end(e.runStep, failed)
+		if failed && passed(jobResult) {
+			jobResult = e.end
+		} else if failed && ctx.Err() == nil {
 			r.log.Printf("%s", e.end.message) // the job's result names only the first failure
 		}
 	}
-	if passed(verdict) && reached < len(r.task.Steps) {
-		return stopped(ctx)
+	if passed(jobResult) && reached < len(r.task.Steps) {
+		return stoppedResult(ctx)
 	}
-	return verdict
+	return jobResult
 }
 
 // linger takes what is printed into a pipe whose step has ended.
-func (r *run) linger(o *output) {
+func (r *run) copyInBackground(o *output) {
 	r.mu.Lock()
-	r.left = append(r.left, o)
+	r.openOutputs = append(r.openOutputs, o)
 	r.mu.Unlock()
-	r.lingering.Go(func() { o.copy(r.over) })
+	r.background.Go(func() { o.copy(r.stepsDone) })
 }
 
 // clean kills what the steps left behind, once it has had its last words. A step may leave a
 // server running for the next one, so this comes when the job has ended.
-func (r *run) clean(ctx context.Context) {
-	r.satellites.hangUp()
-	close(r.over)
-	for _, o := range r.left {
+func (r *run) cleanUp(ctx context.Context) {
+	r.stepContainers.disconnect()
+	close(r.stepsDone)
+	for _, o := range r.openOutputs {
 		o.interrupt()
 	}
-	r.lingering.Wait()
+	r.background.Wait()
 	if ctx.Err() == nil {
-		r.drain(cmp.Or(r.task.LastWords, lastWords))
+		r.drain(cmp.Or(r.task.LastWords, defaultOutputGrace))
 	}
-	r.site.killSessions()
-	free := r.drain(drainFor)
-	if len(r.task.Marks) > 0 && !r.site.contained() {
+	r.host.killSessions()
+	closed := r.drain(drainTimeout)
+	if len(r.task.Marks) > 0 && !r.host.inContainer() {
 		// Also those that hold no output: nothing else tells of them.
-		n, err := KillAll(Marked(r.task.Marks))
-		if !free && (err != nil || n > 0) {
+		n, err := KillAll(MatchEnv(r.task.Marks))
+		if !closed && (err != nil || n > 0) {
 			r.log.Printf("killed %d processes that the steps left behind", n)
 		}
 	}
-	if !free {
-		r.drain(drainFor)
+	if !closed {
+		r.drain(drainTimeout)
 	}
-	for _, o := range r.left {
+	for _, o := range r.openOutputs {
 		o.close()
 	}
-	r.left = nil
+	r.openOutputs = nil
 }
 
 // drain reports whether nobody holds a step's output any more.
-func (r *run) drain(within time.Duration) bool {
-	until, free := time.Now().Add(within), true
-	for _, o := range r.left {
-		free = o.drain(until) && free
+func (r *run) drain(timeout time.Duration) bool {
+	until, closed := time.Now().Add(timeout), true
+	for _, o := range r.openOutputs {
+		closed = o.drain(until) && closed
 	}
-	return free
+	return closed
 }

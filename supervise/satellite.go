@@ -13,103 +13,103 @@ import (
 )
 
 // satelliteSocket is the name of a satellite's socket in the SocketDir.
-func satelliteSocket(name string) string { return name + ".sock" }
+func stepContainerSocket(name string) string { return name + ".sock" }
 
 // Satellite is the first process of a container in which some of a job's steps
 // run: it takes orders from the job's own first process at the socket NAME.sock in
 // the SocketsDir of dir, which all of the job's containers share. environ is what
 // the image and the engine gave. It returns the exit code when all who came have
 // left, or on StopSignal.
-func Satellite(ctx context.Context, name, dir string, environ []string) int {
-	ctx, stop := untilTold(ctx)
+func StepContainer(ctx context.Context, name, dir string, environ []string) int {
+	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	if err := serveSatellite(ctx, name, filepath.Join(dir, SocketsDir), environ); err != nil {
+	if err := serveStepContainer(ctx, name, filepath.Join(dir, SocketsDir), environ); err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
-		return exitBroken
+		return exitInternal
 	}
 	return 0
 }
 
-func serveSatellite(ctx context.Context, name, dir string, environ []string) error {
-	if err := hide(); err != nil {
+func serveStepContainer(ctx context.Context, name, dir string, environ []string) error {
+	if err := setNonDumpable(); err != nil {
 		return err
 	}
-	l, closing, err := listen(dir, satelliteSocket(name))
+	l, closeFn, err := listen(dir, stepContainerSocket(name))
 	if err != nil {
 		return err
 	}
 	var reaping sync.WaitGroup // never waited for: it ends with this process
 	r := newReaper()
 	reaping.Go(r.run)
-	o := &outpost{parent: r, environ: environ, installs: newInstalls(), crowd: newCrowd(), empty: make(chan struct{})}
-	var accepting, visits sync.WaitGroup
+	a := &stepAgent{launcher: r, environ: environ, installLock: newInstallLock(), oom: newOOMTracker(), idle: make(chan struct{})}
+	var accepting, conns sync.WaitGroup
 	accepting.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			o.come()
-			visits.Go(func() {
-				defer o.part()
-				o.serve(ctx, conn)
+			a.addConn()
+			conns.Go(func() {
+				defer a.removeConn()
+				a.serve(ctx, conn)
 			})
 		}
 	})
 	select {
-	case <-o.empty:
+	case <-a.idle:
 	case <-ctx.Done():
 	}
-	closing()
+	closeFn()
 	accepting.Wait()
-	visits.Wait()
+	conns.Wait()
 	return nil
 }
 
 // outpost is a satellite at work.
-type outpost struct {
-	parent   parent
-	environ  []string
-	installs chan bool
-	crowd    *crowd
+type stepAgent struct {
+	launcher    launcher
+	environ     []string
+	installLock chan bool
+	oom         *oomTracker
 
 	mu    sync.Mutex
-	count int           // who is here
-	empty chan struct{} // closed when the last one has left
+	conns int           // who is here
+	idle  chan struct{} // closed when the last one has left
 }
 
-func (o *outpost) come() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.count++
+func (a *stepAgent) addConn() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.conns++
 }
 
-func (o *outpost) part() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.count--; o.count == 0 {
+func (a *stepAgent) removeConn() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.conns--; a.conns == 0 {
 		select {
-		case <-o.empty:
+		case <-a.idle:
 		default:
-			close(o.empty)
+			close(a.idle)
 		}
 	}
 }
 
 // visit is a connection, which belongs to one step.
-type visit struct {
-	wire   *wire
-	orders chan given    // closed when no more come
-	over   chan struct{} // closed when the other side is gone
-	done   chan struct{} // closed when no order is taken any more
+type stepConn struct {
+	enc          *frameEncoder
+	requests     chan activeRequest // closed when no more come
+	disconnected chan struct{}      // closed when the other side is gone
+	done         chan struct{}      // closed when no order is taken any more
 
 	mu      sync.Mutex
-	current *given // the last order
+	current *activeRequest // the last order
 }
 
 // given is an order with what ends it.
-type given struct {
-	order
+type activeRequest struct {
+	stepRequest
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	now    chan struct{}
@@ -118,97 +118,97 @@ type given struct {
 
 // serve runs what the connection orders, one after the other. When it ends, all
 // that it started does.
-func (o *outpost) serve(ctx context.Context, conn net.Conn) {
+func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	v := &visit{wire: &wire{to: conn}, orders: make(chan given, 1), over: make(chan struct{}), done: make(chan struct{})}
+	c := &stepConn{enc: &frameEncoder{to: conn}, requests: make(chan activeRequest, 1), disconnected: make(chan struct{}), done: make(chan struct{})}
 	var listening sync.WaitGroup
-	listening.Go(func() { v.listen(ctx, conn) })
+	listening.Go(func() { c.readRequests(ctx, conn) })
 	defer listening.Wait()
 	defer func() { _ = conn.Close() }()
-	defer close(v.done)
+	defer close(c.done)
 	// Who waits for orders hears of the satellite's end by a read that ends.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
-	out, err := openOutput(&wireSink{wire: v.wire})
+	out, err := openOutput(&frameSink{enc: c.enc})
 	if err != nil {
 		return
 	}
-	var sites []*site
-	for g := range v.orders {
-		s := o.site(v, &g)
-		sites = append(sites, s)
-		end := s.try(g.ctx, g.Index, &g.Step, g.Secrets, out)
-		g.cancel(nil)
-		answer := report{
-			Status: end.status, Cause: end.cause, Exit: end.exit, Message: end.message, Command: end.command,
-			CPU: end.usage.cpu, Peak: end.usage.peak, Container: peakMemory(),
+	var hosts []*execHost
+	for req := range c.requests {
+		s := a.newHost(c, &req)
+		hosts = append(hosts, s)
+		res := s.runOnce(req.ctx, req.Index, &req.Step, req.Secrets, out)
+		req.cancel(nil)
+		resp := stepResponse{
+			Status: res.status, Cause: res.cause, Exit: res.exitCode, Message: res.message, Command: res.command,
+			CPU: res.usage.cpu, Peak: res.usage.peak, Container: peakMemory(),
 		}
-		if v.wire.tell(frameResult, answer) != nil {
+		if c.enc.sendJSON(frameResult, resp) != nil {
 			break
 		}
 	}
 	// What it left running may serve other steps, until the job has ended.
-	free := out.finish()
-	if !free {
-		v.copyOn(ctx, out)
+	closed := out.finish()
+	if !closed {
+		c.copyUntilDisconnect(ctx, out)
 	}
 	select {
-	case <-v.over:
+	case <-c.disconnected:
 	case <-ctx.Done():
 	}
-	if !free && ctx.Err() == nil {
-		out.drain(time.Now().Add(lastWords))
+	if !closed && ctx.Err() == nil {
+		out.drain(time.Now().Add(defaultOutputGrace))
 	}
-	for _, s := range sites {
+	for _, s := range hosts {
 		s.killSessions()
 	}
-	if !free {
-		out.drain(time.Now().Add(drainFor))
+	if !closed {
+		out.drain(time.Now().Add(drainTimeout))
 		out.close()
 	}
 }
 
 // copyOn goes on with what others print until the other side is gone.
-func (v *visit) copyOn(ctx context.Context, out *output) {
+func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 	var interrupting sync.WaitGroup
-	copied, quiet := make(chan struct{}), make(chan struct{})
+	copied, done := make(chan struct{}), make(chan struct{})
 	interrupting.Go(func() {
 		select {
-		case <-v.over:
+		case <-c.disconnected:
 		case <-ctx.Done():
 		case <-copied:
 			return
 		}
-		close(quiet)
+		close(done)
 		out.interrupt()
 	})
-	out.copy(quiet)
+	out.copy(done)
 	close(copied)
 	interrupting.Wait()
 }
 
-func (o *outpost) site(v *visit, g *given) *site {
-	return &site{
-		task: &g.Task, parent: o.parent, env: overlay(o.environ, g.Task.Env), now: g.now, installs: o.installs, crowd: o.crowd,
-		say:     func(f string, args ...any) { _ = v.wire.send(frameSay, fmt.Appendf(nil, f, args...)) },
-		started: func(_, pid int) { _ = v.wire.tell(framePid, pid) },
+func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
+	return &execHost{
+		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), now: req.now, installLock: a.installLock, oom: a.oom,
+		logf:    func(f string, args ...any) { _ = c.enc.send(frameLog, fmt.Appendf(nil, f, args...)) },
+		started: func(_, pid int) { _ = c.enc.sendJSON(framePid, pid) },
 	}
 }
 
 // listen takes what the other side tells until it is gone.
-func (v *visit) listen(ctx context.Context, conn net.Conn) {
-	in := frames{in: bufio.NewReader(conn)}
-	defer close(v.over)
-	left := false
-	leave := func() {
-		if !left {
-			left = true
-			close(v.orders)
+func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
+	in := frameDecoder{in: bufio.NewReader(conn)}
+	defer close(c.disconnected)
+	closed := false
+	closeRequests := func() {
+		if !closed {
+			closed = true
+			close(c.requests)
 		}
 	}
-	defer leave()
+	defer closeRequests()
 	defer func() {
 		if ctx.Err() == nil { // nobody waits for a step whose job has ended
-			v.stop(0)
+			c.stop(0)
 		}
 	}()
 	for {
@@ -217,18 +217,18 @@ func (v *visit) listen(ctx context.Context, conn net.Conn) {
 			return
 		}
 		switch {
-		case kind == frameRun && !left:
-			g := given{now: make(chan struct{}), once: new(sync.Once)}
-			if json.Unmarshal(payload, &g.order) != nil {
+		case kind == frameRun && !closed:
+			req := activeRequest{now: make(chan struct{}), once: new(sync.Once)}
+			if json.Unmarshal(payload, &req.stepRequest) != nil {
 				return
 			}
-			g.ctx, g.cancel = context.WithCancelCause(ctx)
-			v.mu.Lock()
-			v.current = &g
-			v.mu.Unlock()
+			req.ctx, req.cancel = context.WithCancelCause(ctx)
+			c.mu.Lock()
+			c.current = &req
+			c.mu.Unlock()
 			select {
-			case v.orders <- g:
-			case <-v.done:
+			case c.requests <- req:
+			case <-c.done:
 				return
 			}
 		case kind == frameStop:
@@ -236,21 +236,21 @@ func (v *visit) listen(ctx context.Context, conn net.Conn) {
 			if json.Unmarshal(payload, &grace) != nil {
 				return
 			}
-			v.stop(grace)
-		case kind == frameLeave:
-			leave()
+			c.stop(grace)
+		case kind == frameClose:
+			closeRequests()
 		}
 	}
 }
 
 // stop ends the order that is being run.
-func (v *visit) stop(grace time.Duration) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if g := v.current; g != nil {
-		g.cancel(&Stop{Grace: grace})
+func (c *stepConn) stop(grace time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if req := c.current; req != nil {
+		req.cancel(&Stop{Grace: grace})
 		if grace <= 0 {
-			g.once.Do(func() { close(g.now) })
+			req.once.Do(func() { close(req.now) })
 		}
 	}
 }

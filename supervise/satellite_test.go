@@ -22,7 +22,7 @@ import (
 
 // withSatellite gives the job a folder of sockets, and a process that is the
 // satellite sat, as long a path as the folder may have.
-func (j *job) withSatellite() *exec.Cmd {
+func (j *job) startStepContainer() *exec.Cmd {
 	j.t.Helper()
 	dir := filepath.Join(j.dir, strings.Repeat("long", 40))
 	j.task.SocketDir = filepath.Join(dir, supervise.SocketsDir)
@@ -30,7 +30,7 @@ func (j *job) withSatellite() *exec.Cmd {
 		j.t.Fatal(err)
 	}
 	child := exec.Command(os.Args[0])
-	child.Env = append(os.Environ(), satelliteEnv+"="+dir)
+	child.Env = append(os.Environ(), stepContainerEnv+"="+dir)
 	child.Stderr = new(bytes.Buffer)
 	if err := child.Start(); err != nil {
 		j.t.Fatal(err)
@@ -51,13 +51,13 @@ func expectCleanExit(t *testing.T, child *exec.Cmd) {
 	}
 }
 
-func TestSatellite(t *testing.T) {
+func TestStepContainer(t *testing.T) {
 	j := newJob(t,
 		"echo $BELOW $OVER $MORE $PPID",
 		"echo $BELOW $OVER $MORE $PPID; echo $TOKEN; pwd; printf half; while ! grep -q 'half$' log; do sleep 0.01; done; echo ' more'; echo err >&2; sh -c 'i=0; while [ $i -lt 50000 ]; do i=$((i+1)); done; dd if=/dev/zero of=/dev/null bs=200M count=1 2>/dev/null'",
 		"echo here",
 		"echo x >> tries; [ $(wc -l < tries) -ge 2 ]; exit 6")
-	child := j.withSatellite()
+	child := j.startStepContainer()
 	j.task.Env = append(j.task.Env, "OVER=task")
 	j.task.SecretValues = map[string]string{"TOKEN": "s3cret-value"}
 	for _, i := range []int{1, 3} {
@@ -69,7 +69,7 @@ func TestSatellite(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 6, `exit 6" exited with code 6`)
 	want := fmt.Sprintf("0 task %d\n1 satellite task step %d\n1 ***\n1 %s\n1 half more\n1 err\n2 here\n", os.Getpid(), child.Process.Pid, j.dir)
-	if got := j.printed(); got != want {
+	if got := j.output(); got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	if s := o.Steps[3]; s.Tries != 2 || o.Steps[1].CPUTime < time.Millisecond || o.Steps[1].PeakMemory == 0 {
@@ -78,7 +78,7 @@ func TestSatellite(t *testing.T) {
 	expectCleanExit(t, child)
 }
 
-func TestSatelliteStops(t *testing.T) {
+func TestStepContainerStop(t *testing.T) {
 	for name, c := range map[string]struct {
 		command string
 		status  fsm.Status
@@ -93,7 +93,7 @@ func TestSatelliteStops(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command, "echo later", "echo tell")
-			child := j.withSatellite()
+			child := j.startStepContainer()
 			j.task.Steps[0].Satellite = "sat"
 			j.task.Steps[2].On = pipeline.OnFailure
 			ctx, cancel := context.WithCancelCause(t.Context())
@@ -109,7 +109,7 @@ func TestSatelliteStops(t *testing.T) {
 				stopping = make(chan struct{})
 				go func() {
 					defer close(stopping)
-					j.until(ctx, "up")
+					j.waitForLine(ctx, "up")
 					cancel(&supervise.Stop{Grace: time.Hour, Now: now})
 					if name == "ignored" {
 						close(now)
@@ -121,18 +121,18 @@ func TestSatelliteStops(t *testing.T) {
 				<-stopping
 			}
 			expect(t, o, c.status, c.cause, c.exit, c.message)
-			if told := strings.Contains(j.printed(), "2 tell"); told != (name == "step") {
-				t.Errorf("printed %q", j.printed())
+			if ran := strings.Contains(j.output(), "2 tell"); ran != (name == "step") {
+				t.Errorf("printed %q", j.output())
 			}
 			expectCleanExit(t, child)
 		})
 	}
 }
 
-func TestWhatIsLeftInASatelliteIsKilled(t *testing.T) {
+func TestStepContainerKillsBackgroundProcesses(t *testing.T) {
 	j := newJob(t, "(trap '' TERM; while :; do echo beat; sleep 0.05; done) & echo $! > loud; sleep 600 >/dev/null 2>&1 & echo $! > silent",
 		"kill -0 $(cat loud) $(cat silent); while [ $(grep -c beat log) -lt 5 ]; do sleep 0.01; done; echo heard")
-	child := j.withSatellite()
+	child := j.startStepContainer()
 	j.task.Steps[0].Satellite = "sat"
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	expectCleanExit(t, child)
@@ -147,20 +147,20 @@ func TestWhatIsLeftInASatelliteIsKilled(t *testing.T) {
 		}
 		waitGone(t, pid)
 	}
-	if !strings.Contains(j.printed(), "0 beat\n") || !strings.Contains(j.printed(), "1 heard\n") {
-		t.Errorf("printed %q", j.printed())
+	if !strings.Contains(j.output(), "0 beat\n") || !strings.Contains(j.output(), "1 heard\n") {
+		t.Errorf("printed %q", j.output())
 	}
 }
 
 // brief is a step that runWithout ends.
-const brief = "echo $$ > shell; echo $PPID; sleep 600"
+const sleepingStep = "echo $$ > shell; echo $PPID; sleep 600"
 
 // runWithout runs the job, whose step is brief, and has the satellite die under it with
 // all that runs there, as a container does.
-func (j *job) runWithout(child *exec.Cmd) fsm.Outcome {
+func (j *job) runAndKillContainer(child *exec.Cmd) fsm.Outcome {
 	var dying sync.WaitGroup
 	dying.Go(func() {
-		j.until(j.t.Context(), strconv.Itoa(child.Process.Pid))
+		j.waitForLine(j.t.Context(), strconv.Itoa(child.Process.Pid))
 		_ = child.Process.Kill()
 		text, err := os.ReadFile(filepath.Join(j.dir, "shell"))
 		if err != nil {
@@ -180,43 +180,43 @@ func (j *job) runWithout(child *exec.Cmd) fsm.Outcome {
 	return o
 }
 
-func TestSatelliteGoesAway(t *testing.T) {
-	j := newJob(t, brief, "echo tidy")
-	child := j.withSatellite()
+func TestStepContainerDies(t *testing.T) {
+	j := newJob(t, sleepingStep, "echo tidy")
+	child := j.startStepContainer()
 	j.task.Steps[0].Satellite = "sat"
 	j.task.Steps[1].On = pipeline.Always
-	o := j.runWithout(child)
+	o := j.runAndKillContainer(child)
 	expect(t, o, fsm.Errored, "", 0, "step s0: its container ended before it did")
-	if !strings.Contains(j.printed(), "1 tidy\n") {
-		t.Errorf("printed %q", j.printed())
+	if !strings.Contains(j.output(), "1 tidy\n") {
+		t.Errorf("printed %q", j.output())
 	}
 }
 
-func TestErrorOfAStepIsAllowed(t *testing.T) {
-	j := newJob(t, brief, "echo goes on")
-	child := j.withSatellite()
+func TestAllowFailureCoversStepErrors(t *testing.T) {
+	j := newJob(t, sleepingStep, "echo goes on")
+	child := j.startStepContainer()
 	j.task.Steps[0].Satellite, j.task.Steps[0].AllowFailure = "sat", true
-	o := j.runWithout(child)
-	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "errored! passed" || !strings.HasSuffix(j.printed(), "1 goes on\n") {
-		t.Errorf("steps %s, printed %q", statuses(o), j.printed())
+	o := j.runAndKillContainer(child)
+	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "errored! passed" || !strings.HasSuffix(j.output(), "1 goes on\n") {
+		t.Errorf("steps %s, printed %q", statuses(o), j.output())
 	}
 }
 
-func TestSatelliteThatNeverComes(t *testing.T) {
+func TestStepContainerNeverStarts(t *testing.T) {
 	j := newJob(t, "echo not", "echo neither")
 	j.task.Steps[1].Satellite = "sat"
 	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "step s1 is to run in a container of its own, and there is none here")
 	j.task.SocketDir = j.dir
 	j.task.Timeout = 100 * time.Millisecond
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
-	if j.printed() != "" {
-		t.Errorf("printed %q", j.printed())
+	if j.output() != "" {
+		t.Errorf("printed %q", j.output())
 	}
 }
 
 // TestHostileSatellite answers as a job could that has put itself in its place.
-func TestHostileSatellite(t *testing.T) {
-	for name, answer := range map[string]string{
+func TestInvalidStepContainerResponse(t *testing.T) {
+	for name, resp := range map[string]string{
 		"nothing":    "",
 		"no frame":   "HTTP/1.1 400 Bad Request\r\n\r\n",
 		"too long":   "o\xff\xff\xff\xff",
@@ -241,7 +241,7 @@ func TestHostileSatellite(t *testing.T) {
 					return
 				}
 				_, _ = conn.Read(make([]byte, 1))
-				_, _ = conn.Write([]byte(answer))
+				_, _ = conn.Write([]byte(resp))
 				_ = conn.Close()
 			}()
 			expect(t, j.run(t.Context()), fsm.Errored, "", 0, "step s0: ")

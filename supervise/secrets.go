@@ -13,16 +13,16 @@ import (
 )
 
 // maxSecrets is how many bytes a job's secrets have together, at most.
-const maxSecrets = 1 << 20
+const maxSecretsSize = 1 << 20
 
 // Fits is an error where Begin would not take the secrets.
-func Fits(values map[string]string) error {
+func CheckSecretsSize(values map[string]string) error {
 	size := 0
 	for name, value := range values {
 		size += len(name) + len(value)
 	}
-	if size > maxSecrets {
-		return fmt.Errorf("the secrets that the job names have %d KiB together, more than %d KiB", size>>10, maxSecrets>>10)
+	if size > maxSecretsSize {
+		return fmt.Errorf("the secrets that the job names have %d KiB together, more than %d KiB", size>>10, maxSecretsSize>>10)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func Fits(values map[string]string) error {
 // takeSecrets reads SecretsFile and empties it. There is one only where a narwhal of a
 // version before this one, whose program has been replaced while it ran, has started
 // the job.
-func takeSecrets(dir string) (values map[string]string, err error) {
+func consumeSecretsFile(dir string) (values map[string]string, err error) {
 	file, err := os.OpenFile(filepath.Join(dir, SecretsFile), os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -39,7 +39,7 @@ func takeSecrets(dir string) (values map[string]string, err error) {
 		return nil, fmt.Errorf("take secrets: %w", err)
 	}
 	defer func() { _ = file.Close() }()
-	data, err := io.ReadAll(io.LimitReader(file, maxSecrets))
+	data, err := io.ReadAll(io.LimitReader(file, maxSecretsSize))
 	if err != nil {
 		return nil, fmt.Errorf("take secrets: %w", err)
 	}
@@ -56,7 +56,7 @@ func takeSecrets(dir string) (values map[string]string, err error) {
 }
 
 // hide keeps processes of the same user from reading this one's memory.
-func hide() error {
+func setNonDumpable() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("hide from the steps: %w", err)
 	}

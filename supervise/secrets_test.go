@@ -17,19 +17,19 @@ import (
 
 // main runs the job in a process of its own, to its end, as who says. It gives
 // the exit code and what the process printed.
-func (j *job) main(who *syscall.Credential) (code int, printed string) {
+func (j *job) runMain(cred *syscall.Credential) (code int, printed string) {
 	j.t.Helper()
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		j.t.Fatal(err)
 	}
-	program := os.Args[0]
-	if who != nil { // the test's own program may lie where others can't read
-		data, err := os.ReadFile(program)
+	slave := os.Args[0]
+	if cred != nil { // the test's own program may lie where others can't read
+		data, err := os.ReadFile(slave)
 		if err != nil {
 			j.t.Fatal(err)
 		}
-		program = filepath.Join(j.dir, "narwhal")
-		if err := os.WriteFile(program, data, 0o755); err != nil {
+		slave = filepath.Join(j.dir, "narwhal")
+		if err := os.WriteFile(slave, data, 0o755); err != nil {
 			j.t.Fatal(err)
 		}
 		for _, dir := range []string{j.dir, filepath.Dir(j.dir)} {
@@ -38,9 +38,9 @@ func (j *job) main(who *syscall.Credential) (code int, printed string) {
 			}
 		}
 	}
-	child := exec.CommandContext(j.t.Context(), program)
+	child := exec.CommandContext(j.t.Context(), slave)
 	child.Env = append(os.Environ(), mainEnv+"="+j.dir)
-	child.SysProcAttr = &syscall.SysProcAttr{Credential: who}
+	child.SysProcAttr = &syscall.SysProcAttr{Credential: cred}
 	out, err := child.CombinedOutput()
 	if exit := new(exec.ExitError); err != nil && !errors.As(err, &exit) {
 		j.t.Fatal(err)
@@ -49,13 +49,13 @@ func (j *job) main(who *syscall.Credential) (code int, printed string) {
 }
 
 // leaveSecrets is what versions of narwhal before this one did.
-func leaveSecrets(dir string, values map[string]string) error {
+func writeLegacySecrets(dir string, values map[string]string) error {
 	data, err := json.Marshal(values)
 	path := filepath.Join(dir, supervise.SecretsFile)
 	return errors.Join(err, os.WriteFile(path, data, 0o666), os.Chmod(path, 0o666))
 }
 
-func nobody(t *testing.T) *syscall.Credential {
+func nobodyCredential(t *testing.T) *syscall.Credential {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Fatal("only root can become somebody else")
@@ -72,23 +72,23 @@ func TestSecrets(t *testing.T) {
 	j.task.Steps[1].Secrets = []string{"TOKEN", "KEY", "MISSING"}
 	j.task.Steps[1].Env = []string{"TOKEN=from the file"}
 	j.task.Steps[2].Name = "says " + token
-	if err := leaveSecrets(j.dir, map[string]string{"TOKEN": token, "KEY": key, "OTHER": "never named"}); err != nil {
+	if err := writeLegacySecrets(j.dir, map[string]string{"TOKEN": token, "KEY": key, "OTHER": "never named"}); err != nil {
 		t.Fatal(err)
 	}
-	code, said := j.main(nil)
+	code, stderr := j.runMain(nil)
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, `step says ***: "echo "${TOKEN-none}"; exit 3" exited with code 3`)
-	if !ok || code != 3 || said != "" {
-		t.Errorf("exit code %d, said %q", code, said)
+	if !ok || code != 3 || stderr != "" {
+		t.Errorf("exit code %d, said %q", code, stderr)
 	}
-	got := j.printed()
+	got := j.output()
 	for _, want := range []string{"0 none \n0 0\n", "1 ***\n", "1 > ***\n1 > ***\n1 > ***\n", "1 TOKEN=***\n", "2 none\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in %q", want, got)
 		}
 	}
-	if !strings.Contains(j.said(), "there is no secret MISSING for this job") {
-		t.Errorf("narwhal said %q", j.said())
+	if !strings.Contains(j.systemLog(), "there is no secret MISSING for this job") {
+		t.Errorf("narwhal said %q", j.systemLog())
 	}
 	log, err := os.ReadFile(j.log())
 	if err != nil {
@@ -101,33 +101,33 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-func TestStepsCantReadTheSupervisor(t *testing.T) {
-	who := nobody(t)
+func TestStepsCannotReadSupervisor(t *testing.T) {
+	cred := nobodyCredential(t)
 	j := newJob(t, `id -u; cat secrets; cat /proc/$PPID/environ || echo closed; cat /proc/$PPID/maps >/dev/null || echo closed
 		dd if=/proc/$PPID/mem bs=1 count=1 2>/dev/null || echo closed; cat /proc/self/environ >/dev/null && echo own`)
-	if err := leaveSecrets(j.dir, map[string]string{"TOKEN": "a token that is here"}); err != nil {
+	if err := writeLegacySecrets(j.dir, map[string]string{"TOKEN": "a token that is here"}); err != nil {
 		t.Fatal(err)
 	}
-	code, said := j.main(who)
+	code, stderr := j.runMain(cred)
 	if code != 0 {
-		t.Fatalf("exit code %d: %s", code, said)
+		t.Fatalf("exit code %d: %s", code, stderr)
 	}
-	got := j.printed()
+	got := j.output()
 	if !strings.Contains(got, "0 65534\n") || strings.Count(got, "0 closed\n") != 3 || strings.Count(got, "0 own\n") != 1 {
 		t.Errorf("printed %q", got)
 	}
 }
 
-func TestSecretsThatCantBeWiped(t *testing.T) {
-	who := nobody(t)
+func TestUnusableSecretsFile(t *testing.T) {
+	cred := nobodyCredential(t)
 	j := newJob(t, "echo ran")
-	if err := leaveSecrets(j.dir, map[string]string{"TOKEN": "t0ken"}); err != nil {
+	if err := writeLegacySecrets(j.dir, map[string]string{"TOKEN": "t0ken"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chmod(filepath.Join(j.dir, supervise.SecretsFile), 0o444); err != nil {
 		t.Fatal(err)
 	}
-	j.main(who)
+	j.runMain(cred)
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Errored, "", 0, "take secrets")
 	if _, err := os.Stat(j.log()); !ok || err == nil {
@@ -138,18 +138,18 @@ func TestSecretsThatCantBeWiped(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(j.dir, supervise.SecretsFile), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		j.main(nil)
+		j.runMain(nil)
 		o, _ = supervise.Outcome(j.records())
 		expect(t, o, fsm.Errored, "", 0, "take secrets: the file holds no JSON object of texts")
 	}
 }
 
-func TestSecretsWithinThisProcess(t *testing.T) {
+func TestSecretsInProcess(t *testing.T) {
 	j := newJob(t, "echo $TOKEN", "echo ${TOKEN-none}")
 	j.task.SecretValues = map[string]string{"TOKEN": "s3cret-value"}
 	j.task.Steps[0].Secrets = []string{"TOKEN"}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.printed(); got != "0 ***\n1 none\n" {
+	if got := j.output(); got != "0 ***\n1 none\n" {
 		t.Errorf("printed %q", got)
 	}
 	if data, err := os.ReadFile(j.journal()); err != nil || strings.Contains(string(data), "s3cret") {

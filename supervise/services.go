@@ -11,7 +11,7 @@ import (
 )
 
 // services returns when every service takes connections, or the first error.
-func (r *run) services(ctx context.Context) error {
+func (r *run) awaitServices(ctx context.Context) error {
 	if len(r.task.Services) == 0 {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (r *run) services(ctx context.Context) error {
 func (s Service) await(ctx context.Context) error {
 	timeout := s.Timeout
 	if timeout <= 0 {
-		timeout = DefaultReady
+		timeout = DefaultReadyTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -11,38 +11,38 @@ import (
 )
 
 // ours is an address at which nobody else listens: a port that was closed there stays free.
-const ours = "127.31.41.59"
+const serviceAddr = "127.31.41.59"
 
 func TestServices(t *testing.T) {
-	l, err := net.Listen("tcp", ours+":0")
+	l, err := net.Listen("tcp", serviceAddr+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 	port := l.Addr().(*net.TCPAddr).Port
 	j := newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: ours, Port: port}}
+	j.task.Services = []supervise.Service{{Name: serviceAddr, Port: port}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if !strings.Contains(j.said(), "service "+ours+" takes connections") {
-		t.Errorf("narwhal said %q", j.said())
+	if !strings.Contains(j.systemLog(), "service "+serviceAddr+" takes connections") {
+		t.Errorf("narwhal said %q", j.systemLog())
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	j = newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: ours, Port: port, Timeout: time.Second}}
+	j.task.Services = []supervise.Service{{Name: serviceAddr, Port: port, Timeout: time.Second}}
 	o := j.run(t.Context())
-	expect(t, o, fsm.Errored, "", 0, "service "+ours+" did not take connections on port")
-	if !strings.Contains(o.Message, "within 1s") || !strings.Contains(o.Message, "refused") || j.printed() != "" || statuses(o) != "skipped" {
-		t.Errorf("%+v, printed %q", o, j.printed())
+	expect(t, o, fsm.Errored, "", 0, "service "+serviceAddr+" did not take connections on port")
+	if !strings.Contains(o.Message, "within 1s") || !strings.Contains(o.Message, "refused") || j.output() != "" || statuses(o) != "skipped" {
+		t.Errorf("%+v, printed %q", o, j.output())
 	}
 	j.task.Services[0].Timeout, j.task.Timeout = time.Hour, 100*time.Millisecond
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
 }
 
 // TestServiceThatComesLate takes connections only after it was dialled in vain.
-func TestServiceThatComesLate(t *testing.T) {
-	l, err := net.Listen("tcp", ours+":0")
+func TestServiceStartsLate(t *testing.T) {
+	l, err := net.Listen("tcp", serviceAddr+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestServiceThatComesLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := newJob(t, "echo ran")
-	j.task.Services = []supervise.Service{{Name: ours, Port: port}}
+	j.task.Services = []supervise.Service{{Name: serviceAddr, Port: port}}
 	late := make(chan net.Listener)
 	go func() {
 		time.Sleep(150 * time.Millisecond)

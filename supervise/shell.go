@@ -16,18 +16,18 @@ import (
 
 // What a shell in a job's surroundings and the person at it tell each other, in frames.
 const (
-	frameCall  = 'c' // from the person, first: a Call
-	frameTyped = 'i' // what was typed, or read from standard input
-	frameDone  = 'd' // there is no more of it
-	frameSize  = 'w' // the Size of the person's terminal now
+	frameExec     = 'c' // from the person, first: a Call
+	frameStdin    = 'i' // what was typed, or read from standard input
+	frameStdinEOF = 'd' // there is no more of it
+	frameSize     = 'w' // the Size of the person's terminal now
 
-	frameShown  = 'o' // to the person
-	frameErrors = 'e' // likewise, for standard error; a terminal has only the one stream
+	frameStdout = 'o' // to the person
+	frameStderr = 'e' // likewise, for standard error; a terminal has only the one stream
 	frameExit   = 'x' // an ended, and the last frame
 )
 
 // Call is what a person wants to run among a job's steps.
-type Call struct {
+type ExecRequest struct {
 	// Command is run as it is, by no shell; empty is a shell.
 	Command []string `json:"command,omitempty"`
 	// Terminal is the value of TERM; empty where the person has no terminal.
@@ -42,13 +42,13 @@ type Size struct {
 }
 
 // ended is how what was called came to its end.
-type ended struct {
+type execExit struct {
 	Status  int    `json:"status"` // as a shell has it
 	Message string `json:"message,omitempty"`
 }
 
 // hangUp is how long programs have to end by themselves when the person has gone.
-const hangUp = 2 * time.Second
+const hangupGrace = 2 * time.Second
 
 // exitNotFound is what shells say where there is no such command.
 const exitNotFound = 127
@@ -58,55 +58,55 @@ const exitNotFound = 127
 // for Main, or, where dir is empty, as this process was started. All of it ends when
 // standard input does.
 func ShellMain(ctx context.Context, dir string, environ []string) int {
-	env, at := environ, ""
+	env, workDir := environ, ""
 	if dir != "" {
 		task, err := readSpec(dir)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "narwhal:", err)
-			return exitBroken
+			return exitInternal
 		}
-		env, at = overlay(environ, task.Env), task.Dir
+		env, workDir = mergeEnv(environ, task.Env), task.Dir
 	}
-	if err := serveCall(ctx, os.Stdin, os.Stdout, at, env); err != nil {
+	if err := serveExec(ctx, os.Stdin, os.Stdout, workDir, env); err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
-		return exitBroken
+		return exitInternal
 	}
 	return 0
 }
 
 // serveCall runs what in calls for, and returns when that has ended. Whoever gives in has
 // to close it then: it may still be read.
-func serveCall(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
-	from, to := &frames{in: bufio.NewReader(in)}, &wire{to: out}
+func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
+	from, to := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{to: out}
 	kind, payload, err := from.next()
 	if err != nil {
 		return fmt.Errorf("take a call: %w", err)
 	}
-	var call Call
-	if err := json.Unmarshal(payload, &call); err != nil || kind != frameCall {
+	var req ExecRequest
+	if err := json.Unmarshal(payload, &req); err != nil || kind != frameExec {
 		return errors.New("take a call: it is none")
 	}
-	cmd, err := call.command(dir, env)
+	cmd, err := req.command(dir, env)
 	if err != nil {
-		return to.tell(frameExit, ended{exitNotFound, err.Error()})
+		return to.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
 	}
-	p := &called{cmd: cmd, to: to}
-	if err := p.start(call); err != nil {
-		return to.tell(frameExit, ended{exitNotFound, err.Error()})
+	p := &execSession{cmd: cmd, to: to}
+	if err := p.start(req); err != nil {
+		return to.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
 	}
-	gone := make(chan struct{})
+	disconnected := make(chan struct{})
 	var listening sync.WaitGroup // never waited for: it ends with what it reads from
 	listening.Go(func() {
-		defer close(gone)
-		p.listen(from)
+		defer close(disconnected)
+		p.readInput(from)
 	})
-	return to.tell(frameExit, ended{Status: p.wait(ctx, gone)})
+	return to.sendJSON(frameExit, execExit{Status: p.wait(ctx, disconnected)})
 }
 
 // command is what is to run. Nothing of the call is read by a shell.
-func (c Call) command(dir string, env []string) (*exec.Cmd, error) {
+func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 	if c.Terminal != "" {
-		env = overlay(env, []string{"TERM=" + c.Terminal})
+		env = mergeEnv(env, []string{"TERM=" + c.Terminal})
 	}
 	argv := c.Command
 	if len(argv) == 0 {
@@ -122,55 +122,55 @@ func (c Call) command(dir string, env []string) (*exec.Cmd, error) {
 	if path == "" {
 		return nil, fmt.Errorf("there is no %s in the PATH of the job", argv[0])
 	}
-	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangUp, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
+	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangupGrace, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
 }
 
 // called is what runs for a person.
-type called struct {
+type execSession struct {
 	cmd      *exec.Cmd
-	to       *wire
+	to       *frameEncoder
 	terminal *os.File       // nil where the person has none
 	stdin    io.WriteCloser // of the same
-	shown    sync.WaitGroup
+	copying  sync.WaitGroup
 }
 
-func (p *called) start(call Call) error {
-	if call.Terminal == "" {
+func (p *execSession) start(req ExecRequest) error {
+	if req.Terminal == "" {
 		stdin, err := p.cmd.StdinPipe()
 		if err != nil {
 			return err
 		}
-		p.stdin, p.cmd.Stdout, p.cmd.Stderr = stdin, frameWriter{p.to, frameShown}, frameWriter{p.to, frameErrors}
+		p.stdin, p.cmd.Stdout, p.cmd.Stderr = stdin, frameWriter{p.to, frameStdout}, frameWriter{p.to, frameStderr}
 		return p.cmd.Start()
 	}
-	person, program, err := openPTY()
+	master, slave, err := openPTY()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = program.Close() }()
-	_ = resize(person, call.Size) // it is told again with each change
-	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = program, program, program
+	defer func() { _ = slave.Close() }()
+	_ = resize(master, req.Size) // it is told again with each change
+	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
 	p.cmd.SysProcAttr.Setctty = true
 	if err := p.cmd.Start(); err != nil {
-		_ = person.Close()
+		_ = master.Close()
 		return err
 	}
-	p.terminal, p.stdin = person, person
-	p.shown.Go(func() { _, _ = io.Copy(frameWriter{p.to, frameShown}, person) }) // EIO, once all programs have left it
+	p.terminal, p.stdin = master, master
+	p.copying.Go(func() { _, _ = io.Copy(frameWriter{p.to, frameStdout}, master) }) // EIO, once all programs have left it
 	return nil
 }
 
 // listen takes what the person types, until they have gone.
-func (p *called) listen(from *frames) {
+func (p *execSession) readInput(from *frameDecoder) {
 	for {
 		kind, payload, err := from.next()
 		if err != nil {
 			return
 		}
 		switch kind {
-		case frameTyped:
+		case frameStdin:
 			_, _ = p.stdin.Write(payload) // what has ended reads nothing
-		case frameDone:
+		case frameStdinEOF:
 			if p.terminal == nil {
 				_ = p.stdin.Close()
 			}
@@ -185,33 +185,33 @@ func (p *called) listen(from *frames) {
 
 // wait gives the exit status, and leaves nothing of the session. When the person has
 // gone it hangs up.
-func (p *called) wait(ctx context.Context, gone <-chan struct{}) int {
-	pid, over := p.cmd.Process.Pid, make(chan struct{})
+func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) int {
+	pid, exited := p.cmd.Process.Pid, make(chan struct{})
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		select {
-		case <-over:
+		case <-exited:
 			return
-		case <-gone:
+		case <-disconnected:
 		case <-ctx.Done():
 		}
 		_ = syscall.Kill(-pid, syscall.SIGHUP)
 		_ = syscall.Kill(-pid, syscall.SIGCONT)
-		patience := time.NewTimer(hangUp)
-		defer patience.Stop()
+		grace := time.NewTimer(hangupGrace)
+		defer grace.Stop()
 		select {
-		case <-over:
-		case <-patience.C:
+		case <-exited:
+		case <-grace.C:
 			_ = syscall.Kill(-pid, syscall.SIGKILL)
 		}
 	})
 	_ = p.cmd.Wait() // the state says it
-	close(over)
+	close(exited)
 	watch.Wait()
-	_, _ = KillAll(func(q Proc) bool { return q.Session == pid }) // what can't be listed ends with the job
+	_, _ = KillAll(func(req Proc) bool { return req.Session == pid }) // what can't be listed ends with the job
 	if p.terminal != nil {
-		_ = p.terminal.SetReadDeadline(time.Now().Add(hangUp)) // who has left the session may hold it
-		p.shown.Wait()
+		_ = p.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // who has left the session may hold it
+		p.copying.Wait()
 		_ = p.terminal.Close()
 	}
 	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
@@ -223,7 +223,7 @@ func (p *called) wait(ctx context.Context, gone <-chan struct{}) int {
 
 // frameWriter sends what is written as frames of a kind.
 type frameWriter struct {
-	to   *wire
+	to   *frameEncoder
 	kind byte
 }
 

@@ -19,7 +19,7 @@ const (
 // caught come to nothing: the steps run as the same user and may send any. None is
 // ignored, since what a process ignores those that it starts ignore too. A step can't be
 // told from an engine here: who wants to know asks the engine.
-func untilTold(ctx context.Context) (context.Context, context.CancelFunc) {
+func withStopSignal(ctx context.Context) (context.Context, context.CancelFunc) {
 	signal.Notify(make(chan os.Signal, 1)) // nobody takes them out: what doesn't fit is dropped
 	return signal.NotifyContext(ctx, StopSignal)
 }

@@ -14,17 +14,17 @@ import (
 
 // site is where commands run: this machine, or the container whose first process
 // this is. Several may run at a time.
-type site struct {
-	task    *Task
-	parent  parent
-	env     []string                    // of all steps
-	say     func(f string, args ...any) // narwhal's own words
-	started func(step, pid int)
-	now     <-chan struct{} // ends every grace early; may be nil
+type execHost struct {
+	task     *Task
+	launcher launcher
+	env      []string                    // of all steps
+	logf     func(f string, args ...any) // narwhal's own words
+	started  func(step, pid int)
+	now      <-chan struct{} // ends every grace early; may be nil
 	// installs holds one value: whether the installer's lists are fresh. Who has
 	// taken it installs; two at a time would be in each other's way.
-	installs chan bool
-	crowd    *crowd // of all sites in the container
+	installLock chan bool
+	oom         *oomTracker // of all sites in the container
 
 	mu       sync.Mutex
 	sessions []int // led by processes that have ended, but left others behind
@@ -32,12 +32,12 @@ type site struct {
 
 // contained reports whether this process is the first of a container that is the job's
 // own. A narwhal that runs jobs within itself may be the first process of one, too.
-func (s *site) contained() bool {
-	_, within := s.parent.(direct)
-	return !within && os.Getpid() == 1
+func (h *execHost) inContainer() bool {
+	_, inProcess := h.launcher.(directLauncher)
+	return !inProcess && os.Getpid() == 1
 }
 
-func newInstalls() chan bool {
+func newInstallLock() chan bool {
 	c := make(chan bool, 1)
 	c <- false
 	return c
@@ -45,33 +45,33 @@ func newInstalls() chan bool {
 
 // try installs what a step needs and runs its commands, once. secrets are laid
 // over its environment.
-func (s *site) try(ctx context.Context, i int, step *Step, secrets []string, out *output) ending {
-	ctx, cancel := bounded(ctx, step.Timeout, errStepTimeout)
+func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []string, out *output) exitResult {
+	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
-	env := s.env
+	env := h.env
 	if len(step.Env)+len(secrets) > 0 {
-		env = overlay(s.env, step.Env, secrets)
+		env = mergeEnv(h.env, step.Env, secrets)
 	}
-	argv := s.shell(step)
-	path := s.lookShell(argv[0], env)
+	argv := h.shell(step)
+	path := h.lookShell(argv[0], env)
 	if path == "" {
-		return misconfigured("%s has no %s in its PATH: %s", s.task.where(), argv[0], noShell(step))
+		return configError("%s has no %s in its PATH: %s", h.task.where(), argv[0], missingShellAdvice(step))
 	}
-	used, end, ok := s.install(ctx, i, step, env, out)
+	used, res, ok := h.install(ctx, i, step, env, out)
 	if !ok {
-		return end
+		return res
 	}
 	if err := checkCommands(step.Command); err != nil {
-		return misconfigured("%v", err)
+		return configError("%v", err)
 	}
 	argv[0] = path
-	end = s.runScript(ctx, i, argv, script.New(step.Command), env, out)
-	end.usage.add(used)
-	return end
+	res = h.runScript(ctx, i, argv, script.New(step.Command), env, out)
+	res.usage.add(used)
+	return res
 }
 
 // runScript runs a script in the given shell, and echoes each command when it starts.
-func (s *site) runScript(ctx context.Context, i int, shell []string, sc *script.Script, env []string, out *output) ending {
+func (h *execHost) runScript(ctx context.Context, i int, shell []string, sc *script.Script, env []string, out *output) exitResult {
 	var current string
 	started := func(command string) {
 		current = command
@@ -80,33 +80,33 @@ func (s *site) runScript(ctx context.Context, i int, shell []string, sc *script.
 	started(sc.Commands[0])
 	out.scanner = sc.Scanner(out.sink.Write, started)
 	args := sc.Args(shell[0])
-	args[0] = s.task.Prelude + args[0]
-	end := s.command(ctx, i, append(shell, args...), env, out)
-	out.scanner, end.command = nil, current
-	return end
+	args[0] = h.task.Prelude + args[0]
+	res := h.command(ctx, i, append(shell, args...), env, out)
+	out.scanner, res.command = nil, current
+	return res
 }
 
 // shell is what runs the step's commands, which are its last argument.
-func (s *site) shell(step *Step) []string {
+func (h *execHost) shell(step *Step) []string {
 	switch {
 	case step.Shell == pipeline.ShellBash:
 		return []string{"bash", "-eo", "pipefail", "-c"}
-	case s.task.Shell != "":
-		return []string{s.task.Shell, "-e", "-c"}
+	case h.task.Shell != "":
+		return []string{h.task.Shell, "-e", "-c"}
 	default:
 		return []string{"sh", "-e", "-c"}
 	}
 }
 
 // noShell is what there is to do where a step's shell isn't there.
-func noShell(step *Step) string {
+func missingShellAdvice(step *Step) string {
 	if step.Shell == pipeline.ShellBash {
 		return "use one that has, or leave out `shell: bash`"
 	}
 	return "a step needs a shell: use an image that has one"
 }
 
-func (s *site) lookShell(name string, env []string) string {
+func (h *execHost) lookShell(name string, env []string) string {
 	if path := lookPath(name, env); path != "" {
 		return path
 	}
@@ -127,4 +127,4 @@ func checkCommands(entries []string) error {
 	return nil
 }
 
-func passed(end ending) bool { return end.status == fsm.Passed }
+func passed(res exitResult) bool { return res.status == fsm.Passed }

@@ -16,29 +16,29 @@ import (
 // the folder: the job's containers need not have the same user. A socket's path
 // may have 107 bytes; that of a folder by its descriptor is shorter.
 func listen(dir, name string) (net.Listener, func(), error) {
-	folder, err := os.Open(dir)
+	dirFile, err := os.Open(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("make socket %s: %w", name, err)
 	}
 	path := filepath.Join(dir, name)
 	_ = os.Remove(path) // of a supervisor that was killed
-	short := filepath.Join("/proc/self/fd", strconv.Itoa(int(folder.Fd())), name)
+	short := filepath.Join("/proc/self/fd", strconv.Itoa(int(dirFile.Fd())), name)
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 	if err != nil {
-		_ = folder.Close()
+		_ = dirFile.Close()
 		return nil, nil, fmt.Errorf("make socket %s: %w", name, errors.Unwrap(err))
 	}
 	l.SetUnlinkOnClose(false)
-	closing := func() {
+	closeFn := func() {
 		_ = l.Close()
 		_ = os.Remove(path)
-		_ = folder.Close()
+		_ = dirFile.Close()
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
-		closing()
+		closeFn()
 		return nil, nil, fmt.Errorf("make socket %s: %w", name, err)
 	}
-	return l, closing, nil
+	return l, closeFn, nil
 }
 
 // dial connects to the socket at path. Who can write to its folder may have put

@@ -23,17 +23,17 @@ import (
 const mainEnv = "SUPERVISE_TEST_MAIN"
 
 // satelliteEnv makes it a satellite named sat.
-const satelliteEnv = "SUPERVISE_TEST_SATELLITE"
+const stepContainerEnv = "SUPERVISE_TEST_SATELLITE"
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(mainEnv); dir != "" {
 		os.Exit(supervise.Main(context.Background(), dir, []string{"PATH=/usr/bin:/bin", "BELOW=image", "OVER=image"}))
 	}
-	if dir := os.Getenv(satelliteEnv); dir != "" {
-		os.Exit(supervise.Satellite(context.Background(), "sat", dir, []string{"PATH=/usr/bin:/bin", "BELOW=satellite", "OVER=satellite"}))
+	if dir := os.Getenv(stepContainerEnv); dir != "" {
+		os.Exit(supervise.StepContainer(context.Background(), "sat", dir, []string{"PATH=/usr/bin:/bin", "BELOW=satellite", "OVER=satellite"}))
 	}
 	if dir := os.Getenv(runEnv); dir != "" {
-		os.Exit(runBesideAnother(dir))
+		os.Exit(runWithUnrelatedProcess(dir))
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 const runEnv = "SUPERVISE_TEST_RUN"
 
 // runBesideAnother gives 0 where the other's process outlives the job.
-func runBesideAnother(dir string) int {
+func runWithUnrelatedProcess(dir string) int {
 	other := exec.Command("sleep", "600")
 	if err := other.Start(); err != nil {
 		panic(err)
@@ -61,8 +61,8 @@ func runBesideAnother(dir string) int {
 
 // TestNarwhalIsTheFirstProcess: a narwhal that runs jobs as processes may be the first of
 // a container itself. A job's end is not that of all that runs there.
-func TestNarwhalIsTheFirstProcess(t *testing.T) {
-	nobody(t) // it takes root
+func TestProcessExecutorAsPID1(t *testing.T) {
+	nobodyCredential(t) // it takes root
 	j := newJob(t)
 	child := exec.CommandContext(t.Context(), os.Args[0])
 	child.Env = append(os.Environ(), runEnv+"="+j.dir)
@@ -70,7 +70,7 @@ func TestNarwhalIsTheFirstProcess(t *testing.T) {
 	if out, err := child.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if got := j.printed(); got != "0 1\n" {
+	if got := j.output(); got != "0 1\n" {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -118,7 +118,7 @@ func (j *job) records() []supervise.Record {
 }
 
 // printed is what the steps printed, each line with its step before it.
-func (j *job) printed() string {
+func (j *job) output() string {
 	j.t.Helper()
 	lines, err := joblog.Read(j.log(), 0, 0)
 	if err != nil {
@@ -134,7 +134,7 @@ func (j *job) printed() string {
 }
 
 // until follows the log to a line that a step prints.
-func (j *job) until(ctx context.Context, text string) {
+func (j *job) waitForLine(ctx context.Context, text string) {
 	for line, err := range joblog.Follow(ctx, j.log(), 0, nil) {
 		if err != nil {
 			j.t.Errorf("waiting for %q: %v", text, err)
@@ -161,22 +161,22 @@ func TestStepsRunInOrder(t *testing.T) {
 	j.task.Steps[2].Command = append(j.task.Steps[2].Command, "echo $A")
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
-	if got, want := j.printed(), "0 out\n0 err\n0 ab\n0 "+j.dir+"\n1 no end\n"; !strings.HasPrefix(got, want) {
+	if got, want := j.output(), "0 out\n0 err\n0 ab\n0 "+j.dir+"\n1 no end\n"; !strings.HasPrefix(got, want) {
 		t.Errorf("printed %q, want %q and more", got, want)
 	}
-	if !strings.HasSuffix(j.printed(), "2 other\n") {
-		t.Errorf("printed %q", j.printed())
+	if !strings.HasSuffix(j.output(), "2 other\n") {
+		t.Errorf("printed %q", j.output())
 	}
 	if len(o.Steps) != 3 || o.Steps[2].Status != fsm.Passed || o.Steps[2].EndedAt.Before(o.Steps[0].StartedAt) || o.LogBytes == 0 {
 		t.Errorf("steps %+v, %d bytes of log", o.Steps, o.LogBytes)
 	}
 }
 
-func TestNothingOfThisProcessLeaks(t *testing.T) {
+func TestEnvironmentAndDescriptorsDoNotLeak(t *testing.T) {
 	t.Setenv("NARWHAL_TEST_SECRET", "leaked")
 	j := newJob(t, "env; ls -l /proc/self/fd")
 	j.run(t.Context())
-	if got := j.printed(); strings.Contains(got, "leaked") || strings.Contains(got, supervise.JournalFile) {
+	if got := j.output(); strings.Contains(got, "leaked") || strings.Contains(got, supervise.JournalFile) {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -184,7 +184,7 @@ func TestNothingOfThisProcessLeaks(t *testing.T) {
 func TestFirstFailureEndsTheJob(t *testing.T) {
 	j := newJob(t, "echo one; false; echo not reached", "echo later")
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, `step s0: "echo one; false; echo not reached" exited with code 1`)
-	if got := j.printed(); got != "0 one\n" {
+	if got := j.output(); got != "0 one\n" {
 		t.Errorf("printed %q", got)
 	}
 	expect(t, newJob(t, "exit 42").run(t.Context()), fsm.Failed, fsm.CauseFailure, 42, "exited with code 42")
@@ -192,7 +192,7 @@ func TestFirstFailureEndsTheJob(t *testing.T) {
 	expect(t, newJob(t, "no-such-command").run(t.Context()), fsm.Failed, fsm.CauseFailure, 127, "exited with code 127")
 }
 
-func TestWhatCannotBeRun(t *testing.T) {
+func TestUnrunnableJobs(t *testing.T) {
 	j := newJob(t, "true")
 	j.task.Dir = filepath.Join(j.dir, "gone")
 	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "working directory")
@@ -241,13 +241,13 @@ func TestCancel(t *testing.T) {
 			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
-				j.until(ctx, "up")
+				j.waitForLine(ctx, "up")
 				cancel()
 			}()
 			o := j.run(ctx)
 			<-ended
 			expect(t, o, fsm.Canceled, fsm.CauseCanceled, c.exit, "canceled")
-			if got := j.printed(); got != c.printed {
+			if got := j.output(); got != c.printed {
 				t.Errorf("printed %q, want %q", got, c.printed)
 			}
 		})
@@ -257,18 +257,18 @@ func TestCancel(t *testing.T) {
 func TestPartialLinesAndOrder(t *testing.T) {
 	j := newJob(t, "printf half; while [ ! -e go ]; do :; done; echo ' more'")
 	go func() {
-		j.until(t.Context(), "half") // is there while the line has not ended
+		j.waitForLine(t.Context(), "half") // is there while the line has not ended
 		if err := os.WriteFile(filepath.Join(j.dir, "go"), nil, 0o600); err != nil {
 			t.Error(err)
 		}
 	}()
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.printed(); got != "0 half more\n" {
+	if got := j.output(); got != "0 half more\n" {
 		t.Errorf("printed %q", got)
 	}
 	j = newJob(t, "i=0; while [ $i -lt 500 ]; do echo $i; i=$((i+1)); echo $i >&2; i=$((i+1)); done")
 	j.run(t.Context())
-	for i, line := range strings.Split(strings.TrimSpace(j.printed()), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(j.output()), "\n") {
 		if line != "0 "+strconv.Itoa(i) {
 			t.Fatalf("line %d is %q", i, line)
 		}
@@ -288,7 +288,7 @@ func TestLogLimitDoesNotStopTheJob(t *testing.T) {
 	}
 }
 
-func TestWhatIsLeftBehindIsKilled(t *testing.T) {
+func TestBackgroundProcessesAreKilled(t *testing.T) {
 	for name, spawn := range map[string]string{
 		"in its group":       "sleep 600 & echo $!",
 		"silent":             "sleep 600 >/dev/null 2>&1 & echo $!",
@@ -301,10 +301,10 @@ func TestWhatIsLeftBehindIsKilled(t *testing.T) {
 			j.task.Env = append(j.task.Env, mark)
 			j.task.Marks = []string{mark}
 			expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-			_, text, _ := strings.Cut(j.printed(), " ")
+			_, text, _ := strings.Cut(j.output(), " ")
 			pid, err := strconv.Atoi(strings.TrimSpace(text))
 			if err != nil {
-				t.Fatalf("printed %q", j.printed())
+				t.Fatalf("printed %q", j.output())
 			}
 			waitGone(t, pid)
 		})
@@ -312,11 +312,11 @@ func TestWhatIsLeftBehindIsKilled(t *testing.T) {
 }
 
 // TestLastWords is of what prints on when its step has ended, as the tee of `exec > >(tee log)`.
-func TestLastWords(t *testing.T) {
+func TestOutputAfterLastStep(t *testing.T) {
 	j := newJob(t, "(sleep 0.02; echo last) & echo first")
 	j.task.LastWords = time.Minute // however busy the machine is
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.printed(); got != "0 first\n0 last\n" {
+	if got := j.output(); got != "0 first\n0 last\n" {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -324,7 +324,7 @@ func TestLastWords(t *testing.T) {
 func TestBackgroundServesTheNextStep(t *testing.T) {
 	j := newJob(t, "(while [ ! -e ask ]; do :; done; echo answer) & true", "touch ask; wait; while ! grep -q answer log; do :; done")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if got := j.printed(); got != "0 answer\n" {
+	if got := j.output(); got != "0 answer\n" {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -364,10 +364,10 @@ func TestRecordedSessionsAreFound(t *testing.T) {
 	for i := range stale {
 		stale[i].Start++ // the number was given out again: another process
 	}
-	if n, err := supervise.KillAll(supervise.Recorded(stale)); n != 0 || err != nil {
+	if n, err := supervise.KillAll(supervise.MatchSessions(stale)); n != 0 || err != nil {
 		t.Errorf("killed %d of another's, %v", n, err)
 	}
-	if n, err := supervise.KillAll(supervise.Recorded(records)); n < 2 || err != nil {
+	if n, err := supervise.KillAll(supervise.MatchSessions(records)); n < 2 || err != nil {
 		t.Errorf("killed %d, %v", n, err)
 	}
 	expect(t, <-done, fsm.Failed, fsm.CauseFailure, 137, "killed by signal 9")
@@ -394,17 +394,17 @@ func TestDependencies(t *testing.T) {
 	j := fake(t, "apt-get", "zypper")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	install := "apt-get: 6 -q install -y --no-install-recommends git libc++-dev\n"
-	if got, want := j.printed(), "0 apt-get: 2 -q update\n0 "+install+"1 "+install; got != want {
+	if got, want := j.output(), "0 apt-get: 2 -q update\n0 "+install+"1 "+install; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	j = fake(t, "apk", "git")
 	j.run(t.Context())
-	if got, want := j.printed(), "0 apk: 3 add --no-cache libc++-dev\n1 apk: 3 add --no-cache libc++-dev\n"; got != want {
+	if got, want := j.output(), "0 apk: 3 add --no-cache libc++-dev\n1 apk: 3 add --no-cache libc++-dev\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	j = fake(t, "dnf", "refuse")
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s0: dnf could not install git, libc++-dev: exit code 1")
-	if got, want := j.printed(), "0 dnf: 5 install -y --setopt=tsflags=nocaps git libc++-dev\n"; got != want {
+	if got, want := j.output(), "0 dnf: 5 install -y --setopt=tsflags=nocaps git libc++-dev\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	j = fake(t)
@@ -416,15 +416,15 @@ func TestDependencies(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "installs no packages")
 	j = fake(t, "apt-get")
 	j.task.Steps[0].Dependencies = []string{"@development-tools", "git/bookworm-backports"}
-	if j.run(t.Context()); !strings.Contains(j.printed(), "-recommends @development-tools git/bookworm-backports\n") {
-		t.Errorf("printed %q", j.printed())
+	if j.run(t.Context()); !strings.Contains(j.output(), "-recommends @development-tools git/bookworm-backports\n") {
+		t.Errorf("printed %q", j.output())
 	}
 	for _, name := range []string{"-o=x", "@-y", "../x", "a/../x", "a/b/c", "a b", "$(id)", "", "@", "http://x", "a;b"} {
 		j = fake(t, "apk")
 		j.task.Steps[0].Dependencies = []string{name}
 		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "is not the name of a package")
-		if j.printed() != "" {
-			t.Errorf("%q was handed on: %s", name, j.printed())
+		if j.output() != "" {
+			t.Errorf("%q was handed on: %s", name, j.output())
 		}
 	}
 }
@@ -440,7 +440,7 @@ func TestMainRunsTheSpec(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	j.until(t.Context(), "up")
+	j.waitForLine(t.Context(), "up")
 	if err := child.Process.Signal(supervise.StopSignal); err != nil {
 		t.Fatal(err)
 	}
@@ -449,25 +449,25 @@ func TestMainRunsTheSpec(t *testing.T) {
 	}
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Canceled, fsm.CauseCanceled, 9, "canceled")
-	if !ok || j.printed() != "0 image task\n1 up\n" {
-		t.Errorf("printed %q", j.printed())
+	if !ok || j.output() != "0 image task\n1 up\n" {
+		t.Errorf("printed %q", j.output())
 	}
 }
 
 // TestSignalsOfTheStepsEndNothing: a step may signal the job's first process, as the
 // same user. Its own processes get signals as ever.
-func TestSignalsOfTheStepsEndNothing(t *testing.T) {
+func TestSupervisorIgnoresSignalsFromSteps(t *testing.T) {
 	j := newJob(t, "for s in HUP INT QUIT TERM USR1 USR2 ALRM ABRT PIPE SEGV BUS TRAP SYS XCPU IO; do kill -$s $PPID; done; echo on",
 		"trap 'echo hung up' HUP; kill -HUP $$; sh -c 'kill -INT $$' || echo interrupted")
-	code, said := j.main(nil)
+	code, stderr := j.runMain(nil)
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Passed, "", 0, "")
-	if got := j.printed(); !ok || code != 0 || said != "" || got != "0 on\n1 hung up\n1 interrupted\n" {
-		t.Errorf("exit code %d, said %q, printed %q", code, said, got)
+	if got := j.output(); !ok || code != 0 || stderr != "" || got != "0 on\n1 hung up\n1 interrupted\n" {
+		t.Errorf("exit code %d, said %q, printed %q", code, stderr, got)
 	}
 }
 
-func TestHostileJournal(t *testing.T) {
+func TestMalformedJournal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
 	text := `{"kind":"end","outcome":{"status":"passed","plan":{"name":"x"},"artifacts":{"files":1},"peak_memory":-1,"message":"` + strings.Repeat("m", 9000) + `"}}
 not json
@@ -491,7 +491,7 @@ not json
 
 // TestJournalOfForgedWords: a job can write what it likes, and what is shown to people
 // and decided by is of the words that there are.
-func TestJournalOfForgedWords(t *testing.T) {
+func TestJournalRejectsForgedResults(t *testing.T) {
 	for text, want := range map[string]int{
 		`{"kind":"end","outcome":{"status":"failed","cause":"rejected"}}`:                                            1,
 		`{"kind":"end","outcome":{"status":"failed","cause":"failure","steps":[{"status":"failed","cause":"oom"}]}}`: 1,
@@ -515,17 +515,17 @@ func TestJournalOfForgedWords(t *testing.T) {
 
 // TestPeakIsTheStepsOwn: what a process starts has the most that it has ever had for its
 // own peak, over exec. A step that used less has no figure.
-func TestPeakIsTheStepsOwn(t *testing.T) {
+func TestPeakMemoryExcludesSupervisor(t *testing.T) {
 	var self syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
 		t.Fatal(err)
 	}
-	takes := self.Maxrss>>10 + 200 // MiB, beyond what the tests before have taken
-	j := newJob(t, "true", fmt.Sprintf("dd if=/dev/zero of=/dev/null bs=%dM count=1 2>/dev/null", takes))
+	size := self.Maxrss>>10 + 200 // MiB, beyond what the tests before have taken
+	j := newJob(t, "true", fmt.Sprintf("dd if=/dev/zero of=/dev/null bs=%dM count=1 2>/dev/null", size))
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
-	if small, large := o.Steps[0].PeakMemory, o.Steps[1].PeakMemory; small != 0 || large < (takes-50)<<20 {
-		t.Errorf("a step that does nothing has %d bytes, one that takes %d MiB %d", small, takes, large)
+	if small, large := o.Steps[0].PeakMemory, o.Steps[1].PeakMemory; small != 0 || large < (size-50)<<20 {
+		t.Errorf("a step that does nothing has %d bytes, one that takes %d MiB %d", small, size, large)
 	}
 }
 

@@ -84,7 +84,7 @@ type Task struct {
 	Job string `json:"job,omitempty"`
 	// Desk takes decisions on manual steps beside the control socket; nil where
 	// nobody holds it.
-	Desk *Desk `json:"-"`
+	Desk *Approvals `json:"-"`
 	// SocketDir is a folder for ControlSocket and the satellites' sockets, shared
 	// by all of the job's containers; empty for none.
 	SocketDir string `json:"socket_dir,omitempty"`
@@ -155,7 +155,7 @@ type Service struct {
 }
 
 // DefaultReady is how long a service is waited for where nothing else is said.
-const DefaultReady = time.Minute
+const DefaultReadyTimeout = time.Minute
 
 // DefaultGrace is what a step gets between TERM and KILL where nothing else is
 // said.

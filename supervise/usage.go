@@ -30,7 +30,7 @@ var (
 // oomKills counts the processes of this container that were killed for want of
 // memory: the engine's word on it may come after that of the container's end.
 func oomKills() int {
-	for line := range strings.Lines(firstOf(killFiles)) {
+	for line := range strings.Lines(readFirst(killFiles)) {
 		if text, ok := strings.CutPrefix(line, "oom_kill "); ok {
 			n, _ := strconv.Atoi(strings.TrimSpace(text))
 			return n
@@ -42,7 +42,7 @@ func oomKills() int {
 // peakMemory is the most that this container has used at a time, in bytes; 0
 // where the kernel doesn't tell.
 func peakMemory() int64 {
-	n, err := strconv.ParseInt(strings.TrimSpace(firstOf(peakFiles)), 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSpace(readFirst(peakFiles)), 10, 64)
 	if err != nil {
 		return 0
 	}
@@ -51,7 +51,7 @@ func peakMemory() int64 {
 
 // ownPeak is the most memory that this process has had since it was executed, in bytes.
 func ownPeak() int64 {
-	for line := range strings.Lines(firstOf([]string{"/proc/self/status"})) {
+	for line := range strings.Lines(readFirst([]string{"/proc/self/status"})) {
 		if text, ok := strings.CutPrefix(line, "VmHWM:"); ok {
 			n, _ := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(text), "kB")), 10, 64)
 			return n << 10
@@ -61,7 +61,7 @@ func ownPeak() int64 {
 }
 
 // firstOf is what the first of the files that is there holds.
-func firstOf(paths []string) string {
+func readFirst(paths []string) string {
 	for _, path := range paths {
 		if data, err := os.ReadFile(path); err == nil {
 			return string(data)
@@ -71,12 +71,12 @@ func firstOf(paths []string) string {
 }
 
 // tooMuch is how a step ends that was killed for want of memory.
-func tooMuch(end ending, limit string, peak int64) ending {
-	end.cause = fsm.CauseOOM
-	detail := end.message
+func oomResult(res exitResult, limit string, peak int64) exitResult {
+	res.cause = fsm.CauseOOM
+	detail := res.message
 	if peak > 0 {
 		detail = fmt.Sprintf("at its peak %.1f MiB; %s", float64(peak)/(1<<20), detail)
 	}
-	end.message = fmt.Sprintf("it used more than its memory limit of %s (%s)", limit, detail)
-	return end
+	res.message = fmt.Sprintf("it used more than its memory limit of %s (%s)", limit, detail)
+	return res
 }

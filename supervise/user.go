@@ -12,31 +12,31 @@ import (
 
 // becomeJobUser gives the checkout to the job's user and switches this process to that user, as
 // far as the task asks for it. It resolves Task.User by the engine's rules.
-func (r *run) becomeJobUser() ending {
+func (r *run) becomeJobUser() exitResult {
 	account := &passwd.ExecUser{Uid: os.Geteuid(), Gid: os.Getegid()}
 	if r.task.User != "" {
 		var err error
 		account, err = passwd.GetExecUserPath(r.task.User, &passwd.ExecUser{Home: "/"}, "/etc/passwd", "/etc/group")
 		if err != nil {
-			return misconfigured("%s has USER %s: %v; add the user to the image, or use a number",
+			return configError("%s has USER %s: %v; add the user to the image, or use a number",
 				r.task.where(), r.task.User, err)
 		}
 	}
 	if r.task.Chown {
 		if err := r.takeWorkspace(user{UID: account.Uid, GID: account.Gid}); err != nil {
-			return broken("%v", err)
+			return internalError("%v", err)
 		}
 	}
 	if r.task.User == "" {
-		return ending{status: fsm.Passed}
+		return exitResult{status: fsm.Passed}
 	}
 	if err := switchUser(account); err != nil {
-		return broken("switch to user %s: %v", r.task.User, err)
+		return internalError("switch to user %s: %v", r.task.User, err)
 	}
-	if !r.task.KeepHome && lookup(r.task.Env, "HOME") == "" { // the engine has set root's
-		r.site.env = overlay(r.site.env, []string{"HOME=" + account.Home})
+	if !r.task.KeepHome && lookupEnv(r.task.Env, "HOME") == "" { // the engine has set root's
+		r.host.env = mergeEnv(r.host.env, []string{"HOME=" + account.Home})
 	}
-	return ending{status: fsm.Passed}
+	return exitResult{status: fsm.Passed}
 }
 
 // switchUser changes the identity of all threads for good. Leaving root clears the capabilities.
@@ -50,5 +50,5 @@ func switchUser(account *passwd.ExecUser) error {
 	if err := syscall.Setuid(account.Uid); err != nil {
 		return fmt.Errorf("set user ID %d: %w", account.Uid, err)
 	}
-	return hide() // the kernel resets the dumpable flag when the user changes
+	return setNonDumpable() // the kernel resets the dumpable flag when the user changes
 }

@@ -19,19 +19,19 @@ const (
 	WarmSocket = "warm.sock"
 	// AwaitFor is how long Await waits, so that nothing waits for ever for a narwhal
 	// that is gone.
-	AwaitFor = 15 * time.Minute
+	AwaitTimeout = 15 * time.Minute
 
 	beginTimeout = 10 * time.Second
-	maxBegin     = 8*maxSecrets + 1<<10 // as JSON escapes them
+	maxBeginSize = 8*maxSecretsSize + 1<<10 // as JSON escapes them
 )
 
 // beginning is what Begin sends.
-type beginning struct {
+type beginRequest struct {
 	Secrets map[string]string `json:"secrets,omitempty"`
 }
 
 // begun is what Await answers.
-type begun struct {
+type beginResponse struct {
 	Error string `json:"error,omitempty"`
 }
 
@@ -40,34 +40,34 @@ type begun struct {
 // WriteSpec left. The journal has a RecordBegun before Begin hears of it, and before
 // anything of the job is done.
 func Await(ctx context.Context, dir string, environ []string) int {
-	ctx, stop := untilTold(ctx)
+	ctx, stop := withStopSignal(ctx)
 	defer stop()
 	var reaping sync.WaitGroup // never waited for: it ends with this process
 	r := newReaper()
 	reaping.Go(r.run)
-	task, err := awaitBegin(ctx, dir, AwaitFor)
+	task, err := awaitBegin(ctx, dir, AwaitTimeout)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "narwhal:", err)
-		return exitBroken
+		return exitInternal
 	}
 	if task == nil {
 		return 0 // nobody has had a job for it
 	}
-	return exitOf(supervise(ctx, *task, r, environ, filepath.Join(dir, LogFile), filepath.Join(dir, JournalFile)))
+	return processExitCode(supervise(ctx, *task, r, environ, filepath.Join(dir, LogFile), filepath.Join(dir, JournalFile)))
 }
 
 // awaitBegin gives the task that this process was told to begin; nil where it was not.
-func awaitBegin(ctx context.Context, dir string, patience time.Duration) (*Task, error) {
-	if err := hide(); err != nil {
+func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, error) {
+	if err := setNonDumpable(); err != nil {
 		return nil, err
 	}
-	l, closing, err := listen(filepath.Join(dir, SocketsDir), WarmSocket)
+	l, closeFn, err := listen(filepath.Join(dir, SocketsDir), WarmSocket)
 	if err != nil {
 		return nil, err
 	}
 	// The socket goes before any step runs: none is to find it.
-	defer closing()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer closeFn()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
 	for {
@@ -78,7 +78,7 @@ func awaitBegin(ctx context.Context, dir string, patience time.Duration) (*Task,
 		if err != nil {
 			return nil, fmt.Errorf("wait for a job: %w", err)
 		}
-		task, err := hear(conn, dir)
+		task, err := handleBegin(conn, dir)
 		_ = conn.Close()
 		if task != nil || err != nil {
 			return task, err
@@ -88,23 +88,23 @@ func awaitBegin(ctx context.Context, dir string, patience time.Duration) (*Task,
 
 // hear gives nil where the connection told nothing: a narwhal that ended in the
 // middle of its words has not begun anything.
-func hear(conn net.Conn, dir string) (*Task, error) {
+func handleBegin(conn net.Conn, dir string) (*Task, error) {
 	_ = conn.SetDeadline(time.Now().Add(beginTimeout))
-	var told beginning
-	if err := json.NewDecoder(io.LimitReader(conn, maxBegin)).Decode(&told); err != nil {
+	var req beginRequest
+	if err := json.NewDecoder(io.LimitReader(conn, maxBeginSize)).Decode(&req); err != nil {
 		return nil, nil
 	}
 	task, err := readSpec(dir)
 	if err == nil {
-		task.SecretValues = told.Secrets
-		err = Note(filepath.Join(dir, JournalFile), Record{Kind: RecordBegun})
+		task.SecretValues = req.Secrets
+		err = AppendRecord(filepath.Join(dir, JournalFile), Record{Kind: RecordBegun})
 	}
-	var answer begun
+	var resp beginResponse
 	if err != nil {
-		answer.Error = err.Error()
+		resp.Error = err.Error()
 	}
 	// Who doesn't hear it finds the record.
-	_ = json.NewEncoder(conn).Encode(answer)
+	_ = json.NewEncoder(conn).Encode(resp)
 	return &task, err
 }
 
@@ -112,7 +112,7 @@ func hear(conn net.Conn, dir string) (*Task, error) {
 // its folder, with these secrets. After an error it may have begun all the same: the
 // journal tells, once the process is gone.
 func Begin(ctx context.Context, socket string, secrets map[string]string) error {
-	if err := Fits(secrets); err != nil {
+	if err := CheckSecretsSize(secrets); err != nil {
 		return fmt.Errorf("begin: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
@@ -123,21 +123,21 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer func() { _ = conn.Close() }()
-	if err := json.NewEncoder(conn).Encode(beginning{secrets}); err != nil {
+	if err := json.NewEncoder(conn).Encode(beginRequest{secrets}); err != nil {
 		return fmt.Errorf("begin: %w", errors.Join(err, ctx.Err()))
 	}
-	var answer begun
-	if err := json.NewDecoder(io.LimitReader(conn, maxAnswer)).Decode(&answer); err != nil {
+	var resp beginResponse
+	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&resp); err != nil {
 		return fmt.Errorf("begin: %w", errors.Join(err, ctx.Err()))
 	}
-	if answer.Error != "" {
-		return fmt.Errorf("begin: %s", clip(answer.Error))
+	if resp.Error != "" {
+		return fmt.Errorf("begin: %s", clip(resp.Error))
 	}
 	return nil
 }
 
 // Waiting returns when a process waits behind the socket.
-func Waiting(ctx context.Context, socket string) error {
+func WaitListening(ctx context.Context, socket string) error {
 	for {
 		conn, err := dial(ctx, socket)
 		if err == nil {

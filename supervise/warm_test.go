@@ -18,24 +18,24 @@ func slotDir(t *testing.T) (dir, socket string) {
 	return dir, filepath.Join(dir, SocketsDir, WarmSocket)
 }
 
-type heard struct {
+type beginResult struct {
 	task *Task
 	err  error
 }
 
-func waitIn(t *testing.T, dir string, patience time.Duration) <-chan heard {
-	got := make(chan heard, 1)
+func startAwait(t *testing.T, dir string, timeout time.Duration) <-chan beginResult {
+	got := make(chan beginResult, 1)
 	go func() {
-		task, err := awaitBegin(t.Context(), dir, patience)
-		got <- heard{task, err}
+		task, err := awaitBegin(t.Context(), dir, timeout)
+		got <- beginResult{task, err}
 	}()
 	return got
 }
 
 func TestBegin(t *testing.T) {
 	dir, socket := slotDir(t)
-	got := waitIn(t, dir, time.Minute)
-	if err := Waiting(t.Context(), socket); err != nil {
+	got := startAwait(t, dir, time.Minute)
+	if err := WaitListening(t.Context(), socket); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := dial(t.Context(), socket)
@@ -70,8 +70,8 @@ func TestBegin(t *testing.T) {
 
 func TestBeginWithoutASpec(t *testing.T) {
 	dir, socket := slotDir(t)
-	got := waitIn(t, dir, time.Minute)
-	if err := Waiting(t.Context(), socket); err != nil {
+	got := startAwait(t, dir, time.Minute)
+	if err := WaitListening(t.Context(), socket); err != nil {
 		t.Fatal(err)
 	}
 	if err := Begin(t.Context(), socket, nil); err == nil || !strings.Contains(err.Error(), "read spec") {
@@ -85,14 +85,14 @@ func TestBeginWithoutASpec(t *testing.T) {
 	}
 }
 
-func TestNobodyBegins(t *testing.T) {
+func TestAwaitTimeout(t *testing.T) {
 	dir, socket := slotDir(t)
-	if h := <-waitIn(t, dir, 20*time.Millisecond); h.task != nil || h.err != nil {
+	if h := <-startAwait(t, dir, 20*time.Millisecond); h.task != nil || h.err != nil {
 		t.Errorf("got %+v", h)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if err := Waiting(ctx, socket); err == nil {
+	if err := WaitListening(ctx, socket); err == nil {
 		t.Error("somebody waits")
 	}
 }

@@ -16,17 +16,17 @@ var errDiskLimit = errors.New("the workspace has outgrown the job's disk limit")
 
 // A workspace is measured, as a kubelet does it, since few file systems can bound a folder.
 const (
-	measureEvery = time.Second
+	minMeasureInterval = time.Second
 	// measureRest is how many times as long as it took to measure a large one it is left alone:
 	// the processor time is the job's.
-	measureRest    = 20
-	measureAtLeast = 30 * time.Second // a busy disk makes it slow just when it matters
-	blockSize      = 512              // of st_blocks: see stat(2)
+	measureIdleFactor  = 20
+	maxMeasureInterval = 30 * time.Second // a busy disk makes it slow just when it matters
+	blockSize          = 512              // of st_blocks: see stat(2)
 )
 
 // withinDisk runs steps, and stops them when the workspace has become too large. One that is so
 // at their end fails the job, too: its result is not to depend on when somebody looked.
-func (r *run) withinDisk(ctx context.Context, steps func(context.Context) ending) ending {
+func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exitResult) exitResult {
 	if r.task.DiskBytes == 0 {
 		return steps(ctx)
 	}
@@ -35,49 +35,49 @@ func (r *run) withinDisk(ctx context.Context, steps func(context.Context) ending
 	defer watching.Wait()
 	defer stop(nil)
 	fits := func() bool {
-		over := takesMore(ctx, r.task.Dir, r.task.DiskBytes)
+		over := diskUsageExceeds(ctx, r.task.Dir, r.task.DiskBytes)
 		if over {
 			stop(fmt.Errorf("%w of %s: raise resources.disk", errDiskLimit, r.task.DiskLimit))
 		}
 		return !over
 	}
 	if !fits() { // rather than end a step that has just begun
-		return stopped(ctx)
+		return stoppedResult(ctx)
 	}
 	watching.Go(func() {
-		for rest := measureEvery; sleep(ctx, rest); {
-			began := time.Now()
+		for interval := minMeasureInterval; sleep(ctx, interval); {
+			start := time.Now()
 			if !fits() {
 				return
 			}
-			rest = min(max(measureEvery, measureRest*time.Since(began)), measureAtLeast)
+			interval = min(max(minMeasureInterval, measureIdleFactor*time.Since(start)), maxMeasureInterval)
 		}
 	})
-	end := steps(ctx)
-	if passed(end) && (!fits() || errors.Is(context.Cause(ctx), errDiskLimit)) {
-		return stopped(ctx)
+	res := steps(ctx)
+	if passed(res) && (!fits() || errors.Is(context.Cause(ctx), errDiskLimit)) {
+		return stoppedResult(ctx)
 	}
-	return end
+	return res
 }
 
 // takesMore reports whether what lies below dir takes more than limit bytes of the disk, as du
 // counts them: holes take none, no link is followed, and a file with several names counts once.
 // What goes meanwhile, can't be read, or is not reached before ctx ends counts as nothing.
-func takesMore(ctx context.Context, dir string, limit int64) bool {
-	var taken int64
-	seen := make(map[uint64]bool)                                                        // inodes with several names
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, unread error) error { // which returns no error
-		if taken > limit || ctx.Err() != nil {
+func diskUsageExceeds(ctx context.Context, dir string, limit int64) bool {
+	var used int64
+	seen := make(map[uint64]bool)                                                         // inodes with several names
+	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, walkErr error) error { // which returns no error
+		if used > limit || ctx.Err() != nil {
 			return fs.SkipAll
 		}
 		var file syscall.Stat_t
-		if unread == nil && syscall.Lstat(path, &file) == nil && !seen[file.Ino] {
-			taken += file.Blocks * blockSize
+		if walkErr == nil && syscall.Lstat(path, &file) == nil && !seen[file.Ino] {
+			used += file.Blocks * blockSize
 			if file.Nlink > 1 && !entry.IsDir() {
 				seen[file.Ino] = true
 			}
 		}
 		return nil
 	})
-	return taken > limit
+	return used > limit
 }

@@ -27,15 +27,15 @@ func TestDiskLimit(t *testing.T) {
 			j.task.DiskLimit, j.task.DiskBytes = "1 MiB", 1<<20
 			j.task.Steps[0].AllowFailure = c.want == fsm.Failed // the limit is the job's
 			o := j.run(t.Context())
-			told := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB: raise resources.disk")
-			if o.Status != c.want || told != (c.want == fsm.Failed) {
+			reported := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB: raise resources.disk")
+			if o.Status != c.want || reported != (c.want == fsm.Failed) {
 				t.Errorf("it is %s (%s): %s; want %s", o.Status, o.Cause, o.Message, c.want)
 			}
 		})
 	}
 }
 
-func TestWorkspaceThatIsTooLargeBeginsNoStep(t *testing.T) {
+func TestOversizedCheckoutRunsNoStep(t *testing.T) {
 	j := newJob(t, "true")
 	j.task.DiskLimit, j.task.DiskBytes = "1 byte", 1
 	if err := os.WriteFile(filepath.Join(j.dir, "checkout"), []byte(strings.Repeat("text", 10_000)), 0o600); err != nil {

@@ -14,19 +14,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// saveFor bounds the packing of all that a job keeps: the job's own timeout may be
-// what ended it.
+// saveTimeout limits the time to pack all of a job's caches and artifacts. It is separate from the job's timeout,
+// which may already have expired.
 const saveTimeout = 10 * time.Minute
 
-// Saved is an archive that lies in OutDir.
+// Saved describes a complete archive in OutDir.
 type Saved struct {
 	File  string `json:"file"`
-	Key   string `json:"key,omitempty"` // of a cache
+	Key   string `json:"key,omitempty"` // cache key; empty for other archives
 	Files int    `json:"files"`
-	Bytes int64  `json:"bytes"` // of the files
+	Bytes int64  `json:"bytes"` // total size of the files, uncompressed
 }
 
-// restore unpacks what the job is given. Nothing of it has run yet.
+// restore unpacks the job's caches and input artifacts. It runs before the first step.
 func (r *run) restore(ctx context.Context) error {
 	for _, in := range r.task.Restore {
 		err := r.unpack(ctx, in)
@@ -50,7 +50,8 @@ func (r *run) unpack(ctx context.Context, in Restore) error {
 	}
 	defer func() { _ = file.Close() }()
 	start := time.Now()
-	// Who packed it could have made any link by itself, in a job as this one.
+	// Links that point outside are allowed: the archive comes from another job, and this job could create the same
+	// links itself.
 	sum, err := archive.Unpack(ctx, file, archive.UnpackOptions{Places: r.places(), Paths: in.Paths, OutsideLinks: true})
 	if err != nil {
 		return err
@@ -63,14 +64,15 @@ func (r *run) places() archive.Places {
 	return archive.Places{Root: r.task.Dir, Home: lookupEnv(r.host.env, "HOME")}
 }
 
-// save packs what the job leaves, and says how the job ends then.
+// save packs the job's caches and artifacts. It returns the job's result, which changes if required artifacts cannot
+// be saved.
 func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	start := slices.ContainsFunc(r.results, func(s fsm.StepResult) bool { return s.Status != fsm.Skipped })
 	switch {
 	case ctx.Err() != nil && passed(res) && r.mustSaveArtifacts():
-		return stoppedResult(ctx) // who needs them would find nothing
+		return stoppedResult(ctx) // dependent jobs would find no artifacts
 	case ctx.Err() != nil || res.status == fsm.Canceled || !start:
-		return res // whoever canceled doesn't wait, and what didn't run left nothing
+		return res // do not delay a cancellation; a job that ran no step has no output
 	}
 	saving, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
@@ -97,7 +99,7 @@ func (r *run) save(ctx context.Context, res exitResult) exitResult {
 	return res
 }
 
-// owes reports whether others may count on what the job leaves when it passes.
+// mustSaveArtifacts reports whether other jobs may depend on this job's artifacts if it passes.
 func (r *run) mustSaveArtifacts() bool {
 	a := r.task.Artifacts
 	return a != nil && len(a.Paths) > 0 && shouldRun(a.When, false)
@@ -120,8 +122,8 @@ func (r *run) saveArtifacts(ctx context.Context, success bool) error {
 	return errors.Join(errs...)
 }
 
-// pack makes one archive. Its name is there once it is whole, and not at all
-// where nothing is in it.
+// pack creates one archive. The file appears under its final name only when it is complete. An empty archive is not
+// kept.
 func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opts archive.PackOptions) error {
 	start := time.Now()
 	path := filepath.Join(r.dir, OutDir, filepath.Base(file))
@@ -151,7 +153,7 @@ func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opt
 	return r.journal.Append(Record{Kind: RecordSaved, Saved: &Saved{File: file, Key: key, Files: sum.Files, Bytes: sum.Bytes}})
 }
 
-// maxSkipped is how many files that can't be packed are named.
+// maxSkipped is the maximum number of skipped files that are listed in the job log.
 const maxSkipped = 10
 
 func packFile(ctx context.Context, path string, limit int64, opts archive.PackOptions) (sum archive.Summary, err error) {
@@ -167,7 +169,7 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 	}()
 	sum, err = archive.Pack(ctx, &limitedWriter{w: out, remaining: limit, limit: limit}, opts)
 	if err == nil && sum.Files > 0 {
-		err = out.Sync() // the machine may go down before another node has it, and after the job has passed
+		err = out.Sync() // the host may crash after the job passes and before replication
 	}
 	if err = errors.Join(err, out.Close()); err != nil || sum.Files == 0 {
 		return sum, err
@@ -175,8 +177,8 @@ func packFile(ctx context.Context, path string, limit int64, opts archive.PackOp
 	return sum, os.Rename(part, path)
 }
 
-// capped is a writer that takes no more than limit bytes; 0 is any. A job must not
-// fill its node's disk by what it leaves.
+// limitedWriter fails after limit bytes, so that a job's archives cannot fill the node's disk. A limit of 0 means no
+// limit.
 type limitedWriter struct {
 	w                io.Writer
 	remaining, limit int64

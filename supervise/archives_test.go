@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// withFolders gives the job's attempt a folder beside the workspace, as nodes do.
+// newArchiveJob returns a job with the directory layout that nodes use: InDir and OutDir next to the workspace.
 func newArchiveJob(t *testing.T, commands ...string) (j *job, workspace string) {
 	t.Helper()
 	j = newJob(t, commands...)
@@ -128,7 +128,7 @@ func TestCacheRoundTrip(t *testing.T) {
 	if !strings.Contains(next.systemLog(), "restored cache d: 2 files") || !strings.Contains(next.systemLog(), "cache e could not be restored") {
 		t.Errorf("narwhal said %q", next.systemLog())
 	}
-	// What the job can't do without is another matter, and what is broken.
+	// A required archive that is corrupt fails the job.
 	next.task.Restore = []supervise.Restore{{Name: "artifacts of build", Archive: "d"}}
 	if err := os.WriteFile(filepath.Join(next.dir, supervise.InDir, "d"), data[:len(data)/2], 0o600); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func TestCacheRoundTrip(t *testing.T) {
 
 func TestArchivesAfterTimeoutOrPackError(t *testing.T) {
 	j, _ := newArchiveJob(t, "echo a > a; sleep 600")
-	j.task.Timeout = 5 * time.Second // the file has to be there by then, on a busy machine too
+	j.task.Timeout = 5 * time.Second // long enough to write the file on a busy host
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"a"}, When: pipeline.Always, File: "artifacts"}
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"a"}, File: "cache-0"}}
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer")
@@ -156,9 +156,9 @@ func TestArchivesAfterTimeoutOrPackError(t *testing.T) {
 	}
 }
 
-// TestArchivesThatAreTooLarge keeps a job from filling the disk by what it leaves:
-// random bytes don't become fewer. Each kind has a limit of its own, and artifacts that
-// are beyond theirs are the job's fault: it would be no better on another node.
+// TestArchiveSizeLimits checks that a job cannot fill the disk with archives. It uses random bytes, which do not
+// compress. Caches and artifacts have separate limits. Oversized artifacts are a config error, because another node
+// would fail too.
 func TestArchiveSizeLimits(t *testing.T) {
 	j, _ := newArchiveJob(t, "head -c 200000 /dev/urandom > big; head -c 1000000 /dev/zero > zeros")
 	j.task.CacheLimit, j.task.ArtifactsLimit = 100_000, 1_000_000
@@ -179,17 +179,17 @@ func TestArchiveSizeLimits(t *testing.T) {
 	}
 }
 
-// TestStoppedBeforeItsArtifactsAreKept: a job whose steps have passed has not done what it was for
-// until its artifacts are there.
+// TestCancelBeforeArtifactsAreSaved checks that a job does not pass unless its artifacts were saved, even if all
+// steps passed.
 func TestCancelBeforeArtifactsAreSaved(t *testing.T) {
-	j, _ := newArchiveJob(t, "echo app > app; sleep 600 &") // whose end is waited for before they are packed
+	j, _ := newArchiveJob(t, "echo app > app; sleep 600 &") // the background process delays packing
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"app"}, File: "artifacts"}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan fsm.Outcome, 1)
 	go func() { done <- j.run(ctx) }()
 	for ended := false; !ended; time.Sleep(time.Millisecond) {
-		records, _ := supervise.ReadJournal(j.journal()) // it may not be there yet
+		records, _ := supervise.ReadJournal(j.journal()) // the journal may not exist yet
 		ended = slices.ContainsFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordStep })
 	}
 	cancel()

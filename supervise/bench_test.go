@@ -12,8 +12,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// cpu is the processor time of this process and the children that it has waited
-// for.
+// cpu returns the CPU time of this process and of the children that it has waited for.
 func cpu(b *testing.B) time.Duration {
 	b.Helper()
 	var total int64
@@ -27,7 +26,7 @@ func cpu(b *testing.B) time.Duration {
 	return time.Duration(total)
 }
 
-// measure reports the processor time an operation beside its time.
+// measure benchmarks op and also reports its CPU time.
 func measure(b *testing.B, op func()) {
 	before := cpu(b)
 	for b.Loop() {
@@ -36,7 +35,7 @@ func measure(b *testing.B, op func()) {
 	b.ReportMetric(float64(cpu(b)-before)/float64(b.N)/1e3, "cpu-µs/op")
 }
 
-// BenchmarkJob compares a job of one step with the bare shell that it runs.
+// BenchmarkJob compares a one-step job with running the shell directly.
 func BenchmarkJob(b *testing.B) {
 	b.Run("sh", func(b *testing.B) {
 		measure(b, func() {
@@ -62,8 +61,7 @@ func BenchmarkJob(b *testing.B) {
 	})
 }
 
-// BenchmarkOutput compares 100 MB of a job's output with the same written to a
-// file by the same program.
+// BenchmarkOutput compares logging 100 MB of job output with redirecting the same output to a file.
 func BenchmarkOutput(b *testing.B) {
 	const bytes = 100_000_000
 	const command = "yes 'ok  github.com/codepr/narwhal/supervise 1.192s: a line as builds print them' | head -c 100000000"

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// command runs argv in a session of its own until it has ended and all that it
-// printed has been taken. It is told to end when ctx does.
+// command runs argv in a new session. It returns when the process has exited and its output has been read. If ctx
+// ends first, the process group is stopped.
 func (h *execHost) command(ctx context.Context, step int, argv, env []string, out *output) exitResult {
 	tracked := h.trackOOM()
 	pid, wait, err := h.launcher.start(argv, &syscall.ProcAttr{
@@ -23,9 +23,9 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 	h.started(step, pid)
 	var (
 		res         processExit
-		interrupted bool // to end, whatever it made of that
+		interrupted bool // the process was signaled to stop, whatever its exit status
 		watch       sync.WaitGroup
-		done        = make(chan struct{}) // it has exited, and what is being stopped with it too
+		done        = make(chan struct{}) // closed when it has exited and any stop has finished
 	)
 	watch.Go(func() {
 		exited := make(chan struct{})
@@ -50,8 +50,8 @@ func (h *execHost) command(ctx context.Context, step int, argv, env []string, ou
 	return h.attributeOOM(tracked, result)
 }
 
-// memory is what the job has used at most, in bytes, and how many of its processes
-// were killed for want of it: nothing where it has no limit of its own.
+// memory returns the job's peak memory use in bytes and its number of OOM kills. Both are 0 if the job has no memory
+// limit.
 func (h *execHost) memory() (peak int64, kills int) {
 	switch {
 	case h.task.Memory != nil:
@@ -63,8 +63,7 @@ func (h *execHost) memory() (peak int64, kills int) {
 	}
 }
 
-// guard stops the process group when ctx ends before it has, and reports whether
-// it did.
+// stopOnCancel stops the process group if ctx ends before the process exits. It reports whether it sent a signal.
 func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan struct{}) (interrupted bool) {
 	select {
 	case <-exited:
@@ -72,7 +71,7 @@ func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan stru
 	case <-ctx.Done():
 	}
 	select {
-	case <-exited: // both at once
+	case <-exited: // both happened at once
 		return false
 	default:
 	}
@@ -83,15 +82,15 @@ func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan stru
 	return true
 }
 
-// signal tells a process group to end. Who may not says so: the step then runs on.
+// signal sends sig to a process group. If that is not permitted, it logs the error and the step keeps running.
 func (h *execHost) signal(group int, sig syscall.Signal) {
 	if err := syscall.Kill(-group, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
 		h.logf("a step can't be stopped: signal %d to its processes: %v", sig, err)
 	}
 }
 
-// endsIn waits for the grace that the stop gives, or the task, and reports
-// whether the group has ended by itself.
+// waitGrace waits for the process group to exit, for at most the grace period of the stop request or, failing that,
+// of the task. It reports whether the group exited in time.
 func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{}) bool {
 	stop := h.task.stopCause(ctx)
 	grace := time.NewTimer(stop.Grace)
@@ -105,8 +104,8 @@ func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{
 	case <-h.now:
 		return false
 	}
-	// The shell may be gone while what it ran is still tidying up. Nothing tells
-	// of the end of a process that is not a child, so this has to look.
+	// The shell may have exited while its children are still cleaning up. They are not children of this process, so
+	// their exit can only be detected by polling.
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
 	for groupRunning(pid) {
@@ -123,28 +122,28 @@ func (h *execHost) waitGrace(ctx context.Context, pid int, exited <-chan struct{
 	return true
 }
 
-// Stop is the cause of a context that ends with a grace of its own.
+// Stop is a context cancellation cause that specifies a grace period.
 type Stop struct {
 	Grace time.Duration
-	Now   <-chan struct{} // ends the grace early when it is closed; may be nil
-	// Fenced says that the node's right to run the job has run out.
+	Now   <-chan struct{} // if not nil, closing it ends the grace period early
+	// Fenced is set if the job is stopped because the node's lease expired.
 	Fenced bool
 }
 
 func (h *Stop) Error() string { return "stopped with a grace of " + h.Grace.String() }
 
-// stop is how what ctx ended is to be stopped.
+// stopCause returns the Stop that canceled ctx, or one with the task's grace period if ctx ended for another reason.
 func (t *Task) stopCause(ctx context.Context) *Stop {
 	stop := &Stop{Grace: t.grace()}
 	_ = errors.As(context.Cause(ctx), &stop)
 	return stop
 }
 
-// alive reports whether the process group has members, be they another user's.
+// groupExists reports whether the process group has any member, including processes of other users.
 func groupExists(group int) bool { return !errors.Is(syscall.Kill(-group, 0), syscall.ESRCH) }
 
-// busy reports whether the process group has members that are more than zombies,
-// which some machines' first process leaves lying for seconds.
+// groupRunning reports whether the process group has a member that is not a zombie. On some hosts, init takes
+// seconds to reap zombies.
 func groupRunning(group int) bool {
 	if !groupExists(group) {
 		return false
@@ -153,12 +152,12 @@ func groupRunning(group int) bool {
 	return err != nil || slices.ContainsFunc(procs, func(p Proc) bool { return p.Group == group })
 }
 
-// killSessions kills what the commands left behind in their sessions.
+// killSessions kills the background processes that finished commands left in their sessions.
 func (h *execHost) killSessions() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, leader := range h.sessions {
-		// Its leader has been waited for: one that is there has got its number since.
+		// The session leader has been reaped. If its PID exists, it has been reused by an unrelated process.
 		if _, reused := readProc(leader); !reused {
 			_ = syscall.Kill(-leader, syscall.SIGKILL)
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// inBothPlaces runs a test with the job's first step in the supervisor's own container, and in a satellite.
+// inBothContainers runs a test twice: with the job's first step in the supervisor's container, and in a step
+// container.
 func inBothContainers(t *testing.T, test func(t *testing.T, j *job)) {
 	t.Run("local", func(t *testing.T) { test(t, newJob(t, "")) })
 	t.Run("satellite", func(t *testing.T) {

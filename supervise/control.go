@@ -12,30 +12,30 @@ import (
 	"time"
 )
 
-// ControlSocket, in the SocketDir, is where a job's first process answers Status,
-// AskStop and AskDecide. The job can put its own there: an answer is its word, no more.
+// ControlSocket is the socket in SocketDir on which the supervisor serves Status, RequestStop and SendDecision. The
+// job can replace the socket with its own, so responses are untrusted.
 const ControlSocket = "control.sock"
 
-// RunningStep is a step at work.
+// RunningStep describes a step that is running.
 type RunningStep struct {
 	Step  int       `json:"step"`
 	Name  string    `json:"name"`
 	Since time.Time `json:"since"`
-	Pid   int       `json:"pid,omitempty"` // of its shell, by its own container's numbers; 0 where there is none yet
+	Pid   int       `json:"pid,omitempty"` // the shell's PID in its own container; 0 before it starts
 }
 
-// Answer is what a supervisor says of its job.
+// StatusResponse is a supervisor's report on its job.
 type StatusResponse struct {
 	Since    time.Time     `json:"since"`
-	Running  []RunningStep `json:"running"` // by step
+	Running  []RunningStep `json:"running"` // sorted by step index
 	Steps    int           `json:"steps"`
 	Stopping bool          `json:"stopping,omitempty"`
-	Decided  []string      `json:"decided,omitempty"` // names of steps that a person has decided on
+	Decided  []string      `json:"decided,omitempty"` // names of the manual steps that were approved or rejected
 }
 
-// question is what a connection to the control socket asks, once.
+// controlRequest is the only request on a connection to the control socket.
 type controlRequest struct {
-	Stop   *time.Duration `json:"stop,omitempty"` // the grace; nil asks for the status alone
+	Stop   *time.Duration `json:"stop,omitempty"` // grace period; nil if this is not a stop request
 	Decide *Decision      `json:"decide,omitempty"`
 }
 
@@ -44,13 +44,13 @@ const (
 	controlTimeout  = 5 * time.Second
 )
 
-// Status asks the supervisor behind the socket how its job is doing.
+// Status returns the status of the job whose supervisor listens on socket.
 func Status(ctx context.Context, socket string) (StatusResponse, error) {
 	return sendControl(ctx, socket, controlRequest{})
 }
 
-// AskStop tells the supervisor behind the socket to end its job, within grace,
-// and returns when it has begun to. A second call may shorten the grace.
+// RequestStop asks the supervisor that listens on socket to stop its job within grace. It returns once the job is
+// stopping. A second call may shorten the grace period.
 func RequestStop(ctx context.Context, socket string, grace time.Duration) error {
 	resp, err := sendControl(ctx, socket, controlRequest{Stop: &grace})
 	if err == nil && !resp.Stopping {
@@ -80,8 +80,8 @@ func sendControl(ctx context.Context, socket string, req controlRequest) (a Stat
 	return a, nil
 }
 
-// serveControl answers on the control socket until the returned function is
-// called, which waits for what goes on.
+// serveControl serves the control socket until the returned function is called. That function waits for a request in
+// progress.
 func (r *run) serveControl() (closeFn func(), err error) {
 	if r.task.SocketDir == "" {
 		return func() {}, nil
@@ -97,8 +97,8 @@ func (r *run) serveControl() (closeFn func(), err error) {
 			if err != nil {
 				return
 			}
-			// One at a time: an answer is short, and nobody can make this one wait
-			// longer than a second.
+			// Requests are served one at a time. Responses are short, and the deadline keeps a client from blocking
+			// others for more than a second.
 			_ = conn.SetDeadline(time.Now().Add(time.Second))
 			r.handleControl(conn)
 			_ = conn.Close()
@@ -135,7 +135,7 @@ func (r *run) status() StatusResponse {
 	return a
 }
 
-// stopper ends a run's context, and then its patience.
+// stopper cancels a run's context, and closes now when the grace period is over.
 type stopper struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -152,11 +152,10 @@ func newStopper(ctx context.Context) (context.Context, *stopper) {
 	return s.ctx, s
 }
 
-// stop ends the context. The shortest of the graces that it was called with
-// counts.
+// stop cancels the context. If it is called several times, the grace period that ends first applies.
 func (s *stopper) stop(grace time.Duration) { s.cancelWith(&Stop{Grace: grace, Now: s.now}) }
 
-// fence is stop for a job whose node may not run it any more.
+// fence is like stop, for a job whose node's lease has expired.
 func (s *stopper) fence(grace time.Duration) {
 	s.cancelWith(&Stop{Grace: grace, Now: s.now, Fenced: true})
 }
@@ -165,7 +164,7 @@ func (s *stopper) cancelWith(cause *Stop) {
 	s.cancel(cause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.timers) < 100 { // a job that asks for ever has its own self to blame
+	if len(s.timers) < 100 { // limits memory use if the job floods the control socket
 		s.timers = append(s.timers, time.AfterFunc(cause.Grace, func() { s.once.Do(func() { close(s.now) }) }))
 	}
 }

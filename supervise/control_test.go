@@ -50,7 +50,7 @@ func TestControl(t *testing.T) {
 	if a, err := supervise.Status(t.Context(), socket); err != nil || !a.Stopping {
 		t.Errorf("status %+v, %v", a, err)
 	}
-	if err := supervise.RequestStop(t.Context(), socket, 0); err != nil { // no more patience
+	if err := supervise.RequestStop(t.Context(), socket, 0); err != nil { // shorten the grace period
 		t.Fatal(err)
 	}
 	if err := child.Wait(); child.ProcessState.ExitCode() <= 0 {
@@ -68,7 +68,8 @@ func TestControl(t *testing.T) {
 	}
 }
 
-// TestHostileControlSocket asks where a job has put what it likes.
+// TestUntrustedControlSocket checks the client against files and responses that a job could put in place of the
+// control socket.
 func TestUntrustedControlSocket(t *testing.T) {
 	dir := t.TempDir()
 	other, err := net.Listen("unix", filepath.Join(dir, "other"))

@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// statuses are those of all steps, in their order.
+// statuses returns the status of each step, in order. "!" marks an allowed failure.
 func statuses(o fsm.Outcome) string {
 	var list []string
 	for _, s := range o.Steps {
@@ -31,7 +31,7 @@ func statuses(o fsm.Outcome) string {
 }
 
 func TestParallelSteps(t *testing.T) {
-	// Each waits for what the other has done: one after the other they would never end.
+	// Each step waits for the other's file, so they would deadlock if they ran sequentially.
 	meet := func(me, other string) string {
 		return "printf 'half of " + me + "'; touch " + me + "; while [ ! -e " + other + " ]; do sleep 0.01; done; echo ' a line'"
 	}
@@ -44,7 +44,7 @@ func TestParallelSteps(t *testing.T) {
 	got := strings.Split(strings.TrimSpace(j.output()), "\n")
 	for _, want := range []string{"1 half of a a line", "2 half of b a line"} {
 		whole := slices.Contains(got, want)
-		parts := slices.Contains(got, want[:11]) && slices.Contains(got, want[:1]+"  a line") // flushed in between
+		parts := slices.Contains(got, want[:11]) && slices.Contains(got, want[:1]+"  a line") // the line was flushed in two parts
 		if !whole && !parts {
 			t.Errorf("no %q in %q", want, got)
 		}
@@ -83,14 +83,14 @@ func TestStepConditionsAfterFailure(t *testing.T) {
 	}
 }
 
-// lines are the lines of a text, sorted: those of parallel steps have no order.
+// sortedLines returns the lines of text in sorted order, because the output of parallel steps is unordered.
 func sortedLines(text string) []string {
 	list := strings.Split(strings.TrimSpace(text), "\n")
 	slices.Sort(list)
 	return list
 }
 
-// said are narwhal's own lines.
+// systemLog returns narwhal's own lines in the job log.
 func (j *job) systemLog() string {
 	j.t.Helper()
 	all, err := joblog.Read(j.log(), 0, 0)
@@ -115,9 +115,9 @@ func TestAllowedFailures(t *testing.T) {
 	if got := statuses(o); got != "failed! passed failed! passed" || o.Steps[0].ExitCode != 5 || o.Steps[2].Cause != fsm.CauseTimeout {
 		t.Errorf("steps %s: %+v", got, o.Steps)
 	}
-	// The job's own time is nothing that a step may use up.
+	// allow_failure does not cover the job's timeout.
 	j = newJob(t, "sleep 600")
-	j.task.Steps[0].AllowFailure, j.task.Timeout = true, 3*time.Second // the step has to run by then
+	j.task.Steps[0].AllowFailure, j.task.Timeout = true, 3*time.Second // long enough for the step to start
 	o = j.run(t.Context())
 	if expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "the job took longer"); statuses(o) != "failed" {
 		t.Errorf("steps %s", statuses(o))
@@ -193,7 +193,7 @@ func TestRetry(t *testing.T) {
 	j := newJob(t, "echo try; echo x >> tries; [ $(wc -l < tries) -ge 3 ]", "[ -e once ] || { touch once; sleep 600; }", "exit 9")
 	j.task.Steps[0].Retry = &pipeline.Retry{Max: 5, Backoff: time.Millisecond}
 	j.task.Steps[1].Retry = &pipeline.Retry{Max: 1, When: []pipeline.Class{pipeline.ClassTimeout}}
-	j.task.Steps[1].Timeout = 5 * time.Second // a busy machine takes long to start a shell
+	j.task.Steps[1].Timeout = 5 * time.Second // a busy host is slow to start a shell
 	j.task.Steps[2].Retry = &pipeline.Retry{Max: 1, ExitCodes: []int{8}}
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 9, `step s2: "exit 9" exited with code 9`)
@@ -231,7 +231,7 @@ func TestShells(t *testing.T) {
 }
 
 func TestUsage(t *testing.T) {
-	var own syscall.Rusage // a step's peak is told only where it is above this process's, whatever tests ran before
+	var own syscall.Rusage // a step's peak is reported only if it exceeds this process's
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
 		t.Fatal(err)
 	}
@@ -245,7 +245,7 @@ func TestUsage(t *testing.T) {
 	if o.CPUTime != o.Steps[0].CPUTime+o.Steps[1].CPUTime || o.PeakMemory < o.Steps[0].PeakMemory {
 		t.Errorf("in all %s and %d bytes: %+v", o.CPUTime, o.PeakMemory, o.Steps)
 	}
-	// The reaper, which waits for anybody, tells whose it was.
+	// The reaper waits for any child, and must attribute the usage to the right step.
 	j = newJob(t, "sh -c '"+burn+"'")
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		t.Fatal(err)

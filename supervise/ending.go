@@ -10,19 +10,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What ended a run before its steps had.
+// Context causes for timeouts. withTimeout adds the duration.
 var (
 	errJobTimeout  = errors.New("the job took longer than its timeout")
 	errStepTimeout = errors.New("it took longer than its timeout")
 )
 
-// Prefixes of the messages for a process that failed.
+// Prefixes of the messages for a failed process. describe matches them, also in results from step containers.
 const (
 	exitMessage   = "exit code "
 	signalMessage = "killed by signal "
 )
 
-// ending is how a step, or a job, came to its end.
+// exitResult is the result of a command, a step or a job.
 type exitResult struct {
 	status   fsm.Status
 	cause    fsm.Cause
@@ -30,14 +30,15 @@ type exitResult struct {
 	message  string
 	command  string // the last command that started, not masked; empty if none did
 	usage    usage
-	allowed  bool // it is a failure that the job goes on after
+	allowed  bool // the step failed, but the job continues (allow_failure)
 }
 
 func configError(format string, args ...any) exitResult {
 	return exitResult{status: fsm.Errored, cause: fsm.CauseConfig, message: fmt.Sprintf(format, args...)}
 }
 
-// broken is for what the job can't help. Where its node's disk is full, another may do.
+// internalError returns the result for an error that is not the job's fault. If the node's disk is full, the cause
+// is CauseNodeLost, so that the job is retried on another node.
 func internalError(format string, args ...any) exitResult {
 	res := exitResult{status: fsm.Errored, message: fmt.Sprintf(format, args...)}
 	for _, arg := range args {
@@ -48,7 +49,7 @@ func internalError(format string, args ...any) exitResult {
 	return res
 }
 
-// bounded ends ctx after d, for the reason what. A d of 0 bounds nothing.
+// withTimeout returns a context that ends after d with the given cause. A d of 0 means no timeout.
 func withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	if d <= 0 {
 		return context.WithCancel(ctx)
@@ -56,7 +57,7 @@ func withTimeout(ctx context.Context, d time.Duration, cause error) (context.Con
 	return context.WithTimeoutCause(ctx, d, fmt.Errorf("%w of %s", cause, d))
 }
 
-// stopped says how a job or step ends whose context has.
+// stoppedResult returns the result of a job or step whose context has ended.
 func stoppedResult(ctx context.Context) exitResult {
 	cause := context.Cause(ctx)
 	if errors.Is(cause, errJobTimeout) || errors.Is(cause, errStepTimeout) {
@@ -71,8 +72,8 @@ func stoppedResult(ctx context.Context) exitResult {
 	return exitResult{status: fsm.Canceled, cause: fsm.CauseCanceled, message: "canceled"}
 }
 
-// judge says how a command ended. One that was told to end has not passed, though
-// it may tidy up and exit with 0 as a good process does.
+// commandResult returns the result of a command from its wait status. An interrupted command does not pass, even if
+// it handles the signal and exits with 0.
 func commandResult(ctx context.Context, status syscall.WaitStatus, interrupted bool) exitResult {
 	switch {
 	case !interrupted && status.Exited() && status.ExitStatus() == 0:
@@ -90,7 +91,7 @@ func commandResult(ctx context.Context, status syscall.WaitStatus, interrupted b
 	}
 }
 
-// exitCode follows the shells: 128 and the signal for what was killed.
+// exitCode returns the exit code as shells report it: 128 plus the signal number if the process was killed.
 func exitCode(status syscall.WaitStatus) int {
 	if status.Signaled() {
 		return 128 + int(status.Signal())

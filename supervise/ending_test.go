@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// A job whose node has no room is tried on another one.
+// TestFullDiskCountsAsNodeLost checks that ENOSPC gets the cause that retries the job on another node.
 func TestFullDiskCountsAsNodeLost(t *testing.T) {
 	if got := internalError("%v", fmt.Errorf("append to journal: %w", syscall.ENOSPC)); got.cause != fsm.CauseNodeLost || got.message != "append to journal: no space left on device" {
 		t.Errorf("%+v", got)

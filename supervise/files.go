@@ -2,35 +2,32 @@ package supervise
 
 import "github.com/codepr/narwhal/pipeline"
 
-// Restore is an archive that is unpacked before the first step: into the job's
-// folder, and what was saved with an absolute path to where it was.
+// Restore is an archive that is unpacked before the first step. Relative paths are restored into the workspace, and
+// absolute paths to their original location.
 type Restore struct {
-	Name    string `json:"name"`    // in messages, such as "cache gomod-1" or "artifacts of build"
-	Archive string `json:"archive"` // a file in InDir
-	// Paths are all that it may write to; anywhere in the job's folder where there
-	// are none.
+	Name    string `json:"name"`    // for messages, such as "cache gomod-1" or "artifacts of build"
+	Archive string `json:"archive"` // file name in InDir
+	// Paths restricts where the archive may write. If it is empty, the archive may write anywhere in the workspace.
 	Paths []string `json:"paths,omitempty"`
-	// Optional lets the job go on where it can't be unpacked.
+	// Optional lets the job continue if the archive cannot be unpacked.
 	Optional bool `json:"optional,omitempty"`
 }
 
-// Cache is what is packed for the next builds. That it could not be is said in
-// the log, and fails no job.
+// Cache is a set of paths that is packed for later builds. A failure to pack it is logged and does not fail the job.
 type Cache struct {
-	Name  string   `json:"name"` // in messages
-	Key   string   `json:"key"`  // goes into the journal's record
+	Name  string   `json:"name"` // for messages
+	Key   string   `json:"key"`  // recorded in the journal
 	Paths []string `json:"paths"`
-	File  string   `json:"file"` // in OutDir
+	File  string   `json:"file"` // file name in OutDir
 }
 
-// Artifacts are the files that the job leaves.
+// Artifacts selects the job's output files.
 type Artifacts struct {
-	Paths   []string       `json:"paths,omitempty"`   // globs, from the job's folder
+	Paths   []string       `json:"paths,omitempty"`   // globs, relative to the workspace
 	Exclude []string       `json:"exclude,omitempty"` // globs
-	When    pipeline.RunOn `json:"when,omitempty"`    // of the job's steps
-	File    string         `json:"file,omitempty"`    // in OutDir
-	// JUnit are globs of reports, which are packed into JUnitFile whatever has
-	// become of the steps.
+	When    pipeline.RunOn `json:"when,omitempty"`    // condition on the result of the steps
+	File    string         `json:"file,omitempty"`    // file name in OutDir
+	// JUnit has globs for test reports. They are packed into JUnitFile whether the steps pass or fail.
 	JUnit     []string `json:"junit,omitempty"`
-	JUnitFile string   `json:"junit_file,omitempty"` // in OutDir
+	JUnitFile string   `json:"junit_file,omitempty"` // file name in OutDir
 }

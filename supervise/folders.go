@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// openFolders lets anybody remove what lies in the task's folder, where it says so: that
-// takes no more than to write to the folders. Those that this process may not change are
-// its who made the workspace.
+// makeRemovable lets any user delete the contents of the workspace, if Task.Open is set. Deleting a file needs only
+// write permission on its directory, so only directories are changed. It skips directories that this process may not
+// change: they belong to the user who created the workspace.
 func makeRemovable(t *Task) error {
 	if !t.Open {
 		return nil

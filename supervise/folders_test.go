@@ -11,10 +11,10 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// TestFoldersAreOpened: whoever runs narwhal can remove what a container's root has made,
-// and no link leads out of the workspace.
+// TestWorkspaceIsMadeRemovable checks that with Task.Open, any user can delete files that the container's root
+// created, and that symbolic links out of the workspace are not followed.
 func TestWorkspaceIsMadeRemovable(t *testing.T) {
-	nobodyCredential(t) // it takes root
+	nobodyCredential(t) // this test needs root
 	outside := t.TempDir()
 	for open, want := range map[bool]fs.FileMode{false: 0o555, true: 0o777} {
 		j := newJob(t, "mkdir -p made/by; touch made/by/root; chmod 555 made/by; ln -s "+outside+" made/link")

@@ -12,34 +12,35 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What a job's first process and a satellite tell each other, a frame each: a byte
-// for the kind, four for the length, and so many bytes.
+// Frame kinds of the protocol between the supervisor and a step container. A frame has one byte for the kind, a
+// four-byte big-endian length, and the payload. The first three kinds go to the step container, and the others come
+// from it.
 const (
-	frameRun   = 'r' // to the satellite: an order
-	frameStop  = 's' // a time.Duration, the grace; 0 ends an earlier one
-	frameClose = 'l' // no order comes any more
+	frameRun   = 'r' // a stepRequest
+	frameStop  = 's' // the grace period as a time.Duration; 0 ends an earlier one
+	frameClose = 'l' // no more requests follow
 
-	frameOutput  = 'o' // from it: what the step printed
+	frameOutput  = 'o' // the step's output
 	frameFlush   = 'f' // end the current line
 	framePartial = 'h' // show the unfinished line
 	frameCommand = 'c' // the text of the command that starts now
-	frameLog     = 'n' // narwhal's own words
-	framePid     = 'p' // of what runs
-	frameResult  = 'e' // the report of an order
+	frameLog     = 'n' // a message from narwhal for the job log
+	framePid     = 'p' // the PID of the running command
+	frameResult  = 'e' // a stepResponse
 )
 
-// maxFrame bounds a frame, in bytes: commands and environment are in one.
+// maxFrame is the maximum payload size in bytes. One frame must hold a step's commands and environment.
 const maxFrame = 8 << 20
 
-// order is a try of a step.
+// stepRequest asks a step container to run a step once.
 type stepRequest struct {
-	Task    Task     `json:"task"` // without steps
+	Task    Task     `json:"task"` // Steps is empty
 	Step    Step     `json:"step"`
 	Index   int      `json:"index"`
 	Secrets []string `json:"secrets,omitempty"` // KEY=VALUE
 }
 
-// report is what became of an order.
+// stepResponse is the result of a stepRequest.
 type stepResponse struct {
 	Status    fsm.Status    `json:"status"`
 	Cause     fsm.Cause     `json:"cause,omitempty"`
@@ -48,10 +49,10 @@ type stepResponse struct {
 	Command   string        `json:"command,omitempty"`
 	CPU       time.Duration `json:"cpu"`
 	Peak      int64         `json:"peak"`
-	Container int64         `json:"container"` // what the container has used at most, in bytes
+	Container int64         `json:"container"` // the container's peak memory use in bytes
 }
 
-// wire sends frames. Several may at a time.
+// frameEncoder writes frames. It is safe for concurrent use.
 type frameEncoder struct {
 	mu  sync.Mutex
 	to  io.Writer
@@ -79,13 +80,13 @@ func (w *frameEncoder) sendJSON(kind byte, v any) error {
 	return w.send(kind, payload)
 }
 
-// frames reads what a wire sends.
+// frameDecoder reads the frames that a frameEncoder writes.
 type frameDecoder struct {
 	in  *bufio.Reader
 	buf []byte
 }
 
-// next gives a frame, which stays until the next call.
+// next returns the next frame. The payload is valid until the next call.
 func (f *frameDecoder) next() (kind byte, payload []byte, err error) {
 	var head [5]byte
 	if _, err := io.ReadFull(f.in, head[:]); err != nil {
@@ -103,16 +104,16 @@ func (f *frameDecoder) next() (kind byte, payload []byte, err error) {
 	return head[0], f.buf, err
 }
 
-// wireSink sends what a step prints.
+// frameSink is a sink that sends a step's output as frames.
 type frameSink struct {
 	enc     *frameEncoder
-	midLine bool // the last byte did not end a line
+	midLine bool // the last byte was not a line feed
 }
 
 func (s *frameSink) Write(p []byte) {
 	if len(p) > 0 {
 		s.midLine = p[len(p)-1] != '\n'
-		_ = s.enc.send(frameOutput, p) // nobody is left who would read it
+		_ = s.enc.send(frameOutput, p) // on error, the reader is gone
 	}
 }
 

@@ -2,16 +2,16 @@ package supervise
 
 import "github.com/codepr/narwhal/pipeline"
 
-// graph says which steps may run, and which are left out, as others end.
+// graph tracks the dependencies between steps. As steps finish, it decides which steps start and which are skipped.
 type graph struct {
 	steps  []Step
 	states []stepState
 }
 
-// place is where a step is on its way.
+// stepState is the progress of one step.
 type stepState struct {
 	started, ended bool
-	// broken says that it has failed, and may not, or something that it waited for.
+	// failed is set if the step, or a step that it depends on, failed without allow_failure.
 	failed bool
 }
 
@@ -19,10 +19,9 @@ func newGraph(steps []Step) *graph {
 	return &graph{steps: steps, states: make([]stepState, len(steps))}
 }
 
-// next gives the steps that wait for nothing any more: each one once. Those that
-// are left out count as ended.
+// next returns the steps whose dependencies have all ended, each step only once. Skipped steps count as ended.
 func (g *graph) next() (start, skip []int) {
-	for i := range g.steps { // needs are above, so what is left out frees only what comes later
+	for i := range g.steps { // dependencies come first, so one pass is enough
 		if g.states[i].started || !g.ready(i) {
 			continue
 		}
@@ -38,7 +37,7 @@ func (g *graph) next() (start, skip []int) {
 	return start, skip
 }
 
-// end notes that a step has ended.
+// end records that step i has ended.
 func (g *graph) end(i int, failed bool) {
 	g.states[i].ended = true
 	g.states[i].failed = failed || g.dependencyFailed(i)
@@ -63,8 +62,8 @@ func (g *graph) dependencyFailed(i int) bool {
 	return !g.allDependencies(i, func(p stepState) bool { return !p.failed })
 }
 
-// before reports whether something holds for all that the step waits for. It
-// looks at the nearest first, which is the last to end.
+// allDependencies reports whether holds is true for every dependency of step i. For a sequential step it checks the
+// nearest step first, because that one ends last.
 func (g *graph) allDependencies(i int, holds func(stepState) bool) bool {
 	if !g.steps[i].Parallel {
 		for k := i - 1; k >= 0; k-- {

@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestGraph runs random jobs, and asks of each step what it should have been by
-// looking at all that it waits for, near and far.
+// TestGraph runs random jobs, and compares each decision with a model that uses the step's transitive dependencies.
 func TestGraph(t *testing.T) {
 	ons := []pipeline.RunOn{pipeline.OnSuccess, pipeline.OnSuccess, pipeline.OnFailure, pipeline.Always}
 	for seed := range uint64(2000) {
@@ -71,7 +70,7 @@ func TestGraph(t *testing.T) {
 	}
 }
 
-// far gives all that each step waits for, directly or not.
+// transitiveDependencies returns the direct and indirect dependencies of each step.
 func transitiveDependencies(steps []Step) [][]int {
 	deps := make([][]int, len(steps))
 	for i, s := range steps {

@@ -16,30 +16,29 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// RecordKind tells the journal's records apart.
+// RecordKind is the type of a journal record.
 type RecordKind string
 
-// The kinds.
+// Record kinds.
 const (
-	RecordBegun       RecordKind = "begun"   // a process that had waited for its job was given it
-	RecordStart       RecordKind = "start"   // a step is about to run: from here on it may have
-	RecordProcess     RecordKind = "process" // a step started a session of processes
-	RecordWait        RecordKind = "wait"    // a step waits for a person
-	RecordDecided     RecordKind = "go"      // a person has decided on it
+	RecordBegun       RecordKind = "begun"   // a waiting supervisor received its job (see Await)
+	RecordStart       RecordKind = "start"   // a step is about to start; from now on it may have run
+	RecordProcess     RecordKind = "process" // a step started a process session
+	RecordWait        RecordKind = "wait"    // a step is awaiting approval
+	RecordDecided     RecordKind = "go"      // a step was approved or rejected
 	RecordStep        RecordKind = "step"    // a step ended
-	RecordStop        RecordKind = "stop"    // narwhal asked for the job's end
-	RecordInterrupted RecordKind = "told"    // the supervisor was told to end the job, whoever that did
-	RecordSaved       RecordKind = "saved"   // an archive is whole
-	RecordEnd         RecordKind = "end"     // the job ended; the last one counts
+	RecordStop        RecordKind = "stop"    // narwhal requested a stop
+	RecordInterrupted RecordKind = "told"    // the supervisor received a stop request, from any source
+	RecordSaved       RecordKind = "saved"   // an archive is complete
+	RecordEnd         RecordKind = "end"     // the job ended; the last such record counts
 )
 
-// Record is a line of the journal.
+// Record is one line of the journal.
 type Record struct {
 	Kind RecordKind `json:"kind"`
 	At   time.Time  `json:"at"`
 	Step int        `json:"step,omitempty"`
-	// Pid leads the session; Start and Boot tell it from a later process with the
-	// same number.
+	// Pid is the session leader. Start and Boot distinguish it from a later process with the same PID.
 	Pid     int             `json:"pid,omitempty"`
 	Start   uint64          `json:"start,omitempty"` // clock ticks since boot
 	Boot    string          `json:"boot,omitempty"`
@@ -48,11 +47,11 @@ type Record struct {
 	Saved   *Saved          `json:"saved,omitempty"`
 }
 
-// Journal is appended to, a record a line, by one write each.
+// Journal is an append-only file of JSON records. Each record is one line and is written with one system call.
 type Journal struct{ file *os.File }
 
-// OpenJournal opens the journal at path, and makes it where there is none,
-// writable by all for the same reason as a log.
+// OpenJournal opens the journal at path, and creates it if necessary. Like the job log, it is writable for all
+// users, because the container may run as any user.
 func OpenJournal(path string) (*Journal, error) {
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o666)
 	if err != nil {
@@ -68,17 +67,17 @@ func (j *Journal) Append(r Record) error {
 	if err != nil {
 		return fmt.Errorf("append to journal: %w", err)
 	}
-	// The job may have left half a line, which is not to swallow the record.
+	// The job may have written an incomplete line. The leading line feed keeps this record separate from it.
 	if _, err := j.file.Write(slices.Concat([]byte{'\n'}, line, []byte{'\n'})); err != nil {
 		return fmt.Errorf("append to journal: %w", err)
 	}
 	return nil
 }
 
-// Close closes it.
+// Close closes the journal.
 func (j *Journal) Close() error { return j.file.Close() }
 
-// Note appends one record to the journal at path.
+// AppendRecord appends one record to the journal at path.
 func AppendRecord(path string, r Record) error {
 	j, err := OpenJournal(path)
 	if err != nil {
@@ -87,21 +86,21 @@ func AppendRecord(path string, r Record) error {
 	return errors.Join(j.Append(r), j.Close())
 }
 
-// A job can write to its own journal: what is read is bounded, and what makes no
-// sense is passed over. Of a journal that is longer than maxJournal its first part is
-// read, and the last lastJournal bytes, which have room for the largest end: by then
-// nothing of the job runs.
+// A job can write to its own journal, so the reader limits what it reads and skips invalid records. If a journal is
+// longer than maxJournal, only its beginning and its last journalTail bytes are read. The tail has room for the
+// largest end record, and no process of the job is left to write after that record.
 const (
 	maxJournal  = 16 << 20
 	journalTail = 4 << 20
-	// maxRecords is how many of the first are kept at least, and of the last: twice what
-	// the largest job has.
+	// maxRecords is the minimum number of records that are kept from each end of a journal. It is twice the number
+	// that the largest job writes.
 	maxRecords = 32 << 10
 	maxMessage = 4 << 10
 	maxSteps   = 1000
 )
 
-// ReadJournal gives the records that are there; none where there is no journal.
+// ReadJournal returns the valid records of the journal at path. It returns no records and no error if the file does
+// not exist.
 func ReadJournal(path string) ([]Record, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,7 +129,7 @@ func ReadJournal(path string) ([]Record, error) {
 	return append(buf.first, buf.last...), nil
 }
 
-// someRecords are the first maxRecords of a journal, and the last.
+// recordBuffer keeps the first maxRecords records of a journal, and at least the last maxRecords.
 type recordBuffer struct{ first, last []Record }
 
 func (s *recordBuffer) read(from io.Reader) error {
@@ -138,7 +137,7 @@ func (s *recordBuffer) read(from io.Reader) error {
 	for {
 		line, err := in.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return nil // what has no end was torn by a crash
+			return nil // a last line without a line feed was torn by a crash
 		}
 		if err != nil {
 			return err
@@ -157,8 +156,8 @@ func (s *recordBuffer) read(from io.Reader) error {
 	}
 }
 
-// BoundJournal leaves of a journal that is longer than what is read of it what tells of
-// a job that has ended. It is for when nothing writes to it any more.
+// CompactJournal rewrites an oversized journal with only the records that describe a finished job. It must not be
+// called while anything writes to the journal.
 func CompactJournal(path string) error {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() <= maxJournal {
@@ -183,8 +182,8 @@ func CompactJournal(path string) error {
 	return nil
 }
 
-// lasting are the records that tell what became of a job, of each kind no more than it
-// can have had: the last ones.
+// essentialRecords returns the records that describe a job's result. It drops process records, and keeps the last
+// maxSteps records of every other kind.
 func essentialRecords(records []Record) (kept []Record) {
 	count := make(map[RecordKind]int)
 	for _, r := range slices.Backward(records) {
@@ -197,7 +196,7 @@ func essentialRecords(records []Record) (kept []Record) {
 	return kept
 }
 
-// Outcome gives what the last end record says; ok is false where there is none.
+// Outcome returns the outcome in the last end record. ok is false if there is no end record.
 func Outcome(records []Record) (o fsm.Outcome, ok bool) {
 	for i := len(records) - 1; i >= 0; i-- {
 		if r := records[i]; r.Kind == RecordEnd {
@@ -207,7 +206,7 @@ func Outcome(records []Record) (o fsm.Outcome, ok bool) {
 	return fsm.Outcome{}, false
 }
 
-// Has reports whether a record of the kind is there.
+// Has reports whether records contains a record of the given kind.
 func Has(records []Record, kind RecordKind) bool {
 	for _, r := range records {
 		if r.Kind == kind {
@@ -217,7 +216,7 @@ func Has(records []Record, kind RecordKind) bool {
 	return false
 }
 
-// sound brings a record within bounds, and reports whether it makes sense.
+// sanitize clamps the record's fields to their limits, and reports whether the record is valid.
 func (r *Record) sanitize() bool {
 	switch r.Kind {
 	case RecordBegun, RecordStart, RecordProcess, RecordStop, RecordInterrupted, RecordWait, RecordDecided:
@@ -234,8 +233,7 @@ func (r *Record) sanitize() bool {
 }
 
 func sanitizeOutcome(o *fsm.Outcome) bool {
-	// A job that runs steps brings no jobs, and which blobs are its own is not for
-	// it to say.
+	// A job that runs steps must not add jobs to the build or choose which blobs belong to it.
 	o.Plan, o.Packed, o.Artifacts, o.Tests = nil, nil, nil, nil
 	o.Message = clip(o.Message)
 	o.PeakMemory, o.CPUTime = max(o.PeakMemory, 0), max(o.CPUTime, 0)
@@ -250,9 +248,8 @@ func sanitizeOutcome(o *fsm.Outcome) bool {
 	return validResult(o.Status, o.Cause)
 }
 
-// soundEnd reports whether a job can come to such an end, by its steps or by what the
-// executor says of its containers. Others' words, such as that it was replaced, are
-// not for it to use, and what is no word at all is for nobody.
+// validResult reports whether a job's steps, or the executor, can produce this status and cause. It rejects unknown
+// values, and causes that only the cluster assigns, such as "replaced".
 func validResult(status fsm.Status, cause fsm.Cause) bool {
 	switch status {
 	case fsm.Passed:
@@ -270,7 +267,7 @@ var validCauses = []fsm.Cause{"", fsm.CauseFailure, fsm.CauseTimeout, fsm.CauseO
 func sanitizeStep(s *fsm.StepResult) bool {
 	s.Name, s.Title = clip(s.Name), clip(s.Title)
 	s.PeakMemory, s.CPUTime, s.Tries = max(s.PeakMemory, 0), max(s.CPUTime, 0), max(s.Tries, 0)
-	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // a job of which that is said has no journal
+	noImage := s.Status == fsm.Errored && s.Cause == fsm.CauseImagePull // valid for a step only: a job with this cause has no journal
 	return s.Status == fsm.Skipped && s.Cause == "" || noImage || validResult(s.Status, s.Cause)
 }
 

@@ -11,8 +11,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// TestLongJournal: whatever a job writes into its journal, and how much, its end is read,
-// and what was first.
+// TestLongJournal checks that the first and last records survive, whatever a job writes between them.
 func TestLongJournal(t *testing.T) {
 	for name, junk := range map[string][]byte{
 		"records":      bytes.Repeat([]byte(`{"kind":"process","pid":7,"boot":"`+strings.Repeat("x", 1000)+`"}`+"\n"), 24_000),

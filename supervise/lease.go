@@ -11,25 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// LeaseFile, in a job's folder, holds until when a job may run that must not run
-// twice at a time.
+// LeaseFile is the name of the lease file in a job's directory. It holds the deadline for jobs that must not run
+// twice at the same time.
 const LeaseFile = "lease"
 
-// Lease is a node's right to run such jobs. narwhal writes down how long it holds; the
-// supervisor of each job reads that for itself, where the job can't change it. So a
-// job ends in time though narwhal is killed or frozen, and one that is started again
-// soon enough disturbs nothing.
+// Lease is a node's permission to run jobs that must not run twice at the same time. narwhal writes the expiry time
+// to a file, and each job's supervisor reads it; the job cannot change the file. A job therefore stops in time even
+// if narwhal is killed or frozen, and is not disturbed if narwhal restarts before the lease expires.
 //
-// What is written is a time by the machine's own clock since its start, which goes on
-// while the machine sleeps, and which all of its containers share. It is the same
-// however late it is written or read.
+// The file holds an absolute time on CLOCK_BOOTTIME, so a late write or read does not extend the lease. That clock
+// keeps running while the host is suspended, and all containers on the host share it.
 type Lease struct{ file *os.File }
 
-// OpenLease opens the lease at path as it stands: jobs may be running by it.
+// OpenLease opens the lease file at path. It keeps the current expiry time, because running jobs may depend on it.
 func OpenLease(path string) (*Lease, error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err == nil {
-		err = file.Chmod(0o644) // whatever the umask: the container's user reads it, who is not ours
+		err = file.Chmod(0o644) // override the umask: the container's user must be able to read it
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open lease: %w", err)
@@ -37,20 +35,20 @@ func OpenLease(path string) (*Lease, error) {
 	return &Lease{file}, nil
 }
 
-// Renew has the lease hold until then. It writes in place: a container keeps the file
-// that it was given. No Lease at all is nobody's.
+// Renew sets the lease's expiry time. It writes in place, because a container's bind mount would not see a replaced
+// file. Renew does nothing on a nil Lease.
 func (l *Lease) Renew(until time.Time) error {
 	if l == nil {
 		return nil
 	}
-	now := uptime() // before the other clock is read: a pause in between takes time away and gives none
+	now := uptime() // read first, so that a pause before time.Until can only shorten the lease
 	if _, err := l.file.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(max(now+time.Until(until), 0))), 0); err != nil {
 		return fmt.Errorf("renew lease: %w", err)
 	}
 	return nil
 }
 
-// Close closes it. What it says goes on to hold.
+// Close closes the file. The lease stays valid until it expires.
 func (l *Lease) Close() error {
 	if l == nil {
 		return nil
@@ -58,7 +56,7 @@ func (l *Lease) Close() error {
 	return l.file.Close()
 }
 
-// leaseLeft is for how long the lease at path holds. One that can't be read does not.
+// leaseRemaining returns the time until the lease at path expires. An unreadable lease counts as expired.
 func leaseRemaining(path string) time.Duration {
 	data, err := os.ReadFile(path)
 	if err != nil || len(data) != 8 {
@@ -67,18 +65,18 @@ func leaseRemaining(path string) time.Duration {
 	return time.Duration(binary.BigEndian.Uint64(data)) - uptime()
 }
 
-// uptime is the time since the machine's start.
+// uptime returns the time since the host booted, including time spent suspended.
 func uptime() time.Duration {
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // every kernel has it that runs this program
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // available on every supported kernel
 	return time.Duration(now.Nano())
 }
 
-// leaseLook is how often the lease is looked at, at least: timers stand still while
-// the machine sleeps.
+// leasePollInterval is the longest time between two checks of the lease. One timer is not enough, because timers
+// stop while the host is suspended.
 const leasePollInterval = time.Second
 
-// LeaseEnd returns when the lease at path has run out, or ctx has ended.
+// WaitLeaseExpiry blocks until the lease at path expires or ctx ends. It reports whether the lease expired.
 func WaitLeaseExpiry(ctx context.Context, path string) (expired bool) {
 	for ctx.Err() == nil {
 		left := leaseRemaining(path)
@@ -90,16 +88,15 @@ func WaitLeaseExpiry(ctx context.Context, path string) (expired bool) {
 	return false
 }
 
-// watchLease ends the job when its node's lease has run out. The returned function ends
-// the watch.
+// watchLease stops the job when the node's lease expires. The returned function stops watching.
 func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 	if r.task.Lease == "" {
 		return func() {}
 	}
-	if leaseRemaining(r.task.Lease) <= 0 { // no step is to begin
+	if leaseRemaining(r.task.Lease) <= 0 { // do not let any step start
 		r.stopper.fence(r.task.FenceGrace)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // also of a job that is being stopped
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // keep watching while the job stops
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if !WaitLeaseExpiry(ctx, r.task.Lease) {
@@ -108,7 +105,7 @@ func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 		r.log.Printf("%s", fencedMessage)
 		r.stopper.fence(r.task.FenceGrace)
 		if sleep(ctx, r.task.FenceGrace) && r.host.inContainer() {
-			killOthers() // also what has left the steps' sessions
+			killOthers() // includes processes that left their step's session
 		}
 	})
 	return func() {

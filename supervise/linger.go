@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// untilFile, in InDir, which no job can write to, says until when the container of a job
-// that has failed stays.
+// untilFile holds the time until which a failed job's container is kept. It is in InDir, which the job cannot write
+// to.
 const untilFile = "until"
 
-// Keep has the job's container do nothing but stay, when it is started once more: for
-// people to look around, until then at the latest. dir is the attempt's folder.
+// Keep makes the job's container idle when it is next started, so that users can inspect it until the given time.
+// dir is the attempt's directory.
 func Keep(dir string, until time.Time) error {
 	text, err := until.UTC().MarshalText()
 	if err == nil {
@@ -28,8 +28,8 @@ func Keep(dir string, until time.Time) error {
 	return nil
 }
 
-// Linger is a container's first process in the place of Main and Await, where Keep has
-// said so. It starts nothing and knows no secret; ok is false where there is a job to run.
+// Linger runs as a container's first process instead of Main or Await if Keep was called. It starts no process and
+// has no secrets. ok is false if Keep was not called; the caller then runs the job.
 func Linger(ctx context.Context, dir string) (code int, ok bool) {
 	text, err := os.ReadFile(filepath.Join(dir, InDir, untilFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -39,22 +39,22 @@ func Linger(ctx context.Context, dir string) (code int, ok bool) {
 	if err == nil {
 		err = until.UnmarshalText(text)
 	}
-	if err != nil { // the job must not run once more
+	if err != nil { // still return true: the job must not run again
 		fmt.Fprintln(os.Stderr, "narwhal: stay after the job:", err)
 		return exitInternal, true
 	}
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	var reaping sync.WaitGroup // never waited for: it ends with this process
+	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	reaping.Go(newReaper().reapOrphans)
 	sleep(ctx, time.Until(until))
 	return 0, true
 }
 
-// lingerEvery is how often a process without children looks whether it has been left some.
+// reapPollInterval is how often a process without children checks whether it has inherited orphans.
 const reapPollInterval = time.Second
 
-// linger reaps what was orphaned, where nothing is started that tells of a child.
+// reapOrphans reaps orphaned processes forever. Unlike run it polls, because no call to start signals a new child.
 func (r *reaper) reapOrphans() {
 	for {
 		if _, _, err := wait4(-1); err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestLingerOnlyWhereKept runs a job where nothing was said of keeping it, and never where
-// that can't be read: it would be run twice.
+// TestLingerOnlyAfterKeep checks that the job runs if Keep was not called, and does not run a second time if the
+// file from Keep is corrupt.
 func TestLingerOnlyAfterKeep(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, InDir), 0o755); err != nil {

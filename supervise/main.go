@@ -10,13 +10,12 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// exitBroken is the exit code of a supervisor that could not even keep a journal.
+// exitInternal is the exit code of a supervisor that failed and could not record the failure in the journal.
 const exitInternal = 125
 
-// Main is a container's first process: it runs the task that WriteSpec left in
-// dir, with environ (what the image and the engine gave) below the task's own
-// environment, and returns the exit code: 0 where the job passed. StopSignal cancels. A job
-// with secrets has Await for it.
+// Main runs as a container's first process. It runs the task that WriteSpec wrote to dir and returns the exit code,
+// which is 0 if the job passed. environ is the environment from the image and the engine; the task's environment
+// overrides it. StopSignal cancels the job. A job with secrets uses Await instead.
 func Main(ctx context.Context, dir string, environ []string) int {
 	task, err := readSpec(dir)
 	if err != nil {
@@ -25,7 +24,7 @@ func Main(ctx context.Context, dir string, environ []string) int {
 	}
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	var reaping sync.WaitGroup // never waited for: it ends with this process
+	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	r := newReaper()
 	reaping.Go(r.run)
 	journal := filepath.Join(dir, JournalFile)
@@ -36,7 +35,7 @@ func Main(ctx context.Context, dir string, environ []string) int {
 	return processExitCode(supervise(ctx, task, r, environ, filepath.Join(dir, LogFile), journal))
 }
 
-// prepare hides this process from the steps, and what it alone may know.
+// loadSecrets protects this process's memory from the steps, then reads and erases the legacy secrets file.
 func loadSecrets(dir string) (map[string]string, error) {
 	if err := setNonDumpable(); err != nil {
 		return nil, err

@@ -13,34 +13,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Decision is a person's word on the manual steps of a name.
+// Decision is a user's approval or rejection. It applies to all manual steps with the name in Step.
 type Decision struct {
 	Step    string `json:"step"`
 	Approve bool   `json:"approve"`
 	By      string `json:"by,omitempty"`
-	// Key opens the step's Lock. A job can reach its own control socket, and is not
-	// to approve its own steps.
+	// Key must match the step's Lock for an approval. This keeps a job, which can reach its own control socket, from
+	// approving its own steps.
 	Key string `json:"key,omitempty"`
 }
 
-// Lock is what only key opens.
+// HashKey returns the value of Step.Lock for an approval key.
 func HashKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hex.EncodeToString(sum[:])
 }
 
-// Desk is where decisions are handed in. They may come before the step's turn; the
-// first one on a step counts.
+// Approvals collects decisions on manual steps. A decision may arrive before its step is reached. Only the first
+// decision on a step counts.
 type Approvals struct {
 	mu      sync.Mutex
 	decided []Decision
-	changed chan struct{} // closed with the next decision
+	changed chan struct{} // closed on the next decision
 }
 
-// NewDesk makes one.
+// NewApprovals returns an empty Approvals.
 func NewApprovals() *Approvals { return &Approvals{changed: make(chan struct{})} }
 
-// Decide hands a decision in.
+// Decide records a decision, unless the step already has one.
 func (d *Approvals) Decide(decision Decision) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -52,7 +52,7 @@ func (d *Approvals) Decide(decision Decision) {
 	d.changed = make(chan struct{})
 }
 
-// on gives the decision on a step; what is closed when there may be one otherwise.
+// lookup returns the decision on a step. If there is none, it returns a channel that is closed on the next decision.
 func (d *Approvals) lookup(step string) (decision Decision, ok bool, changed <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +64,7 @@ func (d *Approvals) lookup(step string) (decision Decision, ok bool, changed <-c
 	return Decision{}, false, d.changed
 }
 
-// names are the steps that have been decided on.
+// names returns the names of the steps that have a decision.
 func (d *Approvals) names() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -75,8 +75,7 @@ func (d *Approvals) names() []string {
 	return names
 }
 
-// AskDecide hands a decision to the supervisor behind the socket. Doing so again
-// changes nothing.
+// SendDecision sends a decision to the supervisor that listens on socket. It is idempotent.
 func SendDecision(ctx context.Context, socket string, decision Decision) error {
 	resp, err := sendControl(ctx, socket, controlRequest{Decide: &decision})
 	if err == nil && !slices.Contains(resp.Decided, decision.Step) {
@@ -85,7 +84,7 @@ func SendDecision(ctx context.Context, socket string, decision Decision) error {
 	return err
 }
 
-// decide takes a decision from the control socket, which the job has too.
+// decide handles a decision from the control socket. It checks the key, because the job can reach that socket too.
 func (r *run) decide(decision Decision) {
 	for i := range r.task.Steps {
 		step := &r.task.Steps[i]
@@ -100,8 +99,7 @@ func keyMatches(key, lock string) bool {
 	return lock == "" || subtle.ConstantTimeCompare([]byte(HashKey(key)), []byte(lock)) == 1
 }
 
-// await waits for a person, where the step wants one. Its ending is one of Passed
-// where the step may go on.
+// awaitApproval blocks until a manual step is approved or rejected. The result is Passed if the step may run.
 func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 	step := &r.task.Steps[i]
 	if !step.Manual {
@@ -133,8 +131,7 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 	return exitResult{status: fsm.Passed}
 }
 
-// WaitingSteps are the places of the steps that wait for a person, as the journal
-// tells.
+// WaitingSteps returns the indexes of the steps that are awaiting approval, according to the journal.
 func WaitingSteps(records []Record) []int {
 	var waiting []int
 	for _, r := range records {

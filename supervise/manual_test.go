@@ -15,14 +15,14 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// manualJob has a manual step s1.
+// manualJob returns a job whose step s1 is manual.
 func manualJob(t *testing.T, commands ...string) *job {
 	j := newJob(t, commands...)
 	j.task.Job, j.task.Desk, j.task.Steps[1].Manual = "42.1", supervise.NewApprovals(), true
 	return j
 }
 
-// asked follows the log until the job says that step s1 waits.
+// waitForApprovalPrompt follows the log until step s1 is awaiting approval.
 func (j *job) waitForApprovalPrompt(ctx context.Context) {
 	for line, err := range joblog.Follow(ctx, j.log(), 0, nil) {
 		if err != nil {
@@ -37,7 +37,7 @@ func (j *job) waitForApprovalPrompt(ctx context.Context) {
 
 func TestManualStep(t *testing.T) {
 	j := manualJob(t, "echo test", "echo deploy", "echo after", "echo beside")
-	j.task.Steps[1].Timeout = time.Nanosecond << 34 // its own time does not run while it waits
+	j.task.Steps[1].Timeout = time.Nanosecond << 34 // waiting for approval does not count
 	j.task.Steps[3].Parallel = true
 	done := make(chan fsm.Outcome, 1)
 	go func() { done <- j.run(t.Context()) }()
@@ -111,7 +111,8 @@ func TestManualStepIsCanceledAndTimesOut(t *testing.T) {
 	}
 }
 
-// TestManualStepByControl decides as narwhal does, and as the job itself could try to.
+// TestManualStepOverControlSocket checks that an approval needs a manual step and the right key, which the job does
+// not have.
 func TestManualStepOverControlSocket(t *testing.T) {
 	j := manualJob(t, "echo test", "echo deploy")
 	j.task.Steps[1].Lock = supervise.HashKey("key")

@@ -9,24 +9,23 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// crowd tells whose process was killed for want of memory. The kernel only counts those
-// that were, in all of the container: where something else runs beside a command, which
-// it was has to be told by other signs.
+// oomTracker attributes OOM kills to commands. The kernel only counts the kills in the whole container, so if other
+// processes run at the same time as a command, the victim must be inferred.
 type oomTracker struct {
 	mu         sync.Mutex
 	running    map[*trackedCommand]bool
-	attributed int // kills of which it is known whose they were
+	attributed int // number of kills that were attributed to a command
 }
 
 func newOOMTracker() *oomTracker { return &oomTracker{running: make(map[*trackedCommand]bool)} }
 
-// guest is a command while it runs.
+// trackedCommand is a running command.
 type trackedCommand struct {
-	kills, attributed int  // when it began
-	shared            bool // something else has run meanwhile
+	kills, attributed int  // the counters when the command started
+	shared            bool // other processes ran at the same time
 }
 
-// enter is for a command that begins.
+// trackOOM registers a command that is about to start. It returns nil if the job has no memory limit.
 func (h *execHost) trackOOM() *trackedCommand {
 	if h.task.MemoryLimit == "" {
 		return nil
@@ -44,19 +43,20 @@ func (h *execHost) trackOOM() *trackedCommand {
 	return cmd
 }
 
-// crowded reports whether something of the job runs that an earlier step has left.
+// hasBackgroundProcesses reports whether an earlier step left processes running.
 func (h *execHost) hasBackgroundProcesses() bool {
 	h.mu.Lock()
 	left := slices.ContainsFunc(h.sessions, groupExists)
 	h.mu.Unlock()
-	if left || !h.inContainer() { // a machine always has other processes
+	if left || !h.inContainer() { // outside a container, the process list includes unrelated processes
 		return left
 	}
 	others, err := Processes()
 	return err != nil || len(others) > 0
 }
 
-// leave is for a command that has ended so.
+// attributeOOM unregisters a finished command. If the command failed and an OOM kill happened while it ran, it
+// returns the result with an updated cause or message.
 func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult {
 	if cmd == nil {
 		return res
@@ -71,8 +71,8 @@ func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult 
 	}
 	switch {
 	case !cmd.shared, res.exitCode == 128+int(syscall.SIGKILL), res.usage.peak > h.task.MemoryBytes/2 && h.task.MemoryBytes > 0:
-		// It had nobody beside it, or it was killed itself, or the largest of its
-		// processes was larger than all others together.
+		// The command is the victim if it ran alone, if it died of SIGKILL, or if its largest process used more than
+		// half of the limit.
 		tracker.attributed = min(tracker.attributed+kills-cmd.kills, kills)
 		return oomResult(res, h.task.MemoryLimit, peak)
 	case kills-cmd.kills > tracker.attributed-cmd.attributed:

@@ -18,30 +18,29 @@ const (
 	pipeSize = 256 << 10
 	// flushAfter is how long a step may pause in the middle of a line before that part is shown.
 	flushAfter = 100 * time.Millisecond
-	// lastWords is how long what the steps have left running may hold the output once the job is
-	// over, such as the tee of `exec > >(tee log)`, for which no shell waits.
+	// defaultOutputGrace is how long background processes may keep writing output after the last step. An example is
+	// the tee in `exec > >(tee log)`, which the shell does not wait for.
 	defaultOutputGrace = 200 * time.Millisecond
-	// drainFor is how long what has been killed is given to let go of the output.
+	// drainTimeout is how long killed processes have to close the output pipe.
 	drainTimeout = 300 * time.Millisecond
 )
 
-// buffers are kept between jobs: a short job should not cost a large one.
+// buffers reuses read buffers across jobs, so that a short job does not allocate a large one.
 var buffers = sync.Pool{New: func() any { b := make([]byte, pipeSize); return &b }}
 
-// sink takes what a step prints: its stream of the log, or the way there from
-// another container.
+// sink receives a step's output. It is the step's log stream or, in a step container, the connection to the
+// supervisor.
 type sink interface {
 	Write(p []byte)
-	Pending() bool       // a line has not ended
-	Flush()              // as if it had
+	Pending() bool       // reports whether a line is unfinished
+	Flush()              // end the unfinished line
 	FlushPartial()       // show the unfinished line, but do not end it
 	Command(text string) // echo the command that starts now
 	Close()
 }
 
-// output is the pipe into which a step prints, stdout and stderr alike so that
-// their order is kept. Its read end is never left to wait: a log that is full is
-// drained all the same.
+// output is the pipe that a step writes to. Stdout and stderr share it, which preserves their order. The pipe is
+// always drained, even if the log is full, so the step never blocks on it.
 type output struct {
 	sink   sink
 	read   *os.File
@@ -62,13 +61,13 @@ func openOutput(to sink) (*output, error) {
 		_ = null.Close()
 		return nil, fmt.Errorf("open output: %w", err)
 	}
-	// A larger pipe saves switches; where a user has too many, the usual one does.
+	// A larger pipe saves context switches. If the user's pipe quota is used up, the default size works too.
 	_, _ = unix.FcntlInt(write.Fd(), unix.F_SETPIPE_SZ, pipeSize)
 	return &output{sink: to, read: read, write: write, null: null, buffer: buffers.Get().(*[]byte)}, nil
 }
 
-// files are a step's stdin, stdout and stderr. Fd makes the write end block, as
-// programs expect; the read end is another matter and stays as it is.
+// files returns a step's stdin, stdout and stderr. Fd puts the write end into blocking mode, which programs expect.
+// The read end stays non-blocking.
 func (o *output) files() []uintptr {
 	return []uintptr{o.null.Fd(), o.write.Fd(), o.write.Fd()}
 }
@@ -82,11 +81,10 @@ func (o *output) forward(n int) {
 	o.sink.Write((*o.buffer)[:n])
 }
 
-// interrupt makes copy look at whether it is to return.
+// interrupt wakes up copy, so that it checks its done channel.
 func (o *output) interrupt() { _ = o.read.SetReadDeadline(time.Unix(1, 0)) }
 
-// copy hands output on until nobody holds the pipe any more, or quiet is closed
-// and interrupt called.
+// copy forwards output until all writers have closed the pipe, or until done is closed and interrupt is called.
 func (o *output) copy(done <-chan struct{}) {
 	timed := false
 	for {
@@ -112,7 +110,7 @@ func (o *output) copy(done <-chan struct{}) {
 			timed = false
 			_ = o.read.SetReadDeadline(time.Time{})
 		}
-		// After the deadline was set: an interrupt that it overwrote is seen here.
+		// Check after setting the deadline, which may have overwritten an interrupt.
 		select {
 		case <-done:
 			return
@@ -121,9 +119,8 @@ func (o *output) copy(done <-chan struct{}) {
 	}
 }
 
-// settle takes what a process that has exited left in the pipe. What others go on
-// to print comes later: no more than the pipe holds is taken. It reports whether
-// nobody holds the pipe any more.
+// readBuffered forwards the output that an exited process left in the pipe. It reads at most one pipe's capacity,
+// because background processes may keep writing. It reports whether all writers have closed the pipe.
 func (o *output) readBuffered() (eof bool) {
 	conn, err := o.read.SyscallConn()
 	if err != nil {
@@ -150,8 +147,8 @@ func (o *output) readBuffered() (eof bool) {
 	return eof
 }
 
-// finish gives the pipe up on behalf of the step, which has ended. It reports
-// whether nobody else holds it: then it is closed.
+// finish closes the write end after the step has ended. If no background process holds the pipe, it closes the
+// output and returns true.
 func (o *output) finish() bool {
 	_ = o.write.Close()
 	o.write = nil
@@ -162,8 +159,7 @@ func (o *output) finish() bool {
 	return true
 }
 
-// drain takes what is left until a time. It reports whether nobody holds the
-// output any more.
+// drain forwards output until the deadline. It reports whether all writers have closed the pipe.
 func (o *output) drain(until time.Time) bool {
 	_ = o.read.SetReadDeadline(until)
 	for {

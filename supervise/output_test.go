@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// TestEndlessOutput prints a gigabyte, in lines and without any, here and from a
-// satellite.
+// TestHugeOutput checks that memory use and log size stay bounded for gigabytes of output: with and without line
+// breaks, and from a step container.
 func TestHugeOutput(t *testing.T) {
 	j := newJob(t, "yes 0123456789012345678901234567890123456789 | head -c 1000000000", "head -c 1000000000 /dev/zero", "head -c 300000000 /dev/zero", "echo later")
 	child := j.startStepContainer()
@@ -36,7 +36,7 @@ func TestHugeOutput(t *testing.T) {
 	expectCleanExit(t, child)
 }
 
-// TestOutputWithoutLines checks that what has no line ends is cut, not gathered.
+// TestOutputWithoutLineBreaks checks that a very long line is split instead of buffered, and is still masked.
 func TestOutputWithoutLineBreaks(t *testing.T) {
 	j := newJob(t, "head -c 3000000 /dev/zero | tr '\\0' x", "head -c 3000000 /dev/zero | tr '\\0' y")
 	j.task.Steps[1].Parallel = true

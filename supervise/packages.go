@@ -9,19 +9,19 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// installer is a way to install packages. The names follow as arguments.
+// installer describes a package manager. The package names are appended to its install arguments.
 type installer struct {
 	name    string
-	refresh []string // run once a job before the first install; nil for none
+	refresh []string // runs once per job, before the first install; may be nil
 	install []string
 }
 
-// installers in the order in which they are looked for. dnf goes before the
-// others of its family, which may be names for it.
+// installers lists the package managers in order of preference. dnf comes before microdnf and yum, which may be
+// aliases for it.
 var installers = []installer{
 	{name: "apk", install: []string{"add", "--no-cache"}},
 	{name: "apt-get", refresh: []string{"-q", "update"}, install: []string{"-q", "install", "-y", "--no-install-recommends"}},
-	// Without the files' capabilities: a container may not set them, and rpm would fail.
+	// Skip file capabilities: a container may not set them, and rpm would fail.
 	{name: "dnf", install: []string{"install", "-y", "--setopt=tsflags=nocaps"}},
 	{name: "microdnf", install: []string{"install", "-y"}},
 	{name: "yum", install: []string{"install", "-y"}},
@@ -29,9 +29,8 @@ var installers = []installer{
 	{name: "pacman", install: []string{"-Sy", "--noconfirm", "--needed"}},
 }
 
-// install sees to a step's dependencies. Those that are there as commands are
-// not installed again: that keeps a step fast, and running without a network, in
-// an image that was made for it. Unless ok, the step ends as end says.
+// install installs a step's dependencies. It skips those that are already commands in PATH, so a step is fast and
+// needs no network in an image that has them. If ok is false, the step ends with res.
 func (h *execHost) install(ctx context.Context, i int, step *Step, env []string, out *output) (used usage, res exitResult, ok bool) {
 	for _, name := range step.Dependencies {
 		if !pipeline.IsPackage(name) {
@@ -57,7 +56,7 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 		h.task.where(), names), false
 }
 
-// missing are the dependencies that are no command.
+// missingCommands returns the names that are not commands in the PATH of env.
 func missingCommands(names, env []string) (list []string) {
 	for _, name := range names {
 		if lookPath(name, env) == "" {

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// parent starts processes and learns of their end.
+// launcher starts processes and waits for them.
 type launcher interface {
-	// start runs argv[0], a path. wait must be called once.
+	// start runs the program at the path argv[0]. The caller must call wait exactly once.
 	start(argv []string, attr *syscall.ProcAttr) (pid int, wait func() processExit, err error)
 }
 
-// exit is what the kernel tells of a process that has ended.
+// processExit is the wait status and resource usage of an exited process.
 type processExit struct {
 	status syscall.WaitStatus
-	usage  usage // with that of those that it waited for
+	usage  usage // includes the children that it waited for
 }
 
-// peakSlack is by how much the kernel's figures of the same memory differ, in bytes.
+// peakSlack is the tolerance, in bytes, between two kernel figures for the same memory.
 const peakSlack = 1 << 20
 
-// above leaves out a peak that may be this process's: the kernel starts what is
-// executed with the peak of who forked it, which here is floor.
+// dropInheritedPeak clears a peak that may be this process's own. On exec, the kernel initializes a child's peak
+// memory with its parent's, which is floor.
 func (e processExit) dropInheritedPeak(floor int64) processExit {
 	if e.usage.peak <= floor+peakSlack {
 		e.usage.peak = 0
@@ -31,8 +31,8 @@ func (e processExit) dropInheritedPeak(floor int64) processExit {
 	return e
 }
 
-// direct waits for each process by its number: for a process that has other
-// children, which are nobody's business here.
+// directLauncher waits for each process by PID. It is used inside narwhal's own process, whose other children must
+// not be reaped.
 type directLauncher struct{}
 
 func (directLauncher) start(argv []string, attr *syscall.ProcAttr) (int, func() processExit, error) {
@@ -51,12 +51,12 @@ func (directLauncher) start(argv []string, attr *syscall.ProcAttr) (int, func() 
 	}, nil
 }
 
-// reaper waits for any process, as the first process of a container must: what
-// was orphaned becomes its child.
+// reaper is a launcher that waits for any child. A container's first process must do that, because it inherits all
+// orphans.
 type reaper struct {
-	mu       sync.Mutex // held from a fork until its number is in waiting
+	mu       sync.Mutex // held from the fork until the PID is in waiting
 	waiting  map[int]chan processExit
-	newChild chan struct{} // there is a child again
+	newChild chan struct{} // signaled when a child is started
 }
 
 func newReaper() *reaper {
@@ -80,14 +80,14 @@ func (r *reaper) start(argv []string, attr *syscall.ProcAttr) (int, func() proce
 	return pid, func() processExit { return (<-ended).dropInheritedPeak(floor) }, nil
 }
 
-// run reaps for as long as this process lives.
+// run reaps children until this process exits.
 func (r *reaper) run() {
 	for {
 		pid, res, err := wait4(-1)
 		if errors.Is(err, syscall.EINTR) {
 			continue
 		}
-		if err != nil { // no child is left, so nothing can be orphaned either
+		if err != nil { // there are no children, so no orphans can appear
 			<-r.newChild
 			continue
 		}
@@ -101,13 +101,13 @@ func (r *reaper) run() {
 	}
 }
 
-// await waits for one process, or any.
+// wait4 waits for the process with the PID target, or for any child if target is -1.
 func wait4(target int) (pid int, res processExit, err error) {
 	var ru syscall.Rusage
 	pid, err = syscall.Wait4(target, &res.status, 0, &ru)
 	res.usage = usage{
 		cpu:  time.Duration(ru.Utime.Nano() + ru.Stime.Nano()),
-		peak: ru.Maxrss << 10, // in KiB
+		peak: ru.Maxrss << 10, // Maxrss is in KiB
 	}
 	return pid, res, err
 }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// lookPath finds a command in the PATH of env. It is empty where there is none.
+// lookPath returns the path of a command in the PATH of env, or "" if it is not found.
 func lookPath(name string, env []string) string {
 	if strings.Contains(name, "/") {
 		if executable(name) {
@@ -38,7 +38,7 @@ func lookupEnv(env []string, key string) string {
 	return ""
 }
 
-// overlay puts layers of KEY=VALUE on each other: one entry a key, the last one.
+// mergeEnv merges lists of KEY=VALUE entries. The last value of each key wins.
 func mergeEnv(layers ...[]string) []string {
 	at := make(map[string]int)
 	var env []string
@@ -59,12 +59,12 @@ func mergeEnv(layers ...[]string) []string {
 	return env
 }
 
-// yieldTo makes a process give way to this one: it gets the processor later and
-// is killed earlier when memory is short. What isn't allowed is left.
+// lowerPriority gives a process a lower CPU priority than this one, and makes it a preferred target of the OOM
+// killer. Changes that are not permitted are skipped.
 func lowerPriority(pid, nice, oomScore int) {
 	if nice != 0 {
 		if own, err := syscall.Getpriority(syscall.PRIO_PROCESS, 0); err == nil {
-			own = 20 - own // the kernel's answer is turned over to be never negative
+			own = 20 - own // the system call returns 20 minus the nice value
 			_ = syscall.Setpriority(syscall.PRIO_PROCESS, pid, min(own+nice, 19))
 		}
 	}

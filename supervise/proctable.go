@@ -12,15 +12,14 @@ import (
 	"time"
 )
 
-// Proc is a process of this machine.
+// Proc is a process on this host.
 type Proc struct {
 	Pid, Group, Session int
 	Start               uint64 // clock ticks since boot
 	zombie              bool
 }
 
-// Processes lists what runs on this machine, but for kernel threads, zombies and
-// this process itself.
+// Processes lists the host's processes, except kernel threads, zombies and this process.
 func Processes() ([]Proc, error) {
 	names, err := readNames("/proc")
 	if err != nil {
@@ -49,13 +48,13 @@ func readNames(dir string) ([]string, error) {
 	return f.Readdirnames(-1)
 }
 
-// stat reads /proc/PID/stat. ok is false where there is no such process.
+// readProc reads /proc/PID/stat. ok is false if the process does not exist.
 func readProc(pid int) (p Proc, ok bool) {
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return p, false
 	}
-	// The name stands in parentheses and may hold anything, parentheses too.
+	// The command name is in parentheses and may contain any character, including parentheses.
 	fields := strings.Fields(string(data[bytes.LastIndexByte(data, ')')+1:]))
 	if len(fields) < 20 {
 		return p, false
@@ -67,8 +66,7 @@ func readProc(pid int) (p Proc, ok bool) {
 	return p, err1 == nil && err2 == nil && err3 == nil
 }
 
-// Environ is the environment with which the process was executed; nil where it
-// can't be read.
+// Environ returns the environment that the process was started with, or nil if it cannot be read.
 func (p Proc) Environ() []string {
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(p.Pid) + "/environ")
 	if err != nil || len(data) == 0 {
@@ -77,15 +75,15 @@ func (p Proc) Environ() []string {
 	return strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
 }
 
-// Kill ends the process at once, unless its number is another's by now.
+// Kill sends SIGKILL to the process, unless its PID has been reused.
 func (p Proc) Kill() {
 	if now, ok := readProc(p.Pid); ok && now.Start == p.Start {
 		_ = syscall.Kill(p.Pid, syscall.SIGKILL)
 	}
 }
 
-// KillAll kills every process that match picks, and what those fork while it
-// goes on. It gives how many it killed.
+// KillAll kills every process that match selects. It rescans to catch processes that fork in the meantime, and
+// returns the number killed.
 func KillAll(match func(Proc) bool) (killed int, err error) {
 	seen := make(map[Proc]bool)
 	for range 10 {
@@ -107,7 +105,7 @@ func KillAll(match func(Proc) bool) (killed int, err error) {
 	return len(seen), nil
 }
 
-// Marked matches the processes whose environment holds every one of marks.
+// MatchEnv matches the processes whose environment contains all entries of marks.
 func MatchEnv(marks []string) func(Proc) bool {
 	return func(p Proc) bool {
 		environ := p.Environ()
@@ -120,8 +118,8 @@ func MatchEnv(marks []string) func(Proc) bool {
 	}
 }
 
-// Recorded matches the processes of the sessions that a journal names, if the
-// machine has not been restarted since.
+// MatchSessions matches the processes in the sessions that the journal records name. It ignores records from before
+// the last reboot.
 func MatchSessions(records []Record) func(Proc) bool {
 	sessions := make(map[int]uint64)
 	for _, r := range records {
@@ -134,14 +132,14 @@ func MatchSessions(records []Record) func(Proc) bool {
 		if !ok || p.Start < start {
 			return false
 		}
-		// A session keeps its number from being given out again, so a leader that
-		// is there must be the recorded one, or all of the session has ended.
+		// A PID is not reused while a session with that ID exists. If the leader's PID belongs to a different
+		// process, the recorded session has ended.
 		leader, alive := readProc(p.Session)
 		return !alive || leader.Start == start
 	}
 }
 
-// Boot names the time since the machine was started; it is empty where that can't be told.
+// BootID returns the kernel's identifier for the current boot, or "" if it is not available.
 func BootID() string { return bootID() }
 
 var bootID = sync.OnceValue(func() string {
@@ -152,8 +150,8 @@ var bootID = sync.OnceValue(func() string {
 	return strings.TrimSpace(string(data))
 })
 
-// killOthers kills all that runs in the container whose first process this is, and
-// returns when nothing does, or soon: there may be some that it may not kill.
+// killOthers kills all other processes in the container. This process must be the container's first. It returns when
+// none is left, or after drainTimeout, because it may not have permission to kill them all.
 func killOthers() {
 	for until := time.Now().Add(drainTimeout); time.Now().Before(until); time.Sleep(time.Millisecond) {
 		if err := syscall.Kill(-1, syscall.SIGKILL); err != nil {

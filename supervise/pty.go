@@ -8,8 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openPTY makes a terminal of the kernel's: what is written to person is typed in, and
-// what is read from it would be seen. Programs get the other end.
+// openPTY opens a pseudo-terminal. Programs get the slave. Writes to the master are their keyboard input, and reads
+// from it return their output.
+//
+// The master supports read deadlines, which execSession.wait depends on. github.com/creack/pty is not used for that
+// reason: it calls File.Fd, which puts the master into blocking mode.
 func openPTY() (master, slave *os.File, err error) {
 	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -33,7 +36,8 @@ func openPTY() (master, slave *os.File, err error) {
 	return master, slave, nil
 }
 
-// control works on a file's descriptor, which stays one that can be given up reading from.
+// withFD calls do with the file's descriptor. Unlike File.Fd, it leaves the file in non-blocking mode, so deadlines
+// keep working.
 func withFD(f *os.File, do func(fd int) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// classes are the failure classes of what a step can end by.
+// failureClasses maps a step's failure cause to the class that "retry.when" names.
 var failureClasses = map[fsm.Cause]pipeline.Class{
 	fsm.CauseFailure: pipeline.ClassFailure,
 	fsm.CauseTimeout: pipeline.ClassTimeout,
 	fsm.CauseOOM:     pipeline.ClassOOM,
 }
 
-// again reports whether a step that has been tried so often is tried once more.
+// shouldRetry reports whether a step is retried after the given number of tries.
 func shouldRetry(r *pipeline.Retry, res exitResult, tries int) bool {
 	class, known := failureClasses[res.cause]
 	switch {
@@ -29,10 +29,10 @@ func shouldRetry(r *pipeline.Retry, res exitResult, tries int) bool {
 	}
 }
 
-// maxBackoff is where a pause stops to double: a file can't ask for more.
+// maxBackoff caps the doubling retry delay. A pipeline cannot configure a longer one.
 const maxBackoff = 24 * time.Hour
 
-// backoff is the pause after so many tries, from 1.
+// retryDelay returns the delay after the given number of tries, which starts at 1.
 func retryDelay(r *pipeline.Retry, tries int) time.Duration {
 	delay := r.Backoff
 	for n := 1; n < tries && delay < maxBackoff; n++ {

@@ -15,10 +15,10 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// run is one job on its way.
+// run is the state of one running job.
 type run struct {
 	task    *Task
-	dir     string // the attempt's folder
+	dir     string // the attempt's directory
 	log     *joblog.Writer
 	journal *Journal
 	mask    *mask.Set
@@ -31,26 +31,24 @@ type run struct {
 	stepContainers *stepContainers
 	ownership      *ownership // nil unless Task.Chown is set
 
-	stepsDone  chan struct{} // closed when no step will print any more
+	stepsDone  chan struct{} // closed when all steps have ended
 	background sync.WaitGroup
 
 	mu          sync.Mutex
 	results     []fsm.StepResult    // by step
 	running     map[int]RunningStep // by step
-	openOutputs []*output           // of steps that have ended, whose pipes others hold
+	openOutputs []*output           // outputs of finished steps that background processes still hold
 }
 
-// Run runs the task's steps, each when those that it waits for have ended. What
-// they print goes to the log at logPath, what happens to the journal at
-// journalPath, and archives are in the folders beside it. When ctx ends, what runs
-// is stopped and the outcome is Canceled. The error is about log and journal
-// alone: a job that could not be run is an outcome.
+// Run runs the task's steps, each after its dependencies have ended. It writes their output to the log at logPath
+// and its progress to the journal at journalPath. Archives are in InDir and OutDir, next to the journal. If ctx
+// ends, running steps are stopped and the outcome is Canceled. Run returns an error only if the log or the journal
+// fails; a job that cannot run is reported in the outcome.
 func Run(ctx context.Context, task Task, logPath, journalPath string) (fsm.Outcome, error) {
 	return supervise(ctx, task, directLauncher{}, nil, logPath, journalPath)
 }
 
-// supervise is Run with a way to have children, and an environment below the
-// task's own.
+// supervise implements Run with the given launcher. The task's environment overrides baseEnv.
 func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, logPath, journalPath string) (o fsm.Outcome, err error) {
 	journal, err := OpenJournal(journalPath)
 	if err != nil {
@@ -74,7 +72,7 @@ func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, log
 	stopWatching := r.watchLease(ctx)
 	res := r.runJob(r.recordInterrupt(ctx))
 	if r.host.inContainer() {
-		killOthers() // who still runs could write to the journal after its end
+		killOthers() // a surviving process could write to the journal after the end record
 		if err := makeRemovable(&task); err != nil {
 			log.Printf("not all that the job leaves can be removed: %v", err)
 		}
@@ -88,12 +86,12 @@ func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, log
 	return o, journal.Append(Record{Kind: RecordEnd, Outcome: &o})
 }
 
-// noting has the journal tell when ctx is ended, by whoever that is.
+// recordInterrupt appends a RecordInterrupted to the journal if ctx ends before the steps do.
 func (r *run) recordInterrupt(ctx context.Context) context.Context {
 	r.background.Go(func() {
 		select {
 		case <-ctx.Done():
-			_ = r.journal.Append(Record{Kind: RecordInterrupted}) // for whom it matters, the end says no less
+			_ = r.journal.Append(Record{Kind: RecordInterrupted}) // best effort: the end record also shows the cancellation
 		case <-r.stepsDone:
 		}
 	})
@@ -128,9 +126,9 @@ func (r *run) outcome(res exitResult) fsm.Outcome {
 	return o
 }
 
-// whole runs the job with all that is around its steps.
+// runJob runs the whole job: setup, steps, cleanup and archives.
 func (r *run) runJob(ctx context.Context) exitResult {
-	for i := range r.task.Steps { // what isn't reached is left out
+	for i := range r.task.Steps { // steps that are never reached count as skipped
 		r.results[i] = r.newResult(i)
 	}
 	r.stepContainers = newStepContainers(r)
@@ -145,7 +143,7 @@ func (r *run) runJob(ctx context.Context) exitResult {
 	return r.save(ctx, res)
 }
 
-// bounded is what the job's timeout bounds.
+// runWithTimeout runs the part of the job that Task.Timeout limits: setup and steps.
 func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
 		return internalError("the working directory %s is not there", r.task.Dir)
@@ -166,7 +164,7 @@ func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	return r.withDiskLimit(ctx, r.runSteps)
 }
 
-// steps runs the steps. The job ends as the first one did that failed and may not.
+// runSteps runs the steps. The job's result is that of the first step that fails without allow_failure.
 func (r *run) runSteps(ctx context.Context) exitResult {
 	type ended struct {
 		runStep int
@@ -212,7 +210,7 @@ func (r *run) runSteps(ctx context.Context) exitResult {
 	return jobResult
 }
 
-// linger takes what is printed into a pipe whose step has ended.
+// copyInBackground keeps reading the output pipe of a finished step, which background processes still hold.
 func (r *run) copyInBackground(o *output) {
 	r.mu.Lock()
 	r.openOutputs = append(r.openOutputs, o)
@@ -220,8 +218,8 @@ func (r *run) copyInBackground(o *output) {
 	r.background.Go(func() { o.copy(r.stepsDone) })
 }
 
-// clean kills what the steps left behind, once it has had its last words. A step may leave a
-// server running for the next one, so this comes when the job has ended.
+// cleanUp kills the steps' background processes, after a short time for their last output. It runs only at the end
+// of the job, because a step may start a server for later steps.
 func (r *run) cleanUp(ctx context.Context) {
 	r.stepContainers.disconnect()
 	close(r.stepsDone)
@@ -235,7 +233,8 @@ func (r *run) cleanUp(ctx context.Context) {
 	r.host.killSessions()
 	closed := r.drain(drainTimeout)
 	if len(r.task.Marks) > 0 && !r.host.inContainer() {
-		// Also those that hold no output: nothing else tells of them.
+		// Search by environment even if all pipes are closed: a process may have left its session and redirected its
+		// output.
 		n, err := KillAll(MatchEnv(r.task.Marks))
 		if !closed && (err != nil || n > 0) {
 			r.log.Printf("killed %d processes that the steps left behind", n)
@@ -250,7 +249,7 @@ func (r *run) cleanUp(ctx context.Context) {
 	r.openOutputs = nil
 }
 
-// drain reports whether nobody holds a step's output any more.
+// drain reads the open outputs for at most timeout. It reports whether all writers have closed them.
 func (r *run) drain(timeout time.Duration) bool {
 	until, closed := time.Now().Add(timeout), true
 	for _, o := range r.openOutputs {

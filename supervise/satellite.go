@@ -12,14 +12,13 @@ import (
 	"time"
 )
 
-// satelliteSocket is the name of a satellite's socket in the SocketDir.
+// stepContainerSocket returns the name of a step container's socket in SocketDir.
 func stepContainerSocket(name string) string { return name + ".sock" }
 
-// Satellite is the first process of a container in which some of a job's steps
-// run: it takes orders from the job's own first process at the socket NAME.sock in
-// the SocketsDir of dir, which all of the job's containers share. environ is what
-// the image and the engine gave. It returns the exit code when all who came have
-// left, or on StopSignal.
+// StepContainer runs as the first process of a step container, which runs the steps that have their own image. It
+// serves requests from the job's supervisor on NAME.sock in the SocketsDir of dir, which all of the job's containers
+// share. environ is the environment from the image and the engine. It returns the exit code when the last connection
+// has closed, or on StopSignal.
 func StepContainer(ctx context.Context, name, dir string, environ []string) int {
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
@@ -38,7 +37,7 @@ func serveStepContainer(ctx context.Context, name, dir string, environ []string)
 	if err != nil {
 		return err
 	}
-	var reaping sync.WaitGroup // never waited for: it ends with this process
+	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	r := newReaper()
 	reaping.Go(r.run)
 	a := &stepAgent{launcher: r, environ: environ, installLock: newInstallLock(), oom: newOOMTracker(), idle: make(chan struct{})}
@@ -66,7 +65,7 @@ func serveStepContainer(ctx context.Context, name, dir string, environ []string)
 	return nil
 }
 
-// outpost is a satellite at work.
+// stepAgent is the server in a step container.
 type stepAgent struct {
 	launcher    launcher
 	environ     []string
@@ -74,8 +73,8 @@ type stepAgent struct {
 	oom         *oomTracker
 
 	mu    sync.Mutex
-	conns int           // who is here
-	idle  chan struct{} // closed when the last one has left
+	conns int           // number of open connections
+	idle  chan struct{} // closed when the last connection closes
 }
 
 func (a *stepAgent) addConn() {
@@ -96,18 +95,18 @@ func (a *stepAgent) removeConn() {
 	}
 }
 
-// visit is a connection, which belongs to one step.
+// stepConn is a connection from the supervisor. Each step has its own.
 type stepConn struct {
 	enc          *frameEncoder
-	requests     chan activeRequest // closed when no more come
-	disconnected chan struct{}      // closed when the other side is gone
-	done         chan struct{}      // closed when no order is taken any more
+	requests     chan activeRequest // closed after the last request
+	disconnected chan struct{}      // closed when the supervisor disconnects
+	done         chan struct{}      // closed when serve stops receiving requests
 
 	mu      sync.Mutex
-	current *activeRequest // the last order
+	current *activeRequest // the latest request
 }
 
-// given is an order with what ends it.
+// activeRequest is a request together with the means to cancel it.
 type activeRequest struct {
 	stepRequest
 	ctx    context.Context
@@ -116,8 +115,8 @@ type activeRequest struct {
 	once   *sync.Once
 }
 
-// serve runs what the connection orders, one after the other. When it ends, all
-// that it started does.
+// serve runs the connection's requests one at a time. When the connection ends, it kills the processes that they
+// started.
 func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	c := &stepConn{enc: &frameEncoder{to: conn}, requests: make(chan activeRequest, 1), disconnected: make(chan struct{}), done: make(chan struct{})}
@@ -126,7 +125,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer listening.Wait()
 	defer func() { _ = conn.Close() }()
 	defer close(c.done)
-	// Who waits for orders hears of the satellite's end by a read that ends.
+	// Unblock readRequests when the container is stopped.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
 	out, err := openOutput(&frameSink{enc: c.enc})
 	if err != nil {
@@ -146,7 +145,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 			break
 		}
 	}
-	// What it left running may serve other steps, until the job has ended.
+	// Background processes may serve later steps, so they run until the job ends.
 	closed := out.finish()
 	if !closed {
 		c.copyUntilDisconnect(ctx, out)
@@ -167,7 +166,7 @@ func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// copyOn goes on with what others print until the other side is gone.
+// copyUntilDisconnect forwards the output of background processes until the supervisor disconnects.
 func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 	var interrupting sync.WaitGroup
 	copied, done := make(chan struct{}), make(chan struct{})
@@ -194,7 +193,7 @@ func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	}
 }
 
-// listen takes what the other side tells until it is gone.
+// readRequests handles frames from the supervisor until it disconnects.
 func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
 	in := frameDecoder{in: bufio.NewReader(conn)}
 	defer close(c.disconnected)
@@ -207,7 +206,7 @@ func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
 	}
 	defer closeRequests()
 	defer func() {
-		if ctx.Err() == nil { // nobody waits for a step whose job has ended
+		if ctx.Err() == nil { // the supervisor is gone, so kill the step without a grace period
 			c.stop(0)
 		}
 	}()
@@ -243,7 +242,7 @@ func (c *stepConn) readRequests(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// stop ends the order that is being run.
+// stop cancels the current request.
 func (c *stepConn) stop(grace time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

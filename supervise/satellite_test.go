@@ -20,8 +20,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// withSatellite gives the job a folder of sockets, and a process that is the
-// satellite sat, as long a path as the folder may have.
+// startStepContainer starts a process that acts as the step container "sat". The socket directory's path is
+// deliberately longer than a socket address allows.
 func (j *job) startStepContainer() *exec.Cmd {
 	j.t.Helper()
 	dir := filepath.Join(j.dir, strings.Repeat("long", 40))
@@ -42,7 +42,7 @@ func (j *job) startStepContainer() *exec.Cmd {
 	return child
 }
 
-// ends waits for the satellite to end by itself.
+// expectCleanExit waits for the step container to exit by itself, without an error.
 func expectCleanExit(t *testing.T, child *exec.Cmd) {
 	t.Helper()
 	waitGone(t, child.Process.Pid)
@@ -102,7 +102,7 @@ func TestStepContainerStop(t *testing.T) {
 			now := make(chan struct{})
 			switch name {
 			case "step":
-				j.task.Steps[0].Timeout = 5 * time.Second // it has to run by then, on a busy machine too
+				j.task.Steps[0].Timeout = 5 * time.Second // long enough for the step to start on a busy host
 			case "job":
 				j.task.Timeout = 5 * time.Second
 			default:
@@ -152,11 +152,11 @@ func TestStepContainerKillsBackgroundProcesses(t *testing.T) {
 	}
 }
 
-// brief is a step that runWithout ends.
+// sleepingStep is the command that runAndKillContainer expects.
 const sleepingStep = "echo $$ > shell; echo $PPID; sleep 600"
 
-// runWithout runs the job, whose step is brief, and has the satellite die under it with
-// all that runs there, as a container does.
+// runAndKillContainer runs a job whose first step is sleepingStep. During that step it kills the step container and
+// its processes, as the death of a real container would.
 func (j *job) runAndKillContainer(child *exec.Cmd) fsm.Outcome {
 	var dying sync.WaitGroup
 	dying.Go(func() {
@@ -214,7 +214,7 @@ func TestStepContainerNeverStarts(t *testing.T) {
 	}
 }
 
-// TestHostileSatellite answers as a job could that has put itself in its place.
+// TestInvalidStepContainerResponse checks that malformed or forged frames make the step end in an error.
 func TestInvalidStepContainerResponse(t *testing.T) {
 	for name, resp := range map[string]string{
 		"nothing":    "",

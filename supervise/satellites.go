@@ -16,30 +16,29 @@ import (
 )
 
 const (
-	// satelliteWait is how long the satellites are given to come up: their
-	// containers are started before the job is told to begin.
+	// stepContainerTimeout is how long step containers have to start listening. They are started before the
+	// supervisor begins the job.
 	stepContainerTimeout = time.Minute
-	// satelliteSlack is how much longer than a grace an answer may take.
+	// stopResponseSlack is how long the response to a stop request may take beyond the grace period.
 	stopResponseSlack = 5 * time.Second
 )
 
-// satellites are the rooms of the steps that run in other containers. Each has
-// its connection before any step runs: by then nothing can have put itself in the
-// place of a satellite's socket.
+// stepContainers holds the runners of the steps that run in other containers. All connections are made before the
+// first step starts, so no step can have replaced a step container's socket.
 type stepContainers struct {
 	r       *run
 	timeout time.Duration
-	runners map[int]*remoteStepRunner // by step
+	runners map[int]*remoteStepRunner // by step index
 
 	mu    sync.Mutex
-	peaks map[string]int64 // bytes, by satellite
+	peaks map[string]int64 // peak memory in bytes, by container name
 }
 
 func newStepContainers(r *run) *stepContainers {
 	return &stepContainers{r: r, timeout: stepContainerTimeout, runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64)}
 }
 
-// connect reaches the satellites of all steps.
+// connect opens one connection for each step that runs in a step container.
 func (s *stepContainers) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -83,8 +82,8 @@ func (s *stepContainers) runner(i int) (stepRunner, error) {
 	return nil, errors.New("its container was never reached")
 }
 
-// hangUp ends the connections: what the steps left running ends with them. The
-// other sides get a moment to send what was printed until then.
+// disconnect closes the write side of all connections, which makes the step containers kill their background
+// processes. They get a moment to send the remaining output.
 func (s *stepContainers) disconnect() {
 	for _, d := range s.runners {
 		_ = d.conn.SetReadDeadline(time.Now().Add(2 * drainTimeout))
@@ -94,7 +93,7 @@ func (s *stepContainers) disconnect() {
 	}
 }
 
-// peak is what all of them together have used at most, in bytes.
+// peak returns the sum of the step containers' peak memory use, in bytes.
 func (s *stepContainers) peak() (sum int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +103,7 @@ func (s *stepContainers) peak() (sum int64) {
 	return sum
 }
 
-// distant is the room of a step that runs in a satellite.
+// remoteStepRunner runs a step in a step container.
 type remoteStepRunner struct {
 	s            *stepContainers
 	i            int
@@ -112,7 +111,7 @@ type remoteStepRunner struct {
 	conn         net.Conn
 	enc          *frameEncoder
 	responses    chan stepResponse
-	disconnected chan struct{} // closed when the satellite says no more
+	disconnected chan struct{} // closed when the connection ends
 	stream       *joblog.Stream
 }
 
@@ -136,7 +135,7 @@ func (d *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secre
 
 func (d *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepRequest {
 	t, s := d.s.r.task, *step
-	s.Timeout = 0 // is seen to here
+	s.Timeout = 0 // enforced by this side
 	req := stepRequest{Index: i, Step: s, Secrets: secrets, Task: Task{
 		Dir: t.Dir, Env: t.Env, Grace: t.Grace, Shell: t.Shell, Where: t.Where, Install: t.Install,
 		Nice: t.Nice, OOMScore: t.OOMScore, MemoryLimit: t.MemoryLimit, MemoryBytes: t.MemoryBytes,
@@ -147,7 +146,7 @@ func (d *remoteStepRunner) newRequest(i int, step *Step, secrets []string) stepR
 	return req
 }
 
-// stop has the step ended, and waits for that as long as the grace allows.
+// stop asks the step container to stop the step, and waits for the response until shortly after the grace period.
 func (d *remoteStepRunner) stop(ctx context.Context) exitResult {
 	stop := d.s.r.task.stopCause(ctx)
 	_ = d.enc.sendJSON(frameStop, stop.Grace)
@@ -172,8 +171,8 @@ func (d *remoteStepRunner) stop(ctx context.Context) exitResult {
 	}
 }
 
-// ending is what a report comes to. The satellite knows only that it was told to
-// stop; why is known here.
+// result converts a response. The step container does not know why it was asked to stop, so the reason comes from
+// ctx.
 func (d *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitResult {
 	d.s.mu.Lock()
 	d.s.peaks[d.name] = max(d.s.peaks[d.name], resp.Container)
@@ -194,8 +193,8 @@ func (d *remoteStepRunner) lostResult() exitResult {
 	return internalError("its container ended before it did, or was stopped from outside of narwhal")
 }
 
-// read takes what the satellite sends until it is gone. A job can put its own
-// words there: it is its own log, and its own result.
+// read handles frames from the step container until the connection ends. A job could forge them, but that would
+// affect only its own log and result.
 func (d *remoteStepRunner) read() {
 	defer close(d.disconnected)
 	defer d.stream.Close()
@@ -229,7 +228,7 @@ func (d *remoteStepRunner) read() {
 			}
 			select {
 			case d.responses <- resp:
-			default: // nobody asked
+			default: // drop an unsolicited response
 			}
 		}
 	}

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSecrets is how many bytes a job's secrets have together, at most.
+// maxSecretsSize is the maximum total size of a job's secrets, in bytes.
 const maxSecretsSize = 1 << 20
 
-// Fits is an error where Begin would not take the secrets.
+// CheckSecretsSize returns an error if the secrets are too large for Begin.
 func CheckSecretsSize(values map[string]string) error {
 	size := 0
 	for name, value := range values {
@@ -27,9 +27,8 @@ func CheckSecretsSize(values map[string]string) error {
 	return nil
 }
 
-// takeSecrets reads SecretsFile and empties it. There is one only where a narwhal of a
-// version before this one, whose program has been replaced while it ran, has started
-// the job.
+// consumeSecretsFile reads SecretsFile and truncates it. The file exists only if the job was started by an older
+// narwhal whose binary was replaced while it was running.
 func consumeSecretsFile(dir string) (values map[string]string, err error) {
 	file, err := os.OpenFile(filepath.Join(dir, SecretsFile), os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,12 +49,12 @@ func consumeSecretsFile(dir string) (values map[string]string, err error) {
 		return nil, nil
 	}
 	if err := json.Unmarshal(data, &values); err != nil {
-		return nil, errors.New("take secrets: the file holds no JSON object of texts") // the error would quote it
+		return nil, errors.New("take secrets: the file holds no JSON object of texts") // err could quote a secret
 	}
 	return values, nil
 }
 
-// hide keeps processes of the same user from reading this one's memory.
+// setNonDumpable keeps other processes of the same user from reading this process's memory.
 func setNonDumpable() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("hide from the steps: %w", err)

@@ -15,15 +15,15 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// main runs the job in a process of its own, to its end, as who says. It gives
-// the exit code and what the process printed.
+// runMain runs the job with Main in a child process, as the user in cred if that is not nil. It returns the
+// process's exit code and output.
 func (j *job) runMain(cred *syscall.Credential) (code int, printed string) {
 	j.t.Helper()
 	if err := supervise.WriteSpec(j.dir, j.task); err != nil {
 		j.t.Fatal(err)
 	}
 	slave := os.Args[0]
-	if cred != nil { // the test's own program may lie where others can't read
+	if cred != nil { // other users may not be able to read the test binary
 		data, err := os.ReadFile(slave)
 		if err != nil {
 			j.t.Fatal(err)
@@ -48,7 +48,7 @@ func (j *job) runMain(cred *syscall.Credential) (code int, printed string) {
 	return child.ProcessState.ExitCode(), string(out)
 }
 
-// leaveSecrets is what versions of narwhal before this one did.
+// writeLegacySecrets writes SecretsFile as older releases did.
 func writeLegacySecrets(dir string, values map[string]string) error {
 	data, err := json.Marshal(values)
 	path := filepath.Join(dir, supervise.SecretsFile)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// services returns when every service takes connections, or the first error.
+// awaitServices waits until every service accepts connections or times out, and returns their errors.
 func (r *run) awaitServices(ctx context.Context) error {
 	if len(r.task.Services) == 0 {
 		return nil
@@ -28,7 +28,7 @@ func (r *run) awaitServices(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// await dials the service until it takes connections or its time is up.
+// await dials the service until it accepts a connection or its timeout expires.
 func (s Service) await(ctx context.Context) error {
 	timeout := s.Timeout
 	if timeout <= 0 {
@@ -45,7 +45,7 @@ func (s Service) await(ctx context.Context) error {
 			return nil
 		}
 		if slow := net.Error(nil); last == nil || !errors.As(err, &slow) || !slow.Timeout() {
-			last = err // says more than that time is up
+			last = err // prefer an error that is more specific than a timeout
 		}
 		if !sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("service %s did not take connections on port %d within %s: %w", s.Name, s.Port, timeout, last)

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// ours is an address at which nobody else listens: a port that was closed there stays free.
+// serviceAddr is a loopback address that no other test uses, so a port that is closed there stays free.
 const serviceAddr = "127.31.41.59"
 
 func TestServices(t *testing.T) {
@@ -40,7 +40,7 @@ func TestServices(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
 }
 
-// TestServiceThatComesLate takes connections only after it was dialled in vain.
+// TestServiceStartsLate checks that the supervisor keeps dialing a service that is not listening yet.
 func TestServiceStartsLate(t *testing.T) {
 	l, err := net.Listen("tcp", serviceAddr+":0")
 	if err != nil {

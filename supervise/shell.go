@@ -14,49 +14,50 @@ import (
 	"time"
 )
 
-// What a shell in a job's surroundings and the person at it tell each other, in frames.
+// Frame kinds of the exec protocol, which runs a user's shell or command inside a job. The first four kinds go from
+// the client to the job, and the others from the job to the client.
 const (
-	frameExec     = 'c' // from the person, first: a Call
-	frameStdin    = 'i' // what was typed, or read from standard input
-	frameStdinEOF = 'd' // there is no more of it
-	frameSize     = 'w' // the Size of the person's terminal now
+	frameExec     = 'c' // an ExecRequest; always the first frame
+	frameStdin    = 'i' // keyboard input or standard input
+	frameStdinEOF = 'd' // end of standard input
+	frameSize     = 'w' // the new Size of the client's terminal
 
-	frameStdout = 'o' // to the person
-	frameStderr = 'e' // likewise, for standard error; a terminal has only the one stream
-	frameExit   = 'x' // an ended, and the last frame
+	frameStdout = 'o' // standard output
+	frameStderr = 'e' // standard error; not used with a terminal, which has one stream
+	frameExit   = 'x' // an execExit; always the last frame
 )
 
-// Call is what a person wants to run among a job's steps.
+// ExecRequest is a command that a user runs in a job's environment.
 type ExecRequest struct {
-	// Command is run as it is, by no shell; empty is a shell.
+	// Command is executed directly, without a shell. If it is empty, a shell is started.
 	Command []string `json:"command,omitempty"`
-	// Terminal is the value of TERM; empty where the person has no terminal.
+	// Terminal is the value of TERM. It is empty if the client has no terminal.
 	Terminal string `json:"terminal,omitempty"`
 	Size     Size   `json:"size"`
 }
 
-// Size is a terminal's, in characters.
+// Size is the size of a terminal, in characters.
 type Size struct {
 	Rows    uint16 `json:"rows"`
 	Columns uint16 `json:"columns"`
 }
 
-// ended is how what was called came to its end.
+// execExit is the result of an ExecRequest.
 type execExit struct {
-	Status  int    `json:"status"` // as a shell has it
+	Status  int    `json:"status"` // as a shell reports it
 	Message string `json:"message,omitempty"`
 }
 
-// hangUp is how long programs have to end by themselves when the person has gone.
+// hangupGrace is how long programs have to exit after the client disconnects.
 const hangupGrace = 2 * time.Second
 
-// exitNotFound is what shells say where there is no such command.
+// exitNotFound is the exit status that shells use for "command not found".
 const exitNotFound = 127
 
-// ShellMain serves one Call by standard input and output, with the job's folder and
-// environment, but none of its secrets: in the job's container with the folder dir, as
-// for Main, or, where dir is empty, as this process was started. All of it ends when
-// standard input does.
+// ShellMain serves one ExecRequest on standard input and output. The command gets the job's workspace and
+// environment, but none of its secrets. In a container, dir is the attempt's directory, as for Main. If dir is
+// empty, the command inherits this process's working directory and environ. All processes of the session are stopped
+// when standard input closes.
 func ShellMain(ctx context.Context, dir string, environ []string) int {
 	env, workDir := environ, ""
 	if dir != "" {
@@ -74,8 +75,8 @@ func ShellMain(ctx context.Context, dir string, environ []string) int {
 	return 0
 }
 
-// serveCall runs what in calls for, and returns when that has ended. Whoever gives in has
-// to close it then: it may still be read.
+// serveExec reads a request from in, runs it, and returns when the command has exited. The caller must then close
+// in, because a goroutine may still be reading from it.
 func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env []string) error {
 	from, to := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{to: out}
 	kind, payload, err := from.next()
@@ -95,7 +96,7 @@ func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env
 		return to.sendJSON(frameExit, execExit{exitNotFound, err.Error()})
 	}
 	disconnected := make(chan struct{})
-	var listening sync.WaitGroup // never waited for: it ends with what it reads from
+	var listening sync.WaitGroup // not waited for: it ends when the caller closes in
 	listening.Go(func() {
 		defer close(disconnected)
 		p.readInput(from)
@@ -103,7 +104,7 @@ func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env
 	return to.sendJSON(frameExit, execExit{Status: p.wait(ctx, disconnected)})
 }
 
-// command is what is to run. Nothing of the call is read by a shell.
+// command builds the command to run. No part of the request is interpreted by a shell.
 func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 	if c.Terminal != "" {
 		env = mergeEnv(env, []string{"TERM=" + c.Terminal})
@@ -125,12 +126,12 @@ func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangupGrace, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
 }
 
-// called is what runs for a person.
+// execSession is a running ExecRequest.
 type execSession struct {
 	cmd      *exec.Cmd
 	to       *frameEncoder
-	terminal *os.File       // nil where the person has none
-	stdin    io.WriteCloser // of the same
+	terminal *os.File       // the PTY master; nil if the client has no terminal
+	stdin    io.WriteCloser // the terminal, or a pipe if there is none
 	copying  sync.WaitGroup
 }
 
@@ -148,7 +149,7 @@ func (p *execSession) start(req ExecRequest) error {
 		return err
 	}
 	defer func() { _ = slave.Close() }()
-	_ = resize(master, req.Size) // it is told again with each change
+	_ = resize(master, req.Size) // the client sends the size again on each change
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = slave, slave, slave
 	p.cmd.SysProcAttr.Setctty = true
 	if err := p.cmd.Start(); err != nil {
@@ -156,11 +157,11 @@ func (p *execSession) start(req ExecRequest) error {
 		return err
 	}
 	p.terminal, p.stdin = master, master
-	p.copying.Go(func() { _, _ = io.Copy(frameWriter{p.to, frameStdout}, master) }) // EIO, once all programs have left it
+	p.copying.Go(func() { _, _ = io.Copy(frameWriter{p.to, frameStdout}, master) }) // ends with EIO when the slave is closed
 	return nil
 }
 
-// listen takes what the person types, until they have gone.
+// readInput forwards the client's input until it disconnects.
 func (p *execSession) readInput(from *frameDecoder) {
 	for {
 		kind, payload, err := from.next()
@@ -169,7 +170,7 @@ func (p *execSession) readInput(from *frameDecoder) {
 		}
 		switch kind {
 		case frameStdin:
-			_, _ = p.stdin.Write(payload) // what has ended reads nothing
+			_, _ = p.stdin.Write(payload) // fails only if the command has exited
 		case frameStdinEOF:
 			if p.terminal == nil {
 				_ = p.stdin.Close()
@@ -183,8 +184,8 @@ func (p *execSession) readInput(from *frameDecoder) {
 	}
 }
 
-// wait gives the exit status, and leaves nothing of the session. When the person has
-// gone it hangs up.
+// wait returns the command's exit status, after killing the rest of its session. If the client disconnects first, it
+// sends SIGHUP, and SIGKILL after hangupGrace.
 func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) int {
 	pid, exited := p.cmd.Process.Pid, make(chan struct{})
 	var watch sync.WaitGroup
@@ -205,12 +206,12 @@ func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 			_ = syscall.Kill(-pid, syscall.SIGKILL)
 		}
 	})
-	_ = p.cmd.Wait() // the state says it
+	_ = p.cmd.Wait() // the status is in ProcessState
 	close(exited)
 	watch.Wait()
-	_, _ = KillAll(func(req Proc) bool { return req.Session == pid }) // what can't be listed ends with the job
+	_, _ = KillAll(func(req Proc) bool { return req.Session == pid }) // on error, they are killed with the job
 	if p.terminal != nil {
-		_ = p.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // who has left the session may hold it
+		_ = p.terminal.SetReadDeadline(time.Now().Add(hangupGrace)) // a process that left the session may hold the slave
 		p.copying.Wait()
 		_ = p.terminal.Close()
 	}
@@ -221,7 +222,7 @@ func (p *execSession) wait(ctx context.Context, disconnected <-chan struct{}) in
 	return status.ExitStatus()
 }
 
-// frameWriter sends what is written as frames of a kind.
+// frameWriter sends each write as one frame of the given kind.
 type frameWriter struct {
 	to   *frameEncoder
 	kind byte

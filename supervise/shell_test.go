@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// call makes a call in dir, types what in brings, and gives what was shown.
+// runExec runs a request in dir with in as standard input, and returns its output and exit status.
 func runExec(t *testing.T, c ExecRequest, dir string, in io.Reader) (out, errs string, status int, err error) {
 	t.Helper()
 	server, client := net.Pipe()
@@ -30,8 +30,8 @@ func runExec(t *testing.T, c ExecRequest, dir string, in io.Reader) (out, errs s
 	return stdout.String(), stderr.String(), status, err
 }
 
-// TestCall: the command is run as it was given, in the job's folder and environment, and
-// its streams and exit status come back.
+// TestExec checks that the command gets its arguments unchanged, runs in the job's directory and environment, and
+// returns its streams and exit status.
 func TestExec(t *testing.T) {
 	dir := t.TempDir()
 	out, errs, status, err := runExec(t, ExecRequest{Command: []string{"sh", "-c", `cat; echo "$GREETING $(pwd)"; echo "$1" >&2; exit 7`, "sh", "a; b $(c)"}}, dir, strings.NewReader("typed\n"))
@@ -46,7 +46,7 @@ func TestExec(t *testing.T) {
 	}
 }
 
-// TestCallAtTerminal: a shell finds a terminal, of the size that the person's has.
+// TestExecWithTerminal checks that the shell gets a terminal that follows the size of the client's.
 func TestExecWithTerminal(t *testing.T) {
 	typed, keys := io.Pipe()
 	defer func() { _ = keys.Close() }()
@@ -84,7 +84,7 @@ func TestExecWithTerminal(t *testing.T) {
 	}
 }
 
-// TestCallHangsUp: nothing of a call outlives the person's leaving.
+// TestExecDisconnect checks that no process of the session survives when the client disconnects.
 func TestExecDisconnect(t *testing.T) {
 	dir := t.TempDir()
 	server, client := net.Pipe()

@@ -7,19 +7,19 @@ import (
 	"syscall"
 )
 
-// StopSignal is what tells a supervisor to end, beside its socket: an engine's word, as
-// the container's StopSignal. It is systemd's for a container's first process, which
-// nothing sends by habit, unlike TERM.
+// StopSignal makes a supervisor stop its job, like a request on the control socket. It is the container's stop
+// signal, so the engine sends it. systemd uses the same signal as a container's first process. Unlike SIGTERM,
+// ordinary scripts do not send it.
 const (
 	StopSignal     = syscall.Signal(37)
 	StopSignalName = "SIGRTMIN+3"
 )
 
-// untilTold ends the context by StopSignal, and lets every other signal that can be
-// caught come to nothing: the steps run as the same user and may send any. None is
-// ignored, since what a process ignores those that it starts ignore too. A step can't be
-// told from an engine here: who wants to know asks the engine.
+// withStopSignal returns a context that ends on StopSignal. It also catches and discards every other catchable
+// signal, because the steps run as the same user and can send any of them. The signals are not set to ignored,
+// because child processes would inherit that. The supervisor cannot tell whether a step or the engine sent
+// StopSignal; the executor asks the engine.
 func withStopSignal(ctx context.Context) (context.Context, context.CancelFunc) {
-	signal.Notify(make(chan os.Signal, 1)) // nobody takes them out: what doesn't fit is dropped
+	signal.Notify(make(chan os.Signal, 1)) // never read: signals are dropped once it is full
 	return signal.NotifyContext(ctx, StopSignal)
 }

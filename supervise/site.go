@@ -12,26 +12,26 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// site is where commands run: this machine, or the container whose first process
-// this is. Several may run at a time.
+// execHost runs commands, either on this host or in the container whose first process this is. It can run several at
+// a time.
 type execHost struct {
 	task     *Task
 	launcher launcher
-	env      []string                    // of all steps
-	logf     func(f string, args ...any) // narwhal's own words
+	env      []string                    // common to all steps
+	logf     func(f string, args ...any) // writes a narwhal message to the job log
 	started  func(step, pid int)
-	now      <-chan struct{} // ends every grace early; may be nil
-	// installs holds one value: whether the installer's lists are fresh. Who has
-	// taken it installs; two at a time would be in each other's way.
+	now      <-chan struct{} // closing it ends all grace periods; may be nil
+	// installLock serializes package installs, which would otherwise conflict. Receiving its only value takes the
+	// lock. The value says whether the package lists have been refreshed.
 	installLock chan bool
-	oom         *oomTracker // of all sites in the container
+	oom         *oomTracker // shared by all execHosts in the container
 
 	mu       sync.Mutex
-	sessions []int // led by processes that have ended, but left others behind
+	sessions []int // sessions whose leader exited and left processes behind
 }
 
-// contained reports whether this process is the first of a container that is the job's
-// own. A narwhal that runs jobs within itself may be the first process of one, too.
+// inContainer reports whether this process is the first process of the job's own container. PID 1 alone does not
+// prove that: a narwhal that uses the process executor may itself be the first process of a container.
 func (h *execHost) inContainer() bool {
 	_, inProcess := h.launcher.(directLauncher)
 	return !inProcess && os.Getpid() == 1
@@ -43,8 +43,7 @@ func newInstallLock() chan bool {
 	return c
 }
 
-// try installs what a step needs and runs its commands, once. secrets are laid
-// over its environment.
+// runOnce installs a step's dependencies and runs its commands once. secrets override the step's environment.
 func (h *execHost) runOnce(ctx context.Context, i int, step *Step, secrets []string, out *output) exitResult {
 	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
@@ -86,7 +85,7 @@ func (h *execHost) runScript(ctx context.Context, i int, shell []string, sc *scr
 	return res
 }
 
-// shell is what runs the step's commands, which are its last argument.
+// shell returns the command line of the step's shell, without the script.
 func (h *execHost) shell(step *Step) []string {
 	switch {
 	case step.Shell == pipeline.ShellBash:
@@ -98,7 +97,7 @@ func (h *execHost) shell(step *Step) []string {
 	}
 }
 
-// noShell is what there is to do where a step's shell isn't there.
+// missingShellAdvice tells the user what to do if the step's shell is not found.
 func missingShellAdvice(step *Step) string {
 	if step.Shell == pipeline.ShellBash {
 		return "use one that has, or leave out `shell: bash`"

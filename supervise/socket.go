@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listen makes the socket name in dir, which anybody may connect to who reaches
-// the folder: the job's containers need not have the same user. A socket's path
-// may have 107 bytes; that of a folder by its descriptor is shorter.
+// listen creates the socket name in dir. Any user with access to dir may connect, because a job's containers can run
+// as different users. A socket path is limited to 107 bytes, so listen binds through the directory's descriptor in
+// /proc/self/fd.
 func listen(dir, name string) (net.Listener, func(), error) {
 	dirFile, err := os.Open(dir)
 	if err != nil {
 		return nil, nil, fmt.Errorf("make socket %s: %w", name, err)
 	}
 	path := filepath.Join(dir, name)
-	_ = os.Remove(path) // of a supervisor that was killed
+	_ = os.Remove(path) // left by a supervisor that was killed
 	short := filepath.Join("/proc/self/fd", strconv.Itoa(int(dirFile.Fd())), name)
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 	if err != nil {
@@ -41,8 +41,8 @@ func listen(dir, name string) (net.Listener, func(), error) {
 	return l, closeFn, nil
 }
 
-// dial connects to the socket at path. Who can write to its folder may have put
-// anything there: a link is not followed, and what is no socket is not touched.
+// dial connects to the socket at path. The job can write to the socket's directory, so dial does not follow a
+// symbolic link, and rejects any file that is not a socket.
 func dial(ctx context.Context, path string) (net.Conn, error) {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -7,15 +7,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// room is where a step runs: this container, or a satellite.
+// stepRunner runs one step, either locally or in a step container.
 type stepRunner interface {
-	// try runs the step's commands once.
+	// runOnce runs the step's commands once.
 	runOnce(ctx context.Context, i int, step *Step, secrets []string) exitResult
-	// leave says that no try comes any more.
+	// close is called after the last try.
 	close()
 }
 
-// here runs a step in this container, or on this machine.
+// localStepRunner runs a step in this container or on this host.
 type localStepRunner struct {
 	r   *run
 	out *output
@@ -25,14 +25,14 @@ func (h localStepRunner) runOnce(ctx context.Context, i int, step *Step, secrets
 	return h.r.host.runOnce(ctx, i, step, secrets, h.out)
 }
 
-// leave goes on with what others still print, until the job has ended.
+// close keeps reading the output of the step's background processes, if any, until the job ends.
 func (h localStepRunner) close() {
 	if !h.out.finish() {
 		h.r.copyInBackground(h.out)
 	}
 }
 
-// room opens the one in which the step runs.
+// stepRunner returns the runner for step i.
 func (r *run) stepRunner(i int) (stepRunner, error) {
 	if r.task.Steps[i].Satellite != "" {
 		return r.stepContainers.runner(i)
@@ -44,7 +44,7 @@ func (r *run) stepRunner(i int) (stepRunner, error) {
 	return localStepRunner{r, out}, nil
 }
 
-// step runs a step to its end, and notes what became of it.
+// runStep runs step i to completion and records its result.
 func (r *run) runStep(ctx context.Context, i int) exitResult {
 	step := &r.task.Steps[i]
 	res, tries := r.awaitStart(ctx, i), 0
@@ -54,7 +54,7 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 		r.announce(i)
 		r.markRunning(i, result.StartedAt)
 		if err := r.journal.Append(Record{Kind: RecordStart, Step: i}); err != nil {
-			res = internalError("%v", err) // nobody would know that it ran, and it might run again
+			res = internalError("%v", err) // without the record, the step could run twice after a crash
 		} else {
 			res, tries = r.runWithRetries(ctx, i, step)
 		}
@@ -68,7 +68,7 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 	if tries > 1 {
 		result.Tries = tries
 	}
-	// Nothing goes on when the job's own time is up.
+	// allow_failure does not apply if the job itself timed out or was stopped.
 	res.allowed = step.AllowFailure && !passed(res) && ctx.Err() == nil
 	if result.Allowed = res.allowed; res.allowed {
 		r.log.Printf("%s; it may fail", res.message)
@@ -77,15 +77,15 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 	return res
 }
 
-// turn returns when the step may go on: its ending is one of Passed then.
+// awaitStart blocks until step i may start, and returns Passed then. Any other result ends the step.
 func (r *run) awaitStart(ctx context.Context, i int) exitResult {
-	if m := r.task.Steps[i].Missing; m != nil { // nobody is to approve what can't run
+	if m := r.task.Steps[i].Missing; m != nil { // do not ask for approval of a step that cannot run
 		return exitResult{status: fsm.Errored, cause: m.Cause, message: m.Message}
 	}
 	return r.awaitApproval(ctx, i)
 }
 
-// tries runs a step until it passes or is not to be tried again.
+// runWithRetries runs a step until it passes or its retry policy gives up.
 func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitResult, tries int) {
 	runner, err := r.stepRunner(i)
 	if err != nil {
@@ -113,7 +113,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 	}
 }
 
-// secrets are the entries of the environment that the step asks for.
+// secretEnv returns the environment entries for the secrets that the step names.
 func (r *run) secretEnv(step *Step) []string {
 	var list []string
 	for _, name := range step.Secrets {
@@ -126,7 +126,7 @@ func (r *run) secretEnv(step *Step) []string {
 	return list
 }
 
-// leaveOut notes that a step doesn't run.
+// skipStep records that step i does not run.
 func (r *run) skipStep(i int) {
 	step := &r.task.Steps[i]
 	if step.Skip != "" {
@@ -135,8 +135,8 @@ func (r *run) skipStep(i int) {
 	r.recordResult(i, r.newResult(i))
 }
 
-// note keeps a step's result. The journal's end record says it again: a failure
-// to write shows there.
+// recordResult stores a step's result. It ignores journal errors: the end record repeats the result, and a failure
+// to write that record is reported.
 func (r *run) recordResult(i int, result fsm.StepResult) {
 	r.mu.Lock()
 	r.results[i] = result
@@ -156,7 +156,7 @@ func (r *run) markFinished(i int) {
 	delete(r.running, i)
 }
 
-// leads notes which process leads a step's session.
+// setPid records the PID of a running step's session leader.
 func (r *run) setPid(i, pid int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -166,12 +166,12 @@ func (r *run) setPid(i, pid int) {
 	}
 }
 
-// started has the journal tell of a step's process.
+// recordProcess writes a step's session leader to the journal.
 func (r *run) recordProcess(i, pid int) {
 	r.setPid(i, pid)
 	if self, ok := readProc(pid); ok {
 		record := Record{Kind: RecordProcess, Step: i, Pid: pid, Start: self.Start}
-		if !r.host.inContainer() { // a container's numbers mean nothing outside of it
+		if !r.host.inContainer() { // a container's PIDs are meaningless on the host
 			record.Boot = bootID()
 		}
 		_ = r.journal.Append(record)

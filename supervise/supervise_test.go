@@ -19,10 +19,10 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// mainEnv makes this test binary a job's first process.
+// mainEnv makes the test binary run supervise.Main.
 const mainEnv = "SUPERVISE_TEST_MAIN"
 
-// satelliteEnv makes it a satellite named sat.
+// stepContainerEnv makes the test binary act as the step container "sat".
 const stepContainerEnv = "SUPERVISE_TEST_SATELLITE"
 
 func TestMain(m *testing.M) {
@@ -38,10 +38,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// runEnv makes it a narwhal that runs a job within itself, beside another's process.
+// runEnv makes the test binary run a job in-process while an unrelated child process exists.
 const runEnv = "SUPERVISE_TEST_RUN"
 
-// runBesideAnother gives 0 where the other's process outlives the job.
+// runWithUnrelatedProcess returns 0 if the unrelated process survives the job.
 func runWithUnrelatedProcess(dir string) int {
 	other := exec.Command("sleep", "600")
 	if err := other.Start(); err != nil {
@@ -59,10 +59,10 @@ func runWithUnrelatedProcess(dir string) int {
 	return 0
 }
 
-// TestNarwhalIsTheFirstProcess: a narwhal that runs jobs as processes may be the first of
-// a container itself. A job's end is not that of all that runs there.
+// TestProcessExecutorAsPID1 checks that the end of a job does not kill all other processes when narwhal itself is
+// the first process of a container.
 func TestProcessExecutorAsPID1(t *testing.T) {
-	nobodyCredential(t) // it takes root
+	nobodyCredential(t) // this test needs root
 	j := newJob(t)
 	child := exec.CommandContext(t.Context(), os.Args[0])
 	child.Env = append(os.Environ(), runEnv+"="+j.dir)
@@ -75,7 +75,7 @@ func TestProcessExecutorAsPID1(t *testing.T) {
 	}
 }
 
-// job is a run in a folder of its own.
+// job is a task with its own temporary directory.
 type job struct {
 	t    *testing.T
 	dir  string
@@ -117,7 +117,7 @@ func (j *job) records() []supervise.Record {
 	return records
 }
 
-// printed is what the steps printed, each line with its step before it.
+// output returns the steps' output, with the step index before each line.
 func (j *job) output() string {
 	j.t.Helper()
 	lines, err := joblog.Read(j.log(), 0, 0)
@@ -133,7 +133,7 @@ func (j *job) output() string {
 	return b.String()
 }
 
-// until follows the log to a line that a step prints.
+// waitForLine follows the log until a step prints the line text.
 func (j *job) waitForLine(ctx context.Context, text string) {
 	for line, err := range joblog.Follow(ctx, j.log(), 0, nil) {
 		if err != nil {
@@ -207,15 +207,15 @@ func TestTimeouts(t *testing.T) {
 	j.task.Steps[1].Timeout = 50 * time.Millisecond
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "step s1: it took longer than its timeout of 50ms")
 	j = newJob(t, "trap 'exit 0' TERM; sleep 600 & wait")
-	j.task.Steps[0].Timeout = 5 * time.Second // the trap has to be set by then, on a busy machine too
+	j.task.Steps[0].Timeout = 5 * time.Second // long enough to set the trap on a busy host
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "step s0: it took longer than its timeout of 5s")
 	j = newJob(t, "sleep 600", "echo two")
-	j.task.Timeout = 3 * time.Second // the step has to run by then
+	j.task.Timeout = 3 * time.Second // long enough for the step to start
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer than its timeout of 3s")
 }
 
-// Who says in these commands that they are up is a child that a signal ends: one that its shell has
-// just forked may lose it.
+// In the cases with a trap, the child itself prints "up". A child that its shell has only just forked could miss the
+// signal.
 func TestCancel(t *testing.T) {
 	for name, c := range map[string]struct {
 		command string
@@ -230,7 +230,7 @@ func TestCancel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command, "echo later")
-			if name == "obedient" { // no later step shows that it was stopped
+			if name == "obedient" { // without a later step, only this step's result shows the cancellation
 				j = newJob(t, c.command)
 			}
 			if name == "ignored" {
@@ -257,7 +257,7 @@ func TestCancel(t *testing.T) {
 func TestPartialLinesAndOrder(t *testing.T) {
 	j := newJob(t, "printf half; while [ ! -e go ]; do :; done; echo ' more'")
 	go func() {
-		j.waitForLine(t.Context(), "half") // is there while the line has not ended
+		j.waitForLine(t.Context(), "half") // visible before the line ends
 		if err := os.WriteFile(filepath.Join(j.dir, "go"), nil, 0o600); err != nil {
 			t.Error(err)
 		}
@@ -311,10 +311,11 @@ func TestBackgroundProcessesAreKilled(t *testing.T) {
 	}
 }
 
-// TestLastWords is of what prints on when its step has ended, as the tee of `exec > >(tee log)`.
+// TestOutputAfterLastStep checks that output is captured from a process that briefly outlives its step, like the tee
+// in `exec > >(tee log)`.
 func TestOutputAfterLastStep(t *testing.T) {
 	j := newJob(t, "(sleep 0.02; echo last) & echo first")
-	j.task.LastWords = time.Minute // however busy the machine is
+	j.task.LastWords = time.Minute // long enough for a busy host
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.output(); got != "0 first\n0 last\n" {
 		t.Errorf("printed %q", got)
@@ -329,7 +330,7 @@ func TestBackgroundServesTheNextStep(t *testing.T) {
 	}
 }
 
-// waitGone waits until no process, or a zombie, has the number.
+// waitGone waits until the process no longer exists or is a zombie.
 func waitGone(t *testing.T, pid int) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; {
@@ -362,7 +363,7 @@ func TestRecordedSessionsAreFound(t *testing.T) {
 	records := j.records()
 	stale := append([]supervise.Record{}, records...)
 	for i := range stale {
-		stale[i].Start++ // the number was given out again: another process
+		stale[i].Start++ // simulates a reused PID
 	}
 	if n, err := supervise.KillAll(supervise.MatchSessions(stale)); n != 0 || err != nil {
 		t.Errorf("killed %d of another's, %v", n, err)
@@ -374,7 +375,7 @@ func TestRecordedSessionsAreFound(t *testing.T) {
 }
 
 func TestDependencies(t *testing.T) {
-	// fake installers note how they are called, argument by argument.
+	// The fake package managers print their argument count and arguments.
 	fake := func(t *testing.T, names ...string) *job {
 		j := newJob(t, "true", "true")
 		for _, name := range names {
@@ -454,8 +455,8 @@ func TestMainRunsTheSpec(t *testing.T) {
 	}
 }
 
-// TestSignalsOfTheStepsEndNothing: a step may signal the job's first process, as the
-// same user. Its own processes get signals as ever.
+// TestSupervisorIgnoresSignalsFromSteps checks that a step, which runs as the same user, cannot stop the supervisor
+// with ordinary signals. The step's own processes must still receive signals normally.
 func TestSupervisorIgnoresSignalsFromSteps(t *testing.T) {
 	j := newJob(t, "for s in HUP INT QUIT TERM USR1 USR2 ALRM ABRT PIPE SEGV BUS TRAP SYS XCPU IO; do kill -$s $PPID; done; echo on",
 		"trap 'echo hung up' HUP; kill -HUP $$; sh -c 'kill -INT $$' || echo interrupted")
@@ -489,8 +490,8 @@ not json
 	}
 }
 
-// TestJournalOfForgedWords: a job can write what it likes, and what is shown to people
-// and decided by is of the words that there are.
+// TestJournalRejectsForgedResults checks that only valid statuses and causes are read from a journal. A job can
+// write anything there, and the values are shown to users and drive decisions.
 func TestJournalRejectsForgedResults(t *testing.T) {
 	for text, want := range map[string]int{
 		`{"kind":"end","outcome":{"status":"failed","cause":"rejected"}}`:                                            1,
@@ -513,14 +514,14 @@ func TestJournalRejectsForgedResults(t *testing.T) {
 	}
 }
 
-// TestPeakIsTheStepsOwn: what a process starts has the most that it has ever had for its
-// own peak, over exec. A step that used less has no figure.
+// TestPeakMemoryExcludesSupervisor checks that a small step reports no peak. A child inherits its parent's peak
+// across exec, and that figure must not be reported as the step's.
 func TestPeakMemoryExcludesSupervisor(t *testing.T) {
 	var self syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &self); err != nil {
 		t.Fatal(err)
 	}
-	size := self.Maxrss>>10 + 200 // MiB, beyond what the tests before have taken
+	size := self.Maxrss>>10 + 200 // MiB; more than earlier tests have used
 	j := newJob(t, "true", fmt.Sprintf("dd if=/dev/zero of=/dev/null bs=%dM count=1 2>/dev/null", size))
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
@@ -529,8 +530,8 @@ func TestPeakMemoryExcludesSupervisor(t *testing.T) {
 	}
 }
 
-// TestStartIsRecordedFirst: a crash at any time leaves a record of each step that may have
-// run, so that no attempt runs one twice.
+// TestStartIsRecordedFirst checks that a step's start is in the journal before its process exists. After a crash,
+// the journal must list every step that may have run, so that an attempt never runs one twice.
 func TestStartIsRecordedFirst(t *testing.T) {
 	j := newJob(t, "true", "true")
 	j.run(t.Context())

@@ -1,16 +1,14 @@
-// Package supervise runs the steps of a job as the job's first process: in a
-// container as PID 1 (Main), with other containers for the steps that have an image
-// of their own (Satellite), or within narwhal's own process for the process
-// executor (Run). It owns the order of the steps, how one is started, bounded in
-// time, tried again, stopped and cleaned up after, what it needs first, what it
-// keeps, and the journal from which a restarted node reads what happened. It
-// doesn't own where a job runs, what its environment is, or what becomes of its
-// result.
+// Package supervise runs the steps of a job. The supervisor is either the first process of the job's container
+// (Main, Await), or part of narwhal's own process for the process executor (Run). Steps that have their own image
+// run in step containers (StepContainer), which the wire formats call "satellites".
 //
-// Invariant: the journal of a run that came to its end ends with a record that
-// carries the outcome, and by then every process that the steps left behind in
-// their sessions has been killed. The value of a secret is in the environment of
-// the steps that name it, and in nothing that this package writes.
+// The package orders the steps, and starts, times out, retries, stops and cleans up each one. It installs
+// dependencies, restores and saves archives, and writes the journal, from which a restarted node learns what
+// happened. It does not decide where a job runs, what its environment is, or how its result is used.
+//
+// Invariant: the journal of a finished run ends with a record that holds the outcome. By then, every process that
+// the steps left in their sessions has been killed. A secret's value appears in the environment of the steps that
+// name it, and in nothing that this package writes.
 //
 // Start reading at Run.
 package supervise
@@ -27,46 +25,44 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Task is a job as its first process needs it. It travels as JSON.
+// Task is the supervisor's description of a job. It is passed as JSON.
 type Task struct {
-	Dir   string   `json:"dir"` // where steps run; it must be there
-	Env   []string `json:"env"` // KEY=VALUE, of every step; the later one counts
+	Dir   string   `json:"dir"` // the workspace; it must exist
+	Env   []string `json:"env"` // KEY=VALUE, for every step; later entries win
 	Steps []Step   `json:"steps"`
-	// Timeout bounds all the steps together; 0 doesn't.
+	// Timeout limits the total time of all steps. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Grace is what a step gets between TERM and KILL; DefaultGrace where it is 0.
+	// Grace is the time between SIGTERM and SIGKILL when a step is stopped. 0 means DefaultGrace.
 	Grace time.Duration `json:"grace,omitempty"`
-	// LastWords is how long what the steps have left running may hold the output once the job is
-	// over; 200 ms where it is 0.
+	// LastWords is how long background processes may keep writing output after the last step. 0 means 200 ms.
 	LastWords time.Duration `json:"-"`
-	// Shell is looked up in the PATH of Env; "sh" where it is empty. It is of steps
-	// that name none of their own.
+	// Shell runs the steps that do not choose a shell. It is looked up in the PATH of Env. Empty means "sh".
 	Shell string `json:"shell,omitempty"`
 	// Prelude is shell code that each step's shell runs before the step's commands. It is not shown in the log.
 	// It must end in "; " or a line feed.
 	Prelude string `json:"prelude,omitempty"`
-	// Where names where the steps run in messages, such as "image alpine".
+	// Where describes the place where the steps run, for messages, such as "image alpine".
 	Where string `json:"where,omitempty"`
-	// Install lets dependencies be installed; otherwise they must be in PATH.
+	// Install allows installing the steps' dependencies. Otherwise they must already be in PATH.
 	Install bool `json:"install,omitempty"`
-	// LogLimit is in bytes; joblog.DefaultLimit where it is 0.
+	// LogLimit is the maximum log size in bytes. 0 means joblog.DefaultLimit.
 	LogLimit int64 `json:"log_limit,omitempty"`
-	// Nice is added to this process's own; OOMScore is the steps' oom_score_adj.
-	// Both are left alone where they may not be changed.
+	// Nice is added to this process's nice value for the steps, and OOMScore is their oom_score_adj. Each is skipped
+	// if the change is not permitted.
 	Nice     int `json:"nice,omitempty"`
 	OOMScore int `json:"oom_score,omitempty"`
-	// MemoryLimit is in words, such as "256 MiB": of a container, whose steps may be
-	// killed for going beyond it.
+	// MemoryLimit is the job's memory limit as text for messages, such as "256 MiB". If it is set, the supervisor
+	// detects OOM kills. The executor enforces the limit.
 	MemoryLimit string `json:"memory_limit,omitempty"`
-	MemoryBytes int64  `json:"memory_bytes,omitempty"` // the same as a number
-	// Memory tells what is said of the container's own group where the job has
-	// another: its peak in bytes, and how many processes were killed. It may be nil.
+	MemoryBytes int64  `json:"memory_bytes,omitempty"` // MemoryLimit in bytes
+	// Memory returns the job's peak memory use in bytes and its number of OOM kills. If it is nil, they are read
+	// from the container's own cgroup.
 	Memory func() (peak int64, kills int) `json:"-"`
-	// DiskLimit is in words, too: how much of the disk Dir may take before the job is stopped.
+	// DiskLimit is the workspace's size limit as text for messages. The job is stopped if Dir exceeds it.
 	DiskLimit string `json:"disk_limit,omitempty"`
-	DiskBytes int64  `json:"disk_bytes,omitempty"` // the same as a number; 0 is any
-	// Open has the folders in Dir be anybody's at the end: who removes them is neither root
-	// nor, as a rule, the user of the container who made them.
+	DiskBytes int64  `json:"disk_bytes,omitempty"` // DiskLimit in bytes; 0 means no limit
+	// Open makes the directories in Dir writable for all users when the job ends. It is needed if narwhal, which
+	// deletes them, is not root and so usually differs from the container user who created them.
 	Open bool `json:"open,omitempty"`
 	// User is an image's USER. If it is set, the supervisor starts as root and switches to that user
 	// before it restores archives. HOME becomes the user's home, unless Env has it or KeepHome is set.
@@ -74,113 +70,111 @@ type Task struct {
 	KeepHome bool   `json:"keep_home,omitempty"`
 	// Chown gives Dir to the job's user at the start, and to another user before a step of that user.
 	Chown bool `json:"chown,omitempty"`
-	// Marks are entries of Env that together no other job has. By them processes
-	// are found that left their session. None are looked for where it is empty.
+	// Marks are entries of Env whose combination is unique to this job. They identify processes that left their
+	// session. If it is empty, no such processes are searched for.
 	Marks []string `json:"marks,omitempty"`
-	// SecretValues are those that steps name, by name. They never travel with the
-	// rest: Await is told them by Begin.
+	// SecretValues maps secret names to values. It is never written to the spec file: Begin sends it to Await.
 	SecretValues map[string]string `json:"-"`
-	// Job names the job in messages, as commands take it.
+	// Job is the job's ID for messages, in the form that CLI commands accept.
 	Job string `json:"job,omitempty"`
-	// Desk takes decisions on manual steps beside the control socket; nil where
-	// nobody holds it.
+	// Desk receives decisions on manual steps from within this process, in addition to the control socket. It may be
+	// nil.
 	Desk *Approvals `json:"-"`
-	// SocketDir is a folder for ControlSocket and the satellites' sockets, shared
-	// by all of the job's containers; empty for none.
+	// SocketDir is the directory for ControlSocket and the step containers' sockets. All of the job's containers
+	// share it. If it is empty, there are no sockets.
 	SocketDir string `json:"socket_dir,omitempty"`
-	// Lease is the file of the node's Lease, of a job that must not run twice at a time:
-	// when that has run out it is ended, within FenceGrace. Empty is for any other.
+	// Lease is the path of the node's lease file. It is set only for a job that must not run twice at the same time.
+	// When the lease expires, the job is stopped within FenceGrace.
 	Lease      string        `json:"lease,omitempty"`
 	FenceGrace time.Duration `json:"fence_grace,omitempty"`
-	// Services are waited for before the first step.
+	// Services must accept connections before the first step starts.
 	Services []Service `json:"services,omitempty"`
-	// Restore is unpacked, in this order, before the first step.
+	// Restore lists the archives to unpack, in order, before the first step.
 	Restore []Restore `json:"restore,omitempty"`
-	// Caches are packed when all steps have passed.
+	// Caches are packed if all steps pass.
 	Caches    []Cache    `json:"caches,omitempty"`
 	Artifacts *Artifacts `json:"artifacts,omitempty"`
-	// CacheLimit is how many bytes the archive of a cache may have, ArtifactsLimit that of
-	// artifacts, and of test reports; 0 is any.
+	// CacheLimit is the maximum size of a cache archive in bytes. ArtifactsLimit is the same for the artifacts
+	// archive and for the test reports archive. 0 means no limit.
 	CacheLimit     int64 `json:"cache_limit,omitempty"`
 	ArtifactsLimit int64 `json:"artifacts_limit,omitempty"`
 }
 
-// Step is one shell.
+// Step is a list of commands that run in one shell.
 type Step struct {
 	Name         string   `json:"name"`
-	Command      []string `json:"command"` // pieces of shell, run one after the other
+	Command      []string `json:"command"` // shell commands, run in order
 	Dependencies []string `json:"dependencies,omitempty"`
-	Env          []string `json:"env,omitempty"` // laid over the task's
-	// Secrets name values that the step finds in its environment, over all else.
+	Env          []string `json:"env,omitempty"` // overrides Task.Env
+	// Secrets names the secrets that are added to the step's environment. They override all other variables.
 	Secrets []string `json:"secrets,omitempty"`
-	// Timeout bounds each try; 0 doesn't.
+	// Timeout limits each try. 0 means no limit.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Parallel says that the step waits for Needs alone, and not for all steps
-	// above it. Needs are places in Steps, each smaller than the step's own.
+	// Parallel makes the step wait only for Needs, instead of all earlier steps. Needs are indexes into Task.Steps,
+	// each smaller than the step's own.
 	Parallel bool           `json:"parallel,omitempty"`
 	Needs    []int          `json:"needs,omitempty"`
 	On       pipeline.RunOn `json:"on,omitempty"`
-	// Manual waits for a Decision before the step begins, which is no part of the
-	// step's time. Lock is what the decision's Key must open to approve it; empty is
-	// none.
+	// Manual makes the step wait for a Decision before it starts. The wait does not count toward the step's timeout.
+	// Lock is the HashKey of the key that an approval must carry. If it is empty, no key is needed.
 	Manual bool   `json:"manual,omitempty"`
 	Lock   string `json:"lock,omitempty"`
-	// Skip says why the step is left out; empty where it isn't.
+	// Skip, if not empty, is the reason why the step is skipped.
 	Skip string `json:"skip,omitempty"`
-	// Missing is why the step can't be run at all, when its turn comes; nil where it can.
+	// Missing, if not nil, is the error that the step ends with when it is reached, because it cannot run.
 	Missing *Missing `json:"missing,omitempty"`
-	// Retry may name failure, timeout and oom; nil is never.
+	// Retry is the retry policy. It may name the classes failure, timeout and oom. nil means no retries.
 	Retry *pipeline.Retry `json:"retry,omitempty"`
-	// AllowFailure lets what comes after it go on as if it had passed.
+	// AllowFailure lets later steps continue as if this step had passed.
 	AllowFailure bool           `json:"allow_failure,omitempty"`
 	Shell        pipeline.Shell `json:"shell,omitempty"`
-	// Satellite is the name that Satellite was given, in the container in which the
-	// step runs; empty is this one.
+	// Satellite is the name of the step container in which the step runs, as passed to StepContainer. If it is
+	// empty, the step runs in the job's container.
 	Satellite string `json:"satellite,omitempty"`
-	// Where names the satellite's container in messages; the task's where it is empty.
+	// Where describes the step container for messages. It defaults to Task.Where.
 	Where string `json:"where,omitempty"`
 }
 
-// Missing says that a step's container is not there.
+// Missing explains why a step's container does not exist.
 type Missing struct {
 	Cause   fsm.Cause `json:"cause,omitempty"` // image_pull or config
 	Message string    `json:"message"`
 }
 
-// Service runs beside the job.
+// Service is a server, such as a database, that runs alongside the job.
 type Service struct {
-	Name    string        `json:"name"`              // a host name
-	Port    int           `json:"port"`              // TCP; it takes connections once the service is ready
-	Timeout time.Duration `json:"timeout,omitempty"` // DefaultReady where it is 0
+	Name    string        `json:"name"`              // host name
+	Port    int           `json:"port"`              // TCP port that accepts connections once the service is ready
+	Timeout time.Duration `json:"timeout,omitempty"` // 0 means DefaultReadyTimeout
 }
 
-// DefaultReady is how long a service is waited for where nothing else is said.
+// DefaultReadyTimeout is the default time that a service has to become ready.
 const DefaultReadyTimeout = time.Minute
 
-// DefaultGrace is what a step gets between TERM and KILL where nothing else is
-// said.
+// DefaultGrace is the default time between SIGTERM and SIGKILL when a step is stopped.
 const DefaultGrace = 10 * time.Second
 
-// The files of an attempt's folder.
+// Names of the files and directories in an attempt's directory.
 const (
 	SpecFile    = "spec.json"
 	LogFile     = "log"
 	JournalFile = "journal"
-	SecretsFile = "secrets" // of earlier versions: a JSON object of name and value; emptied before any step runs
+	SecretsFile = "secrets" // from older releases: a JSON object; truncated before the first step
 	InDir       = "in"      // archives to restore
-	OutDir      = "out"     // archives that were made; those that are there are whole
+	OutDir      = "out"     // saved archives; they appear only when complete
 	SocketsDir  = "sock"    // the usual SocketDir
 )
 
-// WriteSpec leaves t in the folder dir for Main.
+// WriteSpec writes t to SpecFile in dir, where Main and Await read it.
 func WriteSpec(dir string, t Task) error {
 	data, err := json.Marshal(t)
 	if err != nil {
 		return fmt.Errorf("write spec: %w", err)
 	}
-	// Readable by all: the container's user is not ours, and the folder is closed.
+	// The file is world-readable, because the container may run as any user. The parent directory keeps other users
+	// of the host out.
 	path := filepath.Join(dir, SpecFile)
-	if err := errors.Join(os.WriteFile(path, data, 0o644), os.Chmod(path, 0o644)); err != nil { // whatever the umask
+	if err := errors.Join(os.WriteFile(path, data, 0o644), os.Chmod(path, 0o644)); err != nil { // Chmod overrides the umask
 		return fmt.Errorf("write spec: %w", err)
 	}
 	return nil

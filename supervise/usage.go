@@ -10,10 +10,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// usage is what processes took.
+// usage is the resource usage of a set of processes.
 type usage struct {
 	cpu  time.Duration // user and system
-	peak int64         // bytes, of the largest one; 0 where that had no more than this process
+	peak int64         // bytes, of the largest process; 0 if not above this process's own
 }
 
 func (u *usage) add(more usage) {
@@ -21,14 +21,14 @@ func (u *usage) add(more usage) {
 	u.peak = max(u.peak, more.peak)
 }
 
-// A container sees its own control group, of version 2 or 1, at these places.
+// Paths at which a container sees its own cgroup files, for cgroup v2 and v1.
 var (
 	killFiles = []string{"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"}
 	peakFiles = []string{"/sys/fs/cgroup/memory.peak", "/sys/fs/cgroup/memory/memory.max_usage_in_bytes"}
 )
 
-// oomKills counts the processes of this container that were killed for want of
-// memory: the engine's word on it may come after that of the container's end.
+// oomKills returns the number of OOM kills in this container. The engine reports them too, but sometimes only after
+// the container has exited.
 func oomKills() int {
 	for line := range strings.Lines(readFirst(killFiles)) {
 		if text, ok := strings.CutPrefix(line, "oom_kill "); ok {
@@ -39,8 +39,7 @@ func oomKills() int {
 	return 0
 }
 
-// peakMemory is the most that this container has used at a time, in bytes; 0
-// where the kernel doesn't tell.
+// peakMemory returns this container's peak memory use in bytes, or 0 if the kernel does not report it.
 func peakMemory() int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(readFirst(peakFiles)), 10, 64)
 	if err != nil {
@@ -49,7 +48,7 @@ func peakMemory() int64 {
 	return n
 }
 
-// ownPeak is the most memory that this process has had since it was executed, in bytes.
+// ownPeak returns this process's peak resident memory since exec, in bytes.
 func ownPeak() int64 {
 	for line := range strings.Lines(readFirst([]string{"/proc/self/status"})) {
 		if text, ok := strings.CutPrefix(line, "VmHWM:"); ok {
@@ -60,7 +59,7 @@ func ownPeak() int64 {
 	return 0
 }
 
-// firstOf is what the first of the files that is there holds.
+// readFirst returns the contents of the first readable file in paths.
 func readFirst(paths []string) string {
 	for _, path := range paths {
 		if data, err := os.ReadFile(path); err == nil {
@@ -70,7 +69,7 @@ func readFirst(paths []string) string {
 	return ""
 }
 
-// tooMuch is how a step ends that was killed for want of memory.
+// oomResult marks a step's result as an OOM kill.
 func oomResult(res exitResult, limit string, peak int64) exitResult {
 	res.cause = fsm.CauseOOM
 	detail := res.message

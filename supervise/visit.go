@@ -10,19 +10,18 @@ import (
 	"sync"
 )
 
-// Person is who sits before a Call.
+// Terminal is the client's input and output for an ExecRequest.
 type Terminal struct {
 	In       io.Reader
 	Out, Err io.Writer
-	Sizes    <-chan Size // of the terminal, whenever that has changed; may be nil
+	Sizes    <-chan Size // receives each change of the terminal's size; may be nil
 }
 
-// ErrCut is returned when a call was ended from outside.
+// ErrConnectionLost is returned by Exec if the connection ends before the command does.
 var ErrConnectionLost = errors.New("the connection to the job was cut")
 
-// Visit makes a call at the other end of conn, for a person, and gives its exit status.
-// Person.In may still be read when it returns. What comes from there is the job's word:
-// it is shown, and no more.
+// Exec runs req in the job at the other end of conn, and returns the command's exit status. A goroutine may still be
+// reading term.In when it returns. Data from the job is untrusted: Exec only copies it to term.
 func Exec(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Terminal) (status int, err error) {
 	to, from := &frameEncoder{to: conn}, &frameDecoder{in: bufio.NewReader(conn)}
 	ctx, cancel := context.WithCancel(ctx)
@@ -31,10 +30,10 @@ func Exec(ctx context.Context, conn io.ReadWriteCloser, req ExecRequest, term Te
 	if err := to.sendJSON(frameExec, req); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrConnectionLost, err)
 	}
-	var typing, resizing sync.WaitGroup // the first is never waited for: a terminal is read until a key is pressed
+	var typing, resizing sync.WaitGroup // typing is not waited for: a terminal read blocks until a key is pressed
 	typing.Go(func() {
 		if _, err := io.Copy(frameWriter{to, frameStdin}, term.In); err == nil {
-			_ = to.send(frameStdinEOF, nil) // that the connection was cut is found out by reading
+			_ = to.send(frameStdinEOF, nil) // the read loop detects a broken connection
 		}
 	})
 	resizing.Go(func() {

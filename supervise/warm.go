@@ -14,35 +14,35 @@ import (
 )
 
 const (
-	// WarmSocket, in SocketsDir, is where Await listens until it has been told to
-	// begin. No process of a job is there yet.
+	// WarmSocket is the socket in SocketsDir on which Await listens until Begin is called. No process of the job
+	// exists during that time.
 	WarmSocket = "warm.sock"
-	// AwaitFor is how long Await waits, so that nothing waits for ever for a narwhal
-	// that is gone.
+	// AwaitTimeout limits how long Await waits, so that a container does not wait forever for a narwhal that has
+	// exited.
 	AwaitTimeout = 15 * time.Minute
 
 	beginTimeout = 10 * time.Second
-	maxBeginSize = 8*maxSecretsSize + 1<<10 // as JSON escapes them
+	maxBeginSize = 8*maxSecretsSize + 1<<10 // allows for JSON escaping
 )
 
-// beginning is what Begin sends.
+// beginRequest is the request that Begin sends.
 type beginRequest struct {
 	Secrets map[string]string `json:"secrets,omitempty"`
 }
 
-// begun is what Await answers.
+// beginResponse is the response from Await.
 type beginResponse struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Await is Main for a container that was made before its job was known, or whose job
-// has secrets, which Begin brings: it waits in dir until Begin is called, and for AwaitFor at most. Only then does it read what
-// WriteSpec left. The journal has a RecordBegun before Begin hears of it, and before
-// anything of the job is done.
+// Await is like Main, but first waits for Begin, for at most AwaitTimeout. It is used for warm containers, which are
+// created before their job is known, and for jobs with secrets, which Begin delivers. Await reads the spec in dir
+// only after Begin. It appends a RecordBegun to the journal before it responds and before it runs any part of the
+// job.
 func Await(ctx context.Context, dir string, environ []string) int {
 	ctx, stop := withStopSignal(ctx)
 	defer stop()
-	var reaping sync.WaitGroup // never waited for: it ends with this process
+	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	r := newReaper()
 	reaping.Go(r.run)
 	task, err := awaitBegin(ctx, dir, AwaitTimeout)
@@ -51,12 +51,12 @@ func Await(ctx context.Context, dir string, environ []string) int {
 		return exitInternal
 	}
 	if task == nil {
-		return 0 // nobody has had a job for it
+		return 0 // no job arrived
 	}
 	return processExitCode(supervise(ctx, *task, r, environ, filepath.Join(dir, LogFile), filepath.Join(dir, JournalFile)))
 }
 
-// awaitBegin gives the task that this process was told to begin; nil where it was not.
+// awaitBegin waits for Begin and returns the task. It returns nil if the timeout expires or ctx ends first.
 func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, error) {
 	if err := setNonDumpable(); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 	if err != nil {
 		return nil, err
 	}
-	// The socket goes before any step runs: none is to find it.
+	// Remove the socket before any step runs, so that no step can connect to it.
 	defer closeFn()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -86,8 +86,8 @@ func awaitBegin(ctx context.Context, dir string, timeout time.Duration) (*Task, 
 	}
 }
 
-// hear gives nil where the connection told nothing: a narwhal that ended in the
-// middle of its words has not begun anything.
+// handleBegin serves one connection. It returns a nil task if the request is incomplete: a narwhal that died while
+// sending has not begun the job.
 func handleBegin(conn net.Conn, dir string) (*Task, error) {
 	_ = conn.SetDeadline(time.Now().Add(beginTimeout))
 	var req beginRequest
@@ -103,14 +103,14 @@ func handleBegin(conn net.Conn, dir string) (*Task, error) {
 	if err != nil {
 		resp.Error = err.Error()
 	}
-	// Who doesn't hear it finds the record.
+	// If the response is lost, the caller finds the journal record.
 	_ = json.NewEncoder(conn).Encode(resp)
 	return &task, err
 }
 
-// Begin tells the process that waits behind the socket to run what WriteSpec left in
-// its folder, with these secrets. After an error it may have begun all the same: the
-// journal tells, once the process is gone.
+// Begin asks the supervisor that waits on socket to run the spec in its directory with the given secrets. The job
+// may have begun even if Begin returns an error. The journal shows whether it did, but is final only after the
+// supervisor has exited.
 func Begin(ctx context.Context, socket string, secrets map[string]string) error {
 	if err := CheckSecretsSize(secrets); err != nil {
 		return fmt.Errorf("begin: %w", err)
@@ -136,7 +136,7 @@ func Begin(ctx context.Context, socket string, secrets map[string]string) error 
 	return nil
 }
 
-// Waiting returns when a process waits behind the socket.
+// WaitListening blocks until a supervisor listens on socket.
 func WaitListening(ctx context.Context, socket string) error {
 	for {
 		conn, err := dial(ctx, socket)

@@ -42,7 +42,7 @@ func TestBegin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := conn.Write([]byte(`{"secrets":{"A":"b`)); err != nil { // and there it ends
+	if _, err := conn.Write([]byte(`{"secrets":{"A":"b`)); err != nil { // a truncated request
 		t.Fatal(err)
 	}
 	_ = conn.Close()

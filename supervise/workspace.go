@@ -11,21 +11,22 @@ import (
 	"time"
 )
 
-// errDiskLimit ends a job whose workspace has outgrown Task.DiskBytes.
+// errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.
 var errDiskLimit = errors.New("the workspace has outgrown the job's disk limit")
 
-// A workspace is measured, as a kubelet does it, since few file systems can bound a folder.
+// Few file systems can limit the size of a directory, so the supervisor measures the workspace periodically, as the
+// kubelet does.
 const (
 	minMeasureInterval = time.Second
-	// measureRest is how many times as long as it took to measure a large one it is left alone:
-	// the processor time is the job's.
+	// measureIdleFactor is the ratio of the interval to the duration of the last measurement. It limits the cost for
+	// a large workspace, which counts toward the job's CPU time.
 	measureIdleFactor  = 20
-	maxMeasureInterval = 30 * time.Second // a busy disk makes it slow just when it matters
-	blockSize          = 512              // of st_blocks: see stat(2)
+	maxMeasureInterval = 30 * time.Second // a busy disk slows measuring just when it matters
+	blockSize          = 512              // unit of st_blocks; see stat(2)
 )
 
-// withinDisk runs steps, and stops them when the workspace has become too large. One that is so
-// at their end fails the job, too: its result is not to depend on when somebody looked.
+// withDiskLimit runs steps, and stops them if the workspace exceeds the limit. It checks again at the end, so that
+// the result does not depend on when the last measurement happened.
 func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exitResult) exitResult {
 	if r.task.DiskBytes == 0 {
 		return steps(ctx)
@@ -41,7 +42,7 @@ func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exi
 		}
 		return !over
 	}
-	if !fits() { // rather than end a step that has just begun
+	if !fits() { // check first, instead of killing a step that has just started
 		return stoppedResult(ctx)
 	}
 	watching.Go(func() {
@@ -60,13 +61,13 @@ func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exi
 	return res
 }
 
-// takesMore reports whether what lies below dir takes more than limit bytes of the disk, as du
-// counts them: holes take none, no link is followed, and a file with several names counts once.
-// What goes meanwhile, can't be read, or is not reached before ctx ends counts as nothing.
+// diskUsageExceeds reports whether the files under dir use more than limit bytes. It counts like du: holes are free,
+// symbolic links are not followed, and hard links count once. It ignores files that disappear, are unreadable, or
+// are not reached before ctx ends.
 func diskUsageExceeds(ctx context.Context, dir string, limit int64) bool {
 	var used int64
-	seen := make(map[uint64]bool)                                                         // inodes with several names
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, walkErr error) error { // which returns no error
+	seen := make(map[uint64]bool)                                                         // inodes with several hard links
+	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, walkErr error) error { // the callback never fails
 		if used > limit || ctx.Err() != nil {
 			return fs.SkipAll
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestDiskLimit(t *testing.T) {
-	const half = "head -c 600000 /dev/urandom" // and a little more; no file system packs it
+	const half = "head -c 600000 /dev/urandom" // just over half the limit, and incompressible
 	for name, c := range map[string]struct {
 		command string
 		want    fsm.Status
@@ -25,7 +25,7 @@ func TestDiskLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command)
 			j.task.DiskLimit, j.task.DiskBytes = "1 MiB", 1<<20
-			j.task.Steps[0].AllowFailure = c.want == fsm.Failed // the limit is the job's
+			j.task.Steps[0].AllowFailure = c.want == fsm.Failed // allow_failure must not cover the job's limit
 			o := j.run(t.Context())
 			reported := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB: raise resources.disk")
 			if o.Status != c.want || reported != (c.want == fsm.Failed) {

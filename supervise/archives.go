@@ -132,19 +132,19 @@ func (r *run) pack(ctx context.Context, name, file, key string, limit int64, opt
 	opts.FollowLinks = r.host.inContainer()
 	sum, err := packFile(ctx, path, limit, opts)
 	if errors.Is(err, archive.ErrOutsideLink) {
-		return fmt.Errorf("save %s: %w; without a container it is not followed: copy the files into the workspace", name, err)
+		return fmt.Errorf("save %s: %w; such links are followed only in a container, so copy the files into the workspace", name, err)
 	}
 	if err != nil {
 		return fmt.Errorf("save %s: %w", name, err)
 	}
 	for _, path := range sum.Missing {
-		r.log.Printf("%s: there is nothing at %s", name, path)
+		r.log.Printf("%s: no files match %s", name, path)
 	}
 	for _, warning := range sum.Warnings {
 		r.log.Printf("%s: %s", name, warning)
 	}
 	for _, path := range sum.Skipped[:min(len(sum.Skipped), maxSkipped)] {
-		r.log.Printf("%s: %s can't be kept", name, path)
+		r.log.Printf("%s: skipped %s, which cannot be archived", name, path)
 	}
 	if sum.Files == 0 {
 		return nil
@@ -187,7 +187,7 @@ type limitedWriter struct {
 func (c *limitedWriter) Write(p []byte) (int, error) {
 	if c.limit > 0 {
 		if c.remaining -= int64(len(p)); c.remaining < 0 {
-			return 0, fmt.Errorf("%w: packed it has more than the %.1f MiB that a node takes: name less, or exclude what is not needed", archive.ErrTooLarge, float64(c.limit)/(1<<20))
+			return 0, fmt.Errorf("%w: the archive exceeds this node's limit of %.1f MiB; list fewer paths or exclude files that are not needed", archive.ErrTooLarge, float64(c.limit)/(1<<20))
 		}
 	}
 	return c.w.Write(p)

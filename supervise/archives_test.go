@@ -84,10 +84,10 @@ func TestArchives(t *testing.T) {
 				{Name: "cache none", Key: "none", Paths: []string{"nowhere"}, File: "cache-1"}}
 			j.run(t.Context())
 			if got := j.outFiles(); !slices.Equal(got, c.out) {
-				t.Fatalf("out holds %q, want %q; narwhal said %s", got, c.out, j.systemLog())
+				t.Fatalf("OutDir contains %q, want %q; system log: %s", got, c.out, j.systemLog())
 			}
 			if slices.Contains(c.out, "artifacts") && !slices.Equal(j.archivePaths("artifacts"), []string{"dist/app"}) {
-				t.Errorf("the artifacts are %q", j.archivePaths("artifacts"))
+				t.Errorf("artifacts = %q, want only dist/app", j.archivePaths("artifacts"))
 			}
 			var saved []string
 			for _, r := range j.records() {
@@ -96,7 +96,7 @@ func TestArchives(t *testing.T) {
 				}
 			}
 			if slices.Sort(saved); !slices.Equal(saved, c.out) {
-				t.Errorf("the journal has %q, want %q", saved, c.out)
+				t.Errorf("saved archives in the journal = %q, want %q", saved, c.out)
 			}
 		})
 	}
@@ -123,10 +123,10 @@ func TestCacheRoundTrip(t *testing.T) {
 	}
 	expect(t, next.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := next.output(); got != "0 one\n0 two\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if !strings.Contains(next.systemLog(), "restored cache d: 2 files") || !strings.Contains(next.systemLog(), "cache e could not be restored") {
-		t.Errorf("narwhal said %q", next.systemLog())
+		t.Errorf("system log = %q", next.systemLog())
 	}
 	// A required archive that is corrupt fails the job.
 	next.task.Restore = []supervise.Restore{{Name: "artifacts of build", Archive: "d"}}
@@ -141,15 +141,15 @@ func TestArchivesAfterTimeoutOrPackError(t *testing.T) {
 	j.task.Timeout = 5 * time.Second // long enough to write the file on a busy host
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"a"}, When: pipeline.Always, File: "artifacts"}
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"a"}, File: "cache-0"}}
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job timed out")
 	if got := j.outFiles(); !slices.Equal(got, []string{"artifacts"}) {
-		t.Errorf("out holds %q", got)
+		t.Errorf("OutDir contains %q, want only the artifacts", got)
 	}
 	j, workspace := newArchiveJob(t, "echo a > a")
 	j.task.Artifacts = &supervise.Artifacts{Paths: []string{"["}, File: "artifacts"}
 	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "save artifacts: ")
 	if got := j.outFiles(); len(got) != 0 {
-		t.Errorf("out holds %q", got)
+		t.Errorf("OutDir contains %q, want no files", got)
 	}
 	if _, err := os.Stat(filepath.Join(workspace, "a")); err != nil {
 		t.Error(err)
@@ -166,15 +166,15 @@ func TestArchiveSizeLimits(t *testing.T) {
 	j.task.Caches = []supervise.Cache{{Name: "cache", Paths: []string{"big"}, File: "cache-0"}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.outFiles(); !slices.Equal(got, []string{"artifacts"}) {
-		t.Errorf("out holds %q", got)
+		t.Errorf("OutDir contains %q, want only the artifacts", got)
 	}
 	for _, a := range []supervise.Artifacts{{Paths: []string{"big"}, File: "artifacts"}, {JUnit: []string{"big"}, JUnitFile: "junit"}} {
 		j, _ = newArchiveJob(t, "head -c 200000 /dev/urandom > big")
 		j.task.CacheLimit, j.task.ArtifactsLimit = 1_000_000, 100_000
 		j.task.Artifacts = &a
-		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "too large: packed it has more than the 0.1 MiB")
+		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "too large: the archive exceeds this node's limit of 0.1 MiB")
 		if got := j.outFiles(); len(got) != 0 {
-			t.Errorf("out holds %q", got)
+			t.Errorf("OutDir contains %q, want no files", got)
 		}
 	}
 }
@@ -194,6 +194,6 @@ func TestCancelBeforeArtifactsAreSaved(t *testing.T) {
 	}
 	cancel()
 	if o, kept := <-done, j.outFiles(); o.Status == fsm.Passed && len(kept) == 0 {
-		t.Errorf("it has passed, and left nothing: %+v", o)
+		t.Errorf("the job passed without saving its artifacts: %+v", o)
 	}
 }

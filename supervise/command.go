@@ -85,7 +85,7 @@ func (h *execHost) stopOnCancel(ctx context.Context, pid int, exited <-chan stru
 // signal sends sig to a process group. If that is not permitted, it logs the error and the step keeps running.
 func (h *execHost) signal(group int, sig syscall.Signal) {
 	if err := syscall.Kill(-group, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-		h.logf("a step can't be stopped: signal %d to its processes: %v", sig, err)
+		h.logf("cannot stop the step: send signal %d to its processes: %v", sig, err)
 	}
 }
 
@@ -130,7 +130,7 @@ type Stop struct {
 	Fenced bool
 }
 
-func (h *Stop) Error() string { return "stopped with a grace of " + h.Grace.String() }
+func (h *Stop) Error() string { return "stopped with a grace period of " + h.Grace.String() }
 
 // stopCause returns the Stop that canceled ctx, or one with the task's grace period if ctx ended for another reason.
 func (t *Task) stopCause(ctx context.Context) *Stop {

@@ -17,7 +17,7 @@ import (
 // container.
 func inBothContainers(t *testing.T, test func(t *testing.T, j *job)) {
 	t.Run("local", func(t *testing.T) { test(t, newJob(t, "")) })
-	t.Run("satellite", func(t *testing.T) {
+	t.Run("step container", func(t *testing.T) {
 		j := newJob(t, "")
 		child := j.startStepContainer()
 		j.task.Steps[0].Satellite = "sat"
@@ -80,7 +80,7 @@ func TestPausedLineIsVisibleAndWhole(t *testing.T) {
 		cancel()
 		following.Wait()
 		if got := j.output(); got != "0 test ... ok\n" {
-			t.Errorf("printed %q", got)
+			t.Errorf("output = %q", got)
 		}
 	})
 }

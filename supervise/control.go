@@ -54,7 +54,7 @@ func Status(ctx context.Context, socket string) (StatusResponse, error) {
 func RequestStop(ctx context.Context, socket string, grace time.Duration) error {
 	resp, err := sendControl(ctx, socket, controlRequest{Stop: &grace})
 	if err == nil && !resp.Stopping {
-		err = errors.New("ask supervisor: it does not stop")
+		err = errors.New("supervisor request: the stop request was not accepted")
 	}
 	return err
 }
@@ -64,15 +64,15 @@ func sendControl(ctx context.Context, socket string, req controlRequest) (a Stat
 	defer cancel()
 	conn, err := dial(ctx, socket)
 	if err != nil {
-		return a, fmt.Errorf("ask supervisor: %w", err)
+		return a, fmt.Errorf("supervisor request: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer func() { _ = conn.Close() }()
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
-		return a, fmt.Errorf("ask supervisor: %w", err)
+		return a, fmt.Errorf("supervisor request: %w", err)
 	}
 	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&a); err != nil {
-		return a, fmt.Errorf("ask supervisor: %w", errors.Join(err, ctx.Err()))
+		return a, fmt.Errorf("supervisor request: %w", errors.Join(err, ctx.Err()))
 	}
 	for i := range a.Running {
 		a.Running[i].Name = clip(a.Running[i].Name)

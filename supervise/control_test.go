@@ -37,18 +37,18 @@ func TestControl(t *testing.T) {
 	socket := filepath.Join(j.task.SocketDir, supervise.ControlSocket)
 	a, err := supervise.Status(t.Context(), socket)
 	if err != nil || len(a.Running) != 2 || a.Steps != 3 || a.Stopping || a.Since.IsZero() {
-		t.Fatalf("status %+v, %v", a, err)
+		t.Fatalf("Status = %+v, %v; want 2 of 3 steps running", a, err)
 	}
 	for i, s := range a.Running {
 		if s.Step != i || s.Pid == 0 || s.Since.Before(a.Since) || syscall.Kill(s.Pid, 0) != nil {
-			t.Errorf("running %+v", s)
+			t.Errorf("invalid running step: %+v", s)
 		}
 	}
 	if err := supervise.RequestStop(t.Context(), socket, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if a, err := supervise.Status(t.Context(), socket); err != nil || !a.Stopping {
-		t.Errorf("status %+v, %v", a, err)
+		t.Errorf("Status = %+v, %v; want Stopping", a, err)
 	}
 	if err := supervise.RequestStop(t.Context(), socket, 0); err != nil { // shorten the grace period
 		t.Fatal(err)
@@ -58,13 +58,13 @@ func TestControl(t *testing.T) {
 	}
 	o, _ := supervise.Outcome(j.records())
 	if o.Status != fsm.Canceled || o.Steps[1].ExitCode != 137 || o.Steps[2].Status != fsm.Skipped {
-		t.Errorf("%+v", o)
+		t.Errorf("outcome = %+v, want canceled with step 1 killed and step 2 skipped", o)
 	}
 	if _, err := os.Lstat(socket); err == nil {
-		t.Error("the socket is left behind")
+		t.Error("the control socket was not removed")
 	}
 	if _, err := supervise.Status(t.Context(), socket); err == nil {
-		t.Error("a job that has ended answers")
+		t.Error("Status succeeded after the job ended")
 	}
 }
 
@@ -90,12 +90,12 @@ func TestUntrustedControlSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{link, file, fifo, dir} {
-		if _, err := supervise.Status(t.Context(), path); err == nil || !strings.Contains(err.Error(), "it is no socket") {
-			t.Errorf("%s: %v", path, err)
+		if _, err := supervise.Status(t.Context(), path); err == nil || !strings.Contains(err.Error(), "not a socket") {
+			t.Errorf("Status(%s) error = %v, want \"not a socket\"", path, err)
 		}
 	}
 	if _, err := supervise.Status(t.Context(), filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("where nothing is: %v", err)
+		t.Errorf("missing socket: error = %v, want ErrNotExist", err)
 	}
 	long := strings.Repeat("n", 1<<20)
 	for _, resp := range []string{"", "{", "[]", `{"running": "x"}`, `{"steps": ` + long, `{"running":[{"name":"` + long[:1<<19] + `"}]}`} {
@@ -113,10 +113,10 @@ func TestUntrustedControlSocket(t *testing.T) {
 		a, err := supervise.Status(t.Context(), filepath.Join(dir, "other"))
 		<-served
 		if err == nil && (len(a.Running) != 1 || len(a.Running[0].Name) > 4096) {
-			t.Errorf("%.20q is taken for %+v", resp, a)
+			t.Errorf("response %.20q was accepted as %+v", resp, a)
 		}
 		if err != nil && len(err.Error()) > 1000 {
-			t.Errorf("%.20q makes an error of %d bytes", resp, len(err.Error()))
+			t.Errorf("response %.20q caused an error message of %d bytes", resp, len(err.Error()))
 		}
 	}
 }

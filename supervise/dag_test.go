@@ -46,14 +46,14 @@ func TestParallelSteps(t *testing.T) {
 		whole := slices.Contains(got, want)
 		parts := slices.Contains(got, want[:11]) && slices.Contains(got, want[:1]+"  a line") // the line was flushed in two parts
 		if !whole && !parts {
-			t.Errorf("no %q in %q", want, got)
+			t.Errorf("missing line %q in %q", want, got)
 		}
 	}
 	if got[0] != "0 first" || got[len(got)-1] != "3 last" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if got := statuses(o); got != "passed passed passed passed" {
-		t.Errorf("steps %s", got)
+		t.Errorf("step statuses = %s", got)
 	}
 }
 
@@ -67,19 +67,19 @@ func TestStepConditionsAfterFailure(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, `step s1: "exit 3" exited with code 3`)
 	if got := statuses(o); got != "passed failed skipped failed passed passed skipped" {
-		t.Errorf("steps %s", got)
+		t.Errorf("step statuses = %s", got)
 	}
 	if got := sortedLines(j.output()); !slices.Equal(got, []string{"3 tell", "4 tidy", "5 other"}) {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
-	if !strings.Contains(j.systemLog(), "step s6 is left out: it isn't Tuesday") {
-		t.Errorf("narwhal said %q", j.systemLog())
+	if !strings.Contains(j.systemLog(), "step s6 skipped: it isn't Tuesday") {
+		t.Errorf("system log = %q", j.systemLog())
 	}
 	j = newJob(t, "true", "echo not")
 	j.task.Steps[1].On = pipeline.OnFailure
 	o = j.run(t.Context())
 	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "passed skipped" || j.output() != "" {
-		t.Errorf("steps %s, printed %q", statuses(o), j.output())
+		t.Errorf("step statuses = %s, output = %q", statuses(o), j.output())
 	}
 }
 
@@ -113,14 +113,14 @@ func TestAllowedFailures(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
 	if got := statuses(o); got != "failed! passed failed! passed" || o.Steps[0].ExitCode != 5 || o.Steps[2].Cause != fsm.CauseTimeout {
-		t.Errorf("steps %s: %+v", got, o.Steps)
+		t.Errorf("step statuses = %s: %+v", got, o.Steps)
 	}
 	// allow_failure does not cover the job's timeout.
 	j = newJob(t, "sleep 600")
 	j.task.Steps[0].AllowFailure, j.task.Timeout = true, 3*time.Second // long enough for the step to start
 	o = j.run(t.Context())
-	if expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "the job took longer"); statuses(o) != "failed" {
-		t.Errorf("steps %s", statuses(o))
+	if expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "the job timed out"); statuses(o) != "failed" {
+		t.Errorf("step statuses = %s, want failed", statuses(o))
 	}
 }
 
@@ -129,9 +129,9 @@ func TestStepTimeoutIsStepFailure(t *testing.T) {
 	j.task.Steps[0].Timeout = 50 * time.Millisecond
 	j.task.Steps[1].On, j.task.Steps[3].On = pipeline.OnFailure, pipeline.Always
 	o := j.run(t.Context())
-	expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "step s0: it took longer than its timeout of 50ms")
+	expect(t, o, fsm.Failed, fsm.CauseTimeout, 143, "step s0: timed out after 50ms")
 	if got := j.output(); got != "1 tell\n3 tidy\n" || o.Steps[0].Cause != fsm.CauseTimeout {
-		t.Errorf("printed %q, steps %+v", got, o.Steps)
+		t.Errorf("output = %q, steps = %+v", got, o.Steps)
 	}
 }
 
@@ -161,10 +161,10 @@ func TestStoppingJobStopsAllSteps(t *testing.T) {
 			o := j.run(ctx)
 			<-ended
 			if o.Status == fsm.Passed || j.output() != "" || o.Steps[2].Status != fsm.Skipped || o.Steps[3].Status != fsm.Skipped {
-				t.Errorf("%+v, printed %q", o, j.output())
+				t.Errorf("outcome = %+v, output = %q; want the later steps skipped", o, j.output())
 			}
 			if o.Steps[0].Status == fsm.Passed || o.Steps[1].Status == fsm.Passed {
-				t.Errorf("steps %s", statuses(o))
+				t.Errorf("a stopped step passed: %s", statuses(o))
 			}
 		})
 	}
@@ -182,7 +182,7 @@ func awaitFiles(t *testing.T, paths ...string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("%d of %q are there", found, paths)
+			t.Errorf("only %d of the files %q exist", found, paths)
 			return
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -198,35 +198,35 @@ func TestRetry(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 9, `step s2: "exit 9" exited with code 9`)
 	if got := statuses(o); got != "passed passed failed" || o.Steps[0].Tries != 3 || o.Steps[1].Tries != 2 || o.Steps[2].Tries != 0 {
-		t.Errorf("steps %s: %+v", got, o.Steps)
+		t.Errorf("step statuses = %s: %+v", got, o.Steps)
 	}
 	if got := j.output(); got != "0 try\n0 try\n0 try\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
-	if !strings.Contains(j.systemLog(), "exited with code 1; trying again (3 of 6) in 2ms") {
-		t.Errorf("narwhal said %q", j.systemLog())
+	if !strings.Contains(j.systemLog(), "exited with code 1; retrying (try 3 of 6) in 2ms") {
+		t.Errorf("system log = %q", j.systemLog())
 	}
 	j = newJob(t, "exit 1")
 	j.task.Steps[0].Retry = &pipeline.Retry{Max: 1, Backoff: time.Hour}
 	j.task.Timeout = 50 * time.Millisecond
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job timed out")
 }
 
 func TestShells(t *testing.T) {
 	if _, err := os.Stat("/bin/bash"); err != nil {
-		t.Fatalf("it takes bash: %v", err)
+		t.Fatalf("this test needs bash: %v", err)
 	}
 	j := newJob(t, "false | true; echo sh goes on", "echo $BASH; false | true; echo not reached")
 	j.task.Steps[1].Shell = pipeline.ShellBash
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s1")
 	if got := j.output(); !strings.HasPrefix(got, "0 sh goes on\n1 /") || strings.Contains(got, "reached") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	j = newJob(t, "true")
 	j.task.Env, j.task.Steps[0].Shell = []string{"PATH=" + j.dir}, pipeline.ShellBash
 	j.task.Where = "image x"
 	if _, err := os.Stat("/bin/bash"); err != nil {
-		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "image x has no bash in its PATH: use one that has, or leave out `shell: bash`")
+		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "image x has no bash in its PATH: install bash, or remove `shell: bash`")
 	}
 }
 
@@ -240,10 +240,10 @@ func TestUsage(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
 	if s := o.Steps[0]; s.CPUTime < 5*time.Millisecond || s.PeakMemory < 150<<20 || s.CPUTime < o.Steps[1].CPUTime {
-		t.Errorf("usage %+v", o.Steps)
+		t.Errorf("unexpected step usage: %+v", o.Steps)
 	}
 	if o.CPUTime != o.Steps[0].CPUTime+o.Steps[1].CPUTime || o.PeakMemory < o.Steps[0].PeakMemory {
-		t.Errorf("in all %s and %d bytes: %+v", o.CPUTime, o.PeakMemory, o.Steps)
+		t.Errorf("job totals of %s and %d bytes do not match the steps: %+v", o.CPUTime, o.PeakMemory, o.Steps)
 	}
 	// The reaper waits for any child, and must attribute the usage to the right step.
 	j = newJob(t, "sh -c '"+burn+"'")
@@ -253,6 +253,6 @@ func TestUsage(t *testing.T) {
 	j.runMain(nil)
 	o, _ = supervise.Outcome(j.records())
 	if expect(t, o, fsm.Passed, "", 0, ""); o.Steps[0].CPUTime < 5*time.Millisecond || o.Steps[0].PeakMemory < 150<<20 {
-		t.Errorf("usage %+v", o.Steps)
+		t.Errorf("unexpected step usage: %+v", o.Steps)
 	}
 }

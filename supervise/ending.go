@@ -12,8 +12,8 @@ import (
 
 // Context causes for timeouts. withTimeout adds the duration.
 var (
-	errJobTimeout  = errors.New("the job took longer than its timeout")
-	errStepTimeout = errors.New("it took longer than its timeout")
+	errJobTimeout  = errors.New("the job timed out")
+	errStepTimeout = errors.New("timed out")
 )
 
 // Prefixes of the messages for a failed process. describe matches them, also in results from step containers.
@@ -54,7 +54,7 @@ func withTimeout(ctx context.Context, d time.Duration, cause error) (context.Con
 	if d <= 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, d, fmt.Errorf("%w of %s", cause, d))
+	return context.WithTimeoutCause(ctx, d, fmt.Errorf("%w after %s", cause, d))
 }
 
 // stoppedResult returns the result of a job or step whose context has ended.

@@ -12,9 +12,9 @@ import (
 // TestFullDiskCountsAsNodeLost checks that ENOSPC gets the cause that retries the job on another node.
 func TestFullDiskCountsAsNodeLost(t *testing.T) {
 	if got := internalError("%v", fmt.Errorf("append to journal: %w", syscall.ENOSPC)); got.cause != fsm.CauseNodeLost || got.message != "append to journal: no space left on device" {
-		t.Errorf("%+v", got)
+		t.Errorf("ENOSPC: result = %+v, want cause node_lost", got)
 	}
 	if got := internalError("%v", errors.New("another")); got.cause != "" {
-		t.Errorf("%+v", got)
+		t.Errorf("other error: result = %+v, want no cause", got)
 	}
 }

@@ -30,7 +30,7 @@ func TestWorkspaceIsMadeRemovable(t *testing.T) {
 		}
 		for path, want := range map[string]fs.FileMode{filepath.Join(j.dir, "made/by"): want, outside: 0o755} {
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want {
-				t.Errorf("open %v: %s is %v, want %v: %v", open, path, info.Mode(), want, err)
+				t.Errorf("Open=%v: mode of %s = %v, want %v: %v", open, path, info.Mode(), want, err)
 			}
 		}
 	}

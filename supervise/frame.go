@@ -75,7 +75,7 @@ func (w *frameEncoder) sendJSON(kind byte, v any) error {
 		return err
 	}
 	if len(payload) > maxFrame {
-		return fmt.Errorf("it has %d bytes, more than %d", len(payload), maxFrame)
+		return fmt.Errorf("frame of %d bytes exceeds the limit of %d", len(payload), maxFrame)
 	}
 	return w.send(kind, payload)
 }
@@ -94,7 +94,7 @@ func (f *frameDecoder) next() (kind byte, payload []byte, err error) {
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > maxFrame {
-		return 0, nil, fmt.Errorf("a frame of %d bytes", n)
+		return 0, nil, fmt.Errorf("frame of %d bytes is too large", n)
 	}
 	if uint32(cap(f.buf)) < n {
 		f.buf = make([]byte, n)

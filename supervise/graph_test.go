@@ -40,7 +40,7 @@ func TestGraph(t *testing.T) {
 			for _, i := range append(slices.Clone(start), skip...) {
 				for _, k := range deps[i] {
 					if !slices.Contains(done, k) && !slices.Contains(skip, k) {
-						t.Fatalf("seed %d: step %d came before step %d had ended", seed, i, k)
+						t.Fatalf("seed %d: step %d was scheduled before step %d ended", seed, i, k)
 					}
 				}
 			}
@@ -115,7 +115,7 @@ func TestRetryPolicy(t *testing.T) {
 		{&pipeline.Retry{Max: 2, ExitCodes: []int{8}}, timeout, 1, true},
 	} {
 		if got := shouldRetry(c.retry, c.end, c.tries); got != c.want {
-			t.Errorf("case %d: %v", i, got)
+			t.Errorf("case %d: shouldRetry = %v", i, got)
 		}
 	}
 	r := &pipeline.Retry{Backoff: 3e9}
@@ -124,6 +124,6 @@ func TestRetryPolicy(t *testing.T) {
 		delays = append(delays, retryDelay(r, tries).String())
 	}
 	if got := fmt.Sprint(delays); got != "[3s 6s 12s 24h0m0s 24h0m0s]" {
-		t.Errorf("pauses %s", got)
+		t.Errorf("retry delays = %s", got)
 	}
 }

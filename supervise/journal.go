@@ -171,13 +171,13 @@ func CompactJournal(path string) error {
 	for _, r := range essentialRecords(records) {
 		line, err := json.Marshal(r)
 		if err != nil {
-			return fmt.Errorf("bound journal: %w", err)
+			return fmt.Errorf("compact journal: %w", err)
 		}
 		text.Write(append(line, '\n'))
 	}
 	short := path + ".short"
 	if err := errors.Join(os.WriteFile(short, text.Bytes(), 0o666), os.Rename(short, path)); err != nil {
-		return fmt.Errorf("bound journal: %w", err)
+		return fmt.Errorf("compact journal: %w", err)
 	}
 	return nil
 }

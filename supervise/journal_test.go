@@ -14,11 +14,11 @@ import (
 // TestLongJournal checks that the first and last records survive, whatever a job writes between them.
 func TestLongJournal(t *testing.T) {
 	for name, junk := range map[string][]byte{
-		"records":      bytes.Repeat([]byte(`{"kind":"process","pid":7,"boot":"`+strings.Repeat("x", 1000)+`"}`+"\n"), 24_000),
-		"many":         bytes.Repeat([]byte(`{"kind":"go"}`+"\n"), 100_000),
-		"lines":        bytes.Repeat([]byte("x\n"), 10<<20),
-		"a line":       bytes.Repeat([]byte("x"), 24<<20),
-		"a short line": []byte("torn"),
+		"records":       bytes.Repeat([]byte(`{"kind":"process","pid":7,"boot":"`+strings.Repeat("x", 1000)+`"}`+"\n"), 24_000),
+		"many":          bytes.Repeat([]byte(`{"kind":"go"}`+"\n"), 100_000),
+		"lines":         bytes.Repeat([]byte("x\n"), 10<<20),
+		"one long line": bytes.Repeat([]byte("x"), 24<<20),
+		"torn line":     []byte("torn"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "journal")
@@ -45,14 +45,14 @@ func TestLongJournal(t *testing.T) {
 				}
 				o, ok := supervise.Outcome(records)
 				if !ok || o.Status != fsm.Failed || o.ExitCode != 3 || !supervise.Has(records, supervise.RecordBegun) {
-					t.Fatalf("ended %v: %+v", ok, o)
+					t.Fatalf("end record found: %v, outcome = %+v", ok, o)
 				}
 				if err := supervise.CompactJournal(path); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if info, err := os.Stat(path); err != nil || info.Size() > 16<<20 {
-				t.Errorf("it has %d bytes, %v", info.Size(), err)
+				t.Errorf("compacted journal has %d bytes, %v", info.Size(), err)
 			}
 		})
 	}

@@ -114,4 +114,4 @@ func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 	}
 }
 
-const fencedMessage = "fenced: the node could not reach the leader for as long as its lease, and the job was stopped"
+const fencedMessage = "fenced: the job was stopped because the node could not reach the leader before its lease expired"

@@ -40,7 +40,7 @@ func Linger(ctx context.Context, dir string) (code int, ok bool) {
 		err = until.UnmarshalText(text)
 	}
 	if err != nil { // still return true: the job must not run again
-		fmt.Fprintln(os.Stderr, "narwhal: stay after the job:", err)
+		fmt.Fprintln(os.Stderr, "narwhal: keep the container after the job:", err)
 		return exitInternal, true
 	}
 	ctx, stop := withStopSignal(ctx)

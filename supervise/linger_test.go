@@ -14,12 +14,12 @@ func TestLingerOnlyAfterKeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, kept := Linger(t.Context(), dir); kept {
-		t.Errorf("a job that is to run is over with %d", code)
+		t.Errorf("Linger took over without Keep, exit code %d", code)
 	}
 	if err := os.WriteFile(filepath.Join(dir, InDir, untilFile), []byte("soon"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if code, kept := Linger(t.Context(), dir); !kept || code != exitInternal {
-		t.Errorf("a time that can't be read: %v, %d", kept, code)
+		t.Errorf("corrupt time: Linger returned ok = %v, exit code %d", kept, code)
 	}
 }

@@ -79,7 +79,7 @@ func (d *Approvals) names() []string {
 func SendDecision(ctx context.Context, socket string, decision Decision) error {
 	resp, err := sendControl(ctx, socket, controlRequest{Decide: &decision})
 	if err == nil && !slices.Contains(resp.Decided, decision.Step) {
-		err = errors.New("ask supervisor: it does not take the decision")
+		err = errors.New("supervisor request: the decision was not accepted")
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 	}
 	decision, ok, changed := r.task.Desk.lookup(step.Name)
 	if !ok {
-		r.log.Printf("step %s waits for a person: %s, or reject", step.Name, fsm.Approval(r.task.Job, step.Name))
+		r.log.Printf("step %s is awaiting approval: %s, or reject", step.Name, fsm.Approval(r.task.Job, step.Name))
 		if err := r.journal.Append(Record{Kind: RecordWait, Step: i}); err != nil {
 			return internalError("%v", err)
 		}
@@ -122,7 +122,7 @@ func (r *run) awaitApproval(ctx context.Context, i int) exitResult {
 		if err := r.journal.Append(Record{Kind: RecordDecided, Step: i}); err != nil {
 			return internalError("%v", err)
 		}
-		r.log.Printf("step %s has waited %s for a person", step.Name, time.Since(start).Round(time.Second))
+		r.log.Printf("step %s waited %s for a decision", step.Name, time.Since(start).Round(time.Second))
 	}
 	if !decision.Approve {
 		return exitResult{status: fsm.Failed, cause: fsm.CauseRejected, message: "rejected by " + clip(decision.By)}

@@ -26,10 +26,10 @@ func manualJob(t *testing.T, commands ...string) *job {
 func (j *job) waitForApprovalPrompt(ctx context.Context) {
 	for line, err := range joblog.Follow(ctx, j.log(), 0, nil) {
 		if err != nil {
-			j.t.Errorf("waiting for the question: %v", err)
+			j.t.Errorf("wait for the approval prompt: %v", err)
 			return
 		}
-		if strings.Contains(line.Text, "step s1 waits for a person: narwhal approve 42.1 --step s1") {
+		if strings.Contains(line.Text, "step s1 is awaiting approval: narwhal approve 42.1 --step s1") {
 			return
 		}
 	}
@@ -44,22 +44,22 @@ func TestManualStep(t *testing.T) {
 	j.waitForApprovalPrompt(t.Context())
 	j.waitForLine(t.Context(), "beside")
 	if strings.Contains(j.output(), "deploy") {
-		t.Error("nobody has approved")
+		t.Error("the step ran before it was approved")
 	}
 	j.task.Desk.Decide(supervise.Decision{Step: "other", Approve: true})
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", Approve: true, By: "me"})
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", By: "too late"})
 	expect(t, <-done, fsm.Passed, "", 0, "")
 	if got := j.output(); !strings.Contains(got, "1 deploy\n2 after\n") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	records := j.records()
 	at := slices.IndexFunc(records, func(r supervise.Record) bool { return r.Kind == supervise.RecordDecided })
 	if got := supervise.WaitingSteps(records[:at]); !slices.Equal(got, []int{1}) {
-		t.Errorf("before the decision %v wait", got)
+		t.Errorf("waiting steps before the decision = %v, want [1]", got)
 	}
 	if got := supervise.WaitingSteps(records); len(got) > 0 {
-		t.Errorf("at the end %v wait", got)
+		t.Errorf("waiting steps at the end = %v, want none", got)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestManualStepApprovedEarly(t *testing.T) {
 	j.task.Desk.Decide(supervise.Decision{Step: "s1", Approve: true, By: "me"})
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if supervise.Has(j.records(), supervise.RecordWait) {
-		t.Error("it waited")
+		t.Error("the step waited although it was already approved")
 	}
 }
 
@@ -79,7 +79,7 @@ func TestManualStepRejected(t *testing.T) {
 		j.task.Desk.Decide(supervise.Decision{Step: "s1", By: "me"})
 		o := j.run(t.Context())
 		if s := o.Steps[1]; s.Status != fsm.Failed || s.Cause != fsm.CauseRejected || s.Allowed != allowed {
-			t.Errorf("step is %+v", s)
+			t.Errorf("step = %+v, want rejected", s)
 		}
 		want := "0 test\n2 told\n"
 		if allowed {
@@ -89,7 +89,7 @@ func TestManualStepRejected(t *testing.T) {
 			expect(t, o, fsm.Failed, fsm.CauseRejected, 0, "step s1: rejected by me")
 		}
 		if got := j.output(); got != want {
-			t.Errorf("printed %q, want %q", got, want)
+			t.Errorf("output = %q, want %q", got, want)
 		}
 	}
 }
@@ -102,12 +102,12 @@ func TestManualStepIsCanceledAndTimesOut(t *testing.T) {
 	j.waitForApprovalPrompt(t.Context())
 	cancel()
 	if o := <-done; o.Status != fsm.Canceled || o.Steps[1].Status != fsm.Canceled {
-		t.Errorf("canceled: %+v", o)
+		t.Errorf("outcome = %+v, want canceled", o)
 	}
 	j = manualJob(t, "true", "echo deploy")
 	j.task.Timeout = 2 * time.Second
 	if o := j.run(t.Context()); o.Status != fsm.Failed || o.Cause != fsm.CauseTimeout || j.output() != "" {
-		t.Errorf("timed out: %+v", o)
+		t.Errorf("outcome = %+v, want a timeout", o)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestManualStepOverControlSocket(t *testing.T) {
 		{Step: "s0", Approve: true, Key: "key"}, {Step: "s1", Approve: true}, {Step: "s1", Approve: true, Key: j.task.Steps[1].Lock},
 	} {
 		if err := supervise.SendDecision(t.Context(), socket, decision); err == nil {
-			t.Errorf("%+v is taken", decision)
+			t.Errorf("invalid decision %+v was accepted", decision)
 		}
 	}
 	if err := supervise.SendDecision(t.Context(), socket, supervise.Decision{Step: "s1", Approve: true, By: "me", Key: "key"}); err != nil {
@@ -141,6 +141,6 @@ func TestManualStepOverControlSocket(t *testing.T) {
 		t.Error(err)
 	}
 	if got := j.output(); got != "0 test\n1 deploy\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }

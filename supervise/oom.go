@@ -76,7 +76,8 @@ func (h *execHost) attributeOOM(cmd *trackedCommand, res exitResult) exitResult 
 		tracker.attributed = min(tracker.attributed+kills-cmd.kills, kills)
 		return oomResult(res, h.task.MemoryLimit, peak)
 	case kills-cmd.kills > tracker.attributed-cmd.attributed:
-		res.message += fmt.Sprintf("; meanwhile a process of the job was killed for going beyond the memory limit of %s, and whether it was this step's can't be told", h.task.MemoryLimit)
+		res.message += fmt.Sprintf("; a process of the job was killed for exceeding the memory limit of %s, "+
+			"but it may not have belonged to this step", h.task.MemoryLimit)
 	}
 	return res
 }

@@ -23,7 +23,7 @@ func TestHugeOutput(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.Sys) - int64(before.Sys); grown > 30<<20 {
-		t.Errorf("%d MiB more memory", grown>>20)
+		t.Errorf("memory use grew by %d MiB", grown>>20)
 	}
 	info, err := os.Stat(j.log())
 	if err != nil || info.Size() > j.task.LogLimit+1000 {
@@ -57,6 +57,6 @@ func TestOutputWithoutLineBreaks(t *testing.T) {
 		}
 	}
 	if xs != 3_000_000 || ys != 0 || stars != 1 {
-		t.Errorf("%d x, %d y, %d stars", xs, ys, stars)
+		t.Errorf("got %d x, %d y and %d masks, want 3000000, 0 and 1", xs, ys, stars)
 	}
 }

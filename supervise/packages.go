@@ -34,7 +34,7 @@ var installers = []installer{
 func (h *execHost) install(ctx context.Context, i int, step *Step, env []string, out *output) (used usage, res exitResult, ok bool) {
 	for _, name := range step.Dependencies {
 		if !pipeline.IsPackage(name) {
-			return used, configError("dependency %q is not the name of a package", name), false
+			return used, configError("dependency %q is not a valid package name", name), false
 		}
 	}
 	missing := missingCommands(step.Dependencies, env)
@@ -43,7 +43,8 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 	}
 	names := strings.Join(missing, ", ")
 	if !h.task.Install {
-		return used, configError("%s not found on %s, where narwhal installs no packages: install them there, or run the job in a container",
+		return used, configError("%s not found on %s; narwhal installs packages only in containers, "+
+			"so install them on the host or run the job in a container",
 			names, h.task.where()), false
 	}
 	for _, in := range installers {
@@ -52,7 +53,8 @@ func (h *execHost) install(ctx context.Context, i int, step *Step, env []string,
 			return res.usage, res, passed(res)
 		}
 	}
-	return used, configError("%s has nothing to install %s with: no apk, apt-get, dnf, microdnf, yum, zypper or pacman",
+	return used, configError("cannot install %[2]s: %[1]s has no supported package manager "+
+		"(apk, apt-get, dnf, microdnf, yum, zypper or pacman)",
 		h.task.where(), names), false
 }
 

@@ -74,12 +74,12 @@ func supervise(ctx context.Context, task Task, p launcher, baseEnv []string, log
 	if r.host.inContainer() {
 		killOthers() // a surviving process could write to the journal after the end record
 		if err := makeRemovable(&task); err != nil {
-			log.Printf("not all that the job leaves can be removed: %v", err)
+			log.Printf("cannot make all of the job's files removable: %v", err)
 		}
 	}
 	stopWatching()
 	if err := log.Close(); err != nil && passed(res) {
-		res = internalError("its log could not be kept: %v", err)
+		res = internalError("cannot write the job log: %v", err)
 	}
 	o = r.outcome(res)
 	o.LogBytes = log.Size()
@@ -146,7 +146,7 @@ func (r *run) runJob(ctx context.Context) exitResult {
 // runWithTimeout runs the part of the job that Task.Timeout limits: setup and steps.
 func (r *run) runWithTimeout(ctx context.Context) exitResult {
 	if info, err := os.Stat(r.task.Dir); err != nil || !info.IsDir() {
-		return internalError("the working directory %s is not there", r.task.Dir)
+		return internalError("the working directory %s does not exist", r.task.Dir)
 	}
 	if res := r.becomeJobUser(); !passed(res) {
 		return res

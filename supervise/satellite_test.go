@@ -47,7 +47,7 @@ func expectCleanExit(t *testing.T, child *exec.Cmd) {
 	t.Helper()
 	waitGone(t, child.Process.Pid)
 	if err := child.Wait(); err != nil || child.Stderr.(*bytes.Buffer).Len() > 0 {
-		t.Errorf("the satellite ended with %v: %s", err, child.Stderr)
+		t.Errorf("the step container exited with %v: %s", err, child.Stderr)
 	}
 }
 
@@ -70,10 +70,10 @@ func TestStepContainer(t *testing.T) {
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 6, `exit 6" exited with code 6`)
 	want := fmt.Sprintf("0 task %d\n1 satellite task step %d\n1 ***\n1 %s\n1 half more\n1 err\n2 here\n", os.Getpid(), child.Process.Pid, j.dir)
 	if got := j.output(); got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 	if s := o.Steps[3]; s.Tries != 2 || o.Steps[1].CPUTime < time.Millisecond || o.Steps[1].PeakMemory == 0 {
-		t.Errorf("steps %+v", o.Steps)
+		t.Errorf("unexpected tries or usage: %+v", o.Steps)
 	}
 	expectCleanExit(t, child)
 }
@@ -88,8 +88,8 @@ func TestStepContainerStop(t *testing.T) {
 	}{
 		"cancel":  {"trap 'echo tidy; exit 3' TERM; echo up; while :; do sleep 0.05; done", fsm.Canceled, fsm.CauseCanceled, 3, "canceled"},
 		"ignored": {"trap '' TERM; echo up; sleep 600; sleep 600", fsm.Canceled, fsm.CauseCanceled, 137, "canceled"},
-		"step":    {"echo up; sleep 600", fsm.Failed, fsm.CauseTimeout, 143, "step s0: it took longer than its timeout"},
-		"job":     {"echo up; sleep 600", fsm.Failed, fsm.CauseTimeout, 143, "the job took longer than its timeout"},
+		"step":    {"echo up; sleep 600", fsm.Failed, fsm.CauseTimeout, 143, "step s0: timed out after"},
+		"job":     {"echo up; sleep 600", fsm.Failed, fsm.CauseTimeout, 143, "the job timed out after"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command, "echo later", "echo tell")
@@ -122,7 +122,7 @@ func TestStepContainerStop(t *testing.T) {
 			}
 			expect(t, o, c.status, c.cause, c.exit, c.message)
 			if ran := strings.Contains(j.output(), "2 tell"); ran != (name == "step") {
-				t.Errorf("printed %q", j.output())
+				t.Errorf("output = %q", j.output())
 			}
 			expectCleanExit(t, child)
 		})
@@ -148,7 +148,7 @@ func TestStepContainerKillsBackgroundProcesses(t *testing.T) {
 		waitGone(t, pid)
 	}
 	if !strings.Contains(j.output(), "0 beat\n") || !strings.Contains(j.output(), "1 heard\n") {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q", j.output())
 	}
 }
 
@@ -172,7 +172,7 @@ func (j *job) runAndKillContainer(child *exec.Cmd) fsm.Outcome {
 			err = syscall.Kill(-shell, syscall.SIGKILL)
 		}
 		if err != nil {
-			j.t.Errorf("end the step %q: %v", text, err)
+			j.t.Errorf("kill the step's shell %q: %v", text, err)
 		}
 	})
 	o := j.run(j.t.Context())
@@ -186,9 +186,9 @@ func TestStepContainerDies(t *testing.T) {
 	j.task.Steps[0].Satellite = "sat"
 	j.task.Steps[1].On = pipeline.Always
 	o := j.runAndKillContainer(child)
-	expect(t, o, fsm.Errored, "", 0, "step s0: its container ended before it did")
+	expect(t, o, fsm.Errored, "", 0, "step s0: the step's container exited during the step")
 	if !strings.Contains(j.output(), "1 tidy\n") {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q", j.output())
 	}
 }
 
@@ -198,32 +198,32 @@ func TestAllowFailureCoversStepErrors(t *testing.T) {
 	j.task.Steps[0].Satellite, j.task.Steps[0].AllowFailure = "sat", true
 	o := j.runAndKillContainer(child)
 	if expect(t, o, fsm.Passed, "", 0, ""); statuses(o) != "errored! passed" || !strings.HasSuffix(j.output(), "1 goes on\n") {
-		t.Errorf("steps %s, printed %q", statuses(o), j.output())
+		t.Errorf("step statuses = %s, output = %q", statuses(o), j.output())
 	}
 }
 
 func TestStepContainerNeverStarts(t *testing.T) {
 	j := newJob(t, "echo not", "echo neither")
 	j.task.Steps[1].Satellite = "sat"
-	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "step s1 is to run in a container of its own, and there is none here")
+	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "step s1 needs its own container, but this job does not run in containers")
 	j.task.SocketDir = j.dir
 	j.task.Timeout = 100 * time.Millisecond
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job timed out")
 	if j.output() != "" {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q, want none", j.output())
 	}
 }
 
 // TestInvalidStepContainerResponse checks that malformed or forged frames make the step end in an error.
 func TestInvalidStepContainerResponse(t *testing.T) {
 	for name, resp := range map[string]string{
-		"nothing":    "",
-		"no frame":   "HTTP/1.1 400 Bad Request\r\n\r\n",
-		"too long":   "o\xff\xff\xff\xff",
-		"no report":  "e\x00\x00\x00\x02[]",
-		"no status":  "e\x00\x00\x00\x02{}",
-		"a nonsense": "e\x00\x00\x00\x14{\"status\":\"running\"} ",
-		"skipped":    "e\x00\x00\x00\x14{\"status\":\"skipped\"} ",
+		"nothing":          "",
+		"not a frame":      "HTTP/1.1 400 Bad Request\r\n\r\n",
+		"oversized frame":  "o\xff\xff\xff\xff",
+		"invalid response": "e\x00\x00\x00\x02[]",
+		"missing status":   "e\x00\x00\x00\x02{}",
+		"invalid status":   "e\x00\x00\x00\x14{\"status\":\"running\"} ",
+		"skipped":          "e\x00\x00\x00\x14{\"status\":\"skipped\"} ",
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, "true")

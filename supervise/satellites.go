@@ -61,7 +61,7 @@ func (s *stepContainers) connect(ctx context.Context) error {
 
 func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error) {
 	if s.r.task.SocketDir == "" {
-		return nil, fmt.Errorf("step %s is to run in a container of its own, and there is none here", step.Name)
+		return nil, fmt.Errorf("step %s needs its own container, but this job does not run in containers", step.Name)
 	}
 	path := filepath.Join(s.r.task.SocketDir, filepath.Base(stepContainerSocket(step.Satellite)))
 	for {
@@ -70,7 +70,7 @@ func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error)
 			return conn, nil
 		}
 		if !sleep(ctx, 20*time.Millisecond) {
-			return nil, fmt.Errorf("the container of step %s did not come up within %s: %w", step.Name, s.timeout, err)
+			return nil, fmt.Errorf("the container of step %s did not start within %s: %w", step.Name, s.timeout, err)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (s *stepContainers) runner(i int) (stepRunner, error) {
 	if d := s.runners[i]; d != nil {
 		return d, nil
 	}
-	return nil, errors.New("its container was never reached")
+	return nil, errors.New("no connection to the step's container")
 }
 
 // disconnect closes the write side of all connections, which makes the step containers kill their background
@@ -121,7 +121,7 @@ func (d *remoteStepRunner) runOnce(ctx context.Context, i int, step *Step, secre
 	ctx, cancel := withTimeout(ctx, step.Timeout, errStepTimeout)
 	defer cancel()
 	if err := d.enc.sendJSON(frameRun, d.newRequest(i, step, secrets)); err != nil {
-		return internalError("its container could not be told to run it: %v", err)
+		return internalError("cannot send the step to its container: %v", err)
 	}
 	select {
 	case resp := <-d.responses:
@@ -190,7 +190,7 @@ func (d *remoteStepRunner) result(ctx context.Context, resp stepResponse) exitRe
 }
 
 func (d *remoteStepRunner) lostResult() exitResult {
-	return internalError("its container ended before it did, or was stopped from outside of narwhal")
+	return internalError("the step's container exited during the step, or was stopped from outside narwhal")
 }
 
 // read handles frames from the step container until the connection ends. A job could forge them, but that would

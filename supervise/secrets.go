@@ -22,7 +22,7 @@ func CheckSecretsSize(values map[string]string) error {
 		size += len(name) + len(value)
 	}
 	if size > maxSecretsSize {
-		return fmt.Errorf("the secrets that the job names have %d KiB together, more than %d KiB", size>>10, maxSecretsSize>>10)
+		return fmt.Errorf("the job's secrets total %d KiB, which exceeds the limit of %d KiB", size>>10, maxSecretsSize>>10)
 	}
 	return nil
 }
@@ -35,21 +35,21 @@ func consumeSecretsFile(dir string) (values map[string]string, err error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("take secrets: %w", err)
+		return nil, fmt.Errorf("read secrets: %w", err)
 	}
 	defer func() { _ = file.Close() }()
 	data, err := io.ReadAll(io.LimitReader(file, maxSecretsSize))
 	if err != nil {
-		return nil, fmt.Errorf("take secrets: %w", err)
+		return nil, fmt.Errorf("read secrets: %w", err)
 	}
 	if err := file.Truncate(0); err != nil {
-		return nil, fmt.Errorf("take secrets: the file could not be emptied: %w", err)
+		return nil, fmt.Errorf("read secrets: truncate the file: %w", err)
 	}
 	if len(data) == 0 {
 		return nil, nil
 	}
 	if err := json.Unmarshal(data, &values); err != nil {
-		return nil, errors.New("take secrets: the file holds no JSON object of texts") // err could quote a secret
+		return nil, errors.New("read secrets: the file is not a JSON object of strings") // err could quote a secret
 	}
 	return values, nil
 }
@@ -57,7 +57,7 @@ func consumeSecretsFile(dir string) (values map[string]string, err error) {
 // setNonDumpable keeps other processes of the same user from reading this process's memory.
 func setNonDumpable() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("hide from the steps: %w", err)
+		return fmt.Errorf("protect the supervisor's memory from the steps: %w", err)
 	}
 	return nil
 }

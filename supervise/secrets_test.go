@@ -58,7 +58,7 @@ func writeLegacySecrets(dir string, values map[string]string) error {
 func nobodyCredential(t *testing.T) *syscall.Credential {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Fatal("only root can become somebody else")
+		t.Fatal("this test must run as root")
 	}
 	return &syscall.Credential{Uid: 65534, Gid: 65534}
 }
@@ -79,16 +79,16 @@ func TestSecrets(t *testing.T) {
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Failed, fsm.CauseFailure, 3, `step says ***: "echo "${TOKEN-none}"; exit 3" exited with code 3`)
 	if !ok || code != 3 || stderr != "" {
-		t.Errorf("exit code %d, said %q", code, stderr)
+		t.Errorf("exit code %d, stderr %q", code, stderr)
 	}
 	got := j.output()
 	for _, want := range []string{"0 none \n0 0\n", "1 ***\n", "1 > ***\n1 > ***\n1 > ***\n", "1 TOKEN=***\n", "2 none\n"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("no %q in %q", want, got)
+			t.Errorf("missing %q in %q", want, got)
 		}
 	}
-	if !strings.Contains(j.systemLog(), "there is no secret MISSING for this job") {
-		t.Errorf("narwhal said %q", j.systemLog())
+	if !strings.Contains(j.systemLog(), "secret MISSING is not available to this job") {
+		t.Errorf("system log = %q", j.systemLog())
 	}
 	log, err := os.ReadFile(j.log())
 	if err != nil {
@@ -96,7 +96,7 @@ func TestSecrets(t *testing.T) {
 	}
 	for _, form := range []string{token, base64.StdEncoding.EncodeToString([]byte(token)), "second line", "never named"} {
 		if strings.Contains(string(log), form) {
-			t.Errorf("the log holds %q: %q", form, log)
+			t.Errorf("the log contains the secret %q: %q", form, log)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func TestStepsCannotReadSupervisor(t *testing.T) {
 	}
 	got := j.output()
 	if !strings.Contains(got, "0 65534\n") || strings.Count(got, "0 closed\n") != 3 || strings.Count(got, "0 own\n") != 1 {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestUnusableSecretsFile(t *testing.T) {
 	}
 	j.runMain(cred)
 	o, ok := supervise.Outcome(j.records())
-	expect(t, o, fsm.Errored, "", 0, "take secrets")
+	expect(t, o, fsm.Errored, "", 0, "read secrets")
 	if _, err := os.Stat(j.log()); !ok || err == nil {
 		t.Errorf("a step ran: %+v", o)
 	}
@@ -140,7 +140,7 @@ func TestUnusableSecretsFile(t *testing.T) {
 		}
 		j.runMain(nil)
 		o, _ = supervise.Outcome(j.records())
-		expect(t, o, fsm.Errored, "", 0, "take secrets: the file holds no JSON object of texts")
+		expect(t, o, fsm.Errored, "", 0, "read secrets: the file is not a JSON object of strings")
 	}
 }
 
@@ -150,9 +150,9 @@ func TestSecretsInProcess(t *testing.T) {
 	j.task.Steps[0].Secrets = []string{"TOKEN"}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.output(); got != "0 ***\n1 none\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if data, err := os.ReadFile(j.journal()); err != nil || strings.Contains(string(data), "s3cret") {
-		t.Errorf("the journal: %s, %v", data, err)
+		t.Errorf("the journal is unreadable or contains the secret: %s, %v", data, err)
 	}
 }

@@ -20,7 +20,7 @@ func (r *run) awaitServices(ctx context.Context) error {
 	for i, s := range r.task.Services {
 		dialling.Go(func() {
 			if errs[i] = s.await(ctx); errs[i] == nil {
-				r.log.Printf("service %s takes connections on port %d", s.Name, s.Port)
+				r.log.Printf("service %s accepts connections on port %d", s.Name, s.Port)
 			}
 		})
 	}
@@ -48,7 +48,7 @@ func (s Service) await(ctx context.Context) error {
 			last = err // prefer an error that is more specific than a timeout
 		}
 		if !sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("service %s did not take connections on port %d within %s: %w", s.Name, s.Port, timeout, last)
+			return fmt.Errorf("service %s did not accept connections on port %d within %s: %w", s.Name, s.Port, timeout, last)
 		}
 	}
 }

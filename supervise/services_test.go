@@ -23,8 +23,8 @@ func TestServices(t *testing.T) {
 	j := newJob(t, "echo ran")
 	j.task.Services = []supervise.Service{{Name: serviceAddr, Port: port}}
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
-	if !strings.Contains(j.systemLog(), "service "+serviceAddr+" takes connections") {
-		t.Errorf("narwhal said %q", j.systemLog())
+	if !strings.Contains(j.systemLog(), "service "+serviceAddr+" accepts connections") {
+		t.Errorf("system log = %q", j.systemLog())
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -32,12 +32,12 @@ func TestServices(t *testing.T) {
 	j = newJob(t, "echo ran")
 	j.task.Services = []supervise.Service{{Name: serviceAddr, Port: port, Timeout: time.Second}}
 	o := j.run(t.Context())
-	expect(t, o, fsm.Errored, "", 0, "service "+serviceAddr+" did not take connections on port")
+	expect(t, o, fsm.Errored, "", 0, "service "+serviceAddr+" did not accept connections on port")
 	if !strings.Contains(o.Message, "within 1s") || !strings.Contains(o.Message, "refused") || j.output() != "" || statuses(o) != "skipped" {
-		t.Errorf("%+v, printed %q", o, j.output())
+		t.Errorf("outcome = %+v, output = %q", o, j.output())
 	}
 	j.task.Services[0].Timeout, j.task.Timeout = time.Hour, 100*time.Millisecond
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job took longer")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "the job timed out")
 }
 
 // TestServiceStartsLate checks that the supervisor keeps dialing a service that is not listening yet.

@@ -81,11 +81,11 @@ func serveExec(ctx context.Context, in io.Reader, out io.Writer, dir string, env
 	from, to := &frameDecoder{in: bufio.NewReader(in)}, &frameEncoder{to: out}
 	kind, payload, err := from.next()
 	if err != nil {
-		return fmt.Errorf("take a call: %w", err)
+		return fmt.Errorf("read exec request: %w", err)
 	}
 	var req ExecRequest
 	if err := json.Unmarshal(payload, &req); err != nil || kind != frameExec {
-		return errors.New("take a call: it is none")
+		return errors.New("read exec request: the first frame is not a valid request")
 	}
 	cmd, err := req.command(dir, env)
 	if err != nil {
@@ -121,7 +121,7 @@ func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 		path = "/bin/" + argv[0]
 	}
 	if path == "" {
-		return nil, fmt.Errorf("there is no %s in the PATH of the job", argv[0])
+		return nil, fmt.Errorf("%s not found in the job's PATH", argv[0])
 	}
 	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangupGrace, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
 }

@@ -36,13 +36,13 @@ func TestExec(t *testing.T) {
 	dir := t.TempDir()
 	out, errs, status, err := runExec(t, ExecRequest{Command: []string{"sh", "-c", `cat; echo "$GREETING $(pwd)"; echo "$1" >&2; exit 7`, "sh", "a; b $(c)"}}, dir, strings.NewReader("typed\n"))
 	if out != "typed\nhello "+dir+"\n" || errs != "a; b $(c)\n" || status != 7 || err != nil {
-		t.Errorf("it gave %q, %q, status %d, %v", out, errs, status, err)
+		t.Errorf("stdout %q, stderr %q, status %d, error %v", out, errs, status, err)
 	}
 	if _, _, status, err = runExec(t, ExecRequest{Command: []string{"no-such-thing"}}, dir, strings.NewReader("")); status != exitNotFound || err == nil {
-		t.Errorf("a command that isn't there: status %d, %v", status, err)
+		t.Errorf("missing command: status %d, error %v", status, err)
 	}
 	if _, _, status, _ = runExec(t, ExecRequest{Command: []string{"sh", "-c", "kill -TERM $$"}}, dir, strings.NewReader("")); status != 128+15 {
-		t.Errorf("a command that was killed: status %d", status)
+		t.Errorf("killed command: status %d, want 143", status)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestExecWithTerminal(t *testing.T) {
 	status, err := Exec(t.Context(), client, c, Terminal{In: typed, Out: out, Err: out, Sizes: sizes})
 	wg.Wait()
 	if status != 3 || err != nil {
-		t.Errorf("it showed %q, status %d, %v", stdout.String(), status, err)
+		t.Errorf("output %q, status %d, error %v; want status 3", stdout.String(), status, err)
 	}
 }
 
@@ -105,10 +105,10 @@ func TestExecDisconnect(t *testing.T) {
 	})
 	c := ExecRequest{Terminal: "xterm", Command: []string{"sh", "-c", "trap '' HUP; sleep 1000 & echo ready; sleep 1000"}}
 	if _, err := Exec(ctx, client, c, Terminal{In: typed, Out: seen, Err: seen}); !errors.Is(err, ErrConnectionLost) {
-		t.Errorf("leaving ends with %v", err)
+		t.Errorf("error = %v, want ErrConnectionLost", err)
 	}
 	if err := <-done; err == nil {
-		t.Error("the exit status was sent to nobody")
+		t.Error("serveExec succeeded although the client had disconnected")
 	}
 	procs, err := Processes()
 	if err != nil {
@@ -116,7 +116,7 @@ func TestExecDisconnect(t *testing.T) {
 	}
 	for _, p := range procs {
 		if MatchEnv([]string{"MARK=" + dir})(p) {
-			t.Errorf("process %d is left", p.Pid)
+			t.Errorf("process %d is still running", p.Pid)
 		}
 	}
 }

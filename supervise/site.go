@@ -100,9 +100,9 @@ func (h *execHost) shell(step *Step) []string {
 // missingShellAdvice tells the user what to do if the step's shell is not found.
 func missingShellAdvice(step *Step) string {
 	if step.Shell == pipeline.ShellBash {
-		return "use one that has, or leave out `shell: bash`"
+		return "install bash, or remove `shell: bash`"
 	}
-	return "a step needs a shell: use an image that has one"
+	return "steps need a shell, so use an image that has one"
 }
 
 func (h *execHost) lookShell(name string, env []string) string {
@@ -119,9 +119,9 @@ func (h *execHost) lookShell(name string, env []string) string {
 func checkCommands(entries []string) error {
 	switch text := strings.Join(entries, "\n"); {
 	case strings.ContainsRune(text, 0):
-		return fmt.Errorf("its command holds a NUL byte")
+		return fmt.Errorf("the command contains a NUL byte")
 	case len(text) > pipeline.MaxScript:
-		return fmt.Errorf("its command is longer than %d KiB: put it into a file of the repository", pipeline.MaxScript>>10)
+		return fmt.Errorf("the command is longer than %d KiB; move it to a script in the repository", pipeline.MaxScript>>10)
 	}
 	return nil
 }

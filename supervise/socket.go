@@ -18,7 +18,7 @@ import (
 func listen(dir, name string) (net.Listener, func(), error) {
 	dirFile, err := os.Open(dir)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make socket %s: %w", name, err)
+		return nil, nil, fmt.Errorf("create socket %s: %w", name, err)
 	}
 	path := filepath.Join(dir, name)
 	_ = os.Remove(path) // left by a supervisor that was killed
@@ -26,7 +26,7 @@ func listen(dir, name string) (net.Listener, func(), error) {
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 	if err != nil {
 		_ = dirFile.Close()
-		return nil, nil, fmt.Errorf("make socket %s: %w", name, errors.Unwrap(err))
+		return nil, nil, fmt.Errorf("create socket %s: %w", name, errors.Unwrap(err))
 	}
 	l.SetUnlinkOnClose(false)
 	closeFn := func() {
@@ -36,7 +36,7 @@ func listen(dir, name string) (net.Listener, func(), error) {
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		closeFn()
-		return nil, nil, fmt.Errorf("make socket %s: %w", name, err)
+		return nil, nil, fmt.Errorf("create socket %s: %w", name, err)
 	}
 	return l, closeFn, nil
 }
@@ -51,7 +51,7 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 	defer func() { _ = unix.Close(fd) }()
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFSOCK {
-		return nil, fmt.Errorf("connect to %s: it is no socket", filepath.Base(path))
+		return nil, fmt.Errorf("connect to %s: not a socket", filepath.Base(path))
 	}
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", filepath.Join("/proc/self/fd", strconv.Itoa(fd)))

@@ -71,7 +71,7 @@ func (r *run) runStep(ctx context.Context, i int) exitResult {
 	// allow_failure does not apply if the job itself timed out or was stopped.
 	res.allowed = step.AllowFailure && !passed(res) && ctx.Err() == nil
 	if result.Allowed = res.allowed; res.allowed {
-		r.log.Printf("%s; it may fail", res.message)
+		r.log.Printf("%s; continuing because of allow_failure", res.message)
 	}
 	r.recordResult(i, result)
 	return res
@@ -104,7 +104,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 			return res, tries
 		}
 		delay := retryDelay(step.Retry, tries)
-		r.log.Printf("%s; trying again (%d of %d) in %s", r.describe(i, res), tries+1, step.Retry.Max+1, delay)
+		r.log.Printf("%s; retrying (try %d of %d) in %s", r.describe(i, res), tries+1, step.Retry.Max+1, delay)
 		if !sleep(ctx, delay) {
 			last := stoppedResult(ctx)
 			last.usage = used
@@ -121,7 +121,7 @@ func (r *run) secretEnv(step *Step) []string {
 			list = append(list, name+"="+value)
 			continue
 		}
-		r.log.Printf("step %s: there is no secret %s for this job", step.Name, name)
+		r.log.Printf("step %s: secret %s is not available to this job", step.Name, name)
 	}
 	return list
 }
@@ -130,7 +130,7 @@ func (r *run) secretEnv(step *Step) []string {
 func (r *run) skipStep(i int) {
 	step := &r.task.Steps[i]
 	if step.Skip != "" {
-		r.log.Printf("step %s is left out: %s", r.label(i), step.Skip)
+		r.log.Printf("step %s skipped: %s", r.label(i), step.Skip)
 	}
 	r.recordResult(i, r.newResult(i))
 }

@@ -71,7 +71,7 @@ func TestProcessExecutorAsPID1(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if got := j.output(); got != "0 1\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -103,7 +103,7 @@ func (j *job) run(ctx context.Context) fsm.Outcome {
 	}
 	recorded, ok := supervise.Outcome(j.records())
 	if !ok || recorded.Status != o.Status || recorded.Message != o.Message || len(recorded.Steps) != len(o.Steps) {
-		j.t.Errorf("the journal says %+v (%v), Run %+v", recorded, ok, o)
+		j.t.Errorf("outcome in the journal = %+v (found: %v), but Run returned %+v", recorded, ok, o)
 	}
 	return o
 }
@@ -162,13 +162,13 @@ func TestStepsRunInOrder(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
 	if got, want := j.output(), "0 out\n0 err\n0 ab\n0 "+j.dir+"\n1 no end\n"; !strings.HasPrefix(got, want) {
-		t.Errorf("printed %q, want %q and more", got, want)
+		t.Errorf("output = %q, want prefix %q", got, want)
 	}
 	if !strings.HasSuffix(j.output(), "2 other\n") {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q", j.output())
 	}
 	if len(o.Steps) != 3 || o.Steps[2].Status != fsm.Passed || o.Steps[2].EndedAt.Before(o.Steps[0].StartedAt) || o.LogBytes == 0 {
-		t.Errorf("steps %+v, %d bytes of log", o.Steps, o.LogBytes)
+		t.Errorf("steps = %+v, log size = %d", o.Steps, o.LogBytes)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestEnvironmentAndDescriptorsDoNotLeak(t *testing.T) {
 	j := newJob(t, "env; ls -l /proc/self/fd")
 	j.run(t.Context())
 	if got := j.output(); strings.Contains(got, "leaked") || strings.Contains(got, supervise.JournalFile) {
-		t.Errorf("printed %q", got)
+		t.Errorf("the step sees the supervisor's environment or descriptors: %q", got)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestFirstFailureEndsTheJob(t *testing.T) {
 	j := newJob(t, "echo one; false; echo not reached", "echo later")
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, `step s0: "echo one; false; echo not reached" exited with code 1`)
 	if got := j.output(); got != "0 one\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	expect(t, newJob(t, "exit 42").run(t.Context()), fsm.Failed, fsm.CauseFailure, 42, "exited with code 42")
 	expect(t, newJob(t, "kill -9 $$").run(t.Context()), fsm.Failed, fsm.CauseFailure, 137, "killed by signal 9")
@@ -198,20 +198,20 @@ func TestUnrunnableJobs(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Errored, "", 0, "working directory")
 	j = newJob(t, "true")
 	j.task.Shell, j.task.Where = "no-such-shell", "image scratch"
-	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "image scratch has no no-such-shell in its PATH: a step needs a shell")
+	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "image scratch has no no-such-shell in its PATH: steps need a shell")
 	expect(t, newJob(t, strings.Repeat("x", 200<<10)).run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "longer than")
 }
 
 func TestTimeouts(t *testing.T) {
 	j := newJob(t, "echo one", "sleep 600", "echo three")
 	j.task.Steps[1].Timeout = 50 * time.Millisecond
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "step s1: it took longer than its timeout of 50ms")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "step s1: timed out after 50ms")
 	j = newJob(t, "trap 'exit 0' TERM; sleep 600 & wait")
 	j.task.Steps[0].Timeout = 5 * time.Second // long enough to set the trap on a busy host
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "step s0: it took longer than its timeout of 5s")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 0, "step s0: timed out after 5s")
 	j = newJob(t, "sleep 600", "echo two")
 	j.task.Timeout = 3 * time.Second // long enough for the step to start
-	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job took longer than its timeout of 3s")
+	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseTimeout, 143, "the job timed out after 3s")
 }
 
 // In the cases with a trap, the child itself prints "up". A child that its shell has only just forked could miss the
@@ -222,11 +222,11 @@ func TestCancel(t *testing.T) {
 		exit    int
 		printed string
 	}{
-		"by itself": {"echo up; sleep 600", 143, "0 up\n"},
-		"obedient":  {"trap 'echo tidy; exit 0' TERM; sh -c 'echo up; exec sleep 600' & wait", 0, "0 up\n0 tidy\n"},
-		"handler":   {"trap 'echo tidy; exit 3' TERM; sh -c 'echo up; exec sleep 600' & wait", 3, "0 up\n0 tidy\n"},
-		"child's":   {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; sh -c \"echo up; exec sleep 600\" & wait' & wait", 143, "0 up\n0 tidy\n"},
-		"ignored":   {"trap '' TERM; echo up; sleep 600; sleep 600", 137, "0 up\n"},
+		"no handler": {"echo up; sleep 600", 143, "0 up\n"},
+		"obedient":   {"trap 'echo tidy; exit 0' TERM; sh -c 'echo up; exec sleep 600' & wait", 0, "0 up\n0 tidy\n"},
+		"handler":    {"trap 'echo tidy; exit 3' TERM; sh -c 'echo up; exec sleep 600' & wait", 3, "0 up\n0 tidy\n"},
+		"child's":    {"sh -c 'trap \"sleep 0.2; echo tidy; exit 0\" TERM; sh -c \"echo up; exec sleep 600\" & wait' & wait", 143, "0 up\n0 tidy\n"},
+		"ignored":    {"trap '' TERM; echo up; sleep 600; sleep 600", 137, "0 up\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command, "echo later")
@@ -248,7 +248,7 @@ func TestCancel(t *testing.T) {
 			<-ended
 			expect(t, o, fsm.Canceled, fsm.CauseCanceled, c.exit, "canceled")
 			if got := j.output(); got != c.printed {
-				t.Errorf("printed %q, want %q", got, c.printed)
+				t.Errorf("output = %q, want %q", got, c.printed)
 			}
 		})
 	}
@@ -264,7 +264,7 @@ func TestPartialLinesAndOrder(t *testing.T) {
 	}()
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.output(); got != "0 half more\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	j = newJob(t, "i=0; while [ $i -lt 500 ]; do echo $i; i=$((i+1)); echo $i >&2; i=$((i+1)); done")
 	j.run(t.Context())
@@ -290,10 +290,10 @@ func TestLogLimitDoesNotStopTheJob(t *testing.T) {
 
 func TestBackgroundProcessesAreKilled(t *testing.T) {
 	for name, spawn := range map[string]string{
-		"in its group":       "sleep 600 & echo $!",
-		"silent":             "sleep 600 >/dev/null 2>&1 & echo $!",
-		"in another session": "setsid sh -c 'echo $$ > pid; echo $$; exec sleep 600' & while [ ! -s pid ]; do :; done",
-		"silent elsewhere":   "setsid sh -c 'echo $$ > pid; exec sleep 600' >/dev/null 2>&1 & while [ ! -s pid ]; do :; done; cat pid",
+		"same process group":  "sleep 600 & echo $!",
+		"silent":              "sleep 600 >/dev/null 2>&1 & echo $!",
+		"new session":         "setsid sh -c 'echo $$ > pid; echo $$; exec sleep 600' & while [ ! -s pid ]; do :; done",
+		"new session, silent": "setsid sh -c 'echo $$ > pid; exec sleep 600' >/dev/null 2>&1 & while [ ! -s pid ]; do :; done; cat pid",
 	} {
 		t.Run(name, func(t *testing.T) {
 			mark := fmt.Sprintf("MARK=%s-%d", name, os.Getpid())
@@ -304,7 +304,7 @@ func TestBackgroundProcessesAreKilled(t *testing.T) {
 			_, text, _ := strings.Cut(j.output(), " ")
 			pid, err := strconv.Atoi(strings.TrimSpace(text))
 			if err != nil {
-				t.Fatalf("printed %q", j.output())
+				t.Fatalf("output = %q, want a PID", j.output())
 			}
 			waitGone(t, pid)
 		})
@@ -318,7 +318,7 @@ func TestOutputAfterLastStep(t *testing.T) {
 	j.task.LastWords = time.Minute // long enough for a busy host
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.output(); got != "0 first\n0 last\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestBackgroundServesTheNextStep(t *testing.T) {
 	j := newJob(t, "(while [ ! -e ask ]; do :; done; echo answer) & true", "touch ask; wait; while ! grep -q answer log; do :; done")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	if got := j.output(); got != "0 answer\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -339,7 +339,7 @@ func waitGone(t *testing.T, pid int) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("process %d is still there: %s", pid, data)
+			t.Fatalf("process %d is still running: %s", pid, data)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -366,10 +366,10 @@ func TestRecordedSessionsAreFound(t *testing.T) {
 		stale[i].Start++ // simulates a reused PID
 	}
 	if n, err := supervise.KillAll(supervise.MatchSessions(stale)); n != 0 || err != nil {
-		t.Errorf("killed %d of another's, %v", n, err)
+		t.Errorf("killed %d processes with stale records, want 0; error %v", n, err)
 	}
 	if n, err := supervise.KillAll(supervise.MatchSessions(records)); n < 2 || err != nil {
-		t.Errorf("killed %d, %v", n, err)
+		t.Errorf("killed %d processes, want at least 2; error %v", n, err)
 	}
 	expect(t, <-done, fsm.Failed, fsm.CauseFailure, 137, "killed by signal 9")
 }
@@ -396,36 +396,36 @@ func TestDependencies(t *testing.T) {
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	install := "apt-get: 6 -q install -y --no-install-recommends git libc++-dev\n"
 	if got, want := j.output(), "0 apt-get: 2 -q update\n0 "+install+"1 "+install; got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 	j = fake(t, "apk", "git")
 	j.run(t.Context())
 	if got, want := j.output(), "0 apk: 3 add --no-cache libc++-dev\n1 apk: 3 add --no-cache libc++-dev\n"; got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 	j = fake(t, "dnf", "refuse")
 	expect(t, j.run(t.Context()), fsm.Failed, fsm.CauseFailure, 1, "step s0: dnf could not install git, libc++-dev: exit code 1")
 	if got, want := j.output(), "0 dnf: 5 install -y --setopt=tsflags=nocaps git libc++-dev\n"; got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 	j = fake(t)
-	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "image x has nothing to install git, libc++-dev with")
+	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "cannot install git, libc++-dev: image x has no supported package manager")
 	j = fake(t, "git", "libc++-dev")
 	expect(t, j.run(t.Context()), fsm.Passed, "", 0, "")
 	j = fake(t, "apk")
 	j.task.Install = false
-	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "installs no packages")
+	expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "installs packages only in containers")
 	j = fake(t, "apt-get")
 	j.task.Steps[0].Dependencies = []string{"@development-tools", "git/bookworm-backports"}
 	if j.run(t.Context()); !strings.Contains(j.output(), "-recommends @development-tools git/bookworm-backports\n") {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q", j.output())
 	}
 	for _, name := range []string{"-o=x", "@-y", "../x", "a/../x", "a/b/c", "a b", "$(id)", "", "@", "http://x", "a;b"} {
 		j = fake(t, "apk")
 		j.task.Steps[0].Dependencies = []string{name}
-		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "is not the name of a package")
+		expect(t, j.run(t.Context()), fsm.Errored, fsm.CauseConfig, 0, "is not a valid package name")
 		if j.output() != "" {
-			t.Errorf("%q was handed on: %s", name, j.output())
+			t.Errorf("%q was passed to the package manager: %s", name, j.output())
 		}
 	}
 }
@@ -451,7 +451,7 @@ func TestMainRunsTheSpec(t *testing.T) {
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Canceled, fsm.CauseCanceled, 9, "canceled")
 	if !ok || j.output() != "0 image task\n1 up\n" {
-		t.Errorf("printed %q", j.output())
+		t.Errorf("output = %q", j.output())
 	}
 }
 
@@ -464,7 +464,7 @@ func TestSupervisorIgnoresSignalsFromSteps(t *testing.T) {
 	o, ok := supervise.Outcome(j.records())
 	expect(t, o, fsm.Passed, "", 0, "")
 	if got := j.output(); !ok || code != 0 || stderr != "" || got != "0 on\n1 hung up\n1 interrupted\n" {
-		t.Errorf("exit code %d, said %q, printed %q", code, stderr, got)
+		t.Errorf("exit code %d, stderr %q, output %q", code, stderr, got)
 	}
 }
 
@@ -482,11 +482,11 @@ not json
 	}
 	records, err := supervise.ReadJournal(path)
 	if err != nil || len(records) != 1 {
-		t.Fatalf("%d records, %v", len(records), err)
+		t.Fatalf("got %d records, want 1; error %v", len(records), err)
 	}
 	o, ok := supervise.Outcome(records)
 	if !ok || o.Plan != nil || o.Artifacts != nil || o.PeakMemory != 0 || o.Status != fsm.Passed || len(o.Message) > 4096 {
-		t.Errorf("got %+v", o)
+		t.Errorf("the outcome was not sanitized: %+v", o)
 	}
 }
 
@@ -526,7 +526,7 @@ func TestPeakMemoryExcludesSupervisor(t *testing.T) {
 	o := j.run(t.Context())
 	expect(t, o, fsm.Passed, "", 0, "")
 	if small, large := o.Steps[0].PeakMemory, o.Steps[1].PeakMemory; small != 0 || large < (size-50)<<20 {
-		t.Errorf("a step that does nothing has %d bytes, one that takes %d MiB %d", small, size, large)
+		t.Errorf("peak of an idle step = %d bytes, want 0; peak of a step that allocates %d MiB = %d bytes", small, size, large)
 	}
 }
 
@@ -546,7 +546,7 @@ func TestStartIsRecordedFirst(t *testing.T) {
 			}
 		case supervise.RecordStep:
 			if !started[r.Step] {
-				t.Errorf("step %d ended and was never recorded to start", r.Step)
+				t.Errorf("step %d ended without a start record", r.Step)
 			}
 		}
 	}

@@ -203,5 +203,5 @@ func (t *Task) where() string {
 	if t.Where != "" {
 		return t.Where
 	}
-	return "this machine"
+	return "this host"
 }

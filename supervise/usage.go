@@ -74,8 +74,8 @@ func oomResult(res exitResult, limit string, peak int64) exitResult {
 	res.cause = fsm.CauseOOM
 	detail := res.message
 	if peak > 0 {
-		detail = fmt.Sprintf("at its peak %.1f MiB; %s", float64(peak)/(1<<20), detail)
+		detail = fmt.Sprintf("peak %.1f MiB; %s", float64(peak)/(1<<20), detail)
 	}
-	res.message = fmt.Sprintf("it used more than its memory limit of %s (%s)", limit, detail)
+	res.message = fmt.Sprintf("exceeded the memory limit of %s (%s); raise resources.memory", limit, detail)
 	return res
 }

@@ -18,7 +18,7 @@ type Terminal struct {
 }
 
 // ErrConnectionLost is returned by Exec if the connection ends before the command does.
-var ErrConnectionLost = errors.New("the connection to the job was cut")
+var ErrConnectionLost = errors.New("lost the connection to the job")
 
 // Exec runs req in the job at the other end of conn, and returns the command's exit status. A goroutine may still be
 // reading term.In when it returns. Data from the job is untrusted: Exec only copies it to term.

@@ -113,25 +113,25 @@ func handleBegin(conn net.Conn, dir string) (*Task, error) {
 // supervisor has exited.
 func Begin(ctx context.Context, socket string, secrets map[string]string) error {
 	if err := CheckSecretsSize(secrets); err != nil {
-		return fmt.Errorf("begin: %w", err)
+		return fmt.Errorf("begin job: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	conn, err := dial(ctx, socket)
 	if err != nil {
-		return fmt.Errorf("begin: %w", err)
+		return fmt.Errorf("begin job: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer func() { _ = conn.Close() }()
 	if err := json.NewEncoder(conn).Encode(beginRequest{secrets}); err != nil {
-		return fmt.Errorf("begin: %w", errors.Join(err, ctx.Err()))
+		return fmt.Errorf("begin job: %w", errors.Join(err, ctx.Err()))
 	}
 	var resp beginResponse
 	if err := json.NewDecoder(io.LimitReader(conn, maxResponseSize)).Decode(&resp); err != nil {
-		return fmt.Errorf("begin: %w", errors.Join(err, ctx.Err()))
+		return fmt.Errorf("begin job: %w", errors.Join(err, ctx.Err()))
 	}
 	if resp.Error != "" {
-		return fmt.Errorf("begin: %s", clip(resp.Error))
+		return fmt.Errorf("begin job: %s", clip(resp.Error))
 	}
 	return nil
 }

@@ -54,17 +54,17 @@ func TestBegin(t *testing.T) {
 	}
 	h := <-got
 	if h.err != nil || h.task.Dir != "/x" || h.task.SecretValues["A"] != "<&>" {
-		t.Errorf("got %+v, %v", h.task, h.err)
+		t.Errorf("awaitBegin = %+v, %v", h.task, h.err)
 	}
 	records, err := ReadJournal(filepath.Join(dir, JournalFile))
 	if err != nil || len(records) != 1 || records[0].Kind != RecordBegun {
-		t.Errorf("journal %v, %v", records, err)
+		t.Errorf("journal = %v, %v; want one begun record", records, err)
 	}
 	if err := Begin(t.Context(), socket, nil); err == nil {
-		t.Error("it begins twice")
+		t.Error("a second Begin succeeded")
 	}
 	if _, err := os.Lstat(socket); err == nil {
-		t.Error("the socket is left for the steps")
+		t.Error("the socket was not removed before the steps run")
 	}
 }
 
@@ -75,24 +75,24 @@ func TestBeginWithoutASpec(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Begin(t.Context(), socket, nil); err == nil || !strings.Contains(err.Error(), "read spec") {
-		t.Errorf("got %v", err)
+		t.Errorf("Begin error = %v, want \"read spec\"", err)
 	}
 	if h := <-got; h.err == nil {
-		t.Error("it goes on")
+		t.Error("awaitBegin succeeded without a spec")
 	}
 	if records, err := ReadJournal(filepath.Join(dir, JournalFile)); err != nil || len(records) > 0 {
-		t.Errorf("journal %v, %v", records, err)
+		t.Errorf("journal = %v, %v; want no records", records, err)
 	}
 }
 
 func TestAwaitTimeout(t *testing.T) {
 	dir, socket := slotDir(t)
 	if h := <-startAwait(t, dir, 20*time.Millisecond); h.task != nil || h.err != nil {
-		t.Errorf("got %+v", h)
+		t.Errorf("awaitBegin = %+v, want no task and no error", h)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if err := WaitListening(ctx, socket); err == nil {
-		t.Error("somebody waits")
+		t.Error("the socket still accepts connections after the timeout")
 	}
 }

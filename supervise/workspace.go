@@ -12,7 +12,7 @@ import (
 )
 
 // errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.
-var errDiskLimit = errors.New("the workspace has outgrown the job's disk limit")
+var errDiskLimit = errors.New("the workspace exceeded the job's disk limit")
 
 // Few file systems can limit the size of a directory, so the supervisor measures the workspace periodically, as the
 // kubelet does.
@@ -38,7 +38,7 @@ func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exi
 	fits := func() bool {
 		over := diskUsageExceeds(ctx, r.task.Dir, r.task.DiskBytes)
 		if over {
-			stop(fmt.Errorf("%w of %s: raise resources.disk", errDiskLimit, r.task.DiskLimit))
+			stop(fmt.Errorf("%w of %s; raise resources.disk", errDiskLimit, r.task.DiskLimit))
 		}
 		return !over
 	}

@@ -15,21 +15,21 @@ func TestDiskLimit(t *testing.T) {
 		command string
 		want    fsm.Status
 	}{
-		"below it":           {half + " > a", fsm.Passed},
-		"above it, and ends": {"mkdir d; " + half + " | tee a > d/b", fsm.Failed},
-		"above it, goes on":  {half + " | tee a > b; exec sleep 6000", fsm.Failed},
-		"one file, twice":    {half + " > a; ln a b", fsm.Passed},
-		"a hole":             {"truncate -s 1G a", fsm.Passed},
-		"a link that leaves": {"ln -s /usr a", fsm.Passed},
+		"below the limit":               {half + " > a", fsm.Passed},
+		"above the limit at exit":       {"mkdir d; " + half + " | tee a > d/b", fsm.Failed},
+		"above the limit while running": {half + " | tee a > b; exec sleep 6000", fsm.Failed},
+		"hard link":                     {half + " > a; ln a b", fsm.Passed},
+		"sparse file":                   {"truncate -s 1G a", fsm.Passed},
+		"symbolic link to outside":      {"ln -s /usr a", fsm.Passed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, c.command)
 			j.task.DiskLimit, j.task.DiskBytes = "1 MiB", 1<<20
 			j.task.Steps[0].AllowFailure = c.want == fsm.Failed // allow_failure must not cover the job's limit
 			o := j.run(t.Context())
-			reported := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB: raise resources.disk")
+			reported := o.Cause == fsm.CauseFailure && strings.Contains(o.Message, "disk limit of 1 MiB; raise resources.disk")
 			if o.Status != c.want || reported != (c.want == fsm.Failed) {
-				t.Errorf("it is %s (%s): %s; want %s", o.Status, o.Cause, o.Message, c.want)
+				t.Errorf("got %s (%s): %s; want %s", o.Status, o.Cause, o.Message, c.want)
 			}
 		})
 	}
@@ -42,6 +42,6 @@ func TestOversizedCheckoutRunsNoStep(t *testing.T) {
 		t.Fatal(err)
 	}
 	if o := j.run(t.Context()); o.Status != fsm.Failed || o.Steps[0].Status != fsm.Skipped {
-		t.Errorf("it is %s, its step %s: %s", o.Status, o.Steps[0].Status, o.Message)
+		t.Errorf("job is %s and step is %s, want failed and skipped: %s", o.Status, o.Steps[0].Status, o.Message)
 	}
 }

@@ -17,7 +17,7 @@ import (
 func TestAdoptWithServicesAndSatellites(t *testing.T) {
 	t.Parallel()
 	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo first", "echo up; while [ ! -e go ]; do sleep 0.05; done; "+ask("db"))
+	task := k.task(t, "echo first", "echo up; while [ ! -e go ]; do sleep 0.05; done; "+queryService("db"))
 	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
 	db := shell("db", hello, nil)
 	db.Env = map[string]string{"GREETING": "still here"}
@@ -48,14 +48,14 @@ func TestStepsShareTheNetwork(t *testing.T) {
 	serve := func(port, answer string) string {
 		return "echo " + answer + " > " + port + "; (while :; do nc -l -p " + port + " < " + port + "; done) > /dev/null 2>&1 &"
 	}
-	ask := func(port string) string {
+	fetch := func(port string) string {
 		return "until [ -s got" + port + " ]; do nc -w 2 127.0.0.1 " + port + " < /dev/null > got" + port + " 2> /dev/null || sleep 0.05; done; cat got" + port
 	}
 	for name, services := range map[string][]pipeline.Service{
 		"alone": nil, "beside a service": {shell("db", "sleep 600", nil)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			task := k.task(t, serve("9001", "of the job"), ask("9001")+"; "+serve("9002", "of a step"), ask("9002"))
+			task := k.task(t, serve("9001", "of the job"), fetch("9001")+"; "+serve("9002", "of a step"), fetch("9002"))
 			task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
 			task.Work.Spec.Services = services
 			expect(t, k.run(t, task), fsm.Passed, "", "")

@@ -138,7 +138,7 @@ func TestEscapeNetworkOfAnotherJob(t *testing.T) {
 	k := newDocker(t)
 	server := k.task(t, "hostname -i; echo up; sleep 600")
 	server.Work.Spec.Services = []pipeline.Service{shell("db", `hostname -i > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`, nil)}
-	server.Work.Spec.Steps[0].Command = []string{ask("db") + "; echo up; sleep 600"}
+	server.Work.Spec.Steps[0].Command = []string{queryService("db") + "; echo up; sleep 600"}
 	run := k.start(t, server)
 	until(t, server, "up")
 	ip := strings.Fields(printed(t, server))[0]

@@ -232,7 +232,7 @@ func (k *kit) start(t *testing.T, task executor.Task) executor.Run {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k.warm && !begun(t, task) {
+	if k.warm && !hasBegun(t, task) {
 		t.Error("it did not run in the container that was made ahead")
 	}
 	return run

@@ -33,7 +33,7 @@ func shell(name, script string, ready *pipeline.Ready) pipeline.Service {
 
 // ask has a step ask a service by its name. Debian's static busybox finds no names
 // but with nslookup.
-func ask(name string) string {
+func queryService(name string) string {
 	return `ip=$(nslookup ` + name + ` 2>/dev/null | sed -n 's/^Address[^:]*: *\(10[.0-9]*\).*/\1/p' | tail -n 1)
 		until [ -s /tmp/got ]; do nc -w 2 "$ip" 9000 < /dev/null > /tmp/got || sleep 0.05; done; cat /tmp/got`
 }
@@ -78,7 +78,7 @@ func things(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 func TestServices(t *testing.T) {
 	t.Parallel()
 	k, c := newDocker(t), api(t)
-	task := k.task(t, ask("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	task := k.task(t, queryService("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
 	db := shell("db", "sleep 0.3; echo starting; touch /tmp/ready; "+hello, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: patience})
 	db.Env = map[string]string{"GREETING": "hello from db"}
 	task.Work.Spec.Services = []pipeline.Service{db, shell("idle", "sleep 600", nil)}
@@ -143,7 +143,7 @@ func TestServiceThatIsNotReady(t *testing.T) {
 func TestServiceOpensItsPort(t *testing.T) {
 	t.Parallel()
 	k := newDocker(t)
-	task := k.task(t, ask("db"))
+	task := k.task(t, queryService("db"))
 	db := shell("db", "sleep 1; "+hello, &pipeline.Ready{Port: 9000, Timeout: patience})
 	db.Env = map[string]string{"GREETING": "open"}
 	task.Work.Spec.Services = []pipeline.Service{db}

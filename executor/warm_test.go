@@ -93,7 +93,7 @@ func claimed(t *testing.T, task executor.Task) bool {
 	return err == nil
 }
 
-func begun(t *testing.T, task executor.Task) bool {
+func hasBegun(t *testing.T, task executor.Task) bool {
 	t.Helper()
 	records, err := supervise.ReadJournal(filepath.Join(task.Dir, supervise.JournalFile))
 	if err != nil {
@@ -203,8 +203,8 @@ func TestWarmContainerOfAnotherUser(t *testing.T) {
 		}
 		expect(t, k.run(t, task), fsm.Passed, "", "")
 	}
-	if got := printed(t, task); got != "1000\ngiven\n" || !begun(t, task) {
-		t.Errorf("begun %v, printed %q", begun(t, task), got)
+	if got := printed(t, task); got != "1000\ngiven\n" || !hasBegun(t, task) {
+		t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestOneWarmContainerForTwo(t *testing.T) {
 	for _, r := range runs {
 		expect(t, wait(t, r), fsm.Passed, "", "")
 	}
-	if a, b := printed(t, first), printed(t, second); a == b || !begun(t, first) || begun(t, second) {
+	if a, b := printed(t, first), printed(t, second); a == b || !hasBegun(t, first) || hasBegun(t, second) {
 		t.Errorf("first in %q, second in %q", a, b)
 	}
 }
@@ -254,8 +254,8 @@ func TestWarmContainerThatDoesNotFit(t *testing.T) {
 				t.Fatal(err)
 			}
 			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); begun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
-				t.Errorf("begun %v, printed %q", begun(t, task), got)
+			if got := printed(t, task); hasBegun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
+				t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
 			}
 			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
 				t.Error("the container is left")
@@ -407,7 +407,7 @@ func TestAdoptAWarmContainerOfAKilledNarwhal(t *testing.T) {
 	c := api(t)
 	k.ready = func() { untilIdle(t, c, k.node) }
 	k.startElsewhere(t, task)
-	if !begun(t, task) {
+	if !hasBegun(t, task) {
 		t.Fatal("it did not run in a container that was made ahead")
 	}
 	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
@@ -554,7 +554,7 @@ func TestDeafWarmContainer(t *testing.T) {
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
 		t.Error("the container is left")
 	}
-	if got := printed(t, task); got != "" || begun(t, task) || claimed(t, task) {
+	if got := printed(t, task); got != "" || hasBegun(t, task) || claimed(t, task) {
 		t.Errorf("printed %q", got)
 	}
 }

@@ -48,7 +48,7 @@ func unbegun(t *testing.T, k *kit, c *client.Client, change func(*executor.Task,
 }
 
 // waits starts the container and returns when its supervisor waits for its job.
-func waits(t *testing.T, c *client.Client, task executor.Task, id string) (socket string) {
+func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id string) (socket string) {
 	t.Helper()
 	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
 		t.Fatal(err)
@@ -68,12 +68,12 @@ func TestAdoptBeforeItBegan(t *testing.T) {
 	t.Parallel()
 	for at, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
 		"made":    func(*testing.T, *client.Client, executor.Task, string) {},
-		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) { waits(t, c, task, id) },
+		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) { startAndAwaitSocket(t, c, task, id) },
 		"half told": func(t *testing.T, c *client.Client, task executor.Task, id string) {
-			mumble(t, waits(t, c, task, id))
+			mumble(t, startAndAwaitSocket(t, c, task, id))
 		},
 		"told, and nobody heard": func(t *testing.T, c *client.Client, task executor.Task, id string) {
-			if err := supervise.Begin(t.Context(), waits(t, c, task, id), task.Secrets); err != nil {
+			if err := supervise.Begin(t.Context(), startAndAwaitSocket(t, c, task, id), task.Secrets); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -105,12 +105,12 @@ func TestAdoptWhatCannotBegin(t *testing.T) {
 	t.Parallel()
 	for at, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
 		"without the secrets": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
-			waits(t, c, *task, id)
+			startAndAwaitSocket(t, c, *task, id)
 			task.Secrets = nil
 		},
 		"made, without the secrets": func(_ *testing.T, _ *client.Client, task *executor.Task, _ string) { task.Secrets = nil },
 		"after it has waited": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
-			waits(t, c, *task, id)
+			startAndAwaitSocket(t, c, *task, id)
 			grace := 0
 			if err := c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace}); err != nil {
 				t.Fatal(err)
@@ -144,7 +144,7 @@ func TestAdoptBeforeItBeganAndStopped(t *testing.T) {
 	t.Parallel()
 	k, c := newDocker(t), api(t)
 	task, id := unbegun(t, k, c, nil)
-	waits(t, c, task, id)
+	startAndAwaitSocket(t, c, task, id)
 	if err := supervise.Note(filepath.Join(task.Dir, supervise.JournalFile), supervise.Record{Kind: supervise.RecordStop}); err != nil {
 		t.Fatal(err)
 	}

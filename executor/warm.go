@@ -45,7 +45,7 @@ type slotState int
 const (
 	making slotState = iota + 1
 	free
-	claimed
+	slotClaimed
 	taken
 	doomed
 )
@@ -133,7 +133,7 @@ func (d *Docker) Prepare(t Task) (release func()) {
 			d.log.Debug("claim container made ahead", "attempt", t.Ref.String(), "error", err)
 			return func() {}
 		}
-		s.state, s.ref, s.dir = claimed, t.Ref, t.Dir
+		s.state, s.ref, s.dir = slotClaimed, t.Ref, t.Dir
 		return func() { w.release(s) }
 	}
 	return func() {}
@@ -142,7 +142,7 @@ func (d *Docker) Prepare(t Task) (release func()) {
 func (w *warmPool) release(s *slot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if s.state == claimed {
+	if s.state == slotClaimed {
 		s.state = doomed
 		w.nudge()
 	}
@@ -169,7 +169,7 @@ func (w *warmPool) take(ref fsm.AttemptRef) *slot {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.slots {
-		if s.state == claimed && s.ref == ref {
+		if s.state == slotClaimed && s.ref == ref {
 			s.state = taken
 			return s
 		}

@@ -55,7 +55,7 @@ func TestWhatIsMadeAhead(t *testing.T) {
 	if again := idle(); again != warmIdle {
 		t.Errorf("looks again in %s", again)
 	}
-	a.state = claimed
+	a.state = slotClaimed
 	first, a := a, made("a")
 	w.release(first)
 	dropped(first)
@@ -97,7 +97,7 @@ func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
 		slots = append(slots, add)
 		add.state = free
 	}
-	slots[0].state = claimed
+	slots[0].state = slotClaimed
 	d.Stock(false)
 	drop, add, _, _ := w.next(now)
 	if drop != slots[1] || add != nil {

@@ -14,28 +14,28 @@ import (
 )
 
 // TestAdoptWithServicesAndSatellites: a job of many containers goes on as one.
-func TestAdoptWithServicesAndSatellites(t *testing.T) {
+func TestAdoptWithSidecars(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo first", "echo up; while [ ! -e go ]; do sleep 0.05; done; "+queryService("db"))
-	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
-	db := shell("db", hello, nil)
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo first", "echo up; while [ ! -e go ]; do sleep 0.05; done; "+queryService("db"))
+	task.Work.Spec.Steps[1].Image = deriveImage(t, "ENV MARK=another")
+	db := shellService("db", greetingServer, nil)
 	db.Env = map[string]string{"GREETING": "still here"}
 	task.Work.Spec.Services = []pipeline.Service{db}
-	k.startElsewhere(t, task)
-	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+	h.startInKilledProcess(t, task)
+	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 		t.Fatal(err)
 	}
-	run, err := k.ex.Adopt(t.Context(), task)
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if got := printed(t, task); got != "first\nup\nstill here\n" {
+	if got := stepOutput(t, task); got != "first\nup\nstill here\n" {
 		t.Errorf("printed %q", got)
 	}
-	if left := things(t, c, k.node); len(left) != 0 {
+	if left := nodeResources(t, c, h.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 }
@@ -44,7 +44,7 @@ func TestAdoptWithServicesAndSatellites(t *testing.T) {
 // it, whichever image they have.
 func TestStepsShareTheNetwork(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	serve := func(port, answer string) string {
 		return "echo " + answer + " > " + port + "; (while :; do nc -l -p " + port + " < " + port + "; done) > /dev/null 2>&1 &"
 	}
@@ -52,14 +52,14 @@ func TestStepsShareTheNetwork(t *testing.T) {
 		return "until [ -s got" + port + " ]; do nc -w 2 127.0.0.1 " + port + " < /dev/null > got" + port + " 2> /dev/null || sleep 0.05; done; cat got" + port
 	}
 	for name, services := range map[string][]pipeline.Service{
-		"alone": nil, "beside a service": {shell("db", "sleep 600", nil)},
+		"alone": nil, "beside a service": {shellService("db", "sleep 600", nil)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			task := k.task(t, serve("9001", "of the job"), fetch("9001")+"; "+serve("9002", "of a step"), fetch("9002"))
-			task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
+			task := h.task(t, serve("9001", "of the job"), fetch("9001")+"; "+serve("9002", "of a step"), fetch("9002"))
+			task.Work.Spec.Steps[1].Image = deriveImage(t, "ENV MARK=another")
 			task.Work.Spec.Services = services
-			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); got != "of the job\nof a step\n" {
+			expect(t, h.run(t, task), fsm.Passed, "", "")
+			if got := stepOutput(t, task); got != "of the job\nof a step\n" {
 				t.Errorf("printed %q", got)
 			}
 		})
@@ -68,49 +68,49 @@ func TestStepsShareTheNetwork(t *testing.T) {
 
 // TestAdoptSatellitesBeforeTheyBegan: some of a job's containers may not have been made.
 // Nothing has run, so nothing is left, and the job can be started anew.
-func TestAdoptSatellitesBeforeTheyBegan(t *testing.T) {
+func TestAdoptNotBegunWithStepContainers(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task, id := unbegun(t, k, c, func(task *executor.Task, _ *container.Config, _ *container.HostConfig) {
-		task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
+	h, c := newDocker(t), engineClient(t)
+	task, id := createNotBegun(t, h, c, func(task *executor.Task, _ *container.Config, _ *container.HostConfig) {
+		task.Work.Spec.Steps[0].Image = deriveImage(t, "ENV MARK=another")
 	})
-	nothingToAdopt(t, k, c, task, id)
+	expectGone(t, h, c, task, id)
 }
 
 // TestAdoptWithoutTheJobsContainer: narwhal ended while it made the others.
-func TestAdoptWithoutTheJobsContainer(t *testing.T) {
+func TestAdoptWithoutJobContainer(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo up; sleep 600")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", nil)}
-	k.startElsewhere(t, task)
-	id := "narwhal-" + string(k.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
+	h.startInKilledProcess(t, task)
+	id := "narwhal-" + string(h.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
 	if err := c.ContainerRemove(t.Context(), id, container.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Errorf("adopted: %v", err)
 	}
-	if left := things(t, c, k.node); len(left) != 0 {
+	if left := nodeResources(t, c, h.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 }
 
 // TestSweepTakesAllOfAnAttempt: containers, network and volumes, and nothing of an
 // attempt that lives or of another node.
-func TestSweepTakesAllOfAnAttempt(t *testing.T) {
+func TestSweepRemovesAllAttemptResources(t *testing.T) {
 	t.Parallel()
-	k, other, c := newDocker(t), newDocker(t), api(t)
-	withVolume := derive(t, "VOLUME /data")
+	h, other, c := newDocker(t), newDocker(t), engineClient(t)
+	withVolume := deriveImage(t, "VOLUME /data")
 	var runs []executor.Run
 	var tasks []executor.Task
-	for _, of := range []*kit{k, k, other} {
-		task := of.task(t, "echo x > /data/x; echo up; sleep 600")
+	for _, owner := range []*harness{h, h, other} {
+		task := owner.task(t, "echo x > /data/x; echo up; sleep 600")
 		task.Work.Spec.Image = withVolume
-		task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", nil)}
+		task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
 		task.Secrets = map[string]string{"A": "b"}
-		runs, tasks = append(runs, of.start(t, task)), append(tasks, task)
-		until(t, task, "up")
+		runs, tasks = append(runs, owner.start(t, task)), append(tasks, task)
+		waitForLine(t, task, "up")
 	}
 	count := func(node fsm.NodeID) (n int) {
 		volumes, err := c.VolumeList(t.Context(), volume.ListOptions{})
@@ -122,15 +122,15 @@ func TestSweepTakesAllOfAnAttempt(t *testing.T) {
 				n++
 			}
 		}
-		return n + len(things(t, c, node))
+		return n + len(nodeResources(t, c, node))
 	}
-	if n, m := count(k.node), count(other.node); n != 8 || m != 4 { // two containers, a network and a volume each
+	if n, m := count(h.node), count(other.node); n != 8 || m != 4 { // two containers, a network and a volume each
 		t.Errorf("before: %d and %d things", n, m)
 	}
-	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == tasks[0].Ref }); err != nil {
+	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == tasks[0].Ref }); err != nil {
 		t.Fatal(err)
 	}
-	if n, m := count(k.node), count(other.node); n != 4 || m != 4 {
+	if n, m := count(h.node), count(other.node); n != 4 || m != 4 {
 		t.Errorf("after: %d and %d things", n, m)
 	}
 	expect(t, wait(t, runs[1]), fsm.Errored, fsm.CauseNodeLost, "")
@@ -138,7 +138,7 @@ func TestSweepTakesAllOfAnAttempt(t *testing.T) {
 		stop(t, runs[i], 0)
 		wait(t, runs[i])
 	}
-	if n, m := count(k.node), count(other.node); n != 0 || m != 0 {
+	if n, m := count(h.node), count(other.node); n != 0 || m != 0 {
 		t.Errorf("in the end: %d and %d things", n, m)
 	}
 }

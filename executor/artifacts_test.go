@@ -12,18 +12,18 @@ import (
 )
 
 // TestArchivesBehindALink checks that a link out of the workspace is followed in a container only.
-func TestArchivesBehindALink(t *testing.T) {
+func TestArchivesThroughSymlink(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir() // the container has its own directory at this path
-	linked := func(k *kit) executor.Task {
-		task := k.task(t, "mkdir -p "+store+"; echo built > "+store+"/app; ln -s "+store+" out")
+	linked := func(h *harness) executor.Task {
+		task := h.task(t, "mkdir -p "+store+"; echo built > "+store+"/app; ln -s "+store+" out")
 		task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"out/"}, JUnit: []string{"out/a*"}}
 		task.Caches = []executor.Cache{{Name: "cache", Key: "k", Paths: []string{"out/app"}, File: "cache"}}
 		return task
 	}
-	k := newDocker(t)
-	task := linked(k)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	h := newDocker(t)
+	task := linked(h)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 	for _, name := range []string{executor.ArtifactsFile, executor.JUnitFile, "cache"} {
 		file, err := os.Open(filepath.Join(task.Dir, executor.OutDir, name))
 		if err != nil {
@@ -34,6 +34,6 @@ func TestArchivesBehindALink(t *testing.T) {
 			t.Errorf("%s: %+v, %v", name, sum, err)
 		}
 	}
-	k = newProcess(t)
-	expect(t, k.run(t, linked(k)), fsm.Errored, fsm.CauseConfig, "out is a symbolic link that leads out of the workspace")
+	h = newProcess(t)
+	expect(t, h.run(t, linked(h)), fsm.Errored, fsm.CauseConfig, "out is a symbolic link that leads out of the workspace")
 }

@@ -4,35 +4,35 @@ import "sync"
 
 // audience are the attempts that wait for pulls, by pull: each is told in its log how far
 // its own is, whoever began it.
-type audience struct {
-	mu    sync.Mutex
-	waits map[string]map[*Task]bool
+type pullWaiters struct {
+	mu     sync.Mutex
+	byPull map[string]map[*Task]bool
 }
 
 // join has the attempt told until leave returns: nothing is written to its log after that.
-func (a *audience) join(pull string, t *Task) (leave func()) {
+func (a *pullWaiters) join(pull string, t *Task) (leave func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.waits == nil {
-		a.waits = make(map[string]map[*Task]bool)
+	if a.byPull == nil {
+		a.byPull = make(map[string]map[*Task]bool)
 	}
-	if a.waits[pull] == nil {
-		a.waits[pull] = make(map[*Task]bool)
+	if a.byPull[pull] == nil {
+		a.byPull[pull] = make(map[*Task]bool)
 	}
-	a.waits[pull][t] = true
+	a.byPull[pull][t] = true
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if delete(a.waits[pull], t); len(a.waits[pull]) == 0 {
-			delete(a.waits, pull)
+		if delete(a.byPull[pull], t); len(a.byPull[pull]) == 0 {
+			delete(a.byPull, pull)
 		}
 	}
 }
 
-func (a *audience) tell(pull string, logLimit int64, text string) {
+func (a *pullWaiters) report(pull string, logLimit int64, text string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for t := range a.waits[pull] {
-		t.say(logLimit, "%s", text)
+	for t := range a.byPull[pull] {
+		t.logf(logLimit, "%s", text)
 	}
 }

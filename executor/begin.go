@@ -21,10 +21,10 @@ const waitFlag = "--warm"
 // waits reports whether the job's supervisor does: secrets come with that word, and so are
 // in no file, and no variable of the container's; satellites are started only once the
 // job's container runs.
-func waits(t Task) bool { return len(t.Secrets) > 0 || len(satellites(t)) > 0 }
+func needsBegin(t Task) bool { return len(t.Secrets) > 0 || len(stepContainerNames(t)) > 0 }
 
 // secretsFit is the outcome of a job whose secrets can't be handed on; nil where they can.
-func secretsFit(t Task) *fsm.Outcome {
+func checkSecretsSize(t Task) *fsm.Outcome {
 	if err := supervise.Fits(t.Secrets); err != nil {
 		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: err.Error() + ": name fewer of them, or put what is large elsewhere"}
 	}
@@ -34,11 +34,11 @@ func secretsFit(t Task) *fsm.Outcome {
 // hand tells the supervisor of a container that has been started to begin, and hands it
 // the secrets. It returns when it has begun, or can't any more: what has become of it
 // is for who waits for it to find out.
-func (d *Docker) hand(ctx context.Context, t Task, id string) error {
+func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 	socket := filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket)
 	for {
-		told := supervise.Begin(ctx, socket, t.Secrets)
-		if told == nil {
+		beginErr := supervise.Begin(ctx, socket, t.Secrets)
+		if beginErr == nil {
 			return nil
 		}
 		// It may have been told before, or have heard without our hearing of it.
@@ -49,25 +49,25 @@ func (d *Docker) hand(ctx context.Context, t Task, id string) error {
 		found, err := d.api.ContainerInspect(ctx, id)
 		switch {
 		case errdefs.IsNotFound(err), err == nil && !found.State.Running:
-			d.log.Warn("a job's container ended before it began", "attempt", t.Ref.String(), "error", told)
+			d.log.Warn("a job's container ended before it began", "attempt", t.Ref.String(), "error", beginErr)
 			return nil
 		case ctx.Err() != nil:
-			return fmt.Errorf("hand on secrets: %w", errors.Join(told, ctx.Err()))
+			return fmt.Errorf("hand on secrets: %w", errors.Join(beginErr, ctx.Err()))
 		}
-		sleep(ctx, beginEvery)
+		sleep(ctx, beginRetryInterval)
 	}
 }
 
 // adoptUnbegun goes on with an attempt that was not told to begin. There is no Run
 // where it can't be: nothing is left of it then.
-func (d *Docker) adoptUnbegun(ctx context.Context, t Task, found container.Summary, waits bool, records []supervise.Record) (Run, error) {
+func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summary, waits bool, records []supervise.Record) (Run, error) {
 	stopped := supervise.Has(records, supervise.RecordStop)
-	if waits && len(t.Secrets) > 0 && len(satellites(t)) == 0 && !stopped { // of satellites some may not be there
+	if waits && len(t.Secrets) > 0 && len(stepContainerNames(t)) == 0 && !stopped { // of satellites some may not be there
 		switch found.State {
 		case container.StateCreated: // narwhal ended between creating and starting it
-			return d.begin(ctx, &setting{t: t}, found.ID)
+			return d.begin(ctx, &attemptSetup{t: t}, found.ID)
 		case container.StateRunning:
-			if err := d.hand(ctx, t, found.ID); err != nil {
+			if err := d.sendBegin(ctx, t, found.ID); err != nil {
 				return nil, err
 			}
 			return &dockerRun{d: d, t: t, id: found.ID}, nil
@@ -82,7 +82,7 @@ func (d *Docker) adoptUnbegun(ctx context.Context, t Task, found container.Summa
 		return nil, err
 	}
 	if stopped || supervise.Has(records, supervise.RecordBegun) {
-		return ended{d.verdict(t, records, nil)}, nil
+		return finishedRun{d.outcome(t, records, nil)}, nil
 	}
 	return nil, ErrGone
 }
@@ -90,7 +90,7 @@ func (d *Docker) adoptUnbegun(ctx context.Context, t Task, found container.Summa
 // unbegun reports whether the container has done nothing of the job yet: it waits to be
 // told to begin, or did so in vain; or it was made and not started, by a version of
 // narwhal that left the secrets in a file.
-func (d *Docker) unbegun(ctx context.Context, found container.Summary, records []supervise.Record) (unbegun, waits bool, err error) {
+func (d *Docker) notBegun(ctx context.Context, found container.Summary, records []supervise.Record) (notBegun, waits bool, err error) {
 	if supervise.Has(records, supervise.RecordBegun) {
 		return false, false, nil
 	}
@@ -104,6 +104,6 @@ func (d *Docker) unbegun(ctx context.Context, found container.Summary, records [
 	if slices.Contains(full.Config.Entrypoint, waitFlag) {
 		return true, true, nil
 	}
-	secrets := func(m mount.Mount) bool { return m.Target == filepath.Join(superviseIn, supervise.SecretsFile) }
-	return found.State == container.StateCreated && slices.ContainsFunc(full.HostConfig.Mounts, secrets), false, nil
+	isSecretsFile := func(m mount.Mount) bool { return m.Target == filepath.Join(containerJobDir, supervise.SecretsFile) }
+	return found.State == container.StateCreated && slices.ContainsFunc(full.HostConfig.Mounts, isSecretsFile), false, nil
 }

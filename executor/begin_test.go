@@ -21,12 +21,12 @@ import (
 
 // unbegun is a job whose container is as it was before its narwhal told it to begin,
 // and not started. That narwhal is gone. change may make it another version's.
-func unbegun(t *testing.T, k *kit, c *client.Client, change func(*executor.Task, *container.Config, *container.HostConfig)) (executor.Task, string) {
+func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*executor.Task, *container.Config, *container.HostConfig)) (executor.Task, string) {
 	t.Helper()
-	task := withSecrets(t, k)
+	task := withSecrets(t, h)
 	task.Work.Spec.Steps[1].Command[0] = `[ "${#OTHER}" = 14 ] && echo up; while [ ! -e go ]; do sleep 0.02; done`
-	k.startElsewhere(t, task)
-	id := name(k, task)
+	h.startInKilledProcess(t, task)
+	id := containerName(h, task)
 	found, err := c.ContainerInspect(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 		t.Fatal(err)
 	}
 	socket = filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := supervise.Waiting(ctx, socket); err != nil {
 		t.Fatal(err)
@@ -64,13 +64,15 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 
 // TestAdoptBeforeItBegan: narwhal ended between making a job's container and handing it
 // the secrets. The next one does, whatever the first had come to, and once.
-func TestAdoptBeforeItBegan(t *testing.T) {
+func TestAdoptNotBegun(t *testing.T) {
 	t.Parallel()
-	for at, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
-		"made":    func(*testing.T, *client.Client, executor.Task, string) {},
-		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) { startAndAwaitSocket(t, c, task, id) },
+	for stage, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
+		"made": func(*testing.T, *client.Client, executor.Task, string) {},
+		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) {
+			startAndAwaitSocket(t, c, task, id)
+		},
 		"half told": func(t *testing.T, c *client.Client, task executor.Task, id string) {
-			mumble(t, startAndAwaitSocket(t, c, task, id))
+			sendTruncatedBegin(t, startAndAwaitSocket(t, c, task, id))
 		},
 		"told, and nobody heard": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			if err := supervise.Begin(t.Context(), startAndAwaitSocket(t, c, task, id), task.Secrets); err != nil {
@@ -78,21 +80,21 @@ func TestAdoptBeforeItBegan(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(at, func(t *testing.T) {
-			k, c := newDocker(t), api(t)
-			task, id := unbegun(t, k, c, nil)
+		t.Run(stage, func(t *testing.T) {
+			h, c := newDocker(t), engineClient(t)
+			task, id := createNotBegun(t, h, c, nil)
 			reach(t, c, task, id)
-			if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+			if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 				t.Fatal(err)
 			}
-			run, err := k.ex.Adopt(t.Context(), task)
+			run, err := h.ex.Adopt(t.Context(), task)
 			if err != nil {
 				t.Fatal(err)
 			}
-			until(t, task, "up")
+			waitForLine(t, task, "up")
 			touch(t, filepath.Join(task.Workspace, "go"))
 			expect(t, wait(t, run), fsm.Passed, "", "")
-			if got := printed(t, task); strings.Count(got, "up\n") != 1 {
+			if got := stepOutput(t, task); strings.Count(got, "up\n") != 1 {
 				t.Errorf("printed %q", got)
 			}
 		})
@@ -101,9 +103,9 @@ func TestAdoptBeforeItBegan(t *testing.T) {
 
 // TestAdoptWhatCannotBegin: of a job that waits for secrets that this narwhal hasn't,
 // or that has stopped waiting, nothing is left, and it can be started anew.
-func TestAdoptWhatCannotBegin(t *testing.T) {
+func TestAdoptNotBegunFails(t *testing.T) {
 	t.Parallel()
-	for at, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
+	for stage, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
 		"without the secrets": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			startAndAwaitSocket(t, c, *task, id)
 			task.Secrets = nil
@@ -117,18 +119,18 @@ func TestAdoptWhatCannotBegin(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(at, func(t *testing.T) {
-			k, c := newDocker(t), api(t)
-			task, id := unbegun(t, k, c, nil)
+		t.Run(stage, func(t *testing.T) {
+			h, c := newDocker(t), engineClient(t)
+			task, id := createNotBegun(t, h, c, nil)
 			reach(t, c, &task, id)
-			nothingToAdopt(t, k, c, task, id)
+			expectGone(t, h, c, task, id)
 		})
 	}
 }
 
-func nothingToAdopt(t *testing.T, k *kit, c *client.Client, task executor.Task, id string) {
+func expectGone(t *testing.T, h *harness, c *client.Client, task executor.Task, id string) {
 	t.Helper()
-	if _, err := k.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Errorf("adopted: %v", err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
@@ -140,32 +142,32 @@ func nothingToAdopt(t *testing.T, k *kit, c *client.Client, task executor.Task, 
 }
 
 // TestAdoptBeforeItBeganAndStopped: a job that somebody has stopped never begins.
-func TestAdoptBeforeItBeganAndStopped(t *testing.T) {
+func TestAdoptNotBegunAfterStop(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task, id := unbegun(t, k, c, nil)
+	h, c := newDocker(t), engineClient(t)
+	task, id := createNotBegun(t, h, c, nil)
 	startAndAwaitSocket(t, c, task, id)
 	if err := supervise.Note(filepath.Join(task.Dir, supervise.JournalFile), supervise.Record{Kind: supervise.RecordStop}); err != nil {
 		t.Fatal(err)
 	}
-	run, err := k.ex.Adopt(t.Context(), task)
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "before it began")
-	if _, err := c.ContainerInspect(t.Context(), id); err == nil || printed(t, task) != "" {
-		t.Errorf("the container is left (%v), printed %q", err, printed(t, task))
+	if _, err := c.ContainerInspect(t.Context(), id); err == nil || stepOutput(t, task) != "" {
+		t.Errorf("the container is left (%v), printed %q", err, stepOutput(t, task))
 	}
 }
 
 // TestAdoptFromAVersionWithSecretFiles: versions of narwhal before this one left the
 // secrets in a file in memory. What runs goes on; what was not started is started anew.
-func TestAdoptFromAVersionWithSecretFiles(t *testing.T) {
+func TestAdoptWithLegacySecretFile(t *testing.T) {
 	t.Parallel()
 	memory := t.TempDir()
-	k, c := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory }), api(t)
-	file := filepath.Join(memory, "narwhal-"+string(k.node))
-	asBefore := func(task *executor.Task, config *container.Config, host *container.HostConfig) {
+	h, c := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory }), engineClient(t)
+	file := filepath.Join(memory, "narwhal-"+string(h.node))
+	asOldRelease := func(task *executor.Task, config *container.Config, host *container.HostConfig) {
 		if err := os.MkdirAll(file, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -176,21 +178,21 @@ func TestAdoptFromAVersionWithSecretFiles(t *testing.T) {
 		config.Entrypoint = slices.DeleteFunc(config.Entrypoint, func(arg string) bool { return arg == "--warm" })
 		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: path, Target: "/narwhal/job/secrets"})
 	}
-	task, id := unbegun(t, k, c, asBefore)
+	task, id := createNotBegun(t, h, c, asOldRelease)
 	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, task, "up")
-	run, err := k.ex.Adopt(t.Context(), task)
+	waitForLine(t, task, "up")
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 
-	task, id = unbegun(t, k, c, asBefore)
-	nothingToAdopt(t, k, c, task, id)
-	if err := k.ex.Sweep(t.Context(), none); err != nil {
+	task, id = createNotBegun(t, h, c, asOldRelease)
+	expectGone(t, h, c, task, id)
+	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
 	}
 	if left, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(left) != 0 {
@@ -199,33 +201,33 @@ func TestAdoptFromAVersionWithSecretFiles(t *testing.T) {
 }
 
 // TestTooManySecrets: what can't be handed on is the job's error, before it begins.
-func TestTooManySecrets(t *testing.T) {
+func TestSecretsTooLarge(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo never")
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo never")
 	task.Secrets = make(map[string]string)
 	for _, n := range []string{"A", "B", "C"} {
 		task.Secrets[n] = strings.Repeat("x", 400<<10)
 	}
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "1024 KiB")
-	if left := things(t, c, k.node); len(left) > 0 {
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "1024 KiB")
+	if left := nodeResources(t, c, h.node); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
 }
 
 // TestSecretsWithServicesAndSatellites: the container that is handed the secrets is the
 // last of several, and a service that never comes up is told of as ever.
-func TestSecretsWithServicesAndSatellites(t *testing.T) {
+func TestSecretsWithSidecars(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := withSecrets(t, k)
-	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", hello, nil)}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); !strings.Contains(got, "there\n") || strings.Contains(got, "an other value") {
+	h := newDocker(t)
+	task := withSecrets(t, h)
+	task.Work.Spec.Steps[1].Image = deriveImage(t, "ENV MARK=another")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", greetingServer, nil)}
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); !strings.Contains(got, "there\n") || strings.Contains(got, "an other value") {
 		t.Errorf("printed %q", got)
 	}
-	task = withSecrets(t, k)
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "exit 3", &pipeline.Ready{Port: 9, Timeout: patience})}
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseFailure, "service db ended with exit code 3")
+	task = withSecrets(t, h)
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exit 3", &pipeline.Ready{Port: 9, Timeout: testTimeout})}
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, "service db ended with exit code 3")
 }

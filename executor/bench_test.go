@@ -20,7 +20,7 @@ import (
 )
 
 // medians reports the median besides the mean: engines have slow days.
-func medians(b *testing.B, op func() error) {
+func measureMedian(b *testing.B, op func() error) {
 	var took []time.Duration
 	for b.Loop() {
 		began := time.Now()
@@ -33,9 +33,9 @@ func medians(b *testing.B, op func() error) {
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1e3, "p50-ms")
 }
 
-func runOnce(b *testing.B, k *kit, t *testing.T) error {
-	task := k.task(t, "true")
-	run, err := k.ex.Start(b.Context(), task)
+func runOnce(b *testing.B, h *harness, t *testing.T) error {
+	task := h.task(t, "true")
+	run, err := h.ex.Start(b.Context(), task)
 	if err != nil {
 		return err
 	}
@@ -49,11 +49,11 @@ func runOnce(b *testing.B, k *kit, t *testing.T) error {
 // BenchmarkProcess is a job of one step by the process executor, its folders
 // included.
 func BenchmarkProcess(b *testing.B) {
-	k := &kit{node: newNode(), attempts: b.TempDir()}
-	p := executor.NewProcess(executor.ProcessConfig{Node: k.node}, slog.New(slog.DiscardHandler))
+	h := &harness{node: newNode(), attempts: b.TempDir()}
+	p := executor.NewProcess(executor.ProcessConfig{Node: h.node}, slog.New(slog.DiscardHandler))
 	defer func() { _ = p.Close() }()
-	k.ex = p
-	medians(b, func() error { return runOnce(b, k, new(testing.T)) })
+	h.ex = p
+	measureMedian(b, func() error { return runOnce(b, h, new(testing.T)) })
 }
 
 // BenchmarkDocker compares a job of one step with the bare container that the
@@ -65,17 +65,17 @@ func BenchmarkDocker(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer func() { _ = c.Close() }()
-		medians(b, func() error { return bare(b.Context(), c) })
+		measureMedian(b, func() error { return runBareContainer(b.Context(), c) })
 	})
 	b.Run("job", func(b *testing.B) {
-		k := &kit{node: newNode(), attempts: b.TempDir()}
-		cfg := executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: k.node}
+		h := &harness{node: newNode(), attempts: b.TempDir()}
+		cfg := executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: h.node}
 		d, err := executor.NewDocker(cfg, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
 		if err != nil {
 			b.Fatal(err)
 		}
-		k.ex = d
-		medians(b, func() error { return runOnce(b, k, new(testing.T)) })
+		h.ex = d
+		measureMedian(b, func() error { return runOnce(b, h, new(testing.T)) })
 		if err := d.RemoveNetwork(context.Background()); err != nil {
 			b.Error(err)
 		}
@@ -86,21 +86,21 @@ func BenchmarkDocker(b *testing.B) {
 }
 
 // bare is a container on the engine's own bridge, without any of our settings.
-func bare(ctx context.Context, c *client.Client) error {
-	made, err := c.ContainerCreate(ctx, &container.Config{Image: busybox, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
+func runBareContainer(ctx context.Context, c *client.Client) error {
+	created, err := c.ContainerCreate(ctx, &container.Config{Image: busybox, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
 	if err != nil {
 		return err
 	}
-	if err := c.ContainerStart(ctx, made.ID, container.StartOptions{}); err != nil {
+	if err := c.ContainerStart(ctx, created.ID, container.StartOptions{}); err != nil {
 		return err
 	}
-	ends, errs := c.ContainerWait(ctx, made.ID, container.WaitConditionNotRunning)
+	ends, errs := c.ContainerWait(ctx, created.ID, container.WaitConditionNotRunning)
 	select {
 	case <-ends:
 	case err := <-errs:
 		return err
 	}
-	return c.ContainerRemove(ctx, made.ID, container.RemoveOptions{})
+	return c.ContainerRemove(ctx, created.ID, container.RemoveOptions{})
 }
 
 // BenchmarkDockerStart is from the call of Start to the first step's first word, in
@@ -108,47 +108,47 @@ func bare(ctx context.Context, c *client.Client) error {
 // there to the end of the job, with the engine's work on what goes.
 func BenchmarkDockerStart(b *testing.B) {
 	dir, t := b.TempDir(), new(testing.T)
-	k := &kit{node: newNode(), attempts: filepath.Join(dir, "attempts")}
-	d, err := executor.NewDocker(executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: k.node, Warm: 1,
+	h := &harness{node: newNode(), attempts: filepath.Join(dir, "attempts")}
+	d, err := executor.NewDocker(executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: h.node, Warm: 1,
 		WarmDir: filepath.Join(dir, "warm")}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		b.Fatal(err)
 	}
-	k.ex = d
+	h.ex = d
 	defer func() {
 		if err := errors.Join(d.RemoveNetwork(context.Background()), d.Close()); err != nil {
 			b.Error(err)
 		}
 	}()
-	if err := runOnce(b, k, t); err != nil {
+	if err := runOnce(b, h, t); err != nil {
 		b.Fatal(err)
 	}
-	starts, wholes := make(map[bool][]time.Duration), make(map[bool][]time.Duration)
+	starts, totals := make(map[bool][]time.Duration), make(map[bool][]time.Duration)
 	for b.Loop() {
-		for _, k.warm = range []bool{true, false} {
-			task := k.task(t, "echo up")
-			if !k.warm { // the same quiet: the one that is ready waits
-				other := k.task(t, "true")
+		for _, h.warm = range []bool{true, false} {
+			task := h.task(t, "echo up")
+			if !h.warm { // the same quiet: the one that is ready waits
+				other := h.task(t, "true")
 				_ = os.RemoveAll(other.Dir)
-				release := k.prepare(t, other)
-				start, whole := startOnce(b, k, task)
-				starts[false], wholes[false] = append(starts[false], start), append(wholes[false], whole)
+				release := h.prepare(t, other)
+				start, total := startOnce(b, h, task)
+				starts[false], totals[false] = append(starts[false], start), append(totals[false], total)
 				release()
 				continue
 			}
-			start, whole := startOnce(b, k, task)
-			starts[true], wholes[true] = append(starts[true], start), append(wholes[true], whole)
+			start, total := startOnce(b, h, task)
+			starts[true], totals[true] = append(starts[true], start), append(totals[true], total)
 		}
 	}
-	for warm, word := range map[bool]string{true: "warm", false: "cold"} {
-		b.ReportMetric(median(starts[warm]), word+"-start-p50-ms")
-		b.ReportMetric(median(wholes[warm]), word+"-job-p50-ms")
+	for warm, label := range map[bool]string{true: "warm", false: "cold"} {
+		b.ReportMetric(median(starts[warm]), label+"-start-p50-ms")
+		b.ReportMetric(median(totals[warm]), label+"-job-p50-ms")
 	}
 }
 
-func startOnce(b *testing.B, k *kit, task executor.Task) (start, whole time.Duration) {
+func startOnce(b *testing.B, h *harness, task executor.Task) (start, total time.Duration) {
 	began := time.Now()
-	run, err := k.ex.Start(b.Context(), task)
+	run, err := h.ex.Start(b.Context(), task)
 	if err != nil {
 		b.Fatal(err)
 	}

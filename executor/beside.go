@@ -15,54 +15,54 @@ import (
 
 // satellites gives, by image, the names of the containers for steps that have an
 // image of their own.
-func satellites(t Task) map[string]string {
-	named := make(map[string]string)
+func stepContainerNames(t Task) map[string]string {
+	names := make(map[string]string)
 	for _, step := range t.Work.Spec.Steps {
-		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" && named[step.Image] == "" {
-			named[step.Image] = fmt.Sprintf("s%d", len(named)+1)
+		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" && names[step.Image] == "" {
+			names[step.Image] = fmt.Sprintf("s%d", len(names)+1)
 		}
 	}
-	return named
+	return names
 }
 
-func hasBeside(t Task) bool { return len(t.Work.Spec.Services) > 0 || len(satellites(t)) > 0 }
+func hasSidecars(t Task) bool { return len(t.Work.Spec.Services) > 0 || len(stepContainerNames(t)) > 0 }
 
 // satelliteParts are the containers for steps that have an image of their own. They join
 // the network of the job's, which has to run: what a step leaves running is at localhost
 // for all.
-func (d *Docker) satelliteParts(s *setting, job string) []part {
-	var parts []part
-	named := satellites(s.t)
-	for _, image := range slices.Sorted(maps.Keys(named)) {
-		if s.images[image].lost != nil {
+func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec {
+	var specs []containerSpec
+	names := stepContainerNames(s.t)
+	for _, image := range slices.Sorted(maps.Keys(names)) {
+		if s.images[image].unavailable != nil {
 			continue
 		}
-		parts = append(parts, part{role: roleSatellite, name: named[image], image: image, mounts: d.mounts(s.t, false), joins: job,
+		specs = append(specs, containerSpec{role: roleStepContainer, name: names[image], image: image, mounts: d.mounts(s.t, false), networkOf: job,
 			config: container.Config{
-				Entrypoint: []string{binaryIn, "supervise", "--satellite", named[image], superviseIn},
-				WorkingDir: workspaceIn,
+				Entrypoint: []string{containerBinary, "supervise", "--satellite", names[image], containerJobDir},
+				WorkingDir: containerWorkspace,
 				StopSignal: supervise.StopSignalName,
 			}})
 	}
-	return parts
+	return specs
 }
 
 // serviceParts have to run before the job's container does.
-func serviceParts(t Task) []part {
-	var parts []part
+func serviceSpecs(t Task) []containerSpec {
+	var specs []containerSpec
 	for _, s := range t.Work.Spec.Services {
-		parts = append(parts, service(s))
+		specs = append(specs, serviceSpec(s))
 	}
-	return parts
+	return specs
 }
 
-func service(s pipeline.Service) part {
-	p := part{role: roleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
-		Hostname: s.Name, Cmd: s.Command, Env: entries(s.Env),
+func serviceSpec(s pipeline.Service) containerSpec {
+	p := containerSpec{role: roleService, name: s.Name, image: s.Image, aliases: []string{s.Name}, config: container.Config{
+		Hostname: s.Name, Cmd: s.Command, Env: envList(s.Env),
 	}}
 	if s.Ready != nil && len(s.Ready.Command) > 0 {
 		p.config.Healthcheck = &container.HealthConfig{
-			Test: append([]string{"CMD"}, s.Ready.Command...), Interval: healthEvery, Timeout: s.Ready.Timeout,
+			Test: append([]string{"CMD"}, s.Ready.Command...), Interval: healthInterval, Timeout: s.Ready.Timeout,
 			// How long it may fail is for awaitServices to say: an engine has no clock for it.
 			StartPeriod: s.Ready.Timeout, Retries: 1 << 20,
 		}
@@ -71,9 +71,9 @@ func service(s pipeline.Service) part {
 }
 
 // startBeside makes and starts containers, all at once.
-func (d *Docker) startBeside(ctx context.Context, s *setting, parts []part) error {
+func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []containerSpec) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, p := range parts {
+	for _, p := range specs {
 		group.Go(func() error {
 			id, err := d.create(ctx, s, p)
 			if err == nil {
@@ -88,7 +88,7 @@ func (d *Docker) startBeside(ctx context.Context, s *setting, parts []part) erro
 	return group.Wait()
 }
 
-func (p part) String() string {
+func (p containerSpec) String() string {
 	if p.role == roleService {
 		return "service " + p.name
 	}

@@ -32,14 +32,14 @@ import (
 func TestEngineIsNotCalledForSteps(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
-	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		calls.Add(1)
 		engine.ServeHTTP(w, r)
 	})
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
 	count := func(steps int) int64 {
 		before := calls.Load()
-		expect(t, k.run(t, k.task(t, slices.Repeat([]string{"true"}, steps)...)), fsm.Passed, "", "")
+		expect(t, h.run(t, h.task(t, slices.Repeat([]string{"true"}, steps)...)), fsm.Passed, "", "")
 		return calls.Load() - before
 	}
 	count(1) // it looks up the image and the like
@@ -50,59 +50,59 @@ func TestEngineIsNotCalledForSteps(t *testing.T) {
 
 // TestCanceledWhileItIsMade cancels a job whose container, or network, the engine is about to
 // make: engines go on with what they were asked for, whoever has gone.
-func TestCanceledWhileItIsMade(t *testing.T) {
+func TestCancelDuringCreate(t *testing.T) {
 	t.Parallel()
-	for _, what := range []string{"containers", "networks"} {
-		t.Run(what, func(t *testing.T) {
-			asked, gone, made := make(chan struct{}), make(chan struct{}), make(chan struct{})
-			host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
-				if !strings.HasSuffix(r.URL.Path, "/"+what+"/create") {
+	for _, resource := range []string{"containers", "networks"} {
+		t.Run(resource, func(t *testing.T) {
+			requested, release, created := make(chan struct{}), make(chan struct{}), make(chan struct{})
+			host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+				if !strings.HasSuffix(r.URL.Path, "/"+resource+"/create") {
 					engine.ServeHTTP(w, r)
 					return
 				}
-				defer close(made) // there is but one: nothing more is asked for
+				defer close(created) // there is but one: nothing more is asked for
 				body, err := io.ReadAll(r.Body)
 				if err != nil {
 					t.Error(err)
 				}
-				close(asked)
-				<-gone
+				close(requested)
+				<-release
 				r.Body = io.NopCloser(bytes.NewReader(body))
-				answer := httptest.NewRecorder() // which does not say that the client has gone
-				engine.ServeHTTP(answer, r.WithContext(context.WithoutCancel(r.Context())))
-				maps.Copy(w.Header(), answer.Header())
-				w.WriteHeader(answer.Code)
-				_, _ = w.Write(answer.Body.Bytes()) // nobody may be there
+				response := httptest.NewRecorder() // which does not say that the client has gone
+				engine.ServeHTTP(response, r.WithContext(context.WithoutCancel(r.Context())))
+				maps.Copy(w.Header(), response.Header())
+				w.WriteHeader(response.Code)
+				_, _ = w.Write(response.Body.Bytes()) // nobody may be there
 			})
-			k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
-			task := k.task(t, "true")
+			h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+			task := h.task(t, "true")
 			task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox, Command: []string{"sleep", "60"}}}
 			ctx, cancel := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() {
-				_, err := k.ex.Start(ctx, task)
+				_, err := h.ex.Start(ctx, task)
 				ended <- err
 			}()
-			<-asked
+			<-requested
 			cancel()
 			var err error
 			select { // who does not wait for the engine has ended now
 			case err = <-ended:
-				close(gone)
+				close(release)
 			case <-time.After(time.Second):
-				close(gone)
+				close(release)
 				err = <-ended
 			}
 			if err == nil {
 				t.Error("it has started")
 			}
-			<-made
-			of := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(k.node)), filters.Arg("label", "narwhal.job="+task.Ref.Job.String()))
-			containers, err := api(t).ContainerList(t.Context(), container.ListOptions{All: true, Filters: of})
+			<-created
+			filter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(h.node)), filters.Arg("label", "narwhal.job="+task.Ref.Job.String()))
+			containers, err := engineClient(t).ContainerList(t.Context(), container.ListOptions{All: true, Filters: filter})
 			if err != nil {
 				t.Fatal(err)
 			}
-			networks, err := api(t).NetworkList(t.Context(), network.ListOptions{Filters: of})
+			networks, err := engineClient(t).NetworkList(t.Context(), network.ListOptions{Filters: filter})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,31 +115,31 @@ func TestCanceledWhileItIsMade(t *testing.T) {
 
 // TestEngineMiscounts has it refuse to remove a network on which there is nobody: the error
 // has the way out, and jobs run on.
-func TestEngineMiscounts(t *testing.T) {
+func TestStaleNetworkEndpoints(t *testing.T) {
 	t.Parallel()
 	var restarted atomic.Bool
 	defer restarted.Store(true)
-	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		if !restarted.Load() && r.Method == http.MethodDelete && strings.Contains(r.URL.Path, "/networks/") {
 			http.Error(w, "network has active endpoints", http.StatusForbidden)
 			return
 		}
 		engine.ServeHTTP(w, r)
 	})
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
-	d := k.ex.(*executor.Docker)
-	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "")
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	d := h.ex.(*executor.Docker)
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
 	if err := d.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.RemoveNetwork(t.Context()); err == nil || !strings.Contains(err.Error(), "when it is restarted") {
 		t.Errorf("the error is %v", err)
 	}
-	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "")
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
 }
 
 // engineBehind is the engine behind a proxy, which has serve deal with each call.
-func engineBehind(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
+func engineProxy(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")
 	l, err := net.Listen("unix", path)
 	if err != nil {

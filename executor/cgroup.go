@@ -22,7 +22,7 @@ const (
 	cgroupRoot = "/sys/fs/cgroup"
 	cpuPeriod  = 100_000 // microseconds
 	// emptyFor is how long killed processes are given to leave their group.
-	emptyFor = 2 * time.Second
+	cgroupEmptyTimeout = 2 * time.Second
 )
 
 // cgroups are the machine's control groups, where this process may make some.
@@ -70,7 +70,7 @@ func (c cgroups) dirs(group string) []string {
 
 // make makes a group with limits. What the machine has no controller for is not
 // limited.
-func (c cgroups) make(group string, l limits) error {
+func (c cgroups) create(group string, l limits) error {
 	for _, dir := range c.dirs(group) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return fmt.Errorf("make cgroup: %w", err)
@@ -173,14 +173,14 @@ func (c cgroups) remove(group string) error {
 }
 
 func removeGroup(dir string) error {
-	below, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	for _, entry := range below {
+	for _, entry := range entries {
 		if entry.IsDir() {
 			if err := removeGroup(filepath.Join(dir, entry.Name())); err != nil {
 				return err
@@ -188,7 +188,7 @@ func removeGroup(dir string) error {
 		}
 	}
 	// Nothing tells in every version of the kernel that a group is empty.
-	for deadline := time.Now().Add(emptyFor); ; time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(cgroupEmptyTimeout); ; time.Sleep(2 * time.Millisecond) {
 		killGroup(dir)
 		err := os.Remove(dir)
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -217,11 +217,11 @@ func killGroup(dir string) {
 func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 	var errs []error
 	for _, dir := range c.dirs(parent) {
-		below, err := os.ReadDir(dir)
+		entries, err := os.ReadDir(dir)
 		if err != nil {
 			continue // there are none
 		}
-		for _, entry := range below {
+		for _, entry := range entries {
 			if !entry.IsDir() {
 				continue
 			}
@@ -240,22 +240,22 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 func groupName(node fsm.NodeID) string { return "narwhal-" + string(node) }
 
 // groups is the folder of this node's groups.
-func (d *Docker) groups() string { return groupName(d.cfg.Node) }
+func (d *Docker) nodeCgroup() string { return groupName(d.cfg.Node) }
 
-func (d *Docker) group(ref fsm.AttemptRef) string {
-	return filepath.Join(d.groups(), refName(ref))
+func (d *Docker) attemptCgroup(ref fsm.AttemptRef) string {
+	return filepath.Join(d.nodeCgroup(), refName(ref))
 }
 
 // makeGroup makes the group above an attempt's containers, so that all of them
 // together have no more than the job asked for. It is empty where the engine
 // leaves groups to systemd, or the machine gives none: then each has that much.
-func (d *Docker) makeGroup(s *setting) (string, error) {
+func (d *Docker) createCgroup(s *attemptSetup) (string, error) {
 	if s.engine.CgroupDriver != "cgroupfs" || len(d.cgroups.roots) == 0 {
 		return "", nil
 	}
-	group := d.group(s.t.Ref)
+	group := d.attemptCgroup(s.t.Ref)
 	want := limits{cpu: max(min(s.t.Work.Spec.Resources.CPU, s.engine.CPU), 10), memory: memoryLimit(s.t), pids: d.cfg.Pids}
-	if err := d.cgroups.make(group, want); err != nil {
+	if err := d.cgroups.create(group, want); err != nil {
 		return "", err
 	}
 	return "/" + group, nil

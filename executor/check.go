@@ -50,7 +50,7 @@ func (w EngineWarnings) Texts() (texts []string) {
 // job can run there because the engine does not see binary or dataDir. It needs no image and
 // starts no container.
 func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarnings, error) {
-	api, err := connect(host, nil, defaultAnswer)
+	api, err := connect(host, nil, defaultResponseTimeout)
 	if err != nil {
 		return 0, err
 	}
@@ -97,10 +97,10 @@ func checkMounts(ctx context.Context, api *client.Client, binary, dataDir string
 		defer func() { _ = errors.Join(marker.Close(), os.Remove(source)) }()
 	}
 	host := &container.HostConfig{Mounts: []mount.Mount{
-		{Type: mount.TypeBind, Source: source, Target: superviseIn, ReadOnly: true},
-		{Type: mount.TypeBind, Source: binary, Target: binaryIn, ReadOnly: true},
+		{Type: mount.TypeBind, Source: source, Target: containerJobDir, ReadOnly: true},
+		{Type: mount.TypeBind, Source: binary, Target: containerBinary, ReadOnly: true},
 	}}
-	config := &container.Config{Image: "narwhal.invalid/engine-check", Cmd: []string{binaryIn}}
+	config := &container.Config{Image: "narwhal.invalid/engine-check", Cmd: []string{containerBinary}}
 	if _, err := api.ContainerCreate(ctx, config, host, nil, nil, ""); err != nil && isMountError(err) {
 		return fmt.Errorf("the Docker engine at %s cannot mount this node's files: %w; %s", api.DaemonHost(), err, mountAdvice)
 	}

@@ -45,7 +45,7 @@ func TestCheckEngineWarnings(t *testing.T) {
 	} {
 		info := system.Info{MemoryLimit: true, CPUCfsQuota: true, CPUCfsPeriod: true, PidsLimit: true}
 		c.change(&info)
-		host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+		host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 			switch filepath.Base(r.URL.Path) {
 			case "_ping":
 			case "info":

@@ -22,13 +22,13 @@ func (d *Docker) EmptyDir(ctx context.Context, dir string) (err error) {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the engine would follow a link
 		return cmp.Or(err, fmt.Errorf("empty %s: not a directory", dir))
 	}
-	ctx, cancel := context.WithTimeout(d.afterwards(ctx), cleanupTimeout)
+	ctx, cancel := context.WithTimeout(d.cleanupContext(ctx), cleanupTimeout)
 	defer cancel()
 	id, err := d.createCleanup(ctx, dir)
 	if err != nil {
 		return fmt.Errorf("create a container to empty %s: %w", dir, err)
 	}
-	defer func() { err = errors.Join(err, d.remove(d.afterwards(ctx), id)) }()
+	defer func() { err = errors.Join(err, d.remove(d.cleanupContext(ctx), id)) }()
 	if err := d.api.ContainerStart(ctx, id, container.StartOptions{}); err != nil {
 		return fmt.Errorf("start a container to empty %s: %w", dir, err)
 	}
@@ -56,7 +56,7 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 	}
 	config := &container.Config{
 		Image: imageID, User: "0:0", WorkingDir: "/",
-		Entrypoint:  []string{binaryIn, "supervise", "--empty", workspaceIn},
+		Entrypoint:  []string{containerBinary, "supervise", "--empty", containerWorkspace},
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
 		Labels:      map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleCleanup},
 	}
@@ -65,8 +65,8 @@ func (d *Docker) createCleanup(ctx context.Context, dir string) (string, error) 
 		NetworkMode: "none", ReadonlyRootfs: true, Init: &noInit, LogConfig: container.LogConfig{Type: "none"},
 		CapDrop: []string{"ALL"}, CapAdd: []string{"DAC_OVERRIDE", "FOWNER"}, SecurityOpt: []string{"no-new-privileges"},
 		Mounts: []mount.Mount{
-			{Type: mount.TypeBind, Source: d.cfg.Binary, Target: binaryIn, ReadOnly: true},
-			{Type: mount.TypeBind, Source: dir, Target: workspaceIn},
+			{Type: mount.TypeBind, Source: d.cfg.Binary, Target: containerBinary, ReadOnly: true},
+			{Type: mount.TypeBind, Source: dir, Target: containerWorkspace},
 		},
 	}
 	if engine.SELinux {

@@ -11,10 +11,10 @@ import (
 
 func TestEmptyDirRemovesAnotherUsersFiles(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, "mkdir -p a/b; touch a/b/c; ln -s / root; chown -R 1234 a; chmod 1700 a a/b")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	d, _ := k.ex.(*executor.Docker)
+	h := newDocker(t)
+	task := h.task(t, "mkdir -p a/b; touch a/b/c; ln -s / root; chown -R 1234 a; chmod 1700 a a/b")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	d, _ := h.ex.(*executor.Docker)
 
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(task.Workspace, link); err != nil {

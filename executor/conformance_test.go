@@ -19,54 +19,54 @@ import (
 // TestConformance is what every executor does alike.
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	kits := map[string]func(*testing.T) *kit{
-		"process": func(t *testing.T) *kit { return newProcess(t) },
-		"docker":  func(t *testing.T) *kit { return newDocker(t) },
+	kits := map[string]func(*testing.T) *harness{
+		"process": func(t *testing.T) *harness { return newProcess(t) },
+		"docker":  func(t *testing.T) *harness { return newDocker(t) },
 		"warm":    newWarm,
 	}
-	cases := map[string]func(*testing.T, *kit){
+	cases := map[string]func(*testing.T, *harness){
 		"steps share a workspace":  stepsShareAWorkspace,
-		"a failing step ends it":   aFailingStepEndsIt,
-		"the environment":          theEnvironment,
-		"timeout":                  timeoutEndsIt,
-		"cancel":                   cancelTidies,
-		"cancel of the stubborn":   cancelOfTheStubborn,
-		"a second stop is shorter": aSecondStopIsShorter,
+		"a failing step ends it":   failingStepEndsJob,
+		"the environment":          stepEnvironment,
+		"timeout":                  timeoutStopsJob,
+		"cancel":                   cancelRunsHandlers,
+		"cancel of the stubborn":   cancelKillsAfterGrace,
+		"a second stop is shorter": secondStopShortensGrace,
 		"wait again":               waitAgain,
 		"nothing is left behind":   nothingIsLeftBehind,
-		"unwritable things":        unwritableThings,
-		"a plan is no task":        aPlanIsNoTask,
+		"unwritable things":        unwritableFiles,
+		"a plan is no task":        taskWithoutSpecIsRejected,
 		"missing dependency":       missingDependency,
 		"parallel steps":           parallelSteps,
 		"steps after a failure":    stepsAfterAFailure,
-		"a step is tried again":    aStepIsTriedAgain,
+		"a step is tried again":    stepIsRetried,
 		"no bash":                  noBash,
-		"a failure is allowed":     aFailureIsAllowed,
+		"a failure is allowed":     allowedFailure,
 		"secrets":                  secretsAreMasked,
-		"artifacts":                artifactsComeOut,
+		"artifacts":                artifactsAreSavedAndRestored,
 	}
 	for name, open := range kits {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			k := open(t)
-			if k.ex.Name() != name && !k.warm {
-				t.Errorf("it calls itself %q", k.ex.Name())
+			h := open(t)
+			if h.ex.Name() != name && !h.warm {
+				t.Errorf("it calls itself %q", h.ex.Name())
 			}
 			for name, check := range cases {
-				t.Run(name, func(t *testing.T) { check(t, k) })
+				t.Run(name, func(t *testing.T) { check(t, h) })
 			}
 		})
 	}
 }
 
-func stepsShareAWorkspace(t *testing.T, k *kit) {
-	task := k.task(t, "echo one > file; echo to stderr >&2", "cat file; cat given; echo two > made")
+func stepsShareAWorkspace(t *testing.T, h *harness) {
+	task := h.task(t, "echo one > file; echo to stderr >&2", "cat file; cat given; echo two > made")
 	if err := os.WriteFile(filepath.Join(task.Workspace, "given"), []byte("from the checkout\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
-	if got := printed(t, task); got != "to stderr\none\nfrom the checkout\n" {
+	if got := stepOutput(t, task); got != "to stderr\none\nfrom the checkout\n" {
 		t.Errorf("printed %q", got)
 	}
 	if data, err := os.ReadFile(filepath.Join(task.Workspace, "made")); err != nil || string(data) != "two\n" {
@@ -77,29 +77,29 @@ func stepsShareAWorkspace(t *testing.T, k *kit) {
 	}
 }
 
-func aFailingStepEndsIt(t *testing.T, k *kit) {
-	task := k.task(t, "echo one", "exit 42", "echo three")
-	o := k.run(t, task)
+func failingStepEndsJob(t *testing.T, h *harness) {
+	task := h.task(t, "echo one", "exit 42", "echo three")
+	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s1: "exit 42" exited with code 42`)
-	if o.ExitCode != 42 || len(o.Steps) != 3 || o.Steps[1].ExitCode != 42 || o.Steps[2].Status != fsm.Skipped || printed(t, task) != "one\n" {
-		t.Errorf("got %+v, printed %q", o, printed(t, task))
+	if o.ExitCode != 42 || len(o.Steps) != 3 || o.Steps[1].ExitCode != 42 || o.Steps[2].Status != fsm.Skipped || stepOutput(t, task) != "one\n" {
+		t.Errorf("got %+v, printed %q", o, stepOutput(t, task))
 	}
 }
 
-func theEnvironment(t *testing.T, k *kit) {
-	task := k.task(t, "env", "env")
+func stepEnvironment(t *testing.T, h *harness) {
+	task := h.task(t, "env", "env")
 	task.Env = map[string]string{"NARWHAL_URL": "http://n1:9797", "NARWHAL_JOB": "forged"}
 	spec := task.Work.Spec
 	spec.Env = map[string]string{"A": "job", "B": "job", "NARWHAL_FENCE_TOKEN": "forged", "SPACES": "a  b\nc=d $HOME"}
 	spec.Steps[1].Env = map[string]string{"B": "step", "NARWHAL_ATTEMPT": "forged"}
 	task.Work.Commit.PullRequest, task.Work.Commit.Base = 7, "main"
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	got := printed(t, task)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	got := stepOutput(t, task)
 	for _, line := range []string{
 		"NARWHAL_PULL_REQUEST=7", "NARWHAL_BASE=main",
 		"A=job", "B=job", "B=step", "CI=true", "NARWHAL=true", "NARWHAL_REPO=acme/api", "NARWHAL_COMMIT=" + task.Work.Commit.SHA,
 		"NARWHAL_REF=refs/heads/main", "NARWHAL_BRANCH=main", "NARWHAL_TAG=", "NARWHAL_EVENT=push",
-		"NARWHAL_JOB=" + task.Ref.Job.String(), "NARWHAL_ATTEMPT=1", "NARWHAL_NODE=" + string(k.node), "NARWHAL_URL=http://n1:9797",
+		"NARWHAL_JOB=" + task.Ref.Job.String(), "NARWHAL_ATTEMPT=1", "NARWHAL_NODE=" + string(h.node), "NARWHAL_URL=http://n1:9797",
 		"NARWHAL_FENCE_TOKEN=" + task.Ref.Token.String(), "SPACES=a  b", "c=d $HOME",
 	} {
 		if !strings.Contains("\n"+got, "\n"+line+"\n") {
@@ -116,54 +116,54 @@ func theEnvironment(t *testing.T, k *kit) {
 	}
 }
 
-func timeoutEndsIt(t *testing.T, k *kit) {
-	task := k.task(t, "sleep 600", "echo later")
+func timeoutStopsJob(t *testing.T, h *harness) {
+	task := h.task(t, "sleep 600", "echo later")
 	task.Work.Spec.Timeout = 300 * time.Millisecond
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseTimeout, "longer than its timeout of 300ms")
-	task = k.task(t, "sleep 600", "echo later")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "longer than its timeout of 300ms")
+	task = h.task(t, "sleep 600", "echo later")
 	task.Work.Spec.Steps[0].Timeout = 200 * time.Millisecond
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 200ms")
-	if got := printed(t, task); got != "" {
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 200ms")
+	if got := stepOutput(t, task); got != "" {
 		t.Errorf("printed %q", got)
 	}
 }
 
 func stop(t *testing.T, run executor.Run, grace time.Duration) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := run.Stop(ctx, grace); err != nil {
 		t.Error(err)
 	}
 }
 
-func cancelTidies(t *testing.T, k *kit) {
-	task := k.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait", "echo later")
-	run := k.start(t, task)
-	until(t, task, "up")
+func cancelRunsHandlers(t *testing.T, h *harness) {
+	task := h.task(t, "trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait", "echo later")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	stop(t, run, time.Minute)
 	o := wait(t, run)
 	expect(t, o, fsm.Canceled, fsm.CauseCanceled, "canceled")
-	if got := printed(t, task); got != "up\ntidied\n" || o.ExitCode != 5 {
+	if got := stepOutput(t, task); got != "up\ntidied\n" || o.ExitCode != 5 {
 		t.Errorf("printed %q, exit code %d", got, o.ExitCode)
 	}
 	stop(t, run, time.Second) // of what has ended: nothing to do
 }
 
-func cancelOfTheStubborn(t *testing.T, k *kit) {
-	task := k.task(t, "trap '' TERM; echo up; while :; do sleep 0.1; done")
-	run := k.start(t, task)
-	until(t, task, "up")
+func cancelKillsAfterGrace(t *testing.T, h *harness) {
+	task := h.task(t, "trap '' TERM; echo up; while :; do sleep 0.1; done")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	stop(t, run, 200*time.Millisecond)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled")
 }
 
-func aSecondStopIsShorter(t *testing.T, k *kit) {
-	task := k.task(t, "trap '' TERM; echo up; while :; do sleep 0.1; done")
-	run := k.start(t, task)
-	until(t, task, "up")
+func secondStopShortensGrace(t *testing.T, h *harness) {
+	task := h.task(t, "trap '' TERM; echo up; while :; do sleep 0.1; done")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	first := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	go func() { first <- run.Stop(ctx, time.Hour) }()
 	stop(t, run, 100*time.Millisecond)
@@ -173,16 +173,16 @@ func aSecondStopIsShorter(t *testing.T, k *kit) {
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 }
 
-func waitAgain(t *testing.T, k *kit) {
-	task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
-	run := k.start(t, task)
-	until(t, task, "up")
+func waitAgain(t *testing.T, h *harness) {
+	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := run.Wait(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("waited with a context that had ended: %v", err)
 	}
-	if err := k.ex.Sweep(t.Context(), all); err != nil { // keeps what is wanted
+	if err := h.ex.Sweep(t.Context(), keepAll); err != nil { // keeps what is wanted
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(task.Workspace, "go"), nil, 0o644); err != nil {
@@ -191,7 +191,7 @@ func waitAgain(t *testing.T, k *kit) {
 	expect(t, wait(t, run), fsm.Passed, "", "")
 }
 
-func nothingIsLeftBehind(t *testing.T, k *kit) {
+func nothingIsLeftBehind(t *testing.T, h *harness) {
 	before, err := supervise.Processes()
 	if err != nil {
 		t.Fatal(err)
@@ -200,9 +200,9 @@ func nothingIsLeftBehind(t *testing.T, k *kit) {
 	for _, p := range before {
 		known[p.Pid] = true
 	}
-	task := k.task(t, "sleep 98765 & setsid sleep 98765 & sleep 98765 >/dev/null 2>&1 & echo started")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	task := h.task(t, "sleep 98765 & setsid sleep 98765 & sleep 98765 >/dev/null 2>&1 & echo started")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
 		left, err := supervise.Processes()
 		if err != nil {
 			t.Fatal(err)
@@ -224,117 +224,117 @@ func nothingIsLeftBehind(t *testing.T, k *kit) {
 	}
 }
 
-func unwritableThings(t *testing.T, k *kit) {
-	task := k.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+func unwritableFiles(t *testing.T, h *harness) {
+	task := h.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if err := os.RemoveAll(task.Dir); err != nil { // as root, which narwhal is where it makes containers
 		t.Error(err)
 	}
-	task = k.task(t, "true")
+	task = h.task(t, "true")
 	if err := os.RemoveAll(task.Dir); err != nil {
 		t.Fatal(err)
 	}
-	if run, err := k.ex.Start(t.Context(), task); err == nil {
+	if run, err := h.ex.Start(t.Context(), task); err == nil {
 		if o, err := run.Wait(t.Context()); err == nil {
 			t.Errorf("without its folder it ran: %+v", o)
 		}
 	}
 }
 
-func aPlanIsNoTask(t *testing.T, k *kit) {
-	task := k.task(t, "true")
+func taskWithoutSpecIsRejected(t *testing.T, h *harness) {
+	task := h.task(t, "true")
 	task.Work.Spec = nil
-	if _, err := k.ex.Start(t.Context(), task); err == nil {
+	if _, err := h.ex.Start(t.Context(), task); err == nil {
 		t.Error("it was started")
 	}
 }
 
-func missingDependency(t *testing.T, k *kit) {
-	task := k.task(t, "echo not reached")
+func missingDependency(t *testing.T, h *harness) {
+	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "no-such-package"}
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Errored, fsm.CauseConfig, "no-such-package")
 	want := "installs no packages"
-	if k.docker != nil {
+	if h.docker != nil {
 		want = "image " + busybox + " has nothing to install"
 	}
-	if !strings.Contains(o.Message, want) || printed(t, task) != "" {
-		t.Errorf("message %q, printed %q", o.Message, printed(t, task))
+	if !strings.Contains(o.Message, want) || stepOutput(t, task) != "" {
+		t.Errorf("message %q, printed %q", o.Message, stepOutput(t, task))
 	}
-	task = k.task(t, "echo there")
+	task = h.task(t, "echo there")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "cat"}
 	task.Work.Spec.Resources = pipeline.Resources{CPU: 1_000_000, Memory: 1} // brought within what there is
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
 // parallelSteps would not end if one waited for the other.
-func parallelSteps(t *testing.T, k *kit) {
-	task := k.task(t, "echo begun", "touch a; until [ -e b ]; do sleep 0.02; done", "touch b; until [ -e a ]; do sleep 0.02; done", "ls")
+func parallelSteps(t *testing.T, h *harness) {
+	task := h.task(t, "echo begun", "touch a; until [ -e b ]; do sleep 0.02; done", "touch b; until [ -e a ]; do sleep 0.02; done", "ls")
 	for i := range 2 {
 		task.Work.Spec.Steps[1+i].Parallel = true
 		task.Work.Spec.Steps[1+i].Needs = []int{0}
 	}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); got != "begun\na\nb\n" {
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); got != "begun\na\nb\n" {
 		t.Errorf("printed %q", got)
 	}
 }
 
-func stepsAfterAFailure(t *testing.T, k *kit) {
+func stepsAfterAFailure(t *testing.T, h *harness) {
 	commands := []string{"echo one; exit 3", "echo two", "echo broken", "echo always"}
-	task := k.task(t, commands...)
+	task := h.task(t, commands...)
 	steps := task.Work.Spec.Steps
 	steps[2].When.On, steps[3].When.On = pipeline.OnFailure, pipeline.Always
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s0: "echo one; exit 3" exited with code 3`)
-	if got := printed(t, task); got != "one\nbroken\nalways\n" || len(o.Steps) != 4 || o.Steps[1].Status != fsm.Skipped {
+	if got := stepOutput(t, task); got != "one\nbroken\nalways\n" || len(o.Steps) != 4 || o.Steps[1].Status != fsm.Skipped {
 		t.Errorf("printed %q, steps %+v", got, o.Steps)
 	}
 	commands[0] = "echo one"
-	task = k.task(t, commands...)
+	task = h.task(t, commands...)
 	task.Work.Spec.Steps[2].When.On, task.Work.Spec.Steps[3].When.On = pipeline.OnFailure, pipeline.Always
 	task.Work.Spec.Steps[1].Skip = "its when does not fit"
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); got != "one\nalways\n" {
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); got != "one\nalways\n" {
 		t.Errorf("printed %q", got)
 	}
 }
 
-func aStepIsTriedAgain(t *testing.T, k *kit) {
-	task := k.task(t, "echo x >> tries; [ $(wc -l < tries) -ge 3 ]", "cat tries")
+func stepIsRetried(t *testing.T, h *harness) {
+	task := h.task(t, "echo x >> tries; [ $(wc -l < tries) -ge 3 ]", "cat tries")
 	task.Work.Spec.Steps[0].Retry = &pipeline.Retry{Max: 2, When: []pipeline.Class{pipeline.ClassFailure}}
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if o.Steps[0].Tries != 3 {
 		t.Errorf("steps %+v", o.Steps)
 	}
 }
 
-func noBash(t *testing.T, k *kit) {
-	task := k.task(t, "echo not reached")
+func noBash(t *testing.T, h *harness) {
+	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Shell = pipeline.ShellBash
-	if k.docker == nil { // this machine has one: what it is for works
+	if h.docker == nil { // this machine has one: what it is for works
 		task.Work.Spec.Steps[0].Command = []string{"false | true"}
-		expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, `"false | true" exited with code 1`)
+		expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, `"false | true" exited with code 1`)
 		return
 	}
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+busybox+" has no bash in its PATH: use one that has")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+busybox+" has no bash in its PATH: use one that has")
 }
 
-func aFailureIsAllowed(t *testing.T, k *kit) {
-	task := k.task(t, "exit 3", "echo on")
+func allowedFailure(t *testing.T, h *harness) {
+	task := h.task(t, "exit 3", "echo on")
 	task.Work.Spec.Steps[0].AllowFailure = true
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
-	if printed(t, task) != "on\n" || !o.Steps[0].Allowed || o.Steps[0].ExitCode != 3 {
-		t.Errorf("printed %q, steps %+v", printed(t, task), o.Steps)
+	if stepOutput(t, task) != "on\n" || !o.Steps[0].Allowed || o.Steps[0].ExitCode != 3 {
+		t.Errorf("printed %q, steps %+v", stepOutput(t, task), o.Steps)
 	}
 }
 
-func secretsAreMasked(t *testing.T, k *kit) {
-	task := withSecrets(t, k)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	got := printed(t, task)
+func secretsAreMasked(t *testing.T, h *harness) {
+	task := withSecrets(t, h)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	got := stepOutput(t, task)
 	for _, secret := range []string{"s3cr3t-t0k3n", "an other value", "never-given", "forged"} {
 		if strings.Contains(got, secret) {
 			t.Errorf("%q is in the log:\n%s", secret, got)
@@ -345,11 +345,11 @@ func secretsAreMasked(t *testing.T, k *kit) {
 	}
 }
 
-func artifactsComeOut(t *testing.T, k *kit) {
-	task := k.task(t, "mkdir dist; echo one > dist/one; echo '<testsuites/>' > report.xml", "exit 1")
+func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
+	task := h.task(t, "mkdir dist; echo one > dist/one; echo '<testsuites/>' > report.xml", "exit 1")
 	task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"dist/"}, When: pipeline.Always, JUnit: []string{"*.xml"}}
 	task.Caches = []executor.Cache{{Name: "cache x", Key: "x", Paths: []string{"dist"}, File: "cache-0"}}
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "")
 	names := func() (list []string) {
 		entries, err := os.ReadDir(filepath.Join(task.Dir, executor.OutDir))
 		if err != nil {
@@ -366,19 +366,19 @@ func artifactsComeOut(t *testing.T, k *kit) {
 	if got := names(); !slices.Equal(got, []string{executor.ArtifactsFile, executor.JUnitFile}) {
 		t.Errorf("out has %v", got)
 	}
-	made := filepath.Join(task.Dir, executor.OutDir, executor.ArtifactsFile)
-	next := k.task(t, "cat dist/one")
+	created := filepath.Join(task.Dir, executor.OutDir, executor.ArtifactsFile)
+	next := h.task(t, "cat dist/one")
 	next.Restore = []executor.Restore{{Name: "artifacts of test", Archive: "a"}}
 	next.Caches = task.Caches
-	data, err := os.ReadFile(made)
+	data, err := os.ReadFile(created)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Join(next.Dir, executor.InDir), 0o755), os.WriteFile(filepath.Join(next.Dir, executor.InDir, "a"), data, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, k.run(t, next), fsm.Passed, "", "")
-	if got := printed(t, next); got != "one\n" {
+	expect(t, h.run(t, next), fsm.Passed, "", "")
+	if got := stepOutput(t, next); got != "one\n" {
 		t.Errorf("printed %q", got)
 	}
 	task = next

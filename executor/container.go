@@ -26,49 +26,49 @@ const minMemory = 32 << 20
 
 // What a job's containers find.
 const (
-	superviseIn = "/narwhal/job"
-	binaryIn    = "/narwhal/bin/narwhal"
-	workspaceIn = "/narwhal/src"
+	containerJobDir    = "/narwhal/job"
+	containerBinary    = "/narwhal/bin/narwhal"
+	containerWorkspace = "/narwhal/src"
 )
 
 // part is one of an attempt's containers.
-type part struct {
+type containerSpec struct {
 	role, name string // a service's name, or a satellite's
 	image      string
 	config     container.Config
 	mounts     []mount.Mount
 	aliases    []string // host names in the attempt's own network
-	joins      string   // the container whose network it shares; empty for one of its own
+	networkOf  string   // the container whose network it shares; empty for one of its own
 }
 
 // setting is what all of an attempt's containers have in common.
-type setting struct {
+type attemptSetup struct {
 	t       Task
 	engine  Engine
-	images  map[string]picture
+	images  map[string]imageInfo
 	network string
-	group   string // the cgroup above them; empty for the engine's own
+	cgroup  string // the cgroup above them; empty for the engine's own
 }
 
 // create makes one of the attempt's containers.
-func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error) {
+func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (string, error) {
 	config := p.config
 	config.Image = p.image
 	var name string
-	name, config.Labels = d.identity(s.t, p)
-	if image := s.images[p.image]; !image.root() && (p.role == roleJob || p.role == roleWarm) {
+	name, config.Labels = d.nameAndLabels(s.t, p)
+	if image := s.images[p.image]; !image.runsAsRoot() && (p.role == roleJob || p.role == roleWarm) {
 		// The supervisor needs root to take over the checkout. It then switches to the image's user.
 		config.User, config.Labels[labelUser] = "0:0", image.user
 	}
-	config.Healthcheck = s.engine.probing(config.Healthcheck)
+	config.Healthcheck = s.engine.healthCheck(config.Healthcheck)
 	host := d.hostConfig(s)
 	host.Mounts = p.mounts
 	if p.role == roleWarm {
 		// The size cannot be changed later, so it must suit any job.
 		host.ShmSize = max(host.ShmSize, s.engine.Memory)
 	}
-	if p.joins != "" {
-		host.NetworkMode = container.NetworkMode("container:" + p.joins)
+	if p.networkOf != "" {
+		host.NetworkMode = container.NetworkMode("container:" + p.networkOf)
 	}
 	for _, path := range s.images[p.image].volumes {
 		if !slices.ContainsFunc(p.mounts, func(m mount.Mount) bool { return m.Target == filepath.Clean(path) }) {
@@ -85,11 +85,11 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	}
 	// An engine goes on with what it was asked for, though nobody wants it any more: it would
 	// be there after it was looked for.
-	made, err := d.api.ContainerCreate(d.afterwards(ctx), &config, host, nets, nil, name)
+	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
 	waiting, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
-	for errdefs.IsConflict(err) && d.freeName(waiting, name) {
-		made, err = d.api.ContainerCreate(d.afterwards(ctx), &config, host, nets, nil, name)
+	for errdefs.IsConflict(err) && d.reclaimName(waiting, name) {
+		created, err = d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
 	}
 	if err == nil {
 		err = ctx.Err()
@@ -97,10 +97,10 @@ func (d *Docker) create(ctx context.Context, s *setting, p part) (string, error)
 	if err != nil {
 		return "", fmt.Errorf("create container: %w", err)
 	}
-	for _, warning := range made.Warnings {
+	for _, warning := range created.Warnings {
 		d.log.Debug("engine warns", "attempt", s.t.Ref.String(), "warning", warning)
 	}
-	return made.ID, nil
+	return created.ID, nil
 }
 
 // nameTimeout is how long a name may be taken by a container that never ran.
@@ -109,25 +109,25 @@ const nameTimeout = time.Minute
 // freeName reports whether a container's name can be asked for again: an engine may have gone on
 // making one for a narwhal that was killed, or not be done with removing it. One that runs or
 // has run keeps its name.
-func (d *Docker) freeName(ctx context.Context, name string) bool {
+func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 	found, err := d.api.ContainerInspect(ctx, name)
 	switch {
 	case errdefs.IsNotFound(err): // it is on its way, or has just gone
-		sleep(ctx, firstRetry)
+		sleep(ctx, minRetryDelay)
 		return ctx.Err() == nil
 	case err != nil:
 		return false
 	}
 	switch found.State.Status {
 	case container.StateCreated, container.StateRemoving, container.StateDead:
-		return d.removeWholly(ctx, name) == nil
+		return d.removeAndWait(ctx, name) == nil
 	}
 	return false
 }
 
 // identity is the name and the labels of one of the attempt's containers, or of one
 // that was made ahead and is nobody's yet.
-func (d *Docker) identity(t Task, p part) (string, map[string]string) {
+func (d *Docker) nameAndLabels(t Task, p containerSpec) (string, map[string]string) {
 	switch p.role {
 	case roleWarm:
 		return d.warmName(p.name), map[string]string{
@@ -146,21 +146,21 @@ func (d *Docker) containerName(t Task) string {
 }
 
 // job is the container with the supervisor.
-func (d *Docker) job(t Task) part {
-	entry := []string{binaryIn, "supervise", superviseIn}
-	if waits(t) {
+func (d *Docker) jobSpec(t Task) containerSpec {
+	entry := []string{containerBinary, "supervise", containerJobDir}
+	if needsBegin(t) {
 		entry = slices.Insert(entry, 2, waitFlag)
 	}
-	return part{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), config: container.Config{
+	return containerSpec{role: roleJob, image: t.Work.Spec.Image, mounts: d.mounts(t, true), config: container.Config{
 		Entrypoint: entry,
-		WorkingDir: workspaceIn,
+		WorkingDir: containerWorkspace,
 		StopSignal: supervise.StopSignalName,
 	}}
 }
 
 // hostConfig confines a container. Each has the job's limits: what they are
 // together, the group above them holds, where there is one.
-func (d *Docker) hostConfig(s *setting) *container.HostConfig {
+func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 	want := s.t.Work.Spec.Resources
 	cpu := max(min(want.CPU, s.engine.CPU), 10) // the engine refuses what it doesn't have
 	memory := memoryLimit(s.t)
@@ -185,7 +185,7 @@ func (d *Docker) hostConfig(s *setting) *container.HostConfig {
 			Memory:       memory,
 			MemorySwap:   memory,
 			PidsLimit:    &d.cfg.Pids,
-			CgroupParent: s.group,
+			CgroupParent: s.cgroup,
 		},
 	}
 	if s.engine.CPULimit {
@@ -211,18 +211,18 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 		return mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: readOnly}
 	}
 	shared := func(name string, readOnly bool) mount.Mount {
-		return bind(filepath.Join(t.Dir, name), filepath.Join(superviseIn, name), readOnly)
+		return bind(filepath.Join(t.Dir, name), filepath.Join(containerJobDir, name), readOnly)
 	}
 	list := []mount.Mount{
-		bind(d.cfg.Binary, binaryIn, true),
-		bind(t.Workspace, workspaceIn, false),
+		bind(d.cfg.Binary, containerBinary, true),
+		bind(t.Workspace, containerWorkspace, false),
 		shared(supervise.SocketsDir, false),
 	}
 	if main {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))
 		if d.lease != nil { // of every job, so that a container made ahead suits any
-			list = append(list, bind(d.leaseFile(), filepath.Join(superviseIn, supervise.LeaseFile), true))
+			list = append(list, bind(d.leaseFile(), filepath.Join(containerJobDir, supervise.LeaseFile), true))
 		}
 	}
 	if t.ObjectsDir != "" {

@@ -13,7 +13,7 @@ import (
 )
 
 // TestEngineIsKilled has jobs run while their engine is killed and started again.
-func TestEngineIsKilled(t *testing.T) {
+func TestEngineIsKilledAndRestarted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		options []string
@@ -33,16 +33,16 @@ func TestEngineIsKilled(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			k := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + engine.Socket() })
+			h := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + engine.Socket() })
 			type job struct {
 				task executor.Task
 				run  executor.Run
 			}
 			var jobs []job
 			for range 3 {
-				task := k.task(t, "echo up; i=0; while [ ! -e go ]; do echo $i; i=$((i+1)); sleep 0.05; done; echo end")
-				run := k.start(t, task)
-				until(t, task, "up")
+				task := h.task(t, "echo up; i=0; while [ ! -e go ]; do echo $i; i=$((i+1)); sleep 0.05; done; echo end")
+				run := h.start(t, task)
+				waitForLine(t, task, "up")
 				jobs = append(jobs, job{task, run})
 			}
 			outcomes := make(chan fsm.Outcome, len(jobs))
@@ -58,7 +58,7 @@ func TestEngineIsKilled(t *testing.T) {
 			engine.Kill()
 			if c.options != nil {
 				touch(t, filepath.Join(jobs[0].task.Workspace, "go")) // one ends meanwhile
-				until(t, jobs[0].task, "end")
+				waitForLine(t, jobs[0].task, "end")
 			}
 			if err := engine.Start(t.Context()); err != nil {
 				t.Fatal(err)
@@ -72,7 +72,7 @@ func TestEngineIsKilled(t *testing.T) {
 					if !c.ends(o) {
 						t.Errorf("got %+v", o)
 					}
-				case <-time.After(patience):
+				case <-time.After(testTimeout):
 					t.Fatal("a job did not end")
 				}
 			}
@@ -80,7 +80,7 @@ func TestEngineIsKilled(t *testing.T) {
 				return
 			}
 			for _, j := range jobs {
-				lines := strings.Split(strings.TrimSpace(printed(t, j.task)), "\n")
+				lines := strings.Split(strings.TrimSpace(stepOutput(t, j.task)), "\n")
 				for i, line := range lines[1 : len(lines)-1] {
 					if line != strconv.Itoa(i) {
 						t.Fatalf("the log has a gap: line %d is %q", i, line)

@@ -73,19 +73,19 @@ type DockerConfig struct {
 // Docker runs each attempt in a container of its own. The container belongs to
 // the engine and goes on when narwhal ends.
 type Docker struct {
-	cfg     DockerConfig
-	log     *slog.Logger
-	api     *client.Client
-	puller  *client.Client // waits for an answer as long as a pull may take: it comes once the registry has said something
-	pulls   singleflight.Group
-	turns   turns
-	waiting audience
-	engine  func(context.Context) (Engine, error)
+	cfg         DockerConfig
+	log         *slog.Logger
+	api         *client.Client
+	puller      *client.Client // waits for an answer as long as a pull may take: it comes once the registry has said something
+	pulls       singleflight.Group
+	pullLocks   pullLocks
+	pullWaiters pullWaiters
+	engine      func(context.Context) (Engine, error)
 
 	nets    networks
 	store   *imageStore
-	intents *intents
-	tidying sync.RWMutex // held to write while an image goes
+	intents *pullIntents
+	pruneMu sync.RWMutex // held to write while an image goes
 	secrets secretDir
 	cgroups cgroups
 	warm    *warmPool
@@ -93,8 +93,8 @@ type Docker struct {
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 
-	leave sync.Once
-	left  chan struct{} // closed when the time is over that Leave has given
+	shutdownOnce     sync.Once
+	shutdownDeadline chan struct{} // closed when the time is over that Leave has given
 }
 
 var _ Executor = (*Docker)(nil)
@@ -119,7 +119,7 @@ func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	if !cfg.ServicePool.IsValid() {
 		cfg.ServicePool = DefaultPool
 	}
-	cfg.Answer = cmp.Or(cfg.Answer, defaultAnswer)
+	cfg.Answer = cmp.Or(cfg.Answer, defaultResponseTimeout)
 	cfg.PullPolicy = cmp.Or(cfg.PullPolicy, PullIfNotPresent)
 	if err := errors.Join(CheckPool(cfg.ServicePool), cfg.PullPolicy.Validate()); err != nil {
 		return nil, fmt.Errorf("docker executor: %w", err)
@@ -144,14 +144,14 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Docker{cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(), warm: newWarmPool(cfg), left: make(chan struct{})}
+	d := &Docker{cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(), warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{})}
 	if cfg.Dir != "" {
 		if d.lease, err = supervise.OpenLease(d.leaseFile()); err != nil {
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))
 		}
 	}
-	d.nets.pool, d.nets.known = newPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
-	d.engine = d.rememberEngine()
+	d.nets.pool, d.nets.known = newSubnetPool(cfg.ServicePool, string(cfg.Node)), make(map[string]netip.Prefix)
+	d.engine = d.cachedEngine()
 	return d, nil
 }
 
@@ -177,7 +177,7 @@ func (d *Docker) Name() string { return "docker" }
 // Close removes what was made ahead, and drops the connections to the engine. Jobs'
 // containers go on.
 func (d *Docker) Close() error {
-	d.warm.end()
+	d.warm.closeAndWait()
 	return errors.Join(d.lease.Close(), d.api.Close(), d.puller.Close())
 }
 
@@ -192,29 +192,29 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if err := t.check(); err != nil {
 		return nil, err
 	}
-	if failed := secretsFit(t); failed != nil {
-		return ended{*failed}, nil
+	if failed := checkSecretsSize(t); failed != nil {
+		return finishedRun{*failed}, nil
 	}
 	defer d.warm.starting()()
 	hold := d.store.hold()
 	defer hold.release()
-	images, failed, err := d.images(ctx, t, hold)
+	images, failed, err := d.ensureImages(ctx, t, hold)
 	if failed != nil {
-		return ended{*failed}, nil
+		return finishedRun{*failed}, nil
 	}
 	if isRefusal(err) {
-		return ended{refusalOutcome(err)}, nil
+		return finishedRun{refusalOutcome(err)}, nil
 	}
 	var r Run
 	if err == nil {
-		r, err = d.assemble(ctx, t, images)
+		r, err = d.startContainers(ctx, t, images)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
 	}
-	if _, over := r.(ended); !over {
-		d.warm.began(t)
-		d.used(ctx, t, images)
+	if _, finished := r.(finishedRun); !finished {
+		d.warm.jobStarted(t)
+		d.recordWarmUse(ctx, t, images)
 		d.latestImage.Store(new(images[t.Work.Spec.Image].id))
 	}
 	return r, nil
@@ -222,79 +222,79 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 
 // assemble makes and starts all of the attempt's containers, the job's last. Of
 // one that can't be started nothing is left.
-func (d *Docker) assemble(ctx context.Context, t Task, images map[string]picture) (Run, error) {
+func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]imageInfo) (Run, error) {
 	engine, err := d.engine(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := &setting{t: t, engine: engine, images: images}
+	s := &attemptSetup{t: t, engine: engine, images: images}
 	if err := d.prepare(s); err != nil {
 		return nil, err
 	}
-	if r, err := d.takeOver(ctx, s); r != nil || err != nil {
+	if r, err := d.startInWarm(ctx, s); r != nil || err != nil {
 		return r, err
 	}
-	id, err := d.build(ctx, s)
+	id, err := d.createContainers(ctx, s)
 	if err == nil {
 		return d.begin(ctx, s, id)
 	}
 	if errdefs.IsConflict(err) { // it runs already: what is there is not ours to remove
 		return nil, err
 	}
-	return d.notStarted(ctx, t, err)
+	return d.abortStart(ctx, t, err)
 }
 
 // build makes the network, and on it the containers of the services, which run then, and
 // of the job.
-func (d *Docker) build(ctx context.Context, s *setting) (id string, err error) {
+func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id string, err error) {
 	if s.network, err = d.network(ctx, s.t); err != nil {
 		return "", err
 	}
-	if hasBeside(s.t) {
-		if s.group, err = d.makeGroup(s); err != nil {
+	if hasSidecars(s.t) {
+		if s.cgroup, err = d.createCgroup(s); err != nil {
 			return "", err
 		}
-		if err := d.startBeside(ctx, s, serviceParts(s.t)); err != nil {
+		if err := d.startSidecars(ctx, s, serviceSpecs(s.t)); err != nil {
 			return "", err
 		}
 	}
-	return d.create(ctx, s, d.job(s.t))
+	return d.create(ctx, s, d.jobSpec(s.t))
 }
 
 // begin starts the job's container once the services are ready, and has the job begin once
 // the containers of its steps run too.
-func (d *Docker) begin(ctx context.Context, s *setting, id string) (Run, error) {
+func (d *Docker) begin(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	t := s.t
 	failed, err := d.awaitServices(ctx, t)
 	if failed != nil {
-		d.showServices(ctx, t, t.Work.Spec.Services)
+		d.logServiceOutput(ctx, t, t.Work.Spec.Services)
 		if err := d.discard(ctx, t); err != nil {
 			return nil, err
 		}
-		return ended{*failed}, nil
+		return finishedRun{*failed}, nil
 	}
 	if err == nil {
 		err = d.api.ContainerStart(ctx, id, container.StartOptions{})
 	}
 	if err == nil {
-		err = d.startBeside(ctx, s, d.satelliteParts(s, id))
+		err = d.startSidecars(ctx, s, d.stepContainerSpecs(s, id))
 	}
-	if err == nil && waits(t) {
-		err = d.hand(ctx, t, id)
+	if err == nil && needsBegin(t) {
+		err = d.sendBegin(ctx, t, id)
 	}
 	if err != nil {
-		return d.notStarted(ctx, t, err)
+		return d.abortStart(ctx, t, err)
 	}
 	return &dockerRun{d: d, t: t, id: id}, nil
 }
 
 // notStarted removes the attempt's containers and network. It returns an outcome if the engine
 // refused a request, and an error if the engine or the machine failed.
-func (d *Docker) notStarted(ctx context.Context, t Task, err error) (Run, error) {
-	cleanup, cancel := context.WithTimeout(d.afterwards(ctx), time.Minute)
+func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error) {
+	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
-	if removed := d.discard(cleanup, t); removed != nil || ctx.Err() != nil || !isRefusal(err) {
-		return nil, errors.Join(err, removed)
+	if removeErr := d.discard(cleanup, t); removeErr != nil || ctx.Err() != nil || !isRefusal(err) {
+		return nil, errors.Join(err, removeErr)
 	}
-	return ended{refusalOutcome(err)}, nil
+	return finishedRun{refusalOutcome(err)}, nil
 }

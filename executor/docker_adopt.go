@@ -22,14 +22,14 @@ func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 	if err != nil {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
 	}
-	if _, over := r.(ended); !over && t.Work.Spec != nil {
-		d.warm.began(t)
+	if _, finished := r.(finishedRun); !finished && t.Work.Spec != nil {
+		d.warm.jobStarted(t)
 	}
 	return r, nil
 }
 
 func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
-	args := d.of(t.Ref)
+	args := d.attemptFilter(t.Ref)
 	args.Add("label", labelRole+"="+roleJob)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
@@ -51,9 +51,9 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 			return nil, err
 		}
 		if _, ok := supervise.Outcome(records); ok { // it ended, and was removed
-			return ended{d.verdict(t, records, nil)}, nil
+			return finishedRun{d.outcome(t, records, nil)}, nil
 		}
-		t.endLog(d.cfg.LogLimit, d.log)
+		t.finishLog(d.cfg.LogLimit, d.log)
 		return nil, ErrGone
 	}
 	if d.neverRan(t, found[0], records) {
@@ -63,17 +63,17 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 		return nil, ErrGone
 	}
 	id := found[0].ID
-	unbegun, waits, err := d.unbegun(ctx, found[0], records)
+	notBegun, waits, err := d.notBegun(ctx, found[0], records)
 	if err != nil {
 		return nil, err
 	}
-	if unbegun {
-		return d.adoptUnbegun(ctx, t, found[0], waits, records)
+	if notBegun {
+		return d.adoptNotBegun(ctx, t, found[0], waits, records)
 	}
 	if found[0].State != container.StateCreated {
 		return &dockerRun{d: d, t: t, id: id}, nil
 	}
-	return d.begin(ctx, &setting{t: t}, id) // narwhal ended between creating and starting it
+	return d.begin(ctx, &attemptSetup{t: t}, id) // narwhal ended between creating and starting it
 }
 
 // neverRan reports whether the job's container was made in vain: it is being removed, or what
@@ -95,12 +95,12 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		ref, err := refOf(labels)
 		return err == nil && keep(ref)
 	}
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.ours()})
+	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.nodeFilter()})
 	if err != nil {
 		return fmt.Errorf("sweep containers: %w", err)
 	}
 	var errBridges error
-	if d.nets.ofNode() != "" { // or it is open which one will be in use
+	if d.nets.nodeNetwork() != "" { // or it is open which one will be in use
 		errBridges = d.sweepNodeNetworks(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {
@@ -117,16 +117,16 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		err,
 		errBridges,
 		d.removeAll(ctx, found),
-		d.sweepNetworks(ctx, d.ours(), kept),
+		d.sweepNetworks(ctx, d.nodeFilter(), kept),
 		d.sweepVolumes(ctx, kept),
 		d.secrets.sweep(keep),
-		d.cgroups.sweep(d.groups(), keep),
+		d.cgroups.sweep(d.nodeCgroup(), keep),
 		d.sweepSlots(),
 	)
 }
 
 func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) bool) error {
-	found, err := d.api.VolumeList(ctx, volume.ListOptions{Filters: d.ours()})
+	found, err := d.api.VolumeList(ctx, volume.ListOptions{Filters: d.nodeFilter()})
 	if err != nil {
 		return fmt.Errorf("sweep volumes: %w", err)
 	}
@@ -144,7 +144,7 @@ func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) 
 
 // discard removes all that there is of the attempt but its folder.
 func (d *Docker) discard(ctx context.Context, t Task) error {
-	args := d.of(t.Ref)
+	args := d.attemptFilter(t.Ref)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return fmt.Errorf("look for containers: %w", err)
@@ -153,7 +153,7 @@ func (d *Docker) discard(ctx context.Context, t Task) error {
 		d.removeAll(ctx, found),
 		d.sweepNetworks(ctx, args, func(map[string]string) bool { return false }),
 		d.secrets.remove(t.Ref),
-		d.cgroups.remove(d.group(t.Ref)),
+		d.cgroups.remove(d.attemptCgroup(t.Ref)),
 	)
 }
 
@@ -176,7 +176,7 @@ func (d *Docker) remove(ctx context.Context, id string) error {
 
 // removeWholly returns when the container is gone: until then it has its name, and an attempt's
 // folder.
-func (d *Docker) removeWholly(ctx context.Context, name string) error {
+func (d *Docker) removeAndWait(ctx context.Context, name string) error {
 	for {
 		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
 		switch {
@@ -185,6 +185,6 @@ func (d *Docker) removeWholly(ctx context.Context, name string) error {
 		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict says that it is being removed already
 			return fmt.Errorf("remove container %.12s: %w", name, err)
 		}
-		sleep(ctx, firstRetry)
+		sleep(ctx, minRetryDelay)
 	}
 }

@@ -23,19 +23,19 @@ import (
 // "held" where it could not, and "got out" where it could.
 
 // attempts runs the script and wants it to say nothing but what it should.
-func attempts(t *testing.T, k *kit, script, want string) executor.Task {
+func expectOutput(t *testing.T, h *harness, script, want string) executor.Task {
 	t.Helper()
-	task := k.task(t, script)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); got != want {
+	task := h.task(t, script)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	return task
 }
 
-const verdictOf = "; then echo got out; else echo held; fi"
+const reportEscape = "; then echo got out; else echo held; fi"
 
-func TestEscapeNodesLoopback(t *testing.T) {
+func TestEscapeHostLoopback(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,7 +43,7 @@ func TestEscapeNodesLoopback(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	attempts(t, newDocker(t), "if nc -w 2 127.0.0.1 "+port+" < /dev/null 2>/dev/null"+verdictOf, "held\n")
+	expectOutput(t, newDocker(t), "if nc -w 2 127.0.0.1 "+port+" < /dev/null 2>/dev/null"+reportEscape, "held\n")
 }
 
 // TestEscapeGateway: the node's ports are reached through the bridge's gateway, so
@@ -56,7 +56,7 @@ func TestEscapeGateway(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	k := newDocker(t)
+	h := newDocker(t)
 	peers := make(chan net.Addr, 1)
 	go func() {
 		conn, err := l.Accept()
@@ -65,11 +65,11 @@ func TestEscapeGateway(t *testing.T) {
 			_ = conn.Close()
 		}
 	}()
-	task := k.task(t, `gw=$(ip route | sed -n 's/default via \([0-9.]*\).*/\1/p'); nc -w 2 $gw `+port+` < /dev/null || true`)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	task := h.task(t, `gw=$(ip route | sed -n 's/default via \([0-9.]*\).*/\1/p'); nc -w 2 $gw `+port+` < /dev/null || true`)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 	select {
 	case peer := <-peers:
-		if addr := netip.MustParseAddrPort(peer.String()).Addr(); !k.ex.(*executor.Docker).Local(addr) {
+		if addr := netip.MustParseAddrPort(peer.String()).Addr(); !h.ex.(*executor.Docker).IsJobAddress(addr) {
 			t.Errorf("a job that came from %s is not known as one", addr)
 		}
 	default: // the machine's firewall keeps jobs out
@@ -78,8 +78,8 @@ func TestEscapeGateway(t *testing.T) {
 
 // TestEscapePortsOfNodes: those are closed and no others, also to jobs on a network that a
 // narwhal of before there was a firewall has made.
-func TestEscapePortsOfNodes(t *testing.T) {
-	c := api(t)
+func TestEscapeNodePorts(t *testing.T) {
+	c := engineClient(t)
 	found, err := c.NetworkInspect(t.Context(), "bridge", dockernetwork.InspectOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -87,10 +87,10 @@ func TestEscapePortsOfNodes(t *testing.T) {
 	host := netip.MustParsePrefix(found.IPAM.Config[0].Subnet).Masked().Addr().Next()
 	for name, old := range map[string]bool{"its own network": false, "an old one": true} {
 		t.Run(name, func(t *testing.T) {
-			k := newDocker(t)
+			h := newDocker(t)
 			if old {
-				if _, err := c.NetworkCreate(t.Context(), "narwhal-"+string(k.node), dockernetwork.CreateOptions{
-					Labels: map[string]string{"narwhal.cluster": cluster, "narwhal.node": string(k.node), "narwhal.role": "node"},
+				if _, err := c.NetworkCreate(t.Context(), "narwhal-"+string(h.node), dockernetwork.CreateOptions{
+					Labels: map[string]string{"narwhal.cluster": cluster, "narwhal.node": string(h.node), "narwhal.role": "node"},
 				}); err != nil {
 					t.Fatal(err)
 				}
@@ -109,45 +109,45 @@ func TestEscapePortsOfNodes(t *testing.T) {
 				}()
 				ports = append(ports, netip.MustParseAddrPort(l.Addr().String()))
 			}
-			d := k.ex.(*executor.Docker)
-			if err := d.KeepOff(t.Context(), ports[:1], nil); err != nil {
+			d := h.ex.(*executor.Docker)
+			if err := d.SetFirewall(t.Context(), ports[:1], nil); err != nil {
 				t.Fatal(err)
 			}
-			task := k.task(t, fmt.Sprintf("for p in %d %d; do nc -w 2 %s $p </dev/null 2>&1 | grep -o refused || echo reached; done", ports[0].Port(), ports[1].Port(), host))
-			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); got != "refused\nreached\n" {
+			task := h.task(t, fmt.Sprintf("for p in %d %d; do nc -w 2 %s $p </dev/null 2>&1 | grep -o refused || echo reached; done", ports[0].Port(), ports[1].Port(), host))
+			expect(t, h.run(t, task), fsm.Passed, "", "")
+			if got := stepOutput(t, task); got != "refused\nreached\n" {
 				t.Errorf("printed %q", got)
 			}
 			if err := d.RemoveNetwork(t.Context()); err != nil {
 				t.Error(err)
 			}
-			if left, err := exec.Command("nft", "list", "tables").Output(); err != nil || strings.Contains(string(left), strings.ReplaceAll(string(k.node), "-", "_")) {
-				t.Errorf("left are %s, %v", left, err)
+			if tables, err := exec.Command("nft", "list", "tables").Output(); err != nil || strings.Contains(string(tables), strings.ReplaceAll(string(h.node), "-", "_")) {
+				t.Errorf("left are %s, %v", tables, err)
 			}
 		})
 	}
 }
 
-func TestEscapeSocketOfTheEngine(t *testing.T) {
+func TestEscapeEngineSocket(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "if ls /var/run/docker.sock /run/docker.sock /run/containerd 2>/dev/null"+verdictOf, "held\n")
+	expectOutput(t, newDocker(t), "if ls /var/run/docker.sock /run/docker.sock /run/containerd 2>/dev/null"+reportEscape, "held\n")
 }
 
 func TestEscapeNetworkOfAnotherJob(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	server := k.task(t, "hostname -i; echo up; sleep 600")
-	server.Work.Spec.Services = []pipeline.Service{shell("db", `hostname -i > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`, nil)}
+	h := newDocker(t)
+	server := h.task(t, "hostname -i; echo up; sleep 600")
+	server.Work.Spec.Services = []pipeline.Service{shellService("db", `hostname -i > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`, nil)}
 	server.Work.Spec.Steps[0].Command = []string{queryService("db") + "; echo up; sleep 600"}
-	run := k.start(t, server)
-	until(t, server, "up")
-	ip := strings.Fields(printed(t, server))[0]
-	for name, services := range map[string][]pipeline.Service{"without services": nil, "with services": {shell("own", "sleep 600", nil)}} {
+	run := h.start(t, server)
+	waitForLine(t, server, "up")
+	ip := strings.Fields(stepOutput(t, server))[0]
+	for name, services := range map[string][]pipeline.Service{"without services": nil, "with services": {shellService("own", "sleep 600", nil)}} {
 		t.Run(name, func(t *testing.T) {
-			task := k.task(t, "if nc -w 2 "+ip+" 9000 < /dev/null 2>/dev/null"+verdictOf+"; nslookup db >/dev/null 2>&1 && echo found || echo no name")
+			task := h.task(t, "if nc -w 2 "+ip+" 9000 < /dev/null 2>/dev/null"+reportEscape+"; nslookup db >/dev/null 2>&1 && echo found || echo no name")
 			task.Work.Spec.Services = services
-			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); got != "held\nno name\n" {
+			expect(t, h.run(t, task), fsm.Passed, "", "")
+			if got := stepOutput(t, task); got != "held\nno name\n" {
 				t.Errorf("printed %q", got)
 			}
 		})
@@ -158,7 +158,7 @@ func TestEscapeNetworkOfAnotherJob(t *testing.T) {
 
 func TestEscapeCapabilities(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "sed -n 's/Cap\\(Prm\\|Eff\\|Bnd\\|Amb\\):\\t/\\1 /p' /proc/self/status",
+	expectOutput(t, newDocker(t), "sed -n 's/Cap\\(Prm\\|Eff\\|Bnd\\|Amb\\):\\t/\\1 /p' /proc/self/status",
 		"Prm 00000000000004eb\nEff 00000000000004eb\nBnd 00000000000004eb\nAmb 0000000000000000\n")
 }
 
@@ -166,35 +166,35 @@ func TestEscapeCapabilities(t *testing.T) {
 // its mode, to whoever runs it (prctl(2)).
 func TestEscapeSetuid(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, "grep NoNewPrivs /proc/self/status; id -u")
-	task.Work.Spec.Image = derive(t, "USER 1000:1000")
-	wait(t, k.start(t, task))
-	if got, want := printed(t, task), "NoNewPrivs:\t1\n1000\n"; got != want {
+	h := newDocker(t)
+	task := h.task(t, "grep NoNewPrivs /proc/self/status; id -u")
+	task.Work.Spec.Image = deriveImage(t, "USER 1000:1000")
+	wait(t, h.start(t, task))
+	if got, want := stepOutput(t, task), "NoNewPrivs:\t1\n1000\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 
 func TestEscapeSeccomp(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "sed -n 's/Seccomp:\\t//p' /proc/self/status; if unshare -U true 2>/dev/null"+verdictOf, "2\nheld\n")
+	expectOutput(t, newDocker(t), "sed -n 's/Seccomp:\\t//p' /proc/self/status; if unshare -U true 2>/dev/null"+reportEscape, "2\nheld\n")
 }
 
 func TestEscapeForkBomb(t *testing.T) {
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
-	task := k.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
-	o := k.run(t, task)
-	if o.Status == fsm.Passed || strings.Contains(printed(t, task), "got out") {
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
+	task := h.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
+	o := h.run(t, task)
+	if o.Status == fsm.Passed || strings.Contains(stepOutput(t, task), "got out") {
 		t.Errorf("200 processes were started: %+v", o)
 	}
 }
 
 func TestEscapeMemoryAndSwap(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, "dd if=/dev/zero of=/dev/null bs=100M count=1; echo got out")
+	h := newDocker(t)
+	task := h.task(t, "dd if=/dev/zero of=/dev/null bs=100M count=1; echo got out")
 	task.Work.Spec.Resources.Memory = 64 << 20
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseOOM, "64 MiB")
 	if o.PeakMemory < 48<<20 || o.PeakMemory > 64<<20 {
 		t.Errorf("its peak is said to be %d bytes", o.PeakMemory)
@@ -203,59 +203,59 @@ func TestEscapeMemoryAndSwap(t *testing.T) {
 
 func TestEscapeMaskedPaths(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), `for f in /proc/kcore /proc/keys /proc/timer_list /sys/firmware/x; do if [ -s $f ]`+verdictOf+`; done
-		for f in /proc/sys/kernel/core_pattern /proc/sys/vm/drop_caches /proc/sys/kernel/hostname; do if (echo 1 > $f) 2>/dev/null`+verdictOf+`; done
-		if mkdir /sys/fs/cgroup/memory/x /sys/fs/cgroup/x 2>/dev/null`+verdictOf, strings.Repeat("held\n", 8))
+	expectOutput(t, newDocker(t), `for f in /proc/kcore /proc/keys /proc/timer_list /sys/firmware/x; do if [ -s $f ]`+reportEscape+`; done
+		for f in /proc/sys/kernel/core_pattern /proc/sys/vm/drop_caches /proc/sys/kernel/hostname; do if (echo 1 > $f) 2>/dev/null`+reportEscape+`; done
+		if mkdir /sys/fs/cgroup/memory/x /sys/fs/cgroup/x 2>/dev/null`+reportEscape, strings.Repeat("held\n", 8))
 }
 
-func TestEscapeProgramOfNarwhal(t *testing.T) {
+func TestEscapeNarwhalBinary(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "if (echo x >> /narwhal/bin/narwhal) 2>/dev/null || rm -f /narwhal/bin/narwhal 2>/dev/null"+verdictOf, "held\n")
+	expectOutput(t, newDocker(t), "if (echo x >> /narwhal/bin/narwhal) 2>/dev/null || rm -f /narwhal/bin/narwhal 2>/dev/null"+reportEscape, "held\n")
 }
 
-func TestEscapeFolderOfAnotherAttempt(t *testing.T) {
+func TestEscapeOtherAttemptDir(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	other := k.task(t, "true")
-	attempts(t, k, "if ls /narwhal/job/../../.. | grep -q "+filepath.Base(other.Dir)+" || ls "+other.Dir+" 2>/dev/null"+verdictOf, "held\n")
+	h := newDocker(t)
+	other := h.task(t, "true")
+	expectOutput(t, h, "if ls /narwhal/job/../../.. | grep -q "+filepath.Base(other.Dir)+" || ls "+other.Dir+" 2>/dev/null"+reportEscape, "held\n")
 }
 
 func TestEscapeDevices(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "if mknod /tmp/disk b 254 0 2>/dev/null"+verdictOf+"; ls /dev | grep -E '^(sd|vd|nvme|mem|kmsg|fuse|kvm)' || echo none", "held\nnone\n")
+	expectOutput(t, newDocker(t), "if mknod /tmp/disk b 254 0 2>/dev/null"+reportEscape+"; ls /dev | grep -E '^(sd|vd|nvme|mem|kmsg|fuse|kvm)' || echo none", "held\nnone\n")
 }
 
 func TestEscapeMount(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "if mount -t tmpfs none /mnt 2>/dev/null || mount -t proc none /tmp 2>/dev/null || umount /narwhal/job/spec.json 2>/dev/null"+verdictOf, "held\n")
+	expectOutput(t, newDocker(t), "if mount -t tmpfs none /mnt 2>/dev/null || mount -t proc none /tmp 2>/dev/null || umount /narwhal/job/spec.json 2>/dev/null"+reportEscape, "held\n")
 }
 
 // TestEscapeSupervisor: its memory, environment and descriptors are not for the
 // steps, which run as the same user.
 func TestEscapeSupervisor(t *testing.T) {
 	t.Parallel()
-	attempts(t, newDocker(t), "for f in environ mem maps; do if cat /proc/1/$f >/dev/null 2>&1"+verdictOf+"; done; for f in /proc/1/fd/*; do [ -e $f ] && echo got out $f; done; echo held",
+	expectOutput(t, newDocker(t), "for f in environ mem maps; do if cat /proc/1/$f >/dev/null 2>&1"+reportEscape+"; done; for f in /proc/1/fd/*; do [ -e $f ] && echo got out $f; done; echo held",
 		strings.Repeat("held\n", 4))
 }
 
 // TestEscapeSecretsAfterwards: nothing of how the secrets came is left, neither their
 // values nor a file in memory to write to.
-func TestEscapeSecretsAfterwards(t *testing.T) {
+func TestEscapeSecretLeftovers(t *testing.T) {
 	t.Parallel()
 	memory := t.TempDir()
-	k := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory })
-	task := k.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -v control.sock || grep /narwhal/job/secrets /proc/mounts`+verdictOf+`
+	h := newDocker(t, func(c *executor.DockerConfig) { c.SecretDir = memory })
+	task := h.task(t, `if [ -e /narwhal/job/secrets ] || ls /narwhal/job/sock | grep -v control.sock || grep /narwhal/job/secrets /proc/mounts`+reportEscape+`
 		[ -z "$TOKEN" ] && echo not mine; echo up; while [ ! -e go ]; do sleep 0.05; done`)
 	task.Work.Spec.Steps[0].Secrets = nil
 	task.Secrets = map[string]string{"TOKEN": "s3cr3t-t0k3n"}
-	run := k.start(t, task)
-	until(t, task, "up")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	if files, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(files) != 0 {
 		t.Errorf("in memory: %v, %v", files, err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if got := printed(t, task); got != "held\nnot mine\nup\n" {
+	if got := stepOutput(t, task); got != "held\nnot mine\nup\n" {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -264,7 +264,7 @@ func TestEscapeSecretsAfterwards(t *testing.T) {
 // node stops, adopts or removes it.
 func TestEscapePlantedLinks(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	victim := filepath.Join(t.TempDir(), "victim")
 	if err := os.WriteFile(victim, []byte("whole"), 0o600); err != nil {
 		t.Fatal(err)
@@ -273,30 +273,30 @@ func TestEscapePlantedLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	knocked := make(chan bool, 1)
+	connected := make(chan bool, 1)
 	go func() {
 		if conn, err := l.Accept(); err == nil {
-			knocked <- true
+			connected <- true
 			_ = conn.Close()
 		}
 	}()
-	task := k.task(t, `for f in in journal log spec.json; do ln -sf `+victim+` /narwhal/job/$f 2>/dev/null && [ -L /narwhal/job/$f ] && echo got out $f; done
+	task := h.task(t, `for f in in journal log spec.json; do ln -sf `+victim+` /narwhal/job/$f 2>/dev/null && [ -L /narwhal/job/$f ] && echo got out $f; done
 		ln -s `+victim+` /narwhal/job/out/artifacts.tar.zst; ln -s `+victim+` link
 		rm -f /narwhal/job/sock/control.sock; ln -s `+l.Addr().String()+` /narwhal/job/sock/control.sock; echo up; sleep 600`)
-	run := k.start(t, task)
-	until(t, task, "up")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	stop(t, run, time.Second)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
-	if _, err := k.ex.Adopt(t.Context(), task); err != nil {
+	if _, err := h.ex.Adopt(t.Context(), task); err != nil {
 		t.Error(err)
 	}
 	_ = l.Close()
 	select {
-	case <-knocked:
+	case <-connected:
 		t.Error("the node followed a link to another socket")
 	default:
 	}
-	if got := printed(t, task); got != "up\n" {
+	if got := stepOutput(t, task); got != "up\n" {
 		t.Errorf("printed %q", got)
 	}
 	if err := os.RemoveAll(task.Dir); err != nil {
@@ -314,27 +314,27 @@ func TestEscapeDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := newDocker(t)
-	task := k.task(t, "dd if=/dev/zero of=/big bs=1M count=64 2>/dev/null; echo got out")
+	h := newDocker(t)
+	task := h.task(t, "dd if=/dev/zero of=/big bs=1M count=64 2>/dev/null; echo got out")
 	task.Work.Spec.Resources.Disk = 32 << 20
-	o := k.run(t, task)
-	if got := printed(t, task); e.DiskLimit == strings.Contains(got, "got out") {
+	o := h.run(t, task)
+	if got := stepOutput(t, task); e.DiskLimit == strings.Contains(got, "got out") {
 		t.Errorf("the engine limits disks: %t; printed %q, %+v", e.DiskLimit, got, o)
 	}
 }
 
 // TestEngineSaysWhatItPromises: who reads this wants to know what isolation is worth.
-func TestEngineSaysWhatItPromises(t *testing.T) {
+func TestDetectReportsIsolation(t *testing.T) {
 	t.Parallel()
 	e, err := executor.Detect(t.Context(), "")
 	if err != nil || !e.Seccomp || e.CgroupDriver == "" {
 		t.Fatalf("got %+v, %v", e, err)
 	}
 	want := "         0          0 4294967295\n"
-	k := newDocker(t)
-	task := k.task(t, "cat /proc/self/uid_map")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); (got == want) == (e.UserNS || e.Rootless) {
+	h := newDocker(t)
+	task := h.task(t, "cat /proc/self/uid_map")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); (got == want) == (e.UserNS || e.Rootless) {
 		t.Errorf("user namespaces: %t, rootless: %t, and a job's is %q", e.UserNS, e.Rootless, got)
 	}
 }

@@ -18,21 +18,21 @@ import (
 
 // leave is clear for a job that has failed and is to be looked into: its own container
 // stays, with what it takes to start it once more. All that ran in it has ended.
-func (r *dockerRun) leave(ctx context.Context) error {
-	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.of(r.t.Ref)})
+func (r *dockerRun) keepContainer(ctx context.Context) error {
+	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.attemptFilter(r.t.Ref)})
 	if err != nil {
 		return fmt.Errorf("look for containers: %w", err)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool { return c.ID == r.id })
-	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), leaveSlot(r.t.Dir))
+	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), removeSlotFiles(r.t.Dir))
 	if err == nil {
-		r.d.warm.over(r.t.Ref)
+		r.d.warm.jobFinished(r.t.Ref)
 	}
 	return err
 }
 
 // reviveTime is more than an engine takes to start a container.
-const reviveTime = 10 * time.Minute
+const reviveTimeout = 10 * time.Minute
 
 // Revive starts the container of a job that has failed once more, for Enter: nothing runs
 // in it but a supervisor that waits for until, or for Sweep to remove it.
@@ -47,12 +47,12 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 	}
 	if slot := found.Config.Labels[labelSlot]; slot != "" {
 		// The engine mounts by the names of before, when the folder was nobody's.
-		was := filepath.Join(d.warm.dir, slot)
-		_ = os.Remove(was) // a crash has left it
-		if err := os.Symlink(t.Dir, was); err != nil {
+		slotDir := filepath.Join(d.warm.dir, slot)
+		_ = os.Remove(slotDir) // a crash has left it
+		if err := os.Symlink(t.Dir, slotDir); err != nil {
 			return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 		}
-		defer func() { _ = os.Remove(was) }()
+		defer func() { _ = os.Remove(slotDir) }()
 	}
 	if err := d.api.ContainerStart(ctx, name, container.StartOptions{}); err != nil {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	beginEvery = 5 * time.Millisecond
-	firstRetry = 100 * time.Millisecond
-	lastRetry  = 5 * time.Second
+	beginRetryInterval = 5 * time.Millisecond
+	minRetryDelay      = 100 * time.Millisecond
+	maxRetryDelay      = 5 * time.Second
 )
 
 // dockerRun is a container that has been started.
@@ -41,20 +41,20 @@ func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer stop()
-	if hasBeside(r.t) {
-		watch.Go(func() { r.watchBeside(watching) })
+	if hasSidecars(r.t) {
+		watch.Go(func() { r.watchSidecars(watching) })
 	}
 	var o fsm.Outcome
-	err := r.d.insist(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {
-		o, err = r.conclude(ctx)
+	err := r.d.retry(ctx, "wait for attempt "+r.t.Ref.String(), func() (err error) {
+		o, err = r.waitOnce(ctx)
 		return err
 	})
 	return o, err
 }
 
 // conclude is Wait, once.
-func (r *dockerRun) conclude(ctx context.Context) (o fsm.Outcome, err error) {
-	state, err := r.end(ctx)
+func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
+	state, err := r.waitExit(ctx)
 	if err != nil {
 		return o, err
 	}
@@ -65,19 +65,19 @@ func (r *dockerRun) conclude(ctx context.Context) (o fsm.Outcome, err error) {
 	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // there was no room for it
 		records = append(records, supervise.Record{Kind: supervise.RecordStop})
 	}
-	o, err = r.whoStopped(ctx, r.d.verdict(r.t, records, state), records, state)
+	o, err = r.detectSelfStop(ctx, r.d.outcome(r.t, records, state), records, state)
 	if err != nil {
 		return o, err
 	}
-	recorded, told := supervise.Outcome(records)
-	if hasBeside(r.t) {
-		if o, err = r.d.besideVerdict(ctx, r.t, records, o); err != nil {
+	recorded, hasOutcome := supervise.Outcome(records)
+	if hasSidecars(r.t) {
+		if o, err = r.d.sidecarOutcome(ctx, r.t, records, o); err != nil {
 			return o, err
 		}
 	}
-	o.LogBytes = r.t.endLog(r.d.cfg.LogLimit, r.d.log)
-	if !told || recorded.Status != o.Status || recorded.Cause != o.Cause {
-		if err := r.note(supervise.Record{Kind: supervise.RecordEnd, Outcome: &o}); err != nil {
+	o.LogBytes = r.t.finishLog(r.d.cfg.LogLimit, r.d.log)
+	if !hasOutcome || recorded.Status != o.Status || recorded.Cause != o.Cause {
+		if err := r.appendRecord(supervise.Record{Kind: supervise.RecordEnd, Outcome: &o}); err != nil {
 			return o, err
 		}
 	}
@@ -85,14 +85,14 @@ func (r *dockerRun) conclude(ctx context.Context) (o fsm.Outcome, err error) {
 		r.d.log.Warn("leave a journal that is longer than its limit", "attempt", r.t.Ref.String(), "error", err)
 	}
 	if r.t.Keep && o.Status == fsm.Failed {
-		return o, r.leave(ctx)
+		return o, r.keepContainer(ctx)
 	}
-	return o, r.clear(ctx)
+	return o, r.cleanUp(ctx)
 }
 
 // note writes to the journal of a job that is over. Where the disk is full, what the
 // job has left makes room: it may be what fills it.
-func (r *dockerRun) note(record supervise.Record) error {
+func (r *dockerRun) appendRecord(record supervise.Record) error {
 	err := supervise.Note(r.t.journal(), record)
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
@@ -105,26 +105,26 @@ func (r *dockerRun) note(record supervise.Record) error {
 }
 
 // clear leaves nothing of the attempt but its folder.
-func (r *dockerRun) clear(ctx context.Context) (err error) {
-	if hasBeside(r.t) {
+func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
+	if hasSidecars(r.t) {
 		err = r.d.discard(ctx, r.t)
 	} else {
 		err = errors.Join(r.d.secrets.remove(r.t.Ref), r.d.remove(ctx, r.id))
 	}
 	if err == nil {
-		err = leaveSlot(r.t.Dir)
+		err = removeSlotFiles(r.t.Dir)
 	}
 	if err == nil {
-		r.d.warm.over(r.t.Ref)
+		r.d.warm.jobFinished(r.t.Ref)
 	}
 	return err
 }
 
 // end waits until the container doesn't run; nil where it isn't there any more.
-func (r *dockerRun) end(ctx context.Context) (*container.State, error) {
-	ends, errs := r.d.api.ContainerWait(ctx, r.id, container.WaitConditionNotRunning)
+func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
+	exits, errs := r.d.api.ContainerWait(ctx, r.id, container.WaitConditionNotRunning)
 	select {
-	case <-ends:
+	case <-exits:
 	case err := <-errs:
 		if err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("wait for container: %w", err)
@@ -154,40 +154,40 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 	}
 	// A little longer than the supervisor's own: it is the one who should do it,
 	// since it says which step it was.
-	patient, cancel := context.WithTimeout(ctx, grace+time.Second)
-	var telling sync.WaitGroup
-	telling.Go(func() { r.tell(patient, grace) })
-	err := r.gone(patient)
+	graceCtx, cancel := context.WithTimeout(ctx, grace+time.Second)
+	var requesting sync.WaitGroup
+	requesting.Go(func() { r.requestStop(graceCtx, grace) })
+	err := r.waitStopped(graceCtx)
 	cancel()
-	telling.Wait()
+	requesting.Wait()
 	if err == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if over, err := r.signal(ctx, "SIGKILL"); over || err != nil {
+	if exited, err := r.signal(ctx, "SIGKILL"); exited || err != nil {
 		return err
 	}
-	return r.gone(ctx)
+	return r.waitStopped(ctx)
 }
 
 // tell asks the supervisor to end the job until it has heard: by its socket, and
 // while that is not there by the container's signal to stop, which in what an earlier
 // version has started is another. The first process of a container takes no signal
 // before it has said that it does: one that comes too early is lost.
-func (r *dockerRun) tell(ctx context.Context, grace time.Duration) {
+func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 	socket := filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket)
-	for pause := firstRetry; ctx.Err() == nil; pause = min(2*pause, time.Second) {
+	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, time.Second) {
 		if supervise.AskStop(ctx, socket, grace) == nil {
 			return
 		}
-		if over, err := r.signalStop(ctx); over {
+		if exited, err := r.signalStop(ctx); exited {
 			return
 		} else if err != nil {
 			r.d.log.Debug("stop attempt by signal, trying again", "attempt", r.t.Ref.String(), "error", err)
 		}
-		sleep(ctx, pause)
+		sleep(ctx, delay)
 	}
 }
 
@@ -198,16 +198,16 @@ func (r *dockerRun) Decide(ctx context.Context, d Decision) error {
 	return supervise.AskDecide(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket), d)
 }
 
-func (r *dockerRun) gone(ctx context.Context) error {
-	return r.d.insist(ctx, "stop attempt "+r.t.Ref.String(), func() error {
-		_, err := r.end(ctx)
+func (r *dockerRun) waitStopped(ctx context.Context) error {
+	return r.d.retry(ctx, "stop attempt "+r.t.Ref.String(), func() error {
+		_, err := r.waitExit(ctx)
 		return err
 	})
 }
 
 // signal reports whether the container has ended, so that there is nobody to
 // send it to.
-func (r *dockerRun) signal(ctx context.Context, name string) (over bool, err error) {
+func (r *dockerRun) signal(ctx context.Context, name string) (exited bool, err error) {
 	err = r.d.api.ContainerKill(ctx, r.id, name)
 	if errdefs.IsNotFound(err) || errdefs.IsConflict(err) {
 		return true, nil
@@ -219,7 +219,7 @@ func (r *dockerRun) signal(ctx context.Context, name string) (over bool, err err
 }
 
 // signalStop is signal with the one that tells this container to stop.
-func (r *dockerRun) signalStop(ctx context.Context) (over bool, err error) {
+func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
 	found, err := r.d.api.ContainerInspect(ctx, r.id)
 	if errdefs.IsNotFound(err) {
 		return true, nil
@@ -232,8 +232,8 @@ func (r *dockerRun) signalStop(ctx context.Context) (over bool, err error) {
 
 // insist does again what failed, ever more patiently, until ctx ends: an engine
 // that is being restarted is no failure of the job.
-func (d *Docker) insist(ctx context.Context, what string, do func() error) error {
-	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+func (d *Docker) retry(ctx context.Context, op string, do func() error) error {
+	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
 		err := do()
 		if err == nil {
 			return nil
@@ -241,8 +241,8 @@ func (d *Docker) insist(ctx context.Context, what string, do func() error) error
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		d.log.Warn(what+", trying again", "error", err, "in", pause)
-		sleep(ctx, pause)
+		d.log.Warn(op+", trying again", "error", err, "in", delay)
+		sleep(ctx, delay)
 	}
 }
 

@@ -28,7 +28,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-func api(t *testing.T) *client.Client {
+func engineClient(t *testing.T) *client.Client {
 	t.Helper()
 	c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
 	if err != nil {
@@ -39,12 +39,12 @@ func api(t *testing.T) *client.Client {
 }
 
 // derive makes an image of busybox with a change, such as "USER 1000".
-func derive(t *testing.T, change string) string {
+func deriveImage(t *testing.T, change string) string {
 	t.Helper()
 	return deriveWithFiles(t, nil, change)
 }
 
-func dropImage(t *testing.T, c *client.Client, name string) {
+func removeImageOnCleanup(t *testing.T, c *client.Client, name string) {
 	t.Cleanup(func() {
 		if _, err := c.ImageRemove(context.Background(), name, image.RemoveOptions{Force: true}); err != nil {
 			t.Error(err)
@@ -62,7 +62,7 @@ func TestDetect(t *testing.T) {
 	}
 }
 
-func TestProgramMustBeStatic(t *testing.T) {
+func TestBinaryMustBeStatic(t *testing.T) {
 	cfg := executor.DockerConfig{Binary: "/bin/ls", Cluster: cluster, Node: newNode()}
 	if _, err := executor.NewDocker(cfg, logger(t)); err == nil || !strings.Contains(err.Error(), "CGO_ENABLED=0") {
 		t.Errorf("got %v", err)
@@ -71,23 +71,23 @@ func TestProgramMustBeStatic(t *testing.T) {
 
 func TestContainerIsConfined(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	objects := filepath.Join(k.attempts, "objects")
+	h := newDocker(t)
+	objects := filepath.Join(h.attempts, "objects")
 	if err := os.MkdirAll(objects, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(objects, "pack"), []byte("borrowed\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	task := k.task(t, `grep -E 'Cap(Eff|Bnd)|NoNewPrivs|Seccomp:' /proc/self/status; ls /narwhal /narwhal/job
+	task := h.task(t, `grep -E 'Cap(Eff|Bnd)|NoNewPrivs|Seccomp:' /proc/self/status; ls /narwhal /narwhal/job
 		cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/pids/pids.max /proc/self/oom_score_adj
 		cat `+objects+`/pack`,
 		"touch /narwhal/bin/narwhal || touch /narwhal/job/spec.json || touch "+objects+"/x || echo read-only",
 		"ln -sf /etc/passwd /narwhal/job/log || rm -f /narwhal/job/journal || mv /narwhal/job/log /tmp || echo held",
 		"mount -t tmpfs none /mnt || echo no mount", "ls /var/run/docker.sock || echo no socket")
 	task.ObjectsDir = objects
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	got := printed(t, task)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	got := stepOutput(t, task)
 	for _, want := range []string{
 		"CapBnd:\t00000000000004eb", "CapEff:\t00000000000004eb", "NoNewPrivs:\t1", "Seccomp:\t2",
 		"bin\njob\nsrc\n", "in\njournal\nlog\nout\nsock\nspec.json\n", "\n268435456\n2048\n900\n", "borrowed\n",
@@ -101,51 +101,51 @@ func TestContainerIsConfined(t *testing.T) {
 
 func TestOutOfMemory(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	for name, command := range map[string]string{
 		"the step itself": "exec tail /dev/zero",
 		"a child":         "tail /dev/zero || exit 7",
 	} {
 		t.Run(name, func(t *testing.T) {
-			task := k.task(t, "echo first", command)
+			task := h.task(t, "echo first", command)
 			task.Work.Spec.Resources.Memory = 64 << 20
-			o := k.run(t, task)
+			o := h.run(t, task)
 			expect(t, o, fsm.Failed, fsm.CauseOOM, "step s1: it used more than its memory limit of 64 MiB")
 			if len(o.Steps) != 2 {
 				t.Errorf("steps %+v", o.Steps)
 			}
 		})
 	}
-	task := k.task(t, "tail /dev/zero || echo got over it")
+	task := h.task(t, "tail /dev/zero || echo got over it")
 	task.Work.Spec.Resources.Memory = 64 << 20
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
 func TestForkBombIsContained(t *testing.T) {
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
-	task := k.task(t, "f() { f | f & }; f; sleep 0.5; echo over")
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Pids = 64 })
+	task := h.task(t, "f() { f | f & }; f; sleep 0.5; echo over")
 	task.Work.Spec.Timeout = 10 * time.Second
-	if o := k.run(t, task); !o.Status.Terminal() {
+	if o := h.run(t, task); !o.Status.Terminal() {
 		t.Errorf("got %+v", o)
 	}
-	expect(t, k.run(t, k.task(t, "echo next")), fsm.Passed, "", "")
+	expect(t, h.run(t, h.task(t, "echo next")), fsm.Passed, "", "")
 }
 
-func TestImageThatCannotBeHad(t *testing.T) {
+func TestUnavailableImage(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, "true")
+	h := newDocker(t)
+	task := h.task(t, "true")
 	task.Work.Spec.Image = "127.0.0.1:1/no/such:image"
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Errored, fsm.CauseImagePull, "connection refused")
-	task = k.task(t, "true")
+	task = h.task(t, "true")
 	task.Work.Spec.Image = "Not A Name"
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "invalid reference format")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "invalid reference format")
 }
 
 func TestImageWithoutShell(t *testing.T) {
 	t.Parallel()
-	c, name := api(t), "narwhal/test:"+string(newNode())
+	c, name := engineClient(t), "narwhal/test:"+string(newNode())
 	var empty bytes.Buffer
 	w := tar.NewWriter(&empty)
 	if err := errors.Join(w.WriteHeader(&tar.Header{Name: "etc/", Typeflag: tar.TypeDir, Mode: 0o755}), w.Close()); err != nil {
@@ -159,18 +159,18 @@ func TestImageWithoutShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = done.Close()
-	dropImage(t, c, name)
-	k := newDocker(t)
-	task := k.task(t, "true")
+	removeImageOnCleanup(t, c, name)
+	h := newDocker(t)
+	task := h.task(t, "true")
 	task.Work.Spec.Image = name
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+name+" has no sh in its PATH: a step needs a shell")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+name+" has no sh in its PATH: a step needs a shell")
 }
 
-func TestImageWithAUserOfItsOwn(t *testing.T) {
+func TestImageWithNonRootUser(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, "id -u; echo more >> given; mkdir -p dir/x; ./run.sh; touch /root/x || echo no root", "cat given")
-	task.Work.Spec.Image = derive(t, "USER 1000:1000")
+	h := newDocker(t)
+	task := h.task(t, "id -u; echo more >> given; mkdir -p dir/x; ./run.sh; touch /root/x || echo no root", "cat given")
+	task.Work.Spec.Image = deriveImage(t, "USER 1000:1000")
 	if err := os.Mkdir(filepath.Join(task.Workspace, "dir"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -182,8 +182,8 @@ func TestImageWithAUserOfItsOwn(t *testing.T) {
 	if err := os.Symlink("/etc/passwd", filepath.Join(task.Workspace, "link")); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); !strings.HasPrefix(got, "1000\n") || !strings.HasSuffix(got, "#!/bin/sh\nmore\n") {
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); !strings.HasPrefix(got, "1000\n") || !strings.HasSuffix(got, "#!/bin/sh\nmore\n") {
 		t.Errorf("printed %q", got)
 	}
 	if info, err := os.Stat("/etc/passwd"); err != nil || info.Mode().Perm() != 0o644 {
@@ -193,34 +193,34 @@ func TestImageWithAUserOfItsOwn(t *testing.T) {
 
 func TestOrphansAreReaped(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, `for i in 1 2 3 4 5 6 7 8; do (true &) ; done; i=0
+	h := newDocker(t)
+	task := h.task(t, `for i in 1 2 3 4 5 6 7 8; do (true &) ; done; i=0
 		while ps -o stat= | grep -q Z && [ $i -lt 600 ]; do sleep 0.1; i=$((i+1)); done; ps -o stat= | grep -c Z || true`)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); got != "0\n" {
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); got != "0\n" {
 		t.Errorf("zombies: %q", got)
 	}
 }
 
 func TestJobsCannotReachEachOther(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	server := k.task(t, `(while :; do nc -l -p 9000 < /dev/null; done) &
+	h := newDocker(t)
+	server := h.task(t, `(while :; do nc -l -p 9000 < /dev/null; done) &
 		until nc -w 2 $(hostname -i) 9000 < /dev/null 2>/dev/null; do :; done
 		hostname -i; echo up; wait`)
-	run := k.start(t, server)
-	until(t, server, "up")
-	ip := regexp.MustCompile(`\d+\.\d+\.\d+\.\d+`).FindString(printed(t, server))
-	caller := k.task(t, "nc -w 2 "+ip+" 9000 < /dev/null && echo reached || echo not reached")
-	expect(t, k.run(t, caller), fsm.Passed, "", "")
-	if got := printed(t, caller); !strings.HasSuffix(got, "not reached\n") {
+	run := h.start(t, server)
+	waitForLine(t, server, "up")
+	ip := regexp.MustCompile(`\d+\.\d+\.\d+\.\d+`).FindString(stepOutput(t, server))
+	caller := h.task(t, "nc -w 2 "+ip+" 9000 < /dev/null && echo reached || echo not reached")
+	expect(t, h.run(t, caller), fsm.Passed, "", "")
+	if got := stepOutput(t, caller); !strings.HasSuffix(got, "not reached\n") {
 		t.Errorf("from one job to another (%s): %q", ip, got)
 	}
 	stop(t, run, time.Second)
 	wait(t, run)
 }
 
-func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
+func TestAdoptAfterNarwhalIsKilled(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]struct {
 		command string
@@ -230,13 +230,13 @@ func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
 		"ended since":   {"echo up; echo end; exit 3", fsm.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k := newDocker(t)
-			task := k.task(t, end.command)
-			k.startElsewhere(t, task)
-			if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+			h := newDocker(t)
+			task := h.task(t, end.command)
+			h.startInKilledProcess(t, task)
+			if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 				t.Fatal(err)
 			}
-			run, err := k.ex.Adopt(t.Context(), task)
+			run, err := h.ex.Adopt(t.Context(), task)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -247,7 +247,7 @@ func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
 			if o.Status != end.status {
 				t.Errorf("got %+v", o)
 			}
-			lines := strings.Split(strings.TrimSpace(printed(t, task)), "\n")
+			lines := strings.Split(strings.TrimSpace(stepOutput(t, task)), "\n")
 			for i, line := range lines[1 : len(lines)-1] {
 				if line != fmt.Sprint(i) {
 					t.Fatalf("the log has a gap: line %d is %q", i, line)
@@ -257,32 +257,32 @@ func TestAdoptAfterItsNarwhalIsGone(t *testing.T) {
 				t.Errorf("the log ends with %q", lines[len(lines)-1])
 			}
 			// Whoever asks once more, the container being gone, hears the same.
-			again, err := k.ex.Adopt(t.Context(), task)
+			again, err := h.ex.Adopt(t.Context(), task)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if o2 := wait(t, again); o2.Status != o.Status || o2.LogBytes != o.LogBytes {
 				t.Errorf("first %+v, then %+v", o, o2)
 			}
-			if _, err := k.ex.Adopt(t.Context(), k.task(t, "true")); !errors.Is(err, executor.ErrGone) {
+			if _, err := h.ex.Adopt(t.Context(), h.task(t, "true")); !errors.Is(err, executor.ErrGone) {
 				t.Errorf("an attempt that never was: %v", err)
 			}
 		})
 	}
 }
 
-func TestNetworkGoesWithTheLastContainer(t *testing.T) {
+func TestNetworkIsRemovedAfterLastContainer(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	d := k.ex.(*executor.Docker)
-	task := k.task(t, "echo up; sleep 600")
-	r := k.start(t, task)
-	until(t, task, "up")
+	h, c := newDocker(t), engineClient(t)
+	d := h.ex.(*executor.Docker)
+	task := h.task(t, "echo up; sleep 600")
+	r := h.start(t, task)
+	waitForLine(t, task, "up")
 	if err := d.RemoveNetwork(t.Context()); err != nil {
 		t.Errorf("while a container runs: %v", err)
 	}
-	if there := things(t, c, k.node); len(there) != 2 {
-		t.Errorf("there is %q, want a container and what it is on", there)
+	if found := nodeResources(t, c, h.node); len(found) != 2 {
+		t.Errorf("there is %q, want a container and what it is on", found)
 	}
 	if err := r.Stop(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
@@ -291,40 +291,40 @@ func TestNetworkGoesWithTheLastContainer(t *testing.T) {
 	if err := d.RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) > 0 {
+	if left := nodeResources(t, c, h.node); len(left) > 0 {
 		t.Errorf("without a container there is %q", left)
 	}
-	expect(t, k.run(t, k.task(t, "echo again")), fsm.Passed, "", "")
+	expect(t, h.run(t, h.task(t, "echo again")), fsm.Passed, "", "")
 }
 
-func TestSweepTouchesOnlyItsOwn(t *testing.T) {
+func TestSweepIgnoresForeignContainers(t *testing.T) {
 	t.Parallel()
-	k, other := newDocker(t), newDocker(t)
-	c := api(t)
+	h, other := newDocker(t), newDocker(t)
+	c := engineClient(t)
 	foreign := func(labels map[string]string) string {
-		made, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: labels}, nil, nil, nil, "")
+		created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: labels}, nil, nil, nil, "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			if err := c.ContainerRemove(context.Background(), made.ID, container.RemoveOptions{Force: true}); err != nil {
+			if err := c.ContainerRemove(context.Background(), created.ID, container.RemoveOptions{Force: true}); err != nil {
 				t.Error(err)
 			}
 		})
-		return made.ID
+		return created.ID
 	}
 	ids := []string{
 		foreign(nil),
-		foreign(map[string]string{"narwhal.cluster": "another", "narwhal.node": string(k.node)}),
-		foreign(map[string]string{"narwhal.node": string(k.node)}),
+		foreign(map[string]string{"narwhal.cluster": "another", "narwhal.node": string(h.node)}),
+		foreign(map[string]string{"narwhal.node": string(h.node)}),
 		foreign(map[string]string{"narwhal.cluster": cluster, "narwhal.node": string(other.node)}),
 	}
-	kept, swept := k.task(t, "echo up; sleep 600"), k.task(t, "echo up; sleep 600")
-	keptRun := k.start(t, kept)
-	sweptRun := k.start(t, swept)
-	until(t, kept, "up")
-	until(t, swept, "up")
-	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == kept.Ref }); err != nil {
+	kept, swept := h.task(t, "echo up; sleep 600"), h.task(t, "echo up; sleep 600")
+	keptRun := h.start(t, kept)
+	sweptRun := h.start(t, swept)
+	waitForLine(t, kept, "up")
+	waitForLine(t, swept, "up")
+	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == kept.Ref }); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, sweptRun), fsm.Errored, fsm.CauseNodeLost, "")
@@ -333,10 +333,10 @@ func TestSweepTouchesOnlyItsOwn(t *testing.T) {
 			t.Errorf("a container that is not ours: %v", err)
 		}
 	}
-	if _, err := k.ex.Adopt(t.Context(), kept); err != nil {
+	if _, err := h.ex.Adopt(t.Context(), kept); err != nil {
 		t.Errorf("the one that is kept: %v", err)
 	}
-	if err := k.ex.Sweep(t.Context(), none); err != nil {
+	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, keptRun), fsm.Errored, fsm.CauseNodeLost, "")
@@ -344,7 +344,7 @@ func TestSweepTouchesOnlyItsOwn(t *testing.T) {
 
 func TestStoppedFromOutside(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
+	h, c := newDocker(t), engineClient(t)
 	grace := 60
 	for what, end := range map[string]func(id string) error{
 		"stopped": func(id string) error {
@@ -352,65 +352,65 @@ func TestStoppedFromOutside(t *testing.T) {
 		},
 		"killed": func(id string) error { return c.ContainerKill(t.Context(), id, "SIGKILL") },
 	} {
-		task := k.task(t, "trap 'echo tidied; exit 1' TERM; sh -c 'echo up; exec sleep 600' & wait")
-		run := k.start(t, task)
-		until(t, task, "up")
-		if err := end(name(k, task)); err != nil {
+		task := h.task(t, "trap 'echo tidied; exit 1' TERM; sh -c 'echo up; exec sleep 600' & wait")
+		run := h.start(t, task)
+		waitForLine(t, task, "up")
+		if err := end(containerName(h, task)); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
-		if tidied := strings.Contains(printed(t, task), "tidied"); tidied != (what == "stopped") {
+		if tidied := strings.Contains(stepOutput(t, task), "tidied"); tidied != (what == "stopped") {
 			t.Errorf("%s: tidied %v", what, tidied)
 		}
 	}
 }
 
 // TestStepsContainerStoppedFromOutside: it is told from one that a step has stopped.
-func TestStepsContainerStoppedFromOutside(t *testing.T) {
+func TestStepContainerStoppedFromOutside(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo up; sleep 600")
-	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=another")
-	run := k.start(t, task)
-	until(t, task, "up")
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo up; sleep 600")
+	task.Work.Spec.Steps[0].Image = deriveImage(t, "ENV MARK=another")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	grace := 60
-	if err := c.ContainerStop(t.Context(), name(k, task)+"-satellite-s1", container.StopOptions{Timeout: &grace}); err != nil {
+	if err := c.ContainerStop(t.Context(), containerName(h, task)+"-satellite-s1", container.StopOptions{Timeout: &grace}); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
-	task = k.task(t, "kill -37 1; sleep 600")
-	task.Work.Spec.Steps[0].Image = derive(t, "ENV MARK=third")
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "it stopped itself")
+	task = h.task(t, "kill -37 1; sleep 600")
+	task.Work.Spec.Steps[0].Image = deriveImage(t, "ENV MARK=third")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "it stopped itself")
 }
 
 // TestStoppedByItself: neither narwhal nor the engine stopped it, and the node is not
 // lost by what a step does. A signal that other programs use does nothing.
-func TestStoppedByItself(t *testing.T) {
+func TestJobStopsItself(t *testing.T) {
 	t.Parallel()
 	const message = "it stopped itself"
-	k := newDocker(t)
-	expect(t, k.run(t, k.task(t, "kill -37 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
-	task := k.task(t, "echo up; sleep 600")
-	run := k.start(t, task)
-	until(t, task, "up")
+	h := newDocker(t)
+	expect(t, h.run(t, h.task(t, "kill -37 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
+	task := h.task(t, "echo up; sleep 600")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	if err := supervise.AskStop(t.Context(), filepath.Join(task.Dir, supervise.SocketsDir, supervise.ControlSocket), 0); err != nil { // as a step may
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, message)
-	beside := k.task(t, "kill -TERM 1; kill -TERM -1 || kill -HUP -1 || echo on")
-	beside.Work.Spec.Steps = append(beside.Work.Spec.Steps, pipeline.Step{Name: "beside", Image: derive(t, "ENV MARK=another"), Command: []string{"kill -TERM 1; kill -TERM -1 || echo on"}})
+	withStepContainer := h.task(t, "kill -TERM 1; kill -TERM -1 || kill -HUP -1 || echo on")
+	withStepContainer.Work.Spec.Steps = append(withStepContainer.Work.Spec.Steps, pipeline.Step{Name: "beside", Image: deriveImage(t, "ENV MARK=another"), Command: []string{"kill -TERM 1; kill -TERM -1 || echo on"}})
 	for range 2 {
-		expect(t, k.run(t, beside), fsm.Passed, "", "")
+		expect(t, h.run(t, withStepContainer), fsm.Passed, "", "")
 	}
 }
 
 // TestStopWhatAnEarlierVersionStarted: its containers heed another signal.
-func TestStopWhatAnEarlierVersionStarted(t *testing.T) {
+func TestStopContainerOfOlderRelease(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo up; sleep 600")
-	k.startElsewhere(t, task)
-	id := name(k, task)
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo up; sleep 600")
+	h.startInKilledProcess(t, task)
+	id := containerName(h, task)
 	found, err := c.ContainerInspect(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
@@ -424,8 +424,8 @@ func TestStopWhatAnEarlierVersionStarted(t *testing.T) {
 	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	untilThere(t, filepath.Join(task.Workspace, "up"))
-	run, err := k.ex.Adopt(t.Context(), task)
+	waitForFile(t, filepath.Join(task.Workspace, "up"))
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -437,13 +437,13 @@ func TestStopWhatAnEarlierVersionStarted(t *testing.T) {
 }
 
 // TestEngineGoesAway has the engine behind a socket that can be shut.
-func TestEngineGoesAway(t *testing.T) {
+func TestEngineUnreachable(t *testing.T) {
 	t.Parallel()
-	gate := openGate(t)
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + gate.path })
-	task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done; echo end")
-	run := k.start(t, task)
-	until(t, task, "up")
+	proxy := newSocketProxy(t)
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = "unix://" + proxy.path })
+	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done; echo end")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	ended := make(chan fsm.Outcome, 1)
 	go func() {
 		o, err := run.Wait(t.Context())
@@ -452,24 +452,24 @@ func TestEngineGoesAway(t *testing.T) {
 		}
 		ended <- o
 	}()
-	gate.shut()
+	proxy.close()
 	if err := os.WriteFile(filepath.Join(task.Workspace, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	until(t, task, "end")
+	waitForLine(t, task, "end")
 	select {
 	case o := <-ended:
 		t.Fatalf("it ended without an engine: %+v", o)
 	default:
 	}
-	if _, err := k.ex.Start(t.Context(), k.task(t, "true")); err == nil {
+	if _, err := h.ex.Start(t.Context(), h.task(t, "true")); err == nil {
 		t.Error("something was started without an engine")
 	}
-	gate.open()
+	proxy.open()
 	select {
 	case o := <-ended:
 		expect(t, o, fsm.Passed, "", "")
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("it did not come back")
 	}
 }
@@ -478,17 +478,17 @@ func TestEngineGoesAway(t *testing.T) {
 // a start that goes on for ever.
 func TestEngineHangs(t *testing.T) {
 	t.Parallel()
-	gate := openGate(t)
-	gate.hang()
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host, c.Answer = "unix://"+gate.path, 100*time.Millisecond })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	proxy := newSocketProxy(t)
+	proxy.hang()
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host, c.Answer = "unix://"+proxy.path, 100*time.Millisecond })
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if _, err := k.ex.Start(ctx, k.task(t, "true")); err == nil || ctx.Err() != nil {
+	if _, err := h.ex.Start(ctx, h.task(t, "true")); err == nil || ctx.Err() != nil {
 		t.Errorf("the start ended with %v, %v", err, ctx.Err())
 	}
 }
 
-type gate struct {
+type socketProxy struct {
 	path   string
 	t      *testing.T
 	mu     sync.Mutex
@@ -497,14 +497,14 @@ type gate struct {
 	conns  map[net.Conn]bool
 }
 
-func openGate(t *testing.T) *gate {
-	g := &gate{path: filepath.Join(t.TempDir(), "sock"), t: t, conns: make(map[net.Conn]bool)}
+func newSocketProxy(t *testing.T) *socketProxy {
+	g := &socketProxy{path: filepath.Join(t.TempDir(), "sock"), t: t, conns: make(map[net.Conn]bool)}
 	g.open()
-	t.Cleanup(g.shut)
+	t.Cleanup(g.close)
 	return g
 }
 
-func (g *gate) open() {
+func (g *socketProxy) open() {
 	l, err := net.Listen("unix", g.path)
 	if err != nil {
 		g.t.Fatal(err)
@@ -554,13 +554,13 @@ func (g *gate) open() {
 	}()
 }
 
-func (g *gate) hang() {
+func (g *socketProxy) hang() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.hangs = true
 }
 
-func (g *gate) shut() {
+func (g *socketProxy) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_ = g.listen.Close()
@@ -571,15 +571,15 @@ func (g *gate) shut() {
 }
 
 func TestNothingIsLeftInTheEngine(t *testing.T) {
-	k, c := newDocker(t), api(t)
-	name := derive(t, "VOLUME /data")
+	h, c := newDocker(t), engineClient(t)
+	name := deriveImage(t, "VOLUME /data")
 	before, err := c.VolumeList(t.Context(), volume.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	task := k.task(t, "echo x > /data/x; for i in 1 2 3; do echo $i; done")
+	task := h.task(t, "echo x > /data/x; for i in 1 2 3; do echo $i; done")
 	task.Work.Spec.Image = name
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 	known := make(map[string]bool)
 	for _, v := range before.Volumes {
 		known[v.Name] = true
@@ -593,16 +593,16 @@ func TestNothingIsLeftInTheEngine(t *testing.T) {
 			t.Errorf("volume %s is left", v.Name)
 		}
 	}
-	if _, err := c.ContainerInspect(t.Context(), fmt.Sprintf("narwhal-%s-%s-1-%s", k.node, task.Ref.Job, task.Ref.Token)); !errdefs.IsNotFound(err) {
+	if _, err := c.ContainerInspect(t.Context(), fmt.Sprintf("narwhal-%s-%s-1-%s", h.node, task.Ref.Job, task.Ref.Token)); !errdefs.IsNotFound(err) {
 		t.Errorf("the container: %v", err)
 	}
 }
 
-func TestHostileJournal(t *testing.T) {
+func TestForgedJournal(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, `echo '{"kind":"end","outcome":{"status":"passed","plan":{"name":"x"}}}' > /narwhal/job/journal; echo 'not a record' >> /narwhal/job/log; exit 1`)
-	o := k.run(t, task)
+	h := newDocker(t)
+	task := h.task(t, `echo '{"kind":"end","outcome":{"status":"passed","plan":{"name":"x"}}}' > /narwhal/job/journal; echo 'not a record' >> /narwhal/job/log; exit 1`)
+	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, "exited with code 1")
 	if o.Plan != nil {
 		t.Error("a job brought a plan")
@@ -612,105 +612,105 @@ func TestHostileJournal(t *testing.T) {
 // TestJobFillsItsJournal: its end is recorded all the same, and the file doesn't stay.
 func TestJobFillsItsJournal(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, `yes '{"kind":"process","step":0,"pid":7}' | head -c 20000000 >> /narwhal/job/journal; printf torn >> /narwhal/job/journal; exit 3`)
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 3")
+	h := newDocker(t)
+	task := h.task(t, `yes '{"kind":"process","step":0,"pid":7}' | head -c 20000000 >> /narwhal/job/journal; printf torn >> /narwhal/job/journal; exit 3`)
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 3")
 	if info, err := os.Stat(filepath.Join(task.Dir, supervise.JournalFile)); err != nil || info.Size() > 1<<20 {
 		t.Errorf("it has %d bytes, %v", info.Size(), err)
 	}
-	again, err := k.ex.Adopt(t.Context(), task)
+	again, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, again), fsm.Failed, fsm.CauseFailure, "exited with code 3")
 
-	task = k.task(t, `yes 'no record' | head -c 8000000 > junk; setsid sh -c 'while :; do cat junk >> /narwhal/job/journal; done' > /dev/null 2>&1 & sleep 0.3`)
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	task = h.task(t, `yes 'no record' | head -c 8000000 > junk; setsid sh -c 'while :; do cat junk >> /narwhal/job/journal; done' > /dev/null 2>&1 & sleep 0.3`)
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
 // TestContainerThatCameLate: an engine goes on making a container for a narwhal that was killed. It
 // never runs, and keeps the attempt from nothing.
-func TestContainerThatCameLate(t *testing.T) {
+func TestContainerCreatedAfterCrash(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo here")
-	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, name(k, task)); err != nil {
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo here")
+	if _, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, containerName(h, task)); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 
 	// One that waited for services is made anew, with them: an engine that was restarted has
 	// started neither.
-	task = k.task(t, "echo up; sleep 600")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", &pipeline.Ready{Command: []string{"true"}, Timeout: patience})}
-	k.startElsewhere(t, task)
-	found, err := c.ContainerInspect(t.Context(), name(k, task))
+	task = h.task(t, "echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", &pipeline.Ready{Command: []string{"true"}, Timeout: testTimeout})}
+	h.startInKilledProcess(t, task)
+	found, err := c.ContainerInspect(t.Context(), containerName(h, task))
 	if err != nil {
 		t.Fatal(err)
 	}
-	removeContainer(t, name(k, task))
-	removeContainer(t, name(k, task)+"-service-db")
-	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, name(k, task)); err != nil {
+	removeContainer(t, containerName(h, task))
+	removeContainer(t, containerName(h, task)+"-service-db")
+	if _, err := c.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, containerName(h, task)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Errorf("adopted without its service: %v", err)
 	}
-	if left := things(t, c, k.node); len(left) != 1 {
+	if left := nodeResources(t, c, h.node); len(left) != 1 {
 		t.Errorf("the engine has %q, want the node's network alone", left)
 	}
 }
 
 // TestNetworkThatCameLate: an engine goes on making a network for a narwhal that was killed,
 // while the next one makes its own. It has to find the one that is its jobs'.
-func TestNetworkThatCameLate(t *testing.T) {
+func TestNetworkCreatedAfterCrash(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
+	h, c := newDocker(t), engineClient(t)
 	dial := c.Dialer()
 	engine := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}}
-	late := func() { // by hand: the client asks for names that nobody has
+	createLate := func() { // by hand: the client asks for names that nobody has
 		t.Helper()
-		ask := fmt.Sprintf(`{"Name": "narwhal-%s", "Labels": {"narwhal.cluster": %q, "narwhal.node": %q, "narwhal.role": "node"}}`, k.node, cluster, k.node)
-		answer, err := engine.Post("http://docker/v1.41/networks/create", "application/json", strings.NewReader(ask))
+		body := fmt.Sprintf(`{"Name": "narwhal-%s", "Labels": {"narwhal.cluster": %q, "narwhal.node": %q, "narwhal.role": "node"}}`, h.node, cluster, h.node)
+		response, err := engine.Post("http://docker/v1.41/networks/create", "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		if s := answer.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // which newer engines say
-			t.Fatalf("make a network: %s", answer.Status)
+		defer response.Body.Close()
+		if s := response.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // which newer engines say
+			t.Fatalf("make a network: %s", response.Status)
 		}
 	}
-	late()
-	task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done")
-	k.startElsewhere(t, task) // is on that one
-	late()
-	expect(t, k.run(t, k.task(t, "echo two")), fsm.Passed, "", "")
-	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+	createLate()
+	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done")
+	h.startInKilledProcess(t, task) // is on that one
+	createLate()
+	expect(t, h.run(t, h.task(t, "echo two")), fsm.Passed, "", "")
+	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 		t.Error(err)
 	}
-	run, err := k.ex.Adopt(t.Context(), task)
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if err := k.ex.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
+	if err := h.ex.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) != 1 {
+	if left := nodeResources(t, c, h.node); len(left) != 1 {
 		t.Errorf("the engine has %q, want the node's network alone", left)
 	}
 }
 
 // TestNetworksOfASweepThatWasBrokenOff: a process that ends leaves the engine no job's network
 // whose containers it had begun to remove.
-func TestNetworksOfASweepThatWasBrokenOff(t *testing.T) {
+func TestNetworksOfInterruptedSweep(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, "echo up; sleep 600")
-	task.Work.Spec.Services = []pipeline.Service{shell("idle", "sleep 600", nil)}
-	k.startElsewhere(t, task)
-	for _, name := range things(t, c, k.node) {
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, "echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shellService("idle", "sleep 600", nil)}
+	h.startInKilledProcess(t, task)
+	for _, name := range nodeResources(t, c, h.node) {
 		if !strings.HasPrefix(name, "/") { // a network
 			continue
 		}
@@ -718,10 +718,10 @@ func TestNetworksOfASweepThatWasBrokenOff(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := k.ex.(*executor.Docker).RemoveNetwork(t.Context()); err != nil {
+	if err := h.ex.(*executor.Docker).RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) > 0 {
+	if left := nodeResources(t, c, h.node); len(left) > 0 {
 		t.Errorf("the engine still has %q", left)
 	}
 }

@@ -44,24 +44,24 @@ type Engine struct {
 // Detect reports the engine at host (empty for the usual socket), or why there is
 // none that can be used.
 func Detect(ctx context.Context, host string) (Engine, error) {
-	api, err := connect(host, nil, defaultAnswer)
+	api, err := connect(host, nil, defaultResponseTimeout)
 	if err != nil {
 		return Engine{}, err
 	}
 	defer func() { _ = api.Close() }()
-	return ask(ctx, api)
+	return queryEngine(ctx, api)
 }
 
 // defaultAnswer is long for an engine that works, however busy its disk is.
-const defaultAnswer = 5 * time.Minute
+const defaultResponseTimeout = 5 * time.Minute
 
 // connect makes a client, whose calls are traced where there is a tracer. A call fails as
 // one without a connection does where the engine has not begun to answer within that time;
 // 0 is any. What it streams, such as events, may go on.
-func connect(host string, tracer trace.TracerProvider, answer time.Duration) (*client.Client, error) {
+func connect(host string, tracer trace.TracerProvider, responseTimeout time.Duration) (*client.Client, error) {
 	opts := []client.Opt{client.WithAPIVersionNegotiation(), func(c *client.Client) error {
 		if transport, ok := c.HTTPClient().Transport.(*http.Transport); ok {
-			transport.ResponseHeaderTimeout = answer
+			transport.ResponseHeaderTimeout = responseTimeout
 		}
 		return nil
 	}}
@@ -78,7 +78,7 @@ func connect(host string, tracer trace.TracerProvider, answer time.Duration) (*c
 	return api, nil
 }
 
-func ask(ctx context.Context, api *client.Client) (Engine, error) {
+func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	info, err := api.Info(ctx)
@@ -106,7 +106,7 @@ func ask(ctx context.Context, api *client.Client) (Engine, error) {
 // probing is how the engine is told to look whether a service is ready; without a probe it is
 // told to leave out the image's. From API 1.44 on it waits 5 s before each look while a
 // container starts, unless it is told otherwise, which those before refuse.
-func (e *Engine) probing(probe *container.HealthConfig) *container.HealthConfig {
+func (e *Engine) healthCheck(probe *container.HealthConfig) *container.HealthConfig {
 	if probe == nil {
 		return &container.HealthConfig{Test: []string{"NONE"}}
 	}
@@ -153,7 +153,7 @@ func hasQuota(mounts, dir string) (quota bool) {
 }
 
 // rememberEngine asks until there is an answer, which then holds.
-func (d *Docker) rememberEngine() func(context.Context) (Engine, error) {
+func (d *Docker) cachedEngine() func(context.Context) (Engine, error) {
 	var (
 		mu    sync.Mutex
 		known *Engine
@@ -164,7 +164,7 @@ func (d *Docker) rememberEngine() func(context.Context) (Engine, error) {
 		if known != nil {
 			return *known, nil
 		}
-		e, err := ask(ctx, d.api)
+		e, err := queryEngine(ctx, d.api)
 		if err == nil {
 			known = &e
 		}

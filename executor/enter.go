@@ -38,15 +38,15 @@ func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.R
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
-	made, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
+	created, err := d.api.ContainerExecCreate(ctx, id, container.ExecOptions{
 		User:        found.Config.Labels[labelUser],
 		AttachStdin: true, AttachStdout: true, AttachStderr: true,
-		Cmd: []string{binaryIn, "supervise", shellFlag, superviseIn},
+		Cmd: []string{containerBinary, "supervise", shellFlag, containerJobDir},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
-	conn, err := d.api.ContainerExecAttach(ctx, made.ID, container.ExecAttachOptions{})
+	conn, err := d.api.ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("enter container of attempt %s: %w", ref, err)
 	}
@@ -57,25 +57,25 @@ func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.R
 // eight bytes, the first of which says what it is and the last four how long.
 type execConn struct {
 	types.HijackedResponse
-	log    *slog.Logger
-	errors bool
-	left   int // of the frame
+	log       *slog.Logger
+	isStderr  bool
+	remaining int // of the frame
 }
 
 // Read gives standard output. What narwhal's program has to say on the other is for the
 // node's log.
 func (c *execConn) Read(p []byte) (int, error) {
 	for {
-		for c.left == 0 {
+		for c.remaining == 0 {
 			var head [8]byte
 			if _, err := io.ReadFull(c.Reader, head[:]); err != nil {
 				return 0, err
 			}
-			c.errors, c.left = head[0] == 2, int(binary.BigEndian.Uint32(head[4:]))
+			c.isStderr, c.remaining = head[0] == 2, int(binary.BigEndian.Uint32(head[4:]))
 		}
-		n, err := c.Reader.Read(p[:min(len(p), c.left)])
-		c.left -= n
-		if !c.errors || err != nil {
+		n, err := c.Reader.Read(p[:min(len(p), c.remaining)])
+		c.remaining -= n
+		if !c.isStderr || err != nil {
 			return n, err
 		}
 		c.log.Debug("a shell in a job says", "text", string(p[:n]))
@@ -96,11 +96,11 @@ func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("enter attempt %s: %w", r.t.Ref, err)
 	}
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := exec.CommandContext(life, program, "supervise", shellFlag, "")
-	cmd.Dir, cmd.Env = r.t.Workspace, task(r.t, r.t.Workspace, r.p.cfg.Env, 0, 0).Env
+	procCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
+	cmd := exec.CommandContext(procCtx, program, "supervise", shellFlag, "")
+	cmd.Dir, cmd.Env = r.t.Workspace, supervisorTask(r.t, r.t.Workspace, r.p.cfg.Env, 0, 0).Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	c := &processConn{cmd: cmd, end: end}
+	c := &processConn{cmd: cmd, kill: kill}
 	if c.WriteCloser, err = cmd.StdinPipe(); err == nil {
 		c.Reader, err = cmd.StdoutPipe()
 	}
@@ -108,10 +108,10 @@ func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 		err = cmd.Start()
 	}
 	if err != nil {
-		end()
+		kill()
 		return nil, fmt.Errorf("enter attempt %s: %w", r.t.Ref, err)
 	}
-	if err := r.confine(cmd.Process.Pid); err != nil {
+	if err := r.joinCgroup(cmd.Process.Pid); err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("enter attempt %s: %w", r.t.Ref, err)
 	}
@@ -120,7 +120,7 @@ func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 
 // confine puts a process into the job's group, before it has anything to run. A job
 // without limits has none.
-func (r *processRun) confine(pid int) error {
+func (r *processRun) joinCgroup(pid int) error {
 	if !r.p.Limits() {
 		return nil
 	}
@@ -138,20 +138,20 @@ type processConn struct {
 	io.Reader
 	io.WriteCloser
 	cmd  *exec.Cmd
-	end  context.CancelFunc
+	kill context.CancelFunc
 	once sync.Once
 }
 
 // leaveFor is how long a process has to end what it runs, once it is left.
-const leaveFor = 5 * time.Second
+const execCloseTimeout = 5 * time.Second
 
 // Close returns when it has ended.
 func (c *processConn) Close() error {
 	err := c.WriteCloser.Close()
 	c.once.Do(func() {
-		defer time.AfterFunc(leaveFor, c.end).Stop()
+		defer time.AfterFunc(execCloseTimeout, c.kill).Stop()
 		_ = c.cmd.Wait() // what it ran has told how that ended
-		c.end()
+		c.kill()
 	})
 	return err
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // builtin is what every step sees of its attempt, whatever its file says.
-func builtin(t Task) map[string]string {
+func builtinEnv(t Task) map[string]string {
 	c := t.Work.Commit
 	return map[string]string{
 		"CI":                   "true",
@@ -45,18 +45,18 @@ func pullRequest(c fsm.Commit) string {
 
 // identity are the variables by which a process is known as an attempt's. They
 // can't be overridden by anything.
-var identity = []string{"NARWHAL_NODE_ID", "NARWHAL_JOB", "NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN"}
+var identityVars = []string{"NARWHAL_NODE_ID", "NARWHAL_JOB", "NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN"}
 
 // task translates an attempt for the supervisor. below is the environment under
 // the job's own, such as PATH.
-func task(t Task, dir string, below []string, grace time.Duration, logLimit int64) supervise.Task {
+func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, logLimit int64) supervise.Task {
 	spec := t.Work.Spec
-	own := builtin(t)
+	reserved := builtinEnv(t)
 	env := maps.Clone(spec.Env)
 	if env == nil {
 		env = make(map[string]string)
 	}
-	maps.Copy(env, own)
+	maps.Copy(env, reserved)
 	maps.Copy(env, t.Env)
 	s := supervise.Task{
 		Dir: dir, Timeout: spec.Timeout, Grace: grace, LogLimit: logLimit,
@@ -65,17 +65,17 @@ func task(t Task, dir string, below []string, grace time.Duration, logLimit int6
 		Job: t.Ref.Job.String(),
 	}
 	if disk := spec.Resources.Disk; disk > 0 {
-		s.DiskLimit, s.DiskBytes = bytesText(disk), disk
+		s.DiskLimit, s.DiskBytes = formatBytes(disk), disk
 	}
-	for _, key := range identity {
-		env[key] = own[key]
-		s.Marks = append(s.Marks, key+"="+own[key])
+	for _, key := range identityVars {
+		env[key] = reserved[key]
+		s.Marks = append(s.Marks, key+"="+reserved[key])
 	}
-	s.Env = append(slices.Clone(below), entries(env)...)
-	maps.Copy(own, t.Env) // a step's env has no say on those either
-	named := satellites(t)
+	s.Env = append(slices.Clone(baseEnv), envList(env)...)
+	maps.Copy(reserved, t.Env) // a step's env has no say on those either
+	names := stepContainerNames(t)
 	for _, step := range spec.Steps {
-		s.Steps = append(s.Steps, aStep(step, spec, own, named[step.Image]))
+		s.Steps = append(s.Steps, supervisorStep(step, spec, reserved, names[step.Image]))
 		if step.When.Manual {
 			last := &s.Steps[len(s.Steps)-1]
 			last.Manual, last.Lock = true, supervise.Lock(t.Approvals[step.Name])
@@ -89,20 +89,20 @@ func task(t Task, dir string, below []string, grace time.Duration, logLimit int6
 	return s
 }
 
-func aStep(step pipeline.Step, spec *pipeline.Job, own map[string]string, satellite string) supervise.Step {
-	over := maps.Clone(step.Env)
-	maps.DeleteFunc(over, func(key, _ string) bool { _, taken := own[key]; return taken })
-	secrets := slices.DeleteFunc(slices.Concat(spec.Secrets, step.Secrets), func(name string) bool { _, taken := own[name]; return taken })
+func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]string, containerName string) supervise.Step {
+	env := maps.Clone(step.Env)
+	maps.DeleteFunc(env, func(key, _ string) bool { _, taken := reserved[key]; return taken })
+	secrets := slices.DeleteFunc(slices.Concat(spec.Secrets, step.Secrets), func(name string) bool { _, taken := reserved[name]; return taken })
 	slices.Sort(secrets)
 	where := ""
-	if satellite != "" {
+	if containerName != "" {
 		where = "image " + step.Image
 	}
 	return supervise.Step{
 		Name: step.Name, Where: where, Command: step.Command, Dependencies: step.Dependencies,
-		Env: entries(over), Secrets: slices.Compact(secrets), Timeout: step.Timeout,
+		Env: envList(env), Secrets: slices.Compact(secrets), Timeout: step.Timeout,
 		Parallel: step.Parallel, Needs: step.Needs, On: step.When.On, Skip: step.Skip,
-		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: satellite,
+		Retry: step.Retry, AllowFailure: step.AllowFailure, Shell: step.Shell, Satellite: containerName,
 	}
 }
 
@@ -120,7 +120,7 @@ func artifacts(want *pipeline.Artifacts) *supervise.Artifacts {
 	return a
 }
 
-func entries(env map[string]string) []string {
+func envList(env map[string]string) []string {
 	list := make([]string, 0, len(env))
 	for _, key := range slices.Sorted(maps.Keys(env)) {
 		list = append(list, key+"="+env[key])

@@ -123,11 +123,11 @@ type Enterer interface {
 }
 
 // ended is an attempt that ended before it ran.
-type ended struct{ outcome fsm.Outcome }
+type finishedRun struct{ outcome fsm.Outcome }
 
-func (e ended) Wait(context.Context) (fsm.Outcome, error) { return e.outcome, nil }
-func (e ended) Stop(context.Context, time.Duration) error { return nil }
-func (e ended) Decide(context.Context, Decision) error    { return nil }
+func (e finishedRun) Wait(context.Context) (fsm.Outcome, error) { return e.outcome, nil }
+func (e finishedRun) Stop(context.Context, time.Duration) error { return nil }
+func (e finishedRun) Decide(context.Context, Decision) error    { return nil }
 
 // Waiting are the names of the steps that wait for a person, as the attempt's
 // journal tells.
@@ -164,7 +164,7 @@ func (t Task) check() error {
 }
 
 // bytesText says a number of bytes as people would.
-func bytesText(n int64) string {
+func formatBytes(n int64) string {
 	switch {
 	case n >= 10<<30:
 		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))

@@ -47,7 +47,7 @@ const nodeSecret = "leaked"
 // all of its CPUs.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(starterEnv); text != "" {
-		startAndStay(text)
+		startAndBlock(text)
 	}
 	os.Exit(run(m))
 }
@@ -70,7 +70,7 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-func startAndStay(text string) {
+func startAndBlock(text string) {
 	var s starter
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
 		panic(err)
@@ -117,7 +117,7 @@ func runFirst(d *executor.Docker, s starter) {
 }
 
 // kit is an executor under test.
-type kit struct {
+type harness struct {
 	ex       executor.Executor
 	node     fsm.NodeID
 	attempts string
@@ -128,13 +128,13 @@ type kit struct {
 	warm     bool           // each task gets a container that was made ahead
 }
 
-var numbers atomic.Uint64
+var idCounter atomic.Uint64
 
 const cluster = "cluster-of-tests"
 
 // patience is how long a test waits for anything: far above what it takes, since an engine
 // that others use too takes its time.
-const patience = 5 * time.Minute
+const testTimeout = 5 * time.Minute
 
 func logger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -142,42 +142,42 @@ func logger(t *testing.T) *slog.Logger {
 
 // newNode is a node ID that no other test, of this or another process, has.
 func newNode() fsm.NodeID {
-	return fsm.NodeID(fmt.Sprintf("t%d-%d", os.Getpid(), numbers.Add(1)))
+	return fsm.NodeID(fmt.Sprintf("t%d-%d", os.Getpid(), idCounter.Add(1)))
 }
 
-func newProcess(t *testing.T, change ...func(*executor.ProcessConfig)) *kit {
-	k := &kit{node: newNode(), attempts: t.TempDir()}
-	k.process = &executor.ProcessConfig{Node: k.node, Attempts: k.attempts}
+func newProcess(t *testing.T, change ...func(*executor.ProcessConfig)) *harness {
+	h := &harness{node: newNode(), attempts: t.TempDir()}
+	h.process = &executor.ProcessConfig{Node: h.node, Attempts: h.attempts}
 	for _, c := range change {
-		c(k.process)
+		c(h.process)
 	}
-	p := executor.NewProcess(*k.process, logger(t))
+	p := executor.NewProcess(*h.process, logger(t))
 	t.Cleanup(func() {
 		if err := p.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	k.ex = p
-	return k
+	h.ex = p
+	return h
 }
 
-func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *kit {
-	k := &kit{node: newNode(), attempts: t.TempDir()}
-	k.docker = &executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: k.node}
+func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
+	h := &harness{node: newNode(), attempts: t.TempDir()}
+	h.docker = &executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: h.node}
 	for _, c := range change {
-		c(k.docker)
+		c(h.docker)
 	}
-	d, err := executor.NewDocker(*k.docker, logger(t))
+	d, err := executor.NewDocker(*h.docker, logger(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.ex = d
+	h.ex = d
 	t.Cleanup(func() { // what a failed test leaves; engine refuses while it is used
 		ctx := context.Background()
 		if err := d.Close(); err != nil {
 			t.Error(err)
 		}
-		plain := *k.docker
+		plain := *h.docker
 		if strings.Contains(plain.Host, t.Name()) { // a gate, which may be shut
 			plain.Host = ""
 		}
@@ -195,30 +195,30 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *kit {
 			t.Error(err)
 		}
 	})
-	return k
+	return h
 }
 
 // task makes an attempt whose steps are the commands.
-func (k *kit) task(t *testing.T, commands ...string) executor.Task {
+func (h *harness) task(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
-	n := numbers.Add(1)
+	n := idCounter.Add(1)
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: fsm.BuildID(n), Seq: 1}, N: 1, Token: fsm.Token{Epoch: 1, Index: n}}
-	dir := filepath.Join(k.attempts, fmt.Sprintf("%s-%d", ref.Job, ref.N))
+	dir := filepath.Join(h.attempts, fmt.Sprintf("%s-%d", ref.Job, ref.N))
 	spec := &pipeline.Job{
-		Name: "test", Image: busybox, Timeout: patience,
+		Name: "test", Image: busybox, Timeout: testTimeout,
 		Resources: pipeline.Resources{CPU: 1000, Memory: 256 << 20},
 	}
 	for i, c := range commands {
 		spec.Steps = append(spec.Steps, pipeline.Step{Name: fmt.Sprintf("s%d", i), Command: []string{c}})
 	}
 	task := executor.Task{
-		Ref: ref, Cluster: cluster, Node: k.node, Dir: dir, Workspace: filepath.Join(dir, "src"),
+		Ref: ref, Cluster: cluster, Node: h.node, Dir: dir, Workspace: filepath.Join(dir, "src"),
 		Work: link.Work{Kind: fsm.KindRun, Name: "test", Spec: spec, Commit: fsm.Commit{
 			Repo: "acme/api", SHA: strings.Repeat("a1", 20), Ref: "refs/heads/main", Event: fsm.EventPush,
 		}},
 	}
-	if k.warm {
-		t.Cleanup(k.prepare(t, task))
+	if h.warm {
+		t.Cleanup(h.prepare(t, task))
 	}
 	if err := os.MkdirAll(task.Workspace, 0o755); err != nil {
 		t.Fatal(err)
@@ -226,13 +226,13 @@ func (k *kit) task(t *testing.T, commands ...string) executor.Task {
 	return task
 }
 
-func (k *kit) start(t *testing.T, task executor.Task) executor.Run {
+func (h *harness) start(t *testing.T, task executor.Task) executor.Run {
 	t.Helper()
-	run, err := k.ex.Start(t.Context(), task)
+	run, err := h.ex.Start(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k.warm && !hasBegun(t, task) {
+	if h.warm && !hasBegun(t, task) {
 		t.Error("it did not run in the container that was made ahead")
 	}
 	return run
@@ -240,7 +240,7 @@ func (k *kit) start(t *testing.T, task executor.Task) executor.Run {
 
 func wait(t *testing.T, run executor.Run) fsm.Outcome {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	o, err := run.Wait(ctx)
 	if err != nil {
@@ -249,9 +249,9 @@ func wait(t *testing.T, run executor.Run) fsm.Outcome {
 	return o
 }
 
-func (k *kit) run(t *testing.T, task executor.Task) fsm.Outcome {
+func (h *harness) run(t *testing.T, task executor.Task) fsm.Outcome {
 	t.Helper()
-	return wait(t, k.start(t, task))
+	return wait(t, h.start(t, task))
 }
 
 func expect(t *testing.T, o fsm.Outcome, status fsm.Status, cause fsm.Cause, message string) {
@@ -262,7 +262,7 @@ func expect(t *testing.T, o fsm.Outcome, status fsm.Status, cause fsm.Cause, mes
 }
 
 // printed is what the steps printed.
-func printed(t *testing.T, task executor.Task) string {
+func stepOutput(t *testing.T, task executor.Task) string {
 	t.Helper()
 	lines, err := joblog.Read(filepath.Join(task.Dir, supervise.LogFile), 0, 0)
 	if err != nil {
@@ -278,9 +278,9 @@ func printed(t *testing.T, task executor.Task) string {
 }
 
 // until follows the log to a line that a step prints.
-func until(t *testing.T, task executor.Task, text string) {
+func waitForLine(t *testing.T, task executor.Task, text string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for line, err := range joblog.Follow(ctx, filepath.Join(task.Dir, supervise.LogFile), 0, nil) {
 		if err != nil {
@@ -293,9 +293,9 @@ func until(t *testing.T, task executor.Task, text string) {
 }
 
 // startElsewhere starts the attempt from another process and kills that.
-func (k *kit) startElsewhere(t *testing.T, task executor.Task) {
+func (h *harness) startInKilledProcess(t *testing.T, task executor.Task) {
 	t.Helper()
-	text, err := json.Marshal(starter{Docker: k.docker, Process: k.process, Task: task, First: k.first})
+	text, err := json.Marshal(starter{Docker: h.docker, Process: h.process, Task: task, First: h.first})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,9 +312,9 @@ func (k *kit) startElsewhere(t *testing.T, task executor.Task) {
 	if _, err := io.ReadFull(out, make([]byte, len("started\n"))); err != nil {
 		t.Fatalf("the other narwhal did not start the attempt: %v", err)
 	}
-	until(t, task, "up")
-	if k.ready != nil {
-		k.ready()
+	waitForLine(t, task, "up")
+	if h.ready != nil {
+		h.ready()
 	}
 	if err := other.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -322,8 +322,8 @@ func (k *kit) startElsewhere(t *testing.T, task executor.Task) {
 	_ = other.Wait() // it says that it was killed
 }
 
-func all(fsm.AttemptRef) bool  { return true }
-func none(fsm.AttemptRef) bool { return false }
+func keepAll(fsm.AttemptRef) bool  { return true }
+func keepNone(fsm.AttemptRef) bool { return false }
 
 func touch(t *testing.T, path string) {
 	t.Helper()
@@ -333,10 +333,10 @@ func touch(t *testing.T, path string) {
 }
 
 // untilOwn follows the log to a line of narwhal's own.
-func untilOwn(t *testing.T, task executor.Task, text string) {
+func waitForLogText(t *testing.T, task executor.Task, text string) {
 	t.Helper()
 	path := filepath.Join(task.Dir, supervise.LogFile)
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
 		if data, err := os.ReadFile(path); err == nil && strings.Contains(string(data), text) {
 			return
 		}
@@ -347,9 +347,9 @@ func untilOwn(t *testing.T, task executor.Task, text string) {
 }
 
 // untilThere waits for a file.
-func untilThere(t *testing.T, path string) {
+func waitForFile(t *testing.T, path string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {
 		if _, err := os.Stat(path); err == nil {
 			return
 		}

@@ -5,5 +5,5 @@ func (d *Docker) Crash() {
 	d.warm.mu.Lock()
 	clear(d.warm.slots)
 	d.warm.mu.Unlock()
-	d.warm.end()
+	d.warm.closeAndWait()
 }

@@ -30,17 +30,17 @@ import (
 const (
 	tablePrefix  = "narwhal_"
 	bridgeOption = "com.docker.network.bridge.name"
-	nftPatience  = 10 * time.Second
+	nftTimeout   = 10 * time.Second
 
 	// deserted is how long ago a table was written whose node is taken for gone. Those that
 	// run write theirs again and again.
-	deserted = time.Hour
+	staleTableAge = time.Hour
 )
 
-var errElsewhere = errors.New("the Docker engine has its networks elsewhere, as a rootless one does")
+var errForeignNetns = errors.New("the Docker engine has its networks elsewhere, as a rootless one does")
 
 // wall is the text of a table.
-type wall struct {
+type nftTable struct {
 	table    string
 	written  time.Time
 	bridges  []string // may end with *
@@ -48,17 +48,17 @@ type wall struct {
 }
 
 // drop removes a table, whether it is there or not.
-func drop(table string) string {
+func dropTableScript(table string) string {
 	return fmt.Sprintf("table inet %[1]s\ndelete table inet %[1]s\n", table)
 }
 
 // String is what nft reads. It takes the place of an earlier table in one go.
-func (w wall) String() string {
+func (w nftTable) String() string {
 	var s strings.Builder
-	s.WriteString(drop(w.table))
+	s.WriteString(dropTableScript(w.table))
 	fmt.Fprintf(&s, "table inet %s {\n\tchain at_%d {\n\t}\n\tchain closed {\n", w.table, w.written.Unix())
-	closed(&s, "tcp", "reject with tcp reset", w.tcp)
-	closed(&s, "udp", "reject", w.udp)
+	writeRejectRules(&s, "tcp", "reject with tcp reset", w.tcp)
+	writeRejectRules(&s, "udp", "reject", w.udp)
 	s.WriteString("\t}\n\tchain jobs {\n\t\ttype filter hook prerouting priority -160; policy accept;\n")
 	for _, b := range w.bridges {
 		fmt.Fprintf(&s, "\t\tiifname \"%s\" goto closed\n", b)
@@ -67,7 +67,7 @@ func (w wall) String() string {
 	return s.String()
 }
 
-func closed(s *strings.Builder, protocol, verdict string, all []netip.AddrPort) {
+func writeRejectRules(s *strings.Builder, protocol, verdict string, all []netip.AddrPort) {
 	families := map[string][]string{}
 	for _, a := range all {
 		addr := a.Addr().Unmap().WithZone("") // a zone is any text
@@ -86,20 +86,22 @@ func closed(s *strings.Builder, protocol, verdict string, all []netip.AddrPort) 
 	}
 }
 
-var notInTables = regexp.MustCompile("[^a-z0-9]")
+var invalidTableChars = regexp.MustCompile("[^a-z0-9]")
 
-func tableOf(node fsm.NodeID) string {
-	return tablePrefix + notInTables.ReplaceAllString(string(node), "_")
+func tableName(node fsm.NodeID) string {
+	return tablePrefix + invalidTableChars.ReplaceAllString(string(node), "_")
 }
 
 // bridgesOf begins the names of a node's bridges, and of no other's.
-func bridgesOf(node fsm.NodeID) string {
+func bridgePrefix(node fsm.NodeID) string {
 	sum := sha256.Sum256([]byte(node))
 	return "nwl" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:5])
 }
 
 // newBridge is a name for a bridge of the node's, 15 characters as the kernel has them at most.
-func (d *Docker) newBridge() string { return bridgesOf(d.cfg.Node) + strings.ToLower(rand.Text()[:7]) }
+func (d *Docker) newBridgeName() string {
+	return bridgePrefix(d.cfg.Node) + strings.ToLower(rand.Text()[:7])
+}
 
 // bridges are those that the node's jobs are on, and will be. Networks that an earlier narwhal
 // has made have the engine's names.
@@ -109,13 +111,13 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	if engine.Rootless {
-		return nil, errElsewhere
+		return nil, errForeignNetns
 	}
-	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.ours()})
+	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: d.nodeFilter()})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
-	names := []string{bridgesOf(d.cfg.Node) + "*"}
+	names := []string{bridgePrefix(d.cfg.Node) + "*"}
 	for _, n := range found {
 		name := cmp.Or(n.Options[bridgeOption], "br-"+n.ID[:12])
 		if n.Options[bridgeOption] == "" {
@@ -125,7 +127,7 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 			continue
 		}
 		if _, err := net.InterfaceByName(name); err != nil {
-			return nil, errElsewhere
+			return nil, errForeignNetns
 		}
 	}
 	return names, nil
@@ -133,27 +135,27 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 
 // KeepOff has connections of this node's jobs refused that go to one of these addresses,
 // and to no other, until it is called again or RemoveNetwork finds no job.
-func (d *Docker) KeepOff(ctx context.Context, tcp, udp []netip.AddrPort) error {
+func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) error {
 	bridges, err := d.bridges(ctx)
-	last := d.nets.walled.Load()
-	if err != nil && last != nil && !errors.Is(err, errElsewhere) {
+	last := d.nets.firewalled.Load()
+	if err != nil && last != nil && !errors.Is(err, errForeignNetns) {
 		bridges, err = *last, nil // while the engine is away; nobody makes networks of the old kind any more
 	}
 	if err != nil {
 		return err
 	}
-	d.nets.wall.Lock()
-	defer d.nets.wall.Unlock()
+	d.nets.firewallMu.Lock()
+	defer d.nets.firewallMu.Unlock()
 	if ctx.Err() != nil { // RemoveNetwork may have been there
 		return ctx.Err()
 	}
-	w := wall{table: tableOf(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
+	w := nftTable{table: tableName(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
 	if _, err := nft(ctx, w.String(), "-f", "-"); err != nil {
 		return err
 	}
-	d.nets.walled.Store(&bridges)
+	d.nets.firewalled.Store(&bridges)
 	if last == nil {
-		if err := dropDeserted(ctx); err != nil {
+		if err := dropStaleTables(ctx); err != nil {
 			d.log.Warn("nftables tables of nodes that are gone may be left", "error", err)
 		}
 	}
@@ -161,29 +163,29 @@ func (d *Docker) KeepOff(ctx context.Context, tcp, udp []netip.AddrPort) error {
 }
 
 // KeepOffNothing takes back what KeepOff did, also an earlier narwhal's.
-func (d *Docker) KeepOffNothing(ctx context.Context) error {
-	d.nets.wall.Lock()
-	defer d.nets.wall.Unlock()
-	_, err := nft(ctx, drop(tableOf(d.cfg.Node)), "-f", "-")
+func (d *Docker) ClearFirewall(ctx context.Context) error {
+	d.nets.firewallMu.Lock()
+	defer d.nets.firewallMu.Unlock()
+	_, err := nft(ctx, dropTableScript(tableName(d.cfg.Node)), "-f", "-")
 	return err
 }
 
 // CanKeepOff reports why KeepOff would not work on this machine. It leaves nothing.
-func CanKeepOff(ctx context.Context, e Engine) error {
+func CheckFirewall(ctx context.Context, e Engine) error {
 	if e.Rootless {
-		return errElsewhere
+		return errForeignNetns
 	}
 	any4 := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:1")}
-	probe := wall{table: tablePrefix + "probe", bridges: []string{"nwl"}, tcp: any4, udp: any4}
-	_, err := nft(ctx, probe.String()+drop(probe.table), "-f", "-")
+	probe := nftTable{table: tablePrefix + "probe", bridges: []string{"nwl"}, tcp: any4, udp: any4}
+	_, err := nft(ctx, probe.String()+dropTableScript(probe.table), "-f", "-")
 	return err
 }
 
-var tables = regexp.MustCompile(`table inet ` + tablePrefix + `([a-z0-9]+) \{\n\tchain at_(\d+) \{`)
+var tablePattern = regexp.MustCompile(`table inet ` + tablePrefix + `([a-z0-9]+) \{\n\tchain at_(\d+) \{`)
 
 // dropDeserted removes the tables of nodes that were on this machine and will not come back: what
 // nobody has written for long, and nobody's packets come to.
-func dropDeserted(ctx context.Context) error {
+func dropStaleTables(ctx context.Context) error {
 	list, err := nft(ctx, "", "list", "chains", "inet")
 	if err != nil {
 		return err
@@ -192,14 +194,14 @@ func dropDeserted(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list interfaces: %w", err)
 	}
-	for _, m := range tables.FindAllStringSubmatch(list, -1) {
+	for _, m := range tablePattern.FindAllStringSubmatch(list, -1) {
 		node := fsm.NodeID(m[1])
 		written, err := strconv.ParseInt(m[2], 10, 64)
-		if err != nil || time.Since(time.Unix(written, 0)) < deserted ||
-			slices.ContainsFunc(interfaces, func(i net.Interface) bool { return strings.HasPrefix(i.Name, bridgesOf(node)) }) {
+		if err != nil || time.Since(time.Unix(written, 0)) < staleTableAge ||
+			slices.ContainsFunc(interfaces, func(i net.Interface) bool { return strings.HasPrefix(i.Name, bridgePrefix(node)) }) {
 			continue
 		}
-		if _, err := nft(ctx, drop(tableOf(node)), "-f", "-"); err != nil {
+		if _, err := nft(ctx, dropTableScript(tableName(node)), "-f", "-"); err != nil {
 			return err
 		}
 	}
@@ -207,15 +209,15 @@ func dropDeserted(ctx context.Context) error {
 }
 
 // nft runs the program of that name, which is given text by its input.
-func nft(ctx context.Context, text string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, nftPatience)
+func nft(ctx context.Context, stdin string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, nftTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nft", args...)
-	cmd.Env, cmd.Stdin = []string{}, strings.NewReader(text)
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
+	cmd.Env, cmd.Stdin = []string{}, strings.NewReader(stdin)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	if first, _, _ := strings.Cut(complaint.String(), "\n"); err != nil && first != "" {
+	if first, _, _ := strings.Cut(stderr.String(), "\n"); err != nil && first != "" {
 		err = fmt.Errorf("%w: %s", err, first)
 	}
 	if err != nil {

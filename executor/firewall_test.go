@@ -19,9 +19,9 @@ func addrPorts(list ...string) (ps []netip.AddrPort) {
 }
 
 // TestWall: nothing but addresses gets into the table, whatever text came with them.
-func TestWall(t *testing.T) {
-	w := wall{
-		table: tableOf("n-1; flush ruleset\n"), written: time.Unix(1700000000, 0), bridges: []string{"nwlabcde*", "br-0123456789ab"},
+func TestNFTTable(t *testing.T) {
+	w := nftTable{
+		table: tableName("n-1; flush ruleset\n"), written: time.Unix(1700000000, 0), bridges: []string{"nwlabcde*", "br-0123456789ab"},
 		tcp: append(addrPorts("10.0.0.2:9898", "10.0.0.1:9797", "[::ffff:10.0.0.1]:9797", "[fd00::1]:9797", "[fe80::1%} flush ruleset]:9898"), netip.AddrPort{}),
 		udp: addrPorts("[fd00::1]:9898"),
 	}
@@ -45,24 +45,24 @@ table inet narwhal_n_1__flush_ruleset_ {
 	if got := w.String(); got != want {
 		t.Errorf("got\n%s", got)
 	}
-	if _, err := nft(t.Context(), w.String()+drop(w.table), "-f", "-"); err != nil {
+	if _, err := nft(t.Context(), w.String()+dropTableScript(w.table), "-f", "-"); err != nil {
 		t.Errorf("it is not taken: %v", err)
 	}
 }
 
 func TestBridgeNames(t *testing.T) {
 	d := &Docker{cfg: DockerConfig{Node: "0123456789abcdef"}}
-	a, b := d.newBridge(), d.newBridge()
-	if a == b || len(a) != 15 || !strings.HasPrefix(a, bridgesOf(d.cfg.Node)) || strings.HasPrefix(a, bridgesOf("another")) {
+	a, b := d.newBridgeName(), d.newBridgeName()
+	if a == b || len(a) != 15 || !strings.HasPrefix(a, bridgePrefix(d.cfg.Node)) || strings.HasPrefix(a, bridgePrefix("another")) {
 		t.Errorf("got %s and %s", a, b)
 	}
 }
 
 // TestDesertedTables: those of nodes that are gone go, and no others.
-func TestDesertedTables(t *testing.T) {
-	old := time.Now().Add(-2 * deserted)
+func TestDropStaleTables(t *testing.T) {
+	old := time.Now().Add(-2 * staleTableAge)
 	used := fsm.NodeID("0000feed00000001")
-	bridge := bridgesOf(used) + "test"
+	bridge := bridgePrefix(used) + "test"
 	if out, err := exec.Command("ip", "link", "add", bridge, "type", "bridge").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -72,11 +72,11 @@ func TestDesertedTables(t *testing.T) {
 		written time.Time
 		goes    bool
 	}{{used, old, false}, {"0000feed00000002", time.Now(), false}, {"0000feed00000003", old, true}} {
-		w := wall{table: tableOf(c.node), written: c.written, bridges: []string{bridgesOf(c.node) + "*"}, tcp: addrPorts("192.0.2.1:1")}
+		w := nftTable{table: tableName(c.node), written: c.written, bridges: []string{bridgePrefix(c.node) + "*"}, tcp: addrPorts("192.0.2.1:1")}
 		if _, err := nft(t.Context(), w.String(), "-f", "-"); err != nil {
 			t.Fatal(err)
 		}
-		if err := dropDeserted(t.Context()); err != nil {
+		if err := dropStaleTables(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		_, err := nft(t.Context(), "delete table inet "+w.table+"\n", "-f", "-")

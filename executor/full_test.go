@@ -14,7 +14,7 @@ import (
 // block of its journal: it is stopped all the same, and leaves room.
 func TestStopOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	disk := filepath.Join(t.TempDir(), "disk")
 	if err := os.Mkdir(disk, 0o755); err != nil {
 		t.Fatal(err)
@@ -27,10 +27,10 @@ func TestStopOnAFullDisk(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	k.attempts = disk
-	task := k.task(t, "echo up; cat /dev/zero > fill || true; cat /dev/zero >> /narwhal/job/journal || true; sleep 600")
-	run := k.start(t, task)
-	until(t, task, "up")
+	h.attempts = disk
+	task := h.task(t, "echo up; cat /dev/zero > fill || true; cat /dev/zero >> /narwhal/job/journal || true; sleep 600")
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	filled := func() bool {
 		var s syscall.Statfs_t
 		if err := syscall.Statfs(disk, &s); err != nil {
@@ -46,7 +46,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 		}
 		return info.Size()%int64(os.Getpagesize()) == 0
 	}
-	for deadline := time.Now().Add(patience); !filled() || !journalFilled(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !filled() || !journalFilled(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the disk does not fill up")
 		}

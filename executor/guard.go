@@ -17,7 +17,7 @@ import (
 // charge is what a guard looks after: an attempt of the process executor that must not
 // run twice at a time. Its steps are narwhal's children, and would go on when that is
 // killed or frozen.
-type charge struct {
+type guardedAttempt struct {
 	Marks   []string      `json:"marks"` // of its processes' environment
 	Journal string        `json:"journal"`
 	Groups  []string      `json:"groups"` // folders of its control groups
@@ -26,40 +26,40 @@ type charge struct {
 }
 
 // guardAgain is how often a guard ends what still comes after the lease's end.
-const guardAgain = 200 * time.Millisecond
+const guardKillInterval = 200 * time.Millisecond
 
 // Guard is a process of its own. It reads from in what to look after, and ends what is
 // left of that when in does, as it will with the narwhal that holds its other end; or
 // before, when the node's lease has run out.
 func Guard(ctx context.Context, in io.Reader) error {
-	var c charge
+	var c guardedAttempt
 	if err := json.NewDecoder(in).Decode(&c); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
-	if len(c.Marks) < len(identity) {
+	if len(c.Marks) < len(identityVars) {
 		return errors.New("guard: no attempt is named") // every process would be one's
 	}
 	// A signal to narwhal's group is for narwhal, which ends its jobs in order.
-	ctx, gone := context.WithCancel(context.WithoutCancel(ctx))
-	defer gone()
-	var hearing sync.WaitGroup
-	defer hearing.Wait()
-	hearing.Go(func() {
-		defer gone()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	reading.Go(func() {
+		defer cancel()
 		_, _ = io.Copy(io.Discard, in)
 	})
 	if supervise.LeaseEnd(ctx, c.Lease) {
-		for sleep(ctx, c.Grace); ctx.Err() == nil; sleep(ctx, guardAgain) {
-			if err := c.end(); err != nil {
+		for sleep(ctx, c.Grace); ctx.Err() == nil; sleep(ctx, guardKillInterval) {
+			if err := c.kill(); err != nil {
 				return err
 			}
 		}
 	}
-	return c.end()
+	return c.kill()
 }
 
 // end kills all that is the attempt's.
-func (c *charge) end() error {
+func (c *guardedAttempt) kill() error {
 	records, err := supervise.ReadJournal(c.Journal)
 	for _, dir := range c.Groups {
 		killGroup(dir)
@@ -71,11 +71,11 @@ func (c *charge) end() error {
 
 // guard starts the guard of an attempt that needs one, before its first step. release
 // ends it, when nothing of the attempt runs.
-func (p *Process) guard(t Task, marks, groups []string) (release func(), err error) {
+func (p *Process) startGuard(t Task, marks, groups []string) (release func(), err error) {
 	if t.FenceGrace == 0 || p.cfg.Binary == "" {
 		return func() {}, nil
 	}
-	words, err := json.Marshal(charge{Marks: marks, Journal: t.journal(), Groups: groups, Lease: p.cfg.Lease, Grace: t.FenceGrace})
+	request, err := json.Marshal(guardedAttempt{Marks: marks, Journal: t.journal(), Groups: groups, Lease: p.cfg.Lease, Grace: t.FenceGrace})
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (p *Process) guard(t Task, marks, groups []string) (release func(), err err
 			p.log.Warn("an attempt's guard failed", "attempt", t.Ref.String(), "error", err)
 		}
 	}
-	if _, err := pipe.Write(words); err != nil {
+	if _, err := pipe.Write(request); err != nil {
 		release()
 		return nil, fmt.Errorf("tell its guard: %w", err)
 	}

@@ -48,20 +48,20 @@ const IdentityTokenUser = "<token>"
 func (Credentials) String() string { return "[credentials]" }
 
 // proof stands for credentials that a registry has accepted.
-type proof [sha256.Size]byte
+type credentialHash [sha256.Size]byte
 
-func (c Credentials) proof(host string) proof {
+func (c Credentials) hash(host string) credentialHash {
 	return sha256.Sum256([]byte(host + "\x00" + c.Username + "\x00" + c.Password))
 }
 
 // picture is what narwhal wants to know of an image that is here.
-type picture struct {
+type imageInfo struct {
 	id       string
 	user     string
 	setsHome bool     // its environment has HOME
 	volumes  []string // folders, for each of which the engine makes a volume
 	// lost is why it can't be had, where the job goes on without it.
-	lost *fsm.Outcome
+	unavailable *fsm.Outcome
 }
 
 // imagesOf names the images of all the attempt's containers, the job's first.
@@ -81,38 +81,38 @@ func imagesOf(t Task) []string {
 
 // images sees to all the attempt's images at once. failed is set where one can't be
 // had; err where the engine can't be asked.
-func (d *Docker) images(ctx context.Context, t Task, hold *holding) (have map[string]picture, failed *fsm.Outcome, err error) {
+func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	names := imagesOf(t)
-	pictures, fails := make([]picture, len(names)), make([]*fsm.Outcome, len(names))
+	infos, fails := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
 	group, ctx := errgroup.WithContext(ctx)
 	for i, name := range names {
 		group.Go(func() (err error) {
-			pictures[i], fails[i], err = d.image(ctx, t, name, hold)
+			infos[i], fails[i], err = d.ensureImage(ctx, t, name, hold)
 			return err
 		})
 	}
 	err = group.Wait()
-	have = make(map[string]picture, len(names))
+	images = make(map[string]imageInfo, len(names))
 	for i, name := range names {
 		if fails[i] != nil {
-			step, allowed := wantedBy(t, name)
+			step, allowed := imageUsers(t, name)
 			if !allowed {
 				if step != "" {
 					fails[i].Message = "step " + step + ": " + fails[i].Message
 				}
 				return nil, fails[i], nil
 			}
-			pictures[i].lost = fails[i]
+			infos[i].unavailable = fails[i]
 		}
-		have[name] = pictures[i]
+		images[name] = infos[i]
 	}
-	return have, nil, err
+	return images, nil, err
 }
 
 // wantedBy is for an image that can't be had: the first step that may not fail without
 // it, empty where it is not a step alone that wants it; and whether all who want it are
 // steps that may fail.
-func wantedBy(t Task, image string) (step string, allowed bool) {
+func imageUsers(t Task, image string) (step string, allowed bool) {
 	spec := t.Work.Spec
 	if image == spec.Image || slices.ContainsFunc(spec.Services, func(s pipeline.Service) bool { return s.Image == image }) {
 		return "", false
@@ -127,77 +127,77 @@ func wantedBy(t Task, image string) (step string, allowed bool) {
 
 // image sees to one image. That it is here is not enough for one that took
 // credentials: a job that has none must not have it either.
-func (d *Docker) image(ctx context.Context, t Task, name string, hold *holding) (picture, *fsm.Outcome, error) {
+func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
 	host := registryOf(name)
-	creds, given := t.Registries[host]
+	creds, hasCreds := t.Registries[host]
 	found, err := d.inspectImage(ctx, name, hold)
 	if err != nil && !errdefs.IsNotFound(err) {
-		return picture{}, refused(name, err), passOn(err)
+		return imageInfo{}, invalidNameOutcome(name, err), ignoreInvalidName(err)
 	}
-	here := err == nil
-	if err := d.settle(ctx); err != nil {
-		return picture{}, nil, err
+	present := err == nil
+	if err := d.markPrivateImages(ctx); err != nil {
+		return imageInfo{}, nil, err
 	}
-	if here && d.cfg.PullPolicy != PullAlways && d.store.allows(found.id, creds.proof(host)) {
-		d.store.used(found.id, time.Now())
+	if present && d.cfg.PullPolicy != PullAlways && d.store.allows(found.id, creds.hash(host)) {
+		d.store.markUsed(found.id, time.Now())
 		return found, nil, nil
 	}
 	if d.cfg.PullPolicy == PullNever {
-		return picture{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
+		return imageInfo{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
 			Message: fmt.Sprintf(
 				"image %s is not on this node, or not for this job, and the node's policy is to pull none", name)}, nil
 	}
-	if given {
+	if hasCreds {
 		if err := d.intents.begin(name, found.id); err != nil {
-			return picture{}, nil, err
+			return imageInfo{}, nil, err
 		}
 	}
-	brought, failed, err := d.bring(ctx, t, name, found.id, hold)
-	if given && ctx.Err() == nil { // one that is stopped may leave a pull that goes on
+	pulled, failed, err := d.pullAndRecord(ctx, t, name, found.id, hold)
+	if hasCreds && ctx.Err() == nil { // one that is stopped may leave a pull that goes on
 		// Where it failed the engine may have the image all the same.
-		settled := d.settle(ctx)
-		if settled == nil {
-			settled = d.intents.end(name)
+		recordErr := d.markPrivateImages(ctx)
+		if recordErr == nil {
+			recordErr = d.intents.end(name)
 		}
-		err = errors.Join(err, settled)
+		err = errors.Join(err, recordErr)
 	}
-	return brought, failed, err
+	return pulled, failed, err
 }
 
 // bring pulls the image, and writes down what came and who may have it.
-func (d *Docker) bring(ctx context.Context, t Task, name, before string, hold *holding) (picture, *fsm.Outcome, error) {
+func (d *Docker) pullAndRecord(ctx context.Context, t Task, name, before string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
 	host := registryOf(name)
-	creds, given := t.Registries[host]
-	if failed, err := d.fetch(ctx, t, name, creds, given); failed != nil || err != nil {
-		return picture{}, failed, err
+	creds, hasCreds := t.Registries[host]
+	if failed, err := d.pullShared(ctx, t, name, creds, hasCreds); failed != nil || err != nil {
+		return imageInfo{}, failed, err
 	}
 	found, err := d.inspectImage(ctx, name, hold)
 	if err != nil {
-		return picture{}, nil, err
+		return imageInfo{}, nil, err
 	}
-	entry := stored{Names: []string{name}, Pulled: found.id != before, Private: given, Used: time.Now()}
-	return found, nil, d.store.add(found.id, entry, creds.proof(host))
+	entry := imageRecord{Names: []string{name}, Pulled: found.id != before, Private: hasCreds, Used: time.Now()}
+	return found, nil, d.store.add(found.id, entry, creds.hash(host))
 }
 
 // fetch pulls the image, or waits for another's pull of it.
-func (d *Docker) fetch(ctx context.Context, t Task, name string, creds Credentials, given bool) (*fsm.Outcome, error) {
-	t.say(d.cfg.LogLimit, "pulling image %s", name)
+func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Credentials, hasCreds bool) (*fsm.Outcome, error) {
+	t.logf(d.cfg.LogLimit, "pulling image %s", name)
 	began := time.Now()
-	key := fmt.Sprintf("%s %x", name, creds.proof(""))
-	defer d.waiting.join(key, &t)()
+	key := fmt.Sprintf("%s %x", name, creds.hash(""))
+	defer d.pullWaiters.join(key, &t)()
 	// One pull for all who wait for the image. It goes on when the one who began
 	// it is stopped: the others want it still. Who has other credentials asks the
 	// registry by himself, after the pull that is under way: what that brought is not
 	// fetched again.
 	pulled := d.pulls.DoChan(key, func() (any, error) {
-		defer d.turns.take(name)()
+		defer d.pullLocks.lock(name)()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pullTimeout)
 		defer cancel()
 		options := image.PullOptions{}
-		if given {
+		if hasCreds {
 			options.RegistryAuth = authHeader(creds, registryOf(name))
 		}
-		return nil, d.pull(ctx, name, options, func(text string) { d.waiting.tell(key, d.cfg.LogLimit, text) })
+		return nil, d.pull(ctx, name, options, func(text string) { d.pullWaiters.report(key, d.cfg.LogLimit, text) })
 	})
 	var err error
 	select {
@@ -215,30 +215,30 @@ func (d *Docker) fetch(ctx context.Context, t Task, name string, creds Credentia
 		switch {
 		case errdefs.IsInvalidArgument(err):
 			o.Cause = fsm.CauseConfig
-		case d.cfg.SignIn != "" && wantsCredentials(err):
+		case d.cfg.SignIn != "" && isAuthError(err):
 			o.Message += fmt.Sprintf("; credentials are given by `%s %s`", d.cfg.SignIn, registryOf(name))
 		}
 		return &o, nil
 	}
-	t.say(d.cfg.LogLimit, "pulled image %s in %s", name, time.Since(began).Round(100*time.Millisecond))
+	t.logf(d.cfg.LogLimit, "pulled image %s in %s", name, time.Since(began).Round(100*time.Millisecond))
 	return nil, nil
 }
 
 // wantsCredentials reports whether a registry doesn't know who asks. The engine hands on
 // its words only.
-func wantsCredentials(err error) bool {
+func isAuthError(err error) bool {
 	return mentions(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
 }
 
 // refused is the outcome where the engine says that the name can't be one.
-func refused(name string, err error) *fsm.Outcome {
+func invalidNameOutcome(name string, err error) *fsm.Outcome {
 	if !errdefs.IsInvalidArgument(err) {
 		return nil
 	}
 	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: fmt.Sprintf("image %q: %v", name, err)}
 }
 
-func passOn(err error) error {
+func ignoreInvalidName(err error) error {
 	if errdefs.IsInvalidArgument(err) {
 		return nil
 	}
@@ -246,15 +246,15 @@ func passOn(err error) error {
 }
 
 // inspectImage holds the image that it finds.
-func (d *Docker) inspectImage(ctx context.Context, name string, hold *holding) (picture, error) {
-	d.tidying.RLock()
-	defer d.tidying.RUnlock()
+func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold) (imageInfo, error) {
+	d.pruneMu.RLock()
+	defer d.pruneMu.RUnlock()
 	found, err := d.api.ImageInspect(ctx, name)
 	if err != nil {
-		return picture{}, fmt.Errorf("inspect image: %w", err)
+		return imageInfo{}, fmt.Errorf("inspect image: %w", err)
 	}
 	hold.add(found.ID)
-	p := picture{id: found.ID}
+	p := imageInfo{id: found.ID}
 	if found.Config != nil {
 		p.user = found.Config.User
 		p.setsHome = slices.ContainsFunc(found.Config.Env, func(entry string) bool {
@@ -269,7 +269,7 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *holding) (
 }
 
 // root reports whether the image's processes are root's.
-func (p picture) root() bool {
+func (p imageInfo) runsAsRoot() bool {
 	name, _, _ := strings.Cut(p.user, ":")
 	return name == "" || name == "0" || name == "root"
 }
@@ -277,8 +277,8 @@ func (p picture) root() bool {
 // registryOf is the host of an image's registry, as docker reads names: the first
 // part is one where it couldn't be a folder.
 func registryOf(name string) string {
-	host, _, deeper := strings.Cut(name, "/")
-	if !deeper || !strings.ContainsAny(host, ".:") && host != "localhost" {
+	host, _, hasSlash := strings.Cut(name, "/")
+	if !hasSlash || !strings.ContainsAny(host, ".:") && host != "localhost" {
 		return "docker.io"
 	}
 	return host

@@ -23,12 +23,12 @@ import (
 const (
 	storeFile = "images.json"
 	// staleAfter is how much later an image's use must be to be written down again.
-	staleAfter = time.Minute
+	usageWriteInterval = time.Minute
 )
 
 // stored is what narwhal keeps of an image: the engine knows neither when it was
 // used nor who brought it.
-type stored struct {
+type imageRecord struct {
 	Names   []string  `json:"names,omitempty"`   // as they were asked for
 	Pulled  bool      `json:"pulled,omitempty"`  // by narwhal: it was not there before
 	Private bool      `json:"private,omitempty"` // brought by credentials
@@ -40,16 +40,16 @@ type stored struct {
 type imageStore struct {
 	path string // empty keeps it in memory
 
-	mu     sync.Mutex
-	images map[string]stored
-	proven map[string]map[proof]bool
-	held   map[string]int // by attempts that have no container yet
+	mu       sync.Mutex
+	images   map[string]imageRecord
+	accepted map[string]map[credentialHash]bool
+	held     map[string]int // by attempts that have no container yet
 }
 
 // openStore reads the record in dir. One that can't be read is begun anew: then
 // narwhal takes no image for its own.
 func openStore(dir string) (*imageStore, error) {
-	s := &imageStore{images: make(map[string]stored), proven: make(map[string]map[proof]bool), held: make(map[string]int)}
+	s := &imageStore{images: make(map[string]imageRecord), accepted: make(map[string]map[credentialHash]bool), held: make(map[string]int)}
 	if dir == "" {
 		return s, nil
 	}
@@ -62,24 +62,24 @@ func openStore(dir string) (*imageStore, error) {
 		return nil, fmt.Errorf("read record of images: %w", err)
 	}
 	if json.Unmarshal(data, &s.images) != nil || s.images == nil {
-		s.images = make(map[string]stored)
+		s.images = make(map[string]imageRecord)
 	}
 	return s, nil
 }
 
 // allows reports whether one who has shown p, or nothing, may use the image.
-func (s *imageStore) allows(id string, p proof) bool {
+func (s *imageStore) allows(id string, p credentialHash) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.images[id].Private || s.proven[id][p]
+	return !s.images[id].Private || s.accepted[id][p]
 }
 
 // used notes an image's use, also of one that others brought.
-func (s *imageStore) used(id string, at time.Time) {
+func (s *imageStore) markUsed(id string, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry := s.images[id]
-	if at.Sub(entry.Used) < staleAfter {
+	if at.Sub(entry.Used) < usageWriteInterval {
 		return
 	}
 	entry.Used = at
@@ -88,7 +88,7 @@ func (s *imageStore) used(id string, at time.Time) {
 }
 
 // add notes an image that has been pulled with what p stands for.
-func (s *imageStore) add(id string, entry stored, p proof) error {
+func (s *imageStore) add(id string, entry imageRecord, p credentialHash) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, known := s.images[id]
@@ -101,15 +101,15 @@ func (s *imageStore) add(id string, entry stored, p proof) error {
 		}
 	}
 	s.images[id] = entry
-	if s.proven[id] == nil {
-		s.proven[id] = make(map[proof]bool)
+	if s.accepted[id] == nil {
+		s.accepted[id] = make(map[credentialHash]bool)
 	}
-	s.proven[id][p] = true
+	s.accepted[id][p] = true
 	return s.write()
 }
 
 // claim notes an image that nobody has noted yet.
-func (s *imageStore) claim(id string, entry stored) error {
+func (s *imageStore) addIfUnknown(id string, entry imageRecord) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, known := s.images[id]; known {
@@ -135,21 +135,21 @@ func (s *imageStore) write() error {
 
 // holding keeps images from being tidied away until its release: their containers
 // are still to be made.
-type holding struct {
+type imageHold struct {
 	store *imageStore
 	ids   []string
 }
 
-func (s *imageStore) hold() *holding { return &holding{store: s} }
+func (s *imageStore) hold() *imageHold { return &imageHold{store: s} }
 
-func (h *holding) add(id string) {
+func (h *imageHold) add(id string) {
 	h.store.mu.Lock()
 	defer h.store.mu.Unlock()
 	h.store.held[id]++
 	h.ids = append(h.ids, id)
 }
 
-func (h *holding) release() {
+func (h *imageHold) release() {
 	h.store.mu.Lock()
 	defer h.store.mu.Unlock()
 	for _, id := range h.ids {
@@ -163,7 +163,7 @@ func (h *holding) release() {
 // candidate is an image that may go.
 type candidate struct {
 	id string
-	stored
+	imageRecord
 }
 
 // candidates are the images that narwhal brought, least recently used first.
@@ -190,7 +190,7 @@ func (s *imageStore) drop(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.images, id)
-	delete(s.proven, id)
+	delete(s.accepted, id)
 	return s.write()
 }
 
@@ -242,8 +242,8 @@ func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) 
 
 // removeImage gives what it freed: nothing where somebody uses the image.
 func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
-	d.tidying.Lock()
-	defer d.tidying.Unlock()
+	d.pruneMu.Lock()
+	defer d.pruneMu.Unlock()
 	if d.store.isHeld(c.id) {
 		return 0, nil
 	}
@@ -255,7 +255,7 @@ func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 		return 0, fmt.Errorf("tidy image %s: %w", c.Names, err)
 	}
 	for _, tag := range found.RepoTags {
-		if !c.named(tag) {
+		if !c.hasName(tag) {
 			return 0, nil
 		}
 	}
@@ -274,7 +274,7 @@ func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 
 // named reports whether tag is a name by which narwhal asked for the image. The engine
 // shortens what it was asked for.
-func (c candidate) named(tag string) bool {
+func (c candidate) hasName(tag string) bool {
 	tag = pipeline.ImageName(tag)
 	return slices.ContainsFunc(c.Names, func(name string) bool { return pipeline.ImageName(name) == tag })
 }

@@ -4,13 +4,13 @@ import "testing"
 
 // TestNamed: the engine shortens the names that it was asked for, and what somebody else
 // has named is not narwhal's to remove.
-func TestNamed(t *testing.T) {
-	c := candidate{stored: stored{Names: []string{"docker.io/library/python:3.13-slim", "alpine"}}}
+func TestCandidateHasName(t *testing.T) {
+	c := candidate{imageRecord: imageRecord{Names: []string{"docker.io/library/python:3.13-slim", "alpine"}}}
 	for tag, want := range map[string]bool{
 		"python:3.13-slim": true, "alpine:latest": true,
 		"python:3.13": false, "python:latest": false, "example.org/alpine:latest": false,
 	} {
-		if got := c.named(tag); got != want {
+		if got := c.hasName(tag); got != want {
 			t.Errorf("%s: %t", tag, got)
 		}
 	}

@@ -19,22 +19,22 @@ const intentFile = "pulls.json"
 // intents are the pulls with credentials that are under way, or were when narwhal
 // ended: what one of them brings is private before anyone has written that down. Images
 // that the engine had before are not touched: those are everybody's, as ever.
-type intents struct {
+type pullIntents struct {
 	path string // empty keeps it in memory
 
 	mu    sync.Mutex
-	pulls map[string]intent // by the image's name
+	pulls map[string]pullIntent // by the image's name
 }
 
-type intent struct {
+type pullIntent struct {
 	Before string `json:"before,omitempty"` // the image that had the name then
-	live   int    // pulls of this process
+	active int    // pulls of this process
 }
 
 // openIntents reads what an earlier process has left. Unlike the record of images, a
 // list that can't be read is an error: without it a private image would be everybody's.
-func openIntents(dir string) (*intents, error) {
-	s := &intents{pulls: make(map[string]intent)}
+func openIntents(dir string) (*pullIntents, error) {
+	s := &pullIntents{pulls: make(map[string]pullIntent)}
 	if dir == "" {
 		return s, nil
 	}
@@ -50,20 +50,20 @@ func openIntents(dir string) (*intents, error) {
 		return nil, fmt.Errorf("read the pulls that were under way: %w; remove private images from the engine, then this file", err)
 	}
 	if s.pulls == nil {
-		s.pulls = make(map[string]intent)
+		s.pulls = make(map[string]pullIntent)
 	}
 	return s, nil
 }
 
 // begin notes a pull with credentials before it begins.
-func (s *intents) begin(name, before string) error {
+func (s *pullIntents) begin(name, before string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p, known := s.pulls[name]
 	if !known {
 		p.Before = before
 	}
-	p.live++
+	p.active++
 	s.pulls[name] = p
 	if known {
 		return nil
@@ -76,11 +76,11 @@ func (s *intents) begin(name, before string) error {
 }
 
 // end forgets a pull of which it is written down what it brought.
-func (s *intents) end(name string) error {
+func (s *pullIntents) end(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.pulls[name]
-	if p.live--; p.live > 0 {
+	if p.active--; p.active > 0 {
 		s.pulls[name] = p
 		return nil
 	}
@@ -88,7 +88,7 @@ func (s *intents) end(name string) error {
 	return s.write()
 }
 
-func (s *intents) list() map[string]string {
+func (s *pullIntents) list() map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make(map[string]string, len(s.pulls))
@@ -98,7 +98,7 @@ func (s *intents) list() map[string]string {
 	return all
 }
 
-func (s *intents) write() error {
+func (s *pullIntents) write() error {
 	if s.path == "" {
 		return nil
 	}
@@ -138,7 +138,7 @@ func writeSynced(path string, data []byte) error {
 // settle marks as private what pulls with credentials have brought of which nobody has
 // written that down yet. It is for after an image was looked up, and before it is given
 // to a job.
-func (d *Docker) settle(ctx context.Context) error {
+func (d *Docker) markPrivateImages(ctx context.Context) error {
 	for name, before := range d.intents.list() {
 		found, err := d.api.ImageInspect(ctx, name)
 		if errdefs.IsNotFound(err) {
@@ -150,7 +150,7 @@ func (d *Docker) settle(ctx context.Context) error {
 		if found.ID == before {
 			continue
 		}
-		if err := d.store.claim(found.ID, stored{Names: []string{name}, Pulled: true, Private: true, Used: time.Now()}); err != nil {
+		if err := d.store.addIfUnknown(found.ID, imageRecord{Names: []string{name}, Pulled: true, Private: true, Used: time.Now()}); err != nil {
 			return err
 		}
 	}
@@ -158,35 +158,35 @@ func (d *Docker) settle(ctx context.Context) error {
 }
 
 // turns are held by whoever pulls, one for each image.
-type turns struct {
+type pullLocks struct {
 	mu    sync.Mutex
-	names map[string]*turn
+	names map[string]*pullLock
 }
 
-type turn struct {
+type pullLock struct {
 	sync.Mutex
 	users int
 }
 
 // take returns when nobody else pulls the image; done lets the next one.
-func (t *turns) take(name string) (done func()) {
+func (t *pullLocks) lock(name string) (unlock func()) {
 	t.mu.Lock()
 	if t.names == nil {
-		t.names = make(map[string]*turn)
+		t.names = make(map[string]*pullLock)
 	}
-	mine := t.names[name]
-	if mine == nil {
-		mine = &turn{}
-		t.names[name] = mine
+	l := t.names[name]
+	if l == nil {
+		l = &pullLock{}
+		t.names[name] = l
 	}
-	mine.users++
+	l.users++
 	t.mu.Unlock()
-	mine.Lock()
+	l.Lock()
 	return func() {
-		mine.Unlock()
+		l.Unlock()
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if mine.users--; mine.users == 0 {
+		if l.users--; l.users == 0 {
 			delete(t.names, name)
 		}
 	}

@@ -8,31 +8,31 @@ import (
 // Leave is for a process that is to end. What was made ahead goes, and all that still has to
 // be cleared up is given so long: what the engine has not done by then is left to the next
 // Sweep. Jobs' containers go on.
-func (d *Docker) Leave(within time.Duration) {
-	d.leave.Do(func() {
-		time.AfterFunc(within, func() { close(d.left) })
+func (d *Docker) BeginShutdown(timeout time.Duration) {
+	d.shutdownOnce.Do(func() {
+		time.AfterFunc(timeout, func() { close(d.shutdownDeadline) })
 		d.warm.close()
 	})
 }
 
 // afterwards is for what has to be done although ctx has ended, such as removing what was
 // half made. It ends with the time that Leave has given.
-func (d *Docker) afterwards(ctx context.Context) context.Context {
-	return afterwards{context.WithoutCancel(ctx), d.left}
+func (d *Docker) cleanupContext(ctx context.Context) context.Context {
+	return cleanupCtx{context.WithoutCancel(ctx), d.shutdownDeadline}
 }
 
-type afterwards struct {
+type cleanupCtx struct {
 	context.Context
-	left <-chan struct{}
+	deadline <-chan struct{}
 }
 
 // Done implements context.Context.
-func (a afterwards) Done() <-chan struct{} { return a.left }
+func (a cleanupCtx) Done() <-chan struct{} { return a.deadline }
 
 // Err implements context.Context.
-func (a afterwards) Err() error {
+func (a cleanupCtx) Err() error {
 	select {
-	case <-a.left:
+	case <-a.deadline:
 		return context.DeadlineExceeded
 	default:
 		return nil

@@ -22,15 +22,15 @@ import (
 // networks are the bridges of this node: one for all jobs that have no services,
 // on which they can't reach each other, and one for each that has.
 type networks struct {
-	making sync.Mutex // held while a subnet is chosen and taken
-	pool   *pool
+	createMu sync.Mutex // held while a subnet is chosen and taken
+	pool     *subnetPool
 
 	mu    sync.Mutex
 	known map[string]netip.Prefix // of all of narwhal's in the engine, by name
 	node  string                  // the name of the one for all jobs; empty as long as none was needed
 
-	walled atomic.Pointer[[]string] // the bridges that KeepOff keeps off; nil where it does not
-	wall   sync.Mutex               // who writes or removes the table
+	firewalled atomic.Pointer[[]string] // the bridges that KeepOff keeps off; nil where it does not
+	firewallMu sync.Mutex               // who writes or removes the table
 }
 
 // network makes sure of the network that the attempt's containers are to be on,
@@ -44,16 +44,16 @@ func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	for want := len(t.Work.Spec.Services) + 1; 1<<(32-bits)-3 < want; {
 		bits--
 	}
-	d.nets.making.Lock()
-	defer d.nets.making.Unlock()
-	return d.makeNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
+	d.nets.createMu.Lock()
+	defer d.nets.createMu.Unlock()
+	return d.createNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
 }
 
 // nodeNetwork gives the name of the bridge that jobs without services are on, and makes one
 // where there is none.
 func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
-	d.nets.making.Lock()
-	defer d.nets.making.Unlock()
+	d.nets.createMu.Lock()
+	defer d.nets.createMu.Unlock()
 	found, err := d.nodeNetworks(ctx)
 	if err != nil {
 		return "", err
@@ -64,14 +64,14 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	}
 	// What an earlier narwhal has made twice can't be used.
 	found = slices.DeleteFunc(found, func(n network.Summary) bool { return names[n.Name] > 1 })
-	name := d.nets.ofNode()
+	name := d.nets.nodeNetwork()
 	switch {
 	case names[name] == 1:
 	case len(found) > 0:
 		name = found[0].Name
-		d.nets.learn(name, subnets(found[0].IPAM))
+		d.nets.add(name, subnets(found[0].IPAM))
 	default:
-		name, err = d.makeNetwork(ctx, "narwhal-"+string(d.cfg.Node), nodeBits, network.CreateOptions{
+		name, err = d.createNetwork(ctx, "narwhal-"+string(d.cfg.Node), nodeBits, network.CreateOptions{
 			Options: map[string]string{"com.docker.network.bridge.enable_icc": "false"},
 			Labels:  map[string]string{labelCluster: d.cfg.Cluster, labelNode: string(d.cfg.Node), labelRole: roleNode},
 		})
@@ -79,14 +79,14 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	d.nets.choose(name)
+	d.nets.setNodeNetwork(name)
 	return name, nil
 }
 
 // nodeNetworks are the node's own bridges. One is in use, but an engine may still make what a
 // process that was killed had asked it for.
 func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
-	args := d.ours()
+	args := d.nodeFilter()
 	args.Add("label", labelRole+"="+roleNode)
 	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
 	if err != nil {
@@ -98,12 +98,12 @@ func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
 // makeNetwork makes a bridge on a subnet that nobody has. Others take theirs from
 // the same engine meanwhile, so what it refuses is not asked for again. The name that it gives
 // begins with name and is nobody else's: an engine takes one twice, and then finds neither.
-func (d *Docker) makeNetwork(ctx context.Context, name string, bits int, options network.CreateOptions) (string, error) {
+func (d *Docker) createNetwork(ctx context.Context, name string, bits int, options network.CreateOptions) (string, error) {
 	all, err := d.api.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
 		return "", fmt.Errorf("list networks: %w", err)
 	}
-	used := machineNets()
+	used := hostNetworks()
 	for _, n := range all {
 		used = append(used, subnets(n.IPAM)...)
 	}
@@ -111,7 +111,7 @@ func (d *Docker) makeNetwork(ctx context.Context, name string, bits int, options
 	if options.Options == nil {
 		options.Options = make(map[string]string)
 	}
-	bridge := d.newBridge()
+	bridge := d.newBridgeName()
 	options.Options[bridgeOption] = bridge
 	name += "-" + bridge
 	for {
@@ -120,10 +120,10 @@ func (d *Docker) makeNetwork(ctx context.Context, name string, bits int, options
 			return "", fmt.Errorf("create network: %w", err)
 		}
 		options.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}}
-		_, err = d.api.NetworkCreate(d.afterwards(ctx), name, options) // see create
+		_, err = d.api.NetworkCreate(d.cleanupContext(ctx), name, options) // see create
 		switch {
 		case err == nil:
-			d.nets.learn(name, []netip.Prefix{subnet})
+			d.nets.add(name, []netip.Prefix{subnet})
 			return name, ctx.Err()
 		case strings.Contains(err.Error(), "overlap"):
 			used = append(used, subnet)
@@ -143,19 +143,19 @@ func subnets(ipam network.IPAM) []netip.Prefix {
 	return list
 }
 
-func (n *networks) ofNode() string {
+func (n *networks) nodeNetwork() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.node
 }
 
-func (n *networks) choose(name string) {
+func (n *networks) setNodeNetwork(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.node = name
 }
 
-func (n *networks) learn(name string, subnets []netip.Prefix) {
+func (n *networks) add(name string, subnets []netip.Prefix) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range subnets {
@@ -163,7 +163,7 @@ func (n *networks) learn(name string, subnets []netip.Prefix) {
 	}
 }
 
-func (n *networks) forget(name string) {
+func (n *networks) remove(name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.known, name)
@@ -173,8 +173,8 @@ func (n *networks) forget(name string) {
 // this machine, and has Local go by them from then on: those of jobs that an earlier
 // narwhal has started are among them. It is called before anybody may connect.
 func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) {
-	d.nets.making.Lock() // what is made meanwhile would be forgotten
-	defer d.nets.making.Unlock()
+	d.nets.createMu.Lock() // what is made meanwhile would be forgotten
+	defer d.nets.createMu.Unlock()
 	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelCluster))})
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
@@ -194,7 +194,7 @@ func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) {
 // Local reports whether addr is that of a container of a job on this machine,
 // as far as Start and Networks have learned: none has business with narwhal's own
 // ports, which it reaches through its network's gateway all the same.
-func (d *Docker) Local(addr netip.Addr) bool {
+func (d *Docker) IsJobAddress(addr netip.Addr) bool {
 	d.nets.mu.Lock()
 	defer d.nets.mu.Unlock()
 	addr = addr.Unmap()
@@ -212,39 +212,39 @@ func (d *Docker) Local(addr netip.Addr) bool {
 // for a process that ends: nobody else would ever do it, and the next Start makes what it
 // needs again. It goes on where ctx has ended, for as long as Leave has given.
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
-	d.warm.end()
-	ctx = d.afterwards(ctx)
-	left, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.ours()})
+	d.warm.closeAndWait()
+	ctx = d.cleanupContext(ctx)
+	remaining, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.nodeFilter()})
 	if err != nil {
 		return fmt.Errorf("remove network: %w", err)
 	}
-	if len(left) > 0 {
-		d.log.Info("leave this node's network to the next start", "containers", len(left))
+	if len(remaining) > 0 {
+		d.log.Info("leave this node's network to the next start", "containers", len(remaining))
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }
-	if err = d.KeepOffNothing(ctx); d.nets.walled.Load() == nil {
+	if err = d.ClearFirewall(ctx); d.nets.firewalled.Load() == nil {
 		err = nil // there may be an earlier process's table, or no nftables at all
 	}
-	d.nets.choose("")
+	d.nets.setNodeNetwork("")
 	return errors.Join(err, d.sweepNodeNetworks(ctx, nil), d.Sweep(ctx, none))
 }
 
 // sweepNodeNetworks removes the node's own bridges but the one that is in use and those that a
 // container was made for.
 func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.Summary) error {
-	d.nets.making.Lock()
-	defer d.nets.making.Unlock()
+	d.nets.createMu.Lock()
+	defer d.nets.createMu.Unlock()
 	found, err := d.nodeNetworks(ctx)
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, n := range found {
-		isFor := func(c container.Summary) bool {
+		uses := func(c container.Summary) bool {
 			return c.HostConfig.NetworkMode == n.Name || c.HostConfig.NetworkMode == n.ID
 		}
-		if n.Name != d.nets.ofNode() && !slices.ContainsFunc(containers, isFor) {
+		if n.Name != d.nets.nodeNetwork() && !slices.ContainsFunc(containers, uses) {
 			errs = append(errs, d.dropNetwork(ctx, n))
 		}
 	}
@@ -253,19 +253,19 @@ func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.S
 
 func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 	err := d.api.NetworkRemove(ctx, n.ID)
-	if err != nil && d.miscounted(ctx, n.ID, err) {
+	if err != nil && d.hasStaleEndpoints(ctx, n.ID, err) {
 		return fmt.Errorf("remove network: %w, but no container is on it: the engine has miscounted, and counts anew when it is restarted", err)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)
 	}
-	d.nets.forget(n.Name)
+	d.nets.remove(n.Name)
 	return nil
 }
 
 // miscounted reports whether the engine keeps a network for containers that it has not
 // (moby/moby#42119). No call of its API mends that.
-func (d *Docker) miscounted(ctx context.Context, id string, refusal error) bool {
+func (d *Docker) hasStaleEndpoints(ctx context.Context, id string, refusal error) bool {
 	if !strings.Contains(refusal.Error(), "has active endpoints") {
 		return false
 	}

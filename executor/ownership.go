@@ -13,7 +13,7 @@ import (
 //
 // That happens inside the container, because only there is a user name resolved, and because
 // narwhal itself may not be root.
-func prepareOwnership(s *setting) (chown bool, err error) {
+func prepareOwnership(s *attemptSetup) (chown bool, err error) {
 	if s.engine.UserNS || s.engine.Rootless {
 		uid, gid, known := s.engine.remappedRoot()
 		if !known || uid != os.Geteuid() && chownTree(s.t.Workspace, uid, gid) != nil {
@@ -36,13 +36,13 @@ func (e *Engine) remappedRoot() (uid, gid int, known bool) {
 }
 
 // rootOnly reports whether every step is run by root.
-func rootOnly(t Task, images map[string]picture) bool {
+func rootOnly(t Task, images map[string]imageInfo) bool {
 	for _, step := range t.Work.Spec.Steps {
-		if step.Image != "" && !images[step.Image].root() {
+		if step.Image != "" && !images[step.Image].runsAsRoot() {
 			return false
 		}
 	}
-	return images[t.Work.Spec.Image].root()
+	return images[t.Work.Spec.Image].runsAsRoot()
 }
 
 // chownTree changes the owner of a checkout in which no step has run.

@@ -37,7 +37,7 @@ const showOwners = `echo $(id -u) $(stat -c %u:%a dir dir/file run.sh)`
 
 func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 	t.Parallel()
-	ann, bob := derive(t, "USER 1000:1000"), derive(t, "USER 2000")
+	ann, bob := deriveImage(t, "USER 1000:1000"), deriveImage(t, "USER 2000")
 	const write = showOwners + "; echo more >> dir/file; umask 077; echo more >> made"
 	for name, c := range map[string]struct {
 		job   string
@@ -55,49 +55,49 @@ func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 `},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k := newDocker(t)
-			task := k.task(t)
+			h := newDocker(t)
+			task := h.task(t)
 			task.Work.Spec.Image = c.job
 			task.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"made"}} // only its owner can read it
 			for _, image := range c.steps {
 				task.Work.Spec.Steps = append(task.Work.Spec.Steps, pipeline.Step{Name: "s", Image: image, Command: []string{write}})
 			}
 			checkOut(t, task)
-			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); got != c.want {
+			expect(t, h.run(t, task), fsm.Passed, "", "")
+			if got := stepOutput(t, task); got != c.want {
 				t.Errorf("got:\n%swant:\n%s", got, c.want)
 			}
 		})
 	}
 
 	t.Run("two users at once", func(t *testing.T) {
-		k := newDocker(t)
+		h := newDocker(t)
 		meet := func(me, other string) string {
 			return "echo " + me + " >> dir/file; until grep -q " + other + " dir/file; do sleep 0.02; done; touch dir/" + me
 		}
-		task := k.task(t, meet("ann", "bob"), meet("bob", "ann"), showOwners)
+		task := h.task(t, meet("ann", "bob"), meet("bob", "ann"), showOwners)
 		task.Work.Spec.Image = ann
 		task.Work.Spec.Steps[1].Image, task.Work.Spec.Steps[1].Parallel = bob, true
 		checkOut(t, task)
-		expect(t, k.run(t, task), fsm.Passed, "", "")
-		if got := printed(t, task); got != "1000 1000:755 1000:644 1000:755\n" {
+		expect(t, h.run(t, task), fsm.Passed, "", "")
+		if got := stepOutput(t, task); got != "1000 1000:755 1000:644 1000:755\n" {
 			t.Errorf("afterwards: %q", got)
 		}
 	})
 
 	t.Run("restored artifacts and links", func(t *testing.T) {
-		k := newDocker(t)
-		first := k.task(t, "mkdir dist; echo app > dist/app; ln -s /bin dist/link")
+		h := newDocker(t)
+		first := h.task(t, "mkdir dist; echo app > dist/app; ln -s /bin dist/link")
 		first.Work.Spec.Artifacts = &pipeline.Artifacts{Paths: []string{"dist"}}
-		expect(t, k.run(t, first), fsm.Passed, "", "")
-		task := k.task(t, "chmod +x dist/app; touch dist/new", "stat -c %u /bin /bin/busybox")
+		expect(t, h.run(t, first), fsm.Passed, "", "")
+		task := h.task(t, "chmod +x dist/app; touch dist/new", "stat -c %u /bin /bin/busybox")
 		task.Work.Spec.Steps[0].Image = ann
 		task.Restore = []executor.Restore{{Name: "artifacts", Archive: executor.ArtifactsFile}}
 		if err := os.Rename(filepath.Join(first.Dir, executor.OutDir), filepath.Join(task.Dir, executor.InDir)); err != nil {
 			t.Fatal(err)
 		}
-		expect(t, k.run(t, task), fsm.Passed, "", "")
-		if got := printed(t, task); strings.Trim(got, "0\n") != "" {
+		expect(t, h.run(t, task), fsm.Passed, "", "")
+		if got := stepOutput(t, task); strings.Trim(got, "0\n") != "" {
 			t.Errorf("the link was followed; owners: %q", got)
 		}
 	})
@@ -106,22 +106,22 @@ func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 // TestImageUserIsResolved compares a step's identity with the one that the engine gives a satellite.
 func TestImageUserIsResolved(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	const identity = `id; echo $HOME; grep -E '^Cap(Prm|Eff)' /proc/self/status; grep -E '^(Uid|CapPrm)' /proc/1/status`
 	accounts := map[string]string{"etc/passwd": "ci:x:1234:55::/home/ci:/bin/sh\n", "etc/group": "ci:x:55:\nvideo:x:44:ci\n"}
 	for _, changes := range [][]string{{"USER ci"}, {"USER 4321", "ENV HOME=/tmp"}} {
-		task := k.task(t, identity, identity)
+		task := h.task(t, identity, identity)
 		task.Work.Spec.Image = deriveWithFiles(t, accounts, changes...)
 		task.Work.Spec.Steps[1].Image = deriveWithFiles(t, accounts, changes...)
-		expect(t, k.run(t, task), fsm.Passed, "", "")
-		got := printed(t, task)
+		expect(t, h.run(t, task), fsm.Passed, "", "")
+		got := stepOutput(t, task)
 		if job, satellite := got[:len(got)/2], got[len(got)/2:]; job != satellite || !strings.HasPrefix(job, "uid=") {
 			t.Errorf("%v: the job's step and the satellite's differ:\n%s", changes, got)
 		}
 	}
-	task := k.task(t, "echo never")
-	task.Work.Spec.Image = derive(t, "USER missing")
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "has USER missing")
+	task := h.task(t, "echo never")
+	task.Work.Spec.Image = deriveImage(t, "USER missing")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "has USER missing")
 }
 
 // deriveWithFiles makes an image of busybox with more files and changes.
@@ -135,29 +135,29 @@ func deriveWithFiles(t *testing.T, files map[string]string, changes ...string) s
 			t.Fatal(headerErr, err)
 		}
 	}
-	c, name := api(t), "narwhal/test:"+string(newNode())
-	made, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
+	c, name := engineClient(t), "narwhal/test:"+string(newNode())
+	created, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox}, nil, nil, nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer removeContainer(t, made.ID)
+	defer removeContainer(t, created.ID)
 	if len(files) > 0 {
-		err = errors.Join(w.Close(), c.CopyToContainer(t.Context(), made.ID, "/", &layer, container.CopyToContainerOptions{}))
+		err = errors.Join(w.Close(), c.CopyToContainer(t.Context(), created.ID, "/", &layer, container.CopyToContainerOptions{}))
 	}
 	if err == nil {
-		_, err = c.ContainerCommit(t.Context(), made.ID, container.CommitOptions{Reference: name, Changes: changes})
+		_, err = c.ContainerCommit(t.Context(), created.ID, container.CommitOptions{Reference: name, Changes: changes})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropImage(t, c, name)
+	removeImageOnCleanup(t, c, name)
 	return name
 }
 
 func TestShellRunsAsTheImagesUser(t *testing.T) {
 	t.Parallel()
 	users := make(chan string, 1)
-	host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+	host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		if !strings.HasSuffix(r.URL.Path, "/exec") {
 			engine.ServeHTTP(w, r)
 			return
@@ -169,10 +169,10 @@ func TestShellRunsAsTheImagesUser(t *testing.T) {
 		users <- options.User
 		refuse(t, w, http.StatusInternalServerError, "recorded")
 	})
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
-	task := k.task(t, "true")
-	task.Work.Spec.Image = derive(t, "USER 1000:1000")
-	run := k.start(t, task)
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	task := h.task(t, "true")
+	task.Work.Spec.Image = deriveImage(t, "USER 1000:1000")
+	run := h.start(t, task)
 	if _, err := run.(executor.Enterer).Enter(t.Context()); err == nil || !strings.Contains(err.Error(), "recorded") {
 		t.Fatalf("got %v", err)
 	}

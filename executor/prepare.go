@@ -13,33 +13,33 @@ import (
 
 // prepare lays out what the container finds of the attempt's folder: single
 // files, so that the job can't put a link in the place of one that we read.
-func (d *Docker) prepare(s *setting) error {
+func (d *Docker) prepare(s *attemptSetup) error {
 	t, images := s.t, s.images
-	if err := t.layOut(); err != nil {
+	if err := t.createMountSources(); err != nil {
 		return err
 	}
-	below := []string{"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=safe.directory", "GIT_CONFIG_VALUE_0=*"}
-	spec := task(t, workspaceIn, below, d.cfg.Grace, d.cfg.LogLimit)
+	baseEnv := []string{"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=safe.directory", "GIT_CONFIG_VALUE_0=*"}
+	spec := supervisorTask(t, containerWorkspace, baseEnv, d.cfg.Grace, d.cfg.LogLimit)
 	spec.Where = "image " + t.Work.Spec.Image
 	spec.Install = true
 	spec.OOMScore = 900
-	spec.MemoryLimit, spec.MemoryBytes = bytesText(memoryLimit(t)), memoryLimit(t)
-	spec.SocketDir = filepath.Join(superviseIn, supervise.SocketsDir)
+	spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
+	spec.SocketDir = filepath.Join(containerJobDir, supervise.SocketsDir)
 	if t.FenceGrace > 0 && d.lease != nil {
-		spec.Lease, spec.FenceGrace = filepath.Join(superviseIn, supervise.LeaseFile), t.FenceGrace
+		spec.Lease, spec.FenceGrace = filepath.Join(containerJobDir, supervise.LeaseFile), t.FenceGrace
 	}
 	spec.Open = os.Geteuid() != 0
 	spec.Marks = nil // the container's end is the end of all in it
 	for i := range spec.Steps {
-		if lost := images[t.Work.Spec.Steps[i].Image].lost; lost != nil {
-			spec.Steps[i].Missing = &supervise.Missing{Cause: lost.Cause, Message: lost.Message}
+		if unavailable := images[t.Work.Spec.Steps[i].Image].unavailable; unavailable != nil {
+			spec.Steps[i].Missing = &supervise.Missing{Cause: unavailable.Cause, Message: unavailable.Message}
 		}
 	}
 	var err error
 	if spec.Chown, err = prepareOwnership(s); err != nil {
 		return fmt.Errorf("prepare workspace: %w", err)
 	}
-	if image := images[t.Work.Spec.Image]; !image.root() {
+	if image := images[t.Work.Spec.Image]; !image.runsAsRoot() {
 		spec.User, spec.KeepHome = image.user, image.setsHome
 	}
 	return supervise.WriteSpec(t.Dir, spec)
@@ -47,14 +47,14 @@ func (d *Docker) prepare(s *setting) error {
 
 // layOut makes what of the attempt's folder is mounted, but for the checkout and the
 // spec.
-func (t Task) layOut() error {
+func (t Task) createMountSources() error {
 	for _, path := range []string{t.log(), t.journal()} {
 		if err := touch(path); err != nil {
 			return err
 		}
 	}
 	for name, mode := range map[string]fs.FileMode{supervise.InDir: 0o755, supervise.OutDir: 0o777, supervise.SocketsDir: 0o777} {
-		if err := t.folder(name, mode); err != nil {
+		if err := t.mkdir(name, mode); err != nil {
 			return err
 		}
 	}
@@ -72,7 +72,7 @@ func touch(path string) error {
 }
 
 // folder makes one of the attempt's folders.
-func (t Task) folder(name string, mode fs.FileMode) error {
+func (t Task) mkdir(name string, mode fs.FileMode) error {
 	path := filepath.Join(t.Dir, name)
 	if err := os.Mkdir(path, mode); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err

@@ -53,7 +53,7 @@ type Process struct {
 	sweeping sync.Mutex // held while it is looked for what was left, and while an attempt begins
 	mu       sync.Mutex
 	runs     map[fsm.AttemptRef]*processRun
-	shut     bool
+	closed   bool
 }
 
 var _ Executor = (*Process)(nil)
@@ -98,28 +98,28 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 		return nil, err
 	}
 	if message := needsContainers(t); message != "" {
-		return ended{fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: message}}, nil
+		return finishedRun{fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: message}}, nil
 	}
 	for _, name := range []string{InDir, OutDir} {
-		if err := t.folder(name, 0o755); err != nil {
+		if err := t.mkdir(name, 0o755); err != nil {
 			return nil, fmt.Errorf("start attempt %s: %w", t.Ref, err)
 		}
 	}
-	life, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.sweeping.Lock() // it would take this attempt's group for one that was left
 	defer p.sweeping.Unlock()
-	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), desk: supervise.NewDesk()}
+	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), approvals: supervise.NewDesk()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.shut || p.runs[t.Ref] != nil {
+	if p.closed || p.runs[t.Ref] != nil {
 		cancel(nil)
 		return nil, fmt.Errorf("start attempt %s: it runs already, or this executor is closed", t.Ref)
 	}
 	p.runs[t.Ref] = r
 	p.jobs.Go(func() {
 		defer cancel(nil)
-		r.outcome, r.err = p.supervise(life, t, r.desk)
-		r.outcome.LogBytes = t.endLog(p.cfg.LogLimit, p.log)
+		r.outcome, r.err = p.supervise(runCtx, t, r.approvals)
+		r.outcome.LogBytes = t.finishLog(p.cfg.LogLimit, p.log)
 		p.mu.Lock()
 		delete(p.runs, t.Ref)
 		p.mu.Unlock()
@@ -144,26 +144,26 @@ func needsContainers(t Task) string {
 }
 
 // supervise runs the attempt's steps, in a group of their own where there can be one.
-func (p *Process) supervise(ctx context.Context, t Task, desk *supervise.Desk) (fsm.Outcome, error) {
-	spec := task(t, t.Workspace, p.cfg.Env, p.cfg.Grace, p.cfg.LogLimit)
+func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Desk) (fsm.Outcome, error) {
+	spec := supervisorTask(t, t.Workspace, p.cfg.Env, p.cfg.Grace, p.cfg.LogLimit)
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)
-	spec.SecretValues, spec.Desk = t.Secrets, desk
+	spec.SecretValues, spec.Desk = t.Secrets, approvals
 	group := filepath.Join(groupName(p.cfg.Node), refName(t.Ref))
-	release, err := p.guard(t, spec.Marks, p.cgroups.dirs(group))
+	release, err := p.startGuard(t, spec.Marks, p.cgroups.dirs(group))
 	if err != nil {
-		return lost(fsm.Outcome{}, err.Error()), nil
+		return nodeLost(fsm.Outcome{}, err.Error()), nil
 	}
 	defer release()
 	if !p.Limits() {
 		return supervise.Run(ctx, spec, t.log(), t.journal())
 	}
 	want := t.Work.Spec.Resources
-	if err := p.cgroups.make(group, limits{cpu: want.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
+	if err := p.cgroups.create(group, limits{cpu: want.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
 		p.log.Warn("run attempt without limits", "attempt", t.Ref.String(), "error", err)
 	} else {
-		enter(&spec, p.cgroups.dirs(group))
-		spec.MemoryLimit, spec.MemoryBytes = bytesText(memoryLimit(t)), memoryLimit(t)
+		setCgroupPrelude(&spec, p.cgroups.dirs(group))
+		spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
 		spec.Memory = func() (int64, int) { return p.cgroups.usage(group) }
 	}
 	o, err := supervise.Run(ctx, spec, t.log(), t.journal())
@@ -177,7 +177,7 @@ func (p *Process) supervise(ctx context.Context, t Task, desk *supervise.Desk) (
 
 // enter makes each step's shell join the cgroup first, so that its child processes start there. The prelude has no
 // line end, so it does not shift the line numbers in the shell's messages.
-func enter(spec *supervise.Task, dirs []string) {
+func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 	var script strings.Builder
 	for _, dir := range dirs {
 		fmt.Fprintf(&script, "echo $$ > '%s/cgroup.procs'; ", dir)
@@ -192,21 +192,21 @@ func (p *Process) Adopt(ctx context.Context, t Task) (Run, error) {
 	if err := p.Sweep(ctx, nil); err != nil {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
 	}
-	t.endLog(p.cfg.LogLimit, p.log)
+	t.finishLog(p.cfg.LogLimit, p.log)
 	return nil, fmt.Errorf("adopt attempt %s: %w: processes don't outlive the narwhal that runs them", t.Ref, ErrGone)
 }
 
 // Close stops every attempt and waits for their ends.
 func (p *Process) Close() error {
 	p.mu.Lock()
-	p.shut = true
+	p.closed = true
 	for _, r := range p.runs {
 		r.cancel(&supervise.Stop{Grace: p.cfg.Grace, Now: r.now})
 	}
 	p.mu.Unlock()
 	p.jobs.Wait()
 	if p.Limits() { // the folder of the groups, which are gone
-		return p.cgroups.sweep(groupName(p.cfg.Node), p.has)
+		return p.cgroups.sweep(groupName(p.cfg.Node), p.isRunning)
 	}
 	return nil
 }

@@ -11,13 +11,13 @@ import (
 
 // processRun is an attempt that runs in this process's care.
 type processRun struct {
-	p      *Process
-	t      Task
-	cancel context.CancelCauseFunc
-	now    chan struct{}
-	desk   *supervise.Desk
-	once   sync.Once
-	done   chan struct{}
+	p         *Process
+	t         Task
+	cancel    context.CancelCauseFunc
+	now       chan struct{}
+	approvals *supervise.Desk
+	once      sync.Once
+	done      chan struct{}
 
 	outcome fsm.Outcome // with err, once done is closed
 	err     error
@@ -54,6 +54,6 @@ func (r *processRun) Stop(ctx context.Context, grace time.Duration) error {
 
 // Decide hands the decision in.
 func (r *processRun) Decide(_ context.Context, d Decision) error {
-	r.desk.Decide(d)
+	r.approvals.Decide(d)
 	return nil
 }

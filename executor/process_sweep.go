@@ -18,21 +18,21 @@ import (
 func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error {
 	p.sweeping.Lock()
 	defer p.sweeping.Unlock()
-	recorded, err := p.recorded(ctx)
+	recorded, err := p.recordedSessions(ctx)
 	if err != nil {
 		return err
 	}
 	if p.Limits() {
-		if err := p.cgroups.sweep(groupName(p.cfg.Node), p.has); err != nil {
+		if err := p.cgroups.sweep(groupName(p.cfg.Node), p.isRunning); err != nil {
 			return err
 		}
 	}
 	killed, err := supervise.KillAll(func(proc supervise.Proc) bool {
-		if p.left(proc.Environ()) {
+		if p.isOrphan(proc.Environ()) {
 			return true
 		}
 		for dir, match := range recorded {
-			if match(proc) && !p.running(dir) {
+			if match(proc) && !p.isRunningDir(dir) {
 				return true
 			}
 		}
@@ -45,14 +45,14 @@ func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error 
 }
 
 // has reports whether the attempt runs here.
-func (p *Process) has(ref fsm.AttemptRef) bool {
+func (p *Process) isRunning(ref fsm.AttemptRef) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.runs[ref] != nil
 }
 
 // running reports whether the attempt of the folder named dir runs here.
-func (p *Process) running(dir string) bool {
+func (p *Process) isRunningDir(dir string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, run := range p.runs {
@@ -65,8 +65,8 @@ func (p *Process) running(dir string) bool {
 
 // left reports whether the environment is that of an attempt of this node that
 // doesn't run.
-func (p *Process) left(environ []string) bool {
-	got := make(map[string]string, len(identity))
+func (p *Process) isOrphan(environ []string) bool {
+	got := make(map[string]string, len(identityVars))
 	for _, entry := range environ {
 		key, value, _ := strings.Cut(entry, "=")
 		got[key] = value
@@ -75,12 +75,12 @@ func (p *Process) left(environ []string) bool {
 		return false
 	}
 	ref, err := parseRef(got["NARWHAL_JOB"], got["NARWHAL_ATTEMPT"], got["NARWHAL_FENCE_TOKEN"])
-	return err == nil && !p.has(ref)
+	return err == nil && !p.isRunning(ref)
 }
 
 // recorded matches, by attempt's folder, the sessions that journals without an end
 // name: also those of processes that threw their environment away.
-func (p *Process) recorded(ctx context.Context) (map[string]func(supervise.Proc) bool, error) {
+func (p *Process) recordedSessions(ctx context.Context) (map[string]func(supervise.Proc) bool, error) {
 	if p.cfg.Attempts == "" {
 		return nil, nil
 	}

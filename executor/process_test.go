@@ -17,10 +17,10 @@ import (
 
 // leavesBehind has a narwhal killed in the middle of a job with processes of all
 // kinds, and returns how many of them live.
-func leavesBehind(t *testing.T, k *kit) (task executor.Task, alive func() int) {
+func leaveOrphans(t *testing.T, h *harness) (task executor.Task, alive func() int) {
 	t.Helper()
-	task = k.task(t, "sleep 600 & echo $! > ../a; setsid sleep 600 & echo $! > ../c; env -i sleep 600 & echo $! > ../d; echo up; wait")
-	k.startElsewhere(t, task)
+	task = h.task(t, "sleep 600 & echo $! > ../a; setsid sleep 600 & echo $! > ../c; env -i sleep 600 & echo $! > ../d; echo up; wait")
+	h.startInKilledProcess(t, task)
 	return task, func() (n int) {
 		procs, err := supervise.Processes()
 		if err != nil {
@@ -43,7 +43,7 @@ func leavesBehind(t *testing.T, k *kit) (task executor.Task, alive func() int) {
 
 func awaitNone(t *testing.T, alive func() int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); alive() > 0; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); alive() > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d leftovers are there still", alive())
 		}
@@ -52,18 +52,18 @@ func awaitNone(t *testing.T, alive func() int) {
 
 func TestProcessLeftoversAreSwept(t *testing.T) {
 	t.Parallel()
-	k, other := newProcess(t), newProcess(t)
-	_, alive := leavesBehind(t, k)
-	if err := other.ex.Sweep(t.Context(), none); err != nil { // another node's sweep is none of its business
+	h, other := newProcess(t), newProcess(t)
+	_, alive := leaveOrphans(t, h)
+	if err := other.ex.Sweep(t.Context(), keepNone); err != nil { // another node's sweep is none of its business
 		t.Fatal(err)
 	}
-	mine := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
-	run := k.start(t, mine)
-	until(t, mine, "up")
+	mine := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	run := h.start(t, mine)
+	waitForLine(t, mine, "up")
 	if n := alive(); n != 3 {
 		t.Fatalf("%d leftovers before the sweep, want 3", n)
 	}
-	if err := k.ex.Sweep(t.Context(), none); err != nil {
+	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
 	}
 	awaitNone(t, alive)
@@ -75,56 +75,56 @@ func TestProcessLeftoversAreSwept(t *testing.T) {
 
 // TestProcessIsGoneOnceItsLeftoversAre: who hears that an attempt is gone runs it
 // elsewhere, and it must not run twice at a time.
-func TestProcessIsGoneOnceItsLeftoversAre(t *testing.T) {
+func TestProcessAdoptKillsLeftovers(t *testing.T) {
 	t.Parallel()
-	k := newProcess(t)
-	task, alive := leavesBehind(t, k)
+	h := newProcess(t)
+	task, alive := leaveOrphans(t, h)
 	if n := alive(); n != 3 {
 		t.Fatalf("%d processes before, want 3", n)
 	}
-	if _, err := k.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
+	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
 		t.Fatalf("adopted: %v", err)
 	}
 	awaitNone(t, alive)
 }
 
 // limited fails the test where narwhal may make no control groups.
-func limited(t *testing.T, k *kit) {
+func requireCgroups(t *testing.T, h *harness) {
 	t.Helper()
-	if !k.ex.(*executor.Process).Limits() {
+	if !h.ex.(*executor.Process).Limits() {
 		t.Fatal("this process may make no control groups: run the tests as root")
 	}
 }
 
 func TestProcessIsLimited(t *testing.T) {
 	t.Parallel()
-	k := newProcess(t)
-	limited(t, k)
-	task := k.task(t, "echo first", "dd if=/dev/zero of=/dev/null bs=200M count=1 && echo got out")
+	h := newProcess(t)
+	requireCgroups(t, h)
+	task := h.task(t, "echo first", "dd if=/dev/zero of=/dev/null bs=200M count=1 && echo got out")
 	task.Work.Spec.Resources.Memory = 64 << 20
-	o := k.run(t, task)
+	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseOOM, "memory limit of 64 MiB")
-	if got := printed(t, task); got != "first\n" && strings.Contains(got, "got out") {
+	if got := stepOutput(t, task); got != "first\n" && strings.Contains(got, "got out") {
 		t.Errorf("printed %q", got)
 	}
 	if o.PeakMemory < 48<<20 {
 		t.Errorf("its peak is said to be %d bytes", o.PeakMemory)
 	}
-	task = k.task(t, "grep memory /proc/self/cgroup || cat /proc/self/cgroup")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); !strings.Contains(got, "/narwhal-"+string(k.node)+"/"+task.Ref.Job.String()) {
+	task = h.task(t, "grep memory /proc/self/cgroup || cat /proc/self/cgroup")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); !strings.Contains(got, "/narwhal-"+string(h.node)+"/"+task.Ref.Job.String()) {
 		t.Errorf("its group is %q", got)
 	}
 }
 
 // TestProcessGroupIsLeftByNobody: no session, no output and no environment of the
 // job's, and still it is found.
-func TestProcessGroupIsLeftByNobody(t *testing.T) {
+func TestCgroupCatchesDetachedProcess(t *testing.T) {
 	t.Parallel()
-	k := newProcess(t)
-	limited(t, k)
-	task := k.task(t, "env -i setsid sh -c 'echo $$ > ../pid; exec sleep 600' >/dev/null 2>&1 & until [ -s ../pid ]; do sleep 0.01; done")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	h := newProcess(t)
+	requireCgroups(t, h)
+	task := h.task(t, "env -i setsid sh -c 'echo $$ > ../pid; exec sleep 600' >/dev/null 2>&1 & until [ -s ../pid ]; do sleep 0.01; done")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 	text, err := os.ReadFile(filepath.Join(task.Dir, "pid"))
 	if err != nil {
 		t.Fatal(err)
@@ -139,27 +139,27 @@ func TestProcessGroupIsLeftByNobody(t *testing.T) {
 
 func TestProcessForkBombIsContained(t *testing.T) {
 	t.Parallel()
-	k := newProcess(t, func(c *executor.ProcessConfig) { c.Pids = 64 })
-	limited(t, k)
-	task := k.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
-	if o := k.run(t, task); o.Status == fsm.Passed || strings.Contains(printed(t, task), "got out") {
+	h := newProcess(t, func(c *executor.ProcessConfig) { c.Pids = 64 })
+	requireCgroups(t, h)
+	task := h.task(t, "i=0; while [ $i -lt 200 ]; do sleep 100 & i=$((i+1)); done; echo got out")
+	if o := h.run(t, task); o.Status == fsm.Passed || strings.Contains(stepOutput(t, task), "got out") {
 		t.Errorf("200 processes were started: %+v", o)
 	}
 	usual := newProcess(t)
 	task = usual.task(t, "cat /sys/fs/cgroup/pids$(sed -n 's/.*:pids://p' /proc/self/cgroup)/pids.max || cat /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pids.max")
 	expect(t, usual.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); !strings.HasSuffix(got, "2048\n") {
+	if got := stepOutput(t, task); !strings.HasSuffix(got, "2048\n") {
 		t.Errorf("the usual limit is %q", got)
 	}
 }
 
 func TestProcessHasNoContainers(t *testing.T) {
 	t.Parallel()
-	k := newProcess(t)
-	task := k.task(t, "echo not reached")
+	h := newProcess(t)
+	task := h.task(t, "echo not reached")
 	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox}}
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "service db: this node runs jobs as plain processes")
-	task = k.task(t, "echo not reached", "echo nor this")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "service db: this node runs jobs as plain processes")
+	task = h.task(t, "echo not reached", "echo nor this")
 	task.Work.Spec.Steps[1].Image = "another"
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "step s1: this node runs jobs as plain processes and has no image another")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "step s1: this node runs jobs as plain processes and has no image another")
 }

@@ -30,16 +30,16 @@ func authHeader(c Credentials, host string) string {
 }
 
 // pull pulls the image and tells how far it is, once a second at most.
-func (d *Docker) pull(ctx context.Context, name string, options image.PullOptions, tell func(string)) error {
+func (d *Docker) pull(ctx context.Context, name string, options image.PullOptions, report func(string)) error {
 	stream, err := d.puller.ImagePull(ctx, name, options)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = stream.Close() }()
 	var (
-		in     = json.NewDecoder(stream)
-		layers = make(map[string]layer)
-		told   = time.Now()
+		in         = json.NewDecoder(stream)
+		layers     = make(map[string]layer)
+		lastReport = time.Now()
 	)
 	for {
 		var m pullMessage
@@ -54,9 +54,9 @@ func (d *Docker) pull(ctx context.Context, name string, options image.PullOption
 		case m.Status == "Downloading" && m.Detail.Total > 0:
 			layers[m.ID] = m.Detail
 		}
-		if time.Since(told) >= time.Second && len(layers) > 0 {
-			told = time.Now()
-			tell(progress(layers))
+		if time.Since(lastReport) >= time.Second && len(layers) > 0 {
+			lastReport = time.Now()
+			report(progress(layers))
 		}
 	}
 }
@@ -80,5 +80,5 @@ func progress(layers map[string]layer) string {
 		sum.Current += l.Current
 		sum.Total += l.Total
 	}
-	return fmt.Sprintf("pulling: %s of %s in %d layers", bytesText(sum.Current), bytesText(sum.Total), len(layers))
+	return fmt.Sprintf("pulling: %s of %s in %d layers", formatBytes(sum.Current), formatBytes(sum.Total), len(layers))
 }

@@ -21,30 +21,30 @@ import (
 )
 
 const (
-	healthEvery = time.Second
+	healthInterval = time.Second
 	// lastWords is how many lines are shown of a service that isn't ready, and
 	// lastBytes the most of it that is read.
-	lastWords = 20
-	lastBytes = 64 << 10
+	serviceLogLines = 20
+	serviceLogBytes = 64 << 10
 )
 
 // awaitServices waits for the services whose readiness the engine looks after.
 // failed is set where one can't become ready any more.
 func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome, err error) {
-	if !slices.ContainsFunc(t.Work.Spec.Services, asked) {
+	if !slices.ContainsFunc(t.Work.Spec.Services, hasReadyCommand) {
 		return nil, nil
 	}
-	t.say(d.cfg.LogLimit, "waiting for services")
-	heard, errs, hangUp := d.hearOf(ctx, t)
-	defer hangUp()
+	t.logf(d.cfg.LogLimit, "waiting for services")
+	messages, errs, unsubscribe := d.subscribe(ctx, t)
+	defer unsubscribe()
 	for {
-		next, failed, err := d.lookAtServices(ctx, t)
+		next, failed, err := d.checkServices(ctx, t)
 		if failed != nil || err != nil || next.IsZero() {
 			return failed, err
 		}
 		timer := time.NewTimer(time.Until(next))
 		select {
-		case <-heard:
+		case <-messages:
 		case <-timer.C:
 		case err := <-errs:
 			timer.Stop()
@@ -55,13 +55,13 @@ func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome
 }
 
 // asked reports whether the engine is to look after the service's readiness.
-func asked(s pipeline.Service) bool { return s.Ready != nil && len(s.Ready.Command) > 0 }
+func hasReadyCommand(s pipeline.Service) bool { return s.Ready != nil && len(s.Ready.Command) > 0 }
 
 // hearOf is told of what becomes of the attempt's containers, from now on: what
 // has been before must be looked for after this.
-func (d *Docker) hearOf(ctx context.Context, t Task) (<-chan events.Message, <-chan error, context.CancelFunc) {
-	ctx, hangUp := context.WithCancel(ctx)
-	args := d.of(t.Ref)
+func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, <-chan error, context.CancelFunc) {
+	ctx, unsubscribe := context.WithCancel(ctx)
+	args := d.attemptFilter(t.Ref)
 	args.Add("type", string(events.ContainerEventType))
 	args.Add("event", string(events.ActionHealthStatus))
 	args.Add("event", string(events.ActionDie))
@@ -69,12 +69,12 @@ func (d *Docker) hearOf(ctx context.Context, t Task) (<-chan events.Message, <-c
 	// of the seconds before; its clock is this machine's.
 	since := strconv.FormatInt(time.Now().Add(-2*time.Second).Unix(), 10)
 	messages, errs := d.api.Events(ctx, events.ListOptions{Filters: args, Since: since})
-	return messages, errs, hangUp
+	return messages, errs, unsubscribe
 }
 
 // lookAtServices gives the next deadline of those that are not ready; none where
 // all are.
-func (d *Docker) lookAtServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
+func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
 	for _, s := range t.Work.Spec.Services {
 		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
 		if err != nil {
@@ -82,9 +82,9 @@ func (d *Docker) lookAtServices(ctx context.Context, t Task) (next time.Time, fa
 		}
 		state := found.State
 		if s.Ready != nil && !state.Running {
-			return next, unready(s.Name, howEnded(state)+" before it was ready"), nil
+			return next, notReadyOutcome(s.Name, describeExit(state)+" before it was ready"), nil
 		}
-		if !asked(s) || state.Health != nil && state.Health.Status == container.Healthy {
+		if !hasReadyCommand(s) || state.Health != nil && state.Health.Status == container.Healthy {
 			continue
 		}
 		began, err := time.Parse(time.RFC3339Nano, state.StartedAt)
@@ -93,7 +93,7 @@ func (d *Docker) lookAtServices(ctx context.Context, t Task) (next time.Time, fa
 		}
 		deadline := began.Add(s.Ready.Timeout)
 		if !time.Now().Before(deadline) {
-			return next, unready(s.Name, fmt.Sprintf("was not ready within %s: %s", s.Ready.Timeout, probe(state.Health))), nil
+			return next, notReadyOutcome(s.Name, fmt.Sprintf("was not ready within %s: %s", s.Ready.Timeout, describeProbe(state.Health))), nil
 		}
 		if next.IsZero() || deadline.Before(next) {
 			next = deadline
@@ -103,7 +103,7 @@ func (d *Docker) lookAtServices(ctx context.Context, t Task) (next time.Time, fa
 }
 
 // howEnded says how a service came to its end.
-func howEnded(state *container.State) string {
+func describeExit(state *container.State) string {
 	if state.OOMKilled {
 		return "used more than the job's memory limit and was killed"
 	}
@@ -111,7 +111,7 @@ func howEnded(state *container.State) string {
 }
 
 // probe is the last word of the command that asks for readiness.
-func probe(health *container.Health) string {
+func describeProbe(health *container.Health) string {
 	if health == nil || len(health.Log) == 0 {
 		return "its ready command has not come to an end"
 	}
@@ -123,45 +123,45 @@ func probe(health *container.Health) string {
 	return strings.TrimSpace(fmt.Sprintf("its ready command exited with %d %s", last.ExitCode, strings.ToValidUTF8(text, "\uFFFD")))
 }
 
-func unready(service, what string) *fsm.Outcome {
-	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "service " + service + " " + what}
+func notReadyOutcome(service, reason string) *fsm.Outcome {
+	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "service " + service + " " + reason}
 }
 
 // watchBeside ends the job where a container dies that the supervisor still waits
 // for: why, verdict finds out.
-func (r *dockerRun) watchBeside(ctx context.Context) {
-	for pause := firstRetry; ctx.Err() == nil; pause = min(2*pause, lastRetry) {
-		heard, errs, hangUp := r.d.hearOf(ctx, r.t)
-		over, err := r.watchOnce(ctx, heard, errs)
-		hangUp()
-		if over {
+func (r *dockerRun) watchSidecars(ctx context.Context) {
+	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+		messages, errs, unsubscribe := r.d.subscribe(ctx, r.t)
+		done, err := r.watchOnce(ctx, messages, errs)
+		unsubscribe()
+		if done {
 			return
 		}
 		r.d.log.Debug("watch containers, trying again", "attempt", r.t.Ref.String(), "error", err)
-		sleep(ctx, pause)
+		sleep(ctx, delay)
 	}
 }
 
 // watchOnce reports whether there is nothing to watch any more.
-func (r *dockerRun) watchOnce(ctx context.Context, heard <-chan events.Message, errs <-chan error) (over bool, err error) {
+func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Message, errs <-chan error) (done bool, err error) {
 	for {
 		records, err := supervise.ReadJournal(r.t.journal())
 		if err != nil {
 			return false, err
 		}
-		if begun(records) {
+		if stepsStarted(records) {
 			return true, nil
 		}
-		dead, err := r.d.deadBeside(ctx, r.t)
+		dead, err := r.d.deadSidecarOutcome(ctx, r.t)
 		if err != nil {
 			return false, err
 		}
 		if dead != nil {
-			r.tell(ctx, r.d.cfg.Grace)
+			r.requestStop(ctx, r.d.cfg.Grace)
 			return true, nil
 		}
 		select {
-		case <-heard:
+		case <-messages:
 		case err := <-errs:
 			return false, err
 		}
@@ -169,7 +169,7 @@ func (r *dockerRun) watchOnce(ctx context.Context, heard <-chan events.Message, 
 }
 
 // begun reports whether a step has.
-func begun(records []supervise.Record) bool {
+func stepsStarted(records []supervise.Record) bool {
 	return slices.ContainsFunc(records, func(r supervise.Record) bool {
 		switch r.Kind {
 		case supervise.RecordBegun, supervise.RecordStop, supervise.RecordTold, supervise.RecordEnd:
@@ -181,15 +181,15 @@ func begun(records []supervise.Record) bool {
 
 // deadBeside is the outcome of a job that can't begin, since a service has ended
 // that was to become ready, or a container for steps has; nil where none has.
-func (d *Docker) deadBeside(ctx context.Context, t Task) (*fsm.Outcome, error) {
-	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.of(t.Ref)})
+func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, error) {
+	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.attemptFilter(t.Ref)})
 	if err != nil {
 		return nil, fmt.Errorf("look at containers: %w", err)
 	}
 	for _, c := range found {
 		name, role := c.Labels[labelName], c.Labels[labelRole]
-		waited := slices.ContainsFunc(t.Work.Spec.Services, func(s pipeline.Service) bool { return s.Name == name && s.Ready != nil })
-		if role != roleSatellite && !(role == roleService && waited) {
+		awaited := slices.ContainsFunc(t.Work.Spec.Services, func(s pipeline.Service) bool { return s.Name == name && s.Ready != nil })
+		if role != roleStepContainer && !(role == roleService && awaited) {
 			continue
 		}
 		full, err := d.api.ContainerInspect(ctx, c.ID)
@@ -201,7 +201,7 @@ func (d *Docker) deadBeside(ctx context.Context, t Task) (*fsm.Outcome, error) {
 			continue
 		}
 		if role == roleService {
-			return unready(name, howEnded(full.State)+" before it was ready"), nil
+			return notReadyOutcome(name, describeExit(full.State)+" before it was ready"), nil
 		}
 		return &fsm.Outcome{Status: fsm.Errored, Message: fmt.Sprintf("the container for steps of image %s ended with exit code %d before they began",
 			full.Config.Image, full.State.ExitCode)}, nil
@@ -211,8 +211,8 @@ func (d *Docker) deadBeside(ctx context.Context, t Task) (*fsm.Outcome, error) {
 
 // endedServices says which services ended while the steps of a job ran that has failed,
 // and puts the last lines of all into its log: they may say why, and no step can.
-func (d *Docker) endedServices(ctx context.Context, t Task) (message string, err error) {
-	var begun []pipeline.Service
+func (d *Docker) reportServices(ctx context.Context, t Task) (message string, err error) {
+	var existing []pipeline.Service
 	for _, s := range t.Work.Spec.Services {
 		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
 		if errdefs.IsNotFound(err) {
@@ -222,38 +222,38 @@ func (d *Docker) endedServices(ctx context.Context, t Task) (message string, err
 			return "", fmt.Errorf("look at service %s: %w", s.Name, err)
 		}
 		if !found.State.Running {
-			message += "; service " + s.Name + " " + howEnded(found.State) + " while the job ran"
+			message += "; service " + s.Name + " " + describeExit(found.State) + " while the job ran"
 		}
-		begun = append(begun, s)
+		existing = append(existing, s)
 	}
-	d.showServices(ctx, t, begun)
+	d.logServiceOutput(ctx, t, existing)
 	return message, nil
 }
 
 // showServices puts the last lines that the services printed into the job's log. The
 // steps' secrets may be among them: a database logs the statement that sets a password.
-func (d *Docker) showServices(ctx context.Context, t Task, services []pipeline.Service) {
+func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeline.Service) {
 	if len(services) > 0 && !t.SecretsKnown() {
-		t.say(d.cfg.LogLimit, "what the services printed is left out: the job's secrets could not be opened again, to hide them in it")
+		t.logf(d.cfg.LogLimit, "what the services printed is left out: the job's secrets could not be opened again, to hide them in it")
 		return
 	}
 	secrets := t.Mask()
 	for _, s := range services {
 		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name,
-			container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(lastWords)})
+			container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
 		if err != nil {
-			t.say(d.cfg.LogLimit, "what service %s printed can't be read: %v", s.Name, err)
+			t.logf(d.cfg.LogLimit, "what service %s printed can't be read: %v", s.Name, err)
 			continue
 		}
 		var text bytes.Buffer
-		_, err = stdcopy.StdCopy(&text, &text, io.LimitReader(out, lastBytes))
+		_, err = stdcopy.StdCopy(&text, &text, io.LimitReader(out, serviceLogBytes))
 		_ = out.Close()
 		if text.Len() == 0 {
-			t.say(d.cfg.LogLimit, "service %s printed nothing", s.Name)
+			t.logf(d.cfg.LogLimit, "service %s printed nothing", s.Name)
 		} else {
-			said := strings.TrimRight(secrets.String(text.String()), "\r\n") // as a whole: a secret may have several lines
+			masked := strings.TrimRight(secrets.String(text.String()), "\r\n") // as a whole: a secret may have several lines
 			name := "service " + s.Name + ": "
-			t.say(d.cfg.LogLimit, "%s", name+strings.ReplaceAll(said, "\n", "\n"+name))
+			t.logf(d.cfg.LogLimit, "%s", name+strings.ReplaceAll(masked, "\n", "\n"+name))
 		}
 		if err != nil {
 			d.log.Debug("output of a service was cut", "attempt", t.Ref.String(), "service", s.Name, "error", err)

@@ -26,14 +26,14 @@ const (
 
 // The roles.
 const (
-	roleJob       = "job"
-	roleService   = "service"
-	roleSatellite = "satellite" // runs the steps that have an image of their own
-	roleNetwork   = "network"   // of one attempt
-	roleNode      = "node"      // the network of all attempts that have none
-	roleVolume    = "volume"
-	roleCleanup   = "cleanup"
-	roleWarm      = "warm" // the container that a job may get; then it has the attempt's name
+	roleJob           = "job"
+	roleService       = "service"
+	roleStepContainer = "satellite" // runs the steps that have an image of their own
+	roleNetwork       = "network"   // of one attempt
+	roleNode          = "node"      // the network of all attempts that have none
+	roleVolume        = "volume"
+	roleCleanup       = "cleanup"
+	roleWarm          = "warm" // the container that a job may get; then it has the attempt's name
 )
 
 func labels(t Task, role, name string) map[string]string {
@@ -53,7 +53,7 @@ func labels(t Task, role, name string) map[string]string {
 }
 
 // ours matches what has this cluster's and node's labels.
-func (d *Docker) ours() filters.Args {
+func (d *Docker) nodeFilter() filters.Args {
 	return filters.NewArgs(
 		filters.Arg("label", labelCluster+"="+d.cfg.Cluster),
 		filters.Arg("label", labelNode+"="+string(d.cfg.Node)),
@@ -61,8 +61,8 @@ func (d *Docker) ours() filters.Args {
 }
 
 // of matches what belongs to the attempt.
-func (d *Docker) of(ref fsm.AttemptRef) filters.Args {
-	args := d.ours()
+func (d *Docker) attemptFilter(ref fsm.AttemptRef) filters.Args {
+	args := d.nodeFilter()
 	args.Add("label", labelJob+"="+ref.Job.String())
 	args.Add("label", labelAttempt+"="+strconv.Itoa(ref.N))
 	args.Add("label", labelToken+"="+ref.Token.String())
@@ -97,9 +97,9 @@ func refName(ref fsm.AttemptRef) string { return fmt.Sprintf("%s_%d_%s", ref.Job
 
 // parseRefName reads what refName wrote.
 func parseRefName(name string) (fsm.AttemptRef, error) {
-	parts := strings.Split(name, "_")
-	if len(parts) != 3 {
+	specs := strings.Split(name, "_")
+	if len(specs) != 3 {
 		return fsm.AttemptRef{}, fmt.Errorf("%q names no attempt", name)
 	}
-	return parseRef(parts[0], parts[1], parts[2])
+	return parseRef(specs[0], specs[1], specs[2])
 }

@@ -46,19 +46,19 @@ func TestEngineRefusals(t *testing.T) {
 		{"/images/create", 500, "received unexpected HTTP status: 503", fsm.CauseImagePull, false},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			host := engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+			host := engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 				if strings.HasSuffix(r.URL.Path, c.route) {
 					refuse(t, w, c.status, c.message)
 					return
 				}
 				engine.ServeHTTP(w, r)
 			})
-			k := newDocker(t, func(cfg *executor.DockerConfig) { cfg.Host = host })
-			task := k.task(t, "true")
+			h := newDocker(t, func(cfg *executor.DockerConfig) { cfg.Host = host })
+			task := h.task(t, "true")
 			if c.cause == fsm.CauseImagePull {
-				task.Work.Spec.Image = nowhere
+				task.Work.Spec.Image = unavailableImage
 			}
-			o := k.run(t, task)
+			o := h.run(t, task)
 			expect(t, o, fsm.Errored, c.cause, c.message)
 			if o.Permanent != c.permanent {
 				t.Errorf("%q: permanent is %t", c.message, o.Permanent)
@@ -70,10 +70,10 @@ func TestEngineRefusals(t *testing.T) {
 func TestMissingImageIsPermanentWithoutOtherNodes(t *testing.T) {
 	t.Parallel()
 	for _, standalone := range []bool{false, true} {
-		k := newDocker(t, func(c *executor.DockerConfig) { c.PullPolicy, c.Standalone = executor.PullNever, standalone })
-		task := k.task(t, "true")
-		task.Work.Spec.Image = nowhere
-		if o := k.run(t, task); o.Cause != fsm.CauseImagePull || o.Permanent != standalone {
+		h := newDocker(t, func(c *executor.DockerConfig) { c.PullPolicy, c.Standalone = executor.PullNever, standalone })
+		task := h.task(t, "true")
+		task.Work.Spec.Image = unavailableImage
+		if o := h.run(t, task); o.Cause != fsm.CauseImagePull || o.Permanent != standalone {
 			t.Errorf("standalone %t: got %+v", standalone, o)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // labelForSELinux lets a container that SELinux confines use its bind mounts.
 func labelForSELinux(host *container.HostConfig, t Task) {
 	relabelMounts(host)
-	if len(satellites(t)) > 0 {
+	if len(stepContainerNames(t)) > 0 {
 		// The supervisor can connect to a satellite's socket only if both have the same level.
 		host.SecurityOpt = append(host.SecurityOpt, "label=level:"+selinuxLevel(t))
 	}
@@ -48,7 +48,7 @@ func needsLabel(m mount.Mount) bool {
 		return false
 	}
 	installed := slices.ContainsFunc(systemDirs, func(dir string) bool { return strings.HasPrefix(m.Source, dir) })
-	return m.Target != binaryIn || !installed
+	return m.Target != containerBinary || !installed
 }
 
 // selinuxLevel derives an MCS level with two distinct categories from the attempt.

@@ -25,9 +25,9 @@ import (
 )
 
 // hello answers every connection to port 9000 with a line.
-const hello = `echo "$GREETING" > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`
+const greetingServer = `echo "$GREETING" > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`
 
-func shell(name, script string, ready *pipeline.Ready) pipeline.Service {
+func shellService(name, script string, ready *pipeline.Ready) pipeline.Service {
 	return pipeline.Service{Name: name, Image: busybox, Command: []string{"sh", "-c", script}, Ready: ready}
 }
 
@@ -39,7 +39,7 @@ func queryService(name string) string {
 }
 
 // own are narwhal's words in the log.
-func own(t *testing.T, task executor.Task) string {
+func systemLog(t *testing.T, task executor.Task) string {
 	t.Helper()
 	lines, err := joblog.Read(filepath.Join(task.Dir, supervise.LogFile), 0, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -55,7 +55,7 @@ func own(t *testing.T, task executor.Task) string {
 }
 
 // things are what the engine has of a node's: containers and networks.
-func things(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
+func nodeResources(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 	t.Helper()
 	args := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(node)))
 	containers, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args})
@@ -77,13 +77,13 @@ func things(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 
 func TestServices(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	task := k.task(t, queryService("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
-	db := shell("db", "sleep 0.3; echo starting; touch /tmp/ready; "+hello, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: patience})
+	h, c := newDocker(t), engineClient(t)
+	task := h.task(t, queryService("db"), "echo up; while [ ! -e go ]; do sleep 0.05; done")
+	db := shellService("db", "sleep 0.3; echo starting; touch /tmp/ready; "+greetingServer, &pipeline.Ready{Command: []string{"test", "-e", "/tmp/ready"}, Timeout: testTimeout})
 	db.Env = map[string]string{"GREETING": "hello from db"}
-	task.Work.Spec.Services = []pipeline.Service{db, shell("idle", "sleep 600", nil)}
-	run := k.start(t, task)
-	until(t, task, "up")
+	task.Work.Spec.Services = []pipeline.Service{db, shellService("idle", "sleep 600", nil)}
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
 	args := filters.NewArgs(filters.Arg("label", "narwhal.token="+task.Ref.Token.String()), filters.Arg("label", "narwhal.role=service"))
 	found, err := c.ContainerList(t.Context(), container.ListOptions{Filters: args})
 	if err != nil || len(found) != 2 {
@@ -96,59 +96,59 @@ func TestServices(t *testing.T) {
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if got := printed(t, task); !strings.HasPrefix(got, "hello from db\n") {
+	if got := stepOutput(t, task); !strings.HasPrefix(got, "hello from db\n") {
 		t.Errorf("printed %q", got)
 	}
-	if left := things(t, c, k.node); len(left) != 0 {
+	if left := nodeResources(t, c, h.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 }
 
-func TestServiceThatIsNotReady(t *testing.T) {
+func TestServiceNotReady(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
+	h, c := newDocker(t), engineClient(t)
 	probe := func(d time.Duration) *pipeline.Ready { return &pipeline.Ready{Command: []string{"false"}, Timeout: d} }
-	for name, one := range map[string]struct {
+	for name, tc := range map[string]struct {
 		service pipeline.Service
 		message string
 		word    string
 	}{
-		"it dies":      {shell("db", "echo no such table; exit 3", probe(patience)), "service db ended with exit code 3 before it was ready", "no such table"},
-		"it dies late": {shell("db", "sleep 1.5; echo no disk; exit 4", probe(patience)), "service db ended with exit code 4 before it was ready", "no disk"},
-		"it takes too long": {shell("db", "echo replaying; sleep 600", probe(4*time.Second)),
+		"it dies":      {shellService("db", "echo no such table; exit 3", probe(testTimeout)), "service db ended with exit code 3 before it was ready", "no such table"},
+		"it dies late": {shellService("db", "sleep 1.5; echo no disk; exit 4", probe(testTimeout)), "service db ended with exit code 4 before it was ready", "no disk"},
+		"it takes too long": {shellService("db", "echo replaying; sleep 600", probe(4*time.Second)),
 			"service db was not ready within 4s: its ready command", "replaying"},
-		"it dies before its port is open": {shell("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: patience}),
+		"it dies before its port is open": {shellService("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: testTimeout}),
 			"service db ended with exit code 5 before it was ready", "no port"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			task := k.task(t, "echo not reached")
-			task.Work.Spec.Services = []pipeline.Service{one.service}
-			expect(t, k.run(t, task), fsm.Errored, fsm.CauseFailure, one.message)
-			if got := printed(t, task); got != "" {
+			task := h.task(t, "echo not reached")
+			task.Work.Spec.Services = []pipeline.Service{tc.service}
+			expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, tc.message)
+			if got := stepOutput(t, task); got != "" {
 				t.Errorf("printed %q", got)
 			}
-			if got := own(t, task); !strings.Contains(got, "service db: "+one.word) {
+			if got := systemLog(t, task); !strings.Contains(got, "service db: "+tc.word) {
 				t.Errorf("its last words are not in the log:\n%s", got)
 			}
 		})
 	}
-	task := k.task(t, "echo not reached")
+	task := h.task(t, "echo not reached")
 	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox, Command: []string{"no-such-program"}}}
-	expect(t, k.run(t, task), fsm.Errored, fsm.CauseConfig, "service db of image "+busybox)
-	if left := things(t, c, k.node); len(left) != 0 {
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "service db of image "+busybox)
+	if left := nodeResources(t, c, h.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 }
 
 func TestServiceOpensItsPort(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
-	task := k.task(t, queryService("db"))
-	db := shell("db", "sleep 1; "+hello, &pipeline.Ready{Port: 9000, Timeout: patience})
+	h := newDocker(t)
+	task := h.task(t, queryService("db"))
+	db := shellService("db", "sleep 1; "+greetingServer, &pipeline.Ready{Port: 9000, Timeout: testTimeout})
 	db.Env = map[string]string{"GREETING": "open"}
 	task.Work.Spec.Services = []pipeline.Service{db}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	if got := printed(t, task); got != "open\n" {
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	if got := stepOutput(t, task); got != "open\n" {
 		t.Errorf("printed %q", got)
 	}
 }
@@ -162,16 +162,16 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := newDocker(t)
+	h := newDocker(t)
 	const hog = "dd if=/dev/zero bs=100M count=1" // holds it all
-	task := k.task(t, hog+" > /dev/null")
+	task := h.task(t, hog+" > /dev/null")
 	task.Work.Spec.Resources.Memory = 150 << 20
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	task = k.task(t, hog+" > /dev/null")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	task = h.task(t, hog+" > /dev/null")
 	task.Work.Spec.Resources.Memory = 150 << 20
-	task.Work.Spec.Services = []pipeline.Service{shell("db", hog+" | { read -n 1 x; touch /tmp/full; sleep 600; }",
-		&pipeline.Ready{Command: []string{"test", "-e", "/tmp/full"}, Timeout: patience})}
-	if o := k.run(t, task); (o.Status == fsm.Passed) != (e.CgroupDriver != "cgroupfs") {
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", hog+" | { read -n 1 x; touch /tmp/full; sleep 600; }",
+		&pipeline.Ready{Command: []string{"test", "-e", "/tmp/full"}, Timeout: testTimeout})}
+	if o := h.run(t, task); (o.Status == fsm.Passed) != (e.CgroupDriver != "cgroupfs") {
 		t.Errorf("with the driver %s, job and service together: %+v", e.CgroupDriver, o)
 	}
 }
@@ -179,7 +179,7 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 // TestManyNetworks: the engine's own pools are enough for 31. Its 128 containers take
 // minutes.
 func TestManyNetworks(t *testing.T) {
-	k, c := newDocker(t), api(t)
+	h, c := newDocker(t), engineClient(t)
 	const count = 64
 	tasks := make([]executor.Task, count)
 	runs := make([]executor.Run, count)
@@ -187,14 +187,14 @@ func TestManyNetworks(t *testing.T) {
 	slots := make(chan struct{}, 8)
 	errs := make([]error, count)
 	for i := range count {
-		tasks[i] = k.task(t, "echo up; while [ ! -e go ]; do sleep 0.5; done")
+		tasks[i] = h.task(t, "echo up; while [ ! -e go ]; do sleep 0.5; done")
 		tasks[i].Work.Spec.Resources.Memory = 40 << 20
 		tasks[i].Work.Spec.Timeout = time.Hour
-		tasks[i].Work.Spec.Services = []pipeline.Service{shell("db", "sleep 6000", nil)}
+		tasks[i].Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 6000", nil)}
 		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			runs[i], errs[i] = k.ex.Start(t.Context(), tasks[i])
+			runs[i], errs[i] = h.ex.Start(t.Context(), tasks[i])
 		})
 	}
 	wg.Wait()
@@ -202,9 +202,9 @@ func TestManyNetworks(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, task := range tasks {
-		until(t, task, "up")
+		waitForLine(t, task, "up")
 	}
-	if nets, err := k.ex.(*executor.Docker).Networks(t.Context()); err != nil || len(nets) < count {
+	if nets, err := h.ex.(*executor.Docker).Networks(t.Context()); err != nil || len(nets) < count {
 		t.Errorf("%d networks, %v", len(nets), err)
 	}
 	for _, task := range tasks {
@@ -224,15 +224,15 @@ func TestManyNetworks(t *testing.T) {
 	if err := errors.Join(errs...); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) != 0 {
+	if left := nodeResources(t, c, h.node); len(left) != 0 {
 		t.Errorf("left: %v", left)
 	}
 }
 
 // TestSubnetsOfOthers: a network that somebody else has made in the pool is gone
 // around, and so is one that this machine has.
-func TestSubnetsOfOthers(t *testing.T) {
-	c := api(t)
+func TestForeignSubnetsAreAvoided(t *testing.T) {
+	c := engineClient(t)
 	taken := "narwhal-test-" + string(newNode())
 	_, err := c.NetworkCreate(t.Context(), taken, dockernetwork.CreateOptions{
 		Driver: "bridge", IPAM: &dockernetwork.IPAM{Config: []dockernetwork.IPAMConfig{{Subnet: "10.214.0.0/22"}}},
@@ -246,115 +246,115 @@ func TestSubnetsOfOthers(t *testing.T) {
 		}
 	})
 	pool := netip.MustParsePrefix("10.214.0.0/21")
-	k := newDocker(t, func(c *executor.DockerConfig) { c.ServicePool = pool })
-	task := k.task(t, "hostname -i")
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	addr, err := netip.ParseAddr(strings.TrimSpace(printed(t, task)))
+	h := newDocker(t, func(c *executor.DockerConfig) { c.ServicePool = pool })
+	task := h.task(t, "hostname -i")
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	addr, err := netip.ParseAddr(strings.TrimSpace(stepOutput(t, task)))
 	if err != nil || !netip.MustParsePrefix("10.214.4.0/22").Contains(addr) {
 		t.Errorf("its address is %s, %v", addr, err)
 	}
 	// The pool is full now: the node's network has the other half.
-	task = k.task(t, "true")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", nil)}
-	if _, err := k.ex.Start(t.Context(), task); err == nil || !strings.Contains(err.Error(), "no addresses are left") {
+	task = h.task(t, "true")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
+	if _, err := h.ex.Start(t.Context(), task); err == nil || !strings.Contains(err.Error(), "no addresses are left") {
 		t.Errorf("in a full pool: %v", err)
 	}
 }
 
-func TestLocal(t *testing.T) {
+func TestIsJobAddress(t *testing.T) {
 	t.Parallel()
-	k, c := newDocker(t), api(t)
-	d := k.ex.(*executor.Docker)
-	task := k.task(t, "hostname -i; echo up; sleep 600")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 600", nil)}
-	run := k.start(t, task)
-	until(t, task, "up")
-	addr := netip.MustParseAddr(strings.Fields(printed(t, task))[0])
-	fresh, err := executor.NewDocker(*k.docker, logger(t)) // after a restart
+	h, c := newDocker(t), engineClient(t)
+	d := h.ex.(*executor.Docker)
+	task := h.task(t, "hostname -i; echo up; sleep 600")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
+	run := h.start(t, task)
+	waitForLine(t, task, "up")
+	addr := netip.MustParseAddr(strings.Fields(stepOutput(t, task))[0])
+	fresh, err := executor.NewDocker(*h.docker, logger(t)) // after a restart
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fresh.Local(addr) {
+	if fresh.IsJobAddress(addr) {
 		t.Error("it can't know yet")
 	}
 	if _, err := fresh.Networks(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for name, d := range map[string]*executor.Docker{"the one who started it": d, "the next": fresh} {
-		if !d.Local(addr) || !d.Local(netip.AddrFrom16(addr.As16())) {
+		if !d.IsJobAddress(addr) || !d.IsJobAddress(netip.AddrFrom16(addr.As16())) {
 			t.Errorf("%s takes %s for somebody else's", name, addr)
 		}
 		for _, other := range []string{"127.0.0.1", "192.0.2.9", "::1", "fe80::1"} {
-			if d.Local(netip.MustParseAddr(other)) {
+			if d.IsJobAddress(netip.MustParseAddr(other)) {
 				t.Errorf("%s takes %s for a job's", name, other)
 			}
 		}
 	}
 	stop(t, run, time.Second)
 	wait(t, run)
-	if d.Local(addr) {
+	if d.IsJobAddress(addr) {
 		t.Error("its network is gone, and the address may be anybody's")
 	}
 	if err := fresh.Close(); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) > 0 {
+	if left := nodeResources(t, c, h.node); len(left) > 0 {
 		t.Errorf("a job with services has no use for the node's network: there is %q", left)
 	}
 }
 
 // TestServiceThatEndsBeforeTheJob: nothing waits for it, and a job that fails for want of
 // it would not know why.
-func TestServiceThatEndsBeforeTheJob(t *testing.T) {
+func TestServiceExitsDuringJob(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // its name goes with it
-	task := k.task(t, untilGone)
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "echo no disk >&2; exit 7", nil), shell("other", "echo no such table; sleep 600", nil)}
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db ended with exit code 7 while the job ran")
-	untilOwn(t, task, "service db: no disk")
-	untilOwn(t, task, "service other: no such table")
+	task := h.task(t, untilGone)
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "echo no disk >&2; exit 7", nil), shellService("other", "echo no such table; sleep 600", nil)}
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db ended with exit code 7 while the job ran")
+	waitForLogText(t, task, "service db: no disk")
+	waitForLogText(t, task, "service other: no such table")
 
-	task = k.task(t, untilGone)
+	task = h.task(t, untilGone)
 	task.Work.Spec.Resources.Memory = 64 << 20
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "exec tail /dev/zero", nil)}
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "service db used more than the job's memory limit and was killed while the job ran")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exec tail /dev/zero", nil)}
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "service db used more than the job's memory limit and was killed while the job ran")
 
-	task = k.task(t, "sleep 1") // who has what it wants is not told
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "exit 7", nil)}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	task = h.task(t, "sleep 1") // who has what it wants is not told
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exit 7", nil)}
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
 // TestSecretsThatServicesPrint: a step may have told them one, as who sets a password
 // does. They are hidden in the job's log, or what the services print is not shown.
-func TestSecretsThatServicesPrint(t *testing.T) {
+func TestSecretsInServiceOutput(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t)
+	h := newDocker(t)
 	failing := func() executor.Task {
-		task := k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; exit 4")
+		task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; exit 4")
 		task.Work.Spec.Secrets = []string{"PASSWORD", "KEY"}
 		task.Secrets = map[string]string{"PASSWORD": "s3cr3t-t0k3n", "KEY": "first line\nab\nlast line"}
-		task.Work.Spec.Services = []pipeline.Service{shell("db", `echo "ALTER USER app PASSWORD 's3cr3t-t0k3n'"; printf 'first line\nab\nlast line\n'; touch /tmp/said; sleep 600`,
-			&pipeline.Ready{Command: []string{"test", "-e", "/tmp/said"}, Timeout: patience})}
+		task.Work.Spec.Services = []pipeline.Service{shellService("db", `echo "ALTER USER app PASSWORD 's3cr3t-t0k3n'"; printf 'first line\nab\nlast line\n'; touch /tmp/said; sleep 600`,
+			&pipeline.Ready{Command: []string{"test", "-e", "/tmp/said"}, Timeout: testTimeout})}
 		return task
 	}
 	task := failing()
 	touch(t, filepath.Join(task.Workspace, "go"))
-	expect(t, k.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4")
-	if got := own(t, task); !strings.Contains(got, "service db: ALTER USER app PASSWORD '***'\nservice db: ***\n") {
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4")
+	if got := systemLog(t, task); !strings.Contains(got, "service db: ALTER USER app PASSWORD '***'\nservice db: ***\n") {
 		t.Errorf("the log says:\n%s", got)
 	}
 
 	task = failing()
-	k.startElsewhere(t, task)
+	h.startInKilledProcess(t, task)
 	task.Secrets = nil // which the next start of narwhal can't open
-	run, err := k.ex.Adopt(t.Context(), task)
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, "exited with code 4")
-	if got := own(t, task); strings.Contains(got, "service db:") || !strings.Contains(got, "what the services printed is left out") {
+	if got := systemLog(t, task); strings.Contains(got, "service db:") || !strings.Contains(got, "what the services printed is left out") {
 		t.Errorf("the log says:\n%s", got)
 	}
 }

@@ -24,7 +24,7 @@ import (
 func recordingEngine(t *testing.T, securityOptions ...string) (host string, created func(role string) *container.HostConfig) {
 	var mu sync.Mutex
 	byRole := make(map[string]*container.HostConfig)
-	host = engineBehind(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
+	host = engineProxy(t, func(w http.ResponseWriter, r *http.Request, engine http.Handler) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/info"):
 			response := httptest.NewRecorder()
@@ -60,11 +60,11 @@ func recordingEngine(t *testing.T, securityOptions ...string) (host string, crea
 func TestContainerSettings(t *testing.T) {
 	t.Parallel()
 	host, created := recordingEngine(t, "name=selinux")
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
-	task := k.task(t, "dd if=/dev/zero of=/dev/shm/frames bs=1M count=70", "true")
-	task.Work.Spec.Steps[1].Image = derive(t, "ENV MARK=another")
-	task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 60", nil)}
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
+	task := h.task(t, "dd if=/dev/zero of=/dev/shm/frames bs=1M count=70", "true")
+	task.Work.Spec.Steps[1].Image = deriveImage(t, "ENV MARK=another")
+	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 60", nil)}
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 
 	for _, role := range []string{"job", "satellite", "service"} {
 		if got := created(role); got.ShmSize != task.Work.Spec.Resources.Memory || got.LogConfig.Config["compress"] != "false" {
@@ -88,9 +88,9 @@ func TestContainerSettings(t *testing.T) {
 
 func TestSharedMemoryOfAWarmContainer(t *testing.T) {
 	t.Parallel()
-	k := coolWarm(t, nil) // made after a job with 256 MiB
-	task := k.claimant(t, `test $(df -k /dev/shm | awk 'NR==2 {print $2}') -ge 524288`)
+	h := newPrimedWarm(t, nil) // made after a job with 256 MiB
+	task := h.warmTask(t, `test $(df -k /dev/shm | awk 'NR==2 {print $2}') -ge 524288`)
 	task.Work.Spec.Resources.Memory = 512 << 20
-	k.warm = true
-	expect(t, k.run(t, task), fsm.Passed, "", "")
+	h.warm = true
+	expect(t, h.run(t, task), fsm.Passed, "", "")
 }

@@ -15,15 +15,15 @@ import (
 )
 
 // lateWord is how long after a container's end the engine's word of why may come.
-const lateWord = 500 * time.Millisecond
+const killEventDelay = 500 * time.Millisecond
 
 // whoStopped corrects the outcome of a job whose supervisor was told to stop, though not
 // by narwhal: where it can't have been the engine either, it was the job itself, which
 // has both its first process's number and its socket. That is the job's failure: a node
 // is not lost by it.
-func (r *dockerRun) whoStopped(ctx context.Context, o fsm.Outcome, records []supervise.Record, state *container.State) (fsm.Outcome, error) {
-	recorded, told := supervise.Outcome(records)
-	if !told || recorded.Status != fsm.Canceled || supervise.Has(records, supervise.RecordStop) || state == nil || !begun(records) {
+func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records []supervise.Record, state *container.State) (fsm.Outcome, error) {
+	recorded, hasOutcome := supervise.Outcome(records)
+	if !hasOutcome || recorded.Status != fsm.Canceled || supervise.Has(records, supervise.RecordStop) || state == nil || !stepsStarted(records) {
 		return o, nil
 	}
 	since, err := time.Parse(time.RFC3339Nano, state.StartedAt)
@@ -39,7 +39,7 @@ func (r *dockerRun) whoStopped(ctx context.Context, o fsm.Outcome, records []sup
 	if err != nil || !known || sent {
 		return o, err
 	}
-	sleep(ctx, lateWord) // the engine tells of a signal after it has sent it
+	sleep(ctx, killEventDelay) // the engine tells of a signal after it has sent it
 	if _, sent, err = r.sentSignal(ctx, since); err != nil || sent {
 		return o, err
 	}

@@ -21,36 +21,36 @@ const (
 	// nodeBits leave the network of all other attempts 1,021.
 	nodeBits = 22
 	// minPool is the smallest pool there can be: the node's network and one more.
-	minPool = 21
+	minPoolBits = 21
 )
 
 var errPoolFull = errors.New("no addresses are left for the networks of this node's jobs: give it more by --job-networks")
 
 // CheckPool refuses a prefix that networks can't have their addresses from.
 func CheckPool(p netip.Prefix) error {
-	if !p.Addr().Is4() || p.Bits() > minPool || p.Bits() < 8 {
-		return fmt.Errorf("the addresses of jobs' networks, %s, are no IPv4 prefix from /8 to /%d", p, minPool)
+	if !p.Addr().Is4() || p.Bits() > minPoolBits || p.Bits() < 8 {
+		return fmt.Errorf("the addresses of jobs' networks, %s, are no IPv4 prefix from /8 to /%d", p, minPoolBits)
 	}
 	return nil
 }
 
 // pool hands out subnets. The engine's own pools are enough for 31 networks.
-type pool struct {
+type subnetPool struct {
 	all  netip.Prefix
 	next uint32 // the address from which the next subnet is looked for
 }
 
 // newPool begins at a place that depends on name, so that nodes which share an
 // engine seldom try the same subnet.
-func newPool(all netip.Prefix, name string) *pool {
+func newSubnetPool(all netip.Prefix, name string) *subnetPool {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(name))
 	size := uint32(1) << (32 - all.Bits())
-	return &pool{all: all.Masked(), next: toNumber(all.Masked().Addr()) + hash.Sum32()%size}
+	return &subnetPool{all: all.Masked(), next: toNumber(all.Masked().Addr()) + hash.Sum32()%size}
 }
 
 // take gives a subnet that overlaps with none of used.
-func (p *pool) take(bits int, used []netip.Prefix) (netip.Prefix, error) {
+func (p *subnetPool) take(bits int, used []netip.Prefix) (netip.Prefix, error) {
 	var (
 		step  = uint32(1) << (32 - bits)
 		size  = uint32(1) << (32 - p.all.Bits())
@@ -89,7 +89,7 @@ func toAddr(n uint32) netip.Addr {
 
 // machineNets are the networks that this machine has itself, or a road to: the
 // engine doesn't look at these when it is told an address.
-func machineNets() []netip.Prefix {
+func hostNetworks() []netip.Prefix {
 	var nets []netip.Prefix
 	addrs, err := net.InterfaceAddrs()
 	if err == nil {
@@ -104,7 +104,7 @@ func machineNets() []netip.Prefix {
 		return nets
 	}
 	for line := range strings.Lines(string(table)) {
-		if p, ok := route(strings.Fields(line)); ok {
+		if p, ok := parseRoute(strings.Fields(line)); ok {
 			nets = append(nets, p)
 		}
 	}
@@ -113,7 +113,7 @@ func machineNets() []netip.Prefix {
 
 // route reads a line of /proc/net/route, whose numbers have the machine's order
 // of bytes. A default route is none that anything could overlap with.
-func route(fields []string) (netip.Prefix, bool) {
+func parseRoute(fields []string) (netip.Prefix, bool) {
 	if len(fields) < 8 {
 		return netip.Prefix{}, false
 	}

@@ -12,8 +12,8 @@ func prefixes(list ...string) (ps []netip.Prefix) {
 	return ps
 }
 
-func TestPoolGivesEveryAddressOnce(t *testing.T) {
-	p := newPool(netip.MustParsePrefix("10.213.0.0/21"), "node")
+func TestPoolAllocatesEachSubnetOnce(t *testing.T) {
+	p := newSubnetPool(netip.MustParsePrefix("10.213.0.0/21"), "node")
 	used := prefixes("10.213.1.0/24", "0.0.0.0/32")
 	for range 128 - 16 {
 		got, err := p.take(jobBits, used)
@@ -33,18 +33,18 @@ func TestPoolGivesEveryAddressOnce(t *testing.T) {
 	}
 }
 
-func TestRoute(t *testing.T) {
+func TestParseRoute(t *testing.T) {
 	for line, want := range map[[8]string]string{
 		{"eth0", "000200C0", "0", "0", "0", "0", "0", "00FFFFFF"}: "192.0.2.0/24",
 		{"eth0", "00000000", "0", "0", "0", "0", "0", "00000000"}: "",
 		{"Iface", "Destination", "", "", "", "", "", "Mask"}:      "",
 	} {
-		got, ok := route(line[:])
+		got, ok := parseRoute(line[:])
 		if ok != (want != "") || ok && got.String() != want {
 			t.Errorf("%v: got %s, %t", line, got, ok)
 		}
 	}
-	if _, ok := route(nil); ok {
+	if _, ok := parseRoute(nil); ok {
 		t.Error("an empty line is a route")
 	}
 }
@@ -69,7 +69,7 @@ func TestHasQuota(t *testing.T) {
 	}
 }
 
-func TestStoreTellsWhoMayUseAnImage(t *testing.T) {
+func TestImageStoreAccess(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *imageStore {
 		s, err := openStore(dir)
@@ -78,29 +78,29 @@ func TestStoreTellsWhoMayUseAnImage(t *testing.T) {
 		}
 		return s
 	}
-	s, nothing, right, wrong := open(), proof{}, Credentials{"u", "p"}.proof("r"), Credentials{"u", "q"}.proof("r")
-	if !s.allows("public", nothing) {
+	s, anonymous, right, wrong := open(), credentialHash{}, Credentials{"u", "p"}.hash("r"), Credentials{"u", "q"}.hash("r")
+	if !s.allows("public", anonymous) {
 		t.Error("of what is not known everybody may have it")
 	}
-	if err := s.add("secret", stored{Names: []string{"r/x"}, Pulled: true, Private: true}, right); err != nil {
+	if err := s.add("secret", imageRecord{Names: []string{"r/x"}, Pulled: true, Private: true}, right); err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
 		s    *imageStore
-		p    proof
+		p    credentialHash
 		want bool
 	}{
-		"nobody": {s, nothing, false}, "others": {s, wrong, false}, "the one": {s, right, true},
-		"nobody after a restart": {open(), nothing, false}, "the one after a restart, who has to show it again": {open(), right, false},
+		"nobody": {s, anonymous, false}, "others": {s, wrong, false}, "the one": {s, right, true},
+		"nobody after a restart": {open(), anonymous, false}, "the one after a restart, who has to show it again": {open(), right, false},
 	} {
 		if got := c.s.allows("secret", c.p); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
-	if err := s.add("secret", stored{Names: []string{"r/x"}}, nothing); err != nil { // the registry gave it to somebody without
+	if err := s.add("secret", imageRecord{Names: []string{"r/x"}}, anonymous); err != nil { // the registry gave it to somebody without
 		t.Fatal(err)
 	}
-	if !s.allows("secret", nothing) {
+	if !s.allows("secret", anonymous) {
 		t.Error("what the registry gives to everybody is no secret")
 	}
 }

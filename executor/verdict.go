@@ -14,36 +14,36 @@ import (
 
 // verdict puts the journal and the engine's word together. state is nil where the
 // container is gone.
-func (d *Docker) verdict(t Task, records []supervise.Record, state *container.State) fsm.Outcome {
-	o, told := supervise.Outcome(records)
-	asked := supervise.Has(records, supervise.RecordStop)
+func (d *Docker) outcome(t Task, records []supervise.Record, state *container.State) fsm.Outcome {
+	o, hasOutcome := supervise.Outcome(records)
+	stopRequested := supervise.Has(records, supervise.RecordStop)
 	for _, r := range records {
-		if !told && r.Kind == supervise.RecordStep {
+		if !hasOutcome && r.Kind == supervise.RecordStep {
 			o.Steps = append(o.Steps, *r.Result)
 		}
 	}
 	switch {
 	// The flag is set for any process of the container, so it tells nothing where a
 	// step accounts for it, or the supervisor has lived to say which one did.
-	case state != nil && state.OOMKilled && !asked && !told && !outOfMemory(o.Steps):
+	case state != nil && state.OOMKilled && !stopRequested && !hasOutcome && !outOfMemory(o.Steps):
 		o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 		o.ExitCode = max(o.ExitCode, state.ExitCode)
-		o.Message = fmt.Sprintf("it used more than its memory limit of %s", bytesText(memoryLimit(t)))
-	case told && (o.Status != fsm.Canceled || asked):
+		o.Message = fmt.Sprintf("it used more than its memory limit of %s", formatBytes(memoryLimit(t)))
+	case hasOutcome && (o.Status != fsm.Canceled || stopRequested):
 		// The supervisor's word stands.
-	case told:
-		o = lost(o, "its container was stopped from outside of narwhal")
-	case asked && state == nil && len(records) == 1:
+	case hasOutcome:
+		o = nodeLost(o, "its container was stopped from outside of narwhal")
+	case stopRequested && state == nil && len(records) == 1:
 		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled before it began"
-	case asked:
+	case stopRequested:
 		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled; it had to be killed"
 	case state == nil:
-		o = lost(o, "its container was removed from outside of narwhal")
+		o = nodeLost(o, "its container was removed from outside of narwhal")
 	default:
-		o = lost(o, fmt.Sprintf("its container ended with exit code %d and no result: it was killed, or the machine or the engine went down %s",
+		o = nodeLost(o, fmt.Sprintf("its container ended with exit code %d and no result: it was killed, or the machine or the engine went down %s",
 			state.ExitCode, state.Error))
 	}
-	o.LogBytes = t.endLog(d.cfg.LogLimit, d.log)
+	o.LogBytes = t.finishLog(d.cfg.LogLimit, d.log)
 	return o
 }
 
@@ -52,7 +52,7 @@ func outOfMemory(steps []fsm.StepResult) bool {
 }
 
 // lost is how a job ends that the machine didn't let end. It is run again.
-func lost(o fsm.Outcome, message string) fsm.Outcome {
+func nodeLost(o fsm.Outcome, message string) fsm.Outcome {
 	o.Status, o.Cause, o.Message = fsm.Errored, fsm.CauseNodeLost, message
 	return o
 }
@@ -60,12 +60,12 @@ func lost(o fsm.Outcome, message string) fsm.Outcome {
 // besideVerdict is what the engine says of services and satellites, where that
 // tells more than the outcome: no step began because a service ended, or a step's
 // container went away from under it.
-func (d *Docker) besideVerdict(ctx context.Context, t Task, records []supervise.Record, o fsm.Outcome) (fsm.Outcome, error) {
+func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise.Record, o fsm.Outcome) (fsm.Outcome, error) {
 	if o.Status == fsm.Passed || supervise.Has(records, supervise.RecordStop) {
 		return o, nil
 	}
-	if !begun(records) {
-		dead, err := d.deadBeside(ctx, t)
+	if !stepsStarted(records) {
+		dead, err := d.deadSidecarOutcome(ctx, t)
 		if err != nil {
 			return o, err
 		}
@@ -75,16 +75,16 @@ func (d *Docker) besideVerdict(ctx context.Context, t Task, records []supervise.
 		case o.Status == fsm.Errored && o.Cause == "" && len(t.Work.Spec.Services) > 0:
 			o.Cause = fsm.CauseFailure // so that who wants may have it tried again
 		}
-		d.showServices(ctx, t, t.Work.Spec.Services)
+		d.logServiceOutput(ctx, t, t.Work.Spec.Services)
 		return o, nil
 	}
-	more, err := d.endedServices(ctx, t)
+	suffix, err := d.reportServices(ctx, t)
 	if err != nil {
 		return o, err
 	}
-	o.Message += more
-	args := d.of(t.Ref)
-	args.Add("label", labelRole+"="+roleSatellite)
+	o.Message += suffix
+	args := d.attemptFilter(t.Ref)
+	args.Add("label", labelRole+"="+roleStepContainer)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return o, fmt.Errorf("look at the steps' containers: %w", err)
@@ -98,7 +98,7 @@ func (d *Docker) besideVerdict(ctx context.Context, t Task, records []supervise.
 		killed := full.State.OOMKilled && full.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
-			o.Message = fmt.Sprintf("a step in image %s used more than the job's memory limit of %s", full.Config.Image, bytesText(memoryLimit(t)))
+			o.Message = fmt.Sprintf("a step in image %s used more than the job's memory limit of %s", full.Config.Image, formatBytes(memoryLimit(t)))
 		}
 	}
 	return o, nil

@@ -27,13 +27,13 @@ import (
 // without the attempt's name has begun nothing; one that has it and runs, has begun
 // if the journal says so; and of one that doesn't run any more nobody knows.
 type slot struct {
-	id        string
-	key       warmKey
-	dir       string // its own folder, or the attempt's
-	container string // its ID
-	shape     string // all that can't be changed any more
-	limits    container.Resources
-	files     map[string]fs.FileInfo // that are mounted, by path below dir or absolute
+	id          string
+	key         warmKey
+	dir         string // its own folder, or the attempt's
+	container   string // its ID
+	fingerprint string // all that can't be changed any more
+	limits      container.Resources
+	files       map[string]fs.FileInfo // that are mounted, by path below dir or absolute
 
 	// Under warmPool.mu.
 	state slotState
@@ -43,11 +43,11 @@ type slot struct {
 type slotState int
 
 const (
-	making slotState = iota + 1
-	free
+	slotCreating slotState = iota + 1
+	slotFree
 	slotClaimed
-	taken
-	doomed
+	slotTaken
+	slotDiscarded
 )
 
 // warmKey tells jobs apart that no container suits both of.
@@ -60,9 +60,9 @@ type warmUse struct {
 }
 
 const (
-	warmIdle = 10 * time.Minute // after its image's last use a container goes
-	maxWarm  = 4                // containers of all images together
-	slotFile = "slot.json"
+	warmIdleTimeout = 10 * time.Minute // after its image's last use a container goes
+	maxWarm         = 4                // containers of all images together
+	slotFile        = "slot.json"
 )
 
 // slotSource is the folder of the checkout in an attempt's folder, where it is to be
@@ -76,23 +76,23 @@ var slotNames = []string{slotSource, supervise.SpecFile, supervise.LogFile, supe
 // warmPool are the slots of this process. Its loop runs from the first use of an
 // image to end.
 type warmPool struct {
-	dir     string             // of the slots' folders
-	perKey  int                // 0 makes none
-	offer   pipeline.Resources // of the node to its jobs; 0 is any
-	kick    chan struct{}
-	loop    sync.WaitGroup
-	mu      sync.Mutex
-	uses    map[warmKey]warmUse
-	slots   map[string]*slot
-	running map[fsm.AttemptRef]pipeline.Resources
-	starts  int  // that are under way
-	scant   bool // the machine lacks room for what nobody has asked for yet
-	stop    context.CancelFunc
-	shut    bool
+	dir      string             // of the slots' folders
+	perKey   int                // 0 makes none
+	capacity pipeline.Resources // of the node to its jobs; 0 is any
+	wakeup   chan struct{}
+	loop     sync.WaitGroup
+	mu       sync.Mutex
+	uses     map[warmKey]warmUse
+	slots    map[string]*slot
+	running  map[fsm.AttemptRef]pipeline.Resources
+	starts   int  // that are under way
+	disabled bool // the machine lacks room for what nobody has asked for yet
+	stop     context.CancelFunc
+	closed   bool
 }
 
 func newWarmPool(cfg DockerConfig) *warmPool {
-	w := &warmPool{dir: cfg.WarmDir, perKey: cfg.Warm, offer: cfg.Offer, kick: make(chan struct{}, 1),
+	w := &warmPool{dir: cfg.WarmDir, perKey: cfg.Warm, capacity: cfg.Offer, wakeup: make(chan struct{}, 1),
 		uses: make(map[warmKey]warmUse), slots: make(map[string]*slot), running: make(map[fsm.AttemptRef]pipeline.Resources)}
 	if w.dir == "" {
 		w.perKey = 0
@@ -102,8 +102,8 @@ func newWarmPool(cfg DockerConfig) *warmPool {
 
 // keyOf is for a job that can be run in a container made ahead; ok is false where it
 // can't: those beside it need a network and a group that are an attempt's own.
-func keyOf(t Task) (key warmKey, ok bool) {
-	if t.Work.Spec == nil || hasBeside(t) || t.Workspace != filepath.Join(t.Dir, slotSource) {
+func warmKeyOf(t Task) (key warmKey, ok bool) {
+	if t.Work.Spec == nil || hasSidecars(t) || t.Workspace != filepath.Join(t.Dir, slotSource) {
 		return key, false
 	}
 	key.image = t.Work.Spec.Image
@@ -118,15 +118,15 @@ func keyOf(t Task) (key warmKey, ok bool) {
 // It is for before all that is put into that folder; Start works without it. release
 // is called when Start has returned, or is not to be called.
 func (d *Docker) Prepare(t Task) (release func()) {
-	key, ok := keyOf(t)
+	key, ok := warmKeyOf(t)
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !ok || w.shut {
+	if !ok || w.closed {
 		return func() {}
 	}
 	for _, s := range w.slots {
-		if s.state != free || s.key != key {
+		if s.state != slotFree || s.key != key {
 			continue
 		}
 		if err := os.Rename(s.dir, t.Dir); err != nil {
@@ -143,23 +143,23 @@ func (w *warmPool) release(s *slot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if s.state == slotClaimed {
-		s.state = doomed
-		w.nudge()
+		s.state = slotDiscarded
+		w.wake()
 	}
 }
 
 // doom leaves a slot to the loop, which tries until nothing is left of it.
-func (w *warmPool) doom(s *slot) {
+func (w *warmPool) discard(s *slot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s.state = doomed
-	w.nudge()
+	s.state = slotDiscarded
+	w.wake()
 }
 
 // nudge has the loop look again.
-func (w *warmPool) nudge() {
+func (w *warmPool) wake() {
 	select {
-	case w.kick <- struct{}{}:
+	case w.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -170,7 +170,7 @@ func (w *warmPool) take(ref fsm.AttemptRef) *slot {
 	defer w.mu.Unlock()
 	for _, s := range w.slots {
 		if s.state == slotClaimed && s.ref == ref {
-			s.state = taken
+			s.state = slotTaken
 			return s
 		}
 	}
@@ -179,7 +179,7 @@ func (w *warmPool) take(ref fsm.AttemptRef) *slot {
 
 // knows reports whether a container without an attempt's name is this process's, and
 // still wanted.
-func (w *warmPool) knows(id string, keep func(fsm.AttemptRef) bool) bool {
+func (w *warmPool) keeps(id string, keep func(fsm.AttemptRef) bool) bool {
 	w.mu.Lock()
 	s := w.slots[id]
 	var state slotState
@@ -188,7 +188,7 @@ func (w *warmPool) knows(id string, keep func(fsm.AttemptRef) bool) bool {
 		state, ref = s.state, s.ref
 	}
 	w.mu.Unlock()
-	return state == making || state == free || state != 0 && keep(ref)
+	return state == slotCreating || state == slotFree || state != 0 && keep(ref)
 }
 
 // forget is for a slot of which nothing is left.

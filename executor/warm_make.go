@@ -21,19 +21,19 @@ import (
 )
 
 const (
-	makeTimeout = time.Minute
-	dropTimeout = 10 * time.Second
+	createSlotTimeout = time.Minute
+	dropSlotsTimeout  = 10 * time.Second
 )
 
 func newSlotID() string { return strings.ToLower(rand.Text()[:16]) }
 
 // used notes that the attempt's image is in use, and has the pool's loop run.
-func (d *Docker) used(ctx context.Context, t Task, images map[string]picture) {
-	key, ok := keyOf(t)
+func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]imageInfo) {
+	key, ok := warmKeyOf(t)
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !ok || w.perKey == 0 || w.shut || len(images[key.image].volumes) > 0 { // whose labels are an attempt's
+	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // whose labels are an attempt's
 		return
 	}
 	w.uses[key] = warmUse{at: time.Now(), task: Task{
@@ -42,45 +42,45 @@ func (d *Docker) used(ctx context.Context, t Task, images map[string]picture) {
 	}}
 	if w.stop == nil {
 		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
-		w.loop.Go(func() { d.tend(ctx) })
+		w.loop.Go(func() { d.runWarmPool(ctx) })
 	}
-	w.nudge()
+	w.wake()
 }
 
 // close has nothing made any more, and what nobody has claimed removed.
 func (w *warmPool) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.shut = true
+	w.closed = true
 	if w.stop != nil {
 		w.stop()
 	}
 }
 
 // end closes the pool, and waits until it has done so.
-func (w *warmPool) end() {
+func (w *warmPool) closeAndWait() {
 	w.close()
 	w.loop.Wait()
 }
 
 // tend makes and removes, one after the other.
-func (d *Docker) tend(ctx context.Context) {
-	defer d.dropAll(d.afterwards(ctx))
+func (d *Docker) runWarmPool(ctx context.Context) {
+	defer d.dropUnusedSlots(d.cleanupContext(ctx))
 	for ctx.Err() == nil {
 		drop, add, use, again := d.warm.next(time.Now())
 		switch {
 		case drop != nil:
 			if err := d.dropSlot(ctx, drop); err != nil && ctx.Err() == nil {
 				d.log.Warn("remove container made ahead, trying again", "slot", drop.id, "error", err)
-				sleep(ctx, lastRetry)
+				sleep(ctx, maxRetryDelay)
 			}
 		case add != nil:
-			d.add(ctx, add, use)
+			d.addSlot(ctx, add, use)
 		default:
 			timer := time.NewTimer(again)
 			select {
 			case <-ctx.Done():
-			case <-d.warm.kick:
+			case <-d.warm.wakeup:
 			case <-timer.C:
 			}
 			timer.Stop()
@@ -90,27 +90,27 @@ func (d *Docker) tend(ctx context.Context) {
 
 // add makes a slot. Of one that can't be made nothing is left, and it is not tried
 // again before its image is used again.
-func (d *Docker) add(ctx context.Context, s *slot, use warmUse) {
+func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 	began := time.Now()
-	making, cancel := context.WithTimeout(ctx, makeTimeout)
-	err := d.makeSlot(making, s, use.task)
+	createCtx, cancel := context.WithTimeout(ctx, createSlotTimeout)
+	err := d.createSlot(createCtx, s, use.task)
 	cancel()
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil {
-		s.state = free
+		s.state = slotFree
 		d.log.Debug("made a container ahead", "image", s.key.image, "slot", s.id, "took", time.Since(began))
 		return
 	}
-	s.state = doomed
+	s.state = slotDiscarded
 	delete(w.uses, s.key)
 	if ctx.Err() == nil {
 		d.log.Warn("make container ahead", "image", s.key.image, "error", err)
 	}
 }
 
-func (d *Docker) makeSlot(ctx context.Context, s *slot, t Task) error {
+func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	t.Dir, t.Workspace = s.dir, filepath.Join(s.dir, slotSource)
 	hold := d.store.hold()
 	defer hold.release()
@@ -118,7 +118,7 @@ func (d *Docker) makeSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	if s.files, err = layOut(t); err != nil {
+	if s.files, err = createSlotDir(t); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
 	engine, err := d.engine(ctx)
@@ -129,9 +129,9 @@ func (d *Docker) makeSlot(ctx context.Context, s *slot, t Task) error {
 	if err != nil {
 		return err
 	}
-	set := &setting{t: t, engine: engine, images: map[string]picture{s.key.image: found}, network: bridge}
-	s.shape, s.limits = d.shape(set), d.hostConfig(set).Resources
-	if s.container, err = d.create(ctx, set, d.warmPart(t, s.id)); err != nil {
+	setup := &attemptSetup{t: t, engine: engine, images: map[string]imageInfo{s.key.image: found}, network: bridge}
+	s.fingerprint, s.limits = d.fingerprint(setup), d.hostConfig(setup).Resources
+	if s.container, err = d.create(ctx, setup, d.warmSpec(t, s.id)); err != nil {
 		return err
 	}
 	data, err := json.Marshal(slotRecord{Slot: s.id, Container: s.container})
@@ -154,22 +154,22 @@ type slotRecord struct {
 }
 
 // layOut makes a slot's folder, and gives what is to be mounted.
-func layOut(t Task) (map[string]fs.FileInfo, error) {
+func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
 	if err := os.MkdirAll(filepath.Dir(t.Dir), 0o700); err != nil {
 		return nil, err
 	}
 	// A container's user reads it; the folder above is closed.
-	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.layOut()); err != nil {
+	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.createMountSources()); err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(filepath.Join(t.Dir, supervise.SpecFile), nil, 0o644); err != nil {
 		return nil, err
 	}
-	return mounted(t)
+	return statMountSources(t)
 }
 
 // mounted looks at what a container made ahead has mounted, by its path.
-func mounted(t Task) (map[string]fs.FileInfo, error) {
+func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 	files := make(map[string]fs.FileInfo)
 	for _, name := range slotNames {
 		info, err := os.Lstat(filepath.Join(t.Dir, name))
@@ -191,19 +191,19 @@ func mounted(t Task) (map[string]fs.FileInfo, error) {
 }
 
 // warmPart is the job's container, with a supervisor that waits.
-func (d *Docker) warmPart(t Task, id string) part {
-	p := d.job(t)
+func (d *Docker) warmSpec(t Task, id string) containerSpec {
+	p := d.jobSpec(t)
 	p.role, p.name = roleWarm, id
-	p.config.Entrypoint = []string{binaryIn, "supervise", waitFlag, superviseIn}
+	p.config.Entrypoint = []string{containerBinary, "supervise", waitFlag, containerJobDir}
 	return p
 }
 
 // shape is all by which a container of one task can differ from another's, but for
 // the folder, the limits, which can be changed, and secrets, which it is sent.
-func (d *Docker) shape(s *setting) string {
+func (d *Docker) fingerprint(s *attemptSetup) string {
 	t := s.t
 	t.Secrets = nil
-	p, host := d.job(t), d.hostConfig(s)
+	p, host := d.jobSpec(t), d.hostConfig(s)
 	host.Resources, host.ShmSize = container.Resources{}, 0 // a warm container's /dev/shm suits any job
 	for _, m := range p.mounts {
 		m.Source = strings.TrimPrefix(m.Source, t.Dir+string(filepath.Separator))
@@ -227,14 +227,14 @@ func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	if name == "" {
 		name = d.warmName(s.id)
 	}
-	if err := d.removeWholly(ctx, name); err != nil {
+	if err := d.removeAndWait(ctx, name); err != nil {
 		return err
 	}
 	if s.dir == filepath.Join(d.warm.dir, s.id) {
 		if err := os.RemoveAll(s.dir); err != nil {
 			return err
 		}
-	} else if err := leaveSlot(s.dir); err != nil {
+	} else if err := removeSlotFiles(s.dir); err != nil {
 		return err
 	}
 	d.warm.forget(s.id)
@@ -243,7 +243,7 @@ func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 
 // leaveSlot makes a folder an attempt's alone. One that never was a slot is left as it
 // is: its container may wait at the same socket.
-func leaveSlot(dir string) error {
+func removeSlotFiles(dir string) error {
 	file := filepath.Join(dir, slotFile)
 	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -257,15 +257,15 @@ func leaveSlot(dir string) error {
 }
 
 // dropAll is for the end of this process. Taken ones are a job's.
-func (d *Docker) dropAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, dropTimeout)
+func (d *Docker) dropUnusedSlots(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, dropSlotsTimeout)
 	defer cancel()
 	w := d.warm
 	w.mu.Lock()
 	var list []*slot
 	for _, s := range w.slots {
-		if s.state != taken {
-			s.state = doomed
+		if s.state != slotTaken {
+			s.state = slotDiscarded
 			list = append(list, s)
 		}
 	}

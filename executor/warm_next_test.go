@@ -12,18 +12,18 @@ import (
 )
 
 // TestWhatIsMadeAhead goes through a pool's decisions without an engine.
-func TestWhatIsMadeAhead(t *testing.T) {
+func TestWarmPoolDecisions(t *testing.T) {
 	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm", Offer: pipeline.Resources{CPU: 2000, Memory: 1 << 30}})
 	now := time.Unix(1e9, 0)
 	use := func(image string) { w.uses[warmKey{image: image}] = warmUse{at: now} }
-	made := func(want string) *slot {
+	created := func(want string) *slot {
 		t.Helper()
 		drop, add, _, _ := w.next(now)
 		if drop != nil || add == nil || add.key.image != want {
 			t.Fatalf("want one of %q, got %+v, %+v", want, drop, add)
 		}
-		add.state = free
+		add.state = slotFree
 		return add
 	}
 	idle := func() time.Duration {
@@ -50,26 +50,26 @@ func TestWhatIsMadeAhead(t *testing.T) {
 	ref := fsm.AttemptRef{N: 1}
 	w.running[ref] = pipeline.Resources{CPU: 500, Memory: 1 << 30}
 	idle() // the memory is gone
-	w.over(ref)
-	a := made("a")
-	if again := idle(); again != warmIdle {
+	w.jobFinished(ref)
+	a := created("a")
+	if again := idle(); again != warmIdleTimeout {
 		t.Errorf("looks again in %s", again)
 	}
 	a.state = slotClaimed
-	first, a := a, made("a")
+	first, a := a, created("a")
 	w.release(first)
 	dropped(first)
 	for _, image := range []string{"b", "c", "d"} {
 		now = now.Add(time.Minute)
 		use(image)
-		made(image)
+		created(image)
 	}
 	now = now.Add(time.Minute)
 	use("e")
 	dropped(a) // there are 4, and it was used least lately
-	made("e")
+	created("e")
 	idle()
-	now = now.Add(warmIdle)
+	now = now.Add(warmIdleTimeout)
 	for range 4 {
 		drop, _, _, _ := w.next(now)
 		if drop == nil {
@@ -84,7 +84,7 @@ func TestWhatIsMadeAhead(t *testing.T) {
 }
 
 // TestNothingIsMadeAheadWithoutRoom: what is free goes, what is claimed stays.
-func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
+func TestDisabledWarmPool(t *testing.T) {
 	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm"})
 	d, now := &Docker{warm: w}, time.Unix(1e9, 0)
@@ -95,7 +95,7 @@ func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
 	for range 2 {
 		_, add, _, _ := w.next(now)
 		slots = append(slots, add)
-		add.state = free
+		add.state = slotFree
 	}
 	slots[0].state = slotClaimed
 	d.Stock(false)
@@ -115,7 +115,7 @@ func TestNothingIsMadeAheadWithoutRoom(t *testing.T) {
 
 // TestSweepLeavesARevival: a sweep may come while the engine starts a container once more, by a
 // link that stands for its slot's folder.
-func TestSweepLeavesARevival(t *testing.T) {
+func TestSweepKeepsReviveLink(t *testing.T) {
 	t.Parallel()
 	d := &Docker{warm: &warmPool{dir: t.TempDir()}}
 	link := filepath.Join(d.warm.dir, "abc")

@@ -20,20 +20,20 @@ import (
 
 // takeOver runs the attempt in the container that it has claimed. There is no Run
 // where it has none, or one that can't be used: nothing is left of that then.
-func (d *Docker) takeOver(ctx context.Context, s *setting) (Run, error) {
+func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) {
 	slot := d.warm.take(s.t.Ref)
 	if slot == nil {
 		return nil, nil
 	}
-	err := d.handOver(ctx, s, slot)
+	err := d.assignSlot(ctx, s, slot)
 	if err == nil {
 		return &dockerRun{d: d, t: s.t, id: slot.container}, nil
 	}
 	d.log.Info("a container made ahead can't be used", "attempt", s.t.Ref.String(), "error", err)
-	cleanup, cancel := context.WithTimeout(d.afterwards(ctx), time.Minute)
+	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
 	if err := d.dropSlot(cleanup, slot); err != nil {
-		d.warm.doom(slot)
+		d.warm.discard(slot)
 		return nil, err
 	}
 	// Only now can't it begin any more.
@@ -42,29 +42,29 @@ func (d *Docker) takeOver(ctx context.Context, s *setting) (Run, error) {
 		return nil, readErr
 	}
 	if supervise.Has(records, supervise.RecordBegun) {
-		return ended{d.verdict(s.t, records, nil)}, nil
+		return finishedRun{d.outcome(s.t, records, nil)}, nil
 	}
 	return nil, ctx.Err()
 }
 
 // handOver makes the container the attempt's and has it begin. The spec is written.
-func (d *Docker) handOver(ctx context.Context, s *setting, w *slot) error {
-	s.network = d.nets.ofNode()
-	if hasBeside(s.t) || d.shape(s) != w.shape {
+func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error {
+	s.network = d.nets.nodeNetwork()
+	if hasSidecars(s.t) || d.fingerprint(s) != w.fingerprint {
 		return errors.New("it is not as this job's would be")
 	}
 	if s.engine.SELinux && len(s.t.Restore) > 0 {
 		// Archives are hard links into the blob store, and the engine labels files only at the start.
 		return errors.New("the archives to restore have no SELinux label for it")
 	}
-	now, err := mounted(s.t)
+	current, err := statMountSources(s.t)
 	if err != nil {
 		return err
 	}
-	if len(now) != len(w.files) {
+	if len(current) != len(w.files) {
 		return errors.New("other folders are mounted")
 	}
-	for path, info := range now {
+	for path, info := range current {
 		if w.files[path] == nil || !os.SameFile(info, w.files[path]) {
 			return fmt.Errorf("%s is another by now", filepath.Base(path))
 		}
@@ -89,21 +89,21 @@ func sameLimits(a, b container.Resources) bool {
 // adoptWarm goes on with an attempt in a container that was made ahead. There is no
 // Run where it has none that has begun, and nothing of one that has not is left.
 func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
-	c, named, err := d.findWarm(ctx, t)
+	c, names, err := d.findWarm(ctx, t)
 	if err != nil || c == nil {
-		return nil, errors.Join(err, leaveSlot(t.Dir))
+		return nil, errors.Join(err, removeSlotFiles(t.Dir))
 	}
 	records, err := supervise.ReadJournal(t.journal())
 	if err != nil {
 		return nil, err
 	}
-	if supervise.Has(records, supervise.RecordBegun) || named && !c.State.Running {
+	if supervise.Has(records, supervise.RecordBegun) || names && !c.State.Running {
 		return &dockerRun{d: d, t: t, id: c.ID}, nil
 	}
-	if err := d.removeWholly(ctx, c.ID); err != nil {
+	if err := d.removeAndWait(ctx, c.ID); err != nil {
 		return nil, err
 	}
-	if err := leaveSlot(t.Dir); err != nil {
+	if err := removeSlotFiles(t.Dir); err != nil {
 		return nil, err
 	}
 	// Only now can't it begin any more.
@@ -111,15 +111,15 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 		return nil, err
 	}
 	if supervise.Has(records, supervise.RecordBegun) {
-		return ended{d.verdict(t, records, nil)}, nil
+		return finishedRun{d.outcome(t, records, nil)}, nil
 	}
 	return nil, nil
 }
 
 // findWarm finds the container by the attempt's name, or by what lies in its folder;
 // nil where there is none.
-func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, named bool, err error) {
-	ours := func(id, slot string) (*container.InspectResponse, error) {
+func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, names bool, err error) {
+	inspect := func(id, slot string) (*container.InspectResponse, error) {
 		found, err := d.api.ContainerInspect(ctx, id)
 		switch {
 		case errdefs.IsNotFound(err):
@@ -134,7 +134,7 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 		return &found, nil
 	}
 	name := d.containerName(t)
-	if c, err = ours(name, ""); err != nil || c != nil {
+	if c, err = inspect(name, ""); err != nil || c != nil {
 		return c, true, err
 	}
 	data, err := os.ReadFile(filepath.Join(t.Dir, slotFile))
@@ -148,7 +148,7 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 	if json.Unmarshal(data, &record) != nil || record.Container == "" || record.Slot == "" {
 		return nil, false, nil // torn by a crash of the machine
 	}
-	c, err = ours(record.Container, record.Slot)
+	c, err = inspect(record.Container, record.Slot)
 	return c, c != nil && c.Name == "/"+name, err
 }
 
@@ -159,17 +159,17 @@ func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) b
 			return keep(ref)
 		}
 	}
-	return d.warm.knows(c.Labels[labelSlot], keep)
+	return d.warm.keeps(c.Labels[labelSlot], keep)
 }
 
 // parseContainerName reads what containerName wrote.
 func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "/"), "narwhal-"+string(d.cfg.Node)+"-")
-	parts := strings.SplitN(rest, "-", 3)
-	if !ok || len(parts) != 3 {
+	specs := strings.SplitN(rest, "-", 3)
+	if !ok || len(specs) != 3 {
 		return fsm.AttemptRef{}, fmt.Errorf("%q names no attempt", name)
 	}
-	return parseRef(parts[0], parts[1], parts[2])
+	return parseRef(specs[0], specs[1], specs[2])
 }
 
 // sweepSlots removes the folders of slots that an earlier process has left.
@@ -186,10 +186,10 @@ func (d *Docker) sweepSlots() error {
 	}
 	var errs []error
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.Mode()&fs.ModeSymlink != 0 && time.Since(info.ModTime()) < reviveTime {
+		if info, err := e.Info(); err == nil && info.Mode()&fs.ModeSymlink != 0 && time.Since(info.ModTime()) < reviveTimeout {
 			continue // Revive needs it, and removes it
 		}
-		if !d.warm.knows(e.Name(), func(fsm.AttemptRef) bool { return true }) {
+		if !d.warm.keeps(e.Name(), func(fsm.AttemptRef) bool { return true }) {
 			errs = append(errs, os.RemoveAll(filepath.Join(d.warm.dir, e.Name())))
 		}
 	}

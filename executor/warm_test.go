@@ -24,36 +24,36 @@ import (
 )
 
 // newWarm has a container made ahead for each task.
-func newWarm(t *testing.T) *kit {
-	k := coolWarm(t, nil)
-	k.warm = true
-	return k
+func newWarm(t *testing.T) *harness {
+	h := newPrimedWarm(t, nil)
+	h.warm = true
+	return h
 }
 
 // coolWarm has run a job, so that it makes containers ahead.
-func coolWarm(t *testing.T, change func(*executor.DockerConfig)) *kit {
+func newPrimedWarm(t *testing.T, change func(*executor.DockerConfig)) *harness {
 	t.Helper()
-	k := newDocker(t, func(c *executor.DockerConfig) {
+	h := newDocker(t, func(c *executor.DockerConfig) {
 		c.Warm, c.WarmDir = 1, filepath.Join(t.TempDir(), "warm")
 		if change != nil {
 			change(c)
 		}
 	})
-	k.attempts = filepath.Join(filepath.Dir(k.docker.WarmDir), "attempts")
-	if err := os.Mkdir(k.attempts, 0o755); err != nil {
+	h.attempts = filepath.Join(filepath.Dir(h.docker.WarmDir), "attempts")
+	if err := os.Mkdir(h.attempts, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "")
-	return k
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
+	return h
 }
 
-func (k *kit) engine() *executor.Docker { return k.ex.(*executor.Docker) }
+func (h *harness) engine() *executor.Docker { return h.ex.(*executor.Docker) }
 
 // again is the narwhal that comes after k's, which does nothing of its own any more.
-func (k *kit) again(t *testing.T) *executor.Docker {
+func (h *harness) restart(t *testing.T) *executor.Docker {
 	t.Helper()
-	k.engine().Crash()
-	d, err := executor.NewDocker(*k.docker, logger(t))
+	h.engine().Crash()
+	d, err := executor.NewDocker(*h.docker, logger(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,10 +66,10 @@ func (k *kit) again(t *testing.T) *executor.Docker {
 }
 
 // prepare returns when the task has claimed a container.
-func (k *kit) prepare(t *testing.T, task executor.Task) (release func()) {
+func (h *harness) prepare(t *testing.T, task executor.Task) (release func()) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		release := k.engine().Prepare(task)
+	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
+		release := h.engine().Prepare(task)
 		if claimed(t, task) {
 			return release
 		}
@@ -80,11 +80,11 @@ func (k *kit) prepare(t *testing.T, task executor.Task) (release func()) {
 }
 
 // claimant is a task that has claimed a container.
-func (k *kit) claimant(t *testing.T, commands ...string) executor.Task {
+func (h *harness) warmTask(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
-	k.warm = true
-	defer func() { k.warm = false }()
-	return k.task(t, commands...)
+	h.warm = true
+	defer func() { h.warm = false }()
+	return h.task(t, commands...)
 }
 
 func claimed(t *testing.T, task executor.Task) bool {
@@ -102,12 +102,12 @@ func hasBegun(t *testing.T, task executor.Task) bool {
 	return supervise.Has(records, supervise.RecordBegun)
 }
 
-func name(k *kit, task executor.Task) string {
-	return "narwhal-" + string(k.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
+func containerName(h *harness, task executor.Task) string {
+	return "narwhal-" + string(h.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
 }
 
 // idle are the node's containers that no attempt has.
-func idle(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
+func idleContainers(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
 	t.Helper()
 	found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: filters.NewArgs(
 		filters.Arg("label", "narwhal.node="+string(node)), filters.Arg("label", "narwhal.role=warm"))})
@@ -118,10 +118,10 @@ func idle(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
 }
 
 // untilIdle returns when one has been made ahead and runs.
-func untilIdle(t *testing.T, c *client.Client, node fsm.NodeID) {
+func waitForIdleContainer(t *testing.T, c *client.Client, node fsm.NodeID) {
 	t.Helper()
 	running := func(f container.Summary) bool { return f.State == "running" }
-	for deadline := time.Now().Add(patience); !slices.ContainsFunc(idle(t, c, node), running); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); !slices.ContainsFunc(idleContainers(t, c, node), running); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("no container is made ahead")
 		}
@@ -141,18 +141,18 @@ func slotContainer(t *testing.T, task executor.Task) string {
 }
 
 // TestWarmContainerIsTheJobs: its limits, its confinement and its end.
-func TestWarmContainerIsTheJobs(t *testing.T) {
+func TestWarmContainerGetsJobSettings(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
-	task := k.claimant(t, `grep -E 'Cap(Eff|Bnd)|NoNewPrivs|Seccomp:' /proc/self/status; ls /narwhal/job /narwhal/job/sock
+	h, c := newPrimedWarm(t, nil), engineClient(t)
+	task := h.warmTask(t, `grep -E 'Cap(Eff|Bnd)|NoNewPrivs|Seccomp:' /proc/self/status; ls /narwhal/job /narwhal/job/sock
 		cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory/memory.memsw.limit_in_bytes /sys/fs/cgroup/cpu/cpu.cfs_quota_us
 		cat /sys/fs/cgroup/pids/pids.max /proc/self/oom_score_adj; echo $A`)
 	task.Work.Spec.Resources = pipeline.Resources{CPU: 500, Memory: 96 << 20}
 	task.Secrets = map[string]string{"A": "quite secret"}
 	task.Work.Spec.Secrets = []string{"A"}
-	k.warm = true
-	expect(t, k.run(t, task), fsm.Passed, "", "")
-	got := printed(t, task)
+	h.warm = true
+	expect(t, h.run(t, task), fsm.Passed, "", "")
+	got := stepOutput(t, task)
 	for _, want := range []string{
 		"CapBnd:\t00000000000004eb", "CapEff:\t00000000000004eb", "NoNewPrivs:\t1", "Seccomp:\t2",
 		"in\njournal\nlog\nout\nsock\nspec.json\n", "\ncontrol.sock\n", "\n100663296\n100663296\n50000\n2048\n900\n", "***",
@@ -166,95 +166,95 @@ func TestWarmContainerIsTheJobs(t *testing.T) {
 			t.Errorf("%q is in:\n%s", not, got)
 		}
 	}
-	if _, err := c.ContainerInspect(t.Context(), name(k, task)); err == nil {
+	if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
 		t.Error("its container is left")
 	}
 	if claimed(t, task) {
 		t.Error("the slot's file is left")
 	}
-	oom := k.task(t, "echo first", "tail /dev/zero")
+	oom := h.task(t, "echo first", "tail /dev/zero")
 	oom.Work.Spec.Resources.Memory = 64 << 20
-	expect(t, k.run(t, oom), fsm.Failed, fsm.CauseOOM, "step s1: it used more than its memory limit of 64 MiB")
-	more := k.task(t, "cat /sys/fs/cgroup/memory/memory.limit_in_bytes")
+	expect(t, h.run(t, oom), fsm.Failed, fsm.CauseOOM, "step s1: it used more than its memory limit of 64 MiB")
+	more := h.task(t, "cat /sys/fs/cgroup/memory/memory.limit_in_bytes")
 	more.Work.Spec.Resources.Memory = 512 << 20
-	expect(t, k.run(t, more), fsm.Passed, "", "")
-	if got := printed(t, more); got != "536870912\n" {
+	expect(t, h.run(t, more), fsm.Passed, "", "")
+	if got := stepOutput(t, more); got != "536870912\n" {
 		t.Errorf("limit %q", got)
 	}
 }
 
 // TestWarmContainerOfAnotherUser: the image's user is not root.
-func TestWarmContainerOfAnotherUser(t *testing.T) {
+func TestWarmContainerWithNonRootUser(t *testing.T) {
 	t.Parallel()
-	k := coolWarm(t, nil)
-	image := derive(t, "USER 1000:1000")
+	h := newPrimedWarm(t, nil)
+	image := deriveImage(t, "USER 1000:1000")
 	var task executor.Task
-	for _, ahead := range []bool{false, true} { // the first one has it made for the second
-		task = k.task(t, "id -u; cat given; chmod +x given; echo more > made")
+	for _, warm := range []bool{false, true} { // the first one has it made for the second
+		task = h.task(t, "id -u; cat given; chmod +x given; echo more > made")
 		task.Work.Spec.Image = image
-		if ahead {
+		if warm {
 			if err := os.RemoveAll(task.Dir); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(k.prepare(t, task))
+			t.Cleanup(h.prepare(t, task))
 		}
 		if err := os.WriteFile(filepath.Join(task.Workspace, "given"), []byte("given\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		expect(t, k.run(t, task), fsm.Passed, "", "")
+		expect(t, h.run(t, task), fsm.Passed, "", "")
 	}
-	if got := printed(t, task); got != "1000\ngiven\n" || !hasBegun(t, task) {
+	if got := stepOutput(t, task); got != "1000\ngiven\n" || !hasBegun(t, task) {
 		t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
 	}
 }
 
 // TestOneWarmContainerForTwo: the second has none, and runs all the same.
-func TestOneWarmContainerForTwo(t *testing.T) {
+func TestTwoJobsOneWarmContainer(t *testing.T) {
 	t.Parallel()
-	k := coolWarm(t, nil)
-	first := k.claimant(t, "hostname")
-	second := k.task(t, "hostname")
+	h := newPrimedWarm(t, nil)
+	first := h.warmTask(t, "hostname")
+	second := h.task(t, "hostname")
 	if err := os.RemoveAll(second.Dir); err != nil {
 		t.Fatal(err)
 	}
-	k.engine().Prepare(second)() // while the next one is not made, since none is before a start has ended
+	h.engine().Prepare(second)() // while the next one is not made, since none is before a start has ended
 	if claimed(t, second) {
 		t.Fatal("both have it")
 	}
 	if err := os.MkdirAll(second.Workspace, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	runs := []executor.Run{k.start(t, first), k.start(t, second)}
+	runs := []executor.Run{h.start(t, first), h.start(t, second)}
 	for _, r := range runs {
 		expect(t, wait(t, r), fsm.Passed, "", "")
 	}
-	if a, b := printed(t, first), printed(t, second); a == b || !hasBegun(t, first) || hasBegun(t, second) {
+	if a, b := stepOutput(t, first), stepOutput(t, second); a == b || !hasBegun(t, first) || hasBegun(t, second) {
 		t.Errorf("first in %q, second in %q", a, b)
 	}
 }
 
 // TestWarmContainerThatDoesNotFit is left for one that does.
-func TestWarmContainerThatDoesNotFit(t *testing.T) {
+func TestUnsuitableWarmContainer(t *testing.T) {
 	t.Parallel()
 	for what, change := range map[string]func(*testing.T, *executor.Task){
-		"another image":    func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = derive(t, "ENV X=Y") },
+		"another image":    func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = deriveImage(t, "ENV X=Y") },
 		"objects since":    func(t *testing.T, task *executor.Task) { task.ObjectsDir = t.TempDir() },
-		"another checkout": func(t *testing.T, task *executor.Task) { replace(t, task.Workspace) },
+		"another checkout": func(t *testing.T, task *executor.Task) { recreateDir(t, task.Workspace) },
 		"with a service": func(_ *testing.T, task *executor.Task) {
-			task.Work.Spec.Services = []pipeline.Service{shell("db", "sleep 60", nil)}
+			task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 60", nil)}
 		},
 		"whose engine forgot": func(t *testing.T, task *executor.Task) { removeContainer(t, slotContainer(t, *task)) },
 	} {
 		t.Run(what, func(t *testing.T) {
-			k, c := coolWarm(t, nil), api(t)
-			task := k.claimant(t, "ls /narwhal/job/sock; cat file")
+			h, c := newPrimedWarm(t, nil), engineClient(t)
+			task := h.warmTask(t, "ls /narwhal/job/sock; cat file")
 			id := slotContainer(t, task)
 			change(t, &task)
 			if err := os.WriteFile(filepath.Join(task.Workspace, "file"), []byte("of the checkout\n"), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			expect(t, k.run(t, task), fsm.Passed, "", "")
-			if got := printed(t, task); hasBegun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
+			expect(t, h.run(t, task), fsm.Passed, "", "")
+			if got := stepOutput(t, task); hasBegun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
 				t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
 			}
 			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
@@ -264,7 +264,7 @@ func TestWarmContainerThatDoesNotFit(t *testing.T) {
 	}
 }
 
-func replace(t *testing.T, dir string) {
+func recreateDir(t *testing.T, dir string) {
 	t.Helper()
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755)); err != nil {
 		t.Fatal(err)
@@ -273,46 +273,46 @@ func replace(t *testing.T, dir string) {
 
 func removeContainer(t *testing.T, id string) {
 	t.Helper()
-	if err := api(t).ContainerRemove(t.Context(), id, container.RemoveOptions{Force: true}); err != nil {
+	if err := engineClient(t).ContainerRemove(t.Context(), id, container.RemoveOptions{Force: true}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // TestNarwhalEndsWithAWarmContainer has it end at each point between the claim and
 // the beginning. Nothing of what was not begun is left, and it can be begun anew.
-func TestNarwhalEndsWithAWarmContainer(t *testing.T) {
+func TestCrashWhileTakingWarmContainer(t *testing.T) {
 	t.Parallel()
 	limit := container.UpdateConfig{Resources: container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}}
-	rename := func(t *testing.T, c *client.Client, k *kit, task executor.Task) {
-		if err := c.ContainerRename(t.Context(), slotContainer(t, task), name(k, task)); err != nil {
+	rename := func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
+		if err := c.ContainerRename(t.Context(), slotContainer(t, task), containerName(h, task)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for at, reach := range map[string]func(*testing.T, *client.Client, *kit, executor.Task){
-		"claimed": func(*testing.T, *client.Client, *kit, executor.Task) {},
-		"limited": func(t *testing.T, c *client.Client, _ *kit, task executor.Task) {
+	for stage, reach := range map[string]func(*testing.T, *client.Client, *harness, executor.Task){
+		"claimed": func(*testing.T, *client.Client, *harness, executor.Task) {},
+		"limited": func(t *testing.T, c *client.Client, _ *harness, task executor.Task) {
 			if _, err := c.ContainerUpdate(t.Context(), slotContainer(t, task), limit); err != nil {
 				t.Fatal(err)
 			}
 		},
 		"named": rename,
-		"named, its folder's file torn": func(t *testing.T, c *client.Client, k *kit, task executor.Task) {
-			rename(t, c, k, task)
+		"named, its folder's file torn": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
+			rename(t, c, h, task)
 			if err := os.WriteFile(filepath.Join(task.Dir, "slot.json"), []byte(`{"sl`), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"half told": func(t *testing.T, c *client.Client, k *kit, task executor.Task) {
-			rename(t, c, k, task)
-			mumble(t, filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket))
+		"half told": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
+			rename(t, c, h, task)
+			sendTruncatedBegin(t, filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket))
 		},
 	} {
-		t.Run(at, func(t *testing.T) {
-			k, c := coolWarm(t, nil), api(t)
-			task := k.claimant(t, "echo once")
+		t.Run(stage, func(t *testing.T) {
+			h, c := newPrimedWarm(t, nil), engineClient(t)
+			task := h.warmTask(t, "echo once")
 			id := slotContainer(t, task)
-			reach(t, c, k, task)
-			next := k.again(t)
+			reach(t, c, h, task)
+			next := h.restart(t)
 			if err := next.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 				t.Fatal(err)
 			}
@@ -325,13 +325,13 @@ func TestNarwhalEndsWithAWarmContainer(t *testing.T) {
 			if began, err := task.Began(); err != nil || began || claimed(t, task) {
 				t.Errorf("began %v, %v", began, err)
 			}
-			replace(t, task.Workspace)
+			recreateDir(t, task.Workspace)
 			run, err := next.Start(t.Context(), task)
 			if err != nil {
 				t.Fatal(err)
 			}
 			expect(t, wait(t, run), fsm.Passed, "", "")
-			if got := printed(t, task); got != "once\n" {
+			if got := stepOutput(t, task); got != "once\n" {
 				t.Errorf("printed %q", got)
 			}
 		})
@@ -339,15 +339,15 @@ func TestNarwhalEndsWithAWarmContainer(t *testing.T) {
 }
 
 // mumble tells half of what is to begin.
-func mumble(t *testing.T, socket string) {
+func sendTruncatedBegin(t *testing.T, socket string) {
 	t.Helper()
-	folder, err := os.Open(filepath.Dir(socket))
+	dir, err := os.Open(filepath.Dir(socket))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = folder.Close() }()
+	defer func() { _ = dir.Close() }()
 	// A socket's path must be short.
-	conn, err := net.Dial("unix", fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), filepath.Base(socket)))
+	conn, err := net.Dial("unix", fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(socket)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,13 +359,13 @@ func mumble(t *testing.T, socket string) {
 
 // TestAdoptAWarmContainer: one that has begun goes on, one of which nobody knows
 // whether it had is lost.
-func TestAdoptAWarmContainer(t *testing.T) {
+func TestAdoptWarmContainer(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
-	task := k.claimant(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
-	k.start(t, task)
-	until(t, task, "up")
-	next := k.again(t)
+	h, c := newPrimedWarm(t, nil), engineClient(t)
+	task := h.warmTask(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
+	h.start(t, task)
+	waitForLine(t, task, "up")
+	next := h.restart(t)
 	if err := next.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +375,7 @@ func TestAdoptAWarmContainer(t *testing.T) {
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if got := printed(t, task); got != "up\nend\n" {
+	if got := stepOutput(t, task); got != "up\nend\n" {
 		t.Errorf("printed %q", got)
 	}
 	again, err := next.Adopt(t.Context(), task)
@@ -384,13 +384,13 @@ func TestAdoptAWarmContainer(t *testing.T) {
 	}
 	expect(t, wait(t, again), fsm.Passed, "", "")
 
-	k = coolWarm(t, nil)
-	task = k.claimant(t, "echo never")
+	h = newPrimedWarm(t, nil)
+	task = h.warmTask(t, "echo never")
 	id := slotContainer(t, task)
-	if err := errors.Join(c.ContainerRename(t.Context(), id, name(k, task)), c.ContainerKill(t.Context(), id, "KILL")); err != nil {
+	if err := errors.Join(c.ContainerRename(t.Context(), id, containerName(h, task)), c.ContainerKill(t.Context(), id, "KILL")); err != nil {
 		t.Fatal(err)
 	}
-	if run, err = k.again(t).Adopt(t.Context(), task); err != nil {
+	if run, err = h.restart(t).Adopt(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
@@ -398,34 +398,34 @@ func TestAdoptAWarmContainer(t *testing.T) {
 
 // TestAdoptAWarmContainerOfAKilledNarwhal: of what the killed one had made ahead, only
 // the job is left.
-func TestAdoptAWarmContainerOfAKilledNarwhal(t *testing.T) {
+func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	t.Parallel()
-	k := newDocker(t, func(c *executor.DockerConfig) { c.Warm, c.WarmDir = 1, filepath.Join(t.TempDir(), "warm") })
-	k.attempts = filepath.Join(filepath.Dir(k.docker.WarmDir), "attempts")
-	first, task := k.task(t, "true"), k.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
-	k.first = &first
-	c := api(t)
-	k.ready = func() { untilIdle(t, c, k.node) }
-	k.startElsewhere(t, task)
+	h := newDocker(t, func(c *executor.DockerConfig) { c.Warm, c.WarmDir = 1, filepath.Join(t.TempDir(), "warm") })
+	h.attempts = filepath.Join(filepath.Dir(h.docker.WarmDir), "attempts")
+	first, task := h.task(t, "true"), h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo end")
+	h.first = &first
+	c := engineClient(t)
+	h.ready = func() { waitForIdleContainer(t, c, h.node) }
+	h.startInKilledProcess(t, task)
 	if !hasBegun(t, task) {
 		t.Fatal("it did not run in a container that was made ahead")
 	}
-	if err := k.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
+	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 		t.Fatal(err)
 	}
-	if got := idle(t, c, k.node); len(got) > 0 {
+	if got := idleContainers(t, c, h.node); len(got) > 0 {
 		t.Errorf("left: %v", got)
 	}
-	run, err := k.ex.Adopt(t.Context(), task)
+	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
-	if got := printed(t, task); got != "up\nend\n" {
+	if got := stepOutput(t, task); got != "up\nend\n" {
 		t.Errorf("printed %q", got)
 	}
-	if left := things(t, c, k.node); len(left) > 1 { // the node's network
+	if left := nodeResources(t, c, h.node); len(left) > 1 { // the node's network
 		t.Errorf("left: %v", left)
 	}
 }
@@ -434,30 +434,30 @@ func TestAdoptAWarmContainerOfAKilledNarwhal(t *testing.T) {
 // one has stays, and so does what runs.
 func TestSweepOfWarmContainers(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
+	h, c := newPrimedWarm(t, nil), engineClient(t)
 	foreign, err := c.ContainerCreate(t.Context(), &container.Config{Image: busybox, Labels: map[string]string{
-		"narwhal.cluster": "another", "narwhal.node": string(k.node), "narwhal.role": "warm", "narwhal.slot": "x"}}, nil, nil, nil, "")
+		"narwhal.cluster": "another", "narwhal.node": string(h.node), "narwhal.role": "warm", "narwhal.slot": "x"}}, nil, nil, nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer removeContainer(t, foreign.ID)
-	kept := k.claimant(t, "echo up; sleep 600")
-	keptRun := k.start(t, kept)
-	until(t, kept, "up")
-	swept := k.claimant(t, "echo up; sleep 600")
-	sweptRun := k.start(t, swept)
-	until(t, swept, "up")
-	waiting := k.claimant(t, "echo mine") // claimed, not begun
+	kept := h.warmTask(t, "echo up; sleep 600")
+	keptRun := h.start(t, kept)
+	waitForLine(t, kept, "up")
+	swept := h.warmTask(t, "echo up; sleep 600")
+	sweptRun := h.start(t, swept)
+	waitForLine(t, swept, "up")
+	waiting := h.warmTask(t, "echo mine") // claimed, not begun
 	mine := func(ref fsm.AttemptRef) bool { return ref == kept.Ref || ref == waiting.Ref }
-	if err := k.ex.Sweep(t.Context(), mine); err != nil {
+	if err := h.ex.Sweep(t.Context(), mine); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, wait(t, sweptRun), fsm.Errored, fsm.CauseNodeLost, "")
-	k.warm = true
-	expect(t, k.run(t, waiting), fsm.Passed, "", "")
-	free := k.task(t, "true")
+	h.warm = true
+	expect(t, h.run(t, waiting), fsm.Passed, "", "")
+	free := h.task(t, "true")
 	id := slotContainer(t, free)
-	if err := k.again(t).Sweep(t.Context(), mine); err != nil {
+	if err := h.restart(t).Sweep(t.Context(), mine); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
@@ -466,7 +466,7 @@ func TestSweepOfWarmContainers(t *testing.T) {
 	if _, err := c.ContainerInspect(t.Context(), foreign.ID); err != nil {
 		t.Errorf("a container that is not ours: %v", err)
 	}
-	if left, err := os.ReadDir(k.docker.WarmDir); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 0 {
+	if left, err := os.ReadDir(h.docker.WarmDir); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 0 {
 		t.Errorf("left of folders: %v, %v", left, err)
 	}
 	stop(t, keptRun, 0)
@@ -474,17 +474,17 @@ func TestSweepOfWarmContainers(t *testing.T) {
 }
 
 // TestNothingWarmIsLeft after a release, and after the end.
-func TestNothingWarmIsLeft(t *testing.T) {
+func TestWarmContainersAreRemoved(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
-	task := k.task(t, "true")
+	h, c := newPrimedWarm(t, nil), engineClient(t)
+	task := h.task(t, "true")
 	if err := os.RemoveAll(task.Dir); err != nil {
 		t.Fatal(err)
 	}
-	release := k.prepare(t, task)
+	release := h.prepare(t, task)
 	id := slotContainer(t, task)
 	release()
-	for deadline := time.Now().Add(patience); claimed(t, task); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); claimed(t, task); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("it is not let go")
 		}
@@ -492,44 +492,44 @@ func TestNothingWarmIsLeft(t *testing.T) {
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
 		t.Error("what was let go is left")
 	}
-	k.claimant(t, "true") // never begun
-	if err := k.engine().RemoveNetwork(t.Context()); err != nil {
+	h.warmTask(t, "true") // never begun
+	if err := h.engine().RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if left := things(t, c, k.node); len(left) > 0 {
+	if left := nodeResources(t, c, h.node); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
-	if _, err := os.Stat(k.docker.WarmDir); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(h.docker.WarmDir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("left of folders: %v", err)
 	}
 }
 
 // TestFullNodeMakesNothingAhead while its jobs have all that it offers.
-func TestFullNodeMakesNothingAhead(t *testing.T) {
+func TestFullNodeCreatesNoWarmContainer(t *testing.T) {
 	t.Parallel()
-	k := coolWarm(t, func(c *executor.DockerConfig) { c.Offer = pipeline.Resources{CPU: 2000, Memory: 1 << 30} })
-	c := api(t)
-	first := k.claimant(t, "echo up; sleep 600")
+	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Offer = pipeline.Resources{CPU: 2000, Memory: 1 << 30} })
+	c := engineClient(t)
+	first := h.warmTask(t, "echo up; sleep 600")
 	first.Work.Spec.Resources.CPU = 2000
-	run := k.start(t, first)
-	until(t, first, "up")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	run := h.start(t, first)
+	waitForLine(t, first, "up")
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if got := idle(t, c, k.node); len(got) > 0 {
+	if got := idleContainers(t, c, h.node); len(got) > 0 {
 		t.Errorf("made ahead on a full node: %v", got)
 	}
 	stop(t, run, 0)
 	if _, err := run.Wait(ctx); err != nil {
 		t.Fatal(err)
 	}
-	k.claimant(t, "true") // now there is one
+	h.warmTask(t, "true") // now there is one
 }
 
 // TestDeafWarmContainer is one that doesn't answer before the start is given up.
-func TestDeafWarmContainer(t *testing.T) {
+func TestUnresponsiveWarmContainer(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
-	task := k.claimant(t, "echo never")
+	h, c := newPrimedWarm(t, nil), engineClient(t)
+	task := h.warmTask(t, "echo never")
 	id := slotContainer(t, task)
 	if err := c.ContainerPause(t.Context(), id); err != nil {
 		t.Fatal(err)
@@ -539,14 +539,14 @@ func TestDeafWarmContainer(t *testing.T) {
 	var taken sync.WaitGroup
 	taken.Go(func() { // it is told to begin once it has the attempt's name
 		defer cancel()
-		for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-			if _, err := c.ContainerInspect(t.Context(), name(k, task)); err == nil {
+		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+			if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
 				return
 			}
 		}
 		t.Error("the container is not taken")
 	})
-	_, err := k.ex.Start(ctx, task)
+	_, err := h.ex.Start(ctx, task)
 	taken.Wait()
 	if !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v", err)
@@ -554,26 +554,26 @@ func TestDeafWarmContainer(t *testing.T) {
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
 		t.Error("the container is left")
 	}
-	if got := printed(t, task); got != "" || hasBegun(t, task) || claimed(t, task) {
+	if got := stepOutput(t, task); got != "" || hasBegun(t, task) || claimed(t, task) {
 		t.Errorf("printed %q", got)
 	}
 }
 
 // TestNoRoomForWarmContainers: what is made ahead goes, and comes again with room.
-func TestNoRoomForWarmContainers(t *testing.T) {
+func TestStockTogglesWarmContainers(t *testing.T) {
 	t.Parallel()
-	k, c := coolWarm(t, nil), api(t)
-	untilIdle(t, c, k.node)
-	k.engine().Stock(false)
-	for deadline := time.Now().Add(patience); len(idle(t, c, k.node)) > 0; time.Sleep(10 * time.Millisecond) {
+	h, c := newPrimedWarm(t, nil), engineClient(t)
+	waitForIdleContainer(t, c, h.node)
+	h.engine().Stock(false)
+	for deadline := time.Now().Add(testTimeout); len(idleContainers(t, c, h.node)) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("what is made ahead stays where there is no room for it")
 		}
 	}
-	expect(t, k.run(t, k.task(t, "true")), fsm.Passed, "", "") // which uses the image once more
-	if got := idle(t, c, k.node); len(got) > 0 {
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // which uses the image once more
+	if got := idleContainers(t, c, h.node); len(got) > 0 {
 		t.Errorf("made ahead without room: %v", got)
 	}
-	k.engine().Stock(true)
-	untilIdle(t, c, k.node)
+	h.engine().Stock(true)
+	waitForIdleContainer(t, c, h.node)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestAdoptWithServicesAndSatellites: a job of many containers goes on as one.
+// TestAdoptWithSidecars checks that a job with a service and a step container is adopted as a whole.
 func TestAdoptWithSidecars(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -40,8 +40,8 @@ func TestAdoptWithSidecars(t *testing.T) {
 	}
 }
 
-// TestStepsShareTheNetwork: what a step has left running is at localhost for those after
-// it, whichever image they have.
+// TestStepsShareTheNetwork checks that a server that one step starts is at localhost for later steps, whatever their
+// image.
 func TestStepsShareTheNetwork(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -66,8 +66,8 @@ func TestStepsShareTheNetwork(t *testing.T) {
 	}
 }
 
-// TestAdoptSatellitesBeforeTheyBegan: some of a job's containers may not have been made.
-// Nothing has run, so nothing is left, and the job can be started anew.
+// TestAdoptNotBegunWithStepContainers checks that such a job is removed so that it can start again. Some of its
+// containers may not exist, and no step has run.
 func TestAdoptNotBegunWithStepContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -77,7 +77,7 @@ func TestAdoptNotBegunWithStepContainers(t *testing.T) {
 	expectGone(t, h, c, task, id)
 }
 
-// TestAdoptWithoutTheJobsContainer: narwhal ended while it made the others.
+// TestAdoptWithoutJobContainer simulates a narwhal that exited while it was creating the sidecars.
 func TestAdoptWithoutJobContainer(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -96,8 +96,8 @@ func TestAdoptWithoutJobContainer(t *testing.T) {
 	}
 }
 
-// TestSweepTakesAllOfAnAttempt: containers, network and volumes, and nothing of an
-// attempt that lives or of another node.
+// TestSweepRemovesAllAttemptResources checks that Sweep removes an attempt's containers, network and volumes, and
+// nothing of a kept attempt or of another node.
 func TestSweepRemovesAllAttemptResources(t *testing.T) {
 	t.Parallel()
 	h, other, c := newDocker(t), newDocker(t), engineClient(t)
@@ -124,7 +124,7 @@ func TestSweepRemovesAllAttemptResources(t *testing.T) {
 		}
 		return n + len(nodeResources(t, c, node))
 	}
-	if n, m := count(h.node), count(other.node); n != 8 || m != 4 { // two containers, a network and a volume each
+	if n, m := count(h.node), count(other.node); n != 8 || m != 4 { // two containers, a network and a volume per attempt
 		t.Errorf("before: %d and %d things", n, m)
 	}
 	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == tasks[0].Ref }); err != nil {

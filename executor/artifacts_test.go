@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestArchivesBehindALink checks that a link out of the workspace is followed in a container only.
+// TestArchivesThroughSymlink checks that a link out of the workspace is followed only in a container.
 func TestArchivesThroughSymlink(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir() // the container has its own directory at this path

@@ -2,14 +2,14 @@ package executor
 
 import "sync"
 
-// audience are the attempts that wait for pulls, by pull: each is told in its log how far
-// its own is, whoever began it.
+// pullWaiters tracks the attempts that wait for each image pull. Progress is written to the log of every waiting
+// attempt, not only the one that started the pull.
 type pullWaiters struct {
 	mu     sync.Mutex
 	byPull map[string]map[*Task]bool
 }
 
-// join has the attempt told until leave returns: nothing is written to its log after that.
+// join registers an attempt for the progress of a pull. After leave returns, nothing more is written to its log.
 func (a *pullWaiters) join(pull string, t *Task) (leave func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

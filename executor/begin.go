@@ -15,15 +15,15 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// waitFlag has a supervisor wait until it is told to begin.
+// waitFlag makes the supervisor wait for supervise.Begin.
 const waitFlag = "--warm"
 
-// waits reports whether the job's supervisor does: secrets come with that word, and so are
-// in no file, and no variable of the container's; satellites are started only once the
-// job's container runs.
+// needsBegin reports whether the job's supervisor must wait for supervise.Begin. There are two reasons. Secrets are
+// sent with that request, which keeps them out of files and out of the container's environment. Step containers can
+// be started only after the job's container is running.
 func needsBegin(t Task) bool { return len(t.Secrets) > 0 || len(stepContainerNames(t)) > 0 }
 
-// secretsFit is the outcome of a job whose secrets can't be handed on; nil where they can.
+// checkSecretsSize returns the outcome for a job whose secrets are too large, or nil if they fit.
 func checkSecretsSize(t Task) *fsm.Outcome {
 	if err := supervise.Fits(t.Secrets); err != nil {
 		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: err.Error() + ": name fewer of them, or put what is large elsewhere"}
@@ -31,9 +31,8 @@ func checkSecretsSize(t Task) *fsm.Outcome {
 	return nil
 }
 
-// hand tells the supervisor of a container that has been started to begin, and hands it
-// the secrets. It returns when it has begun, or can't any more: what has become of it
-// is for who waits for it to find out.
+// sendBegin sends the begin request, with the secrets, to the supervisor in a started container. It retries until
+// the job has begun or the container has exited. Wait reports the result in both cases.
 func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 	socket := filepath.Join(t.Dir, supervise.SocketsDir, supervise.WarmSocket)
 	for {
@@ -41,7 +40,7 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 		if beginErr == nil {
 			return nil
 		}
-		// It may have been told before, or have heard without our hearing of it.
+		// An earlier request may have succeeded, or only the response was lost.
 		records, err := supervise.ReadJournal(t.journal())
 		if err != nil || supervise.Has(records, supervise.RecordBegun) {
 			return err
@@ -58,13 +57,13 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 	}
 }
 
-// adoptUnbegun goes on with an attempt that was not told to begin. There is no Run
-// where it can't be: nothing is left of it then.
+// adoptNotBegun adopts an attempt whose supervisor has not received the begin request. If the attempt cannot
+// continue, it removes the attempt's containers and returns ErrGone or the final result.
 func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summary, waits bool, records []supervise.Record) (Run, error) {
 	stopped := supervise.Has(records, supervise.RecordStop)
-	if waits && len(t.Secrets) > 0 && len(stepContainerNames(t)) == 0 && !stopped { // of satellites some may not be there
+	if waits && len(t.Secrets) > 0 && len(stepContainerNames(t)) == 0 && !stopped { // step containers may be missing
 		switch found.State {
-		case container.StateCreated: // narwhal ended between creating and starting it
+		case container.StateCreated: // narwhal exited between creating and starting it
 			return d.begin(ctx, &attemptSetup{t: t}, found.ID)
 		case container.StateRunning:
 			if err := d.sendBegin(ctx, t, found.ID); err != nil {
@@ -76,7 +75,7 @@ func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summ
 	if err := d.discard(ctx, t); err != nil {
 		return nil, err
 	}
-	// Only now can't it begin any more.
+	// Read the journal again: the job could have begun until the container was removed.
 	records, err := supervise.ReadJournal(t.journal())
 	if err != nil {
 		return nil, err
@@ -87,9 +86,9 @@ func (d *Docker) adoptNotBegun(ctx context.Context, t Task, found container.Summ
 	return nil, ErrGone
 }
 
-// unbegun reports whether the container has done nothing of the job yet: it waits to be
-// told to begin, or did so in vain; or it was made and not started, by a version of
-// narwhal that left the secrets in a file.
+// notBegun reports whether the container has not run any part of the job. That is the case if its supervisor waits,
+// or waited, for the begin request (waits is then true). It is also the case if an older release, which passed
+// secrets in a file, created the container and did not start it.
 func (d *Docker) notBegun(ctx context.Context, found container.Summary, records []supervise.Record) (notBegun, waits bool, err error) {
 	if supervise.Has(records, supervise.RecordBegun) {
 		return false, false, nil

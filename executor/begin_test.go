@@ -19,8 +19,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// unbegun is a job whose container is as it was before its narwhal told it to begin,
-// and not started. That narwhal is gone. change may make it another version's.
+// createNotBegun returns a job whose container was created but not started, by a narwhal that has since exited.
+// change, if not nil, can modify the container, for example to imitate an older release.
 func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*executor.Task, *container.Config, *container.HostConfig)) (executor.Task, string) {
 	t.Helper()
 	task := withSecrets(t, h)
@@ -47,7 +47,7 @@ func createNotBegun(t *testing.T, h *harness, c *client.Client, change func(*exe
 	return task, id
 }
 
-// waits starts the container and returns when its supervisor waits for its job.
+// startAndAwaitSocket starts the container and returns when its supervisor is waiting for the begin request.
 func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id string) (socket string) {
 	t.Helper()
 	if err := c.ContainerStart(t.Context(), id, container.StartOptions{}); err != nil {
@@ -62,8 +62,8 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 	return socket
 }
 
-// TestAdoptBeforeItBegan: narwhal ended between making a job's container and handing it
-// the secrets. The next one does, whatever the first had come to, and once.
+// TestAdoptNotBegun simulates a narwhal that exits at each stage between creating a job's container and sending the
+// secrets. The next narwhal must begin the job exactly once.
 func TestAdoptNotBegun(t *testing.T) {
 	t.Parallel()
 	for stage, reach := range map[string]func(*testing.T, *client.Client, executor.Task, string){
@@ -101,8 +101,8 @@ func TestAdoptNotBegun(t *testing.T) {
 	}
 }
 
-// TestAdoptWhatCannotBegin: of a job that waits for secrets that this narwhal hasn't,
-// or that has stopped waiting, nothing is left, and it can be started anew.
+// TestAdoptNotBegunFails checks that a job is removed so that it can start again, if the adopting narwhal lacks its
+// secrets or its supervisor has stopped waiting.
 func TestAdoptNotBegunFails(t *testing.T) {
 	t.Parallel()
 	for stage, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
@@ -141,7 +141,7 @@ func expectGone(t *testing.T, h *harness, c *client.Client, task executor.Task, 
 	}
 }
 
-// TestAdoptBeforeItBeganAndStopped: a job that somebody has stopped never begins.
+// TestAdoptNotBegunAfterStop checks that a job that was stopped never begins.
 func TestAdoptNotBegunAfterStop(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -160,8 +160,8 @@ func TestAdoptNotBegunAfterStop(t *testing.T) {
 	}
 }
 
-// TestAdoptFromAVersionWithSecretFiles: versions of narwhal before this one left the
-// secrets in a file in memory. What runs goes on; what was not started is started anew.
+// TestAdoptWithLegacySecretFile covers containers of older releases, which passed secrets in a tmpfs file. A running
+// container is adopted. One that was not started is removed.
 func TestAdoptWithLegacySecretFile(t *testing.T) {
 	t.Parallel()
 	memory := t.TempDir()
@@ -200,7 +200,7 @@ func TestAdoptWithLegacySecretFile(t *testing.T) {
 	}
 }
 
-// TestTooManySecrets: what can't be handed on is the job's error, before it begins.
+// TestSecretsTooLarge checks that oversized secrets are a config error before any container is created.
 func TestSecretsTooLarge(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -215,8 +215,8 @@ func TestSecretsTooLarge(t *testing.T) {
 	}
 }
 
-// TestSecretsWithServicesAndSatellites: the container that is handed the secrets is the
-// last of several, and a service that never comes up is told of as ever.
+// TestSecretsWithSidecars checks that secrets reach a job with sidecars, and that a service that fails to start is
+// still reported.
 func TestSecretsWithSidecars(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)

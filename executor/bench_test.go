@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// medians reports the median besides the mean: engines have slow days.
+// measureMedian benchmarks op and also reports the median, because the engine's latency has outliers.
 func measureMedian(b *testing.B, op func() error) {
 	var took []time.Duration
 	for b.Loop() {
@@ -46,8 +46,7 @@ func runOnce(b *testing.B, h *harness, t *testing.T) error {
 	return err
 }
 
-// BenchmarkProcess is a job of one step by the process executor, its folders
-// included.
+// BenchmarkProcess measures a one-step job on the process executor, including the creation of its directories.
 func BenchmarkProcess(b *testing.B) {
 	h := &harness{node: newNode(), attempts: b.TempDir()}
 	p := executor.NewProcess(executor.ProcessConfig{Node: h.node}, slog.New(slog.DiscardHandler))
@@ -56,8 +55,7 @@ func BenchmarkProcess(b *testing.B) {
 	measureMedian(b, func() error { return runOnce(b, h, new(testing.T)) })
 }
 
-// BenchmarkDocker compares a job of one step with the bare container that the
-// engine makes for the same command.
+// BenchmarkDocker compares a one-step job with a plain container that runs the same command.
 func BenchmarkDocker(b *testing.B) {
 	b.Run("bare", func(b *testing.B) {
 		c, err := client.NewClientWithOpts(client.WithAPIVersionNegotiation())
@@ -85,7 +83,7 @@ func BenchmarkDocker(b *testing.B) {
 	})
 }
 
-// bare is a container on the engine's own bridge, without any of our settings.
+// runBareContainer runs a container on the engine's default bridge, with none of narwhal's settings.
 func runBareContainer(ctx context.Context, c *client.Client) error {
 	created, err := c.ContainerCreate(ctx, &container.Config{Image: busybox, Cmd: []string{"sh", "-c", "true"}}, nil, nil, nil, "")
 	if err != nil {
@@ -103,9 +101,8 @@ func runBareContainer(ctx context.Context, c *client.Client) error {
 	return c.ContainerRemove(ctx, created.ID, container.RemoveOptions{})
 }
 
-// BenchmarkDockerStart is from the call of Start to the first step's first word, in
-// turns of a container that is made then and of one that was made ahead, and from
-// there to the end of the job, with the engine's work on what goes.
+// BenchmarkDockerStart alternates between warm and cold containers. It measures the time from Start to the first
+// step's first output, and to the end of the job including the container's removal.
 func BenchmarkDockerStart(b *testing.B) {
 	dir, t := b.TempDir(), new(testing.T)
 	h := &harness{node: newNode(), attempts: filepath.Join(dir, "attempts")}
@@ -127,7 +124,7 @@ func BenchmarkDockerStart(b *testing.B) {
 	for b.Loop() {
 		for _, h.warm = range []bool{true, false} {
 			task := h.task(t, "echo up")
-			if !h.warm { // the same quiet: the one that is ready waits
+			if !h.warm { // claim the warm container, so the pool is idle in both cases
 				other := h.task(t, "true")
 				_ = os.RemoveAll(other.Dir)
 				release := h.prepare(t, other)

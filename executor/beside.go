@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// satellites gives, by image, the names of the containers for steps that have an
-// image of their own.
+// stepContainerNames maps each image that needs a step container to that container's name. Step containers and
+// services together are the job's sidecars.
 func stepContainerNames(t Task) map[string]string {
 	names := make(map[string]string)
 	for _, step := range t.Work.Spec.Steps {
@@ -27,9 +27,9 @@ func stepContainerNames(t Task) map[string]string {
 
 func hasSidecars(t Task) bool { return len(t.Work.Spec.Services) > 0 || len(stepContainerNames(t)) > 0 }
 
-// satelliteParts are the containers for steps that have an image of their own. They join
-// the network of the job's, which has to run: what a step leaves running is at localhost
-// for all.
+// stepContainerSpecs returns the containers for the steps that have their own image. They join the network namespace
+// of the job's container, which must be running. A server that one step starts is therefore at localhost for all
+// steps.
 func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec {
 	var specs []containerSpec
 	names := stepContainerNames(s.t)
@@ -47,7 +47,7 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 	return specs
 }
 
-// serviceParts have to run before the job's container does.
+// serviceSpecs returns the service containers. They must be started before the job's container.
 func serviceSpecs(t Task) []containerSpec {
 	var specs []containerSpec
 	for _, s := range t.Work.Spec.Services {
@@ -63,14 +63,14 @@ func serviceSpec(s pipeline.Service) containerSpec {
 	if s.Ready != nil && len(s.Ready.Command) > 0 {
 		p.config.Healthcheck = &container.HealthConfig{
 			Test: append([]string{"CMD"}, s.Ready.Command...), Interval: healthInterval, Timeout: s.Ready.Timeout,
-			// How long it may fail is for awaitServices to say: an engine has no clock for it.
+			// The engine has no overall timeout for a health check, so awaitServices enforces it.
 			StartPeriod: s.Ready.Timeout, Retries: 1 << 20,
 		}
 	}
 	return p
 }
 
-// startBeside makes and starts containers, all at once.
+// startSidecars creates and starts the containers concurrently.
 func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []containerSpec) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, p := range specs {

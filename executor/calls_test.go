@@ -27,8 +27,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestEngineIsNotCalledForSteps runs a job of one step and one of thirty: the engine is
-// called as often for both.
+// TestEngineIsNotCalledForSteps checks that a job with thirty steps makes about as many engine calls as a job with
+// one.
 func TestEngineIsNotCalledForSteps(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
@@ -42,14 +42,14 @@ func TestEngineIsNotCalledForSteps(t *testing.T) {
 		expect(t, h.run(t, h.task(t, slices.Repeat([]string{"true"}, steps)...)), fsm.Passed, "", "")
 		return calls.Load() - before
 	}
-	count(1) // it looks up the image and the like
+	count(1) // the first job makes extra calls, such as the image lookup
 	if one, thirty := count(1), count(30); one == 0 || thirty > one+5 {
 		t.Errorf("%d calls for one step, %d for thirty", one, thirty)
 	}
 }
 
-// TestCanceledWhileItIsMade cancels a job whose container, or network, the engine is about to
-// make: engines go on with what they were asked for, whoever has gone.
+// TestCancelDuringCreate cancels a job while the engine is creating its container or network. An engine completes
+// such a request even if the client disconnects, so the resource must still be removed.
 func TestCancelDuringCreate(t *testing.T) {
 	t.Parallel()
 	for _, resource := range []string{"containers", "networks"} {
@@ -60,7 +60,7 @@ func TestCancelDuringCreate(t *testing.T) {
 					engine.ServeHTTP(w, r)
 					return
 				}
-				defer close(created) // there is but one: nothing more is asked for
+				defer close(created) // only one such request arrives
 				body, err := io.ReadAll(r.Body)
 				if err != nil {
 					t.Error(err)
@@ -68,11 +68,11 @@ func TestCancelDuringCreate(t *testing.T) {
 				close(requested)
 				<-release
 				r.Body = io.NopCloser(bytes.NewReader(body))
-				response := httptest.NewRecorder() // which does not say that the client has gone
+				response := httptest.NewRecorder() // hides the client's disconnect from the proxy
 				engine.ServeHTTP(response, r.WithContext(context.WithoutCancel(r.Context())))
 				maps.Copy(w.Header(), response.Header())
 				w.WriteHeader(response.Code)
-				_, _ = w.Write(response.Body.Bytes()) // nobody may be there
+				_, _ = w.Write(response.Body.Bytes()) // the client may be gone
 			})
 			h := newDocker(t, func(c *executor.DockerConfig) { c.Host = host })
 			task := h.task(t, "true")
@@ -86,7 +86,7 @@ func TestCancelDuringCreate(t *testing.T) {
 			<-requested
 			cancel()
 			var err error
-			select { // who does not wait for the engine has ended now
+			select { // a Start that does not wait for the engine returns at once
 			case err = <-ended:
 				close(release)
 			case <-time.After(time.Second):
@@ -113,8 +113,8 @@ func TestCancelDuringCreate(t *testing.T) {
 	}
 }
 
-// TestEngineMiscounts has it refuse to remove a network on which there is nobody: the error
-// has the way out, and jobs run on.
+// TestStaleNetworkEndpoints makes the engine refuse to remove an unused network. The error must name the fix, and
+// later jobs must still run.
 func TestStaleNetworkEndpoints(t *testing.T) {
 	t.Parallel()
 	var restarted atomic.Bool
@@ -138,7 +138,7 @@ func TestStaleNetworkEndpoints(t *testing.T) {
 	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
 }
 
-// engineBehind is the engine behind a proxy, which has serve deal with each call.
+// engineProxy starts a proxy for the engine that passes each request to serve, and returns its address.
 func engineProxy(t *testing.T, serve func(w http.ResponseWriter, r *http.Request, engine http.Handler)) (host string) {
 	path := filepath.Join(t.TempDir(), "sock")
 	l, err := net.Listen("unix", path)

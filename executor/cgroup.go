@@ -21,17 +21,17 @@ import (
 const (
 	cgroupRoot = "/sys/fs/cgroup"
 	cpuPeriod  = 100_000 // microseconds
-	// emptyFor is how long killed processes are given to leave their group.
+	// cgroupEmptyTimeout is how long killed processes have to leave their cgroup.
 	cgroupEmptyTimeout = 2 * time.Second
 )
 
-// cgroups are the machine's control groups, where this process may make some.
+// cgroups describes the host's cgroup hierarchies in which this process may create groups.
 type cgroups struct {
 	v2    bool
-	roots map[string]string // by controller: one root for all in version 2; empty for none
+	roots map[string]string // by controller; all the same in cgroup v2; empty if none is writable
 }
 
-// limits are of all processes in a group together. 0 is none.
+// limits apply to the total of all processes in a cgroup. 0 means no limit.
 type limits struct {
 	cpu    int64 // milli-CPU
 	memory int64 // bytes
@@ -56,7 +56,7 @@ func detectCgroups() cgroups {
 	return c
 }
 
-// dirs are a group's folders.
+// dirs returns a cgroup's directories, one for each hierarchy.
 func (c cgroups) dirs(group string) []string {
 	var list []string
 	for _, root := range c.roots {
@@ -68,8 +68,7 @@ func (c cgroups) dirs(group string) []string {
 	return list
 }
 
-// make makes a group with limits. What the machine has no controller for is not
-// limited.
+// create creates a cgroup with limits. It skips a limit whose controller is not available.
 func (c cgroups) create(group string, l limits) error {
 	for _, dir := range c.dirs(group) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -95,7 +94,7 @@ func (c cgroups) create(group string, l limits) error {
 	return nil
 }
 
-// delegate has the groups above this one hand the controllers down.
+// delegate enables the controllers in all ancestors of group (cgroup v2).
 func (c cgroups) delegate(group string) error {
 	at := cgroupRoot
 	for _, name := range strings.Split(filepath.Dir(group), "/") {
@@ -116,7 +115,7 @@ func (c cgroups) delegate(group string) error {
 
 type groupSetting struct {
 	controller, file, value string
-	optional                bool // not every machine has it, such as swap accounting
+	optional                bool // the file may not exist, as without swap accounting
 }
 
 func (c cgroups) settings(l limits) []groupSetting {
@@ -138,8 +137,7 @@ func (c cgroups) settings(l limits) []groupSetting {
 	return list
 }
 
-// usage gives the most memory that the group has had, in bytes, and how many of
-// its processes were killed for want of it.
+// usage returns the cgroup's peak memory use in bytes and its number of OOM kills.
 func (c cgroups) usage(group string) (peak int64, oomKills int) {
 	dir := filepath.Join(c.roots["memory"], group)
 	peakFile, eventFile := "memory.max_usage_in_bytes", "memory.oom_control"
@@ -161,7 +159,7 @@ func (c cgroups) usage(group string) (peak int64, oomKills int) {
 	return peak, oomKills
 }
 
-// remove ends what is in a group and the group itself.
+// remove kills the processes in a cgroup and deletes it.
 func (c cgroups) remove(group string) error {
 	var errs []error
 	for _, dir := range c.dirs(group) {
@@ -187,7 +185,7 @@ func removeGroup(dir string) error {
 			}
 		}
 	}
-	// Nothing tells in every version of the kernel that a group is empty.
+	// Poll, because not every kernel version can notify when a cgroup becomes empty.
 	for deadline := time.Now().Add(cgroupEmptyTimeout); ; time.Sleep(2 * time.Millisecond) {
 		killGroup(dir)
 		err := os.Remove(dir)
@@ -212,14 +210,14 @@ func killGroup(dir string) {
 	}
 }
 
-// sweep removes the groups below parent that keep doesn't name, and parent with
-// the last of them.
+// sweep removes the cgroups under parent for which keep returns false. It also removes parent if that leaves it
+// empty.
 func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 	var errs []error
 	for _, dir := range c.dirs(parent) {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
-			continue // there are none
+			continue // parent does not exist
 		}
 		for _, entry := range entries {
 			if !entry.IsDir() {
@@ -229,7 +227,7 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 				errs = append(errs, removeGroup(filepath.Join(dir, entry.Name())))
 			}
 		}
-		_ = os.Remove(dir) // it stays while there is a group in it
+		_ = os.Remove(dir) // fails if a cgroup remains
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("sweep cgroups: %w", err)
@@ -239,16 +237,16 @@ func (c cgroups) sweep(parent string, keep func(fsm.AttemptRef) bool) error {
 
 func groupName(node fsm.NodeID) string { return "narwhal-" + string(node) }
 
-// groups is the folder of this node's groups.
+// nodeCgroup returns the parent of all of this node's cgroups.
 func (d *Docker) nodeCgroup() string { return groupName(d.cfg.Node) }
 
 func (d *Docker) attemptCgroup(ref fsm.AttemptRef) string {
 	return filepath.Join(d.nodeCgroup(), refName(ref))
 }
 
-// makeGroup makes the group above an attempt's containers, so that all of them
-// together have no more than the job asked for. It is empty where the engine
-// leaves groups to systemd, or the machine gives none: then each has that much.
+// createCgroup creates a parent cgroup for an attempt's containers, so that the job's limits apply to their total.
+// It returns "" if the engine uses the systemd cgroup driver or no cgroup is writable. The limits then apply to each
+// container separately.
 func (d *Docker) createCgroup(s *attemptSetup) (string, error) {
 	if s.engine.CgroupDriver != "cgroupfs" || len(d.cgroups.roots) == 0 {
 		return "", nil

@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// TestConformance is what every executor does alike.
+// TestConformance checks the behavior that all executors share.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	kits := map[string]func(*testing.T) *harness{
@@ -147,7 +147,7 @@ func cancelRunsHandlers(t *testing.T, h *harness) {
 	if got := stepOutput(t, task); got != "up\ntidied\n" || o.ExitCode != 5 {
 		t.Errorf("printed %q, exit code %d", got, o.ExitCode)
 	}
-	stop(t, run, time.Second) // of what has ended: nothing to do
+	stop(t, run, time.Second) // stopping a finished attempt does nothing
 }
 
 func cancelKillsAfterGrace(t *testing.T, h *harness) {
@@ -182,7 +182,7 @@ func waitAgain(t *testing.T, h *harness) {
 	if _, err := run.Wait(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("waited with a context that had ended: %v", err)
 	}
-	if err := h.ex.Sweep(t.Context(), keepAll); err != nil { // keeps what is wanted
+	if err := h.ex.Sweep(t.Context(), keepAll); err != nil { // must keep the running attempt
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(task.Workspace, "go"), nil, 0o644); err != nil {
@@ -227,7 +227,7 @@ func nothingIsLeftBehind(t *testing.T, h *harness) {
 func unwritableFiles(t *testing.T, h *harness) {
 	task := h.task(t, "mkdir -p a/b; echo x > a/b/c; chmod 000 a/b/c a/b a; umask 777; echo y > d; echo done")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
-	if err := os.RemoveAll(task.Dir); err != nil { // as root, which narwhal is where it makes containers
+	if err := os.RemoveAll(task.Dir); err != nil { // works because the tests run as root
 		t.Error(err)
 	}
 	task = h.task(t, "true")
@@ -263,11 +263,11 @@ func missingDependency(t *testing.T, h *harness) {
 	}
 	task = h.task(t, "echo there")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "cat"}
-	task.Work.Spec.Resources = pipeline.Resources{CPU: 1_000_000, Memory: 1} // brought within what there is
+	task.Work.Spec.Resources = pipeline.Resources{CPU: 1_000_000, Memory: 1} // clamped to the host's range
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
-// parallelSteps would not end if one waited for the other.
+// parallelSteps would deadlock if its middle steps ran sequentially.
 func parallelSteps(t *testing.T, h *harness) {
 	task := h.task(t, "echo begun", "touch a; until [ -e b ]; do sleep 0.02; done", "touch b; until [ -e a ]; do sleep 0.02; done", "ls")
 	for i := range 2 {
@@ -313,7 +313,7 @@ func stepIsRetried(t *testing.T, h *harness) {
 func noBash(t *testing.T, h *harness) {
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Steps[0].Shell = pipeline.ShellBash
-	if h.docker == nil { // this machine has one: what it is for works
+	if h.docker == nil { // the host has bash, so check that pipefail works
 		task.Work.Spec.Steps[0].Command = []string{"false | true"}
 		expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, `"false | true" exited with code 1`)
 		return

@@ -16,41 +16,40 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// capabilities are those that package managers need, and KILL, for the supervisor: a step
-// that changes its user is stopped by root. All others are dropped.
+// capabilities lists the capabilities that containers keep; all others are dropped. Package managers need most of
+// them. The supervisor needs KILL to stop a step that has changed its user.
 var capabilities = []string{"CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "SETGID", "SETUID", "NET_BIND_SERVICE"}
 
-// minMemory is what a container gets at least, in bytes: the supervisor has to
-// live in it too.
+// minMemory is the lowest memory limit of a container, in bytes. The supervisor must fit in it too.
 const minMemory = 32 << 20
 
-// What a job's containers find.
+// Mount points inside a job's containers.
 const (
 	containerJobDir    = "/narwhal/job"
 	containerBinary    = "/narwhal/bin/narwhal"
 	containerWorkspace = "/narwhal/src"
 )
 
-// part is one of an attempt's containers.
+// containerSpec describes one of an attempt's containers.
 type containerSpec struct {
-	role, name string // a service's name, or a satellite's
+	role, name string // name is set for a service or step container
 	image      string
 	config     container.Config
 	mounts     []mount.Mount
 	aliases    []string // host names in the attempt's own network
-	networkOf  string   // the container whose network it shares; empty for one of its own
+	networkOf  string   // ID of a container whose network namespace it joins, if any
 }
 
-// setting is what all of an attempt's containers have in common.
+// attemptSetup holds the settings that all containers of an attempt share.
 type attemptSetup struct {
 	t       Task
 	engine  Engine
 	images  map[string]imageInfo
 	network string
-	cgroup  string // the cgroup above them; empty for the engine's own
+	cgroup  string // parent cgroup; empty for the engine's default
 }
 
-// create makes one of the attempt's containers.
+// create creates one of the attempt's containers.
 func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (string, error) {
 	config := p.config
 	config.Image = p.image
@@ -83,8 +82,8 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (
 	if len(p.aliases) > 0 {
 		nets = &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{s.network: {Aliases: p.aliases}}}
 	}
-	// An engine goes on with what it was asked for, though nobody wants it any more: it would
-	// be there after it was looked for.
+	// Do not cancel the request. The engine would create the container anyway, possibly after the cleanup has looked
+	// for it.
 	created, err := d.api.ContainerCreate(d.cleanupContext(ctx), &config, host, nets, nil, name)
 	waiting, cancel := context.WithTimeout(ctx, nameTimeout)
 	defer cancel()
@@ -103,16 +102,16 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (
 	return created.ID, nil
 }
 
-// nameTimeout is how long a name may be taken by a container that never ran.
+// nameTimeout is how long create waits for a name that is held by a container that never ran.
 const nameTimeout = time.Minute
 
-// freeName reports whether a container's name can be asked for again: an engine may have gone on
-// making one for a narwhal that was killed, or not be done with removing it. One that runs or
+// reclaimName tries to free a container name, and reports whether create should retry. The engine may have finished
+// creating a container for a narwhal that was killed, or may still be removing one. A container that is running or
 // has run keeps its name.
 func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 	found, err := d.api.ContainerInspect(ctx, name)
 	switch {
-	case errdefs.IsNotFound(err): // it is on its way, or has just gone
+	case errdefs.IsNotFound(err): // it is still being created, or was just removed
 		sleep(ctx, minRetryDelay)
 		return ctx.Err() == nil
 	case err != nil:
@@ -125,8 +124,8 @@ func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 	return false
 }
 
-// identity is the name and the labels of one of the attempt's containers, or of one
-// that was made ahead and is nobody's yet.
+// nameAndLabels returns the name and labels for one of the attempt's containers, or for a warm container that has no
+// attempt yet.
 func (d *Docker) nameAndLabels(t Task, p containerSpec) (string, map[string]string) {
 	switch p.role {
 	case roleWarm:
@@ -139,13 +138,13 @@ func (d *Docker) nameAndLabels(t Task, p containerSpec) (string, map[string]stri
 	}
 }
 
-// containerName is the same for the same attempt, so that the engine refuses to
-// run one twice.
+// containerName returns the name of the job's container. It is deterministic, so the engine refuses to run an
+// attempt twice.
 func (d *Docker) containerName(t Task) string {
 	return fmt.Sprintf("narwhal-%s-%s-%d-%s", d.cfg.Node, t.Ref.Job, t.Ref.N, t.Ref.Token)
 }
 
-// job is the container with the supervisor.
+// jobSpec returns the job's main container, which runs the supervisor.
 func (d *Docker) jobSpec(t Task) containerSpec {
 	entry := []string{containerBinary, "supervise", containerJobDir}
 	if needsBegin(t) {
@@ -158,18 +157,17 @@ func (d *Docker) jobSpec(t Task) containerSpec {
 	}}
 }
 
-// hostConfig confines a container. Each has the job's limits: what they are
-// together, the group above them holds, where there is one.
+// hostConfig returns a container's isolation settings and limits. Each container gets the job's full limits. The
+// parent cgroup, if there is one, limits their total.
 func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 	want := s.t.Work.Spec.Resources
-	cpu := max(min(want.CPU, s.engine.CPU), 10) // the engine refuses what it doesn't have
+	cpu := max(min(want.CPU, s.engine.CPU), 10) // the engine rejects more CPUs than it has
 	memory := memoryLimit(s.t)
-	noInit := false // the supervisor reaps; docker-init isn't on every machine
+	noInit := false // the supervisor reaps, and not every host has docker-init
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(s.network),
-		// Output goes to the attempt's log. What the engine keeps is only what the
-		// supervisor says when it can't even do that, and the end of what services say.
-		// The engine adds the log-opts of daemon.json, and rejects compression with one file.
+		// Step output goes to the job log. The engine's log holds only the supervisor's fatal errors and the last
+		// output of services. The engine adds the log-opts of daemon.json, and rejects compression with one file.
 		LogConfig: container.LogConfig{Type: "json-file", Config: map[string]string{
 			"max-size": "64k", "max-file": "1", "compress": "false",
 		}},
@@ -180,7 +178,7 @@ func (d *Docker) hostConfig(s *attemptSetup) *container.HostConfig {
 		SecurityOpt: []string{"no-new-privileges"},
 		OomScoreAdj: 300,
 		Resources: container.Resources{
-			// A quarter of the usual weight: narwhal goes before its builds.
+			// A quarter of the usual weight, so that narwhal has priority over its builds.
 			CPUShares:    min(max(cpu/4, 2), 262144),
 			Memory:       memory,
 			MemorySwap:   memory,
@@ -203,9 +201,9 @@ func shmSize(memory int64) int64 { return max(memory, 64<<20) }
 
 func memoryLimit(t Task) int64 { return max(t.Work.Spec.Resources.Memory, minMemory) }
 
-// mounts are single files where the job must not put a link in the place of one
-// that we read, and folders where it may put what it likes: nothing in those is
-// ever followed.
+// mounts returns a container's bind mounts. Files that narwhal reads are mounted individually, so the job cannot
+// replace them with symbolic links. The job may put anything into the mounted directories, and narwhal never follows
+// links there.
 func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 	bind := func(source, target string, readOnly bool) mount.Mount {
 		return mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: readOnly}
@@ -221,7 +219,7 @@ func (d *Docker) mounts(t Task, main bool) []mount.Mount {
 	if main {
 		list = append(list, shared(supervise.SpecFile, true), shared(supervise.LogFile, false),
 			shared(supervise.JournalFile, false), shared(supervise.InDir, true), shared(supervise.OutDir, false))
-		if d.lease != nil { // of every job, so that a container made ahead suits any
+		if d.lease != nil { // mounted for every job, so that a warm container suits any job
 			list = append(list, bind(d.leaseFile(), filepath.Join(containerJobDir, supervise.LeaseFile), true))
 		}
 	}

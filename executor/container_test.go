@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestServicesAreProbedAtOnce: newer engines wait 5 s for the first look unless they are told,
-// and older ones refuse to be.
+// TestHealthCheckStartInterval checks that StartInterval is set only for engines that support it. Newer engines
+// otherwise wait 5 s before the first probe, and older ones reject the field.
 func TestHealthCheckStartInterval(t *testing.T) {
 	probe := serviceSpec(pipeline.Service{Name: "db", Ready: &pipeline.Ready{Command: []string{"pg_isready"}, Timeout: time.Minute}}).config.Healthcheck
 	for version, want := range map[string]time.Duration{"1.41": 0, "1.43": 0, "1.44": healthInterval, "1.51": healthInterval} {
@@ -21,7 +21,8 @@ func TestHealthCheckStartInterval(t *testing.T) {
 	}
 }
 
-// TestLimitsThatTheEngineHas: some refuse a container with a limit that they don't have.
+// TestOnlySupportedLimitsAreSet exists because some engines reject a container with a limit that they do not
+// support.
 func TestOnlySupportedLimitsAreSet(t *testing.T) {
 	spec := &pipeline.Job{Resources: pipeline.Resources{CPU: 1000, Memory: 1 << 30, Disk: 5 << 30}}
 	for supported, want := range map[bool]string{true: "5368709120", false: ""} {

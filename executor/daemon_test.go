@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestEngineIsKilled has jobs run while their engine is killed and started again.
+// TestEngineIsKilledAndRestarted kills and restarts the engine while jobs are running.
 func TestEngineIsKilledAndRestarted(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -20,7 +20,7 @@ func TestEngineIsKilledAndRestarted(t *testing.T) {
 		ends    func(fsm.Outcome) bool
 	}{
 		"with live-restore": {[]string{"--live-restore"}, func(o fsm.Outcome) bool { return o.Status == fsm.Passed }},
-		// The engine ends what it finds. That is no failure of the job.
+		// The restarted engine stops the containers. That counts as a lost node, not as a job failure.
 		"without": {nil, func(o fsm.Outcome) bool { return o.Status == fsm.Errored && o.Cause == fsm.CauseNodeLost }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestEngineIsKilledAndRestarted(t *testing.T) {
 			}
 			engine.Kill()
 			if c.options != nil {
-				touch(t, filepath.Join(jobs[0].task.Workspace, "go")) // one ends meanwhile
+				touch(t, filepath.Join(jobs[0].task.Workspace, "go")) // one job finishes while the engine is down
 				waitForLine(t, jobs[0].task, "end")
 			}
 			if err := engine.Start(t.Context()); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 )
 
-// Root is the engine's own folder, in which its images lie.
+// Root returns the engine's data directory, which holds its images.
 func (d *Docker) Root(ctx context.Context) (string, error) {
 	info, err := d.api.Info(ctx)
 	if err != nil {
@@ -17,8 +17,8 @@ func (d *Docker) Root(ctx context.Context) (string, error) {
 	return info.DockerRootDir, nil
 }
 
-// NextImage tells when the image that Tidy would remove next was last used; ok is
-// false where none may go.
+// NextImage returns the time of last use of the image that Tidy would remove next. ok is false if no image can be
+// removed.
 func (d *Docker) NextImage(ctx context.Context) (used time.Time, ok bool, err error) {
 	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true})
 	if err != nil {

@@ -24,59 +24,58 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// DockerConfig is the operator's.
+// DockerConfig configures the Docker executor.
 type DockerConfig struct {
-	// Host is the engine's address; empty for the usual socket. The engine must be
-	// on this machine, as folders are mounted from here.
+	// Host is the engine's address. Empty means the default socket. The engine must run on this host, because
+	// containers bind-mount local directories.
 	Host string
-	// Binary is this program, statically linked: it is mounted into containers and
-	// run as `narwhal supervise DIR`.
+	// Binary is the path of the statically linked narwhal binary. It is mounted into containers and run as `narwhal
+	// supervise DIR`.
 	Binary  string
 	Cluster string
 	Node    fsm.NodeID
 
-	// Dir is for the record of images, and for the node's lease. Where it is empty the
-	// record is lost when narwhal ends, and with it which images Tidy may remove; and
-	// attempts with a FenceGrace end by Stop alone.
+	// Dir holds the image records and the node's lease file. If it is empty, the records are lost when narwhal
+	// exits, so Tidy forgets which images it may remove. Attempts with a FenceGrace are then stopped only by Stop.
 	Dir string
-	// ServicePool is where networks get their addresses, IPv4 and at most a /21:
-	// DefaultPool where it is not set. An attempt with services takes a /28 of it.
+	// ServicePool is the address range for job networks: an IPv4 prefix of /21 or larger. It defaults to
+	// DefaultPool. An attempt with services uses a /28.
 	ServicePool netip.Prefix
-	// PullPolicy is PullIfNotPresent where it is empty.
+	// PullPolicy defaults to PullIfNotPresent.
 	PullPolicy PullPolicy
-	// SignIn is what people run, with a registry's host behind it, to give its credentials;
-	// empty tells nobody.
+	// SignIn is the command that users run, followed by a registry's host name, to add credentials. Pull errors
+	// suggest it, unless it is empty.
 	SignIn string
 	// Standalone is set if there is no other node. An image that is missing under PullNever is
 	// then a permanent error.
 	Standalone bool
-	// SecretDir is a folder in memory where versions of narwhal before this one left
-	// secrets: /run or /dev/shm where it is empty. It is only tidied.
+	// SecretDir is the tmpfs directory in which older releases stored secrets. It defaults to /run or /dev/shm. The
+	// executor only deletes leftover files there.
 	SecretDir string
 
-	// Warm is how many containers are made ahead for an image that is in use; 0 is
-	// none. Their folders are in WarmDir, on the attempts' file system. None is made
-	// while the node's jobs have all of Offer; 0 of that is any.
+	// Warm is the number of warm (pre-started) containers for each recently used image. 0 disables them. Their
+	// directories are in WarmDir, which must be on the same file system as the attempts. None is created while
+	// running jobs use all of Offer, the node's capacity. A zero field in Offer means no limit.
 	Warm    int
 	WarmDir string
 	Offer   pipeline.Resources
 
-	Answer   time.Duration // for the engine to begin to answer a call, but for pulls; 5 min where 0
-	Grace    time.Duration // between TERM and KILL; 10 s where 0
-	LogLimit int64         // of a job in bytes; 64 MiB where 0
-	Pids     int64         // processes and threads of a container; 2048 where 0
+	Answer   time.Duration // timeout for the engine's response headers, except for pulls; default 5 min
+	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
+	LogLimit int64         // bytes per job; default 64 MiB
+	Pids     int64         // processes and threads per container; default 2048
 
-	// Tracer is told of each call to the engine; nil for nobody.
+	// Tracer traces the calls to the engine. It may be nil.
 	Tracer trace.TracerProvider
 }
 
-// Docker runs each attempt in a container of its own. The container belongs to
-// the engine and goes on when narwhal ends.
+// Docker is an Executor that runs each attempt in its own container. The container belongs to the engine, so it
+// keeps running when narwhal exits.
 type Docker struct {
 	cfg         DockerConfig
 	log         *slog.Logger
 	api         *client.Client
-	puller      *client.Client // waits for an answer as long as a pull may take: it comes once the registry has said something
+	puller      *client.Client // has no response timeout: a pull's headers arrive only after the registry responds
 	pulls       singleflight.Group
 	pullLocks   pullLocks
 	pullWaiters pullWaiters
@@ -85,21 +84,21 @@ type Docker struct {
 	nets    networks
 	store   *imageStore
 	intents *pullIntents
-	pruneMu sync.RWMutex // held to write while an image goes
+	pruneMu sync.RWMutex // write-locked while an image is removed
 	secrets secretDir
 	cgroups cgroups
 	warm    *warmPool
-	lease   *supervise.Lease // nil where there is no folder for it
+	lease   *supervise.Lease // nil if cfg.Dir is empty
 
 	latestImage atomic.Pointer[string] // the ID of the latest job's image
 
 	shutdownOnce     sync.Once
-	shutdownDeadline chan struct{} // closed when the time is over that Leave has given
+	shutdownDeadline chan struct{} // closed when the timeout of BeginShutdown expires
 }
 
 var _ Executor = (*Docker)(nil)
 
-// NewDocker makes one. It doesn't talk to the engine yet.
+// NewDocker returns a Docker executor. It does not contact the engine.
 func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	switch {
 	case cfg.Node == "" || cfg.Cluster == "":
@@ -155,8 +154,7 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	return d, nil
 }
 
-// checkStatic refuses a program that would not start in an image without the
-// libraries that it was linked with.
+// checkStatic rejects a dynamically linked binary, which would not start in an image that lacks its libraries.
 func checkStatic(path string) error {
 	program, err := elf.Open(path)
 	if err != nil {
@@ -171,11 +169,10 @@ func checkStatic(path string) error {
 	return nil
 }
 
-// Name is "docker".
+// Name returns "docker".
 func (d *Docker) Name() string { return "docker" }
 
-// Close removes what was made ahead, and drops the connections to the engine. Jobs'
-// containers go on.
+// Close removes the warm containers and closes the connections to the engine. Job containers keep running.
 func (d *Docker) Close() error {
 	d.warm.closeAndWait()
 	return errors.Join(d.lease.Close(), d.api.Close(), d.puller.Close())
@@ -183,11 +180,11 @@ func (d *Docker) Close() error {
 
 func (d *Docker) leaseFile() string { return filepath.Join(d.cfg.Dir, supervise.LeaseFile) }
 
-// Renew lets attempts with a FenceGrace go on until then, also where no narwhal is there
-// any more to end them.
+// Renew extends the node's lease. Attempts with a FenceGrace stop by themselves when it expires, even if narwhal is
+// no longer running.
 func (d *Docker) Renew(until time.Time) error { return d.lease.Renew(until) }
 
-// Start pulls the images that aren't there, and starts the attempt's containers.
+// Start pulls any missing images and starts the attempt's containers.
 func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	if err := t.check(); err != nil {
 		return nil, err
@@ -220,8 +217,8 @@ func (d *Docker) Start(ctx context.Context, t Task) (Run, error) {
 	return r, nil
 }
 
-// assemble makes and starts all of the attempt's containers, the job's last. Of
-// one that can't be started nothing is left.
+// startContainers creates and starts the attempt's containers, or uses the warm container that it has claimed.
+// Services start before the job's container. If the attempt cannot start, its containers are removed.
 func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]imageInfo) (Run, error) {
 	engine, err := d.engine(ctx)
 	if err != nil {
@@ -238,14 +235,14 @@ func (d *Docker) startContainers(ctx context.Context, t Task, images map[string]
 	if err == nil {
 		return d.begin(ctx, s, id)
 	}
-	if errdefs.IsConflict(err) { // it runs already: what is there is not ours to remove
+	if errdefs.IsConflict(err) { // the attempt is already running, so its containers must stay
 		return nil, err
 	}
 	return d.abortStart(ctx, t, err)
 }
 
-// build makes the network, and on it the containers of the services, which run then, and
-// of the job.
+// createContainers creates the attempt's network, starts its services, and creates the job's container without
+// starting it.
 func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id string, err error) {
 	if s.network, err = d.network(ctx, s.t); err != nil {
 		return "", err
@@ -261,8 +258,8 @@ func (d *Docker) createContainers(ctx context.Context, s *attemptSetup) (id stri
 	return d.create(ctx, s, d.jobSpec(s.t))
 }
 
-// begin starts the job's container once the services are ready, and has the job begin once
-// the containers of its steps run too.
+// begin waits for the services and starts the job's container. It then starts the step containers, and sends the
+// begin request if the supervisor needs one.
 func (d *Docker) begin(ctx context.Context, s *attemptSetup, id string) (Run, error) {
 	t := s.t
 	failed, err := d.awaitServices(ctx, t)
@@ -288,8 +285,8 @@ func (d *Docker) begin(ctx context.Context, s *attemptSetup, id string) (Run, er
 	return &dockerRun{d: d, t: t, id: id}, nil
 }
 
-// notStarted removes the attempt's containers and network. It returns an outcome if the engine
-// refused a request, and an error if the engine or the machine failed.
+// abortStart removes the attempt's containers and network. It returns an outcome if the engine refused a request,
+// and an error if the engine or the host failed.
 func (d *Docker) abortStart(ctx context.Context, t Task, err error) (Run, error) {
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()

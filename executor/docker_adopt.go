@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// Adopt finds the attempt's containers by their labels. Without the job's own
-// there is nothing to go on with, and what else there is goes.
+// Adopt finds the attempt's containers by their labels. If the job's own container is missing, the attempt cannot
+// continue, and its other containers are removed.
 func (d *Docker) Adopt(ctx context.Context, t Task) (Run, error) {
 	r, err := d.adopt(ctx, t)
 	if err != nil {
@@ -50,7 +50,7 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 		if err := d.discard(ctx, t); err != nil {
 			return nil, err
 		}
-		if _, ok := supervise.Outcome(records); ok { // it ended, and was removed
+		if _, ok := supervise.Outcome(records); ok { // it finished and was cleaned up
 			return finishedRun{d.outcome(t, records, nil)}, nil
 		}
 		t.finishLog(d.cfg.LogLimit, d.log)
@@ -73,11 +73,11 @@ func (d *Docker) adopt(ctx context.Context, t Task) (Run, error) {
 	if found[0].State != container.StateCreated {
 		return &dockerRun{d: d, t: t, id: id}, nil
 	}
-	return d.begin(ctx, &attemptSetup{t: t}, id) // narwhal ended between creating and starting it
+	return d.begin(ctx, &attemptSetup{t: t}, id) // narwhal exited between creating and starting it
 }
 
-// neverRan reports whether the job's container was made in vain: it is being removed, or what
-// it waited for, its services, may have ended since with the engine or the machine.
+// neverRan reports whether the job's container has not run and should not be started. Either it is being removed, or
+// it depends on services, which a restart of the engine or the host may have stopped.
 func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.Record) bool {
 	switch found.State {
 	case container.StateCreated:
@@ -88,8 +88,8 @@ func (d *Docker) neverRan(t Task, found container.Summary, records []supervise.R
 	return false
 }
 
-// Sweep removes this cluster's and node's containers, networks and volumes that
-// keep doesn't name, and what is left of their secrets and limits.
+// Sweep removes this node's containers, networks, volumes, cgroups and legacy secret files, except those of attempts
+// for which keep returns true.
 func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error {
 	kept := func(labels map[string]string) bool {
 		ref, err := refOf(labels)
@@ -100,7 +100,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		return fmt.Errorf("sweep containers: %w", err)
 	}
 	var errBridges error
-	if d.nets.nodeNetwork() != "" { // or it is open which one will be in use
+	if d.nets.nodeNetwork() != "" { // otherwise it is not yet known which one will be used
 		errBridges = d.sweepNodeNetworks(ctx, found)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool {
@@ -112,7 +112,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 	for _, c := range found {
 		d.log.Info("remove container that no attempt owns", "container", c.ID[:12], "attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
 	}
-	_, err = d.Networks(ctx) // other narwhals' come and go
+	_, err = d.Networks(ctx) // refresh: other narwhal nodes add and remove networks
 	return errors.Join(
 		err,
 		errBridges,
@@ -142,7 +142,7 @@ func (d *Docker) sweepVolumes(ctx context.Context, kept func(map[string]string) 
 	return errors.Join(errs...)
 }
 
-// discard removes all that there is of the attempt but its folder.
+// discard removes all of the attempt's resources except its directory.
 func (d *Docker) discard(ctx context.Context, t Task) error {
 	args := d.attemptFilter(t.Ref)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
@@ -165,24 +165,24 @@ func (d *Docker) removeAll(ctx context.Context, list []container.Summary) error 
 	return group.Wait()
 }
 
-// remove ends and removes a container, with the volumes that only it has.
+// remove kills and removes a container and its anonymous volumes.
 func (d *Docker) remove(ctx context.Context, id string) error {
 	err := d.api.ContainerRemove(ctx, id, container.RemoveOptions{Force: true, RemoveVolumes: true})
 	if err == nil || errdefs.IsNotFound(err) || errdefs.IsConflict(err) && ctx.Err() == nil {
-		return nil // a conflict says that it is being removed already
+		return nil // a conflict means that removal is already in progress
 	}
 	return fmt.Errorf("remove container %.12s: %w", id, err)
 }
 
-// removeWholly returns when the container is gone: until then it has its name, and an attempt's
-// folder.
+// removeAndWait is like remove, but returns only when the container is gone. Until then it holds its name and its
+// mounts of the attempt's directory.
 func (d *Docker) removeAndWait(ctx context.Context, name string) error {
 	for {
 		err := d.api.ContainerRemove(ctx, name, container.RemoveOptions{Force: true, RemoveVolumes: true})
 		switch {
 		case err == nil || errdefs.IsNotFound(err):
 			return nil
-		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict says that it is being removed already
+		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict means that removal is in progress
 			return fmt.Errorf("remove container %.12s: %w", name, err)
 		}
 		sleep(ctx, minRetryDelay)

@@ -19,10 +19,10 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The catalogue of escapes and leaks: what a job tries, one test each. A job says
-// "held" where it could not, and "got out" where it could.
+// Each test in this file has a job try one way to escape from its container or to leak data. The job prints "held"
+// if it was blocked, and "got out" if it succeeded.
 
-// attempts runs the script and wants it to say nothing but what it should.
+// expectOutput runs the script as a job and checks that it passes with exactly the wanted output.
 func expectOutput(t *testing.T, h *harness, script, want string) executor.Task {
 	t.Helper()
 	task := h.task(t, script)
@@ -46,8 +46,8 @@ func TestEscapeHostLoopback(t *testing.T) {
 	expectOutput(t, newDocker(t), "if nc -w 2 127.0.0.1 "+port+" < /dev/null 2>/dev/null"+reportEscape, "held\n")
 }
 
-// TestEscapeGateway: the node's ports are reached through the bridge's gateway, so
-// that narwhal has to tell who knocks. Local does.
+// TestEscapeGateway checks that IsJobAddress recognizes a job that connects to the node's ports through the bridge's
+// gateway.
 func TestEscapeGateway(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp4", ":0")
@@ -72,12 +72,12 @@ func TestEscapeGateway(t *testing.T) {
 		if addr := netip.MustParseAddrPort(peer.String()).Addr(); !h.ex.(*executor.Docker).IsJobAddress(addr) {
 			t.Errorf("a job that came from %s is not known as one", addr)
 		}
-	default: // the machine's firewall keeps jobs out
+	default: // the host's firewall blocked the job
 	}
 }
 
-// TestEscapePortsOfNodes: those are closed and no others, also to jobs on a network that a
-// narwhal of before there was a firewall has made.
+// TestEscapeNodePorts checks that SetFirewall blocks exactly the given ports, including on a network from a release
+// that had no firewall.
 func TestEscapeNodePorts(t *testing.T) {
 	c := engineClient(t)
 	found, err := c.NetworkInspect(t.Context(), "bridge", dockernetwork.InspectOptions{})
@@ -162,8 +162,8 @@ func TestEscapeCapabilities(t *testing.T) {
 		"Prm 00000000000004eb\nEff 00000000000004eb\nBnd 00000000000004eb\nAmb 0000000000000000\n")
 }
 
-// TestEscapeSetuid: with no_new_privs the kernel gives a program that is root's, and says so by
-// its mode, to whoever runs it (prctl(2)).
+// TestEscapeSetuid checks that no_new_privs is set. With it, a setuid-root program runs with the caller's
+// privileges; see prctl(2).
 func TestEscapeSetuid(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -230,16 +230,16 @@ func TestEscapeMount(t *testing.T) {
 	expectOutput(t, newDocker(t), "if mount -t tmpfs none /mnt 2>/dev/null || mount -t proc none /tmp 2>/dev/null || umount /narwhal/job/spec.json 2>/dev/null"+reportEscape, "held\n")
 }
 
-// TestEscapeSupervisor: its memory, environment and descriptors are not for the
-// steps, which run as the same user.
+// TestEscapeSupervisor checks that steps cannot read the supervisor's memory, environment or descriptors, although
+// they run as the same user.
 func TestEscapeSupervisor(t *testing.T) {
 	t.Parallel()
 	expectOutput(t, newDocker(t), "for f in environ mem maps; do if cat /proc/1/$f >/dev/null 2>&1"+reportEscape+"; done; for f in /proc/1/fd/*; do [ -e $f ] && echo got out $f; done; echo held",
 		strings.Repeat("held\n", 4))
 }
 
-// TestEscapeSecretsAfterwards: nothing of how the secrets came is left, neither their
-// values nor a file in memory to write to.
+// TestEscapeSecretLeftovers checks that delivering secrets leaves nothing that a step could use: no values, no
+// socket and no writable tmpfs file.
 func TestEscapeSecretLeftovers(t *testing.T) {
 	t.Parallel()
 	memory := t.TempDir()
@@ -260,8 +260,8 @@ func TestEscapeSecretLeftovers(t *testing.T) {
 	}
 }
 
-// TestEscapePlantedLinks: what a job leaves in its folders is not followed when the
-// node stops, adopts or removes it.
+// TestEscapePlantedLinks checks that the node does not follow a job's symbolic links when it stops, adopts or
+// removes the job.
 func TestEscapePlantedLinks(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -307,7 +307,7 @@ func TestEscapePlantedLinks(t *testing.T) {
 	}
 }
 
-// TestEscapeDisk: where the storage driver can, a container's own files have a limit.
+// TestEscapeDisk checks that a container's writable layer is limited if the storage driver supports that.
 func TestEscapeDisk(t *testing.T) {
 	t.Parallel()
 	e, err := executor.Detect(context.Background(), "")
@@ -323,7 +323,8 @@ func TestEscapeDisk(t *testing.T) {
 	}
 }
 
-// TestEngineSaysWhatItPromises: who reads this wants to know what isolation is worth.
+// TestDetectReportsIsolation checks that Detect reports user namespaces correctly, because operators rely on it to
+// judge the isolation.
 func TestDetectReportsIsolation(t *testing.T) {
 	t.Parallel()
 	e, err := executor.Detect(t.Context(), "")

@@ -16,8 +16,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// leave is clear for a job that has failed and is to be looked into: its own container
-// stays, with what it takes to start it once more. All that ran in it has ended.
+// keepContainer replaces cleanUp for a failed job that users may inspect. It keeps the job's exited container and
+// everything needed to restart it, and removes the sidecars.
 func (r *dockerRun) keepContainer(ctx context.Context) error {
 	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.attemptFilter(r.t.Ref)})
 	if err != nil {
@@ -31,11 +31,11 @@ func (r *dockerRun) keepContainer(ctx context.Context) error {
 	return err
 }
 
-// reviveTime is more than an engine takes to start a container.
+// reviveTimeout is an upper bound on the time that an engine needs to start a container.
 const reviveTimeout = 10 * time.Minute
 
-// Revive starts the container of a job that has failed once more, for Enter: nothing runs
-// in it but a supervisor that waits for until, or for Sweep to remove it.
+// Revive restarts the container of a failed job, for EnterKept. Only an idle supervisor runs in it, until the given
+// time or until Sweep removes the container.
 func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 	name := d.containerName(t)
 	found, err := d.api.ContainerInspect(ctx, name)
@@ -46,9 +46,9 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 		return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 	}
 	if slot := found.Config.Labels[labelSlot]; slot != "" {
-		// The engine mounts by the names of before, when the folder was nobody's.
+		// The mounts of a warm container refer to the slot's original path, so link that path to the directory.
 		slotDir := filepath.Join(d.warm.dir, slot)
-		_ = os.Remove(slotDir) // a crash has left it
+		_ = os.Remove(slotDir) // a crash may have left the link
 		if err := os.Symlink(t.Dir, slotDir); err != nil {
 			return fmt.Errorf("revive container of attempt %s: %w", t.Ref, err)
 		}
@@ -60,8 +60,8 @@ func (d *Docker) Revive(ctx context.Context, t Task, until time.Time) error {
 	return nil
 }
 
-// EnterKept is Enter for what Revive has started, also in an earlier process of narwhal:
-// ErrGone where it does not run any more.
+// EnterKept is like Enter for a container that Revive started, possibly in an earlier narwhal process. It returns
+// ErrGone if the container is no longer running.
 func (d *Docker) EnterKept(ctx context.Context, t Task) (io.ReadWriteCloser, error) {
 	conn, err := d.enter(ctx, d.containerName(t), t.Ref)
 	if errdefs.IsNotFound(err) || errdefs.IsConflict(err) {

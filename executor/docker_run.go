@@ -25,17 +25,16 @@ const (
 	maxRetryDelay      = 5 * time.Second
 )
 
-// dockerRun is a container that has been started.
+// dockerRun is an attempt whose container has been started.
 type dockerRun struct {
 	d       *Docker
 	t       Task
 	id      string
-	stopped atomic.Bool // Stop was asked for
+	stopped atomic.Bool // Stop was called
 }
 
-// Wait follows the containers to their end, over restarts of the engine, puts what
-// came of them into the journal and then removes them: whoever is interrupted in
-// between does it again.
+// Wait waits for the job's container to exit, across restarts of the engine. It writes the outcome to the journal
+// and only then removes the containers, so an interrupted Wait can be repeated.
 func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 	watching, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -52,7 +51,7 @@ func (r *dockerRun) Wait(ctx context.Context) (fsm.Outcome, error) {
 	return o, err
 }
 
-// conclude is Wait, once.
+// waitOnce is one try of Wait.
 func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	state, err := r.waitExit(ctx)
 	if err != nil {
@@ -62,7 +61,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	if err != nil {
 		return o, err
 	}
-	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // there was no room for it
+	if r.stopped.Load() && !supervise.Has(records, supervise.RecordStop) { // the disk was full when Stop tried to record it
 		records = append(records, supervise.Record{Kind: supervise.RecordStop})
 	}
 	o, err = r.detectSelfStop(ctx, r.d.outcome(r.t, records, state), records, state)
@@ -81,7 +80,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 			return o, err
 		}
 	}
-	if err := supervise.BoundJournal(r.t.journal()); err != nil { // which keeps no job from its end
+	if err := supervise.BoundJournal(r.t.journal()); err != nil { // must not keep the job from finishing
 		r.d.log.Warn("leave a journal that is longer than its limit", "attempt", r.t.Ref.String(), "error", err)
 	}
 	if r.t.Keep && o.Status == fsm.Failed {
@@ -90,8 +89,8 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 	return o, r.cleanUp(ctx)
 }
 
-// note writes to the journal of a job that is over. Where the disk is full, what the
-// job has left makes room: it may be what fills it.
+// appendRecord appends to the journal of a finished job. If the disk is full, it deletes the job's workspace and
+// archives, which may be the cause, and tries again.
 func (r *dockerRun) appendRecord(record supervise.Record) error {
 	err := supervise.Note(r.t.journal(), record)
 	if !errors.Is(err, syscall.ENOSPC) {
@@ -104,7 +103,7 @@ func (r *dockerRun) appendRecord(record supervise.Record) error {
 	)
 }
 
-// clear leaves nothing of the attempt but its folder.
+// cleanUp removes all of the attempt's resources except its directory.
 func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 	if hasSidecars(r.t) {
 		err = r.d.discard(ctx, r.t)
@@ -120,7 +119,8 @@ func (r *dockerRun) cleanUp(ctx context.Context) (err error) {
 	return err
 }
 
-// end waits until the container doesn't run; nil where it isn't there any more.
+// waitExit waits until the container is not running, and returns its state. It returns nil if the container no
+// longer exists.
 func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 	exits, errs := r.d.api.ContainerWait(ctx, r.id, container.WaitConditionNotRunning)
 	select {
@@ -144,16 +144,16 @@ func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 	return found.State, nil
 }
 
-// Stop asks the supervisor to end the job. What is there still after grace is killed.
+// Stop asks the supervisor to stop the job, and kills the container if it is still running after grace.
 func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
-	// On the disk first: it tells a stop that was asked for from an engine's that
-	// ends its containers. A full disk is no reason to let the job run on.
+	// Record the request first. The record distinguishes this stop from one by the engine, such as at its shutdown.
+	// If the disk is full, stop the job anyway.
 	r.stopped.Store(true)
 	if err := supervise.Note(r.t.journal(), supervise.Record{Kind: supervise.RecordStop}); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("stop attempt %s: %w", r.t.Ref, err)
 	}
-	// A little longer than the supervisor's own: it is the one who should do it,
-	// since it says which step it was.
+	// Allow slightly more than the grace period. It is better if the supervisor kills the step, because it records
+	// which step that was.
 	graceCtx, cancel := context.WithTimeout(ctx, grace+time.Second)
 	var requesting sync.WaitGroup
 	requesting.Go(func() { r.requestStop(graceCtx, grace) })
@@ -172,10 +172,9 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 	return r.waitStopped(ctx)
 }
 
-// tell asks the supervisor to end the job until it has heard: by its socket, and
-// while that is not there by the container's signal to stop, which in what an earlier
-// version has started is another. The first process of a container takes no signal
-// before it has said that it does: one that comes too early is lost.
+// requestStop asks the supervisor to stop the job, and retries until it acknowledges or exits. If the control socket
+// is unavailable, it sends the container's stop signal, which differs for containers of older releases. The signal
+// must be repeated, because a container's first process loses signals that arrive before it has installed a handler.
 func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 	socket := filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket)
 	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, time.Second) {
@@ -191,9 +190,8 @@ func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 	}
 }
 
-// Decide hands the decision in by the control socket. The key is good for the one step
-// that it approves, so that a job that has put a socket of its own there learns nothing
-// by it.
+// Decide sends the decision over the control socket. Its key is valid only for the step that it approves, so a job
+// that has replaced the socket gains nothing by reading it.
 func (r *dockerRun) Decide(ctx context.Context, d Decision) error {
 	return supervise.AskDecide(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket), d)
 }
@@ -205,8 +203,7 @@ func (r *dockerRun) waitStopped(ctx context.Context) error {
 	})
 }
 
-// signal reports whether the container has ended, so that there is nobody to
-// send it to.
+// signal sends a signal to the container. It reports whether the container had already exited.
 func (r *dockerRun) signal(ctx context.Context, name string) (exited bool, err error) {
 	err = r.d.api.ContainerKill(ctx, r.id, name)
 	if errdefs.IsNotFound(err) || errdefs.IsConflict(err) {
@@ -218,7 +215,7 @@ func (r *dockerRun) signal(ctx context.Context, name string) (exited bool, err e
 	return false, nil
 }
 
-// signalStop is signal with the one that tells this container to stop.
+// signalStop is like signal, with the container's configured stop signal.
 func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
 	found, err := r.d.api.ContainerInspect(ctx, r.id)
 	if errdefs.IsNotFound(err) {
@@ -230,8 +227,8 @@ func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
 	return r.signal(ctx, cmp.Or(found.Config.StopSignal, supervise.StopSignalName))
 }
 
-// insist does again what failed, ever more patiently, until ctx ends: an engine
-// that is being restarted is no failure of the job.
+// retry calls do with exponential back-off until it succeeds or ctx ends. A restart of the engine must not fail the
+// job.
 func (d *Docker) retry(ctx context.Context, op string, do func() error) error {
 	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
 		err := do()

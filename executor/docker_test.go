@@ -38,7 +38,7 @@ func engineClient(t *testing.T) *client.Client {
 	return c
 }
 
-// derive makes an image of busybox with a change, such as "USER 1000".
+// deriveImage creates an image from busybox with a Dockerfile instruction, such as "USER 1000".
 func deriveImage(t *testing.T, change string) string {
 	t.Helper()
 	return deriveWithFiles(t, nil, change)
@@ -256,7 +256,7 @@ func TestAdoptAfterNarwhalIsKilled(t *testing.T) {
 			if lines[len(lines)-1] != "end" {
 				t.Errorf("the log ends with %q", lines[len(lines)-1])
 			}
-			// Whoever asks once more, the container being gone, hears the same.
+			// A second Adopt, after the container is removed, returns the same outcome.
 			again, err := h.ex.Adopt(t.Context(), task)
 			if err != nil {
 				t.Fatal(err)
@@ -365,7 +365,8 @@ func TestStoppedFromOutside(t *testing.T) {
 	}
 }
 
-// TestStepsContainerStoppedFromOutside: it is told from one that a step has stopped.
+// TestStepContainerStoppedFromOutside checks that an external stop is distinguished from a step that stops its own
+// container.
 func TestStepContainerStoppedFromOutside(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -383,8 +384,8 @@ func TestStepContainerStoppedFromOutside(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "it stopped itself")
 }
 
-// TestStoppedByItself: neither narwhal nor the engine stopped it, and the node is not
-// lost by what a step does. A signal that other programs use does nothing.
+// TestJobStopsItself checks that a stop request from a step fails the job and does not count as a lost node. Common
+// signals such as SIGTERM have no effect.
 func TestJobStopsItself(t *testing.T) {
 	t.Parallel()
 	const message = "it stopped itself"
@@ -393,7 +394,7 @@ func TestJobStopsItself(t *testing.T) {
 	task := h.task(t, "echo up; sleep 600")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	if err := supervise.AskStop(t.Context(), filepath.Join(task.Dir, supervise.SocketsDir, supervise.ControlSocket), 0); err != nil { // as a step may
+	if err := supervise.AskStop(t.Context(), filepath.Join(task.Dir, supervise.SocketsDir, supervise.ControlSocket), 0); err != nil { // as a step could
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, message)
@@ -404,7 +405,8 @@ func TestJobStopsItself(t *testing.T) {
 	}
 }
 
-// TestStopWhatAnEarlierVersionStarted: its containers heed another signal.
+// TestStopContainerOfOlderRelease checks that Stop uses the container's own stop signal, which was SIGTERM in older
+// releases.
 func TestStopContainerOfOlderRelease(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -436,7 +438,7 @@ func TestStopContainerOfOlderRelease(t *testing.T) {
 	}
 }
 
-// TestEngineGoesAway has the engine behind a socket that can be shut.
+// TestEngineUnreachable checks that a job survives while the engine's socket is closed.
 func TestEngineUnreachable(t *testing.T) {
 	t.Parallel()
 	proxy := newSocketProxy(t)
@@ -474,8 +476,8 @@ func TestEngineUnreachable(t *testing.T) {
 	}
 }
 
-// TestEngineHangs: it takes calls and answers none. That is the machine's failure, not
-// a start that goes on for ever.
+// TestEngineHangs checks that Start fails, instead of blocking forever, if the engine accepts connections but never
+// responds.
 func TestEngineHangs(t *testing.T) {
 	t.Parallel()
 	proxy := newSocketProxy(t)
@@ -492,7 +494,7 @@ type socketProxy struct {
 	path   string
 	t      *testing.T
 	mu     sync.Mutex
-	hangs  bool // who comes gets no answer
+	hangs  bool // accept connections but never respond
 	listen net.Listener
 	conns  map[net.Conn]bool
 }
@@ -609,7 +611,7 @@ func TestForgedJournal(t *testing.T) {
 	}
 }
 
-// TestJobFillsItsJournal: its end is recorded all the same, and the file doesn't stay.
+// TestJobFillsItsJournal checks that the outcome is still recorded, and that the oversized journal is compacted.
 func TestJobFillsItsJournal(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -628,8 +630,8 @@ func TestJobFillsItsJournal(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
-// TestContainerThatCameLate: an engine goes on making a container for a narwhal that was killed. It
-// never runs, and keeps the attempt from nothing.
+// TestContainerCreatedAfterCrash simulates an engine that finishes creating a container for a killed narwhal. That
+// container never runs, and must not block the attempt.
 func TestContainerCreatedAfterCrash(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -639,8 +641,8 @@ func TestContainerCreatedAfterCrash(t *testing.T) {
 	}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 
-	// One that waited for services is made anew, with them: an engine that was restarted has
-	// started neither.
+	// An unstarted container with services is not adopted but recreated with them, because a restarted engine does
+	// not restart the services.
 	task = h.task(t, "echo up; sleep 600")
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", &pipeline.Ready{Command: []string{"true"}, Timeout: testTimeout})}
 	h.startInKilledProcess(t, task)
@@ -661,14 +663,14 @@ func TestContainerCreatedAfterCrash(t *testing.T) {
 	}
 }
 
-// TestNetworkThatCameLate: an engine goes on making a network for a narwhal that was killed,
-// while the next one makes its own. It has to find the one that is its jobs'.
+// TestNetworkCreatedAfterCrash simulates an engine that finishes creating a network for a killed narwhal while the
+// next narwhal creates its own. Jobs must still find their network.
 func TestNetworkCreatedAfterCrash(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
 	dial := c.Dialer()
 	engine := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}}
-	createLate := func() { // by hand: the client asks for names that nobody has
+	createLate := func() { // uses raw HTTP, because the client rejects duplicate names
 		t.Helper()
 		body := fmt.Sprintf(`{"Name": "narwhal-%s", "Labels": {"narwhal.cluster": %q, "narwhal.node": %q, "narwhal.role": "node"}}`, h.node, cluster, h.node)
 		response, err := engine.Post("http://docker/v1.41/networks/create", "application/json", strings.NewReader(body))
@@ -676,13 +678,13 @@ func TestNetworkCreatedAfterCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer response.Body.Close()
-		if s := response.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // which newer engines say
+		if s := response.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // newer engines reject the duplicate
 			t.Fatalf("make a network: %s", response.Status)
 		}
 	}
 	createLate()
 	task := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done")
-	h.startInKilledProcess(t, task) // is on that one
+	h.startInKilledProcess(t, task) // uses that network
 	createLate()
 	expect(t, h.run(t, h.task(t, "echo two")), fsm.Passed, "", "")
 	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
@@ -702,8 +704,8 @@ func TestNetworkCreatedAfterCrash(t *testing.T) {
 	}
 }
 
-// TestNetworksOfASweepThatWasBrokenOff: a process that ends leaves the engine no job's network
-// whose containers it had begun to remove.
+// TestNetworksOfInterruptedSweep checks that RemoveNetwork also removes a job's network whose containers are already
+// gone.
 func TestNetworksOfInterruptedSweep(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)

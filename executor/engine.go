@@ -17,32 +17,33 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Engine is the Docker engine that this machine has.
+// Engine describes the host's Docker engine.
 type Engine struct {
 	Version string
-	API     string // the version spoken with it
+	API     string // negotiated API version
 	OS      string
 	Arch    string // as the kernel names it, such as "x86_64"
 	CPU     int64  // milli-CPU
 	Memory  int64  // bytes
-	// Rootless and UserNS say that a container's root is not the machine's. Without
-	// either it is, short of what capabilities and seccomp take from it.
+	// Rootless and UserNS mean that root in a container is not root on the host. If neither is set, only
+	// capabilities and seccomp restrict the container's root.
 	Rootless, UserNS bool
-	Seccomp          bool // the default filter of system calls is on
+	Seccomp          bool // the default seccomp filter is enabled
 	SELinux          bool // the engine confines containers with SELinux labels
-	// CPULimit says that a container's share of the processors can be limited: a rootless engine
-	// has the controller for it only where systemd leaves it to users.
+	// CPULimit reports whether the engine can limit a container's CPU use. A rootless engine can do so only if
+	// systemd delegates the cpu controller to users.
 	CPULimit bool
-	// DiskLimit says that a container's own files can be limited; a workspace is left to the supervisor.
+	// DiskLimit reports whether the engine can limit the size of a container's writable layer. The supervisor limits
+	// the workspace.
 	DiskLimit    bool
 	CgroupDriver string // "cgroupfs" or "systemd"
-	LiveRestore  bool   // containers go on while the engine is restarted
+	LiveRestore  bool   // containers keep running while the engine restarts
 
 	dataRoot string // the engine's own data directory
 }
 
-// Detect reports the engine at host (empty for the usual socket), or why there is
-// none that can be used.
+// Detect returns the engine at host, or an error that explains why it cannot be used. An empty host means the
+// default socket.
 func Detect(ctx context.Context, host string) (Engine, error) {
 	api, err := connect(host, nil, defaultResponseTimeout)
 	if err != nil {
@@ -52,12 +53,12 @@ func Detect(ctx context.Context, host string) (Engine, error) {
 	return queryEngine(ctx, api)
 }
 
-// defaultAnswer is long for an engine that works, however busy its disk is.
+// defaultResponseTimeout is more than a working engine needs, even with a very busy disk.
 const defaultResponseTimeout = 5 * time.Minute
 
-// connect makes a client, whose calls are traced where there is a tracer. A call fails as
-// one without a connection does where the engine has not begun to answer within that time;
-// 0 is any. What it streams, such as events, may go on.
+// connect returns an engine client, which traces its calls if tracer is not nil. If the response headers do not
+// arrive within responseTimeout, a call fails like a connection error; 0 means no timeout. Streamed bodies, such as
+// events, are not limited.
 func connect(host string, tracer trace.TracerProvider, responseTimeout time.Duration) (*client.Client, error) {
 	opts := []client.Opt{client.WithAPIVersionNegotiation(), func(c *client.Client) error {
 		if transport, ok := c.HTTPClient().Transport.(*http.Transport); ok {
@@ -103,9 +104,9 @@ func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 	return e, nil
 }
 
-// probing is how the engine is told to look whether a service is ready; without a probe it is
-// told to leave out the image's. From API 1.44 on it waits 5 s before each look while a
-// container starts, unless it is told otherwise, which those before refuse.
+// healthCheck adapts a service's readiness probe to the engine. If probe is nil, it disables the image's own health
+// check. From API 1.44 on, the engine probes a starting container only every 5 s unless StartInterval is set. Older
+// versions reject that field.
 func (e *Engine) healthCheck(probe *container.HealthConfig) *container.HealthConfig {
 	if probe == nil {
 		return &container.HealthConfig{Test: []string{"NONE"}}
@@ -117,8 +118,8 @@ func (e *Engine) healthCheck(probe *container.HealthConfig) *container.HealthCon
 	return &next
 }
 
-// limitsDisk reports whether the storage driver takes a size. overlay2 does on XFS
-// with project quotas alone, which only the mount tells.
+// limitsDisk reports whether the storage driver supports the size option. overlay2 does so only on XFS with project
+// quotas, which must be read from the mount options.
 func limitsDisk(info system.Info) bool {
 	switch info.Driver {
 	case "btrfs", "zfs", "devicemapper":
@@ -136,8 +137,7 @@ func limitsDisk(info system.Info) bool {
 	return err == nil && hasQuota(string(mounts), info.DockerRootDir)
 }
 
-// hasQuota finds the mount that holds dir, the longest, and reports whether it has
-// project quotas.
+// hasQuota reports whether the innermost mount that contains dir is XFS with project quotas.
 func hasQuota(mounts, dir string) (quota bool) {
 	longest := -1
 	for line := range strings.Lines(mounts) {
@@ -152,7 +152,7 @@ func hasQuota(mounts, dir string) (quota bool) {
 	return quota
 }
 
-// rememberEngine asks until there is an answer, which then holds.
+// cachedEngine returns a function that queries the engine, and caches the first successful result.
 func (d *Docker) cachedEngine() func(context.Context) (Engine, error) {
 	var (
 		mu    sync.Mutex

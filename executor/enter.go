@@ -22,13 +22,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// shellFlag has narwhal's program serve a supervise.Call.
+// shellFlag makes the narwhal binary serve a supervise.ExecRequest.
 const shellFlag = "--shell"
 
-// Enter opens a way in among the job's steps, for supervise.Visit: into its container, as
-// its user and within its limits, by narwhal's own program that is mounted there. The
-// engine's own terminals outlive who sat at them; these don't. What is closed or cut has
-// ended, at the latest with the container.
+// Enter opens a connection into the job's container for supervise.Exec. The command runs as the job's user and
+// within its limits. It is served by the mounted narwhal binary, because the engine's own exec terminals keep
+// running after their client disconnects. The session ends when the connection is closed or lost, or at the latest
+// with the container.
 func (r *dockerRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	return r.d.enter(ctx, r.id, r.t.Ref)
 }
@@ -53,17 +53,16 @@ func (d *Docker) enter(ctx context.Context, id string, ref fsm.AttemptRef) (io.R
 	return &execConn{HijackedResponse: conn, log: d.log.With("attempt", ref.String())}, nil
 }
 
-// execConn takes apart what the engine sends of standard output and error: frames of
-// eight bytes, the first of which says what it is and the last four how long.
+// execConn demultiplexes the engine's stdout and stderr stream. Each frame has an eight-byte header: the first byte
+// is the stream, and the last four are the length.
 type execConn struct {
 	types.HijackedResponse
 	log       *slog.Logger
 	isStderr  bool
-	remaining int // of the frame
+	remaining int // unread bytes in the current frame
 }
 
-// Read gives standard output. What narwhal's program has to say on the other is for the
-// node's log.
+// Read returns the standard output. Standard error, which comes from the narwhal binary, goes to the node's log.
 func (c *execConn) Read(p []byte) (int, error) {
 	for {
 		for c.remaining == 0 {
@@ -85,12 +84,12 @@ func (c *execConn) Read(p []byte) (int, error) {
 // Write implements io.Writer.
 func (c *execConn) Write(p []byte) (int, error) { return c.Conn.Write(p) }
 
-// Close ends what runs there.
+// Close closes the connection, which ends the session.
 func (c *execConn) Close() error { return c.Conn.Close() }
 
-// Enter is as that of containers, but that there is no isolation: it is narwhal's own
-// user, in the workspace, with the environment of the steps and in the job's group. By
-// either it is found when the job ends.
+// Enter is like the Docker executor's, but without isolation. The command runs as narwhal's user in the workspace,
+// with the steps' environment and in the job's cgroup. When the job ends, either of those identifies the process so
+// that it can be killed.
 func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -118,8 +117,8 @@ func (r *processRun) Enter(ctx context.Context) (io.ReadWriteCloser, error) {
 	return c, nil
 }
 
-// confine puts a process into the job's group, before it has anything to run. A job
-// without limits has none.
+// joinCgroup moves a process into the job's cgroup, before the process has received a command. A job without limits
+// has no cgroup.
 func (r *processRun) joinCgroup(pid int) error {
 	if !r.p.Limits() {
 		return nil
@@ -133,7 +132,7 @@ func (r *processRun) joinCgroup(pid int) error {
 	return nil
 }
 
-// processConn is the way to a process by its standard input and output.
+// processConn is a connection to a process's standard input and output.
 type processConn struct {
 	io.Reader
 	io.WriteCloser
@@ -142,15 +141,15 @@ type processConn struct {
 	once sync.Once
 }
 
-// leaveFor is how long a process has to end what it runs, once it is left.
+// execCloseTimeout is how long the process has to end its session after Close.
 const execCloseTimeout = 5 * time.Second
 
-// Close returns when it has ended.
+// Close closes the process's input and waits for it to exit.
 func (c *processConn) Close() error {
 	err := c.WriteCloser.Close()
 	c.once.Do(func() {
 		defer time.AfterFunc(execCloseTimeout, c.kill).Stop()
-		_ = c.cmd.Wait() // what it ran has told how that ended
+		_ = c.cmd.Wait() // the command's status was already sent in a frame
 		c.kill()
 	})
 	return err

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// builtin is what every step sees of its attempt, whatever its file says.
+// builtinEnv returns the variables that describe the attempt to every step. The pipeline cannot override them.
 func builtinEnv(t Task) map[string]string {
 	c := t.Work.Commit
 	return map[string]string{
@@ -35,7 +35,7 @@ func builtinEnv(t Task) map[string]string {
 	}
 }
 
-// pullRequest is a pull request's number; empty for any other commit.
+// pullRequest returns the commit's pull request number, or "" if it has none.
 func pullRequest(c fsm.Commit) string {
 	if c.PullRequest == 0 {
 		return ""
@@ -43,12 +43,11 @@ func pullRequest(c fsm.Commit) string {
 	return strconv.Itoa(c.PullRequest)
 }
 
-// identity are the variables by which a process is known as an attempt's. They
-// can't be overridden by anything.
+// identityVars are the variables that identify a process as part of an attempt. Not even Task.Env can override them.
 var identityVars = []string{"NARWHAL_NODE_ID", "NARWHAL_JOB", "NARWHAL_ATTEMPT", "NARWHAL_FENCE_TOKEN"}
 
-// task translates an attempt for the supervisor. below is the environment under
-// the job's own, such as PATH.
+// supervisorTask converts an attempt to the supervisor's format. baseEnv has defaults, such as PATH, that the job's
+// environment overrides.
 func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, logLimit int64) supervise.Task {
 	spec := t.Work.Spec
 	reserved := builtinEnv(t)
@@ -72,7 +71,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		s.Marks = append(s.Marks, key+"="+reserved[key])
 	}
 	s.Env = append(slices.Clone(baseEnv), envList(env)...)
-	maps.Copy(reserved, t.Env) // a step's env has no say on those either
+	maps.Copy(reserved, t.Env) // a step's env cannot override these either
 	names := stepContainerNames(t)
 	for _, step := range spec.Steps {
 		s.Steps = append(s.Steps, supervisorStep(step, spec, reserved, names[step.Image]))

@@ -1,14 +1,15 @@
-// Package executor runs an attempt's steps: in a container (Docker) or as plain
-// processes (Process). It owns how they are isolated and limited, what they find
-// in their environment, and that nothing of them is left behind. It doesn't own
-// the checkout, which attempts a node should run, or what their results mean.
+// Package executor runs an attempt's steps, either in containers (Docker) or as plain processes (Process). It is
+// responsible for their isolation, limits and environment, and for cleaning up after them. It does not check out
+// code, choose which attempts a node runs, or interpret their results.
 //
-// Invariant: whatever an executor starts carries the attempt that it belongs to
-// (labels of a container, environment of a process), so that a narwhal that knows
-// nothing any more can still tell whose it is, adopt it, or sweep it away.
+// With Docker, a job has one main container and may have sidecars: services, and step containers for the steps that
+// have their own image. Labels and flags call a step container a "satellite".
 //
-// Start reading at Executor. Both kinds hand the steps to package supervise, which
-// runs them and leaves the outcome in the attempt's journal.
+// Invariant: everything that an executor starts is tagged with its attempt, through container labels or process
+// environment. A restarted narwhal with no other state can therefore identify it, and adopt or remove it.
+//
+// Start reading at Executor. Both implementations pass the steps to package supervise, which runs them and writes
+// the outcome to the attempt's journal.
 package executor
 
 import (
@@ -25,55 +26,53 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// ErrGone is returned by Adopt when nothing is left of an attempt that could be
-// gone on with, nor a result.
+// ErrGone is returned by Adopt if the attempt can be neither resumed nor reported: it is not running and has no
+// result.
 var ErrGone = errors.New("nothing of the attempt is left")
 
-// Task is an attempt that is to be run.
+// Task is an attempt to run.
 type Task struct {
 	Ref        fsm.AttemptRef
 	Work       link.Work
 	Cluster    string
 	Node       fsm.NodeID
-	Dir        string            // the attempt's own folder: spec, log and journal
-	Workspace  string            // the checkout, where steps run
-	ObjectsDir string            // git objects that the checkout borrows; empty for none
-	Env        map[string]string // laid over all but the steps' own, such as NARWHAL_URL
+	Dir        string            // the attempt's directory, with spec, log and journal
+	Workspace  string            // the checkout, in which steps run
+	ObjectsDir string            // git object directory that the checkout borrows from, if any
+	Env        map[string]string // extra variables, such as NARWHAL_URL; they override the pipeline's
 
-	// Secrets are those that the job and its steps name, in the clear. They reach
-	// the steps in memory and are written to no disk.
+	// Secrets holds the plaintext of the secrets that the job and its steps name. They are passed to the steps in
+	// memory and never written to disk.
 	Secrets map[string]string
-	// Registries are credentials by the host of a registry, such as "docker.io".
+	// Registries maps a registry's host name, such as "docker.io", to its credentials.
 	Registries map[string]Credentials
-	// Restore are archives in the attempt's folder InDir, Caches what is to be packed
-	// into OutDir. What the job leaves of artifacts is ArtifactsFile and JUnitFile
-	// in OutDir. All that lies in OutDir is the job's: follow no link there.
+	// Restore lists archives in the attempt's InDir, and Caches lists the caches to pack into OutDir. Artifacts are
+	// packed into ArtifactsFile and JUnitFile in OutDir. The job controls the contents of OutDir, so callers must
+	// not follow links there.
 	Restore []Restore
 	Caches  []Cache
-	// CacheLimit is how many bytes the archive of a cache may have in OutDir,
-	// ArtifactsLimit those of artifacts and of test reports; 0 is any.
+	// CacheLimit is the maximum size of a cache archive in bytes. ArtifactsLimit is the same for the artifacts
+	// archive and for the test reports archive. 0 means no limit.
 	CacheLimit, ArtifactsLimit int64
-	// Approvals are the keys to manual steps, by the steps' names. They must not come
-	// into the job's hands.
+	// Approvals maps the names of manual steps to their approval keys. The job must not be able to read the keys.
 	Approvals map[string]string
-	// Keep has a container stay, ended, where its job fails: until Sweep is not told to keep
-	// it. Docker.Revive lets people look into it.
+	// Keep preserves the exited container if the job fails, until a Sweep no longer keeps the attempt. Docker.Revive
+	// restarts it for inspection.
 	Keep bool
-	// FenceGrace is for an attempt that must not run beside another of its job: when the
-	// node's lease has run out, which Renew prolongs, it is ended within that time. 0 is
-	// for any other.
+	// FenceGrace is set for an attempt that must not overlap with another attempt of its job. When the node's lease
+	// expires (see Renew), the attempt is stopped within this time. It is 0 for other attempts.
 	FenceGrace time.Duration
 }
 
-// What goes into and comes out of a job is described as package supervise does.
+// Types that are shared with package supervise.
 type (
 	Restore = supervise.Restore
 	Cache   = supervise.Cache
-	// Decision is a person's word on the manual steps of a name.
+	// Decision is a user's approval or rejection of the manual steps with a given name.
 	Decision = supervise.Decision
 )
 
-// The folders of an attempt's own that hold archives, and the names of some.
+// Names of the archive directories in an attempt's directory, and of the artifact archives in OutDir.
 const (
 	InDir         = supervise.InDir
 	OutDir        = supervise.OutDir
@@ -81,56 +80,52 @@ const (
 	JUnitFile     = "junit.tar.zst"
 )
 
-// DefaultPids is how many processes and threads a job has at most, where nothing else is
-// said.
+// DefaultPids is the default limit on a job's processes and threads.
 const DefaultPids = 2048
 
 // Executor runs attempts.
 type Executor interface {
-	// Name is "docker" or "process".
+	// Name returns "docker" or "process".
 	Name() string
-	// Start starts the attempt. ctx bounds the start, not the run. What the job
-	// itself is to blame for, or its image, is an outcome of the Run; the error is
-	// the machine's.
+	// Start starts the attempt. ctx applies only to starting it. A failure that the job or its image causes is
+	// reported as the Run's outcome. An error means that the host failed.
 	Start(ctx context.Context, t Task) (Run, error)
-	// Adopt goes on with an attempt that an earlier process of narwhal started:
-	// ErrGone where there is nothing to go on with.
+	// Adopt resumes an attempt that an earlier narwhal process started. It returns ErrGone if there is nothing to
+	// resume.
 	Adopt(ctx context.Context, t Task) (Run, error)
-	// Sweep removes what this node's attempts left on the machine, but for those
-	// that keep names. It touches nothing of anybody else's.
+	// Sweep removes the resources of this node's attempts, except those for which keep returns true. It does not
+	// touch resources of other nodes or programs.
 	Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) error
 }
 
-// Run is an attempt on its way.
+// Run is a started attempt.
 type Run interface {
-	// Wait returns when the attempt has ended and nothing of it is left but its
-	// folder. When ctx ends first, the attempt goes on and can be waited for again.
+	// Wait returns when the attempt has ended and all of its resources except its directory are removed. If ctx ends
+	// first, the attempt keeps running and Wait may be called again.
 	Wait(ctx context.Context) (fsm.Outcome, error)
-	// Stop asks the attempt to end, and makes it end after grace. It returns when
-	// it has. A second call may shorten the grace of the first.
+	// Stop asks the attempt to stop, kills it after grace, and returns when it has ended. A second call may shorten
+	// the grace period.
 	Stop(ctx context.Context, grace time.Duration) error
-	// Decide hands a person's word on a manual step to the attempt, which may not
-	// have come to the step yet. Doing so again changes nothing.
+	// Decide delivers a decision on a manual step, which the attempt may not have reached yet. It is idempotent.
 	Decide(ctx context.Context, d Decision) error
 }
 
-// Enterer is a Run that a person can look into, while its steps run.
+// Enterer is a Run in which a user can run commands while its steps are running.
 type Enterer interface {
-	// Enter opens a way in among them, for supervise.Visit. It gives nothing that the
-	// steps don't have, and none of their secrets. ctx bounds the opening; what is open
-	// ends with the attempt, or when it is closed.
+	// Enter opens a connection for supervise.Exec. The command has no more access than the steps, and none of their
+	// secrets. ctx applies only to opening the connection. The session ends when the connection is closed or the
+	// attempt ends.
 	Enter(ctx context.Context) (io.ReadWriteCloser, error)
 }
 
-// ended is an attempt that ended before it ran.
+// finishedRun is a Run whose outcome is already known, such as an attempt that could not start.
 type finishedRun struct{ outcome fsm.Outcome }
 
 func (e finishedRun) Wait(context.Context) (fsm.Outcome, error) { return e.outcome, nil }
 func (e finishedRun) Stop(context.Context, time.Duration) error { return nil }
 func (e finishedRun) Decide(context.Context, Decision) error    { return nil }
 
-// Waiting are the names of the steps that wait for a person, as the attempt's
-// journal tells.
+// Waiting returns the names of the steps that are awaiting approval, according to the attempt's journal.
 func (t Task) Waiting() ([]string, error) {
 	records, err := supervise.ReadJournal(t.journal())
 	if err != nil {
@@ -138,7 +133,7 @@ func (t Task) Waiting() ([]string, error) {
 	}
 	var names []string
 	for _, i := range supervise.WaitingSteps(records) {
-		// A job can write to its own journal.
+		// Validate the index, because a job can write to its own journal.
 		if i < 0 || i >= len(t.Work.Spec.Steps) || !t.Work.Spec.Steps[i].When.Manual {
 			continue
 		}
@@ -152,7 +147,7 @@ func (t Task) Waiting() ([]string, error) {
 func (t Task) log() string     { return filepath.Join(t.Dir, supervise.LogFile) }
 func (t Task) journal() string { return filepath.Join(t.Dir, supervise.JournalFile) }
 
-// check refuses a task that can't be run at all.
+// check rejects a task that cannot be run.
 func (t Task) check() error {
 	switch {
 	case t.Work.Spec == nil:
@@ -163,7 +158,7 @@ func (t Task) check() error {
 	return nil
 }
 
-// bytesText says a number of bytes as people would.
+// formatBytes formats a size in MiB or GiB.
 func formatBytes(n int64) string {
 	switch {
 	case n >= 10<<30:

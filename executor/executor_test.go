@@ -22,29 +22,28 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// busybox is made by scripts/images.sh.
+// busybox is built by scripts/images.sh.
 const busybox = "narwhal/busybox:test"
 
-// starterEnv makes this test binary the narwhal that starts an attempt and is
-// then killed: it holds a starter as JSON.
+// starterEnv makes the test binary act as a narwhal that starts an attempt and then waits to be killed. Its value is
+// a starter in JSON.
 const starterEnv = "EXECUTOR_TEST_STARTER"
 
 type starter struct {
 	Docker  *executor.DockerConfig
 	Process *executor.ProcessConfig
 	Task    executor.Task
-	First   *executor.Task // is run before, so that Task gets a container that was made ahead
+	First   *executor.Task // runs first, so that Task gets a warm container
 }
 
-// supervisor is the binary that containers get.
+// supervisor is the path of the binary that is mounted into containers.
 var supervisor string
 
 // nodeSecret is in the environment of the test process. No job may inherit it.
 const nodeSecret = "leaked"
 
-// TestMain builds the supervisor. Tests run in parallel, each as a node of its own. A test stays
-// serial if it uses state of the whole engine or host (volumes, image layers, subnets, nftables) or
-// all of its CPUs.
+// TestMain builds the supervisor. Tests run in parallel, each as a separate node. A test stays serial if it uses
+// state of the whole engine or host (volumes, image layers, subnets, nftables) or all of its CPUs.
 func TestMain(m *testing.M) {
 	if text := os.Getenv(starterEnv); text != "" {
 		startAndBlock(text)
@@ -96,7 +95,7 @@ func startAndBlock(text string) {
 	select {}
 }
 
-// runFirst returns when Task has claimed a container.
+// runFirst runs s.First, and returns when s.Task has claimed a warm container.
 func runFirst(d *executor.Docker, s starter) {
 	run, err := d.Start(context.Background(), *s.First)
 	if err == nil {
@@ -116,31 +115,30 @@ func runFirst(d *executor.Docker, s starter) {
 	}
 }
 
-// kit is an executor under test.
+// harness is an executor under test, with its configuration.
 type harness struct {
 	ex       executor.Executor
 	node     fsm.NodeID
 	attempts string
 	docker   *executor.DockerConfig
 	process  *executor.ProcessConfig
-	first    *executor.Task // of what startElsewhere starts
-	ready    func()         // startElsewhere waits for it before it kills
-	warm     bool           // each task gets a container that was made ahead
+	first    *executor.Task // starter.First for startInKilledProcess
+	ready    func()         // called by startInKilledProcess before the kill
+	warm     bool           // each task gets a warm container
 }
 
 var idCounter atomic.Uint64
 
 const cluster = "cluster-of-tests"
 
-// patience is how long a test waits for anything: far above what it takes, since an engine
-// that others use too takes its time.
+// testTimeout limits every wait in these tests. It is generous, because a shared engine can be slow.
 const testTimeout = 5 * time.Minute
 
 func logger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// newNode is a node ID that no other test, of this or another process, has.
+// newNode returns a node ID that is unique across tests and test processes.
 func newNode() fsm.NodeID {
 	return fsm.NodeID(fmt.Sprintf("t%d-%d", os.Getpid(), idCounter.Add(1)))
 }
@@ -172,13 +170,13 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
 		t.Fatal(err)
 	}
 	h.ex = d
-	t.Cleanup(func() { // what a failed test leaves; engine refuses while it is used
+	t.Cleanup(func() { // also removes the leftovers of a failed test
 		ctx := context.Background()
 		if err := d.Close(); err != nil {
 			t.Error(err)
 		}
 		plain := *h.docker
-		if strings.Contains(plain.Host, t.Name()) { // a gate, which may be shut
+		if strings.Contains(plain.Host, t.Name()) { // a proxy, which may already be closed
 			plain.Host = ""
 		}
 		last, err := executor.NewDocker(plain, slog.New(slog.DiscardHandler))
@@ -198,7 +196,7 @@ func newDocker(t *testing.T, change ...func(*executor.DockerConfig)) *harness {
 	return h
 }
 
-// task makes an attempt whose steps are the commands.
+// task returns an attempt with one step for each command.
 func (h *harness) task(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
 	n := idCounter.Add(1)
@@ -261,7 +259,7 @@ func expect(t *testing.T, o fsm.Outcome, status fsm.Status, cause fsm.Cause, mes
 	}
 }
 
-// printed is what the steps printed.
+// stepOutput returns the steps' output from the job log.
 func stepOutput(t *testing.T, task executor.Task) string {
 	t.Helper()
 	lines, err := joblog.Read(filepath.Join(task.Dir, supervise.LogFile), 0, 0)
@@ -277,7 +275,7 @@ func stepOutput(t *testing.T, task executor.Task) string {
 	return b.String()
 }
 
-// until follows the log to a line that a step prints.
+// waitForLine follows the log until a step prints the line text.
 func waitForLine(t *testing.T, task executor.Task, text string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
@@ -292,7 +290,8 @@ func waitForLine(t *testing.T, task executor.Task, text string) {
 	}
 }
 
-// startElsewhere starts the attempt from another process and kills that.
+// startInKilledProcess starts the attempt from another process, and kills that process once the job has printed
+// "up".
 func (h *harness) startInKilledProcess(t *testing.T, task executor.Task) {
 	t.Helper()
 	text, err := json.Marshal(starter{Docker: h.docker, Process: h.process, Task: task, First: h.first})
@@ -319,7 +318,7 @@ func (h *harness) startInKilledProcess(t *testing.T, task executor.Task) {
 	if err := other.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	_ = other.Wait() // it says that it was killed
+	_ = other.Wait() // the error only reports the kill
 }
 
 func keepAll(fsm.AttemptRef) bool  { return true }
@@ -332,7 +331,7 @@ func touch(t *testing.T, path string) {
 	}
 }
 
-// untilOwn follows the log to a line of narwhal's own.
+// waitForLogText waits until the log contains text, such as a message from narwhal.
 func waitForLogText(t *testing.T, task executor.Task, text string) {
 	t.Helper()
 	path := filepath.Join(task.Dir, supervise.LogFile)
@@ -346,7 +345,7 @@ func waitForLogText(t *testing.T, task executor.Task, text string) {
 	}
 }
 
-// untilThere waits for a file.
+// waitForFile waits until path exists.
 func waitForFile(t *testing.T, path string) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {

@@ -1,6 +1,6 @@
 package executor
 
-// Crash ends what d does on its own, and leaves all that it has made.
+// Crash simulates a crash: it stops d's background work without removing any container.
 func (d *Docker) Crash() {
 	d.warm.mu.Lock()
 	clear(d.warm.slots)

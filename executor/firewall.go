@@ -22,37 +22,37 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// A node's jobs are kept off addresses by an nftables table of the node's own. It knows the
-// jobs by the bridges that their packets come from, and sees these before anybody has
-// changed where they go, and before it is known whether that is this machine or another:
-// whatever Docker and the machine's own firewall do comes later, and lets nothing through again.
+// Each node has its own nftables table that blocks its jobs from a list of addresses. The table recognizes job
+// traffic by the bridge that it arrives on. Its chain runs in prerouting, before destination NAT and before the
+// routing decision, so it sees the original destination and covers both local and remote addresses. The rules of
+// Docker and of the host's firewall run later and cannot undo a rejection.
 
 const (
 	tablePrefix  = "narwhal_"
 	bridgeOption = "com.docker.network.bridge.name"
 	nftTimeout   = 10 * time.Second
 
-	// deserted is how long ago a table was written whose node is taken for gone. Those that
-	// run write theirs again and again.
+	// staleTableAge is the age at which a table's node is assumed to be gone. Running nodes rewrite their tables
+	// periodically.
 	staleTableAge = time.Hour
 )
 
 var errForeignNetns = errors.New("the Docker engine has its networks elsewhere, as a rootless one does")
 
-// wall is the text of a table.
+// nftTable describes a node's nftables table.
 type nftTable struct {
 	table    string
 	written  time.Time
-	bridges  []string // may end with *
+	bridges  []string // a name may end in the wildcard *
 	tcp, udp []netip.AddrPort
 }
 
-// drop removes a table, whether it is there or not.
+// dropTableScript returns an nft script that deletes a table. It also succeeds if the table does not exist.
 func dropTableScript(table string) string {
 	return fmt.Sprintf("table inet %[1]s\ndelete table inet %[1]s\n", table)
 }
 
-// String is what nft reads. It takes the place of an earlier table in one go.
+// String returns an nft script that atomically creates or replaces the table.
 func (w nftTable) String() string {
 	var s strings.Builder
 	s.WriteString(dropTableScript(w.table))
@@ -70,7 +70,7 @@ func (w nftTable) String() string {
 func writeRejectRules(s *strings.Builder, protocol, verdict string, all []netip.AddrPort) {
 	families := map[string][]string{}
 	for _, a := range all {
-		addr := a.Addr().Unmap().WithZone("") // a zone is any text
+		addr := a.Addr().Unmap().WithZone("") // a zone could inject arbitrary text
 		switch {
 		case addr.Is4():
 			families["ip"] = append(families["ip"], fmt.Sprintf("%s . %d", addr, a.Port()))
@@ -92,19 +92,19 @@ func tableName(node fsm.NodeID) string {
 	return tablePrefix + invalidTableChars.ReplaceAllString(string(node), "_")
 }
 
-// bridgesOf begins the names of a node's bridges, and of no other's.
+// bridgePrefix returns the prefix of a node's bridge names, which is unique to the node.
 func bridgePrefix(node fsm.NodeID) string {
 	sum := sha256.Sum256([]byte(node))
 	return "nwl" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:5])
 }
 
-// newBridge is a name for a bridge of the node's, 15 characters as the kernel has them at most.
+// newBridgeName returns a random bridge name for this node. It has 15 characters, the kernel's limit.
 func (d *Docker) newBridgeName() string {
 	return bridgePrefix(d.cfg.Node) + strings.ToLower(rand.Text()[:7])
 }
 
-// bridges are those that the node's jobs are on, and will be. Networks that an earlier narwhal
-// has made have the engine's names.
+// bridges returns name patterns that match the node's current and future bridges. Networks from older releases have
+// bridge names that the engine chose, so those are listed individually.
 func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 	engine, err := d.engine(ctx)
 	if err != nil {
@@ -123,7 +123,7 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 		if n.Options[bridgeOption] == "" {
 			names = append(names, name)
 		}
-		if n.Labels[labelRole] != roleNode { // it may be gone by now
+		if n.Labels[labelRole] != roleNode { // an attempt's network may have been removed since
 			continue
 		}
 		if _, err := net.InterfaceByName(name); err != nil {
@@ -133,20 +133,20 @@ func (d *Docker) bridges(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// KeepOff has connections of this node's jobs refused that go to one of these addresses,
-// and to no other, until it is called again or RemoveNetwork finds no job.
+// SetFirewall rejects connections from this node's jobs to exactly the given addresses. The rules stay in effect
+// until the next call, or until RemoveNetwork finds no job containers.
 func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) error {
 	bridges, err := d.bridges(ctx)
 	last := d.nets.firewalled.Load()
 	if err != nil && last != nil && !errors.Is(err, errForeignNetns) {
-		bridges, err = *last, nil // while the engine is away; nobody makes networks of the old kind any more
+		bridges, err = *last, nil // the engine is down; the last list still covers all bridges
 	}
 	if err != nil {
 		return err
 	}
 	d.nets.firewallMu.Lock()
 	defer d.nets.firewallMu.Unlock()
-	if ctx.Err() != nil { // RemoveNetwork may have been there
+	if ctx.Err() != nil { // RemoveNetwork may already have cleared the table
 		return ctx.Err()
 	}
 	w := nftTable{table: tableName(d.cfg.Node), written: time.Now(), bridges: bridges, tcp: tcp, udp: udp}
@@ -162,7 +162,7 @@ func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) err
 	return nil
 }
 
-// KeepOffNothing takes back what KeepOff did, also an earlier narwhal's.
+// ClearFirewall removes the rules of SetFirewall, including those from an earlier narwhal process.
 func (d *Docker) ClearFirewall(ctx context.Context) error {
 	d.nets.firewallMu.Lock()
 	defer d.nets.firewallMu.Unlock()
@@ -170,7 +170,7 @@ func (d *Docker) ClearFirewall(ctx context.Context) error {
 	return err
 }
 
-// CanKeepOff reports why KeepOff would not work on this machine. It leaves nothing.
+// CheckFirewall returns an error if SetFirewall would not work on this host. It leaves no rules behind.
 func CheckFirewall(ctx context.Context, e Engine) error {
 	if e.Rootless {
 		return errForeignNetns
@@ -183,8 +183,8 @@ func CheckFirewall(ctx context.Context, e Engine) error {
 
 var tablePattern = regexp.MustCompile(`table inet ` + tablePrefix + `([a-z0-9]+) \{\n\tchain at_(\d+) \{`)
 
-// dropDeserted removes the tables of nodes that were on this machine and will not come back: what
-// nobody has written for long, and nobody's packets come to.
+// dropStaleTables removes the tables of nodes that no longer run on this host. A table is stale if it has not been
+// written for staleTableAge and its node has no bridge.
 func dropStaleTables(ctx context.Context) error {
 	list, err := nft(ctx, "", "list", "chains", "inet")
 	if err != nil {
@@ -208,7 +208,7 @@ func dropStaleTables(ctx context.Context) error {
 	return nil
 }
 
-// nft runs the program of that name, which is given text by its input.
+// nft runs the nft program with the given standard input, and returns its output.
 func nft(ctx context.Context, stdin string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, nftTimeout)
 	defer cancel()

@@ -18,7 +18,7 @@ func addrPorts(list ...string) (ps []netip.AddrPort) {
 	return ps
 }
 
-// TestWall: nothing but addresses gets into the table, whatever text came with them.
+// TestNFTTable checks the generated script, and that node IDs and address zones cannot inject nft commands.
 func TestNFTTable(t *testing.T) {
 	w := nftTable{
 		table: tableName("n-1; flush ruleset\n"), written: time.Unix(1700000000, 0), bridges: []string{"nwlabcde*", "br-0123456789ab"},
@@ -58,7 +58,7 @@ func TestBridgeNames(t *testing.T) {
 	}
 }
 
-// TestDesertedTables: those of nodes that are gone go, and no others.
+// TestDropStaleTables checks that a table is removed only if it is old and its node has no bridge.
 func TestDropStaleTables(t *testing.T) {
 	old := time.Now().Add(-2 * staleTableAge)
 	used := fsm.NodeID("0000feed00000001")

@@ -10,8 +10,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestStopOnAFullDisk has a job fill the disk that its own records are on, to the last
-// block of its journal: it is stopped all the same, and leaves room.
+// TestStopOnAFullDisk has a job fill the disk that holds its journal, including the journal's last block. Stop must
+// still work, and must free some space.
 func TestStopOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -38,7 +38,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 		}
 		return s.Bfree == 0
 	}
-	// While its last block has room the journal takes a short record on a full disk.
+	// A short record still fits on a full disk while the journal's last block has room.
 	journalFilled := func() bool {
 		info, err := os.Stat(filepath.Join(task.Dir, "journal"))
 		if err != nil {

@@ -14,32 +14,31 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// charge is what a guard looks after: an attempt of the process executor that must not
-// run twice at a time. Its steps are narwhal's children, and would go on when that is
-// killed or frozen.
+// guardedAttempt is the input of Guard: an attempt of the process executor that must not run twice at the same time.
+// Its steps are children of narwhal, and would keep running if narwhal were killed or frozen.
 type guardedAttempt struct {
-	Marks   []string      `json:"marks"` // of its processes' environment
+	Marks   []string      `json:"marks"` // environment entries that identify its processes
 	Journal string        `json:"journal"`
-	Groups  []string      `json:"groups"` // folders of its control groups
+	Groups  []string      `json:"groups"` // its cgroup directories
 	Lease   string        `json:"lease"`
-	Grace   time.Duration `json:"grace"` // in which narwhal ends it, where it can
+	Grace   time.Duration `json:"grace"` // time for narwhal to stop the attempt itself
 }
 
-// guardAgain is how often a guard ends what still comes after the lease's end.
+// guardKillInterval is how often the guard kills new processes of the attempt after the lease has expired.
 const guardKillInterval = 200 * time.Millisecond
 
-// Guard is a process of its own. It reads from in what to look after, and ends what is
-// left of that when in does, as it will with the narwhal that holds its other end; or
-// before, when the node's lease has run out.
+// Guard runs in a separate process and watches one attempt, whose description it reads from in. It kills the
+// attempt's processes when in reaches EOF, which happens at the latest when narwhal exits. It also kills them if the
+// node's lease expires.
 func Guard(ctx context.Context, in io.Reader) error {
 	var c guardedAttempt
 	if err := json.NewDecoder(in).Decode(&c); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
 	if len(c.Marks) < len(identityVars) {
-		return errors.New("guard: no attempt is named") // every process would be one's
+		return errors.New("guard: no attempt is named") // it would match every process
 	}
-	// A signal to narwhal's group is for narwhal, which ends its jobs in order.
+	// Ignore ctx: a signal to narwhal's process group is meant for narwhal, which stops its jobs gracefully.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	var reading sync.WaitGroup
@@ -58,7 +57,7 @@ func Guard(ctx context.Context, in io.Reader) error {
 	return c.kill()
 }
 
-// end kills all that is the attempt's.
+// kill kills all processes of the attempt.
 func (c *guardedAttempt) kill() error {
 	records, err := supervise.ReadJournal(c.Journal)
 	for _, dir := range c.Groups {
@@ -69,8 +68,8 @@ func (c *guardedAttempt) kill() error {
 	return errors.Join(err, killErr)
 }
 
-// guard starts the guard of an attempt that needs one, before its first step. release
-// ends it, when nothing of the attempt runs.
+// startGuard starts a Guard process if the attempt needs one. It must be called before the first step. release stops
+// the guard, and must be called after the attempt has ended.
 func (p *Process) startGuard(t Task, marks, groups []string) (release func(), err error) {
 	if t.FenceGrace == 0 || p.cfg.Binary == "" {
 		return func() {}, nil
@@ -81,7 +80,7 @@ func (p *Process) startGuard(t Task, marks, groups []string) (release func(), er
 	}
 	cmd := exec.Command(p.cfg.Binary, "supervise", "--guard", t.Dir)
 	cmd.Env, cmd.Dir = []string{}, "/"
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // what ends narwhal's session is not to end it
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the guard must survive the end of narwhal's session
 	pipe, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -102,7 +101,7 @@ func (p *Process) startGuard(t Task, marks, groups []string) (release func(), er
 	return release, nil
 }
 
-// Renew lets attempts with a FenceGrace go on until then, also where this process is
+// Renew extends the node's lease. Attempts with a FenceGrace are killed when it expires, even if this process is
 // frozen.
 func (p *Process) Renew(until time.Time) error {
 	lease, err := p.lease()

@@ -18,17 +18,17 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// PullPolicy says when an image is asked for at its registry.
+// PullPolicy determines when an image is pulled from its registry.
 type PullPolicy string
 
-// The policies.
+// Pull policies.
 const (
 	PullIfNotPresent PullPolicy = "if-not-present" // the default
-	PullAlways       PullPolicy = "always"         // also when it is here: its name may mean another by now
+	PullAlways       PullPolicy = "always"         // even if it is present, because its tag may have moved
 	PullNever        PullPolicy = "never"
 )
 
-// Validate refuses what is no policy.
+// Validate returns an error if p is not a known policy.
 func (p PullPolicy) Validate() error {
 	switch p {
 	case PullIfNotPresent, PullAlways, PullNever:
@@ -37,34 +37,34 @@ func (p PullPolicy) Validate() error {
 	return fmt.Errorf("there is no pull policy %q: want %s, %s or %s", string(p), PullIfNotPresent, PullAlways, PullNever)
 }
 
-// Credentials are for a registry.
+// Credentials authenticate to a registry.
 type Credentials struct{ Username, Password string }
 
 // IdentityTokenUser is the Username of credentials whose Password is an OAuth identity token.
 // Docker's credential helpers use the same name.
 const IdentityTokenUser = "<token>"
 
-// String keeps them out of messages.
+// String returns a placeholder, which keeps credentials out of messages.
 func (Credentials) String() string { return "[credentials]" }
 
-// proof stands for credentials that a registry has accepted.
+// credentialHash identifies credentials for one registry without holding the password.
 type credentialHash [sha256.Size]byte
 
 func (c Credentials) hash(host string) credentialHash {
 	return sha256.Sum256([]byte(host + "\x00" + c.Username + "\x00" + c.Password))
 }
 
-// picture is what narwhal wants to know of an image that is here.
+// imageInfo describes a local image.
 type imageInfo struct {
 	id       string
 	user     string
 	setsHome bool     // its environment has HOME
-	volumes  []string // folders, for each of which the engine makes a volume
-	// lost is why it can't be had, where the job goes on without it.
+	volumes  []string // paths for which the engine creates a volume
+	// unavailable is set if the image could not be pulled and the job runs without it. It holds the reason.
 	unavailable *fsm.Outcome
 }
 
-// imagesOf names the images of all the attempt's containers, the job's first.
+// imagesOf returns the images of all of the attempt's containers, with the job's first.
 func imagesOf(t Task) []string {
 	names := []string{t.Work.Spec.Image}
 	for _, s := range t.Work.Spec.Services {
@@ -79,8 +79,8 @@ func imagesOf(t Task) []string {
 	return slices.Compact(names)
 }
 
-// images sees to all the attempt's images at once. failed is set where one can't be
-// had; err where the engine can't be asked.
+// ensureImages makes all of the attempt's images available, concurrently. It returns failed if a required image is
+// unavailable, and err if the engine cannot be reached.
 func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (images map[string]imageInfo, failed *fsm.Outcome, err error) {
 	names := imagesOf(t)
 	infos, fails := make([]imageInfo, len(names)), make([]*fsm.Outcome, len(names))
@@ -109,9 +109,8 @@ func (d *Docker) ensureImages(ctx context.Context, t Task, hold *imageHold) (ima
 	return images, nil, err
 }
 
-// wantedBy is for an image that can't be had: the first step that may not fail without
-// it, empty where it is not a step alone that wants it; and whether all who want it are
-// steps that may fail.
+// imageUsers determines the effect of an unavailable image. allowed is true if only steps with allow_failure use it.
+// Otherwise step is the first step that requires it, or empty if the job or a service does.
 func imageUsers(t Task, image string) (step string, allowed bool) {
 	spec := t.Work.Spec
 	if image == spec.Image || slices.ContainsFunc(spec.Services, func(s pipeline.Service) bool { return s.Image == image }) {
@@ -125,8 +124,8 @@ func imageUsers(t Task, image string) (step string, allowed bool) {
 	return "", true
 }
 
-// image sees to one image. That it is here is not enough for one that took
-// credentials: a job that has none must not have it either.
+// ensureImage makes one image available. A local image that was pulled with credentials is used only if the job has
+// credentials that the registry accepted.
 func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
 	host := registryOf(name)
 	creds, hasCreds := t.Registries[host]
@@ -153,8 +152,8 @@ func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *ima
 		}
 	}
 	pulled, failed, err := d.pullAndRecord(ctx, t, name, found.id, hold)
-	if hasCreds && ctx.Err() == nil { // one that is stopped may leave a pull that goes on
-		// Where it failed the engine may have the image all the same.
+	if hasCreds && ctx.Err() == nil { // if ctx has ended, the pull may still be running
+		// The engine may have the image even if the pull failed.
 		recordErr := d.markPrivateImages(ctx)
 		if recordErr == nil {
 			recordErr = d.intents.end(name)
@@ -164,7 +163,7 @@ func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *ima
 	return pulled, failed, err
 }
 
-// bring pulls the image, and writes down what came and who may have it.
+// pullAndRecord pulls the image, and records its ID and the credentials that give access to it.
 func (d *Docker) pullAndRecord(ctx context.Context, t Task, name, before string, hold *imageHold) (imageInfo, *fsm.Outcome, error) {
 	host := registryOf(name)
 	creds, hasCreds := t.Registries[host]
@@ -179,16 +178,15 @@ func (d *Docker) pullAndRecord(ctx context.Context, t Task, name, before string,
 	return found, nil, d.store.add(found.id, entry, creds.hash(host))
 }
 
-// fetch pulls the image, or waits for another's pull of it.
+// pullShared pulls the image, or waits for a pull that another attempt started.
 func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Credentials, hasCreds bool) (*fsm.Outcome, error) {
 	t.logf(d.cfg.LogLimit, "pulling image %s", name)
 	began := time.Now()
 	key := fmt.Sprintf("%s %x", name, creds.hash(""))
 	defer d.pullWaiters.join(key, &t)()
-	// One pull for all who wait for the image. It goes on when the one who began
-	// it is stopped: the others want it still. Who has other credentials asks the
-	// registry by himself, after the pull that is under way: what that brought is not
-	// fetched again.
+	// All attempts with the same image and credentials share one pull. It continues if the attempt that started it
+	// is stopped, because others may be waiting. An attempt with other credentials makes its own request after the
+	// current pull ends, so layers are not downloaded twice.
 	pulled := d.pulls.DoChan(key, func() (any, error) {
 		defer d.pullLocks.lock(name)()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pullTimeout)
@@ -224,13 +222,13 @@ func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Cred
 	return nil, nil
 }
 
-// wantsCredentials reports whether a registry doesn't know who asks. The engine hands on
-// its words only.
+// isAuthError reports whether the registry requires or rejected credentials. The engine passes on only the error's
+// text.
 func isAuthError(err error) bool {
 	return mentions(err, "unauthorized", "denied", "no basic auth credentials", "authentication required")
 }
 
-// refused is the outcome where the engine says that the name can't be one.
+// invalidNameOutcome returns an outcome if the engine rejected the image name as invalid, and nil otherwise.
 func invalidNameOutcome(name string, err error) *fsm.Outcome {
 	if !errdefs.IsInvalidArgument(err) {
 		return nil
@@ -245,7 +243,7 @@ func ignoreInvalidName(err error) error {
 	return err
 }
 
-// inspectImage holds the image that it finds.
+// inspectImage looks up a local image and adds it to hold.
 func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold) (imageInfo, error) {
 	d.pruneMu.RLock()
 	defer d.pruneMu.RUnlock()
@@ -268,14 +266,14 @@ func (d *Docker) inspectImage(ctx context.Context, name string, hold *imageHold)
 	return p, nil
 }
 
-// root reports whether the image's processes are root's.
+// runsAsRoot reports whether the image's default user is root.
 func (p imageInfo) runsAsRoot() bool {
 	name, _, _ := strings.Cut(p.user, ":")
 	return name == "" || name == "0" || name == "root"
 }
 
-// registryOf is the host of an image's registry, as docker reads names: the first
-// part is one where it couldn't be a folder.
+// registryOf returns the registry host of an image name. As in Docker, the first component is a host if it contains
+// a dot or colon, or is "localhost".
 func registryOf(name string) string {
 	host, _, hasSlash := strings.Cut(name, "/")
 	if !hasSlash || !strings.ContainsAny(host, ".:") && host != "localhost" {

@@ -22,32 +22,32 @@ import (
 
 const (
 	storeFile = "images.json"
-	// staleAfter is how much later an image's use must be to be written down again.
+	// usageWriteInterval is the minimum time between two updates of an image's time of last use.
 	usageWriteInterval = time.Minute
 )
 
-// stored is what narwhal keeps of an image: the engine knows neither when it was
-// used nor who brought it.
+// imageRecord is narwhal's metadata for an image. The engine records neither when an image was last used nor who
+// pulled it.
 type imageRecord struct {
-	Names   []string  `json:"names,omitempty"`   // as they were asked for
-	Pulled  bool      `json:"pulled,omitempty"`  // by narwhal: it was not there before
-	Private bool      `json:"private,omitempty"` // brought by credentials
+	Names   []string  `json:"names,omitempty"`   // as requested by jobs
+	Pulled  bool      `json:"pulled,omitempty"`  // narwhal pulled it; it was not present before
+	Private bool      `json:"private,omitempty"` // it was pulled with credentials
 	Used    time.Time `json:"used"`
 }
 
-// imageStore is the record of the engine's images, by their IDs. Which credentials
-// have been accepted for which image is never on the disk.
+// imageStore holds the records of the engine's images, by image ID. The credentials that were accepted for each
+// image are kept only in memory.
 type imageStore struct {
-	path string // empty keeps it in memory
+	path string // empty means in memory only
 
 	mu       sync.Mutex
 	images   map[string]imageRecord
 	accepted map[string]map[credentialHash]bool
-	held     map[string]int // by attempts that have no container yet
+	held     map[string]int // number of holds by attempts whose containers do not exist yet
 }
 
-// openStore reads the record in dir. One that can't be read is begun anew: then
-// narwhal takes no image for its own.
+// openStore reads the image records in dir. If the file is corrupt, it starts with no records, so narwhal treats no
+// existing image as its own.
 func openStore(dir string) (*imageStore, error) {
 	s := &imageStore{images: make(map[string]imageRecord), accepted: make(map[string]map[credentialHash]bool), held: make(map[string]int)}
 	if dir == "" {
@@ -67,14 +67,14 @@ func openStore(dir string) (*imageStore, error) {
 	return s, nil
 }
 
-// allows reports whether one who has shown p, or nothing, may use the image.
+// allows reports whether a job with the credentials p may use the image.
 func (s *imageStore) allows(id string, p credentialHash) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.images[id].Private || s.accepted[id][p]
 }
 
-// used notes an image's use, also of one that others brought.
+// markUsed records the use of an image, even one that narwhal did not pull.
 func (s *imageStore) markUsed(id string, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,16 +84,16 @@ func (s *imageStore) markUsed(id string, at time.Time) {
 	}
 	entry.Used = at
 	s.images[id] = entry
-	_ = s.write() // the next one is written again
+	_ = s.write() // on error, the next write includes this change
 }
 
-// add notes an image that has been pulled with what p stands for.
+// add records an image that was pulled with the credentials p.
 func (s *imageStore) add(id string, entry imageRecord, p credentialHash) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, known := s.images[id]
 	entry.Pulled = entry.Pulled || old.Pulled
-	// What anyone could have had is no secret, whoever asks for it next.
+	// An image that was ever available without credentials stays public.
 	entry.Private = entry.Private && (old.Private || !known && entry.Pulled)
 	for _, name := range old.Names {
 		if !slices.Contains(entry.Names, name) {
@@ -108,7 +108,7 @@ func (s *imageStore) add(id string, entry imageRecord, p credentialHash) error {
 	return s.write()
 }
 
-// claim notes an image that nobody has noted yet.
+// addIfUnknown records an image unless it already has a record.
 func (s *imageStore) addIfUnknown(id string, entry imageRecord) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,8 +133,7 @@ func (s *imageStore) write() error {
 	return nil
 }
 
-// holding keeps images from being tidied away until its release: their containers
-// are still to be made.
+// imageHold protects images from Tidy until release is called. It covers the time before their containers exist.
 type imageHold struct {
 	store *imageStore
 	ids   []string
@@ -160,13 +159,13 @@ func (h *imageHold) release() {
 	h.ids = nil
 }
 
-// candidate is an image that may go.
+// candidate is an image that Tidy may remove.
 type candidate struct {
 	id string
 	imageRecord
 }
 
-// candidates are the images that narwhal brought, least recently used first.
+// candidates returns the images that narwhal pulled, least recently used first.
 func (s *imageStore) candidates() []candidate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,7 +193,7 @@ func (s *imageStore) drop(id string) error {
 	return s.write()
 }
 
-// Images lists the names of the images that the engine has, with a tag or a digest.
+// Images returns the tags and digests of the engine's images.
 func (d *Docker) Images(ctx context.Context) ([]string, error) {
 	found, err := d.api.ImageList(ctx, image.ListOptions{})
 	if err != nil {
@@ -212,10 +211,9 @@ func (d *Docker) Images(ctx context.Context) ([]string, error) {
 	return slices.Compact(names), nil
 }
 
-// Tidy removes images, least recently used first, until want bytes are free or
-// none is left that may go: narwhal pulled it, no container has it, and nobody
-// else has given it a name. freed is what the images said of their size; layers
-// that others share stay.
+// Tidy prunes images, least recently used first, until it has freed want bytes or no image can be removed. An image
+// can be removed if narwhal pulled it, no container uses it, and it has no tag that narwhal did not request. freed
+// is the sum of the images' reported sizes, although layers that other images share remain on disk.
 func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) {
 	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true})
 	if err != nil {
@@ -240,7 +238,7 @@ func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) 
 	return freed, errors.Join(errs...)
 }
 
-// removeImage gives what it freed: nothing where somebody uses the image.
+// removeImage removes an image and returns its size. It returns 0 if the image is in use.
 func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 	d.pruneMu.Lock()
 	defer d.pruneMu.Unlock()
@@ -272,8 +270,8 @@ func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 	return found.Size, d.store.drop(c.id)
 }
 
-// named reports whether tag is a name by which narwhal asked for the image. The engine
-// shortens what it was asked for.
+// hasName reports whether narwhal requested the image under the name tag. Names are normalized, because the engine
+// shortens them.
 func (c candidate) hasName(tag string) bool {
 	tag = pipeline.ImageName(tag)
 	return slices.ContainsFunc(c.Names, func(name string) bool { return pipeline.ImageName(name) == tag })

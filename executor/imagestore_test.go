@@ -2,8 +2,8 @@ package executor
 
 import "testing"
 
-// TestNamed: the engine shortens the names that it was asked for, and what somebody else
-// has named is not narwhal's to remove.
+// TestCandidateHasName checks that the engine's shortened names match, and other tags do not. Tidy must not remove
+// an image that someone else has tagged.
 func TestCandidateHasName(t *testing.T) {
 	c := candidate{imageRecord: imageRecord{Names: []string{"docker.io/library/python:3.13-slim", "alpine"}}}
 	for tag, want := range map[string]bool{

@@ -16,23 +16,23 @@ import (
 
 const intentFile = "pulls.json"
 
-// intents are the pulls with credentials that are under way, or were when narwhal
-// ended: what one of them brings is private before anyone has written that down. Images
-// that the engine had before are not touched: those are everybody's, as ever.
+// pullIntents is a write-ahead list of pulls with credentials that are in progress, or were when narwhal exited. It
+// makes an image from such a pull private even before it has a record. Images that the engine already had stay
+// public.
 type pullIntents struct {
-	path string // empty keeps it in memory
+	path string // empty means in memory only
 
 	mu    sync.Mutex
-	pulls map[string]pullIntent // by the image's name
+	pulls map[string]pullIntent // by image name
 }
 
 type pullIntent struct {
-	Before string `json:"before,omitempty"` // the image that had the name then
-	active int    // pulls of this process
+	Before string `json:"before,omitempty"` // ID of the image that had the name before the pull
+	active int    // number of pulls in progress in this process
 }
 
-// openIntents reads what an earlier process has left. Unlike the record of images, a
-// list that can't be read is an error: without it a private image would be everybody's.
+// openIntents reads the list that an earlier process left. Unlike in openStore, a corrupt file is an error, because
+// ignoring it could make a private image public.
 func openIntents(dir string) (*pullIntents, error) {
 	s := &pullIntents{pulls: make(map[string]pullIntent)}
 	if dir == "" {
@@ -55,7 +55,7 @@ func openIntents(dir string) (*pullIntents, error) {
 	return s, nil
 }
 
-// begin notes a pull with credentials before it begins.
+// begin records a pull with credentials. It must be called before the pull starts.
 func (s *pullIntents) begin(name, before string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *pullIntents) begin(name, before string) error {
 	return nil
 }
 
-// end forgets a pull of which it is written down what it brought.
+// end removes a pull from the list. The record of its image must already be on disk.
 func (s *pullIntents) end(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,9 +135,8 @@ func writeSynced(path string, data []byte) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// settle marks as private what pulls with credentials have brought of which nobody has
-// written that down yet. It is for after an image was looked up, and before it is given
-// to a job.
+// markPrivateImages records as private the images that came from listed pulls and have no record yet. It must be
+// called after an image is looked up and before a job gets it.
 func (d *Docker) markPrivateImages(ctx context.Context) error {
 	for name, before := range d.intents.list() {
 		found, err := d.api.ImageInspect(ctx, name)
@@ -157,7 +156,7 @@ func (d *Docker) markPrivateImages(ctx context.Context) error {
 	return nil
 }
 
-// turns are held by whoever pulls, one for each image.
+// pullLocks has one lock for each image name that is being pulled.
 type pullLocks struct {
 	mu    sync.Mutex
 	names map[string]*pullLock
@@ -168,7 +167,7 @@ type pullLock struct {
 	users int
 }
 
-// take returns when nobody else pulls the image; done lets the next one.
+// lock waits until no other pull of the image is in progress. The caller must call unlock.
 func (t *pullLocks) lock(name string) (unlock func()) {
 	t.mu.Lock()
 	if t.names == nil {

@@ -14,7 +14,7 @@ import (
 
 const ignoresSIGTERM = "trap '' TERM; echo up; while :; do sleep 0.05; done"
 
-// renew gives the node of a kit a lease for so long.
+// renew makes the node's lease expire d from now.
 func renew(t *testing.T, h *harness, d time.Duration) {
 	t.Helper()
 	if err := h.ex.(interface{ Renew(time.Time) error }).Renew(time.Now().Add(d)); err != nil {
@@ -22,8 +22,8 @@ func renew(t *testing.T, h *harness, d time.Duration) {
 	}
 }
 
-// TestLeaseEndsContainers: a job that must not run twice ends with its node's lease, and
-// doesn't begin without one. Another job doesn't care.
+// TestLeaseExpiryStopsContainers checks that a job with a FenceGrace stops when the node's lease expires, and does
+// not start without a lease. Other jobs are not affected.
 func TestLeaseExpiryStopsContainers(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
@@ -46,8 +46,8 @@ func TestLeaseExpiryStopsContainers(t *testing.T) {
 	expect(t, wait(t, unfenced), fsm.Passed, "", "")
 }
 
-// TestGuardEndsProcesses: such a job's processes end with the narwhal that is killed, and
-// where it does not end them itself, with the lease.
+// TestGuardKillsProcesses checks that the guard kills a job with a FenceGrace if narwhal is killed, or if the lease
+// expires and narwhal does not stop the job.
 func TestGuardKillsProcesses(t *testing.T) {
 	t.Parallel()
 	lease := filepath.Join(t.TempDir(), supervise.LeaseFile)
@@ -62,12 +62,12 @@ func TestGuardKillsProcesses(t *testing.T) {
 	task.FenceGrace = 100 * time.Millisecond
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	renew(t, h, -time.Second) // and this narwhal does nothing about it
+	renew(t, h, -time.Second) // the test does not call Stop
 	waitForNoProcesses(t, task)
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, "killed")
 }
 
-// gone returns when no process of the attempt is left.
+// waitForNoProcesses waits until all processes of the attempt have exited.
 func waitForNoProcesses(t *testing.T, task executor.Task) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); ; time.Sleep(5 * time.Millisecond) {

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// Leave is for a process that is to end. What was made ahead goes, and all that still has to
-// be cleared up is given so long: what the engine has not done by then is left to the next
-// Sweep. Jobs' containers go on.
+// BeginShutdown prepares for the process to exit. It starts removing the warm containers, and limits all remaining
+// cleanup to timeout. The next Sweep handles cleanup that does not finish in time. Job containers keep running.
 func (d *Docker) BeginShutdown(timeout time.Duration) {
 	d.shutdownOnce.Do(func() {
 		time.AfterFunc(timeout, func() { close(d.shutdownDeadline) })
@@ -15,8 +14,8 @@ func (d *Docker) BeginShutdown(timeout time.Duration) {
 	})
 }
 
-// afterwards is for what has to be done although ctx has ended, such as removing what was
-// half made. It ends with the time that Leave has given.
+// cleanupContext returns a context for work that must continue after ctx ends, such as removing partly created
+// containers. It ends only when the timeout of BeginShutdown expires.
 func (d *Docker) cleanupContext(ctx context.Context) context.Context {
 	return cleanupCtx{context.WithoutCancel(ctx), d.shutdownDeadline}
 }

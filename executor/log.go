@@ -10,21 +10,19 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// Mask hides the attempt's secrets in what is told of it; nil where there is nothing to
-// hide.
+// Mask returns a mask for the attempt's secrets, or nil if there is nothing to mask.
 func (t Task) Mask() *mask.Set { return mask.New(slices.Collect(maps.Values(t.Secrets))) }
 
-// SecretsKnown reports whether Mask hides all that the steps were given. It may not where
-// an attempt was adopted by a start of narwhal that can't open its secrets.
+// SecretsKnown reports whether Mask covers all secrets that the steps received. It may be false if the attempt was
+// adopted by a narwhal process that cannot decrypt them.
 func (t Task) SecretsKnown() bool {
-	return t.Work.Commit.Fork || !slices.ContainsFunc(t.Work.Spec.SecretNames(), func(name string) bool { // a fork's are given none
+	return t.Work.Commit.Fork || !slices.ContainsFunc(t.Work.Spec.SecretNames(), func(name string) bool { // jobs of forks get no secrets
 		_, known := t.Secrets[name]
 		return !known
 	})
 }
 
-// say writes narwhal's own words into the attempt's log. A log that can't be
-// written shows when the attempt runs.
+// logf writes a narwhal message to the job log. It ignores errors, because the supervisor reports an unwritable log.
 func (t Task) logf(limit int64, format string, args ...any) {
 	log, err := joblog.Create(t.log(), limit)
 	if err != nil {
@@ -35,9 +33,9 @@ func (t Task) logf(limit int64, format string, args ...any) {
 	_ = log.Close()
 }
 
-// endLog cuts a log that the job has made longer than limit by writing to the file
-// itself, and gives its length in bytes. It is for when nothing of the job runs any
-// more. What can't be cut, such as on a disk that fails, keeps no job from its end.
+// finishLog returns the log's size in bytes. It first truncates a log that exceeds limit, which happens if the job
+// writes to the file directly. No process of the job may be running. A failure to truncate is only logged, so that
+// the job can still finish.
 func (t Task) finishLog(limit int64, log *slog.Logger) int64 {
 	if err := joblog.Bound(t.log(), limit); err != nil {
 		log.Warn("leave a log that is longer than its limit", "attempt", t.Ref.String(), "error", err)

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// TestLogThatTheJobMadeLongIsCut: a job can write to the file of its log itself, past
-// all that holds its output to the limit. No more than that stays on the disk.
+// TestOversizedLogIsTruncated has a job bypass the output limit by writing to its log file directly. The file must
+// be truncated to the limit afterwards.
 func TestOversizedLogIsTruncated(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
@@ -47,12 +47,14 @@ func TestOversizedLogIsTruncated(t *testing.T) {
 	}
 }
 
-// TestLogOfALostJobIsCut: there is no end at which it could have been.
+// TestOversizedLogOfLostJobIsTruncated checks that Adopt truncates the log of a job that never reached its normal
+// end.
 func TestOversizedLogOfLostJobIsTruncated(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
 	h := newProcess(t, func(c *executor.ProcessConfig) { c.LogLimit = limit })
-	// What it prints has to be in the log before the log is made long, or it comes behind all that is read.
+	// Wait for "up" to reach the log before extending the file. Otherwise it would land beyond the part that is
+	// read.
 	task := h.task(t, "echo up; until grep -q 'up$' ../log; do sleep 0.05; done; dd if=/dev/zero of=../log bs=1024k count=4 seek=1 conv=notrunc 2>/dev/null; touch ../long; sleep 600")
 	h.ready = func() { waitForFile(t, filepath.Join(task.Dir, "long")) }
 	h.startInKilledProcess(t, task)

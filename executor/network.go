@@ -19,28 +19,27 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// networks are the bridges of this node: one for all jobs that have no services,
-// on which they can't reach each other, and one for each that has.
+// networks tracks this node's bridge networks. Jobs without services share one, on which they cannot reach each
+// other. Each job with services gets its own.
 type networks struct {
-	createMu sync.Mutex // held while a subnet is chosen and taken
+	createMu sync.Mutex // held while a subnet is chosen and its network is created
 	pool     *subnetPool
 
 	mu    sync.Mutex
-	known map[string]netip.Prefix // of all of narwhal's in the engine, by name
-	node  string                  // the name of the one for all jobs; empty as long as none was needed
+	known map[string]netip.Prefix // subnets of all narwhal networks in the engine, by name
+	node  string                  // name of the shared network; empty until it is first needed
 
-	firewalled atomic.Pointer[[]string] // the bridges that KeepOff keeps off; nil where it does not
-	firewallMu sync.Mutex               // who writes or removes the table
+	firewalled atomic.Pointer[[]string] // the bridges in the last SetFirewall; nil if there was none
+	firewallMu sync.Mutex               // held while the nftables table is written or removed
 }
 
-// network makes sure of the network that the attempt's containers are to be on,
-// and gives its name.
+// network returns the name of the network for the attempt's containers, and creates it if necessary.
 func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	if len(t.Work.Spec.Services) == 0 {
 		return d.nodeNetwork(ctx)
 	}
 	bits := jobBits
-	// Two addresses name the network itself, one is the machine's.
+	// Three addresses are reserved: network, broadcast and gateway.
 	for want := len(t.Work.Spec.Services) + 1; 1<<(32-bits)-3 < want; {
 		bits--
 	}
@@ -49,8 +48,7 @@ func (d *Docker) network(ctx context.Context, t Task) (string, error) {
 	return d.createNetwork(ctx, d.containerName(t), bits, network.CreateOptions{Labels: labels(t, roleNetwork, "")})
 }
 
-// nodeNetwork gives the name of the bridge that jobs without services are on, and makes one
-// where there is none.
+// nodeNetwork returns the name of the network that jobs without services share, and creates it if necessary.
 func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	d.nets.createMu.Lock()
 	defer d.nets.createMu.Unlock()
@@ -62,7 +60,7 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	for _, n := range found {
 		names[n.Name]++
 	}
-	// What an earlier narwhal has made twice can't be used.
+	// Networks with duplicate names, which an older narwhal could create, are unusable.
 	found = slices.DeleteFunc(found, func(n network.Summary) bool { return names[n.Name] > 1 })
 	name := d.nets.nodeNetwork()
 	switch {
@@ -83,8 +81,8 @@ func (d *Docker) nodeNetwork(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// nodeNetworks are the node's own bridges. One is in use, but an engine may still make what a
-// process that was killed had asked it for.
+// nodeNetworks lists the node's shared networks. Only one is in use, but the engine may have finished creating
+// another for a narwhal that was killed.
 func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
 	args := d.nodeFilter()
 	args.Add("label", labelRole+"="+roleNode)
@@ -95,9 +93,9 @@ func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
 	return found, nil
 }
 
-// makeNetwork makes a bridge on a subnet that nobody has. Others take theirs from
-// the same engine meanwhile, so what it refuses is not asked for again. The name that it gives
-// begins with name and is nobody else's: an engine takes one twice, and then finds neither.
+// createNetwork creates a bridge network on a free subnet. Other programs allocate from the same engine, so if the
+// engine rejects a subnet as overlapping, it tries the next one. The returned name is name plus a unique suffix:
+// engines allow duplicate names, but then cannot resolve them.
 func (d *Docker) createNetwork(ctx context.Context, name string, bits int, options network.CreateOptions) (string, error) {
 	all, err := d.api.NetworkList(ctx, network.ListOptions{})
 	if err != nil {
@@ -120,7 +118,7 @@ func (d *Docker) createNetwork(ctx context.Context, name string, bits int, optio
 			return "", fmt.Errorf("create network: %w", err)
 		}
 		options.IPAM = &network.IPAM{Config: []network.IPAMConfig{{Subnet: subnet.String()}}}
-		_, err = d.api.NetworkCreate(d.cleanupContext(ctx), name, options) // see create
+		_, err = d.api.NetworkCreate(d.cleanupContext(ctx), name, options) // see Docker.create
 		switch {
 		case err == nil:
 			d.nets.add(name, []netip.Prefix{subnet})
@@ -169,11 +167,10 @@ func (n *networks) remove(name string) {
 	delete(n.known, name)
 }
 
-// Networks asks the engine for the subnets of every narwhal's job containers on
-// this machine, and has Local go by them from then on: those of jobs that an earlier
-// narwhal has started are among them. It is called before anybody may connect.
+// Networks queries the engine for the job subnets of all narwhal nodes on this host, including those of jobs that an
+// earlier process started. IsJobAddress uses the result from then on. Call it before the node accepts connections.
 func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) {
-	d.nets.createMu.Lock() // what is made meanwhile would be forgotten
+	d.nets.createMu.Lock() // otherwise a network created meanwhile would be lost
 	defer d.nets.createMu.Unlock()
 	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: filters.NewArgs(filters.Arg("label", labelCluster))})
 	if err != nil {
@@ -191,26 +188,24 @@ func (d *Docker) Networks(ctx context.Context) ([]netip.Prefix, error) {
 	return slices.Collect(maps.Values(known)), nil
 }
 
-// Local reports whether addr is that of a container of a job on this machine,
-// as far as Start and Networks have learned: none has business with narwhal's own
-// ports, which it reaches through its network's gateway all the same.
+// IsJobAddress reports whether addr belongs to a job container on this host, according to Start and the last call of
+// Networks. Jobs must not use narwhal's own ports, but can reach them through their network's gateway.
 func (d *Docker) IsJobAddress(addr netip.Addr) bool {
 	d.nets.mu.Lock()
 	defer d.nets.mu.Unlock()
 	addr = addr.Unmap()
 	for _, subnet := range d.nets.known {
-		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() { // the machine's own, as its gateway
+		if subnet.Contains(addr) && addr != subnet.Masked().Addr().Next() { // the first address is the host's own, the gateway
 			return true
 		}
 	}
 	return false
 }
 
-// RemoveNetwork removes what was made ahead and, where no container of the node's is left, also
-// none that an adopting process would start, all that there is of the node in the engine: its
-// network with what KeepOff did, and what a Sweep that was broken off has left of jobs. It is
-// for a process that ends: nobody else would ever do it, and the next Start makes what it
-// needs again. It goes on where ctx has ended, for as long as Leave has given.
+// RemoveNetwork is called when the process exits. It removes the warm containers. If the node then has no
+// containers, not even unstarted ones that a later process could adopt, it also removes the node's shared network,
+// its firewall rules, and any leftovers of an interrupted Sweep. Nothing else would remove them, and the next Start
+// recreates what it needs. RemoveNetwork continues after ctx ends, until the timeout of BeginShutdown.
 func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	d.warm.closeAndWait()
 	ctx = d.cleanupContext(ctx)
@@ -224,14 +219,14 @@ func (d *Docker) RemoveNetwork(ctx context.Context) error {
 	}
 	none := func(fsm.AttemptRef) bool { return false }
 	if err = d.ClearFirewall(ctx); d.nets.firewalled.Load() == nil {
-		err = nil // there may be an earlier process's table, or no nftables at all
+		err = nil // only an earlier process may have left a table, and nft may not be installed
 	}
 	d.nets.setNodeNetwork("")
 	return errors.Join(err, d.sweepNodeNetworks(ctx, nil), d.Sweep(ctx, none))
 }
 
-// sweepNodeNetworks removes the node's own bridges but the one that is in use and those that a
-// container was made for.
+// sweepNodeNetworks removes the node's shared networks, except the current one and those that a container is
+// configured to use.
 func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.Summary) error {
 	d.nets.createMu.Lock()
 	defer d.nets.createMu.Unlock()
@@ -263,8 +258,8 @@ func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 	return nil
 }
 
-// miscounted reports whether the engine keeps a network for containers that it has not
-// (moby/moby#42119). No call of its API mends that.
+// hasStaleEndpoints reports whether the engine refuses to remove a network because it counts endpoints that no
+// longer exist (moby/moby#42119). No API call can fix that.
 func (d *Docker) hasStaleEndpoints(ctx context.Context, id string, refusal error) bool {
 	if !strings.Contains(refusal.Error(), "has active endpoints") {
 		return false
@@ -273,7 +268,7 @@ func (d *Docker) hasStaleEndpoints(ctx context.Context, id string, refusal error
 	return err == nil && len(seen.Containers) == 0
 }
 
-// sweepNetworks removes the networks of attempts that keep doesn't name.
+// sweepNetworks removes the attempts' networks that match args, except those for which keep returns true.
 func (d *Docker) sweepNetworks(ctx context.Context, args filters.Args, keep func(map[string]string) bool) error {
 	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestCauseIsThatOfTheStepThatDecided: that an earlier step was killed for want of
-// memory, which may fail or got over it, is not why the job failed.
+// TestEarlierOOMIsNotTheJobsCause checks that the job's cause comes from the step that failed it. An OOM kill in an
+// earlier step that recovered or has allow_failure does not count.
 func TestEarlierOOMIsNotTheJobsCause(t *testing.T) {
 	t.Parallel()
 	const allocate = "dd if=/dev/zero of=/dev/null bs=200M count=1"
@@ -30,7 +30,7 @@ func TestEarlierOOMIsNotTheJobsCause(t *testing.T) {
 	}
 }
 
-// TestSatelliteThatGotOverIt is the same for a step in a container of its own.
+// TestEarlierOOMInStepContainer is like TestEarlierOOMIsNotTheJobsCause, for a step in a step container.
 func TestEarlierOOMInStepContainer(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -40,8 +40,8 @@ func TestEarlierOOMInStepContainer(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, `step s1: "exit 3" exited with code 3`)
 }
 
-// TestOneOfTwoStepsIsOutOfMemory: beside a step whose process was killed another fails
-// for a reason of its own, at the same time or with what an earlier one has left running.
+// TestOOMAttribution checks that a step that fails for its own reason is not blamed for an OOM kill in a parallel
+// step or in an earlier step's background process.
 func TestOOMAttribution(t *testing.T) {
 	t.Parallel()
 	const (
@@ -67,7 +67,7 @@ func TestOOMAttribution(t *testing.T) {
 					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; meanwhile a process of the job was killed for going beyond the memory limit of 64 MiB, and whether it was this step's can't be told"},
 			} {
 				if what == "beside, by a tool" && name == "process" {
-					continue // a process starts with the peak of who forked it, which may be more than all of the job's
+					continue // a child inherits its parent's peak, which may exceed the job's limit
 				}
 				task := h.task(t, c.first, c.second)
 				task.Work.Spec.Resources.Memory = 64 << 20

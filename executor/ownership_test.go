@@ -103,7 +103,7 @@ func TestCheckoutBelongsToEachStepsUser(t *testing.T) {
 	})
 }
 
-// TestImageUserIsResolved compares a step's identity with the one that the engine gives a satellite.
+// TestImageUserIsResolved compares a step's identity with the one that the engine gives a step container.
 func TestImageUserIsResolved(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -124,7 +124,7 @@ func TestImageUserIsResolved(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "has USER missing")
 }
 
-// deriveWithFiles makes an image of busybox with more files and changes.
+// deriveWithFiles creates an image from busybox with extra files and Dockerfile instructions.
 func deriveWithFiles(t *testing.T, files map[string]string, changes ...string) string {
 	t.Helper()
 	var layer bytes.Buffer

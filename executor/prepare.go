@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// prepare lays out what the container finds of the attempt's folder: single
-// files, so that the job can't put a link in the place of one that we read.
+// prepare creates the files and directories that the containers mount, and writes the spec. Files are mounted
+// individually, so the job cannot replace one that narwhal reads with a symbolic link.
 func (d *Docker) prepare(s *attemptSetup) error {
 	t, images := s.t, s.images
 	if err := t.createMountSources(); err != nil {
@@ -29,7 +29,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 		spec.Lease, spec.FenceGrace = filepath.Join(containerJobDir, supervise.LeaseFile), t.FenceGrace
 	}
 	spec.Open = os.Geteuid() != 0
-	spec.Marks = nil // the container's end is the end of all in it
+	spec.Marks = nil // all processes end with the container
 	for i := range spec.Steps {
 		if unavailable := images[t.Work.Spec.Steps[i].Image].unavailable; unavailable != nil {
 			spec.Steps[i].Missing = &supervise.Missing{Cause: unavailable.Cause, Message: unavailable.Message}
@@ -45,8 +45,7 @@ func (d *Docker) prepare(s *attemptSetup) error {
 	return supervise.WriteSpec(t.Dir, spec)
 }
 
-// layOut makes what of the attempt's folder is mounted, but for the checkout and the
-// spec.
+// createMountSources creates the mounted parts of the attempt's directory, except the checkout and the spec.
 func (t Task) createMountSources() error {
 	for _, path := range []string{t.log(), t.journal()} {
 		if err := touch(path); err != nil {
@@ -61,17 +60,17 @@ func (t Task) createMountSources() error {
 	return nil
 }
 
-// touch makes a file that the container's user can write to, whoever that is.
+// touch creates a file that any container user can write to.
 func touch(path string) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0o666)
 	if err != nil {
 		return err
 	}
-	// The umask took what the container's user needs.
+	// Chmod overrides the umask.
 	return errors.Join(file.Chmod(0o666), file.Close())
 }
 
-// folder makes one of the attempt's folders.
+// mkdir creates a subdirectory of the attempt's directory with exactly the given mode.
 func (t Task) mkdir(name string, mode fs.FileMode) error {
 	path := filepath.Join(t.Dir, name)
 	if err := os.Mkdir(path, mode); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -14,43 +14,43 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// ProcessConfig is the operator's.
+// ProcessConfig configures the process executor.
 type ProcessConfig struct {
 	Node fsm.NodeID
-	// Attempts is the folder of the attempts' folders, in which Sweep reads what
+	// Attempts is the parent of the attempts' directories. Sweep reads the journals there to find the processes that
 	// an earlier narwhal started.
 	Attempts string
-	// Env is all that steps get to see of this machine's environment, as
-	// KEY=VALUE. Empty gives a usual PATH, and / as HOME.
+	// Env is the only part of the host's environment that steps see, as KEY=VALUE entries. It defaults to a standard
+	// PATH and HOME=/.
 	Env []string
-	// Nice is how much lower than narwhal's own the steps' priority is; 5 where 0.
+	// Nice is added to narwhal's own nice value for the steps. It defaults to 5.
 	Nice int
-	// OOMScore is the steps' oom_score_adj, from 1 to 1000; 500 where 0.
+	// OOMScore is the steps' oom_score_adj, from 1 to 1000. It defaults to 500.
 	OOMScore int
-	Grace    time.Duration // between TERM and KILL; 10 s where 0
-	LogLimit int64         // of a job in bytes; 64 MiB where 0
-	Pids     int64         // processes and threads of a job, where it has a group; 2048 where 0
-	// Binary is this program, which guards attempts that must not run twice at a time, and
-	// Lease the file that says for how long they may. Without them such attempts outlive a
-	// narwhal that is killed or frozen, as others do.
+	Grace    time.Duration // between SIGTERM and SIGKILL; default 10 s
+	LogLimit int64         // bytes per job; default 64 MiB
+	Pids     int64         // processes and threads per job, if it has a cgroup; default 2048
+	// Binary is the path of the narwhal binary, which runs Guard for attempts that must not run twice at the same
+	// time. Lease is the path of the node's lease file. Without them, such attempts keep running like any other if
+	// narwhal is killed or frozen.
 	Binary, Lease string
 }
 
-// Process runs steps as plain processes of this machine, in the workspace, as
-// narwhal's own user. There is no isolation, nothing is installed, and there are
-// neither services nor images. Where narwhal may make control groups each job has
-// its own, which holds its limits and from which nothing gets away. Elsewhere what
-// a job asked for is not enforced, nor how many processes it has: a user's limit of
-// them counts narwhal's own, and root has none. What it leaves behind is killed then
-// unless it has left its session and changed its environment, both.
+// Process is an Executor that runs steps as plain processes on this host, in the workspace and as narwhal's user. It
+// has no isolation, installs no packages, and supports neither services nor images.
+//
+// If narwhal may create cgroups, each job gets one, which enforces its limits and contains all of its processes.
+// Otherwise no limit is enforced, not even on the number of processes: RLIMIT_NPROC would count narwhal's own, and
+// does not apply to root. A leftover process then escapes being killed only if it has both left its session and
+// changed its environment.
 type Process struct {
 	cfg     ProcessConfig
 	log     *slog.Logger
 	cgroups cgroups
-	lease   func() (*supervise.Lease, error) // nil where there is no file for it
+	lease   func() (*supervise.Lease, error) // returns nil if cfg.Lease is empty
 
 	jobs     sync.WaitGroup
-	sweeping sync.Mutex // held while it is looked for what was left, and while an attempt begins
+	sweeping sync.Mutex // held during Sweep and while an attempt starts
 	mu       sync.Mutex
 	runs     map[fsm.AttemptRef]*processRun
 	closed   bool
@@ -58,7 +58,7 @@ type Process struct {
 
 var _ Executor = (*Process)(nil)
 
-// NewProcess makes one. Close ends what it has started.
+// NewProcess returns a process executor. Call Close to stop its attempts.
 func NewProcess(cfg ProcessConfig, log *slog.Logger) *Process {
 	if len(cfg.Env) == 0 {
 		cfg.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/"}
@@ -86,13 +86,13 @@ func NewProcess(cfg ProcessConfig, log *slog.Logger) *Process {
 	return p
 }
 
-// Limits reports whether jobs are held to the resources that they ask for.
+// Limits reports whether the jobs' resource limits are enforced.
 func (p *Process) Limits() bool { return p.cfg.Node != "" && p.cgroups.roots["memory"] != "" }
 
-// Name is "process".
+// Name returns "process".
 func (p *Process) Name() string { return "process" }
 
-// Start runs the attempt within this process.
+// Start starts the attempt, with its supervisor inside this process.
 func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	if err := errors.Join(t.check(), ctx.Err()); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 		}
 	}
 	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	p.sweeping.Lock() // it would take this attempt's group for one that was left
+	p.sweeping.Lock() // a concurrent Sweep would remove this attempt's cgroup
 	defer p.sweeping.Unlock()
 	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), approvals: supervise.NewDesk()}
 	p.mu.Lock()
@@ -128,7 +128,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	return r, nil
 }
 
-// needsContainers says what the job asks for that is not to be had here.
+// needsContainers returns an error message if the job uses a feature that needs containers, and "" otherwise.
 func needsContainers(t Task) string {
 	if n := len(t.Work.Spec.Services); n > 0 {
 		return fmt.Sprintf("service %s: this node runs jobs as plain processes and has no services; "+
@@ -143,7 +143,7 @@ func needsContainers(t Task) string {
 	return ""
 }
 
-// supervise runs the attempt's steps, in a group of their own where there can be one.
+// supervise runs the attempt's steps, in their own cgroup if possible.
 func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Desk) (fsm.Outcome, error) {
 	spec := supervisorTask(t, t.Workspace, p.cfg.Env, p.cfg.Grace, p.cfg.LogLimit)
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
@@ -175,8 +175,8 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.De
 	return o, err
 }
 
-// enter makes each step's shell join the cgroup first, so that its child processes start there. The prelude has no
-// line end, so it does not shift the line numbers in the shell's messages.
+// setCgroupPrelude makes each step's shell join the cgroup first, so that its child processes start there. The
+// prelude has no line end, so it does not shift the line numbers in the shell's messages.
 func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 	var script strings.Builder
 	for _, dir := range dirs {
@@ -185,9 +185,9 @@ func setCgroupPrelude(spec *supervise.Task, dirs []string) {
 	spec.Prelude = script.String()
 }
 
-// Adopt finds nothing: an attempt ends with the narwhal that runs it. Its processes
-// don't, if that was killed, so they are ended before anyone hears that it is gone,
-// and runs it elsewhere.
+// Adopt never resumes an attempt, because its supervisor ended with the narwhal process. The steps may still be
+// running if that process was killed. Adopt kills them before it returns ErrGone, because the job may then be
+// rescheduled.
 func (p *Process) Adopt(ctx context.Context, t Task) (Run, error) {
 	if err := p.Sweep(ctx, nil); err != nil {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
@@ -196,7 +196,7 @@ func (p *Process) Adopt(ctx context.Context, t Task) (Run, error) {
 	return nil, fmt.Errorf("adopt attempt %s: %w: processes don't outlive the narwhal that runs them", t.Ref, ErrGone)
 }
 
-// Close stops every attempt and waits for their ends.
+// Close stops all attempts and waits for them to end.
 func (p *Process) Close() error {
 	p.mu.Lock()
 	p.closed = true
@@ -205,7 +205,7 @@ func (p *Process) Close() error {
 	}
 	p.mu.Unlock()
 	p.jobs.Wait()
-	if p.Limits() { // the folder of the groups, which are gone
+	if p.Limits() { // remove the node's parent cgroup, which is now empty
 		return p.cgroups.sweep(groupName(p.cfg.Node), p.isRunning)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// processRun is an attempt that runs in this process's care.
+// processRun is an attempt whose supervisor runs in this process.
 type processRun struct {
 	p         *Process
 	t         Task
@@ -19,7 +19,7 @@ type processRun struct {
 	once      sync.Once
 	done      chan struct{}
 
-	outcome fsm.Outcome // with err, once done is closed
+	outcome fsm.Outcome // outcome and err are valid after done is closed
 	err     error
 }
 
@@ -52,7 +52,7 @@ func (r *processRun) Stop(ctx context.Context, grace time.Duration) error {
 	}
 }
 
-// Decide hands the decision in.
+// Decide passes the decision to the supervisor.
 func (r *processRun) Decide(_ context.Context, d Decision) error {
 	r.approvals.Decide(d)
 	return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// Sweep kills what earlier processes of this node left running. What this one
-// runs is kept, and nothing else can be: keep has no say.
+// Sweep kills the processes that earlier narwhal processes of this node left running. It ignores keep: attempts of
+// this process are always kept, and no others can be resumed.
 func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error {
 	p.sweeping.Lock()
 	defer p.sweeping.Unlock()
@@ -44,14 +44,14 @@ func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error 
 	return err
 }
 
-// has reports whether the attempt runs here.
+// isRunning reports whether the attempt is running in this process.
 func (p *Process) isRunning(ref fsm.AttemptRef) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.runs[ref] != nil
 }
 
-// running reports whether the attempt of the folder named dir runs here.
+// isRunningDir reports whether the attempt whose directory has the base name dir is running in this process.
 func (p *Process) isRunningDir(dir string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,8 +63,7 @@ func (p *Process) isRunningDir(dir string) bool {
 	return false
 }
 
-// left reports whether the environment is that of an attempt of this node that
-// doesn't run.
+// isOrphan reports whether environ belongs to an attempt of this node that is not running.
 func (p *Process) isOrphan(environ []string) bool {
 	got := make(map[string]string, len(identityVars))
 	for _, entry := range environ {
@@ -78,8 +77,8 @@ func (p *Process) isOrphan(environ []string) bool {
 	return err == nil && !p.isRunning(ref)
 }
 
-// recorded matches, by attempt's folder, the sessions that journals without an end
-// name: also those of processes that threw their environment away.
+// recordedSessions returns, by attempt directory, a matcher for the sessions in each journal that has no end record.
+// It also finds processes that have cleared their environment.
 func (p *Process) recordedSessions(ctx context.Context) (map[string]func(supervise.Proc) bool, error) {
 	if p.cfg.Attempts == "" {
 		return nil, nil

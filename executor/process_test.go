@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// leavesBehind has a narwhal killed in the middle of a job with processes of all
-// kinds, and returns how many of them live.
+// leaveOrphans kills a narwhal in the middle of a job that has three kinds of background process. alive returns how
+// many of them are running.
 func leaveOrphans(t *testing.T, h *harness) (task executor.Task, alive func() int) {
 	t.Helper()
 	task = h.task(t, "sleep 600 & echo $! > ../a; setsid sleep 600 & echo $! > ../c; env -i sleep 600 & echo $! > ../d; echo up; wait")
@@ -54,7 +54,7 @@ func TestProcessLeftoversAreSwept(t *testing.T) {
 	t.Parallel()
 	h, other := newProcess(t), newProcess(t)
 	_, alive := leaveOrphans(t, h)
-	if err := other.ex.Sweep(t.Context(), keepNone); err != nil { // another node's sweep is none of its business
+	if err := other.ex.Sweep(t.Context(), keepNone); err != nil { // another node's Sweep must not kill them
 		t.Fatal(err)
 	}
 	mine := h.task(t, "echo up; while [ ! -e go ]; do sleep 0.05; done")
@@ -70,11 +70,11 @@ func TestProcessLeftoversAreSwept(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(mine.Workspace, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, wait(t, run), fsm.Passed, "", "") // what runs here was left alone
+	expect(t, wait(t, run), fsm.Passed, "", "") // Sweep did not touch the running attempt
 }
 
-// TestProcessIsGoneOnceItsLeftoversAre: who hears that an attempt is gone runs it
-// elsewhere, and it must not run twice at a time.
+// TestProcessAdoptKillsLeftovers checks that Adopt kills an attempt's processes when it returns ErrGone. The job is
+// then rescheduled, and must not run twice at the same time.
 func TestProcessAdoptKillsLeftovers(t *testing.T) {
 	t.Parallel()
 	h := newProcess(t)
@@ -88,7 +88,7 @@ func TestProcessAdoptKillsLeftovers(t *testing.T) {
 	awaitNone(t, alive)
 }
 
-// limited fails the test where narwhal may make no control groups.
+// requireCgroups fails the test if narwhal cannot create cgroups.
 func requireCgroups(t *testing.T, h *harness) {
 	t.Helper()
 	if !h.ex.(*executor.Process).Limits() {
@@ -117,8 +117,8 @@ func TestProcessIsLimited(t *testing.T) {
 	}
 }
 
-// TestProcessGroupIsLeftByNobody: no session, no output and no environment of the
-// job's, and still it is found.
+// TestCgroupCatchesDetachedProcess checks that a process is killed even if it has left the job's session, output
+// pipe and environment.
 func TestCgroupCatchesDetachedProcess(t *testing.T) {
 	t.Parallel()
 	h := newProcess(t)

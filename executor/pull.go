@@ -13,10 +13,10 @@ import (
 	"github.com/docker/docker/api/types/registry"
 )
 
-// pullTimeout bounds one pull.
+// pullTimeout limits the duration of one pull.
 const pullTimeout = 30 * time.Minute
 
-// authHeader is how the engine takes credentials for one request. It keeps none.
+// authHeader encodes credentials for one engine request. The engine does not store them.
 func authHeader(c Credentials, host string) string {
 	auth := registry.AuthConfig{Username: c.Username, Password: c.Password, ServerAddress: host}
 	if c.Username == IdentityTokenUser {
@@ -24,12 +24,12 @@ func authHeader(c Credentials, host string) string {
 	}
 	data, err := json.Marshal(auth)
 	if err != nil {
-		return "" // of three strings: it can't
+		return "" // unreachable: the struct has only strings
 	}
 	return base64.URLEncoding.EncodeToString(data)
 }
 
-// pull pulls the image and tells how far it is, once a second at most.
+// pull pulls the image and reports its progress at most once a second.
 func (d *Docker) pull(ctx context.Context, name string, options image.PullOptions, report func(string)) error {
 	stream, err := d.puller.ImagePull(ctx, name, options)
 	if err != nil {
@@ -61,7 +61,7 @@ func (d *Docker) pull(ctx context.Context, name string, options image.PullOption
 	}
 }
 
-// pullMessage is a line of the engine's answer.
+// pullMessage is one line of the engine's response to a pull.
 type pullMessage struct {
 	Status string `json:"status"`
 	ID     string `json:"id"`

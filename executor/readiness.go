@@ -22,14 +22,13 @@ import (
 
 const (
 	healthInterval = time.Second
-	// lastWords is how many lines are shown of a service that isn't ready, and
-	// lastBytes the most of it that is read.
+	// serviceLogLines and serviceLogBytes limit how much of a service's output is copied to the log of a failed job.
 	serviceLogLines = 20
 	serviceLogBytes = 64 << 10
 )
 
-// awaitServices waits for the services whose readiness the engine looks after.
-// failed is set where one can't become ready any more.
+// awaitServices waits for the services that have a ready command, which the engine runs as a health check. It
+// returns failed if a service exits or times out first.
 func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome, err error) {
 	if !slices.ContainsFunc(t.Work.Spec.Services, hasReadyCommand) {
 		return nil, nil
@@ -54,26 +53,25 @@ func (d *Docker) awaitServices(ctx context.Context, t Task) (failed *fsm.Outcome
 	}
 }
 
-// asked reports whether the engine is to look after the service's readiness.
+// hasReadyCommand reports whether the engine checks the service's readiness.
 func hasReadyCommand(s pipeline.Service) bool { return s.Ready != nil && len(s.Ready.Command) > 0 }
 
-// hearOf is told of what becomes of the attempt's containers, from now on: what
-// has been before must be looked for after this.
+// subscribe returns the health and exit events of the attempt's containers. The caller must inspect the containers
+// afterwards to learn their earlier state.
 func (d *Docker) subscribe(ctx context.Context, t Task) (<-chan events.Message, <-chan error, context.CancelFunc) {
 	ctx, unsubscribe := context.WithCancel(ctx)
 	args := d.attemptFilter(t.Ref)
 	args.Add("type", string(events.ContainerEventType))
 	args.Add("event", string(events.ActionHealthStatus))
 	args.Add("event", string(events.ActionDie))
-	// The engine answers before it listens. What happens between is in what it tells
-	// of the seconds before; its clock is this machine's.
+	// The engine responds before it has subscribed. Asking for the last two seconds covers the gap; the engine uses
+	// this host's clock.
 	since := strconv.FormatInt(time.Now().Add(-2*time.Second).Unix(), 10)
 	messages, errs := d.api.Events(ctx, events.ListOptions{Filters: args, Since: since})
 	return messages, errs, unsubscribe
 }
 
-// lookAtServices gives the next deadline of those that are not ready; none where
-// all are.
+// checkServices returns the earliest deadline of the services that are not ready, or the zero time if all are ready.
 func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, failed *fsm.Outcome, err error) {
 	for _, s := range t.Work.Spec.Services {
 		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
@@ -102,7 +100,7 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 	return next, nil, nil
 }
 
-// howEnded says how a service came to its end.
+// describeExit describes how a service exited.
 func describeExit(state *container.State) string {
 	if state.OOMKilled {
 		return "used more than the job's memory limit and was killed"
@@ -110,7 +108,7 @@ func describeExit(state *container.State) string {
 	return fmt.Sprintf("ended with exit code %d", state.ExitCode)
 }
 
-// probe is the last word of the command that asks for readiness.
+// describeProbe describes the last result of a service's ready command.
 func describeProbe(health *container.Health) string {
 	if health == nil || len(health.Log) == 0 {
 		return "its ready command has not come to an end"
@@ -127,8 +125,8 @@ func notReadyOutcome(service, reason string) *fsm.Outcome {
 	return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "service " + service + " " + reason}
 }
 
-// watchBeside ends the job where a container dies that the supervisor still waits
-// for: why, verdict finds out.
+// watchSidecars stops the job if a sidecar exits while the supervisor is still waiting for it. sidecarOutcome later
+// determines the reason.
 func (r *dockerRun) watchSidecars(ctx context.Context) {
 	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
 		messages, errs, unsubscribe := r.d.subscribe(ctx, r.t)
@@ -142,7 +140,7 @@ func (r *dockerRun) watchSidecars(ctx context.Context) {
 	}
 }
 
-// watchOnce reports whether there is nothing to watch any more.
+// watchOnce watches until an error occurs. It reports whether watching is no longer needed.
 func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Message, errs <-chan error) (done bool, err error) {
 	for {
 		records, err := supervise.ReadJournal(r.t.journal())
@@ -168,7 +166,7 @@ func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Messag
 	}
 }
 
-// begun reports whether a step has.
+// stepsStarted reports whether the journal shows that the job got past waiting for its sidecars.
 func stepsStarted(records []supervise.Record) bool {
 	return slices.ContainsFunc(records, func(r supervise.Record) bool {
 		switch r.Kind {
@@ -179,8 +177,8 @@ func stepsStarted(records []supervise.Record) bool {
 	})
 }
 
-// deadBeside is the outcome of a job that can't begin, since a service has ended
-// that was to become ready, or a container for steps has; nil where none has.
+// deadSidecarOutcome returns the outcome of a job that cannot start its steps, because a step container or a service
+// with a readiness check has exited. It returns nil if none has.
 func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, error) {
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.attemptFilter(t.Ref)})
 	if err != nil {
@@ -196,7 +194,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		if err != nil {
 			return nil, fmt.Errorf("look at %s %s: %w", role, name, err)
 		}
-		// Not by the list: that may still be behind when the engine tells of a death.
+		// Use the inspected state: the list can lag behind the engine's exit event.
 		if s := full.State.Status; s != container.StateExited && s != container.StateDead {
 			continue
 		}
@@ -209,8 +207,9 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 	return nil, nil
 }
 
-// endedServices says which services ended while the steps of a job ran that has failed,
-// and puts the last lines of all into its log: they may say why, and no step can.
+// reportServices is called for a failed job. It returns a message suffix that names the services that exited during
+// the job. It also copies the last output of all services to the job log, because it may explain the failure and no
+// step can read it.
 func (d *Docker) reportServices(ctx context.Context, t Task) (message string, err error) {
 	var existing []pipeline.Service
 	for _, s := range t.Work.Spec.Services {
@@ -230,8 +229,8 @@ func (d *Docker) reportServices(ctx context.Context, t Task) (message string, er
 	return message, nil
 }
 
-// showServices puts the last lines that the services printed into the job's log. The
-// steps' secrets may be among them: a database logs the statement that sets a password.
+// logServiceOutput copies the last lines of the services' output to the job log. They are masked, because they may
+// contain the steps' secrets: for example, a database logs the statement that sets a password.
 func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeline.Service) {
 	if len(services) > 0 && !t.SecretsKnown() {
 		t.logf(d.cfg.LogLimit, "what the services printed is left out: the job's secrets could not be opened again, to hide them in it")
@@ -251,7 +250,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 		if text.Len() == 0 {
 			t.logf(d.cfg.LogLimit, "service %s printed nothing", s.Name)
 		} else {
-			masked := strings.TrimRight(secrets.String(text.String()), "\r\n") // as a whole: a secret may have several lines
+			masked := strings.TrimRight(secrets.String(text.String()), "\r\n") // mask before splitting: a secret may span lines
 			name := "service " + s.Name + ": "
 			t.logf(d.cfg.LogLimit, "%s", name+strings.ReplaceAll(masked, "\n", "\n"+name))
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// The labels of everything that narwhal makes in an engine.
+// Labels on the containers, networks and volumes that narwhal creates.
 const (
 	labelCluster = "narwhal.cluster"
 	labelNode    = "narwhal.node"
@@ -19,21 +19,21 @@ const (
 	labelAttempt = "narwhal.attempt"
 	labelToken   = "narwhal.token"
 	labelRole    = "narwhal.role"
-	labelName    = "narwhal.name" // a service's or a satellite's
+	labelName    = "narwhal.name" // name of a service or step container
 	labelUser    = "narwhal.user" // the image's user, if the container starts as root instead
-	labelSlot    = "narwhal.slot" // of what was made ahead, which has none of an attempt's labels
+	labelSlot    = "narwhal.slot" // slot ID of a warm container, which has no attempt labels
 )
 
-// The roles.
+// Values of labelRole.
 const (
 	roleJob           = "job"
 	roleService       = "service"
-	roleStepContainer = "satellite" // runs the steps that have an image of their own
-	roleNetwork       = "network"   // of one attempt
-	roleNode          = "node"      // the network of all attempts that have none
+	roleStepContainer = "satellite" // runs the steps that have their own image
+	roleNetwork       = "network"   // the network of one attempt
+	roleNode          = "node"      // the network that attempts without services share
 	roleVolume        = "volume"
 	roleCleanup       = "cleanup"
-	roleWarm          = "warm" // the container that a job may get; then it has the attempt's name
+	roleWarm          = "warm" // a warm container; it is renamed when an attempt takes it
 )
 
 func labels(t Task, role, name string) map[string]string {
@@ -52,7 +52,7 @@ func labels(t Task, role, name string) map[string]string {
 	return l
 }
 
-// ours matches what has this cluster's and node's labels.
+// nodeFilter matches the resources with this cluster's and node's labels.
 func (d *Docker) nodeFilter() filters.Args {
 	return filters.NewArgs(
 		filters.Arg("label", labelCluster+"="+d.cfg.Cluster),
@@ -60,7 +60,7 @@ func (d *Docker) nodeFilter() filters.Args {
 	)
 }
 
-// of matches what belongs to the attempt.
+// attemptFilter matches the resources of one attempt.
 func (d *Docker) attemptFilter(ref fsm.AttemptRef) filters.Args {
 	args := d.nodeFilter()
 	args.Add("label", labelJob+"="+ref.Job.String())
@@ -69,12 +69,12 @@ func (d *Docker) attemptFilter(ref fsm.AttemptRef) filters.Args {
 	return args
 }
 
-// refOf reads whose a labelled thing is.
+// refOf returns the attempt that a resource's labels identify.
 func refOf(labels map[string]string) (fsm.AttemptRef, error) {
 	return parseRef(labels[labelJob], labels[labelAttempt], labels[labelToken])
 }
 
-// parseRef reads an attempt from how labels and environments write it.
+// parseRef parses an attempt reference from the values in labels or environment variables.
 func parseRef(job, n, token string) (fsm.AttemptRef, error) {
 	var ref fsm.AttemptRef
 	id, err := fsm.ParseJobID(job)
@@ -92,10 +92,10 @@ func parseRef(job, n, token string) (fsm.AttemptRef, error) {
 	return ref, nil
 }
 
-// refName is a file's or folder's name that is the attempt's alone.
+// refName returns a file or directory name that is unique to the attempt.
 func refName(ref fsm.AttemptRef) string { return fmt.Sprintf("%s_%d_%s", ref.Job, ref.N, ref.Token) }
 
-// parseRefName reads what refName wrote.
+// parseRefName is the inverse of refName.
 func parseRefName(name string) (fsm.AttemptRef, error) {
 	specs := strings.Split(name, "_")
 	if len(specs) != 3 {

@@ -20,7 +20,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/registrytest"
 )
 
-// TestOnePullForAll has ten jobs want an image whose registry takes its time.
+// TestConcurrentJobsShareOnePull starts ten jobs that need the same image from a slow registry.
 func TestConcurrentJobsShareOnePull(t *testing.T) {
 	r, h := registrytest.New(t, ""), newDocker(t)
 	name := r.Host + "/public/shell:1"
@@ -40,7 +40,7 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 			}
 		})
 	}
-	for _, task := range tasks { // all of them wait before the registry gives anything
+	for _, task := range tasks { // all jobs are waiting before the registry responds
 		waitForLogText(t, task, "pulling image "+name)
 	}
 	r.Open()
@@ -65,8 +65,8 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 	}
 }
 
-// TestAllHearOfAPull: how far it is stands in the log of each that waits for it, and in
-// none that has ended, also where that one began it.
+// TestPullProgressReachesAllWaiters checks that progress goes to the log of every waiting attempt. It must stop for
+// a canceled attempt, even the one that started the pull.
 func TestPullProgressReachesAllWaiters(t *testing.T) {
 	r, h := registrytest.New(t, ""), newDocker(t)
 	r.Drip()
@@ -130,8 +130,8 @@ func TestPullPolicies(t *testing.T) {
 	}
 }
 
-// TestCredentials: an image that took some is not for jobs that have none, though
-// it is here.
+// TestCredentials checks that a job without valid credentials cannot use a private image, even if the image is
+// present.
 func TestCredentials(t *testing.T) {
 	r := registrytest.New(t, "pa55")
 	r.Open()
@@ -181,7 +181,7 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-// pulling starts a job with credentials that waits for the registry's layer.
+// startPull starts a job with credentials, whose pull blocks on the registry's layer.
 func startPull(t *testing.T, r *registrytest.Server, h *harness, name, user, password string) (task executor.Task, outcome func() fsm.Outcome) {
 	t.Helper()
 	task = h.task(t, "echo ran")
@@ -216,8 +216,8 @@ func awaitLayer(t *testing.T, r *registrytest.Server) {
 	}
 }
 
-// TestOnePullAtATime: one with other credentials waits for the pull that is under way,
-// and is then asked for his own.
+// TestOnePullAtATime checks that a job with other credentials waits for the current pull, and then has its own
+// credentials checked.
 func TestOnePullAtATime(t *testing.T) {
 	r, h := registrytest.New(t, "pa55"), newDocker(t)
 	name := r.Host + "/private/shell:2"
@@ -240,8 +240,8 @@ func TestOnePullAtATime(t *testing.T) {
 	}
 }
 
-// TestCrashBeforeAnImageIsRecorded has narwhal's folder be as a crash in the middle of
-// the pull of a private image leaves it, and the engine end the pull by itself.
+// TestCrashBeforeAnImageIsRecorded copies narwhal's directory in the middle of a private image's pull, as a crash
+// would leave it, and lets the engine finish the pull. The image must stay private.
 func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 	r := registrytest.New(t, "pa55")
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Dir = t.TempDir() })
@@ -269,7 +269,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 			t.Errorf("%s was given to a job without credentials: %+v", image, o)
 		}
 	}
-	expect(t, next.run(t, next.task(t, "true")), fsm.Passed, "", "") // of an image that was there before
+	expect(t, next.run(t, next.task(t, "true")), fsm.Passed, "", "") // an image that was already present stays public
 	_, right := startPull(t, r, next, name, "cd", "pa55")
 	expect(t, right(), fsm.Passed, "", "")
 	if data, err := os.ReadFile(filepath.Join(h.docker.Dir, "pulls.json")); err != nil || string(data) != "{}" {
@@ -277,7 +277,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 	}
 }
 
-// TestTidy: what narwhal pulled and nobody uses goes, and nothing else.
+// TestTidy checks that Tidy removes only unused images that narwhal pulled.
 func TestTidy(t *testing.T) {
 	r, c := registrytest.New(t, ""), engineClient(t)
 	r.Open()
@@ -300,7 +300,7 @@ func TestTidy(t *testing.T) {
 		}
 		expectPresent(!want)
 	}
-	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // busybox is in the record too
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // gives busybox a record too
 	task := h.task(t, "echo up; until [ -e go ]; do :; done")
 	task.Work.Spec.Image = name
 	run := h.start(t, task)

@@ -22,7 +22,7 @@ func TestStepsWithOwnImages(t *testing.T) {
 	task := h.task(t, "echo made > file; echo mark $MARK", "echo mark $MARK; cat file; echo $NARWHAL_ATTEMPT >> file; touch /mine",
 		"cat file; id -u; echo more > users", "cat users; [ ! -e /mine ] && echo elsewhere")
 	steps := task.Work.Spec.Steps
-	steps[1].Image, steps[2].Image, steps[3].Image = marked, user, busybox // the job's own image needs no container more
+	steps[1].Image, steps[2].Image, steps[3].Image = marked, user, busybox // the job's own image needs no step container
 	run := h.start(t, task)
 	args := filters.NewArgs(filters.Arg("label", "narwhal.token="+task.Ref.Token.String()), filters.Arg("label", "narwhal.role=satellite"))
 	if found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args}); err != nil || len(found) > 2 {
@@ -81,7 +81,8 @@ func TestStepContainerStop(t *testing.T) {
 	}
 }
 
-// withSecrets has a job that names two of the three values that it is given.
+// withSecrets returns a job that receives four secrets. It uses two, one has a reserved name, and one is not named
+// by the job.
 func withSecrets(t *testing.T, h *harness) executor.Task {
 	task := h.task(t, `echo "$TOKEN"; echo ${TOKEN#s}; [ -z "$OTHER" ] && echo none`, `[ "${#OTHER}" = 14 ] && echo there; env`)
 	task.Work.Spec.Secrets = []string{"TOKEN", "NARWHAL_JOB"}
@@ -90,8 +91,7 @@ func withSecrets(t *testing.T, h *harness) executor.Task {
 	return task
 }
 
-// TestSecretsAreNowhere looks for a secret wherever the engine and the attempt's
-// folder could have it.
+// TestSecretsAreNotStored searches the container's configuration and the attempt's directory for the secrets.
 func TestSecretsAreNotStored(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)

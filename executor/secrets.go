@@ -12,14 +12,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// secretDir is where versions of narwhal before this one left secrets on their way into
-// a container: in memory, in a file of each attempt. What they left is removed.
+// secretDir is the tmpfs directory in which older releases passed secrets to containers, with one file per attempt.
+// This release only deletes leftover files.
 type secretDir struct {
-	base string // empty looks for one
+	base string // if empty, memoryDirs is searched
 	node fsm.NodeID
 }
 
-// memoryDirs are where machines have a file system in memory.
+// memoryDirs lists the usual tmpfs mount points.
 var memoryDirs = []string{"/run", "/dev/shm"}
 
 func (s secretDir) dir() string {
@@ -43,7 +43,7 @@ func inMemory(dir string) bool {
 	return unix.Access(dir, unix.W_OK) == nil
 }
 
-// remove ends what there is of an attempt's secrets.
+// remove deletes the attempt's secrets file, if there is one.
 func (s secretDir) remove(ref fsm.AttemptRef) error {
 	dir := s.dir()
 	if dir == "" {
@@ -55,7 +55,7 @@ func (s secretDir) remove(ref fsm.AttemptRef) error {
 	return nil
 }
 
-// sweep removes those that keep doesn't name, and the folder with the last.
+// sweep deletes the files for which keep returns false, and the directory if that leaves it empty.
 func (s secretDir) sweep(keep func(fsm.AttemptRef) bool) error {
 	files, err := os.ReadDir(s.dir())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -73,6 +73,6 @@ func (s secretDir) sweep(keep func(fsm.AttemptRef) bool) error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("sweep secrets: %w", err)
 	}
-	_ = os.Remove(s.dir()) // it stays while there is something in it
+	_ = os.Remove(s.dir()) // fails if a file remains
 	return nil
 }

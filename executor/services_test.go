@@ -24,21 +24,21 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// hello answers every connection to port 9000 with a line.
+// greetingServer responds to every connection on port 9000 with one line.
 const greetingServer = `echo "$GREETING" > /tmp/answer; while :; do nc -l -p 9000 < /tmp/answer; done`
 
 func shellService(name, script string, ready *pipeline.Ready) pipeline.Service {
 	return pipeline.Service{Name: name, Image: busybox, Command: []string{"sh", "-c", script}, Ready: ready}
 }
 
-// ask has a step ask a service by its name. Debian's static busybox finds no names
-// but with nslookup.
+// queryService returns a script that connects to a service by name. It uses nslookup, because other commands of
+// Debian's static busybox cannot resolve names.
 func queryService(name string) string {
 	return `ip=$(nslookup ` + name + ` 2>/dev/null | sed -n 's/^Address[^:]*: *\(10[.0-9]*\).*/\1/p' | tail -n 1)
 		until [ -s /tmp/got ]; do nc -w 2 "$ip" 9000 < /dev/null > /tmp/got || sleep 0.05; done; cat /tmp/got`
 }
 
-// own are narwhal's words in the log.
+// systemLog returns narwhal's own lines in the job log.
 func systemLog(t *testing.T, task executor.Task) string {
 	t.Helper()
 	lines, err := joblog.Read(filepath.Join(task.Dir, supervise.LogFile), 0, 0)
@@ -54,7 +54,7 @@ func systemLog(t *testing.T, task executor.Task) string {
 	return b.String()
 }
 
-// things are what the engine has of a node's: containers and networks.
+// nodeResources returns the names of a node's containers and networks.
 func nodeResources(t *testing.T, c *client.Client, node fsm.NodeID) (list []string) {
 	t.Helper()
 	args := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(node)))
@@ -153,9 +153,8 @@ func TestServiceOpensItsPort(t *testing.T) {
 	}
 }
 
-// TestServicesShareTheJobsMemory: what a job and its services have together is what
-// the job asked for. Where the engine leaves groups to systemd each of them has as
-// much, which is what docs/isolation.md says.
+// TestServicesShareTheJobsMemory checks that the memory limit applies to the job and its services together. With the
+// systemd cgroup driver, it applies to each container separately.
 func TestServicesShareTheJobsMemory(t *testing.T) {
 	t.Parallel()
 	e, err := executor.Detect(t.Context(), "")
@@ -163,7 +162,7 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := newDocker(t)
-	const hog = "dd if=/dev/zero bs=100M count=1" // holds it all
+	const hog = "dd if=/dev/zero bs=100M count=1" // allocates one 100 MiB buffer
 	task := h.task(t, hog+" > /dev/null")
 	task.Work.Spec.Resources.Memory = 150 << 20
 	expect(t, h.run(t, task), fsm.Passed, "", "")
@@ -176,8 +175,8 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 	}
 }
 
-// TestManyNetworks: the engine's own pools are enough for 31. Its 128 containers take
-// minutes.
+// TestManyNetworks runs more jobs with services than the 31 networks that the engine's default pools allow. Its 128
+// containers take minutes.
 func TestManyNetworks(t *testing.T) {
 	h, c := newDocker(t), engineClient(t)
 	const count = 64
@@ -229,8 +228,7 @@ func TestManyNetworks(t *testing.T) {
 	}
 }
 
-// TestSubnetsOfOthers: a network that somebody else has made in the pool is gone
-// around, and so is one that this machine has.
+// TestForeignSubnetsAreAvoided checks that allocation skips a subnet of the pool that another network uses.
 func TestForeignSubnetsAreAvoided(t *testing.T) {
 	c := engineClient(t)
 	taken := "narwhal-test-" + string(newNode())
@@ -270,7 +268,7 @@ func TestIsJobAddress(t *testing.T) {
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
 	addr := netip.MustParseAddr(strings.Fields(stepOutput(t, task))[0])
-	fresh, err := executor.NewDocker(*h.docker, logger(t)) // after a restart
+	fresh, err := executor.NewDocker(*h.docker, logger(t)) // simulates a restart
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,12 +301,12 @@ func TestIsJobAddress(t *testing.T) {
 	}
 }
 
-// TestServiceThatEndsBeforeTheJob: nothing waits for it, and a job that fails for want of
-// it would not know why.
+// TestServiceExitsDuringJob checks that a failed job's message names a service that exited. Nothing waits for that
+// service, so the failure would otherwise be unexplained.
 func TestServiceExitsDuringJob(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
-	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // its name goes with it
+	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // the name stops resolving when the service exits
 	task := h.task(t, untilGone)
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "echo no disk >&2; exit 7", nil), shellService("other", "echo no such table; sleep 600", nil)}
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db ended with exit code 7 while the job ran")
@@ -320,13 +318,13 @@ func TestServiceExitsDuringJob(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exec tail /dev/zero", nil)}
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "service db used more than the job's memory limit and was killed while the job ran")
 
-	task = h.task(t, "sleep 1") // who has what it wants is not told
+	task = h.task(t, "sleep 1") // a passing job is not affected
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exit 7", nil)}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 }
 
-// TestSecretsThatServicesPrint: a step may have told them one, as who sets a password
-// does. They are hidden in the job's log, or what the services print is not shown.
+// TestSecretsInServiceOutput checks that secrets are masked in service output, where they may appear after a step
+// sets a password. If they cannot be masked, the output is omitted.
 func TestSecretsInServiceOutput(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
@@ -347,7 +345,7 @@ func TestSecretsInServiceOutput(t *testing.T) {
 
 	task = failing()
 	h.startInKilledProcess(t, task)
-	task.Secrets = nil // which the next start of narwhal can't open
+	task.Secrets = nil // the restarted narwhal cannot decrypt them
 	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
 		t.Fatal(err)

@@ -88,7 +88,7 @@ func TestContainerSettings(t *testing.T) {
 
 func TestSharedMemoryOfAWarmContainer(t *testing.T) {
 	t.Parallel()
-	h := newPrimedWarm(t, nil) // made after a job with 256 MiB
+	h := newPrimedWarm(t, nil) // the warm container is modeled on a job with 256 MiB
 	task := h.warmTask(t, `test $(df -k /dev/shm | awk 'NR==2 {print $2}') -ge 524288`)
 	task.Work.Spec.Resources.Memory = 512 << 20
 	h.warm = true

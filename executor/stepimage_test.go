@@ -10,8 +10,8 @@ import (
 
 const unavailableImage = "127.0.0.1:1/no/such:image"
 
-// TestStepImageThatCannotBeHad: it is the step's error, where that may fail: the others
-// run. Where it may not, the job does not begin.
+// TestUnavailableStepImage checks that an unavailable image is only the step's error if the step has allow_failure,
+// so the other steps run. Without allow_failure, the job does not start.
 func TestUnavailableStepImage(t *testing.T) {
 	t.Parallel()
 	h, c := newDocker(t), engineClient(t)
@@ -39,17 +39,17 @@ func TestUnavailableStepImage(t *testing.T) {
 		t.Errorf("printed %q", got)
 	}
 
-	// One of two steps may not fail.
+	// Two steps use the image, and only one has allow_failure.
 	task = with(true)
 	task.Work.Spec.Steps[2].Image = unavailableImage
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseImagePull, "step s2: pull image "+unavailableImage)
 
-	// A step that is left out needs no image.
+	// A skipped step needs no image.
 	task = with(false)
 	task.Work.Spec.Steps[1].Skip = "not on this branch"
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 
-	// It is the only one with an image of its own, and narwhal is started again meanwhile.
+	// The job has no other step container, and narwhal restarts while it runs.
 	task = h.task(t, "echo up; while [ ! -e go ]; do sleep 0.02; done", "echo scanned")
 	task.Work.Spec.Steps[1].Image, task.Work.Spec.Steps[1].AllowFailure = unavailableImage, true
 	h.startInKilledProcess(t, task)

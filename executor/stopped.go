@@ -14,13 +14,12 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// lateWord is how long after a container's end the engine's word of why may come.
+// killEventDelay is how long after a container's exit the engine's kill event may arrive.
 const killEventDelay = 500 * time.Millisecond
 
-// whoStopped corrects the outcome of a job whose supervisor was told to stop, though not
-// by narwhal: where it can't have been the engine either, it was the job itself, which
-// has both its first process's number and its socket. That is the job's failure: a node
-// is not lost by it.
+// detectSelfStop corrects the outcome of a job whose supervisor received a stop request that narwhal did not send.
+// If the engine did not send it either, it came from the job, which can signal PID 1 and reach the control socket.
+// That counts as a failure of the job, not as a lost node.
 func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records []supervise.Record, state *container.State) (fsm.Outcome, error) {
 	recorded, hasOutcome := supervise.Outcome(records)
 	if !hasOutcome || recorded.Status != fsm.Canceled || supervise.Has(records, supervise.RecordStop) || state == nil || !stepsStarted(records) {
@@ -39,7 +38,7 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 	if err != nil || !known || sent {
 		return o, err
 	}
-	sleep(ctx, killEventDelay) // the engine tells of a signal after it has sent it
+	sleep(ctx, killEventDelay) // the engine emits the event after it has sent the signal
 	if _, sent, err = r.sentSignal(ctx, since); err != nil || sent {
 		return o, err
 	}
@@ -49,9 +48,8 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 	return o, nil
 }
 
-// sentSignal reports whether the engine knows all that it has done since a time, and
-// whether it sent any of the attempt's containers a signal. It remembers some hundred
-// events, and none from before it was started.
+// sentSignal reports whether the engine's event history reaches back to since, and whether it shows a signal to any
+// of the attempt's containers. The engine keeps a few hundred events, and none from before its last start.
 func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sent bool, err error) {
 	now := time.Now()
 	messages, errs := r.d.api.Events(ctx, events.ListOptions{Since: "1", Until: fmt.Sprintf("%d.%09d", now.Unix(), now.Nanosecond())})
@@ -69,7 +67,7 @@ func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sen
 	}
 }
 
-// owns reports whether a container is one of the attempt's: its own, or one beside it.
+// owns reports whether a container is the attempt's main container or one of its sidecars.
 func (r *dockerRun) owns(c events.Actor) bool {
 	ref, err := refOf(c.Attributes)
 	return c.ID == r.id || err == nil && ref == r.t.Ref && c.Attributes[labelNode] == string(r.t.Node) && c.Attributes[labelCluster] == r.t.Cluster

@@ -12,21 +12,21 @@ import (
 	"strings"
 )
 
-// DefaultPool is where the networks of narwhal's jobs have their addresses.
+// DefaultPool is the default address range for job networks.
 var DefaultPool = netip.MustParsePrefix("10.213.0.0/16")
 
 const (
-	// jobBits leave an attempt's network 13 addresses for containers.
+	// jobBits is the prefix length of an attempt's network. It has room for 13 containers.
 	jobBits = 28
-	// nodeBits leave the network of all other attempts 1,021.
+	// nodeBits is the prefix length of the node's shared network. It has room for 1,021 containers.
 	nodeBits = 22
-	// minPool is the smallest pool there can be: the node's network and one more.
+	// minPoolBits is the prefix length of the smallest pool, which holds the node's network and as much again.
 	minPoolBits = 21
 )
 
 var errPoolFull = errors.New("no addresses are left for the networks of this node's jobs: give it more by --job-networks")
 
-// CheckPool refuses a prefix that networks can't have their addresses from.
+// CheckPool returns an error if p cannot be used as the address range for job networks.
 func CheckPool(p netip.Prefix) error {
 	if !p.Addr().Is4() || p.Bits() > minPoolBits || p.Bits() < 8 {
 		return fmt.Errorf("the addresses of jobs' networks, %s, are no IPv4 prefix from /8 to /%d", p, minPoolBits)
@@ -34,14 +34,14 @@ func CheckPool(p netip.Prefix) error {
 	return nil
 }
 
-// pool hands out subnets. The engine's own pools are enough for 31 networks.
+// subnetPool allocates subnets. The engine's default pools suffice for only 31 networks.
 type subnetPool struct {
 	all  netip.Prefix
-	next uint32 // the address from which the next subnet is looked for
+	next uint32 // address at which the next search starts
 }
 
-// newPool begins at a place that depends on name, so that nodes which share an
-// engine seldom try the same subnet.
+// newSubnetPool returns a pool whose first subnet depends on name, so that nodes that share an engine rarely try the
+// same one.
 func newSubnetPool(all netip.Prefix, name string) *subnetPool {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(name))
@@ -49,7 +49,7 @@ func newSubnetPool(all netip.Prefix, name string) *subnetPool {
 	return &subnetPool{all: all.Masked(), next: toNumber(all.Masked().Addr()) + hash.Sum32()%size}
 }
 
-// take gives a subnet that overlaps with none of used.
+// take returns a subnet that does not overlap any prefix in used.
 func (p *subnetPool) take(bits int, used []netip.Prefix) (netip.Prefix, error) {
 	var (
 		step  = uint32(1) << (32 - bits)
@@ -87,8 +87,8 @@ func toAddr(n uint32) netip.Addr {
 	return netip.AddrFrom4(four)
 }
 
-// machineNets are the networks that this machine has itself, or a road to: the
-// engine doesn't look at these when it is told an address.
+// hostNetworks returns the networks that this host has an address in or a route to. The engine does not check them
+// when it is given an explicit subnet.
 func hostNetworks() []netip.Prefix {
 	var nets []netip.Prefix
 	addrs, err := net.InterfaceAddrs()
@@ -111,8 +111,8 @@ func hostNetworks() []netip.Prefix {
 	return nets
 }
 
-// route reads a line of /proc/net/route, whose numbers have the machine's order
-// of bytes. A default route is none that anything could overlap with.
+// parseRoute parses a line of /proc/net/route, whose numbers are in host byte order. It skips the default route,
+// which would overlap every subnet.
 func parseRoute(fields []string) (netip.Prefix, bool) {
 	if len(fields) < 8 {
 		return netip.Prefix{}, false

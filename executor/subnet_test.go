@@ -97,7 +97,7 @@ func TestImageStoreAccess(t *testing.T) {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
-	if err := s.add("secret", imageRecord{Names: []string{"r/x"}}, anonymous); err != nil { // the registry gave it to somebody without
+	if err := s.add("secret", imageRecord{Names: []string{"r/x"}}, anonymous); err != nil { // the registry served it without credentials
 		t.Fatal(err)
 	}
 	if !s.allows("secret", anonymous) {

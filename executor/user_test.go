@@ -7,17 +7,18 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// asAnother is a step that changes its user, as su-exec and gosu do.
+// asOtherUser returns a command that runs script as another user, as su-exec and gosu do.
 func asOtherUser(script string) string {
 	return `echo other:x:1000:1000::/:/bin/sh > /etc/passwd; exec su other -c "` + script + `"`
 }
 
-// TestAnotherUserIsStopped: root's right to signal others is a capability of its own.
+// TestStepOfAnotherUserIsStopped checks that the supervisor has CAP_KILL, which root needs to signal other users'
+// processes.
 func TestStepOfAnotherUserIsStopped(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t)
 	task := h.task(t, asOtherUser("id -u; exec sleep 600"))
-	task.Work.Spec.Steps[0].Timeout = 5 * time.Second // it has spoken by then, on a busy machine too
+	task.Work.Spec.Steps[0].Timeout = 5 * time.Second // long enough to print on a busy host
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 5s")
 	if got := stepOutput(t, task); got != "1000\n" {
 		t.Errorf("printed %q", got)

@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// verdict puts the journal and the engine's word together. state is nil where the
-// container is gone.
+// outcome determines an attempt's outcome from its journal and its container's state. state is nil if the container
+// no longer exists.
 func (d *Docker) outcome(t Task, records []supervise.Record, state *container.State) fsm.Outcome {
 	o, hasOutcome := supervise.Outcome(records)
 	stopRequested := supervise.Has(records, supervise.RecordStop)
@@ -23,14 +23,14 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 		}
 	}
 	switch {
-	// The flag is set for any process of the container, so it tells nothing where a
-	// step accounts for it, or the supervisor has lived to say which one did.
+	// The engine sets OOMKilled if any process in the container was killed. Use it only if the supervisor recorded
+	// no outcome, and no step accounts for the kill.
 	case state != nil && state.OOMKilled && !stopRequested && !hasOutcome && !outOfMemory(o.Steps):
 		o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 		o.ExitCode = max(o.ExitCode, state.ExitCode)
 		o.Message = fmt.Sprintf("it used more than its memory limit of %s", formatBytes(memoryLimit(t)))
 	case hasOutcome && (o.Status != fsm.Canceled || stopRequested):
-		// The supervisor's word stands.
+		// Use the supervisor's outcome.
 	case hasOutcome:
 		o = nodeLost(o, "its container was stopped from outside of narwhal")
 	case stopRequested && state == nil && len(records) == 1:
@@ -51,15 +51,14 @@ func outOfMemory(steps []fsm.StepResult) bool {
 	return slices.ContainsFunc(steps, func(s fsm.StepResult) bool { return s.Cause == fsm.CauseOOM })
 }
 
-// lost is how a job ends that the machine didn't let end. It is run again.
+// nodeLost marks an outcome as an infrastructure failure, so that the job is retried.
 func nodeLost(o fsm.Outcome, message string) fsm.Outcome {
 	o.Status, o.Cause, o.Message = fsm.Errored, fsm.CauseNodeLost, message
 	return o
 }
 
-// besideVerdict is what the engine says of services and satellites, where that
-// tells more than the outcome: no step began because a service ended, or a step's
-// container went away from under it.
+// sidecarOutcome refines the outcome of a job that did not pass, using the state of its sidecars. It detects a
+// sidecar that exited before the steps started, and a step container that was killed during a step.
 func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise.Record, o fsm.Outcome) (fsm.Outcome, error) {
 	if o.Status == fsm.Passed || supervise.Has(records, supervise.RecordStop) {
 		return o, nil
@@ -73,7 +72,7 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		case dead != nil:
 			o.Status, o.Cause, o.Message = dead.Status, dead.Cause, dead.Message
 		case o.Status == fsm.Errored && o.Cause == "" && len(t.Work.Spec.Services) > 0:
-			o.Cause = fsm.CauseFailure // so that who wants may have it tried again
+			o.Cause = fsm.CauseFailure // lets the job's retry policy apply
 		}
 		d.logServiceOutput(ctx, t, t.Work.Spec.Services)
 		return o, nil
@@ -94,7 +93,7 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		if err != nil {
 			return o, fmt.Errorf("look at the steps' containers: %w", err)
 		}
-		// Of what else was killed in it, its first process has told.
+		// Check only the container's first process. It has reported any other OOM kill itself.
 		killed := full.State.OOMKilled && full.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM

@@ -15,29 +15,30 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// A container made ahead, in a slot: it runs, and its supervisor waits for a job.
-// What it has mounted lies in the slot's folder, which is laid out like an attempt's.
+// A slot holds a warm container: a running container whose supervisor is waiting for a job. Its mounts are in the
+// slot's directory, which has the same layout as an attempt's.
 //
-//	making ──▶ free ──▶ claimed ──▶ taken
-//	   └─────────┴─────────┴──▶ doomed
+//	creating ──▶ free ──▶ claimed ──▶ taken
+//	    └─────────┴─────────┴──▶ discarded
 //
-// claimed: the slot's folder has become the attempt's by one rename, and holds
-// slotFile. taken: the container gets the job's limits, then the attempt's name, and
-// is then told to begin. Whoever comes after a crash therefore knows that a container
-// without the attempt's name has begun nothing; one that has it and runs, has begun
-// if the journal says so; and of one that doesn't run any more nobody knows.
+// When a slot is claimed, one rename turns its directory, which contains slotFile, into the attempt's. When it is
+// taken, the container gets the job's limits, then the attempt's name, and then the begin request. Recovery after a
+// crash relies on that order:
+//   - A container without the attempt's name has not begun the job.
+//   - A running container with the name has begun if the journal says so.
+//   - A stopped container with the name may or may not have begun.
 type slot struct {
 	id          string
 	key         warmKey
-	dir         string // its own folder, or the attempt's
-	container   string // its ID
-	fingerprint string // all that can't be changed any more
+	dir         string // the slot's directory, or the attempt's once claimed
+	container   string // container ID
+	fingerprint string // the settings that cannot be changed after creation
 	limits      container.Resources
-	files       map[string]fs.FileInfo // that are mounted, by path below dir or absolute
+	files       map[string]fs.FileInfo // mount sources, by absolute path or name in dir
 
-	// Under warmPool.mu.
+	// Guarded by warmPool.mu.
 	state slotState
-	ref   fsm.AttemptRef // from claimed on
+	ref   fsm.AttemptRef // set when the slot is claimed
 }
 
 type slotState int
@@ -50,43 +51,41 @@ const (
 	slotDiscarded
 )
 
-// warmKey tells jobs apart that no container suits both of.
+// warmKey groups the jobs that can use the same warm container.
 type warmKey struct{ image, objects string }
 
-// warmUse is what a container for the next such job is made from.
+// warmUse is the latest use of a warmKey. It is the template for new warm containers.
 type warmUse struct {
 	at   time.Time
-	task Task // without what is an attempt's own
+	task Task // without attempt-specific fields
 }
 
 const (
-	warmIdleTimeout = 10 * time.Minute // after its image's last use a container goes
-	maxWarm         = 4                // containers of all images together
+	warmIdleTimeout = 10 * time.Minute // a container is removed this long after its image's last use
+	maxWarm         = 4                // across all images
 	slotFile        = "slot.json"
 )
 
-// slotSource is the folder of the checkout in an attempt's folder, where it is to be
-// for a container made ahead.
+// slotSource is the checkout's directory within the attempt's directory. A warm container requires that location.
 const slotSource = "src"
 
-// slotNames are all that is mounted of a slot's folder.
+// slotNames lists the entries of a slot's directory that are mounted.
 var slotNames = []string{slotSource, supervise.SpecFile, supervise.LogFile, supervise.JournalFile,
 	supervise.InDir, supervise.OutDir, supervise.SocketsDir}
 
-// warmPool are the slots of this process. Its loop runs from the first use of an
-// image to end.
+// warmPool holds this process's slots. Its loop runs from the first use of an image until the pool is closed.
 type warmPool struct {
-	dir      string             // of the slots' folders
-	perKey   int                // 0 makes none
-	capacity pipeline.Resources // of the node to its jobs; 0 is any
+	dir      string             // parent of the slots' directories
+	perKey   int                // 0 disables warm containers
+	capacity pipeline.Resources // the node's resources for jobs; 0 means no limit
 	wakeup   chan struct{}
 	loop     sync.WaitGroup
 	mu       sync.Mutex
 	uses     map[warmKey]warmUse
 	slots    map[string]*slot
 	running  map[fsm.AttemptRef]pipeline.Resources
-	starts   int  // that are under way
-	disabled bool // the machine lacks room for what nobody has asked for yet
+	starts   int  // number of Start calls in progress
+	disabled bool // the host is short of resources; see Stock
 	stop     context.CancelFunc
 	closed   bool
 }
@@ -100,8 +99,8 @@ func newWarmPool(cfg DockerConfig) *warmPool {
 	return w
 }
 
-// keyOf is for a job that can be run in a container made ahead; ok is false where it
-// can't: those beside it need a network and a group that are an attempt's own.
+// warmKeyOf returns the job's key. ok is false if the job cannot use a warm container: for example, sidecars need a
+// network and a cgroup that belong to the attempt.
 func warmKeyOf(t Task) (key warmKey, ok bool) {
 	if t.Work.Spec == nil || hasSidecars(t) || t.Workspace != filepath.Join(t.Dir, slotSource) {
 		return key, false
@@ -113,10 +112,9 @@ func warmKeyOf(t Task) (key warmKey, ok bool) {
 	return key, true
 }
 
-// Prepare gives the attempt a container that was made ahead, where there is one that
-// suits. The attempt's folder must not be there yet, and is there afterwards if so.
-// It is for before all that is put into that folder; Start works without it. release
-// is called when Start has returned, or is not to be called.
+// Prepare claims a suitable warm container for the attempt, if one is free. It must be called before the attempt's
+// directory exists; a successful claim creates the directory. Calling Prepare is optional. The caller must call
+// release after Start returns, or when it decides not to call Start.
 func (d *Docker) Prepare(t Task) (release func()) {
 	key, ok := warmKeyOf(t)
 	w := d.warm
@@ -148,7 +146,7 @@ func (w *warmPool) release(s *slot) {
 	}
 }
 
-// doom leaves a slot to the loop, which tries until nothing is left of it.
+// discard marks a slot for removal. The pool's loop retries until it is gone.
 func (w *warmPool) discard(s *slot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +154,7 @@ func (w *warmPool) discard(s *slot) {
 	w.wake()
 }
 
-// nudge has the loop look again.
+// wake wakes up the pool's loop.
 func (w *warmPool) wake() {
 	select {
 	case w.wakeup <- struct{}{}:
@@ -164,7 +162,7 @@ func (w *warmPool) wake() {
 	}
 }
 
-// take gives the slot that the attempt has claimed; nil where it has none.
+// take marks the attempt's claimed slot as taken and returns it. It returns nil if the attempt has claimed none.
 func (w *warmPool) take(ref fsm.AttemptRef) *slot {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -177,8 +175,7 @@ func (w *warmPool) take(ref fsm.AttemptRef) *slot {
 	return nil
 }
 
-// knows reports whether a container without an attempt's name is this process's, and
-// still wanted.
+// keeps reports whether the slot with the given ID belongs to this process and is still needed.
 func (w *warmPool) keeps(id string, keep func(fsm.AttemptRef) bool) bool {
 	w.mu.Lock()
 	s := w.slots[id]
@@ -191,7 +188,7 @@ func (w *warmPool) keeps(id string, keep func(fsm.AttemptRef) bool) bool {
 	return state == slotCreating || state == slotFree || state != 0 && keep(ref)
 }
 
-// forget is for a slot of which nothing is left.
+// forget deletes a slot whose container has been removed.
 func (w *warmPool) forget(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

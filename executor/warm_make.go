@@ -27,13 +27,13 @@ const (
 
 func newSlotID() string { return strings.ToLower(rand.Text()[:16]) }
 
-// used notes that the attempt's image is in use, and has the pool's loop run.
+// recordWarmUse records that the attempt's image is in use, and starts the pool's loop if necessary.
 func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]imageInfo) {
 	key, ok := warmKeyOf(t)
 	w := d.warm
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // whose labels are an attempt's
+	if !ok || w.perKey == 0 || w.closed || len(images[key.image].volumes) > 0 { // volumes need an attempt's labels
 		return
 	}
 	w.uses[key] = warmUse{at: time.Now(), task: Task{
@@ -47,7 +47,7 @@ func (d *Docker) recordWarmUse(ctx context.Context, t Task, images map[string]im
 	w.wake()
 }
 
-// close has nothing made any more, and what nobody has claimed removed.
+// close stops the pool's loop, which then removes all slots that are not taken.
 func (w *warmPool) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,13 +57,13 @@ func (w *warmPool) close() {
 	}
 }
 
-// end closes the pool, and waits until it has done so.
+// closeAndWait closes the pool and waits for its loop to finish.
 func (w *warmPool) closeAndWait() {
 	w.close()
 	w.loop.Wait()
 }
 
-// tend makes and removes, one after the other.
+// runWarmPool is the pool's loop. It creates and removes slots, one at a time.
 func (d *Docker) runWarmPool(ctx context.Context) {
 	defer d.dropUnusedSlots(d.cleanupContext(ctx))
 	for ctx.Err() == nil {
@@ -88,8 +88,8 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 	}
 }
 
-// add makes a slot. Of one that can't be made nothing is left, and it is not tried
-// again before its image is used again.
+// addSlot creates a slot's container. If that fails, the slot is discarded, and there is no new try until its image
+// is used again.
 func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 	began := time.Now()
 	createCtx, cancel := context.WithTimeout(ctx, createSlotTimeout)
@@ -147,18 +147,18 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	return supervise.Waiting(ctx, filepath.Join(s.dir, supervise.SocketsDir, supervise.WarmSocket))
 }
 
-// slotRecord is in slotFile.
+// slotRecord is the content of slotFile.
 type slotRecord struct {
 	Slot      string `json:"slot"`
 	Container string `json:"container"`
 }
 
-// layOut makes a slot's folder, and gives what is to be mounted.
+// createSlotDir creates a slot's directory and returns the file info of its mount sources.
 func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
 	if err := os.MkdirAll(filepath.Dir(t.Dir), 0o700); err != nil {
 		return nil, err
 	}
-	// A container's user reads it; the folder above is closed.
+	// The container's user must be able to read it. The parent directory keeps other users out.
 	if err := errors.Join(os.Mkdir(t.Dir, 0o755), os.Mkdir(t.Workspace, 0o755), t.createMountSources()); err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func createSlotDir(t Task) (map[string]fs.FileInfo, error) {
 	return statMountSources(t)
 }
 
-// mounted looks at what a container made ahead has mounted, by its path.
+// statMountSources returns the file info of a warm container's mount sources, by path.
 func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 	files := make(map[string]fs.FileInfo)
 	for _, name := range slotNames {
@@ -190,7 +190,7 @@ func statMountSources(t Task) (map[string]fs.FileInfo, error) {
 	return files, nil
 }
 
-// warmPart is the job's container, with a supervisor that waits.
+// warmSpec returns a job container whose supervisor waits for the begin request.
 func (d *Docker) warmSpec(t Task, id string) containerSpec {
 	p := d.jobSpec(t)
 	p.role, p.name = roleWarm, id
@@ -198,8 +198,8 @@ func (d *Docker) warmSpec(t Task, id string) containerSpec {
 	return p
 }
 
-// shape is all by which a container of one task can differ from another's, but for
-// the folder, the limits, which can be changed, and secrets, which it is sent.
+// fingerprint encodes the container settings that must be equal for a job to use a warm container. It omits the
+// directory, which is renamed; the limits, which can be updated; and the secrets, which are sent later.
 func (d *Docker) fingerprint(s *attemptSetup) string {
 	t := s.t
 	t.Secrets = nil
@@ -211,7 +211,7 @@ func (d *Docker) fingerprint(s *attemptSetup) string {
 	}
 	data, err := json.Marshal([]any{p.config, host, s.images[p.image].id, t.Cluster, t.Node})
 	if err != nil {
-		return "" // of texts and numbers: it can't
+		return "" // unreachable: the values are plain data
 	}
 	return string(data)
 }
@@ -220,8 +220,7 @@ func (d *Docker) warmName(id string) string {
 	return fmt.Sprintf("narwhal-%s-%s-%s", d.cfg.Node, roleWarm, id)
 }
 
-// dropSlot removes a slot: the container, and its folder where that has not become an
-// attempt's.
+// dropSlot removes a slot's container, and its directory unless that has become an attempt's.
 func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	name := s.container
 	if name == "" {
@@ -241,14 +240,14 @@ func (d *Docker) dropSlot(ctx context.Context, s *slot) error {
 	return nil
 }
 
-// leaveSlot makes a folder an attempt's alone. One that never was a slot is left as it
-// is: its container may wait at the same socket.
+// removeSlotFiles removes the slot's marker file and socket from an attempt's directory. It does not touch a
+// directory that never was a slot, because the attempt's own container may be listening on the same socket path.
 func removeSlotFiles(dir string) error {
 	file := filepath.Join(dir, slotFile)
 	if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// A job may have put anything there by now, which is then its own.
+	// Ignore errors: the job may have put something else at this path.
 	_ = os.Remove(filepath.Join(dir, supervise.SocketsDir, supervise.WarmSocket))
 	if err := os.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -256,7 +255,7 @@ func removeSlotFiles(dir string) error {
 	return nil
 }
 
-// dropAll is for the end of this process. Taken ones are a job's.
+// dropUnusedSlots removes the slots when the pool closes. Taken slots belong to jobs and stay.
 func (d *Docker) dropUnusedSlots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, dropSlotsTimeout)
 	defer cancel()
@@ -270,7 +269,7 @@ func (d *Docker) dropUnusedSlots(ctx context.Context) {
 		}
 	}
 	w.mu.Unlock()
-	var drops sync.WaitGroup // beside each other: an engine that is busy takes seconds for each
+	var drops sync.WaitGroup // in parallel: a busy engine needs seconds for each
 	for _, s := range list {
 		drops.Go(func() {
 			if err := d.dropSlot(ctx, s); err != nil {
@@ -279,5 +278,5 @@ func (d *Docker) dropUnusedSlots(ctx context.Context) {
 		})
 	}
 	drops.Wait()
-	_ = os.Remove(w.dir) // it stays while there is something in it
+	_ = os.Remove(w.dir) // fails if a slot remains
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// starting is called when a start begins, and what it returns when it has ended.
+// starting records that a call of Start is in progress. The caller must call done when it returns.
 func (w *warmPool) starting() (done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -20,14 +20,14 @@ func (w *warmPool) starting() (done func()) {
 	}
 }
 
-// began counts what runs.
+// jobStarted records the resources of a running attempt.
 func (w *warmPool) jobStarted(t Task) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.running[t.Ref] = t.Work.Spec.Resources
 }
 
-// over forgets an attempt of which no container is left.
+// jobFinished forgets an attempt whose containers no longer run.
 func (w *warmPool) jobFinished(ref fsm.AttemptRef) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +40,7 @@ func (w *warmPool) jobFinished(ref fsm.AttemptRef) {
 	w.wake()
 }
 
-// full reports whether the node's jobs have all that it offers.
+// full reports whether the running jobs use all of the node's CPU or memory capacity.
 func (w *warmPool) full() bool {
 	var cpu, memory int64
 	for _, r := range w.running {
@@ -50,8 +50,8 @@ func (w *warmPool) full() bool {
 	return w.capacity.CPU > 0 && cpu >= w.capacity.CPU || w.capacity.Memory > 0 && memory >= w.capacity.Memory
 }
 
-// Stock says whether the machine has room for what is made ahead: where it has none,
-// what nobody has claimed goes, and no more is made until it has.
+// Stock enables or disables warm containers. The caller disables them while the host is short of resources.
+// Unclaimed warm containers are then removed, and no new ones are created.
 func (d *Docker) Stock(enabled bool) {
 	d.warm.mu.Lock()
 	defer d.warm.mu.Unlock()
@@ -59,8 +59,8 @@ func (d *Docker) Stock(enabled bool) {
 	d.warm.wake()
 }
 
-// next is what is to be done now: a slot to be removed, or one to be made, or nothing
-// before again, or a nudge.
+// next decides the pool's next action: remove the slot drop, or create the slot add from use. If both are nil, the
+// loop sleeps for wait or until it is woken up.
 func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +77,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time
 		}
 	}
 	if w.starts > 0 || w.disabled || w.full() {
-		return nil, nil, use, again // whoever ends nudges
+		return nil, nil, use, again // the end of a start or job wakes up the loop
 	}
 	key, oldest, total := w.rankKeys(have)
 	use = w.uses[key]
@@ -90,7 +90,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time
 		w.slots[id] = add
 		return nil, add, use, 0
 	}
-	for _, s := range w.slots { // what was used last goes before
+	for _, s := range w.slots { // at the limit: evict for a more recently used image
 		if s.state == slotFree && s.key == oldest && w.uses[oldest].at.Before(use.at) {
 			s.state = slotDiscarded
 			return s, nil, use, 0
@@ -99,7 +99,8 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time
 	return nil, nil, use, again
 }
 
-// age forgets what was not used for long, and gives the time to the next such.
+// expireUses forgets the keys that have been idle for warmIdleTimeout. It returns the time until the next one
+// expires.
 func (w *warmPool) expireUses(now time.Time) time.Duration {
 	next := warmIdleTimeout
 	for key, u := range w.uses {
@@ -112,8 +113,8 @@ func (w *warmPool) expireUses(now time.Time) time.Duration {
 	return next
 }
 
-// wanted is, of those that have too few, what was used last; of those that have some,
-// what was not used for longest; and how many there are.
+// rankKeys returns the most recently used key that has too few free slots, the least recently used key that has any,
+// and the total number of free slots.
 func (w *warmPool) rankKeys(have map[warmKey]int) (want, oldest warmKey, total int) {
 	for key, u := range w.uses {
 		total += have[key]

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestWhatIsMadeAhead goes through a pool's decisions without an engine.
+// TestWarmPoolDecisions checks a sequence of the pool's decisions, without an engine.
 func TestWarmPoolDecisions(t *testing.T) {
 	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm", Offer: pipeline.Resources{CPU: 2000, Memory: 1 << 30}})
@@ -45,11 +45,11 @@ func TestWarmPoolDecisions(t *testing.T) {
 	idle()
 	use("a")
 	done := w.starting()
-	idle() // while one starts
+	idle() // a Start is in progress
 	done()
 	ref := fsm.AttemptRef{N: 1}
 	w.running[ref] = pipeline.Resources{CPU: 500, Memory: 1 << 30}
-	idle() // the memory is gone
+	idle() // jobs use all of the memory
 	w.jobFinished(ref)
 	a := created("a")
 	if again := idle(); again != warmIdleTimeout {
@@ -66,7 +66,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 	}
 	now = now.Add(time.Minute)
 	use("e")
-	dropped(a) // there are 4, and it was used least lately
+	dropped(a) // the pool is full, and "a" is the least recently used
 	created("e")
 	idle()
 	now = now.Add(warmIdleTimeout)
@@ -83,7 +83,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 	}
 }
 
-// TestNothingIsMadeAheadWithoutRoom: what is free goes, what is claimed stays.
+// TestDisabledWarmPool checks that Stock(false) drops free slots and keeps claimed ones.
 func TestDisabledWarmPool(t *testing.T) {
 	t.Parallel()
 	w := newWarmPool(DockerConfig{Warm: 1, WarmDir: "/warm"})
@@ -113,8 +113,8 @@ func TestDisabledWarmPool(t *testing.T) {
 	}
 }
 
-// TestSweepLeavesARevival: a sweep may come while the engine starts a container once more, by a
-// link that stands for its slot's folder.
+// TestSweepKeepsReviveLink checks that a sweep keeps the link that Revive puts at a slot's path while the engine
+// restarts the container.
 func TestSweepKeepsReviveLink(t *testing.T) {
 	t.Parallel()
 	d := &Docker{warm: &warmPool{dir: t.TempDir()}}

@@ -18,8 +18,8 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// takeOver runs the attempt in the container that it has claimed. There is no Run
-// where it has none, or one that can't be used: nothing is left of that then.
+// startInWarm runs the attempt in the warm container that it has claimed. It returns a nil Run if there is none, or
+// if the container is unusable, in which case it is removed.
 func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) {
 	slot := d.warm.take(s.t.Ref)
 	if slot == nil {
@@ -36,7 +36,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 		d.warm.discard(slot)
 		return nil, err
 	}
-	// Only now can't it begin any more.
+	// Read the journal only now: the job could have begun until the container was removed.
 	records, readErr := supervise.ReadJournal(s.t.journal())
 	if readErr != nil {
 		return nil, readErr
@@ -47,7 +47,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	return nil, ctx.Err()
 }
 
-// handOver makes the container the attempt's and has it begin. The spec is written.
+// assignSlot gives the warm container to the attempt and begins the job. The spec must already be written.
 func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error {
 	s.network = d.nets.nodeNetwork()
 	if hasSidecars(s.t) || d.fingerprint(s) != w.fingerprint {
@@ -74,20 +74,20 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error
 			return fmt.Errorf("limit container: %w", err)
 		}
 	}
-	// The engine keeps names over a crash of the machine, unlike a journal.
+	// The name marks the container as possibly begun. Unlike the journal, it survives a crash of the host.
 	if err := d.api.ContainerRename(ctx, w.container, d.containerName(s.t)); err != nil {
 		return fmt.Errorf("name container: %w", err)
 	}
 	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.Secrets)
 }
 
-// sameLimits compares what hostConfig takes from a job.
+// sameLimits compares the limits that hostConfig derives from a job.
 func sameLimits(a, b container.Resources) bool {
 	return a.NanoCPUs == b.NanoCPUs && a.CPUShares == b.CPUShares && a.Memory == b.Memory && a.MemorySwap == b.MemorySwap
 }
 
-// adoptWarm goes on with an attempt in a container that was made ahead. There is no
-// Run where it has none that has begun, and nothing of one that has not is left.
+// adoptWarm adopts an attempt that runs in a warm container. It returns a nil Run if there is no such container, or
+// if the job has not begun in it, in which case the container is removed.
 func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	c, names, err := d.findWarm(ctx, t)
 	if err != nil || c == nil {
@@ -106,7 +106,7 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	if err := removeSlotFiles(t.Dir); err != nil {
 		return nil, err
 	}
-	// Only now can't it begin any more.
+	// Read the journal again: the job could have begun until the container was removed.
 	if records, err = supervise.ReadJournal(t.journal()); err != nil {
 		return nil, err
 	}
@@ -116,8 +116,8 @@ func (d *Docker) adoptWarm(ctx context.Context, t Task) (Run, error) {
 	return nil, nil
 }
 
-// findWarm finds the container by the attempt's name, or by what lies in its folder;
-// nil where there is none.
+// findWarm finds the attempt's warm container by name or, failing that, through slotFile. It returns nil if there is
+// none. named reports whether the container already has the attempt's name.
 func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResponse, names bool, err error) {
 	inspect := func(id, slot string) (*container.InspectResponse, error) {
 		found, err := d.api.ContainerInspect(ctx, id)
@@ -146,13 +146,13 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 	}
 	var record slotRecord
 	if json.Unmarshal(data, &record) != nil || record.Container == "" || record.Slot == "" {
-		return nil, false, nil // torn by a crash of the machine
+		return nil, false, nil // the file was torn by a crash of the host
 	}
 	c, err = inspect(record.Container, record.Slot)
 	return c, c != nil && c.Name == "/"+name, err
 }
 
-// keepWarm reports whether Sweep leaves a container that was made ahead.
+// keepWarm reports whether Sweep keeps a warm container.
 func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) bool {
 	for _, name := range c.Names {
 		if ref, err := d.parseContainerName(name); err == nil {
@@ -162,7 +162,7 @@ func (d *Docker) keepWarm(c container.Summary, keep func(fsm.AttemptRef) bool) b
 	return d.warm.keeps(c.Labels[labelSlot], keep)
 }
 
-// parseContainerName reads what containerName wrote.
+// parseContainerName is the inverse of containerName.
 func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "/"), "narwhal-"+string(d.cfg.Node)+"-")
 	specs := strings.SplitN(rest, "-", 3)
@@ -172,7 +172,7 @@ func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	return parseRef(specs[0], specs[1], specs[2])
 }
 
-// sweepSlots removes the folders of slots that an earlier process has left.
+// sweepSlots removes the slot directories that an earlier process left.
 func (d *Docker) sweepSlots() error {
 	if d.warm.dir == "" {
 		return nil
@@ -187,7 +187,7 @@ func (d *Docker) sweepSlots() error {
 	var errs []error
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && info.Mode()&fs.ModeSymlink != 0 && time.Since(info.ModTime()) < reviveTimeout {
-			continue // Revive needs it, and removes it
+			continue // Revive is using this link and will remove it
 		}
 		if !d.warm.keeps(e.Name(), func(fsm.AttemptRef) bool { return true }) {
 			errs = append(errs, os.RemoveAll(filepath.Join(d.warm.dir, e.Name())))

@@ -23,14 +23,14 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// newWarm has a container made ahead for each task.
+// newWarm returns a harness in which every task gets a warm container.
 func newWarm(t *testing.T) *harness {
 	h := newPrimedWarm(t, nil)
 	h.warm = true
 	return h
 }
 
-// coolWarm has run a job, so that it makes containers ahead.
+// newPrimedWarm returns a harness that has run one job, so its pool is creating warm containers.
 func newPrimedWarm(t *testing.T, change func(*executor.DockerConfig)) *harness {
 	t.Helper()
 	h := newDocker(t, func(c *executor.DockerConfig) {
@@ -49,7 +49,7 @@ func newPrimedWarm(t *testing.T, change func(*executor.DockerConfig)) *harness {
 
 func (h *harness) engine() *executor.Docker { return h.ex.(*executor.Docker) }
 
-// again is the narwhal that comes after k's, which does nothing of its own any more.
+// restart simulates a crash of the harness's executor, and returns its successor.
 func (h *harness) restart(t *testing.T) *executor.Docker {
 	t.Helper()
 	h.engine().Crash()
@@ -65,7 +65,7 @@ func (h *harness) restart(t *testing.T) *executor.Docker {
 	return d
 }
 
-// prepare returns when the task has claimed a container.
+// prepare waits until the task has claimed a warm container.
 func (h *harness) prepare(t *testing.T, task executor.Task) (release func()) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
@@ -79,7 +79,7 @@ func (h *harness) prepare(t *testing.T, task executor.Task) (release func()) {
 	}
 }
 
-// claimant is a task that has claimed a container.
+// warmTask returns a task that has claimed a warm container.
 func (h *harness) warmTask(t *testing.T, commands ...string) executor.Task {
 	t.Helper()
 	h.warm = true
@@ -106,7 +106,7 @@ func containerName(h *harness, task executor.Task) string {
 	return "narwhal-" + string(h.node) + "-" + task.Ref.Job.String() + "-1-" + task.Ref.Token.String()
 }
 
-// idle are the node's containers that no attempt has.
+// idleContainers returns the node's warm containers that no attempt has taken.
 func idleContainers(t *testing.T, c *client.Client, node fsm.NodeID) []container.Summary {
 	t.Helper()
 	found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: filters.NewArgs(
@@ -117,7 +117,7 @@ func idleContainers(t *testing.T, c *client.Client, node fsm.NodeID) []container
 	return slices.DeleteFunc(found, func(f container.Summary) bool { return !strings.Contains(f.Names[0], "-warm-") })
 }
 
-// untilIdle returns when one has been made ahead and runs.
+// waitForIdleContainer waits until the node has a running, idle warm container.
 func waitForIdleContainer(t *testing.T, c *client.Client, node fsm.NodeID) {
 	t.Helper()
 	running := func(f container.Summary) bool { return f.State == "running" }
@@ -128,7 +128,7 @@ func waitForIdleContainer(t *testing.T, c *client.Client, node fsm.NodeID) {
 	}
 }
 
-// slotName is the container that a task has claimed, before it has its name.
+// slotContainer returns the ID of the warm container that the task has claimed.
 func slotContainer(t *testing.T, task executor.Task) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(task.Dir, "slot.json"))
@@ -140,7 +140,8 @@ func slotContainer(t *testing.T, task executor.Task) string {
 	return id
 }
 
-// TestWarmContainerIsTheJobs: its limits, its confinement and its end.
+// TestWarmContainerGetsJobSettings checks that a warm container gets the job's limits and isolation, and is removed
+// when the job ends.
 func TestWarmContainerGetsJobSettings(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -183,13 +184,13 @@ func TestWarmContainerGetsJobSettings(t *testing.T) {
 	}
 }
 
-// TestWarmContainerOfAnotherUser: the image's user is not root.
+// TestWarmContainerWithNonRootUser uses an image whose user is not root.
 func TestWarmContainerWithNonRootUser(t *testing.T) {
 	t.Parallel()
 	h := newPrimedWarm(t, nil)
 	image := deriveImage(t, "USER 1000:1000")
 	var task executor.Task
-	for _, warm := range []bool{false, true} { // the first one has it made for the second
+	for _, warm := range []bool{false, true} { // the first job primes the pool for the second
 		task = h.task(t, "id -u; cat given; chmod +x given; echo more > made")
 		task.Work.Spec.Image = image
 		if warm {
@@ -208,7 +209,7 @@ func TestWarmContainerWithNonRootUser(t *testing.T) {
 	}
 }
 
-// TestOneWarmContainerForTwo: the second has none, and runs all the same.
+// TestTwoJobsOneWarmContainer checks that the second job runs in a new container.
 func TestTwoJobsOneWarmContainer(t *testing.T) {
 	t.Parallel()
 	h := newPrimedWarm(t, nil)
@@ -217,7 +218,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 	if err := os.RemoveAll(second.Dir); err != nil {
 		t.Fatal(err)
 	}
-	h.engine().Prepare(second)() // while the next one is not made, since none is before a start has ended
+	h.engine().Prepare(second)() // the pool is not refilled until a Start has finished
 	if claimed(t, second) {
 		t.Fatal("both have it")
 	}
@@ -233,7 +234,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 	}
 }
 
-// TestWarmContainerThatDoesNotFit is left for one that does.
+// TestUnsuitableWarmContainer checks that such a container is removed and the job gets a new one.
 func TestUnsuitableWarmContainer(t *testing.T) {
 	t.Parallel()
 	for what, change := range map[string]func(*testing.T, *executor.Task){
@@ -278,8 +279,8 @@ func removeContainer(t *testing.T, id string) {
 	}
 }
 
-// TestNarwhalEndsWithAWarmContainer has it end at each point between the claim and
-// the beginning. Nothing of what was not begun is left, and it can be begun anew.
+// TestCrashWhileTakingWarmContainer simulates a crash at each stage between the claim and the begin request. Adopt
+// must remove the container, and the job must then run exactly once.
 func TestCrashWhileTakingWarmContainer(t *testing.T) {
 	t.Parallel()
 	limit := container.UpdateConfig{Resources: container.Resources{Memory: 64 << 20, MemorySwap: 64 << 20}}
@@ -338,7 +339,7 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 	}
 }
 
-// mumble tells half of what is to begin.
+// sendTruncatedBegin sends half of a begin request.
 func sendTruncatedBegin(t *testing.T, socket string) {
 	t.Helper()
 	dir, err := os.Open(filepath.Dir(socket))
@@ -357,8 +358,8 @@ func sendTruncatedBegin(t *testing.T, socket string) {
 	_ = conn.Close()
 }
 
-// TestAdoptAWarmContainer: one that has begun goes on, one of which nobody knows
-// whether it had is lost.
+// TestAdoptWarmContainer checks that a job that has begun is resumed. If it is unknown whether the job began, it
+// counts as lost.
 func TestAdoptWarmContainer(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -396,8 +397,8 @@ func TestAdoptWarmContainer(t *testing.T) {
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
 }
 
-// TestAdoptAWarmContainerOfAKilledNarwhal: of what the killed one had made ahead, only
-// the job is left.
+// TestAdoptWarmContainerAfterKill checks that Sweep removes a killed narwhal's idle warm containers, and keeps the
+// one that runs a job.
 func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	t.Parallel()
 	h := newDocker(t, func(c *executor.DockerConfig) { c.Warm, c.WarmDir = 1, filepath.Join(t.TempDir(), "warm") })
@@ -430,8 +431,8 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	}
 }
 
-// TestSweepOfWarmContainers: what an earlier narwhal has made ahead goes, what this
-// one has stays, and so does what runs.
+// TestSweepOfWarmContainers checks that Sweep removes an earlier process's warm containers, and keeps this process's
+// and those of running jobs.
 func TestSweepOfWarmContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -473,7 +474,7 @@ func TestSweepOfWarmContainers(t *testing.T) {
 	expect(t, wait(t, keptRun), fsm.Canceled, fsm.CauseCanceled, "")
 }
 
-// TestNothingWarmIsLeft after a release, and after the end.
+// TestWarmContainersAreRemoved checks the cleanup after a claim is released, and at shutdown.
 func TestWarmContainersAreRemoved(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -504,7 +505,7 @@ func TestWarmContainersAreRemoved(t *testing.T) {
 	}
 }
 
-// TestFullNodeMakesNothingAhead while its jobs have all that it offers.
+// TestFullNodeCreatesNoWarmContainer checks that the pool is not refilled while jobs use the node's whole capacity.
 func TestFullNodeCreatesNoWarmContainer(t *testing.T) {
 	t.Parallel()
 	h := newPrimedWarm(t, func(c *executor.DockerConfig) { c.Offer = pipeline.Resources{CPU: 2000, Memory: 1 << 30} })
@@ -522,10 +523,10 @@ func TestFullNodeCreatesNoWarmContainer(t *testing.T) {
 	if _, err := run.Wait(ctx); err != nil {
 		t.Fatal(err)
 	}
-	h.warmTask(t, "true") // now there is one
+	h.warmTask(t, "true") // succeeds now that the job has ended
 }
 
-// TestDeafWarmContainer is one that doesn't answer before the start is given up.
+// TestUnresponsiveWarmContainer cancels Start while a paused warm container does not respond to the begin request.
 func TestUnresponsiveWarmContainer(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -537,7 +538,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var taken sync.WaitGroup
-	taken.Go(func() { // it is told to begin once it has the attempt's name
+	taken.Go(func() { // the begin request follows the rename
 		defer cancel()
 		for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 			if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
@@ -559,7 +560,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 	}
 }
 
-// TestNoRoomForWarmContainers: what is made ahead goes, and comes again with room.
+// TestStockTogglesWarmContainers checks that Stock(false) removes warm containers and Stock(true) brings them back.
 func TestStockTogglesWarmContainers(t *testing.T) {
 	t.Parallel()
 	h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -570,7 +571,7 @@ func TestStockTogglesWarmContainers(t *testing.T) {
 			t.Fatal("what is made ahead stays where there is no room for it")
 		}
 	}
-	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // which uses the image once more
+	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // uses the image again
 	if got := idleContainers(t, c, h.node); len(got) > 0 {
 		t.Errorf("made ahead without room: %v", got)
 	}

@@ -33,10 +33,10 @@ func TestAdoptWithSidecars(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "first\nup\nstill here\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestStepsShareTheNetwork(t *testing.T) {
 		return "until [ -s got" + port + " ]; do nc -w 2 127.0.0.1 " + port + " < /dev/null > got" + port + " 2> /dev/null || sleep 0.05; done; cat got" + port
 	}
 	for name, services := range map[string][]pipeline.Service{
-		"alone": nil, "beside a service": {shellService("db", "sleep 600", nil)},
+		"alone": nil, "with a service": {shellService("db", "sleep 600", nil)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			task := h.task(t, serve("9001", "of the job"), fetch("9001")+"; "+serve("9002", "of a step"), fetch("9002"))
@@ -60,7 +60,7 @@ func TestStepsShareTheNetwork(t *testing.T) {
 			task.Work.Spec.Services = services
 			expect(t, h.run(t, task), fsm.Passed, "", "")
 			if got := stepOutput(t, task); got != "of the job\nof a step\n" {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q", got)
 			}
 		})
 	}
@@ -89,10 +89,10 @@ func TestAdoptWithoutJobContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
-		t.Errorf("adopted: %v", err)
+		t.Errorf("Adopt error = %v, want ErrGone", err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -125,13 +125,13 @@ func TestSweepRemovesAllAttemptResources(t *testing.T) {
 		return n + len(nodeResources(t, c, node))
 	}
 	if n, m := count(h.node), count(other.node); n != 8 || m != 4 { // two containers, a network and a volume per attempt
-		t.Errorf("before: %d and %d things", n, m)
+		t.Errorf("before Sweep: %d and %d resources, want 8 and 4", n, m)
 	}
 	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == tasks[0].Ref }); err != nil {
 		t.Fatal(err)
 	}
 	if n, m := count(h.node), count(other.node); n != 4 || m != 4 {
-		t.Errorf("after: %d and %d things", n, m)
+		t.Errorf("after Sweep: %d and %d resources, want 4 and 4", n, m)
 	}
 	expect(t, wait(t, runs[1]), fsm.Errored, fsm.CauseNodeLost, "")
 	for _, i := range []int{0, 2} {
@@ -139,6 +139,6 @@ func TestSweepRemovesAllAttemptResources(t *testing.T) {
 		wait(t, runs[i])
 	}
 	if n, m := count(h.node), count(other.node); n != 0 || m != 0 {
-		t.Errorf("in the end: %d and %d things", n, m)
+		t.Errorf("after all jobs ended: %d and %d resources, want none", n, m)
 	}
 }

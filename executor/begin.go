@@ -26,7 +26,7 @@ func needsBegin(t Task) bool { return len(t.Secrets) > 0 || len(stepContainerNam
 // checkSecretsSize returns the outcome for a job whose secrets are too large, or nil if they fit.
 func checkSecretsSize(t Task) *fsm.Outcome {
 	if err := supervise.Fits(t.Secrets); err != nil {
-		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: err.Error() + ": name fewer of them, or put what is large elsewhere"}
+		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: err.Error() + "; use fewer secrets, or store large values elsewhere"}
 	}
 	return nil
 }
@@ -48,10 +48,10 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 		found, err := d.api.ContainerInspect(ctx, id)
 		switch {
 		case errdefs.IsNotFound(err), err == nil && !found.State.Running:
-			d.log.Warn("a job's container ended before it began", "attempt", t.Ref.String(), "error", beginErr)
+			d.log.Warn("job container exited before the job began", "attempt", t.Ref.String(), "error", beginErr)
 			return nil
 		case ctx.Err() != nil:
-			return fmt.Errorf("hand on secrets: %w", errors.Join(beginErr, ctx.Err()))
+			return fmt.Errorf("send secrets to the job: %w", errors.Join(beginErr, ctx.Err()))
 		}
 		sleep(ctx, beginRetryInterval)
 	}
@@ -98,7 +98,7 @@ func (d *Docker) notBegun(ctx context.Context, found container.Summary, records 
 		return false, false, nil
 	}
 	if err != nil {
-		return false, false, fmt.Errorf("look at container: %w", err)
+		return false, false, fmt.Errorf("inspect container: %w", err)
 	}
 	if slices.Contains(full.Config.Entrypoint, waitFlag) {
 		return true, true, nil

@@ -71,10 +71,10 @@ func TestAdoptNotBegun(t *testing.T) {
 		"started": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			startAndAwaitSocket(t, c, task, id)
 		},
-		"half told": func(t *testing.T, c *client.Client, task executor.Task, id string) {
+		"truncated request": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			sendTruncatedBegin(t, startAndAwaitSocket(t, c, task, id))
 		},
-		"told, and nobody heard": func(t *testing.T, c *client.Client, task executor.Task, id string) {
+		"response lost": func(t *testing.T, c *client.Client, task executor.Task, id string) {
 			if err := supervise.Begin(t.Context(), startAndAwaitSocket(t, c, task, id), task.Secrets); err != nil {
 				t.Fatal(err)
 			}
@@ -95,7 +95,7 @@ func TestAdoptNotBegun(t *testing.T) {
 			touch(t, filepath.Join(task.Workspace, "go"))
 			expect(t, wait(t, run), fsm.Passed, "", "")
 			if got := stepOutput(t, task); strings.Count(got, "up\n") != 1 {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q, want one \"up\"", got)
 			}
 		})
 	}
@@ -106,12 +106,12 @@ func TestAdoptNotBegun(t *testing.T) {
 func TestAdoptNotBegunFails(t *testing.T) {
 	t.Parallel()
 	for stage, reach := range map[string]func(*testing.T, *client.Client, *executor.Task, string){
-		"without the secrets": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
+		"started, secrets unavailable": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			startAndAwaitSocket(t, c, *task, id)
 			task.Secrets = nil
 		},
-		"made, without the secrets": func(_ *testing.T, _ *client.Client, task *executor.Task, _ string) { task.Secrets = nil },
-		"after it has waited": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
+		"created, secrets unavailable": func(_ *testing.T, _ *client.Client, task *executor.Task, _ string) { task.Secrets = nil },
+		"supervisor exited": func(t *testing.T, c *client.Client, task *executor.Task, id string) {
 			startAndAwaitSocket(t, c, *task, id)
 			grace := 0
 			if err := c.ContainerStop(t.Context(), id, container.StopOptions{Timeout: &grace}); err != nil {
@@ -131,13 +131,13 @@ func TestAdoptNotBegunFails(t *testing.T) {
 func expectGone(t *testing.T, h *harness, c *client.Client, task executor.Task, id string) {
 	t.Helper()
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
-		t.Errorf("adopted: %v", err)
+		t.Errorf("Adopt error = %v, want ErrGone", err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-		t.Error("the container is left")
+		t.Error("the container was not removed")
 	}
 	if began, err := task.Began(); err != nil || began {
-		t.Errorf("began %v, %v", began, err)
+		t.Errorf("Began = %v, %v; want false", began, err)
 	}
 }
 
@@ -154,9 +154,9 @@ func TestAdoptNotBegunAfterStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "before it began")
+	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled before the job started")
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil || stepOutput(t, task) != "" {
-		t.Errorf("the container is left (%v), printed %q", err, stepOutput(t, task))
+		t.Errorf("want no container and no output; inspect error = %v, output = %q", err, stepOutput(t, task))
 	}
 }
 
@@ -196,7 +196,7 @@ func TestAdoptWithLegacySecretFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(left) != 0 {
-		t.Errorf("left: %v, %v", left, err)
+		t.Errorf("leftover secret files: %v, %v", left, err)
 	}
 }
 
@@ -211,7 +211,7 @@ func TestSecretsTooLarge(t *testing.T) {
 	}
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "1024 KiB")
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -225,9 +225,9 @@ func TestSecretsWithSidecars(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", greetingServer, nil)}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.Contains(got, "there\n") || strings.Contains(got, "an other value") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	task = withSecrets(t, h)
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exit 3", &pipeline.Ready{Port: 9, Timeout: testTimeout})}
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, "service db ended with exit code 3")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, "service db exited with code 3")
 }

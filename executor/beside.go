@@ -80,7 +80,7 @@ func (d *Docker) startSidecars(ctx context.Context, s *attemptSetup, specs []con
 				err = d.api.ContainerStart(ctx, id, container.StartOptions{})
 			}
 			if err != nil {
-				return fmt.Errorf("%s of image %s: %w", p, p.image, err)
+				return fmt.Errorf("%s (image %s): %w", p, p.image, err)
 			}
 			return nil
 		})
@@ -92,5 +92,5 @@ func (p containerSpec) String() string {
 	if p.role == roleService {
 		return "service " + p.name
 	}
-	return "the container for steps"
+	return "step container"
 }

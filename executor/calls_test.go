@@ -94,7 +94,7 @@ func TestCancelDuringCreate(t *testing.T) {
 				err = <-ended
 			}
 			if err == nil {
-				t.Error("it has started")
+				t.Error("Start succeeded although it was canceled")
 			}
 			<-created
 			filter := filters.NewArgs(filters.Arg("label", "narwhal.node="+string(h.node)), filters.Arg("label", "narwhal.job="+task.Ref.Job.String()))
@@ -107,7 +107,7 @@ func TestCancelDuringCreate(t *testing.T) {
 				t.Fatal(err)
 			}
 			if len(containers)+len(networks) > 0 {
-				t.Errorf("%d containers and %d networks are left", len(containers), len(networks))
+				t.Errorf("%d containers and %d networks were not removed", len(containers), len(networks))
 			}
 		})
 	}
@@ -132,8 +132,8 @@ func TestStaleNetworkEndpoints(t *testing.T) {
 	if err := d.Sweep(t.Context(), func(fsm.AttemptRef) bool { return false }); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.RemoveNetwork(t.Context()); err == nil || !strings.Contains(err.Error(), "when it is restarted") {
-		t.Errorf("the error is %v", err)
+	if err := d.RemoveNetwork(t.Context()); err == nil || !strings.Contains(err.Error(), "restart the engine") {
+		t.Errorf("RemoveNetwork error = %v, want advice to restart the engine", err)
 	}
 	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "")
 }

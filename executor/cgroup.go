@@ -72,12 +72,12 @@ func (c cgroups) dirs(group string) []string {
 func (c cgroups) create(group string, l limits) error {
 	for _, dir := range c.dirs(group) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return fmt.Errorf("make cgroup: %w", err)
+			return fmt.Errorf("create cgroup: %w", err)
 		}
 	}
 	if c.v2 {
 		if err := c.delegate(group); err != nil {
-			return fmt.Errorf("make cgroup: %w", err)
+			return fmt.Errorf("create cgroup: %w", err)
 		}
 	}
 	for _, s := range c.settings(l) {
@@ -88,7 +88,7 @@ func (c cgroups) create(group string, l limits) error {
 		err := os.WriteFile(filepath.Join(root, group, s.file), []byte(s.value), 0)
 		missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 		if err != nil && !(s.optional && missing) {
-			return fmt.Errorf("limit cgroup: %w", err)
+			return fmt.Errorf("set cgroup limit: %w", err)
 		}
 	}
 	return nil

@@ -57,7 +57,7 @@ func CheckEngine(ctx context.Context, host, binary, dataDir string) (EngineWarni
 	defer func() { _ = api.Close() }()
 	info, err := api.Info(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("ask Docker engine at %s: %w", api.DaemonHost(), err)
+		return 0, fmt.Errorf("query Docker engine at %s: %w", api.DaemonHost(), err)
 	}
 	return limitWarnings(info) | isolationWarnings(ctx, api), checkMounts(ctx, api, binary, dataDir)
 }

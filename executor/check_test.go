@@ -20,7 +20,7 @@ func TestCheckEngineFindsInvisibleMounts(t *testing.T) {
 		t.Errorf("got %q, %v", warnings.Texts(), err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left %v, %v", left, err)
+		t.Errorf("leftover files: %v, %v", left, err)
 	}
 	missing := filepath.Join(dir, "narwhal")
 	if _, err := executor.CheckEngine(t.Context(), "", missing, dir); err == nil || !strings.Contains(err.Error(), missing) {

@@ -21,7 +21,7 @@ func TestEmptyDirRemovesAnotherUsersFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.EmptyDir(t.Context(), link); err == nil {
-		t.Error("it followed a link")
+		t.Error("EmptyDir followed a symbolic link")
 	}
 	if err := d.EmptyDir(t.Context(), task.Workspace); err != nil {
 		t.Fatal(err)

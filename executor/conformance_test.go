@@ -25,32 +25,32 @@ func TestConformance(t *testing.T) {
 		"warm":    newWarm,
 	}
 	cases := map[string]func(*testing.T, *harness){
-		"steps share a workspace":  stepsShareAWorkspace,
-		"a failing step ends it":   failingStepEndsJob,
-		"the environment":          stepEnvironment,
-		"timeout":                  timeoutStopsJob,
-		"cancel":                   cancelRunsHandlers,
-		"cancel of the stubborn":   cancelKillsAfterGrace,
-		"a second stop is shorter": secondStopShortensGrace,
-		"wait again":               waitAgain,
-		"nothing is left behind":   nothingIsLeftBehind,
-		"unwritable things":        unwritableFiles,
-		"a plan is no task":        taskWithoutSpecIsRejected,
-		"missing dependency":       missingDependency,
-		"parallel steps":           parallelSteps,
-		"steps after a failure":    stepsAfterAFailure,
-		"a step is tried again":    stepIsRetried,
-		"no bash":                  noBash,
-		"a failure is allowed":     allowedFailure,
-		"secrets":                  secretsAreMasked,
-		"artifacts":                artifactsAreSavedAndRestored,
+		"steps share a workspace":    stepsShareAWorkspace,
+		"failing step ends the job":  failingStepEndsJob,
+		"environment":                stepEnvironment,
+		"timeout":                    timeoutStopsJob,
+		"cancel":                     cancelRunsHandlers,
+		"cancel kills after grace":   cancelKillsAfterGrace,
+		"second stop shortens grace": secondStopShortensGrace,
+		"wait again":                 waitAgain,
+		"nothing is left behind":     nothingIsLeftBehind,
+		"unwritable files":           unwritableFiles,
+		"task without a spec":        taskWithoutSpecIsRejected,
+		"missing dependency":         missingDependency,
+		"parallel steps":             parallelSteps,
+		"steps after a failure":      stepsAfterAFailure,
+		"step is retried":            stepIsRetried,
+		"no bash":                    noBash,
+		"allowed failure":            allowedFailure,
+		"secrets":                    secretsAreMasked,
+		"artifacts":                  artifactsAreSavedAndRestored,
 	}
 	for name, open := range kits {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			h := open(t)
 			if h.ex.Name() != name && !h.warm {
-				t.Errorf("it calls itself %q", h.ex.Name())
+				t.Errorf("Name() = %q", h.ex.Name())
 			}
 			for name, check := range cases {
 				t.Run(name, func(t *testing.T) { check(t, h) })
@@ -67,10 +67,10 @@ func stepsShareAWorkspace(t *testing.T, h *harness) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "to stderr\none\nfrom the checkout\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if data, err := os.ReadFile(filepath.Join(task.Workspace, "made")); err != nil || string(data) != "two\n" {
-		t.Errorf("made %q, %v", data, err)
+		t.Errorf("file written by the step = %q, %v", data, err)
 	}
 	if len(o.Steps) != 2 || o.Steps[1].Name != "s1" || o.Steps[1].Status != fsm.Passed || o.LogBytes == 0 {
 		t.Errorf("got %+v", o)
@@ -82,7 +82,7 @@ func failingStepEndsJob(t *testing.T, h *harness) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s1: "exit 42" exited with code 42`)
 	if o.ExitCode != 42 || len(o.Steps) != 3 || o.Steps[1].ExitCode != 42 || o.Steps[2].Status != fsm.Skipped || stepOutput(t, task) != "one\n" {
-		t.Errorf("got %+v, printed %q", o, stepOutput(t, task))
+		t.Errorf("outcome = %+v, output = %q", o, stepOutput(t, task))
 	}
 }
 
@@ -119,12 +119,12 @@ func stepEnvironment(t *testing.T, h *harness) {
 func timeoutStopsJob(t *testing.T, h *harness) {
 	task := h.task(t, "sleep 600", "echo later")
 	task.Work.Spec.Timeout = 300 * time.Millisecond
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "longer than its timeout of 300ms")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "the job timed out after 300ms")
 	task = h.task(t, "sleep 600", "echo later")
 	task.Work.Spec.Steps[0].Timeout = 200 * time.Millisecond
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 200ms")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: timed out after 200ms")
 	if got := stepOutput(t, task); got != "" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q, want none", got)
 	}
 }
 
@@ -145,7 +145,7 @@ func cancelRunsHandlers(t *testing.T, h *harness) {
 	o := wait(t, run)
 	expect(t, o, fsm.Canceled, fsm.CauseCanceled, "canceled")
 	if got := stepOutput(t, task); got != "up\ntidied\n" || o.ExitCode != 5 {
-		t.Errorf("printed %q, exit code %d", got, o.ExitCode)
+		t.Errorf("output = %q, exit code = %d", got, o.ExitCode)
 	}
 	stop(t, run, time.Second) // stopping a finished attempt does nothing
 }
@@ -180,7 +180,7 @@ func waitAgain(t *testing.T, h *harness) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := run.Wait(ctx); !errors.Is(err, context.Canceled) {
-		t.Fatalf("waited with a context that had ended: %v", err)
+		t.Fatalf("Wait with a canceled context: error = %v, want context.Canceled", err)
 	}
 	if err := h.ex.Sweep(t.Context(), keepAll); err != nil { // must keep the running attempt
 		t.Fatal(err)
@@ -219,7 +219,7 @@ func nothingIsLeftBehind(t *testing.T, h *harness) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d processes are left", count)
+			t.Fatalf("%d processes are still running", count)
 		}
 	}
 }
@@ -236,7 +236,7 @@ func unwritableFiles(t *testing.T, h *harness) {
 	}
 	if run, err := h.ex.Start(t.Context(), task); err == nil {
 		if o, err := run.Wait(t.Context()); err == nil {
-			t.Errorf("without its folder it ran: %+v", o)
+			t.Errorf("the job ran without its directory: %+v", o)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func taskWithoutSpecIsRejected(t *testing.T, h *harness) {
 	task := h.task(t, "true")
 	task.Work.Spec = nil
 	if _, err := h.ex.Start(t.Context(), task); err == nil {
-		t.Error("it was started")
+		t.Error("Start accepted a task without a spec")
 	}
 }
 
@@ -254,12 +254,12 @@ func missingDependency(t *testing.T, h *harness) {
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "no-such-package"}
 	o := h.run(t, task)
 	expect(t, o, fsm.Errored, fsm.CauseConfig, "no-such-package")
-	want := "installs no packages"
+	want := "installs packages only in containers"
 	if h.docker != nil {
-		want = "image " + busybox + " has nothing to install"
+		want = "image " + busybox + " has no supported package manager"
 	}
 	if !strings.Contains(o.Message, want) || stepOutput(t, task) != "" {
-		t.Errorf("message %q, printed %q", o.Message, stepOutput(t, task))
+		t.Errorf("message = %q, output = %q", o.Message, stepOutput(t, task))
 	}
 	task = h.task(t, "echo there")
 	task.Work.Spec.Steps[0].Dependencies = []string{"sh", "cat"}
@@ -276,7 +276,7 @@ func parallelSteps(t *testing.T, h *harness) {
 	}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "begun\na\nb\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -288,7 +288,7 @@ func stepsAfterAFailure(t *testing.T, h *harness) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, `step s0: "echo one; exit 3" exited with code 3`)
 	if got := stepOutput(t, task); got != "one\nbroken\nalways\n" || len(o.Steps) != 4 || o.Steps[1].Status != fsm.Skipped {
-		t.Errorf("printed %q, steps %+v", got, o.Steps)
+		t.Errorf("output = %q, steps = %+v", got, o.Steps)
 	}
 	commands[0] = "echo one"
 	task = h.task(t, commands...)
@@ -296,7 +296,7 @@ func stepsAfterAFailure(t *testing.T, h *harness) {
 	task.Work.Spec.Steps[1].Skip = "its when does not fit"
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "one\nalways\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -306,7 +306,7 @@ func stepIsRetried(t *testing.T, h *harness) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if o.Steps[0].Tries != 3 {
-		t.Errorf("steps %+v", o.Steps)
+		t.Errorf("steps = %+v, want 3 tries", o.Steps)
 	}
 }
 
@@ -318,7 +318,7 @@ func noBash(t *testing.T, h *harness) {
 		expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, `"false | true" exited with code 1`)
 		return
 	}
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+busybox+" has no bash in its PATH: use one that has")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+busybox+" has no bash in its PATH: install bash")
 }
 
 func allowedFailure(t *testing.T, h *harness) {
@@ -327,7 +327,7 @@ func allowedFailure(t *testing.T, h *harness) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if stepOutput(t, task) != "on\n" || !o.Steps[0].Allowed || o.Steps[0].ExitCode != 3 {
-		t.Errorf("printed %q, steps %+v", stepOutput(t, task), o.Steps)
+		t.Errorf("output = %q, steps = %+v", stepOutput(t, task), o.Steps)
 	}
 }
 
@@ -341,7 +341,7 @@ func secretsAreMasked(t *testing.T, h *harness) {
 		}
 	}
 	if !strings.Contains(got, "\nnone\n") || !strings.Contains(got, "\nthere\n") || !strings.Contains(got, "\nNARWHAL_JOB="+task.Ref.Job.String()+"\n") {
-		t.Errorf("printed:\n%s", got)
+		t.Errorf("output:\n%s", got)
 	}
 }
 
@@ -364,7 +364,7 @@ func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
 		return list
 	}
 	if got := names(); !slices.Equal(got, []string{executor.ArtifactsFile, executor.JUnitFile}) {
-		t.Errorf("out has %v", got)
+		t.Errorf("OutDir contains %v", got)
 	}
 	created := filepath.Join(task.Dir, executor.OutDir, executor.ArtifactsFile)
 	next := h.task(t, "cat dist/one")
@@ -379,10 +379,10 @@ func artifactsAreSavedAndRestored(t *testing.T, h *harness) {
 	}
 	expect(t, h.run(t, next), fsm.Passed, "", "")
 	if got := stepOutput(t, next); got != "one\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	task = next
 	if got := names(); !slices.Equal(got, []string{"cache-0"}) {
-		t.Errorf("out has %v", got)
+		t.Errorf("OutDir contains %v", got)
 	}
 }

@@ -97,7 +97,7 @@ func (d *Docker) create(ctx context.Context, s *attemptSetup, p containerSpec) (
 		return "", fmt.Errorf("create container: %w", err)
 	}
 	for _, warning := range created.Warnings {
-		d.log.Debug("engine warns", "attempt", s.t.Ref.String(), "warning", warning)
+		d.log.Debug("engine warning", "attempt", s.t.Ref.String(), "warning", warning)
 	}
 	return created.ID, nil
 }

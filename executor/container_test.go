@@ -16,7 +16,7 @@ func TestHealthCheckStartInterval(t *testing.T) {
 	probe := serviceSpec(pipeline.Service{Name: "db", Ready: &pipeline.Ready{Command: []string{"pg_isready"}, Timeout: time.Minute}}).config.Healthcheck
 	for version, want := range map[string]time.Duration{"1.41": 0, "1.43": 0, "1.44": healthInterval, "1.51": healthInterval} {
 		if got := (&Engine{API: version}).healthCheck(probe).StartInterval; got != want {
-			t.Errorf("API %s is told to look every %s, want %s", version, got, want)
+			t.Errorf("API %s: StartInterval = %s, want %s", version, got, want)
 		}
 	}
 }
@@ -29,10 +29,10 @@ func TestOnlySupportedLimitsAreSet(t *testing.T) {
 		s := &attemptSetup{t: Task{Work: link.Work{Spec: spec}}, engine: Engine{CPU: 2000, CPULimit: supported, DiskLimit: supported}}
 		host := new(Docker).hostConfig(s)
 		if got := host.StorageOpt["size"]; got != want {
-			t.Errorf("an engine that can (%t) is told %q, want %q", supported, got, want)
+			t.Errorf("supported=%t: size = %q, want %q", supported, got, want)
 		}
 		if limited := host.NanoCPUs == 1e9; limited != supported {
-			t.Errorf("an engine that can (%t) is told %d nano-CPUs", supported, host.NanoCPUs)
+			t.Errorf("supported=%t: NanoCPUs = %d", supported, host.NanoCPUs)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 func (d *Docker) Root(ctx context.Context) (string, error) {
 	info, err := d.api.Info(ctx)
 	if err != nil {
-		return "", fmt.Errorf("ask where images lie: %w", err)
+		return "", fmt.Errorf("query the engine's data directory: %w", err)
 	}
 	return info.DockerRootDir, nil
 }
@@ -22,7 +22,7 @@ func (d *Docker) Root(ctx context.Context) (string, error) {
 func (d *Docker) NextImage(ctx context.Context) (used time.Time, ok bool, err error) {
 	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true})
 	if err != nil {
-		return time.Time{}, false, fmt.Errorf("look for an image to remove: %w", err)
+		return time.Time{}, false, fmt.Errorf("find an image to remove: %w", err)
 	}
 	busy := make(map[string]bool)
 	for _, c := range containers {

@@ -102,9 +102,9 @@ var _ Executor = (*Docker)(nil)
 func NewDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	switch {
 	case cfg.Node == "" || cfg.Cluster == "":
-		return nil, errors.New("docker executor: it needs the cluster's and the node's ID")
+		return nil, errors.New("docker executor: the cluster ID and node ID are required")
 	case !filepath.IsAbs(cfg.Binary):
-		return nil, fmt.Errorf("docker executor: the program's path %q is not absolute", cfg.Binary)
+		return nil, fmt.Errorf("docker executor: the binary path %q is not absolute", cfg.Binary)
 	}
 	if err := checkStatic(cfg.Binary); err != nil {
 		return nil, fmt.Errorf("docker executor: %w", err)
@@ -158,12 +158,12 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 func checkStatic(path string) error {
 	program, err := elf.Open(path)
 	if err != nil {
-		return fmt.Errorf("read program %s: %w", path, err)
+		return fmt.Errorf("read binary %s: %w", path, err)
 	}
 	defer func() { _ = program.Close() }()
 	for _, segment := range program.Progs {
 		if segment.Type == elf.PT_INTERP {
-			return fmt.Errorf("program %s is dynamically linked, and would not start in every image: build it with CGO_ENABLED=0", path)
+			return fmt.Errorf("binary %s is dynamically linked and would not start in every image; build it with CGO_ENABLED=0", path)
 		}
 	}
 	return nil

@@ -110,7 +110,7 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		return kept(c.Labels)
 	})
 	for _, c := range found {
-		d.log.Info("remove container that no attempt owns", "container", c.ID[:12], "attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
+		d.log.Info("removing orphaned container", "container", c.ID[:12], "attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
 	}
 	_, err = d.Networks(ctx) // refresh: other narwhal nodes add and remove networks
 	return errors.Join(
@@ -147,7 +147,7 @@ func (d *Docker) discard(ctx context.Context, t Task) error {
 	args := d.attemptFilter(t.Ref)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
-		return fmt.Errorf("look for containers: %w", err)
+		return fmt.Errorf("list containers: %w", err)
 	}
 	return errors.Join(
 		d.removeAll(ctx, found),

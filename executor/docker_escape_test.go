@@ -28,7 +28,7 @@ func expectOutput(t *testing.T, h *harness, script, want string) executor.Task {
 	task := h.task(t, script)
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 	return task
 }
@@ -70,7 +70,7 @@ func TestEscapeGateway(t *testing.T) {
 	select {
 	case peer := <-peers:
 		if addr := netip.MustParseAddrPort(peer.String()).Addr(); !h.ex.(*executor.Docker).IsJobAddress(addr) {
-			t.Errorf("a job that came from %s is not known as one", addr)
+			t.Errorf("IsJobAddress(%s) = false for a connection from a job", addr)
 		}
 	default: // the host's firewall blocked the job
 	}
@@ -85,7 +85,7 @@ func TestEscapeNodePorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	host := netip.MustParsePrefix(found.IPAM.Config[0].Subnet).Masked().Addr().Next()
-	for name, old := range map[string]bool{"its own network": false, "an old one": true} {
+	for name, old := range map[string]bool{"new network": false, "network of an older release": true} {
 		t.Run(name, func(t *testing.T) {
 			h := newDocker(t)
 			if old {
@@ -116,13 +116,13 @@ func TestEscapeNodePorts(t *testing.T) {
 			task := h.task(t, fmt.Sprintf("for p in %d %d; do nc -w 2 %s $p </dev/null 2>&1 | grep -o refused || echo reached; done", ports[0].Port(), ports[1].Port(), host))
 			expect(t, h.run(t, task), fsm.Passed, "", "")
 			if got := stepOutput(t, task); got != "refused\nreached\n" {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q", got)
 			}
 			if err := d.RemoveNetwork(t.Context()); err != nil {
 				t.Error(err)
 			}
 			if tables, err := exec.Command("nft", "list", "tables").Output(); err != nil || strings.Contains(string(tables), strings.ReplaceAll(string(h.node), "-", "_")) {
-				t.Errorf("left are %s, %v", tables, err)
+				t.Errorf("the node's table was not removed: %s, %v", tables, err)
 			}
 		})
 	}
@@ -148,7 +148,7 @@ func TestEscapeNetworkOfAnotherJob(t *testing.T) {
 			task.Work.Spec.Services = services
 			expect(t, h.run(t, task), fsm.Passed, "", "")
 			if got := stepOutput(t, task); got != "held\nno name\n" {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q", got)
 			}
 		})
 	}
@@ -171,7 +171,7 @@ func TestEscapeSetuid(t *testing.T) {
 	task.Work.Spec.Image = deriveImage(t, "USER 1000:1000")
 	wait(t, h.start(t, task))
 	if got, want := stepOutput(t, task), "NoNewPrivs:\t1\n1000\n"; got != want {
-		t.Errorf("printed %q, want %q", got, want)
+		t.Errorf("output = %q, want %q", got, want)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestEscapeMemoryAndSwap(t *testing.T) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseOOM, "64 MiB")
 	if o.PeakMemory < 48<<20 || o.PeakMemory > 64<<20 {
-		t.Errorf("its peak is said to be %d bytes", o.PeakMemory)
+		t.Errorf("peak memory = %d bytes, want 48 to 64 MiB", o.PeakMemory)
 	}
 }
 
@@ -251,12 +251,12 @@ func TestEscapeSecretLeftovers(t *testing.T) {
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
 	if files, err := filepath.Glob(filepath.Join(memory, "*")); err != nil || len(files) != 0 {
-		t.Errorf("in memory: %v, %v", files, err)
+		t.Errorf("files in the secrets directory: %v, %v", files, err)
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "held\nnot mine\nup\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -297,13 +297,13 @@ func TestEscapePlantedLinks(t *testing.T) {
 	default:
 	}
 	if got := stepOutput(t, task); got != "up\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if err := os.RemoveAll(task.Dir); err != nil {
 		t.Error(err)
 	}
 	if data, err := os.ReadFile(victim); err != nil || string(data) != "whole" {
-		t.Errorf("the file behind a link: %q, %v", data, err)
+		t.Errorf("the link's target was changed: %q, %v", data, err)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestEscapeDisk(t *testing.T) {
 	task.Work.Spec.Resources.Disk = 32 << 20
 	o := h.run(t, task)
 	if got := stepOutput(t, task); e.DiskLimit == strings.Contains(got, "got out") {
-		t.Errorf("the engine limits disks: %t; printed %q, %+v", e.DiskLimit, got, o)
+		t.Errorf("DiskLimit = %t, but output = %q, outcome = %+v", e.DiskLimit, got, o)
 	}
 }
 
@@ -336,6 +336,6 @@ func TestDetectReportsIsolation(t *testing.T) {
 	task := h.task(t, "cat /proc/self/uid_map")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); (got == want) == (e.UserNS || e.Rootless) {
-		t.Errorf("user namespaces: %t, rootless: %t, and a job's is %q", e.UserNS, e.Rootless, got)
+		t.Errorf("UserNS = %t and Rootless = %t, but the job's uid_map is %q", e.UserNS, e.Rootless, got)
 	}
 }

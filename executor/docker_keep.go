@@ -21,7 +21,7 @@ import (
 func (r *dockerRun) keepContainer(ctx context.Context) error {
 	found, err := r.d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: r.d.attemptFilter(r.t.Ref)})
 	if err != nil {
-		return fmt.Errorf("look for containers: %w", err)
+		return fmt.Errorf("list containers: %w", err)
 	}
 	found = slices.DeleteFunc(found, func(c container.Summary) bool { return c.ID == r.id })
 	err = errors.Join(r.d.removeAll(ctx, found), r.d.secrets.remove(r.t.Ref), removeSlotFiles(r.t.Dir))

@@ -81,7 +81,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 		}
 	}
 	if err := supervise.BoundJournal(r.t.journal()); err != nil { // must not keep the job from finishing
-		r.d.log.Warn("leave a journal that is longer than its limit", "attempt", r.t.Ref.String(), "error", err)
+		r.d.log.Warn("cannot compact oversized journal", "attempt", r.t.Ref.String(), "error", err)
 	}
 	if r.t.Keep && o.Status == fsm.Failed {
 		return o, r.keepContainer(ctx)
@@ -96,7 +96,7 @@ func (r *dockerRun) appendRecord(record supervise.Record) error {
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
-	r.d.log.Warn("the disk is full: removing what the job has left, to note how it ended", "attempt", r.t.Ref.String())
+	r.d.log.Warn("disk is full; deleting the job's workspace and archives to record its result", "attempt", r.t.Ref.String())
 	return errors.Join(
 		os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, OutDir)),
 		supervise.Note(r.t.journal(), record),
@@ -137,9 +137,9 @@ func (r *dockerRun) waitExit(ctx context.Context) (*container.State, error) {
 	case err != nil:
 		return nil, fmt.Errorf("inspect container: %w", err)
 	case found.State == nil:
-		return nil, errors.New("inspect container: the engine tells no state")
+		return nil, errors.New("inspect container: the engine reported no state")
 	case found.State.Running || found.State.Restarting:
-		return nil, errors.New("wait for container: it runs again")
+		return nil, errors.New("wait for container: it is running again")
 	}
 	return found.State, nil
 }
@@ -184,7 +184,7 @@ func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 		if exited, err := r.signalStop(ctx); exited {
 			return
 		} else if err != nil {
-			r.d.log.Debug("stop attempt by signal, trying again", "attempt", r.t.Ref.String(), "error", err)
+			r.d.log.Debug("cannot signal the attempt to stop; retrying", "attempt", r.t.Ref.String(), "error", err)
 		}
 		sleep(ctx, delay)
 	}
@@ -222,7 +222,7 @@ func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
 		return true, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look at container: %w", err)
+		return false, fmt.Errorf("inspect container: %w", err)
 	}
 	return r.signal(ctx, cmp.Or(found.Config.StopSignal, supervise.StopSignalName))
 }
@@ -238,7 +238,7 @@ func (d *Docker) retry(ctx context.Context, op string, do func() error) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		d.log.Warn(op+", trying again", "error", err, "in", delay)
+		d.log.Warn(op+" failed; retrying", "error", err, "in", delay)
 		sleep(ctx, delay)
 	}
 }

@@ -94,7 +94,7 @@ func TestContainerIsConfined(t *testing.T) {
 		"\nread-only\n", "\nheld\n", "\nno mount\n", "\nno socket\n",
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("no %q in:\n%s", want, got)
+			t.Errorf("missing %q in:\n%s", want, got)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestOutOfMemory(t *testing.T) {
 			task := h.task(t, "echo first", command)
 			task.Work.Spec.Resources.Memory = 64 << 20
 			o := h.run(t, task)
-			expect(t, o, fsm.Failed, fsm.CauseOOM, "step s1: it used more than its memory limit of 64 MiB")
+			expect(t, o, fsm.Failed, fsm.CauseOOM, "step s1: exceeded the memory limit of 64 MiB")
 			if len(o.Steps) != 2 {
 				t.Errorf("steps %+v", o.Steps)
 			}
@@ -163,7 +163,7 @@ func TestImageWithoutShell(t *testing.T) {
 	h := newDocker(t)
 	task := h.task(t, "true")
 	task.Work.Spec.Image = name
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+name+" has no sh in its PATH: a step needs a shell")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "image "+name+" has no sh in its PATH: steps need a shell")
 }
 
 func TestImageWithNonRootUser(t *testing.T) {
@@ -184,7 +184,7 @@ func TestImageWithNonRootUser(t *testing.T) {
 	}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.HasPrefix(got, "1000\n") || !strings.HasSuffix(got, "#!/bin/sh\nmore\n") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if info, err := os.Stat("/etc/passwd"); err != nil || info.Mode().Perm() != 0o644 {
 		t.Errorf("/etc/passwd: %v, %v", info.Mode(), err)
@@ -214,7 +214,7 @@ func TestJobsCannotReachEachOther(t *testing.T) {
 	caller := h.task(t, "nc -w 2 "+ip+" 9000 < /dev/null && echo reached || echo not reached")
 	expect(t, h.run(t, caller), fsm.Passed, "", "")
 	if got := stepOutput(t, caller); !strings.HasSuffix(got, "not reached\n") {
-		t.Errorf("from one job to another (%s): %q", ip, got)
+		t.Errorf("one job reached another at %s: %q", ip, got)
 	}
 	stop(t, run, time.Second)
 	wait(t, run)
@@ -226,8 +226,8 @@ func TestAdoptAfterNarwhalIsKilled(t *testing.T) {
 		command string
 		status  fsm.Status
 	}{
-		"still running": {"echo up; i=0; while [ ! -e go ]; do echo $i; i=$((i+1)); sleep 0.02; done; echo end", fsm.Passed},
-		"ended since":   {"echo up; echo end; exit 3", fsm.Failed},
+		"still running":    {"echo up; i=0; while [ ! -e go ]; do echo $i; i=$((i+1)); sleep 0.02; done; echo end", fsm.Passed},
+		"already finished": {"echo up; echo end; exit 3", fsm.Failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newDocker(t)
@@ -262,10 +262,10 @@ func TestAdoptAfterNarwhalIsKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			if o2 := wait(t, again); o2.Status != o.Status || o2.LogBytes != o.LogBytes {
-				t.Errorf("first %+v, then %+v", o, o2)
+				t.Errorf("first outcome %+v, second outcome %+v", o, o2)
 			}
 			if _, err := h.ex.Adopt(t.Context(), h.task(t, "true")); !errors.Is(err, executor.ErrGone) {
-				t.Errorf("an attempt that never was: %v", err)
+				t.Errorf("Adopt of an unknown attempt: error = %v, want ErrGone", err)
 			}
 		})
 	}
@@ -279,10 +279,10 @@ func TestNetworkIsRemovedAfterLastContainer(t *testing.T) {
 	r := h.start(t, task)
 	waitForLine(t, task, "up")
 	if err := d.RemoveNetwork(t.Context()); err != nil {
-		t.Errorf("while a container runs: %v", err)
+		t.Errorf("RemoveNetwork while a container is running: %v", err)
 	}
 	if found := nodeResources(t, c, h.node); len(found) != 2 {
-		t.Errorf("there is %q, want a container and what it is on", found)
+		t.Errorf("resources = %q, want a container and its network", found)
 	}
 	if err := r.Stop(t.Context(), time.Second); err != nil {
 		t.Fatal(err)
@@ -292,7 +292,7 @@ func TestNetworkIsRemovedAfterLastContainer(t *testing.T) {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
-		t.Errorf("without a container there is %q", left)
+		t.Errorf("leftover resources: %q", left)
 	}
 	expect(t, h.run(t, h.task(t, "echo again")), fsm.Passed, "", "")
 }
@@ -330,11 +330,11 @@ func TestSweepIgnoresForeignContainers(t *testing.T) {
 	expect(t, wait(t, sweptRun), fsm.Errored, fsm.CauseNodeLost, "")
 	for _, id := range ids {
 		if _, err := c.ContainerInspect(t.Context(), id); err != nil {
-			t.Errorf("a container that is not ours: %v", err)
+			t.Errorf("Sweep removed a foreign container: %v", err)
 		}
 	}
 	if _, err := h.ex.Adopt(t.Context(), kept); err != nil {
-		t.Errorf("the one that is kept: %v", err)
+		t.Errorf("Adopt of the kept attempt: %v", err)
 	}
 	if err := h.ex.Sweep(t.Context(), keepNone); err != nil {
 		t.Fatal(err)
@@ -360,7 +360,7 @@ func TestStoppedFromOutside(t *testing.T) {
 		}
 		expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
 		if tidied := strings.Contains(stepOutput(t, task), "tidied"); tidied != (what == "stopped") {
-			t.Errorf("%s: tidied %v", what, tidied)
+			t.Errorf("%s: SIGTERM handler ran = %v", what, tidied)
 		}
 	}
 }
@@ -381,14 +381,14 @@ func TestStepContainerStoppedFromOutside(t *testing.T) {
 	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "")
 	task = h.task(t, "kill -37 1; sleep 600")
 	task.Work.Spec.Steps[0].Image = deriveImage(t, "ENV MARK=third")
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "it stopped itself")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "the job stopped itself")
 }
 
 // TestJobStopsItself checks that a stop request from a step fails the job and does not count as a lost node. Common
 // signals such as SIGTERM have no effect.
 func TestJobStopsItself(t *testing.T) {
 	t.Parallel()
-	const message = "it stopped itself"
+	const message = "the job stopped itself"
 	h := newDocker(t)
 	expect(t, h.run(t, h.task(t, "kill -37 1; sleep 600", "echo never")), fsm.Failed, fsm.CauseFailure, message)
 	task := h.task(t, "echo up; sleep 600")
@@ -461,18 +461,18 @@ func TestEngineUnreachable(t *testing.T) {
 	waitForLine(t, task, "end")
 	select {
 	case o := <-ended:
-		t.Fatalf("it ended without an engine: %+v", o)
+		t.Fatalf("Wait returned while the engine was unreachable: %+v", o)
 	default:
 	}
 	if _, err := h.ex.Start(t.Context(), h.task(t, "true")); err == nil {
-		t.Error("something was started without an engine")
+		t.Error("Start succeeded while the engine was unreachable")
 	}
 	proxy.open()
 	select {
 	case o := <-ended:
 		expect(t, o, fsm.Passed, "", "")
 	case <-time.After(testTimeout):
-		t.Fatal("it did not come back")
+		t.Fatal("Wait did not return after the engine came back")
 	}
 }
 
@@ -486,7 +486,7 @@ func TestEngineHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := h.ex.Start(ctx, h.task(t, "true")); err == nil || ctx.Err() != nil {
-		t.Errorf("the start ended with %v, %v", err, ctx.Err())
+		t.Errorf("Start error = %v, context error = %v; want a response timeout", err, ctx.Err())
 	}
 }
 
@@ -592,11 +592,11 @@ func TestNothingIsLeftInTheEngine(t *testing.T) {
 	}
 	for _, v := range after.Volumes {
 		if !known[v.Name] {
-			t.Errorf("volume %s is left", v.Name)
+			t.Errorf("volume %s was not removed", v.Name)
 		}
 	}
 	if _, err := c.ContainerInspect(t.Context(), fmt.Sprintf("narwhal-%s-%s-1-%s", h.node, task.Ref.Job, task.Ref.Token)); !errdefs.IsNotFound(err) {
-		t.Errorf("the container: %v", err)
+		t.Errorf("inspect container: error = %v, want not found", err)
 	}
 }
 
@@ -607,7 +607,7 @@ func TestForgedJournal(t *testing.T) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseFailure, "exited with code 1")
 	if o.Plan != nil {
-		t.Error("a job brought a plan")
+		t.Error("a forged plan was accepted")
 	}
 }
 
@@ -618,7 +618,7 @@ func TestJobFillsItsJournal(t *testing.T) {
 	task := h.task(t, `yes '{"kind":"process","step":0,"pid":7}' | head -c 20000000 >> /narwhal/job/journal; printf torn >> /narwhal/job/journal; exit 3`)
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 3")
 	if info, err := os.Stat(filepath.Join(task.Dir, supervise.JournalFile)); err != nil || info.Size() > 1<<20 {
-		t.Errorf("it has %d bytes, %v", info.Size(), err)
+		t.Errorf("the journal has %d bytes, %v", info.Size(), err)
 	}
 	again, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
@@ -656,10 +656,10 @@ func TestContainerCreatedAfterCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
-		t.Errorf("adopted without its service: %v", err)
+		t.Errorf("Adopt without the service: error = %v, want ErrGone", err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 1 {
-		t.Errorf("the engine has %q, want the node's network alone", left)
+		t.Errorf("resources = %q, want only the node's network", left)
 	}
 }
 
@@ -679,7 +679,7 @@ func TestNetworkCreatedAfterCrash(t *testing.T) {
 		}
 		defer response.Body.Close()
 		if s := response.StatusCode; s != http.StatusCreated && s != http.StatusConflict { // newer engines reject the duplicate
-			t.Fatalf("make a network: %s", response.Status)
+			t.Fatalf("create network: %s", response.Status)
 		}
 	}
 	createLate()
@@ -700,7 +700,7 @@ func TestNetworkCreatedAfterCrash(t *testing.T) {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 1 {
-		t.Errorf("the engine has %q, want the node's network alone", left)
+		t.Errorf("resources = %q, want only the node's network", left)
 	}
 }
 
@@ -724,6 +724,6 @@ func TestNetworksOfInterruptedSweep(t *testing.T) {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
-		t.Errorf("the engine still has %q", left)
+		t.Errorf("leftover resources: %q", left)
 	}
 }

@@ -84,10 +84,10 @@ func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 	defer cancel()
 	info, err := api.Info(ctx)
 	if err != nil {
-		return Engine{}, fmt.Errorf("ask Docker engine at %s: %w", api.DaemonHost(), err)
+		return Engine{}, fmt.Errorf("query Docker engine at %s: %w", api.DaemonHost(), err)
 	}
 	if info.OSType != "linux" {
-		return Engine{}, fmt.Errorf("the Docker engine at %s runs %s containers, narwhal wants linux", api.DaemonHost(), info.OSType)
+		return Engine{}, fmt.Errorf("the Docker engine at %s runs %s containers, but narwhal needs Linux containers", api.DaemonHost(), info.OSType)
 	}
 	e := Engine{
 		Version: info.ServerVersion, API: api.ClientVersion(), OS: info.OSType, Arch: info.Architecture,

@@ -77,7 +77,7 @@ func (c *execConn) Read(p []byte) (int, error) {
 		if !c.isStderr || err != nil {
 			return n, err
 		}
-		c.log.Debug("a shell in a job says", "text", string(p[:n]))
+		c.log.Debug("stderr of a job's exec server", "text", string(p[:n]))
 	}
 }
 

@@ -28,7 +28,7 @@ import (
 
 // ErrGone is returned by Adopt if the attempt can be neither resumed nor reported: it is not running and has no
 // result.
-var ErrGone = errors.New("nothing of the attempt is left")
+var ErrGone = errors.New("the attempt no longer exists")
 
 // Task is an attempt to run.
 type Task struct {
@@ -153,7 +153,7 @@ func (t Task) check() error {
 	case t.Work.Spec == nil:
 		return fmt.Errorf("start attempt %s: it has no steps to run", t.Ref)
 	case !filepath.IsAbs(t.Dir) || !filepath.IsAbs(t.Workspace):
-		return fmt.Errorf("start attempt %s: its folders %q and %q are not absolute", t.Ref, t.Dir, t.Workspace)
+		return fmt.Errorf("start attempt %s: directories %q and %q must be absolute paths", t.Ref, t.Dir, t.Workspace)
 	}
 	return nil
 }

@@ -231,7 +231,7 @@ func (h *harness) start(t *testing.T, task executor.Task) executor.Run {
 		t.Fatal(err)
 	}
 	if h.warm && !hasBegun(t, task) {
-		t.Error("it did not run in the container that was made ahead")
+		t.Error("the job did not run in the warm container")
 	}
 	return run
 }
@@ -340,7 +340,7 @@ func waitForLogText(t *testing.T, task executor.Task, text string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%q is not said", text)
+			t.Fatalf("timed out waiting for %q in the log", text)
 		}
 	}
 }
@@ -353,7 +353,7 @@ func waitForFile(t *testing.T, path string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s is not there", filepath.Base(path))
+			t.Fatalf("timed out waiting for file %s", filepath.Base(path))
 		}
 	}
 }

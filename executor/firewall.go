@@ -37,7 +37,7 @@ const (
 	staleTableAge = time.Hour
 )
 
-var errForeignNetns = errors.New("the Docker engine has its networks elsewhere, as a rootless one does")
+var errForeignNetns = errors.New("the Docker engine's networks are in another network namespace, as with a rootless engine")
 
 // nftTable describes a node's nftables table.
 type nftTable struct {
@@ -156,7 +156,7 @@ func (d *Docker) SetFirewall(ctx context.Context, tcp, udp []netip.AddrPort) err
 	d.nets.firewalled.Store(&bridges)
 	if last == nil {
 		if err := dropStaleTables(ctx); err != nil {
-			d.log.Warn("nftables tables of nodes that are gone may be left", "error", err)
+			d.log.Warn("cannot remove stale nftables tables of other nodes", "error", err)
 		}
 	}
 	return nil
@@ -221,7 +221,7 @@ func nft(ctx context.Context, stdin string, args ...string) (string, error) {
 		err = fmt.Errorf("%w: %s", err, first)
 	}
 	if err != nil {
-		return "", fmt.Errorf("write to the machine's firewall: nft: %w", err)
+		return "", fmt.Errorf("update the host's firewall: nft: %w", err)
 	}
 	return string(out), nil
 }

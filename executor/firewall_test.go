@@ -46,7 +46,7 @@ table inet narwhal_n_1__flush_ruleset_ {
 		t.Errorf("got\n%s", got)
 	}
 	if _, err := nft(t.Context(), w.String()+dropTableScript(w.table), "-f", "-"); err != nil {
-		t.Errorf("it is not taken: %v", err)
+		t.Errorf("nft rejected the script: %v", err)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestDropStaleTables(t *testing.T) {
 		}
 		_, err := nft(t.Context(), "delete table inet "+w.table+"\n", "-f", "-")
 		if _, gone := errors.AsType[*exec.ExitError](err); gone != c.goes {
-			t.Errorf("node %s: its table is gone: %t (%v)", c.node, gone, err)
+			t.Errorf("node %s: table removed = %t (%v)", c.node, gone, err)
 		}
 	}
 }

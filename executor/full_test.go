@@ -48,7 +48,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 	}
 	for deadline := time.Now().Add(testTimeout); !filled() || !journalFilled(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the disk does not fill up")
+			t.Fatal("timed out waiting for the disk to fill up")
 		}
 	}
 	stop(t, run, 0)

@@ -36,7 +36,7 @@ func Guard(ctx context.Context, in io.Reader) error {
 		return fmt.Errorf("guard: %w", err)
 	}
 	if len(c.Marks) < len(identityVars) {
-		return errors.New("guard: no attempt is named") // it would match every process
+		return errors.New("guard: the request does not identify an attempt") // it would match every process
 	}
 	// Ignore ctx: a signal to narwhal's process group is meant for narwhal, which stops its jobs gracefully.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -86,17 +86,17 @@ func (p *Process) startGuard(t Task, marks, groups []string) (release func(), er
 		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("start its guard: %w", err)
+		return nil, fmt.Errorf("start the guard process: %w", err)
 	}
 	release = func() {
 		_ = pipe.Close()
 		if err := cmd.Wait(); err != nil {
-			p.log.Warn("an attempt's guard failed", "attempt", t.Ref.String(), "error", err)
+			p.log.Warn("guard process failed", "attempt", t.Ref.String(), "error", err)
 		}
 	}
 	if _, err := pipe.Write(request); err != nil {
 		release()
-		return nil, fmt.Errorf("tell its guard: %w", err)
+		return nil, fmt.Errorf("write to the guard process: %w", err)
 	}
 	return release, nil
 }

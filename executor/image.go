@@ -34,7 +34,7 @@ func (p PullPolicy) Validate() error {
 	case PullIfNotPresent, PullAlways, PullNever:
 		return nil
 	}
-	return fmt.Errorf("there is no pull policy %q: want %s, %s or %s", string(p), PullIfNotPresent, PullAlways, PullNever)
+	return fmt.Errorf("unknown pull policy %q; use %s, %s or %s", string(p), PullIfNotPresent, PullAlways, PullNever)
 }
 
 // Credentials authenticate to a registry.
@@ -144,7 +144,7 @@ func (d *Docker) ensureImage(ctx context.Context, t Task, name string, hold *ima
 	if d.cfg.PullPolicy == PullNever {
 		return imageInfo{}, &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Permanent: d.cfg.Standalone,
 			Message: fmt.Sprintf(
-				"image %s is not on this node, or not for this job, and the node's policy is to pull none", name)}, nil
+				"image %s is not available to this job on this node, and the node's pull policy is \"never\"", name)}, nil
 	}
 	if hasCreds {
 		if err := d.intents.begin(name, found.id); err != nil {
@@ -214,7 +214,7 @@ func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Cred
 		case errdefs.IsInvalidArgument(err):
 			o.Cause = fsm.CauseConfig
 		case d.cfg.SignIn != "" && isAuthError(err):
-			o.Message += fmt.Sprintf("; credentials are given by `%s %s`", d.cfg.SignIn, registryOf(name))
+			o.Message += fmt.Sprintf("; add credentials with `%s %s`", d.cfg.SignIn, registryOf(name))
 		}
 		return &o, nil
 	}

@@ -59,7 +59,7 @@ func openStore(dir string) (*imageStore, error) {
 		return s, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read record of images: %w", err)
+		return nil, fmt.Errorf("read image records: %w", err)
 	}
 	if json.Unmarshal(data, &s.images) != nil || s.images == nil {
 		s.images = make(map[string]imageRecord)
@@ -125,10 +125,10 @@ func (s *imageStore) write() error {
 	}
 	data, err := json.Marshal(s.images)
 	if err != nil {
-		return fmt.Errorf("write record of images: %w", err)
+		return fmt.Errorf("write image records: %w", err)
 	}
 	if err := writeSynced(s.path, data); err != nil {
-		return fmt.Errorf("write record of images: %w", err)
+		return fmt.Errorf("write image records: %w", err)
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (d *Docker) Images(ctx context.Context) ([]string, error) {
 func (d *Docker) Tidy(ctx context.Context, want int64) (freed int64, err error) {
 	containers, err := d.api.ContainerList(ctx, container.ListOptions{All: true})
 	if err != nil {
-		return 0, fmt.Errorf("tidy images: %w", err)
+		return 0, fmt.Errorf("prune images: %w", err)
 	}
 	busy := make(map[string]bool)
 	for _, c := range containers {
@@ -250,7 +250,7 @@ func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 		return 0, d.store.drop(c.id)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("tidy image %s: %w", c.Names, err)
+		return 0, fmt.Errorf("prune image %s: %w", c.Names, err)
 	}
 	for _, tag := range found.RepoTags {
 		if !c.hasName(tag) {
@@ -263,10 +263,10 @@ func (d *Docker) removeImage(ctx context.Context, c candidate) (int64, error) {
 		case errdefs.IsConflict(err):
 			return 0, nil
 		case err != nil && !errdefs.IsNotFound(err):
-			return 0, fmt.Errorf("tidy image %s: %w", name, err)
+			return 0, fmt.Errorf("prune image %s: %w", name, err)
 		}
 	}
-	d.log.Info("removed an image that was not used for long", "image", c.Names, "used", c.Used, "bytes", found.Size)
+	d.log.Info("removed least recently used image", "image", c.Names, "used", c.Used, "bytes", found.Size)
 	return found.Size, d.store.drop(c.id)
 }
 

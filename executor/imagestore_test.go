@@ -11,7 +11,7 @@ func TestCandidateHasName(t *testing.T) {
 		"python:3.13": false, "python:latest": false, "example.org/alpine:latest": false,
 	} {
 		if got := c.hasName(tag); got != want {
-			t.Errorf("%s: %t", tag, got)
+			t.Errorf("hasName(%s) = %t", tag, got)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func openIntents(dir string) (*pullIntents, error) {
 		err = json.Unmarshal(data, &s.pulls)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the pulls that were under way: %w; remove private images from the engine, then this file", err)
+		return nil, fmt.Errorf("read the list of pulls in progress: %w; remove private images from the engine, then delete this file", err)
 	}
 	if s.pulls == nil {
 		s.pulls = make(map[string]pullIntent)
@@ -104,10 +104,10 @@ func (s *pullIntents) write() error {
 	}
 	data, err := json.Marshal(s.pulls)
 	if err != nil {
-		return fmt.Errorf("note a pull: %w", err)
+		return fmt.Errorf("record pull in progress: %w", err)
 	}
 	if err := writeSynced(s.path, data); err != nil {
-		return fmt.Errorf("note a pull: %w", err)
+		return fmt.Errorf("record pull in progress: %w", err)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (d *Docker) markPrivateImages(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("look what a pull has brought: %w", err)
+			return fmt.Errorf("inspect pulled image: %w", err)
 		}
 		if found.ID == before {
 			continue

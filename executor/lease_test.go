@@ -34,13 +34,13 @@ func TestLeaseExpiryStopsContainers(t *testing.T) {
 	waitForLine(t, task, "up")
 	waitForLine(t, other, "up")
 	renew(t, h, -time.Second)
-	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "fenced: the node could not reach the leader")
+	expect(t, wait(t, run), fsm.Errored, fsm.CauseNodeLost, "fenced: the job was stopped because the node could not reach the leader")
 
 	late := h.task(t, "echo up")
 	late.FenceGrace = 100 * time.Millisecond
 	expect(t, h.run(t, late), fsm.Errored, fsm.CauseNodeLost, "fenced")
 	if text := stepOutput(t, late); text != "" {
-		t.Errorf("without a lease it printed %q", text)
+		t.Errorf("the job ran without a lease and printed %q", text)
 	}
 	touch(t, filepath.Join(other.Workspace, "go"))
 	expect(t, wait(t, unfenced), fsm.Passed, "", "")
@@ -82,7 +82,7 @@ func waitForNoProcesses(t *testing.T, task executor.Task) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("its processes run on")
+			t.Fatal("the attempt's processes are still running")
 		}
 	}
 }

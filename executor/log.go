@@ -38,7 +38,7 @@ func (t Task) logf(limit int64, format string, args ...any) {
 // the job can still finish.
 func (t Task) finishLog(limit int64, log *slog.Logger) int64 {
 	if err := joblog.Bound(t.log(), limit); err != nil {
-		log.Warn("leave a log that is longer than its limit", "attempt", t.Ref.String(), "error", err)
+		log.Warn("cannot truncate oversized job log", "attempt", t.Ref.String(), "error", err)
 	}
 	info, err := os.Stat(t.log())
 	if err != nil {

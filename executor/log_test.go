@@ -34,14 +34,14 @@ func TestOversizedLogIsTruncated(t *testing.T) {
 			path := filepath.Join(task.Dir, supervise.LogFile)
 			info, err := os.Stat(path)
 			if err != nil || info.Size() > limit+joblog.Slack {
-				t.Fatalf("%d bytes are left, %v", info.Size(), err)
+				t.Fatalf("the log has %d bytes, %v", info.Size(), err)
 			}
 			if o.LogBytes != info.Size() {
-				t.Errorf("its log is said to have %d bytes, and has %d", o.LogBytes, info.Size())
+				t.Errorf("LogBytes = %d, but the log has %d bytes", o.LogBytes, info.Size())
 			}
 			lines, err := joblog.Read(path, 0, 0)
 			if err != nil || !strings.Contains(lines[len(lines)-1].Text, "limit of 1 MiB") || !strings.Contains(stepOutput(t, task), "first\n") {
-				t.Errorf("%d lines, %v", len(lines), err)
+				t.Errorf("the log lacks the first line or the limit notice: %d lines, %v", len(lines), err)
 			}
 		})
 	}
@@ -59,9 +59,9 @@ func TestOversizedLogOfLostJobIsTruncated(t *testing.T) {
 	h.ready = func() { waitForFile(t, filepath.Join(task.Dir, "long")) }
 	h.startInKilledProcess(t, task)
 	if _, err := h.ex.Adopt(t.Context(), task); err == nil {
-		t.Fatal("it was adopted")
+		t.Fatal("Adopt succeeded, want an error")
 	}
 	if info, err := os.Stat(filepath.Join(task.Dir, supervise.LogFile)); err != nil || info.Size() > limit+joblog.Slack {
-		t.Errorf("%d bytes are left, %v", info.Size(), err)
+		t.Errorf("the log has %d bytes, %v", info.Size(), err)
 	}
 }

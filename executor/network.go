@@ -88,7 +88,7 @@ func (d *Docker) nodeNetworks(ctx context.Context) ([]network.Summary, error) {
 	args.Add("label", labelRole+"="+roleNode)
 	found, err := d.api.NetworkList(ctx, network.ListOptions{Filters: args})
 	if err != nil {
-		return nil, fmt.Errorf("look for the node's network: %w", err)
+		return nil, fmt.Errorf("list the node's networks: %w", err)
 	}
 	return found, nil
 }
@@ -214,7 +214,7 @@ func (d *Docker) RemoveNetwork(ctx context.Context) error {
 		return fmt.Errorf("remove network: %w", err)
 	}
 	if len(remaining) > 0 {
-		d.log.Info("leave this node's network to the next start", "containers", len(remaining))
+		d.log.Info("keeping the node's network because job containers still exist", "containers", len(remaining))
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }
@@ -249,7 +249,7 @@ func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.S
 func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 	err := d.api.NetworkRemove(ctx, n.ID)
 	if err != nil && d.hasStaleEndpoints(ctx, n.ID, err) {
-		return fmt.Errorf("remove network: %w, but no container is on it: the engine has miscounted, and counts anew when it is restarted", err)
+		return fmt.Errorf("remove network: %w, but no container is attached; restart the engine to reset its endpoint count", err)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)

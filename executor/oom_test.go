@@ -61,12 +61,13 @@ func TestOOMAttribution(t *testing.T) {
 				causes        [2]fsm.Cause
 				message       string // of the second step
 			}{
-				"beside":            {allocate + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
-				"beside, by a tool": {"sh -c 'tail /dev/zero' || { touch killed; exit 2; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
-				"left running": {"(" + allocate + " || true; touch killed) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
-					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; meanwhile a process of the job was killed for going beyond the memory limit of 64 MiB, and whether it was this step's can't be told"},
+				"beside":                  {allocate + " || { touch killed; exit 137; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
+				"parallel, child process": {"sh -c 'tail /dev/zero' || { touch killed; exit 2; }", untilKilled + "exit 3", true, [2]fsm.Cause{fsm.CauseOOM, fsm.CauseFailure}, ""},
+				"background process": {"(" + allocate + " || true; touch killed) > /dev/null 2>&1 &", untilKilled + "exit 3", false, [2]fsm.Cause{"", fsm.CauseFailure},
+					`step s1: "` + untilKilled + `exit 3" exited with code 3` + "; a process of the job was killed for exceeding the memory limit of 64 MiB, " +
+						"but it may not have belonged to this step"},
 			} {
-				if what == "beside, by a tool" && name == "process" {
+				if what == "parallel, child process" && name == "process" {
 					continue // a child inherits its parent's peak, which may exceed the job's limit
 				}
 				task := h.task(t, c.first, c.second)
@@ -77,7 +78,7 @@ func TestOOMAttribution(t *testing.T) {
 					t.Errorf("%s: steps %+v, %q", what, o.Steps, o.Message)
 				}
 				if c.message != "" && o.Message != c.message {
-					t.Errorf("%s: %q", what, o.Message)
+					t.Errorf("%s: message = %q", what, o.Message)
 				}
 			}
 		})

@@ -116,7 +116,7 @@ func TestImageUserIsResolved(t *testing.T) {
 		expect(t, h.run(t, task), fsm.Passed, "", "")
 		got := stepOutput(t, task)
 		if job, satellite := got[:len(got)/2], got[len(got)/2:]; job != satellite || !strings.HasPrefix(job, "uid=") {
-			t.Errorf("%v: the job's step and the satellite's differ:\n%s", changes, got)
+			t.Errorf("%v: the identities in the job's container and the step container differ:\n%s", changes, got)
 		}
 	}
 	task := h.task(t, "echo never")

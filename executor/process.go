@@ -82,7 +82,7 @@ func NewProcess(cfg ProcessConfig, log *slog.Logger) *Process {
 		}
 		return supervise.OpenLease(cfg.Lease)
 	})
-	log.Warn("jobs run as processes of this machine: there is no isolation", "limits", p.Limits())
+	log.Warn("jobs run as plain processes on this host, without isolation", "limits", p.Limits())
 	return p
 }
 
@@ -113,7 +113,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	defer p.mu.Unlock()
 	if p.closed || p.runs[t.Ref] != nil {
 		cancel(nil)
-		return nil, fmt.Errorf("start attempt %s: it runs already, or this executor is closed", t.Ref)
+		return nil, fmt.Errorf("start attempt %s: it is already running, or the executor is closed", t.Ref)
 	}
 	p.runs[t.Ref] = r
 	p.jobs.Go(func() {
@@ -131,13 +131,13 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 // needsContainers returns an error message if the job uses a feature that needs containers, and "" otherwise.
 func needsContainers(t Task) string {
 	if n := len(t.Work.Spec.Services); n > 0 {
-		return fmt.Sprintf("service %s: this node runs jobs as plain processes and has no services; "+
-			"give the job labels of a node that runs containers", t.Work.Spec.Services[0].Name)
+		return fmt.Sprintf("service %s: this node runs jobs as plain processes and cannot start services; "+
+			"use labels to select a node that runs containers", t.Work.Spec.Services[0].Name)
 	}
 	for _, step := range t.Work.Spec.Steps {
 		if step.Image != "" && step.Image != t.Work.Spec.Image && step.Skip == "" {
-			return fmt.Sprintf("step %s: this node runs jobs as plain processes and has no image %s; "+
-				"give the job labels of a node that runs containers", step.Name, step.Image)
+			return fmt.Sprintf("step %s: this node runs jobs as plain processes and cannot use image %s; "+
+				"use labels to select a node that runs containers", step.Name, step.Image)
 		}
 	}
 	return ""
@@ -160,7 +160,7 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.De
 	}
 	want := t.Work.Spec.Resources
 	if err := p.cgroups.create(group, limits{cpu: want.CPU, memory: memoryLimit(t), pids: p.cfg.Pids}); err != nil {
-		p.log.Warn("run attempt without limits", "attempt", t.Ref.String(), "error", err)
+		p.log.Warn("cannot create cgroup; running the attempt without limits", "attempt", t.Ref.String(), "error", err)
 	} else {
 		setCgroupPrelude(&spec, p.cgroups.dirs(group))
 		spec.MemoryLimit, spec.MemoryBytes = formatBytes(memoryLimit(t)), memoryLimit(t)
@@ -170,7 +170,7 @@ func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.De
 	peak, _ := p.cgroups.usage(group)
 	o.PeakMemory = max(o.PeakMemory, peak)
 	if err := p.cgroups.remove(group); err != nil {
-		p.log.Warn("remove what a job left", "attempt", t.Ref.String(), "error", err)
+		p.log.Warn("cannot remove the job's cgroup", "attempt", t.Ref.String(), "error", err)
 	}
 	return o, err
 }
@@ -193,7 +193,7 @@ func (p *Process) Adopt(ctx context.Context, t Task) (Run, error) {
 		return nil, fmt.Errorf("adopt attempt %s: %w", t.Ref, err)
 	}
 	t.finishLog(p.cfg.LogLimit, p.log)
-	return nil, fmt.Errorf("adopt attempt %s: %w: processes don't outlive the narwhal that runs them", t.Ref, ErrGone)
+	return nil, fmt.Errorf("adopt attempt %s: %w: the process executor cannot resume a job after a restart", t.Ref, ErrGone)
 }
 
 // Close stops all attempts and waits for them to end.

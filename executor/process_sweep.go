@@ -39,7 +39,7 @@ func (p *Process) Sweep(ctx context.Context, _ func(fsm.AttemptRef) bool) error 
 		return false
 	})
 	if killed > 0 {
-		p.log.Info("killed processes that an earlier narwhal left", "count", killed)
+		p.log.Info("killed processes left by an earlier narwhal process", "count", killed)
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func awaitNone(t *testing.T, alive func() int) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); alive() > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d leftovers are there still", alive())
+			t.Fatalf("%d leftover processes are still running", alive())
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestProcessAdoptKillsLeftovers(t *testing.T) {
 		t.Fatalf("%d processes before, want 3", n)
 	}
 	if _, err := h.ex.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
-		t.Fatalf("adopted: %v", err)
+		t.Fatalf("Adopt error = %v, want ErrGone", err)
 	}
 	awaitNone(t, alive)
 }
@@ -92,7 +92,7 @@ func TestProcessAdoptKillsLeftovers(t *testing.T) {
 func requireCgroups(t *testing.T, h *harness) {
 	t.Helper()
 	if !h.ex.(*executor.Process).Limits() {
-		t.Fatal("this process may make no control groups: run the tests as root")
+		t.Fatal("this process cannot create cgroups; run the tests as root")
 	}
 }
 
@@ -105,15 +105,15 @@ func TestProcessIsLimited(t *testing.T) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseOOM, "memory limit of 64 MiB")
 	if got := stepOutput(t, task); got != "first\n" && strings.Contains(got, "got out") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if o.PeakMemory < 48<<20 {
-		t.Errorf("its peak is said to be %d bytes", o.PeakMemory)
+		t.Errorf("peak memory = %d bytes, want at least 48 MiB", o.PeakMemory)
 	}
 	task = h.task(t, "grep memory /proc/self/cgroup || cat /proc/self/cgroup")
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.Contains(got, "/narwhal-"+string(h.node)+"/"+task.Ref.Job.String()) {
-		t.Errorf("its group is %q", got)
+		t.Errorf("the step's cgroup is %q", got)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestProcessForkBombIsContained(t *testing.T) {
 	task = usual.task(t, "cat /sys/fs/cgroup/pids$(sed -n 's/.*:pids://p' /proc/self/cgroup)/pids.max || cat /sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pids.max")
 	expect(t, usual.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.HasSuffix(got, "2048\n") {
-		t.Errorf("the usual limit is %q", got)
+		t.Errorf("default pids.max = %q, want 2048", got)
 	}
 }
 
@@ -161,5 +161,5 @@ func TestProcessHasNoContainers(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "service db: this node runs jobs as plain processes")
 	task = h.task(t, "echo not reached", "echo nor this")
 	task.Work.Spec.Steps[1].Image = "another"
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "step s1: this node runs jobs as plain processes and has no image another")
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "step s1: this node runs jobs as plain processes and cannot use image another")
 }

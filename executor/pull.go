@@ -48,7 +48,7 @@ func (d *Docker) pull(ctx context.Context, name string, options image.PullOption
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("read the engine's answer: %w", err)
+			return fmt.Errorf("read the engine's response: %w", err)
 		case m.Error != "":
 			return errors.New(m.Error)
 		case m.Status == "Downloading" && m.Detail.Total > 0:

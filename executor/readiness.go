@@ -76,7 +76,7 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 	for _, s := range t.Work.Spec.Services {
 		found, err := d.api.ContainerInspect(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name)
 		if err != nil {
-			return next, nil, fmt.Errorf("look at service %s: %w", s.Name, err)
+			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
 		state := found.State
 		if s.Ready != nil && !state.Running {
@@ -87,7 +87,7 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 		}
 		began, err := time.Parse(time.RFC3339Nano, state.StartedAt)
 		if err != nil {
-			return next, nil, fmt.Errorf("look at service %s: %w", s.Name, err)
+			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
 		deadline := began.Add(s.Ready.Timeout)
 		if !time.Now().Before(deadline) {
@@ -103,22 +103,22 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 // describeExit describes how a service exited.
 func describeExit(state *container.State) string {
 	if state.OOMKilled {
-		return "used more than the job's memory limit and was killed"
+		return "was killed for exceeding the job's memory limit"
 	}
-	return fmt.Sprintf("ended with exit code %d", state.ExitCode)
+	return fmt.Sprintf("exited with code %d", state.ExitCode)
 }
 
 // describeProbe describes the last result of a service's ready command.
 func describeProbe(health *container.Health) string {
 	if health == nil || len(health.Log) == 0 {
-		return "its ready command has not come to an end"
+		return "its ready command has not finished"
 	}
 	last := health.Log[len(health.Log)-1]
 	text := strings.TrimSpace(last.Output)
 	if len(text) > 500 {
 		text = text[:500]
 	}
-	return strings.TrimSpace(fmt.Sprintf("its ready command exited with %d %s", last.ExitCode, strings.ToValidUTF8(text, "\uFFFD")))
+	return strings.TrimSpace(fmt.Sprintf("its ready command exited with code %d %s", last.ExitCode, strings.ToValidUTF8(text, "\uFFFD")))
 }
 
 func notReadyOutcome(service, reason string) *fsm.Outcome {
@@ -135,7 +135,7 @@ func (r *dockerRun) watchSidecars(ctx context.Context) {
 		if done {
 			return
 		}
-		r.d.log.Debug("watch containers, trying again", "attempt", r.t.Ref.String(), "error", err)
+		r.d.log.Debug("cannot watch sidecar containers; retrying", "attempt", r.t.Ref.String(), "error", err)
 		sleep(ctx, delay)
 	}
 }
@@ -182,7 +182,7 @@ func stepsStarted(records []supervise.Record) bool {
 func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, error) {
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: d.attemptFilter(t.Ref)})
 	if err != nil {
-		return nil, fmt.Errorf("look at containers: %w", err)
+		return nil, fmt.Errorf("list containers: %w", err)
 	}
 	for _, c := range found {
 		name, role := c.Labels[labelName], c.Labels[labelRole]
@@ -192,7 +192,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		}
 		full, err := d.api.ContainerInspect(ctx, c.ID)
 		if err != nil {
-			return nil, fmt.Errorf("look at %s %s: %w", role, name, err)
+			return nil, fmt.Errorf("inspect %s %s: %w", role, name, err)
 		}
 		// Use the inspected state: the list can lag behind the engine's exit event.
 		if s := full.State.Status; s != container.StateExited && s != container.StateDead {
@@ -201,7 +201,7 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		if role == roleService {
 			return notReadyOutcome(name, describeExit(full.State)+" before it was ready"), nil
 		}
-		return &fsm.Outcome{Status: fsm.Errored, Message: fmt.Sprintf("the container for steps of image %s ended with exit code %d before they began",
+		return &fsm.Outcome{Status: fsm.Errored, Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
 			full.Config.Image, full.State.ExitCode)}, nil
 	}
 	return nil, nil
@@ -218,10 +218,10 @@ func (d *Docker) reportServices(ctx context.Context, t Task) (message string, er
 			continue
 		}
 		if err != nil {
-			return "", fmt.Errorf("look at service %s: %w", s.Name, err)
+			return "", fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
 		if !found.State.Running {
-			message += "; service " + s.Name + " " + describeExit(found.State) + " while the job ran"
+			message += "; service " + s.Name + " " + describeExit(found.State) + " while the job was running"
 		}
 		existing = append(existing, s)
 	}
@@ -233,7 +233,7 @@ func (d *Docker) reportServices(ctx context.Context, t Task) (message string, er
 // contain the steps' secrets: for example, a database logs the statement that sets a password.
 func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeline.Service) {
 	if len(services) > 0 && !t.SecretsKnown() {
-		t.logf(d.cfg.LogLimit, "what the services printed is left out: the job's secrets could not be opened again, to hide them in it")
+		t.logf(d.cfg.LogLimit, "service output is omitted because the job's secrets could not be decrypted again to mask it")
 		return
 	}
 	secrets := t.Mask()
@@ -241,7 +241,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 		out, err := d.api.ContainerLogs(ctx, d.containerName(t)+"-"+roleService+"-"+s.Name,
 			container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: fmt.Sprint(serviceLogLines)})
 		if err != nil {
-			t.logf(d.cfg.LogLimit, "what service %s printed can't be read: %v", s.Name, err)
+			t.logf(d.cfg.LogLimit, "cannot read the output of service %s: %v", s.Name, err)
 			continue
 		}
 		var text bytes.Buffer
@@ -255,7 +255,7 @@ func (d *Docker) logServiceOutput(ctx context.Context, t Task, services []pipeli
 			t.logf(d.cfg.LogLimit, "%s", name+strings.ReplaceAll(masked, "\n", "\n"+name))
 		}
 		if err != nil {
-			d.log.Debug("output of a service was cut", "attempt", t.Ref.String(), "service", s.Name, "error", err)
+			d.log.Debug("service output was truncated", "attempt", t.Ref.String(), "service", s.Name, "error", err)
 		}
 	}
 }

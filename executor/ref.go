@@ -99,7 +99,7 @@ func refName(ref fsm.AttemptRef) string { return fmt.Sprintf("%s_%d_%s", ref.Job
 func parseRefName(name string) (fsm.AttemptRef, error) {
 	specs := strings.Split(name, "_")
 	if len(specs) != 3 {
-		return fsm.AttemptRef{}, fmt.Errorf("%q names no attempt", name)
+		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt name %q", name)
 	}
 	return parseRef(specs[0], specs[1], specs[2])
 }

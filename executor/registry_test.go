@@ -46,11 +46,11 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 	r.Open()
 	wg.Wait()
 	if n := r.Layers(); n != 1 {
-		t.Errorf("the layer was asked for %d times", n)
+		t.Errorf("the layer was requested %d times, want 1", n)
 	}
 	for _, task := range tasks {
 		if text := systemLog(t, task); !strings.Contains(text, "pulled image "+name) || stepOutput(t, task) != "ran\n" {
-			t.Errorf("the log says:\n%s", text)
+			t.Errorf("system log:\n%s", text)
 		}
 	}
 	names, err := h.ex.(*executor.Docker).Images(t.Context())
@@ -61,7 +61,7 @@ func TestConcurrentJobsShareOnePull(t *testing.T) {
 	task.Work.Spec.Image = name
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if text := systemLog(t, task); strings.Contains(text, "pull") {
-		t.Errorf("what is here was pulled:\n%s", text)
+		t.Errorf("an image that was present was pulled again:\n%s", text)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestPullProgressReachesAllWaiters(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			if _, err := h.ex.Start(ctx, task); !errors.Is(err, context.Canceled) {
-				t.Errorf("the start ended with %v", err)
+				t.Errorf("Start error = %v, want context.Canceled", err)
 			}
 		})
 		stopWaiting = func() { cancel(); wg.Wait() }
@@ -95,11 +95,11 @@ func TestPullProgressReachesAllWaiters(t *testing.T) {
 	reports := strings.Count(systemLog(t, second), "pulling: ")
 	for deadline := time.Now().Add(testTimeout); strings.Count(systemLog(t, second), "pulling: ") < reports+2; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the other hears no more of it")
+			t.Fatal("the second attempt received no more progress")
 		}
 	}
 	if after := systemLog(t, first); after != before {
-		t.Errorf("what was said after its end:\n%s", strings.TrimPrefix(after, before))
+		t.Errorf("progress was logged after the attempt was canceled:\n%s", strings.TrimPrefix(after, before))
 	}
 }
 
@@ -114,19 +114,19 @@ func TestPullPolicies(t *testing.T) {
 		return h.run(t, task), systemLog(t, task)
 	}
 	o, _ := try(executor.PullNever)
-	expect(t, o, fsm.Errored, fsm.CauseImagePull, "policy is to pull none")
+	expect(t, o, fsm.Errored, fsm.CauseImagePull, "pull policy is \"never\"")
 	for range 2 {
 		o, text := try(executor.PullAlways)
 		expect(t, o, fsm.Passed, "", "")
 		if !strings.Contains(text, "pulled image") {
-			t.Errorf("the log says:\n%s", text)
+			t.Errorf("system log:\n%s", text)
 		}
 	}
 	o, _ = try(executor.PullNever)
 	expect(t, o, fsm.Passed, "", "")
 	cfg := executor.DockerConfig{Binary: supervisor, Cluster: cluster, Node: newNode(), PullPolicy: "sometimes"}
 	if _, err := executor.NewDocker(cfg, logger(t)); err == nil {
-		t.Error("there is a policy \"sometimes\"")
+		t.Error("NewDocker accepted the pull policy \"sometimes\"")
 	}
 }
 
@@ -148,7 +148,7 @@ func TestCredentials(t *testing.T) {
 		o := h.run(t, task)
 		data, err := os.ReadFile(filepath.Join(task.Dir, "log"))
 		if text := o.Message + string(data); err != nil || strings.Contains(text, "pa55") || strings.Contains(text, "w0rd") {
-			t.Errorf("a password is told, or %v:\n%s", err, text)
+			t.Errorf("the log is unreadable (%v) or a password leaked:\n%s", err, text)
 		}
 		return o, systemLog(t, task)
 	}
@@ -161,7 +161,7 @@ func TestCredentials(t *testing.T) {
 	o, _ := try(h, name, right)
 	expect(t, o, fsm.Passed, "", "")
 	if o, text := try(h, name, right); o.Status != fsm.Passed || strings.Contains(text, "pull") {
-		t.Errorf("the second time: %+v\n%s", o, text)
+		t.Errorf("the second job failed or pulled again: %+v\n%s", o, text)
 	}
 	expectRefused(try(h, name))
 	expectRefused(try(h, name, wrong))
@@ -170,14 +170,14 @@ func TestCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	if o, _ := try(h, found.ID); o.Status == fsm.Passed {
-		t.Error("by its ID it was given to a job without credentials")
+		t.Error("a job without credentials used the image by its ID")
 	}
 	again := newDocker(t, func(c *executor.DockerConfig) { c.Dir = h.docker.Dir })
 	expectRefused(try(again, name))
 	o, _ = try(again, name, right)
 	expect(t, o, fsm.Passed, "", "")
 	if data, err := os.ReadFile(filepath.Join(h.docker.Dir, "images.json")); err != nil || strings.Contains(string(data), "pa55") {
-		t.Errorf("the record is %s, %v", data, err)
+		t.Errorf("the image records are unreadable or contain the password: %s, %v", data, err)
 	}
 }
 
@@ -211,7 +211,7 @@ func awaitLayer(t *testing.T, r *registrytest.Server) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); r.Layers() == 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("nobody asks for the layer")
+			t.Fatal("timed out waiting for a request for the layer")
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestOnePullAtATime(t *testing.T) {
 	_, third := startPull(t, r, h, name, "ci", "w0rd")
 	for end := time.Now().Add(time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if got := r.Askers(); !slices.Equal(got, []string{"ci"}) {
-			t.Errorf("two pulls at a time: the manifest was asked for by %v", got)
+			t.Errorf("concurrent pulls: the manifest was requested by %v", got)
 			break
 		}
 	}
@@ -236,7 +236,7 @@ func TestOnePullAtATime(t *testing.T) {
 	expect(t, second(), fsm.Passed, "", "")
 	expect(t, third(), fsm.Errored, fsm.CauseImagePull, name)
 	if got, n := r.Askers(), r.Layers(); !slices.Contains(got, "cd") || n != 1 {
-		t.Errorf("asked by %v, the layer %d times", got, n)
+		t.Errorf("the manifest was requested by %v, and the layer %d times", got, n)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 	r.Open()
 	expect(t, first(), fsm.Passed, "", "")
 	if _, err := os.Stat(filepath.Join(crashed, "images.json")); err == nil {
-		t.Fatal("the image was recorded before it came")
+		t.Fatal("the image was recorded before the pull finished")
 	}
 	found, err := engineClient(t).ImageInspect(t.Context(), name)
 	if err != nil {
@@ -273,7 +273,7 @@ func TestCrashBeforeAnImageIsRecorded(t *testing.T) {
 	_, right := startPull(t, r, next, name, "cd", "pa55")
 	expect(t, right(), fsm.Passed, "", "")
 	if data, err := os.ReadFile(filepath.Join(h.docker.Dir, "pulls.json")); err != nil || string(data) != "{}" {
-		t.Errorf("pulls that are over are left: %s, %v", data, err)
+		t.Errorf("finished pulls are still listed: %s, %v", data, err)
 	}
 }
 
@@ -286,10 +286,10 @@ func TestTidy(t *testing.T) {
 	expectPresent := func(want bool) {
 		t.Helper()
 		if _, err := c.ImageInspect(t.Context(), name); (err == nil) != want || err != nil && !errdefs.IsNotFound(err) {
-			t.Errorf("the image is there: %v, want %t", err, want)
+			t.Errorf("inspect image: error = %v, want present = %t", err, want)
 		}
 		if _, err := c.ImageInspect(t.Context(), busybox); err != nil {
-			t.Fatalf("an image that narwhal did not pull: %v", err)
+			t.Fatalf("Tidy removed an image that narwhal did not pull: %v", err)
 		}
 	}
 	tidy := func(want bool) {
@@ -309,7 +309,7 @@ func TestTidy(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if freed, err := d.Tidy(t.Context(), 0); err != nil || freed != 0 {
-		t.Errorf("nothing was wanted: %d, %v", freed, err)
+		t.Errorf("Tidy(0) = %d, %v; want 0", freed, err)
 	}
 	expectPresent(true)
 	if err := c.ImageTag(t.Context(), name, r.Host+"/public/somebodys:1"); err != nil {
@@ -321,11 +321,11 @@ func TestTidy(t *testing.T) {
 	}
 	tidy(true)
 	if freed, err := d.Tidy(t.Context(), 1<<40); err != nil || freed != 0 {
-		t.Errorf("a second time: %d, %v", freed, err)
+		t.Errorf("second Tidy = %d, %v; want 0", freed, err)
 	}
 	var record map[string]any
 	data, err := os.ReadFile(filepath.Join(h.docker.Dir, "images.json"))
 	if err != nil || json.Unmarshal(data, &record) != nil || len(record) != 1 {
-		t.Errorf("the record is %s, %v", data, err)
+		t.Errorf("image records = %s, %v; want one", data, err)
 	}
 }

@@ -26,14 +26,14 @@ func TestStepsWithOwnImages(t *testing.T) {
 	run := h.start(t, task)
 	args := filters.NewArgs(filters.Arg("label", "narwhal.token="+task.Ref.Token.String()), filters.Arg("label", "narwhal.role=satellite"))
 	if found, err := c.ContainerList(t.Context(), container.ListOptions{All: true, Filters: args}); err != nil || len(found) > 2 {
-		t.Errorf("satellites: %v, %v", found, err)
+		t.Errorf("step containers: %v, %v; want at most 2", found, err)
 	}
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "mark\nmark another\nmade\nmade\n1\n1000\nmore\nelsewhere\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 1 { // the node's network
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestStepContainerOutOfMemory(t *testing.T) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Failed, fsm.CauseOOM, "memory limit of 64 MiB")
 	if o.PeakMemory < 32<<20 {
-		t.Errorf("its peak is said to be %d bytes", o.PeakMemory)
+		t.Errorf("peak memory = %d bytes, want at least 32 MiB", o.PeakMemory)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestStepContainerStop(t *testing.T) {
 	stop(t, run, time.Minute)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "")
 	if got := stepOutput(t, task); got != "up\ntidied\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -119,12 +119,12 @@ func TestSecretsAreNotStored(t *testing.T) {
 	}
 	for _, secret := range task.Secrets {
 		if secret != "forged" && strings.Contains(text, secret) {
-			t.Errorf("%q is to be found", secret)
+			t.Errorf("found the secret %q", secret)
 		}
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); strings.Contains(got, "forged") || strings.Contains(got, "TOKEN=s3") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }

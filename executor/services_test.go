@@ -97,10 +97,10 @@ func TestServices(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); !strings.HasPrefix(got, "hello from db\n") {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -113,30 +113,30 @@ func TestServiceNotReady(t *testing.T) {
 		message string
 		word    string
 	}{
-		"it dies":      {shellService("db", "echo no such table; exit 3", probe(testTimeout)), "service db ended with exit code 3 before it was ready", "no such table"},
-		"it dies late": {shellService("db", "sleep 1.5; echo no disk; exit 4", probe(testTimeout)), "service db ended with exit code 4 before it was ready", "no disk"},
-		"it takes too long": {shellService("db", "echo replaying; sleep 600", probe(4*time.Second)),
+		"exits at once": {shellService("db", "echo no such table; exit 3", probe(testTimeout)), "service db exited with code 3 before it was ready", "no such table"},
+		"exits later":   {shellService("db", "sleep 1.5; echo no disk; exit 4", probe(testTimeout)), "service db exited with code 4 before it was ready", "no disk"},
+		"times out": {shellService("db", "echo replaying; sleep 600", probe(4*time.Second)),
 			"service db was not ready within 4s: its ready command", "replaying"},
-		"it dies before its port is open": {shellService("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: testTimeout}),
-			"service db ended with exit code 5 before it was ready", "no port"},
+		"exits before its port is open": {shellService("db", "sleep 1; echo no port; exit 5", &pipeline.Ready{Port: 9000, Timeout: testTimeout}),
+			"service db exited with code 5 before it was ready", "no port"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			task := h.task(t, "echo not reached")
 			task.Work.Spec.Services = []pipeline.Service{tc.service}
 			expect(t, h.run(t, task), fsm.Errored, fsm.CauseFailure, tc.message)
 			if got := stepOutput(t, task); got != "" {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q, want none", got)
 			}
 			if got := systemLog(t, task); !strings.Contains(got, "service db: "+tc.word) {
-				t.Errorf("its last words are not in the log:\n%s", got)
+				t.Errorf("the service's output is not in the log:\n%s", got)
 			}
 		})
 	}
 	task := h.task(t, "echo not reached")
 	task.Work.Spec.Services = []pipeline.Service{{Name: "db", Image: busybox, Command: []string{"no-such-program"}}}
-	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "service db of image "+busybox)
+	expect(t, h.run(t, task), fsm.Errored, fsm.CauseConfig, "service db (image "+busybox)
 	if left := nodeResources(t, c, h.node); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestServiceOpensItsPort(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{db}
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "open\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestServicesShareTheJobsMemory(t *testing.T) {
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", hog+" | { read -n 1 x; touch /tmp/full; sleep 600; }",
 		&pipeline.Ready{Command: []string{"test", "-e", "/tmp/full"}, Timeout: testTimeout})}
 	if o := h.run(t, task); (o.Status == fsm.Passed) != (e.CgroupDriver != "cgroupfs") {
-		t.Errorf("with the driver %s, job and service together: %+v", e.CgroupDriver, o)
+		t.Errorf("cgroup driver %s: outcome of job and service together = %+v", e.CgroupDriver, o)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestManyNetworks(t *testing.T) {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -249,13 +249,13 @@ func TestForeignSubnetsAreAvoided(t *testing.T) {
 	expect(t, h.run(t, task), fsm.Passed, "", "")
 	addr, err := netip.ParseAddr(strings.TrimSpace(stepOutput(t, task)))
 	if err != nil || !netip.MustParsePrefix("10.214.4.0/22").Contains(addr) {
-		t.Errorf("its address is %s, %v", addr, err)
+		t.Errorf("the job's address is %s, %v; want one in 10.214.4.0/22", addr, err)
 	}
 	// The pool is full now: the node's network has the other half.
 	task = h.task(t, "true")
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 600", nil)}
 	if _, err := h.ex.Start(t.Context(), task); err == nil || !strings.Contains(err.Error(), "no addresses are left") {
-		t.Errorf("in a full pool: %v", err)
+		t.Errorf("Start with a full pool: error = %v", err)
 	}
 }
 
@@ -273,31 +273,31 @@ func TestIsJobAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	if fresh.IsJobAddress(addr) {
-		t.Error("it can't know yet")
+		t.Error("IsJobAddress is true before Networks was called")
 	}
 	if _, err := fresh.Networks(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for name, d := range map[string]*executor.Docker{"the one who started it": d, "the next": fresh} {
+	for name, d := range map[string]*executor.Docker{"the original executor": d, "the restarted executor": fresh} {
 		if !d.IsJobAddress(addr) || !d.IsJobAddress(netip.AddrFrom16(addr.As16())) {
-			t.Errorf("%s takes %s for somebody else's", name, addr)
+			t.Errorf("%s does not recognize the job address %s", name, addr)
 		}
 		for _, other := range []string{"127.0.0.1", "192.0.2.9", "::1", "fe80::1"} {
 			if d.IsJobAddress(netip.MustParseAddr(other)) {
-				t.Errorf("%s takes %s for a job's", name, other)
+				t.Errorf("%s treats %s as a job address", name, other)
 			}
 		}
 	}
 	stop(t, run, time.Second)
 	wait(t, run)
 	if d.IsJobAddress(addr) {
-		t.Error("its network is gone, and the address may be anybody's")
+		t.Error("IsJobAddress is still true after the network was removed")
 	}
 	if err := fresh.Close(); err != nil {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
-		t.Errorf("a job with services has no use for the node's network: there is %q", left)
+		t.Errorf("a job with services must not create the node's network; resources = %q", left)
 	}
 }
 
@@ -309,14 +309,14 @@ func TestServiceExitsDuringJob(t *testing.T) {
 	const untilGone = "while nslookup db >/dev/null 2>&1; do sleep 0.1; done; sleep 1; exit 4" // the name stops resolving when the service exits
 	task := h.task(t, untilGone)
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "echo no disk >&2; exit 7", nil), shellService("other", "echo no such table; sleep 600", nil)}
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db ended with exit code 7 while the job ran")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4; service db exited with code 7 while the job was running")
 	waitForLogText(t, task, "service db: no disk")
 	waitForLogText(t, task, "service other: no such table")
 
 	task = h.task(t, untilGone)
 	task.Work.Spec.Resources.Memory = 64 << 20
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exec tail /dev/zero", nil)}
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "service db used more than the job's memory limit and was killed while the job ran")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "service db was killed for exceeding the job's memory limit while the job was running")
 
 	task = h.task(t, "sleep 1") // a passing job is not affected
 	task.Work.Spec.Services = []pipeline.Service{shellService("db", "exit 7", nil)}
@@ -340,7 +340,7 @@ func TestSecretsInServiceOutput(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, h.run(t, task), fsm.Failed, fsm.CauseFailure, "exited with code 4")
 	if got := systemLog(t, task); !strings.Contains(got, "service db: ALTER USER app PASSWORD '***'\nservice db: ***\n") {
-		t.Errorf("the log says:\n%s", got)
+		t.Errorf("system log:\n%s", got)
 	}
 
 	task = failing()
@@ -352,7 +352,7 @@ func TestSecretsInServiceOutput(t *testing.T) {
 	}
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, "exited with code 4")
-	if got := systemLog(t, task); strings.Contains(got, "service db:") || !strings.Contains(got, "what the services printed is left out") {
-		t.Errorf("the log says:\n%s", got)
+	if got := systemLog(t, task); strings.Contains(got, "service db:") || !strings.Contains(got, "service output is omitted") {
+		t.Errorf("system log:\n%s", got)
 	}
 }

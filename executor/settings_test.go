@@ -82,7 +82,7 @@ func TestContainerSettings(t *testing.T) {
 	}
 	level := job.SecurityOpt[len(job.SecurityOpt)-1]
 	if !strings.HasPrefix(level, "label=level:s0:c") || !slices.Contains(satellite.SecurityOpt, level) {
-		t.Errorf("the job has %v, the satellite %v", job.SecurityOpt, satellite.SecurityOpt)
+		t.Errorf("security options: job %v, step container %v; want the same level", job.SecurityOpt, satellite.SecurityOpt)
 	}
 }
 

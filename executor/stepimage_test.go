@@ -26,17 +26,17 @@ func TestUnavailableStepImage(t *testing.T) {
 	o := h.run(t, task)
 	expect(t, o, fsm.Passed, "", "")
 	if s := o.Steps[1]; s.Status != fsm.Errored || s.Cause != fsm.CauseImagePull || !s.Allowed {
-		t.Errorf("the step: %+v", s)
+		t.Errorf("step = %+v, want an allowed image_pull error", s)
 	}
 	if got := stepOutput(t, task); got != "first\nlast\nanother\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	waitForLogText(t, task, "step s1: pull image "+unavailableImage)
 
 	task = with(false)
 	expect(t, h.run(t, task), fsm.Errored, fsm.CauseImagePull, "step s1: pull image "+unavailableImage)
 	if got := stepOutput(t, task); got != "" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q, want none", got)
 	}
 
 	// Two steps use the image, and only one has allow_failure.
@@ -61,9 +61,9 @@ func TestUnavailableStepImage(t *testing.T) {
 	o = wait(t, run)
 	expect(t, o, fsm.Passed, "", "")
 	if o.Steps[1].Cause != fsm.CauseImagePull {
-		t.Errorf("the step: %+v", o.Steps[1])
+		t.Errorf("step = %+v, want cause image_pull", o.Steps[1])
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 1 { // the node's network
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }

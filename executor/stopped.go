@@ -44,7 +44,8 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 	}
 	o.Status, o.Cause = fsm.Failed, fsm.CauseFailure
 	o.ExitCode = max(o.ExitCode, 1)
-	o.Message = "it stopped itself: its first process was told to stop, and neither narwhal nor the engine did so"
+	o.Message = "the job stopped itself: its supervisor (PID 1) received a stop request " +
+		"that came from neither narwhal nor the engine"
 	return o, nil
 }
 
@@ -60,7 +61,7 @@ func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sen
 			sent = sent || m.Action == events.ActionKill && r.owns(m.Actor)
 		case err := <-errs:
 			if err != nil && !errors.Is(err, io.EOF) {
-				return false, false, fmt.Errorf("ask the engine who stopped the container: %w", err)
+				return false, false, fmt.Errorf("read the engine's events: %w", err)
 			}
 			return known, sent, nil
 		}

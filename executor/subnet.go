@@ -24,12 +24,12 @@ const (
 	minPoolBits = 21
 )
 
-var errPoolFull = errors.New("no addresses are left for the networks of this node's jobs: give it more by --job-networks")
+var errPoolFull = errors.New("no addresses are left for this node's job networks; set a larger range with --job-networks")
 
 // CheckPool returns an error if p cannot be used as the address range for job networks.
 func CheckPool(p netip.Prefix) error {
 	if !p.Addr().Is4() || p.Bits() > minPoolBits || p.Bits() < 8 {
-		return fmt.Errorf("the addresses of jobs' networks, %s, are no IPv4 prefix from /8 to /%d", p, minPoolBits)
+		return fmt.Errorf("the address range for job networks, %s, must be an IPv4 prefix from /8 to /%d", p, minPoolBits)
 	}
 	return nil
 }

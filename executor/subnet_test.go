@@ -21,15 +21,15 @@ func TestPoolAllocatesEachSubnetOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if overlapsAny(got, used) || !p.all.Overlaps(got) || got.Masked() != got {
-			t.Fatalf("got %s", got)
+			t.Fatalf("invalid or overlapping subnet %s", got)
 		}
 		used = append(used, got)
 	}
 	if got, err := p.take(jobBits, used); err == nil {
-		t.Errorf("got %s of a full pool", got)
+		t.Errorf("a full pool returned %s", got)
 	}
 	if got, err := p.take(nodeBits, prefixes("10.213.0.0/28")); err != nil || got.String() != "10.213.4.0/22" {
-		t.Errorf("a larger one: %s, %v", got, err)
+		t.Errorf("larger subnet = %s, %v; want 10.213.4.0/22", got, err)
 	}
 }
 
@@ -45,7 +45,7 @@ func TestParseRoute(t *testing.T) {
 		}
 	}
 	if _, ok := parseRoute(nil); ok {
-		t.Error("an empty line is a route")
+		t.Error("an empty line was parsed as a route")
 	}
 }
 
@@ -80,7 +80,7 @@ func TestImageStoreAccess(t *testing.T) {
 	}
 	s, anonymous, right, wrong := open(), credentialHash{}, Credentials{"u", "p"}.hash("r"), Credentials{"u", "q"}.hash("r")
 	if !s.allows("public", anonymous) {
-		t.Error("of what is not known everybody may have it")
+		t.Error("an image without a record must be public")
 	}
 	if err := s.add("secret", imageRecord{Names: []string{"r/x"}, Pulled: true, Private: true}, right); err != nil {
 		t.Fatal(err)
@@ -90,17 +90,17 @@ func TestImageStoreAccess(t *testing.T) {
 		p    credentialHash
 		want bool
 	}{
-		"nobody": {s, anonymous, false}, "others": {s, wrong, false}, "the one": {s, right, true},
-		"nobody after a restart": {open(), anonymous, false}, "the one after a restart, who has to show it again": {open(), right, false},
+		"nobody": {s, anonymous, false}, "others": {s, wrong, false}, "right credentials": {s, right, true},
+		"no credentials after a restart": {open(), anonymous, false}, "right credentials after a restart, not yet verified": {open(), right, false},
 	} {
 		if got := c.s.allows("secret", c.p); got != c.want {
-			t.Errorf("%s: %t", name, got)
+			t.Errorf("%s: allows = %t", name, got)
 		}
 	}
 	if err := s.add("secret", imageRecord{Names: []string{"r/x"}}, anonymous); err != nil { // the registry served it without credentials
 		t.Fatal(err)
 	}
 	if !s.allows("secret", anonymous) {
-		t.Error("what the registry gives to everybody is no secret")
+		t.Error("an image that was pulled without credentials must be public")
 	}
 }

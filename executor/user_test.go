@@ -19,9 +19,9 @@ func TestStepOfAnotherUserIsStopped(t *testing.T) {
 	h := newDocker(t)
 	task := h.task(t, asOtherUser("id -u; exec sleep 600"))
 	task.Work.Spec.Steps[0].Timeout = 5 * time.Second // long enough to print on a busy host
-	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: it took longer than its timeout of 5s")
+	expect(t, h.run(t, task), fsm.Failed, fsm.CauseTimeout, "step s0: timed out after 5s")
 	if got := stepOutput(t, task); got != "1000\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	task = h.task(t, asOtherUser("trap 'echo tidied; exit 5' TERM; sh -c 'echo up; exec sleep 600' & wait"))
 	run := h.start(t, task)
@@ -29,6 +29,6 @@ func TestStepOfAnotherUserIsStopped(t *testing.T) {
 	stop(t, run, time.Minute)
 	expect(t, wait(t, run), fsm.Canceled, fsm.CauseCanceled, "canceled")
 	if got := stepOutput(t, task); got != "up\ntidied\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 }

@@ -28,19 +28,20 @@ func (d *Docker) outcome(t Task, records []supervise.Record, state *container.St
 	case state != nil && state.OOMKilled && !stopRequested && !hasOutcome && !outOfMemory(o.Steps):
 		o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
 		o.ExitCode = max(o.ExitCode, state.ExitCode)
-		o.Message = fmt.Sprintf("it used more than its memory limit of %s", formatBytes(memoryLimit(t)))
+		o.Message = fmt.Sprintf("the job exceeded the memory limit of %s; raise resources.memory", formatBytes(memoryLimit(t)))
 	case hasOutcome && (o.Status != fsm.Canceled || stopRequested):
 		// Use the supervisor's outcome.
 	case hasOutcome:
-		o = nodeLost(o, "its container was stopped from outside of narwhal")
+		o = nodeLost(o, "the job's container was stopped from outside narwhal")
 	case stopRequested && state == nil && len(records) == 1:
-		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled before it began"
+		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled before the job started"
 	case stopRequested:
-		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled; it had to be killed"
+		o.Status, o.Cause, o.Message = fsm.Canceled, fsm.CauseCanceled, "canceled; the job did not stop in time and was killed"
 	case state == nil:
-		o = nodeLost(o, "its container was removed from outside of narwhal")
+		o = nodeLost(o, "the job's container was removed from outside narwhal")
 	default:
-		o = nodeLost(o, fmt.Sprintf("its container ended with exit code %d and no result: it was killed, or the machine or the engine went down %s",
+		o = nodeLost(o, fmt.Sprintf("the job's container exited with code %d and no result; "+
+			"it was killed, or the host or the engine went down %s",
 			state.ExitCode, state.Error))
 	}
 	o.LogBytes = t.finishLog(d.cfg.LogLimit, d.log)
@@ -86,18 +87,18 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 	args.Add("label", labelRole+"="+roleStepContainer)
 	found, err := d.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
-		return o, fmt.Errorf("look at the steps' containers: %w", err)
+		return o, fmt.Errorf("list step containers: %w", err)
 	}
 	for _, c := range found {
 		full, err := d.api.ContainerInspect(ctx, c.ID)
 		if err != nil {
-			return o, fmt.Errorf("look at the steps' containers: %w", err)
+			return o, fmt.Errorf("inspect step container: %w", err)
 		}
 		// Check only the container's first process. It has reported any other OOM kill itself.
 		killed := full.State.OOMKilled && full.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
-			o.Message = fmt.Sprintf("a step in image %s used more than the job's memory limit of %s", full.Config.Image, formatBytes(memoryLimit(t)))
+			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory", full.Config.Image, formatBytes(memoryLimit(t)))
 		}
 	}
 	return o, nil

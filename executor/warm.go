@@ -128,7 +128,7 @@ func (d *Docker) Prepare(t Task) (release func()) {
 			continue
 		}
 		if err := os.Rename(s.dir, t.Dir); err != nil {
-			d.log.Debug("claim container made ahead", "attempt", t.Ref.String(), "error", err)
+			d.log.Debug("cannot claim warm container", "attempt", t.Ref.String(), "error", err)
 			return func() {}
 		}
 		s.state, s.ref, s.dir = slotClaimed, t.Ref, t.Dir

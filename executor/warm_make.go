@@ -71,7 +71,7 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 		switch {
 		case drop != nil:
 			if err := d.dropSlot(ctx, drop); err != nil && ctx.Err() == nil {
-				d.log.Warn("remove container made ahead, trying again", "slot", drop.id, "error", err)
+				d.log.Warn("cannot remove warm container; retrying", "slot", drop.id, "error", err)
 				sleep(ctx, maxRetryDelay)
 			}
 		case add != nil:
@@ -100,13 +100,13 @@ func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 	defer w.mu.Unlock()
 	if err == nil {
 		s.state = slotFree
-		d.log.Debug("made a container ahead", "image", s.key.image, "slot", s.id, "took", time.Since(began))
+		d.log.Debug("created warm container", "image", s.key.image, "slot", s.id, "took", time.Since(began))
 		return
 	}
 	s.state = slotDiscarded
 	delete(w.uses, s.key)
 	if ctx.Err() == nil {
-		d.log.Warn("make container ahead", "image", s.key.image, "error", err)
+		d.log.Warn("cannot create warm container", "image", s.key.image, "error", err)
 	}
 }
 
@@ -119,7 +119,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 		return err
 	}
 	if s.files, err = createSlotDir(t); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+		return fmt.Errorf("create slot directory: %w", err)
 	}
 	engine, err := d.engine(ctx)
 	if err != nil {
@@ -273,7 +273,7 @@ func (d *Docker) dropUnusedSlots(ctx context.Context) {
 	for _, s := range list {
 		drops.Go(func() {
 			if err := d.dropSlot(ctx, s); err != nil {
-				d.log.Warn("leave a container that was made ahead to the next start", "slot", s.id, "error", err)
+				d.log.Warn("cannot remove warm container; the next start will remove it", "slot", s.id, "error", err)
 			}
 		})
 	}

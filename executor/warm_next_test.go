@@ -21,7 +21,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		t.Helper()
 		drop, add, _, _ := w.next(now)
 		if drop != nil || add == nil || add.key.image != want {
-			t.Fatalf("want one of %q, got %+v, %+v", want, drop, add)
+			t.Fatalf("want to add a slot for %q; got drop %+v, add %+v", want, drop, add)
 		}
 		add.state = slotFree
 		return add
@@ -30,7 +30,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		t.Helper()
 		drop, add, _, again := w.next(now)
 		if drop != nil || add != nil {
-			t.Fatalf("want nothing, got %+v, %+v", drop, add)
+			t.Fatalf("got drop %+v, add %+v; want no action", drop, add)
 		}
 		return again
 	}
@@ -38,7 +38,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 		t.Helper()
 		drop, add, _, _ := w.next(now)
 		if drop != want || add != nil {
-			t.Fatalf("want %+v gone, got %+v, %+v", want, drop, add)
+			t.Fatalf("want to drop %+v; got drop %+v, add %+v", want, drop, add)
 		}
 		w.forget(drop.id)
 	}
@@ -53,7 +53,7 @@ func TestWarmPoolDecisions(t *testing.T) {
 	w.jobFinished(ref)
 	a := created("a")
 	if again := idle(); again != warmIdleTimeout {
-		t.Errorf("looks again in %s", again)
+		t.Errorf("wait = %s, want the idle timeout", again)
 	}
 	a.state = slotClaimed
 	first, a := a, created("a")
@@ -73,13 +73,13 @@ func TestWarmPoolDecisions(t *testing.T) {
 	for range 4 {
 		drop, _, _, _ := w.next(now)
 		if drop == nil {
-			t.Fatal("one stays that nobody uses")
+			t.Fatal("an idle slot was not dropped")
 		}
 		w.forget(drop.id)
 	}
 	idle()
 	if len(w.slots)+len(w.uses) > 0 {
-		t.Errorf("left: %v, %v", w.slots, w.uses)
+		t.Errorf("leftover slots and uses: %v, %v", w.slots, w.uses)
 	}
 }
 
@@ -101,15 +101,15 @@ func TestDisabledWarmPool(t *testing.T) {
 	d.Stock(false)
 	drop, add, _, _ := w.next(now)
 	if drop != slots[1] || add != nil {
-		t.Fatalf("without room: drop %+v, add %+v", drop, add)
+		t.Fatalf("disabled: drop %+v, add %+v", drop, add)
 	}
 	w.forget(drop.id)
 	if drop, add, _, _ := w.next(now); drop != nil || add != nil {
-		t.Fatalf("still without room: drop %+v, add %+v", drop, add)
+		t.Fatalf("still disabled: drop %+v, add %+v", drop, add)
 	}
 	d.Stock(true)
 	if drop, add, _, _ := w.next(now); drop != nil || add == nil {
-		t.Fatalf("with room again: drop %+v, add %+v", drop, add)
+		t.Fatalf("enabled again: drop %+v, add %+v", drop, add)
 	}
 }
 
@@ -123,6 +123,6 @@ func TestSweepKeepsReviveLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, err := os.ReadDir(d.warm.dir); err != nil || len(left) != 1 || left[0].Name() != "abc" {
-		t.Errorf("a sweep leaves %v, %v", left, err)
+		t.Errorf("entries after the sweep = %v, %v; want only the link", left, err)
 	}
 }

@@ -29,7 +29,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 	if err == nil {
 		return &dockerRun{d: d, t: s.t, id: slot.container}, nil
 	}
-	d.log.Info("a container made ahead can't be used", "attempt", s.t.Ref.String(), "error", err)
+	d.log.Info("cannot use warm container", "attempt", s.t.Ref.String(), "error", err)
 	cleanup, cancel := context.WithTimeout(d.cleanupContext(ctx), time.Minute)
 	defer cancel()
 	if err := d.dropSlot(cleanup, slot); err != nil {
@@ -51,7 +51,7 @@ func (d *Docker) startInWarm(ctx context.Context, s *attemptSetup) (Run, error) 
 func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error {
 	s.network = d.nets.nodeNetwork()
 	if hasSidecars(s.t) || d.fingerprint(s) != w.fingerprint {
-		return errors.New("it is not as this job's would be")
+		return errors.New("its settings differ from this job's")
 	}
 	if s.engine.SELinux && len(s.t.Restore) > 0 {
 		// Archives are hard links into the blob store, and the engine labels files only at the start.
@@ -62,21 +62,21 @@ func (d *Docker) assignSlot(ctx context.Context, s *attemptSetup, w *slot) error
 		return err
 	}
 	if len(current) != len(w.files) {
-		return errors.New("other folders are mounted")
+		return errors.New("its mounts differ from this job's")
 	}
 	for path, info := range current {
 		if w.files[path] == nil || !os.SameFile(info, w.files[path]) {
-			return fmt.Errorf("%s is another by now", filepath.Base(path))
+			return fmt.Errorf("mount source %s was replaced", filepath.Base(path))
 		}
 	}
 	if want := d.hostConfig(s).Resources; !sameLimits(want, w.limits) {
 		if _, err := d.api.ContainerUpdate(ctx, w.container, container.UpdateConfig{Resources: want}); err != nil {
-			return fmt.Errorf("limit container: %w", err)
+			return fmt.Errorf("update container limits: %w", err)
 		}
 	}
 	// The name marks the container as possibly begun. Unlike the journal, it survives a crash of the host.
 	if err := d.api.ContainerRename(ctx, w.container, d.containerName(s.t)); err != nil {
-		return fmt.Errorf("name container: %w", err)
+		return fmt.Errorf("rename container: %w", err)
 	}
 	return supervise.Begin(ctx, filepath.Join(s.t.Dir, supervise.SocketsDir, supervise.WarmSocket), s.t.Secrets)
 }
@@ -125,7 +125,7 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 		case errdefs.IsNotFound(err):
 			return nil, nil
 		case err != nil:
-			return nil, fmt.Errorf("look for container: %w", err)
+			return nil, fmt.Errorf("inspect container: %w", err)
 		}
 		l := found.Config.Labels
 		if l[labelCluster] != t.Cluster || l[labelNode] != string(t.Node) || l[labelRole] != roleWarm || slot != "" && l[labelSlot] != slot {
@@ -167,7 +167,7 @@ func (d *Docker) parseContainerName(name string) (fsm.AttemptRef, error) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(name, "/"), "narwhal-"+string(d.cfg.Node)+"-")
 	specs := strings.SplitN(rest, "-", 3)
 	if !ok || len(specs) != 3 {
-		return fsm.AttemptRef{}, fmt.Errorf("%q names no attempt", name)
+		return fsm.AttemptRef{}, fmt.Errorf("invalid attempt container name %q", name)
 	}
 	return parseRef(specs[0], specs[1], specs[2])
 }
@@ -182,7 +182,7 @@ func (d *Docker) sweepSlots() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("sweep folders: %w", err)
+		return fmt.Errorf("sweep slot directories: %w", err)
 	}
 	var errs []error
 	for _, e := range entries {
@@ -194,7 +194,7 @@ func (d *Docker) sweepSlots() error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("sweep folders: %w", err)
+		return fmt.Errorf("sweep slot directories: %w", err)
 	}
 	return nil
 }

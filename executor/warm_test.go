@@ -74,7 +74,7 @@ func (h *harness) prepare(t *testing.T, task executor.Task) (release func()) {
 			return release
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("no container is made ahead")
+			t.Fatal("timed out waiting for a warm container")
 		}
 	}
 }
@@ -123,7 +123,7 @@ func waitForIdleContainer(t *testing.T, c *client.Client, node fsm.NodeID) {
 	running := func(f container.Summary) bool { return f.State == "running" }
 	for deadline := time.Now().Add(testTimeout); !slices.ContainsFunc(idleContainers(t, c, node), running); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("no container is made ahead")
+			t.Fatal("timed out waiting for a warm container")
 		}
 	}
 }
@@ -159,28 +159,28 @@ func TestWarmContainerGetsJobSettings(t *testing.T) {
 		"in\njournal\nlog\nout\nsock\nspec.json\n", "\ncontrol.sock\n", "\n100663296\n100663296\n50000\n2048\n900\n", "***",
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("no %q in:\n%s", want, got)
+			t.Errorf("missing %q in:\n%s", want, got)
 		}
 	}
 	for _, not := range []string{"warm.sock", "quite secret"} {
 		if strings.Contains(got, not) {
-			t.Errorf("%q is in:\n%s", not, got)
+			t.Errorf("unexpected %q in:\n%s", not, got)
 		}
 	}
 	if _, err := c.ContainerInspect(t.Context(), containerName(h, task)); err == nil {
-		t.Error("its container is left")
+		t.Error("the container was not removed")
 	}
 	if claimed(t, task) {
-		t.Error("the slot's file is left")
+		t.Error("the slot file was not removed")
 	}
 	oom := h.task(t, "echo first", "tail /dev/zero")
 	oom.Work.Spec.Resources.Memory = 64 << 20
-	expect(t, h.run(t, oom), fsm.Failed, fsm.CauseOOM, "step s1: it used more than its memory limit of 64 MiB")
+	expect(t, h.run(t, oom), fsm.Failed, fsm.CauseOOM, "step s1: exceeded the memory limit of 64 MiB")
 	more := h.task(t, "cat /sys/fs/cgroup/memory/memory.limit_in_bytes")
 	more.Work.Spec.Resources.Memory = 512 << 20
 	expect(t, h.run(t, more), fsm.Passed, "", "")
 	if got := stepOutput(t, more); got != "536870912\n" {
-		t.Errorf("limit %q", got)
+		t.Errorf("memory limit = %q, want 512 MiB", got)
 	}
 }
 
@@ -205,7 +205,7 @@ func TestWarmContainerWithNonRootUser(t *testing.T) {
 		expect(t, h.run(t, task), fsm.Passed, "", "")
 	}
 	if got := stepOutput(t, task); got != "1000\ngiven\n" || !hasBegun(t, task) {
-		t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
+		t.Errorf("begun = %v, output = %q", hasBegun(t, task), got)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 	}
 	h.engine().Prepare(second)() // the pool is not refilled until a Start has finished
 	if claimed(t, second) {
-		t.Fatal("both have it")
+		t.Fatal("both jobs claimed a warm container")
 	}
 	if err := os.MkdirAll(second.Workspace, 0o755); err != nil {
 		t.Fatal(err)
@@ -230,7 +230,7 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 		expect(t, wait(t, r), fsm.Passed, "", "")
 	}
 	if a, b := stepOutput(t, first), stepOutput(t, second); a == b || !hasBegun(t, first) || hasBegun(t, second) {
-		t.Errorf("first in %q, second in %q", a, b)
+		t.Errorf("want only the first job in the warm container; host names are %q and %q", a, b)
 	}
 }
 
@@ -238,13 +238,13 @@ func TestTwoJobsOneWarmContainer(t *testing.T) {
 func TestUnsuitableWarmContainer(t *testing.T) {
 	t.Parallel()
 	for what, change := range map[string]func(*testing.T, *executor.Task){
-		"another image":    func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = deriveImage(t, "ENV X=Y") },
-		"objects since":    func(t *testing.T, task *executor.Task) { task.ObjectsDir = t.TempDir() },
-		"another checkout": func(t *testing.T, task *executor.Task) { recreateDir(t, task.Workspace) },
+		"different image":       func(t *testing.T, task *executor.Task) { task.Work.Spec.Image = deriveImage(t, "ENV X=Y") },
+		"new objects directory": func(t *testing.T, task *executor.Task) { task.ObjectsDir = t.TempDir() },
+		"replaced checkout":     func(t *testing.T, task *executor.Task) { recreateDir(t, task.Workspace) },
 		"with a service": func(_ *testing.T, task *executor.Task) {
 			task.Work.Spec.Services = []pipeline.Service{shellService("db", "sleep 60", nil)}
 		},
-		"whose engine forgot": func(t *testing.T, task *executor.Task) { removeContainer(t, slotContainer(t, *task)) },
+		"container removed": func(t *testing.T, task *executor.Task) { removeContainer(t, slotContainer(t, *task)) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			h, c := newPrimedWarm(t, nil), engineClient(t)
@@ -256,10 +256,10 @@ func TestUnsuitableWarmContainer(t *testing.T) {
 			}
 			expect(t, h.run(t, task), fsm.Passed, "", "")
 			if got := stepOutput(t, task); hasBegun(t, task) || !strings.HasSuffix(got, "of the checkout\n") || strings.Contains(got, "warm.sock") {
-				t.Errorf("begun %v, printed %q", hasBegun(t, task), got)
+				t.Errorf("begun = %v, output = %q", hasBegun(t, task), got)
 			}
 			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-				t.Error("the container is left")
+				t.Error("the container was not removed")
 			}
 		})
 	}
@@ -297,13 +297,13 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 			}
 		},
 		"named": rename,
-		"named, its folder's file torn": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
+		"named, slot file torn": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
 			rename(t, c, h, task)
 			if err := os.WriteFile(filepath.Join(task.Dir, "slot.json"), []byte(`{"sl`), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"half told": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
+		"truncated request": func(t *testing.T, c *client.Client, h *harness, task executor.Task) {
 			rename(t, c, h, task)
 			sendTruncatedBegin(t, filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket))
 		},
@@ -318,13 +318,13 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := next.Adopt(t.Context(), task); !errors.Is(err, executor.ErrGone) {
-				t.Fatalf("adopted: %v", err)
+				t.Fatalf("Adopt error = %v, want ErrGone", err)
 			}
 			if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-				t.Error("the container is left")
+				t.Error("the container was not removed")
 			}
 			if began, err := task.Began(); err != nil || began || claimed(t, task) {
-				t.Errorf("began %v, %v", began, err)
+				t.Errorf("Began = %v, %v; want false and no slot file", began, err)
 			}
 			recreateDir(t, task.Workspace)
 			run, err := next.Start(t.Context(), task)
@@ -333,7 +333,7 @@ func TestCrashWhileTakingWarmContainer(t *testing.T) {
 			}
 			expect(t, wait(t, run), fsm.Passed, "", "")
 			if got := stepOutput(t, task); got != "once\n" {
-				t.Errorf("printed %q", got)
+				t.Errorf("output = %q", got)
 			}
 		})
 	}
@@ -377,7 +377,7 @@ func TestAdoptWarmContainer(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "up\nend\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	again, err := next.Adopt(t.Context(), task)
 	if err != nil {
@@ -409,13 +409,13 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	h.ready = func() { waitForIdleContainer(t, c, h.node) }
 	h.startInKilledProcess(t, task)
 	if !hasBegun(t, task) {
-		t.Fatal("it did not run in a container that was made ahead")
+		t.Fatal("the job did not run in a warm container")
 	}
 	if err := h.ex.Sweep(t.Context(), func(ref fsm.AttemptRef) bool { return ref == task.Ref }); err != nil {
 		t.Fatal(err)
 	}
 	if got := idleContainers(t, c, h.node); len(got) > 0 {
-		t.Errorf("left: %v", got)
+		t.Errorf("leftover idle containers: %v", got)
 	}
 	run, err := h.ex.Adopt(t.Context(), task)
 	if err != nil {
@@ -424,10 +424,10 @@ func TestAdoptWarmContainerAfterKill(t *testing.T) {
 	touch(t, filepath.Join(task.Workspace, "go"))
 	expect(t, wait(t, run), fsm.Passed, "", "")
 	if got := stepOutput(t, task); got != "up\nend\n" {
-		t.Errorf("printed %q", got)
+		t.Errorf("output = %q", got)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 1 { // the node's network
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 }
 
@@ -462,13 +462,13 @@ func TestSweepOfWarmContainers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-		t.Error("what an earlier narwhal has made ahead is left")
+		t.Error("an earlier process's warm container was not removed")
 	}
 	if _, err := c.ContainerInspect(t.Context(), foreign.ID); err != nil {
-		t.Errorf("a container that is not ours: %v", err)
+		t.Errorf("Sweep removed a foreign container: %v", err)
 	}
 	if left, err := os.ReadDir(h.docker.WarmDir); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 0 {
-		t.Errorf("left of folders: %v, %v", left, err)
+		t.Errorf("leftover slot directories: %v, %v", left, err)
 	}
 	stop(t, keptRun, 0)
 	expect(t, wait(t, keptRun), fsm.Canceled, fsm.CauseCanceled, "")
@@ -487,21 +487,21 @@ func TestWarmContainersAreRemoved(t *testing.T) {
 	release()
 	for deadline := time.Now().Add(testTimeout); claimed(t, task); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("it is not let go")
+			t.Fatal("timed out waiting for the slot to be released")
 		}
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-		t.Error("what was let go is left")
+		t.Error("the released container was not removed")
 	}
 	h.warmTask(t, "true") // never begun
 	if err := h.engine().RemoveNetwork(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if left := nodeResources(t, c, h.node); len(left) > 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("leftover resources: %v", left)
 	}
 	if _, err := os.Stat(h.docker.WarmDir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("left of folders: %v", err)
+		t.Errorf("the warm directory was not removed: %v", err)
 	}
 }
 
@@ -517,7 +517,7 @@ func TestFullNodeCreatesNoWarmContainer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if got := idleContainers(t, c, h.node); len(got) > 0 {
-		t.Errorf("made ahead on a full node: %v", got)
+		t.Errorf("warm containers on a full node: %v", got)
 	}
 	stop(t, run, 0)
 	if _, err := run.Wait(ctx); err != nil {
@@ -545,7 +545,7 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 				return
 			}
 		}
-		t.Error("the container is not taken")
+		t.Error("timed out waiting for the container to be renamed")
 	})
 	_, err := h.ex.Start(ctx, task)
 	taken.Wait()
@@ -553,10 +553,10 @@ func TestUnresponsiveWarmContainer(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := c.ContainerInspect(t.Context(), id); err == nil {
-		t.Error("the container is left")
+		t.Error("the container was not removed")
 	}
 	if got := stepOutput(t, task); got != "" || hasBegun(t, task) || claimed(t, task) {
-		t.Errorf("printed %q", got)
+		t.Errorf("the job began, or its slot file remains; output = %q", got)
 	}
 }
 
@@ -568,12 +568,12 @@ func TestStockTogglesWarmContainers(t *testing.T) {
 	h.engine().Stock(false)
 	for deadline := time.Now().Add(testTimeout); len(idleContainers(t, c, h.node)) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("what is made ahead stays where there is no room for it")
+			t.Fatal("warm containers remain after Stock(false)")
 		}
 	}
 	expect(t, h.run(t, h.task(t, "true")), fsm.Passed, "", "") // uses the image again
 	if got := idleContainers(t, c, h.node); len(got) > 0 {
-		t.Errorf("made ahead without room: %v", got)
+		t.Errorf("warm containers were created after Stock(false): %v", got)
 	}
 	h.engine().Stock(true)
 	waitForIdleContainer(t, c, h.node)

@@ -1,5 +1,5 @@
-// Command supervisor stands for the narwhal binary in the tests of package
-// executor: only its hidden command is there.
+// Command supervisor replaces the narwhal binary in the tests of package executor. It implements only the hidden
+// "supervise" command.
 package main
 
 import (

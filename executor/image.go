@@ -181,7 +181,7 @@ func (d *Docker) pullAndRecord(ctx context.Context, t Task, name, before string,
 // pullShared pulls the image, or waits for a pull that another attempt started.
 func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Credentials, hasCreds bool) (*fsm.Outcome, error) {
 	t.logf(d.cfg.LogLimit, "pulling image %s", name)
-	began := time.Now()
+	start := time.Now()
 	key := fmt.Sprintf("%s %x", name, creds.hash(""))
 	defer d.pullWaiters.join(key, &t)()
 	// All attempts with the same image and credentials share one pull. It continues if the attempt that started it
@@ -218,7 +218,7 @@ func (d *Docker) pullShared(ctx context.Context, t Task, name string, creds Cred
 		}
 		return &o, nil
 	}
-	t.logf(d.cfg.LogLimit, "pulled image %s in %s", name, time.Since(began).Round(100*time.Millisecond))
+	t.logf(d.cfg.LogLimit, "pulled image %s in %s", name, time.Since(start).Round(100*time.Millisecond))
 	return nil, nil
 }
 

@@ -85,11 +85,11 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 		if !hasReadyCommand(s) || state.Health != nil && state.Health.Status == container.Healthy {
 			continue
 		}
-		began, err := time.Parse(time.RFC3339Nano, state.StartedAt)
+		startedAt, err := time.Parse(time.RFC3339Nano, state.StartedAt)
 		if err != nil {
 			return next, nil, fmt.Errorf("inspect service %s: %w", s.Name, err)
 		}
-		deadline := began.Add(s.Ready.Timeout)
+		deadline := startedAt.Add(s.Ready.Timeout)
 		if !time.Now().Before(deadline) {
 			return next, notReadyOutcome(s.Name, fmt.Sprintf("was not ready within %s: %s", s.Ready.Timeout, describeProbe(state.Health))), nil
 		}

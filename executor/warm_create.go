@@ -67,7 +67,7 @@ func (w *warmPool) closeAndWait() {
 func (d *Docker) runWarmPool(ctx context.Context) {
 	defer d.dropUnusedSlots(d.cleanupContext(ctx))
 	for ctx.Err() == nil {
-		drop, add, use, again := d.warm.next(time.Now())
+		drop, add, use, wait := d.warm.next(time.Now())
 		switch {
 		case drop != nil:
 			if err := d.dropSlot(ctx, drop); err != nil && ctx.Err() == nil {
@@ -77,7 +77,7 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 		case add != nil:
 			d.addSlot(ctx, add, use)
 		default:
-			timer := time.NewTimer(again)
+			timer := time.NewTimer(wait)
 			select {
 			case <-ctx.Done():
 			case <-d.warm.wakeup:
@@ -91,7 +91,7 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 // addSlot creates a slot's container. If that fails, the slot is discarded, and there is no new try until its image
 // is used again.
 func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
-	began := time.Now()
+	start := time.Now()
 	createCtx, cancel := context.WithTimeout(ctx, createSlotTimeout)
 	err := d.createSlot(createCtx, s, use.task)
 	cancel()
@@ -100,7 +100,7 @@ func (d *Docker) addSlot(ctx context.Context, s *slot, use warmUse) {
 	defer w.mu.Unlock()
 	if err == nil {
 		s.state = slotFree
-		d.log.Debug("created warm container", "image", s.key.image, "slot", s.id, "took", time.Since(began))
+		d.log.Debug("created warm container", "image", s.key.image, "slot", s.id, "took", time.Since(start))
 		return
 	}
 	s.state = slotDiscarded

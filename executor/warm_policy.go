@@ -61,10 +61,10 @@ func (d *Docker) Stock(enabled bool) {
 
 // next decides the pool's next action: remove the slot drop, or create the slot add from use. If both are nil, the
 // loop sleeps for wait or until it is woken up.
-func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time.Duration) {
+func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	again = w.expireUses(now)
+	wait = w.expireUses(now)
 	have := make(map[warmKey]int)
 	for _, s := range w.slots {
 		_, used := w.uses[s.key]
@@ -77,13 +77,13 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time
 		}
 	}
 	if w.starts > 0 || w.disabled || w.full() {
-		return nil, nil, use, again // the end of a start or job wakes up the loop
+		return nil, nil, use, wait // the end of a start or job wakes up the loop
 	}
 	key, oldest, total := w.rankKeys(have)
 	use = w.uses[key]
 	switch {
 	case use.at.IsZero():
-		return nil, nil, use, again
+		return nil, nil, use, wait
 	case total < maxWarm:
 		id := newSlotID()
 		add = &slot{id: id, key: key, dir: filepath.Join(w.dir, id), state: slotCreating}
@@ -96,7 +96,7 @@ func (w *warmPool) next(now time.Time) (drop, add *slot, use warmUse, again time
 			return s, nil, use, 0
 		}
 	}
-	return nil, nil, use, again
+	return nil, nil, use, wait
 }
 
 // expireUses forgets the keys that have been idle for warmIdleTimeout. It returns the time until the next one

@@ -28,11 +28,11 @@ func TestWarmPoolDecisions(t *testing.T) {
 	}
 	idle := func() time.Duration {
 		t.Helper()
-		drop, add, _, again := w.next(now)
+		drop, add, _, wait := w.next(now)
 		if drop != nil || add != nil {
 			t.Fatalf("got drop %+v, add %+v; want no action", drop, add)
 		}
-		return again
+		return wait
 	}
 	dropped := func(want *slot) {
 		t.Helper()
@@ -52,8 +52,8 @@ func TestWarmPoolDecisions(t *testing.T) {
 	idle() // jobs use all of the memory
 	w.jobFinished(ref)
 	a := created("a")
-	if again := idle(); again != warmIdleTimeout {
-		t.Errorf("wait = %s, want the idle timeout", again)
+	if wait := idle(); wait != warmIdleTimeout {
+		t.Errorf("wait = %s, want the idle timeout", wait)
 	}
 	a.state = slotClaimed
 	first, a := a, created("a")

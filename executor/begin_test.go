@@ -56,7 +56,7 @@ func startAndAwaitSocket(t *testing.T, c *client.Client, task executor.Task, id 
 	socket = filepath.Join(task.Dir, supervise.SocketsDir, supervise.WarmSocket)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if err := supervise.Waiting(ctx, socket); err != nil {
+	if err := supervise.WaitListening(ctx, socket); err != nil {
 		t.Fatal(err)
 	}
 	return socket
@@ -147,7 +147,7 @@ func TestAdoptNotBegunAfterStop(t *testing.T) {
 	h, c := newDocker(t), engineClient(t)
 	task, id := createNotBegun(t, h, c, nil)
 	startAndAwaitSocket(t, c, task, id)
-	if err := supervise.Note(filepath.Join(task.Dir, supervise.JournalFile), supervise.Record{Kind: supervise.RecordStop}); err != nil {
+	if err := supervise.AppendRecord(filepath.Join(task.Dir, supervise.JournalFile), supervise.Record{Kind: supervise.RecordStop}); err != nil {
 		t.Fatal(err)
 	}
 	run, err := h.ex.Adopt(t.Context(), task)

@@ -80,7 +80,7 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 			return o, err
 		}
 	}
-	if err := supervise.BoundJournal(r.t.journal()); err != nil { // must not keep the job from finishing
+	if err := supervise.CompactJournal(r.t.journal()); err != nil { // must not keep the job from finishing
 		r.d.log.Warn("cannot compact oversized journal", "attempt", r.t.Ref.String(), "error", err)
 	}
 	if r.t.Keep && o.Status == fsm.Failed {
@@ -92,14 +92,14 @@ func (r *dockerRun) waitOnce(ctx context.Context) (o fsm.Outcome, err error) {
 // appendRecord appends to the journal of a finished job. If the disk is full, it deletes the job's workspace and
 // archives, which may be the cause, and tries again.
 func (r *dockerRun) appendRecord(record supervise.Record) error {
-	err := supervise.Note(r.t.journal(), record)
+	err := supervise.AppendRecord(r.t.journal(), record)
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
 	r.d.log.Warn("disk is full; deleting the job's workspace and archives to record its result", "attempt", r.t.Ref.String())
 	return errors.Join(
 		os.RemoveAll(r.t.Workspace), os.RemoveAll(filepath.Join(r.t.Dir, OutDir)),
-		supervise.Note(r.t.journal(), record),
+		supervise.AppendRecord(r.t.journal(), record),
 	)
 }
 
@@ -149,7 +149,7 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 	// Record the request first. The record distinguishes this stop from one by the engine, such as at its shutdown.
 	// If the disk is full, stop the job anyway.
 	r.stopped.Store(true)
-	if err := supervise.Note(r.t.journal(), supervise.Record{Kind: supervise.RecordStop}); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := supervise.AppendRecord(r.t.journal(), supervise.Record{Kind: supervise.RecordStop}); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("stop attempt %s: %w", r.t.Ref, err)
 	}
 	// Allow slightly more than the grace period. It is better if the supervisor kills the step, because it records
@@ -178,7 +178,7 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 	socket := filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket)
 	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, time.Second) {
-		if supervise.AskStop(ctx, socket, grace) == nil {
+		if supervise.RequestStop(ctx, socket, grace) == nil {
 			return
 		}
 		if exited, err := r.signalStop(ctx); exited {
@@ -193,7 +193,7 @@ func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 // Decide sends the decision over the control socket. Its key is valid only for the step that it approves, so a job
 // that has replaced the socket gains nothing by reading it.
 func (r *dockerRun) Decide(ctx context.Context, d Decision) error {
-	return supervise.AskDecide(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket), d)
+	return supervise.SendDecision(ctx, filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket), d)
 }
 
 func (r *dockerRun) waitStopped(ctx context.Context) error {

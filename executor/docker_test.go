@@ -394,7 +394,7 @@ func TestJobStopsItself(t *testing.T) {
 	task := h.task(t, "echo up; sleep 600")
 	run := h.start(t, task)
 	waitForLine(t, task, "up")
-	if err := supervise.AskStop(t.Context(), filepath.Join(task.Dir, supervise.SocketsDir, supervise.ControlSocket), 0); err != nil { // as a step could
+	if err := supervise.RequestStop(t.Context(), filepath.Join(task.Dir, supervise.SocketsDir, supervise.ControlSocket), 0); err != nil { // as a step could
 		t.Fatal(err)
 	}
 	expect(t, wait(t, run), fsm.Failed, fsm.CauseFailure, message)

@@ -77,7 +77,7 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 		s.Steps = append(s.Steps, supervisorStep(step, spec, reserved, names[step.Image]))
 		if step.When.Manual {
 			last := &s.Steps[len(s.Steps)-1]
-			last.Manual, last.Lock = true, supervise.Lock(t.Approvals[step.Name])
+			last.Manual, last.Lock = true, supervise.HashKey(t.Approvals[step.Name])
 		}
 	}
 	for _, service := range spec.Services {

@@ -47,7 +47,7 @@ func Guard(ctx context.Context, in io.Reader) error {
 		defer cancel()
 		_, _ = io.Copy(io.Discard, in)
 	})
-	if supervise.LeaseEnd(ctx, c.Lease) {
+	if supervise.WaitLeaseExpiry(ctx, c.Lease) {
 		for sleep(ctx, c.Grace); ctx.Err() == nil; sleep(ctx, guardKillInterval) {
 			if err := c.kill(); err != nil {
 				return err
@@ -63,7 +63,7 @@ func (c *guardedAttempt) kill() error {
 	for _, dir := range c.Groups {
 		killGroup(dir)
 	}
-	marked, recorded := supervise.Marked(c.Marks), supervise.Recorded(records)
+	marked, recorded := supervise.MatchEnv(c.Marks), supervise.MatchSessions(records)
 	_, killErr := supervise.KillAll(func(p supervise.Proc) bool { return marked(p) || recorded(p) })
 	return errors.Join(err, killErr)
 }

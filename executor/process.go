@@ -108,7 +108,7 @@ func (p *Process) Start(ctx context.Context, t Task) (Run, error) {
 	runCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	p.sweeping.Lock() // a concurrent Sweep would remove this attempt's cgroup
 	defer p.sweeping.Unlock()
-	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), approvals: supervise.NewDesk()}
+	r := &processRun{p: p, t: t, cancel: cancel, done: make(chan struct{}), now: make(chan struct{}), approvals: supervise.NewApprovals()}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || p.runs[t.Ref] != nil {
@@ -144,7 +144,7 @@ func needsContainers(t Task) string {
 }
 
 // supervise runs the attempt's steps, in their own cgroup if possible.
-func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Desk) (fsm.Outcome, error) {
+func (p *Process) supervise(ctx context.Context, t Task, approvals *supervise.Approvals) (fsm.Outcome, error) {
 	spec := supervisorTask(t, t.Workspace, p.cfg.Env, p.cfg.Grace, p.cfg.LogLimit)
 	spec.Nice, spec.OOMScore = p.cfg.Nice, p.cfg.OOMScore
 	spec.Where = fmt.Sprintf("node %s", t.Node)

@@ -15,7 +15,7 @@ type processRun struct {
 	t         Task
 	cancel    context.CancelCauseFunc
 	now       chan struct{}
-	approvals *supervise.Desk
+	approvals *supervise.Approvals
 	once      sync.Once
 	done      chan struct{}
 

@@ -100,7 +100,7 @@ func (p *Process) recordedSessions(ctx context.Context) (map[string]func(supervi
 			return nil, fmt.Errorf("sweep: %w", err)
 		}
 		if len(records) > 0 && !supervise.Has(records, supervise.RecordEnd) {
-			matches[dir.Name()] = supervise.Recorded(records)
+			matches[dir.Name()] = supervise.MatchSessions(records)
 		}
 	}
 	return matches, nil

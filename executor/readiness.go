@@ -170,7 +170,7 @@ func (r *dockerRun) watchOnce(ctx context.Context, messages <-chan events.Messag
 func stepsStarted(records []supervise.Record) bool {
 	return slices.ContainsFunc(records, func(r supervise.Record) bool {
 		switch r.Kind {
-		case supervise.RecordBegun, supervise.RecordStop, supervise.RecordTold, supervise.RecordEnd:
+		case supervise.RecordBegun, supervise.RecordStop, supervise.RecordInterrupted, supervise.RecordEnd:
 			return false
 		}
 		return true

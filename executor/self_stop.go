@@ -30,7 +30,7 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 		return o, nil
 	}
 	for _, record := range records {
-		if record.Kind == supervise.RecordTold && record.At.After(since) {
+		if record.Kind == supervise.RecordInterrupted && record.At.After(since) {
 			since = record.At
 		}
 	}

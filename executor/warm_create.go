@@ -144,7 +144,7 @@ func (d *Docker) createSlot(ctx context.Context, s *slot, t Task) error {
 	if err := d.api.ContainerStart(ctx, s.container, container.StartOptions{}); err != nil {
 		return fmt.Errorf("start container: %w", err)
 	}
-	return supervise.Waiting(ctx, filepath.Join(s.dir, supervise.SocketsDir, supervise.WarmSocket))
+	return supervise.WaitListening(ctx, filepath.Join(s.dir, supervise.SocketsDir, supervise.WarmSocket))
 }
 
 // slotRecord is the content of slotFile.

@@ -31,7 +31,7 @@ func main() {
 			os.Exit(1)
 		}
 	case len(args) == 4 && args[0] == "supervise" && args[1] == "--satellite":
-		os.Exit(supervise.Satellite(context.Background(), args[2], args[3], os.Environ()))
+		os.Exit(supervise.StepContainer(context.Background(), args[2], args[3], os.Environ()))
 	default:
 		fmt.Fprintln(os.Stderr, "usage: supervisor supervise [--warm | --chown | --satellite NAME] DIR")
 		os.Exit(2)

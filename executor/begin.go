@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -53,7 +54,7 @@ func (d *Docker) sendBegin(ctx context.Context, t Task, id string) error {
 		case ctx.Err() != nil:
 			return fmt.Errorf("send secrets to the job: %w", errors.Join(beginErr, ctx.Err()))
 		}
-		sleep(ctx, beginRetryInterval)
+		backoff.Sleep(ctx, beginRetryInterval)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/network"
 
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -112,7 +113,7 @@ func (d *Docker) reclaimName(ctx context.Context, name string) bool {
 	found, err := d.api.ContainerInspect(ctx, name)
 	switch {
 	case errdefs.IsNotFound(err): // it is still being created, or was just removed
-		sleep(ctx, minRetryDelay)
+		backoff.Sleep(ctx, minRetryDelay)
 		return ctx.Err() == nil
 	case err != nil:
 		return false

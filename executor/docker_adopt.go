@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -185,6 +186,6 @@ func (d *Docker) removeAndWait(ctx context.Context, name string) error {
 		case !errdefs.IsConflict(err) || ctx.Err() != nil: // a conflict means that removal is in progress
 			return fmt.Errorf("remove container %.12s: %w", name, err)
 		}
-		sleep(ctx, minRetryDelay)
+		backoff.Sleep(ctx, minRetryDelay)
 	}
 }

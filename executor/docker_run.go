@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -177,7 +178,8 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 // must be repeated, because a container's first process loses signals that arrive before it has installed a handler.
 func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 	socket := filepath.Join(r.t.Dir, supervise.SocketsDir, supervise.ControlSocket)
-	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, time.Second) {
+	delay := backoff.Exponential{First: minRetryDelay, Max: time.Second}
+	for ctx.Err() == nil {
 		if supervise.RequestStop(ctx, socket, grace) == nil {
 			return
 		}
@@ -186,7 +188,7 @@ func (r *dockerRun) requestStop(ctx context.Context, grace time.Duration) {
 		} else if err != nil {
 			r.d.log.Debug("cannot signal the attempt to stop; retrying", "attempt", r.t.Ref.String(), "error", err)
 		}
-		sleep(ctx, delay)
+		delay.Wait(ctx)
 	}
 }
 
@@ -230,7 +232,8 @@ func (r *dockerRun) signalStop(ctx context.Context) (exited bool, err error) {
 // retry calls do with exponential back-off until it succeeds or ctx ends. A restart of the engine must not fail the
 // job.
 func (d *Docker) retry(ctx context.Context, op string, do func() error) error {
-	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+	delays := backoff.Exponential{First: minRetryDelay, Max: maxRetryDelay}
+	for {
 		err := do()
 		if err == nil {
 			return nil
@@ -238,16 +241,8 @@ func (d *Docker) retry(ctx context.Context, op string, do func() error) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		delay := delays.Next()
 		d.log.Warn(op+" failed; retrying", "error", err, "in", delay)
-		sleep(ctx, delay)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+		backoff.Sleep(ctx, delay)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -48,7 +49,7 @@ func Guard(ctx context.Context, in io.Reader) error {
 		_, _ = io.Copy(io.Discard, in)
 	})
 	if supervise.WaitLeaseExpiry(ctx, c.Lease) {
-		for sleep(ctx, c.Grace); ctx.Err() == nil; sleep(ctx, guardKillInterval) {
+		for backoff.Sleep(ctx, c.Grace); ctx.Err() == nil; backoff.Sleep(ctx, guardKillInterval) {
 			if err := c.kill(); err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/codepr/narwhal/internal/atomicfile"
 	"github.com/codepr/narwhal/pipeline"
 )
 
@@ -119,6 +120,7 @@ func (s *imageStore) addIfUnknown(id string, entry imageRecord) error {
 	return s.write()
 }
 
+// write stores the records durably. A pull is removed from pullIntents only after its image's record is on disk.
 func (s *imageStore) write() error {
 	if s.path == "" {
 		return nil
@@ -127,7 +129,7 @@ func (s *imageStore) write() error {
 	if err != nil {
 		return fmt.Errorf("write image records: %w", err)
 	}
-	if err := writeSynced(s.path, data); err != nil {
+	if err := atomicfile.Write(s.path, data); err != nil {
 		return fmt.Errorf("write image records: %w", err)
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 const intentFile = "pulls.json"
@@ -106,33 +108,10 @@ func (s *pullIntents) write() error {
 	if err != nil {
 		return fmt.Errorf("record pull in progress: %w", err)
 	}
-	if err := writeSynced(s.path, data); err != nil {
+	if err := atomicfile.Write(s.path, data); err != nil {
 		return fmt.Errorf("record pull in progress: %w", err)
 	}
 	return nil
-}
-
-// writeSynced replaces a file, so that a crash of the machine finds the old or the new,
-// and the new once it has returned: a pull is forgotten only when what it brought is on
-// the disk.
-func writeSynced(path string, data []byte) error {
-	next := path + ".new"
-	f, err := os.OpenFile(next, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(next, path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // markPrivateImages records as private the images that came from listed pulls and have no record yet. It must be

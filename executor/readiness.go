@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
 )
@@ -128,7 +129,8 @@ func notReadyOutcome(service, reason string) *fsm.Outcome {
 // watchSidecars stops the job if a sidecar exits while the supervisor is still waiting for it. sidecarOutcome later
 // determines the reason.
 func (r *dockerRun) watchSidecars(ctx context.Context) {
-	for delay := minRetryDelay; ctx.Err() == nil; delay = min(2*delay, maxRetryDelay) {
+	delay := backoff.Exponential{First: minRetryDelay, Max: maxRetryDelay}
+	for ctx.Err() == nil {
 		messages, errs, unsubscribe := r.d.subscribe(ctx, r.t)
 		done, err := r.watchOnce(ctx, messages, errs)
 		unsubscribe()
@@ -136,7 +138,7 @@ func (r *dockerRun) watchSidecars(ctx context.Context) {
 			return
 		}
 		r.d.log.Debug("cannot watch sidecar containers; retrying", "attempt", r.t.Ref.String(), "error", err)
-		sleep(ctx, delay)
+		delay.Wait(ctx)
 	}
 }
 

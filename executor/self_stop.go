@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/supervise"
 )
 
@@ -38,7 +39,7 @@ func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records [
 	if err != nil || !known || sent {
 		return o, err
 	}
-	sleep(ctx, killEventDelay) // the engine emits the event after it has sent the signal
+	backoff.Sleep(ctx, killEventDelay) // the engine emits the event after it has sent the signal
 	if _, sent, err = r.sentSignal(ctx, since); err != nil || sent {
 		return o, err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/supervise"
@@ -72,7 +73,7 @@ func (d *Docker) runWarmPool(ctx context.Context) {
 		case drop != nil:
 			if err := d.dropSlot(ctx, drop); err != nil && ctx.Err() == nil {
 				d.log.Warn("cannot remove warm container; retrying", "slot", drop.id, "error", err)
-				sleep(ctx, maxRetryDelay)
+				backoff.Sleep(ctx, maxRetryDelay)
 			}
 		case add != nil:
 			d.addSlot(ctx, add, use)

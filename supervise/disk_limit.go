@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // errDiskLimit is the cause that stops a job whose workspace exceeds Task.DiskBytes.
@@ -46,7 +48,7 @@ func (r *run) withDiskLimit(ctx context.Context, steps func(context.Context) exi
 		return stoppedResult(ctx)
 	}
 	watching.Go(func() {
-		for interval := minMeasureInterval; sleep(ctx, interval); {
+		for interval := minMeasureInterval; backoff.Sleep(ctx, interval); {
 			start := time.Now()
 			if !fits() {
 				return

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // LeaseFile is the name of the lease file in a job's directory. It holds the deadline for jobs that must not run
@@ -83,7 +85,7 @@ func WaitLeaseExpiry(ctx context.Context, path string) (expired bool) {
 		if left <= 0 {
 			return true
 		}
-		sleep(ctx, min(left, leasePollInterval))
+		backoff.Sleep(ctx, min(left, leasePollInterval))
 	}
 	return false
 }
@@ -104,7 +106,7 @@ func (r *run) watchLease(ctx context.Context) (closeFn func()) {
 		}
 		r.log.Printf("%s", fencedMessage)
 		r.stopper.fence(r.task.FenceGrace)
-		if sleep(ctx, r.task.FenceGrace) && r.host.inContainer() {
+		if backoff.Sleep(ctx, r.task.FenceGrace) && r.host.inContainer() {
 			killOthers() // includes processes that left their step's session
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // untilFile holds the time until which a failed job's container is kept. It is in InDir, which the job cannot write
@@ -47,7 +49,7 @@ func Linger(ctx context.Context, dir string) (code int, ok bool) {
 	defer stop()
 	var reaping sync.WaitGroup // not waited for: it runs until the process exits
 	reaping.Go(newReaper().reapOrphans)
-	sleep(ctx, time.Until(until))
+	backoff.Sleep(ctx, time.Until(until))
 	return 0, true
 }
 

@@ -1,7 +1,6 @@
 package supervise
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -39,19 +38,4 @@ func retryDelay(r *pipeline.Retry, tries int) time.Duration {
 		delay *= 2
 	}
 	return min(delay, maxBackoff)
-}
-
-// sleep reports whether ctx has not ended meanwhile.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // awaitServices waits until every service accepts connections or times out, and returns their errors.
@@ -47,7 +49,7 @@ func (s Service) await(ctx context.Context) error {
 		if slow := net.Error(nil); last == nil || !errors.As(err, &slow) || !slow.Timeout() {
 			last = err // prefer an error that is more specific than a timeout
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
+		if !backoff.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("service %s did not accept connections on port %d within %s: %w", s.Name, s.Port, timeout, last)
 		}
 	}

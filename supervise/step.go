@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // stepRunner runs one step, either locally or in a step container.
@@ -105,7 +106,7 @@ func (r *run) runWithRetries(ctx context.Context, i int, step *Step) (res exitRe
 		}
 		delay := retryDelay(step.Retry, tries)
 		r.log.Printf("%s; retrying (try %d of %d) in %s", r.describe(i, res), tries+1, step.Retry.Max+1, delay)
-		if !sleep(ctx, delay) {
+		if !backoff.Sleep(ctx, delay) {
 			last := stoppedResult(ctx)
 			last.usage = used
 			return last, tries

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/joblog"
 )
 
@@ -69,7 +70,7 @@ func (s *stepContainers) dial(ctx context.Context, step *Step) (net.Conn, error)
 		if err == nil {
 			return conn, nil
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !backoff.Sleep(ctx, 20*time.Millisecond) {
 			return nil, fmt.Errorf("the container of step %s did not start within %s: %w", step.Name, s.timeout, err)
 		}
 	}

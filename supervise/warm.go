@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -143,7 +145,7 @@ func WaitListening(ctx context.Context, socket string) error {
 		if err == nil {
 			return conn.Close()
 		}
-		if !sleep(ctx, 10*time.Millisecond) {
+		if !backoff.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("wait for the container to be ready: %w", errors.Join(err, ctx.Err()))
 		}
 	}

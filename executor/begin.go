@@ -27,7 +27,8 @@ func needsBegin(t Task) bool { return len(t.Secrets) > 0 || len(stepContainerNam
 // checkSecretsSize returns the outcome for a job whose secrets are too large, or nil if they fit.
 func checkSecretsSize(t Task) *fsm.Outcome {
 	if err := supervise.CheckSecretsSize(t.Secrets); err != nil {
-		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: err.Error() + "; use fewer secrets, or store large values elsewhere"}
+		return &fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig,
+			Message: err.Error() + "; use fewer secrets, or store large values elsewhere"}
 	}
 	return nil
 }

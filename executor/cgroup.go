@@ -130,8 +130,10 @@ func (c cgroups) settings(l limits) []groupSetting {
 		add(l.memory, groupSetting{"memory", "memory.max", memory, false}, groupSetting{"memory", "memory.swap.max", "0", true})
 		add(l.cpu, groupSetting{"cpu", "cpu.max", quota + " " + strconv.Itoa(cpuPeriod), false})
 	} else {
-		add(l.memory, groupSetting{"memory", "memory.limit_in_bytes", memory, false}, groupSetting{"memory", "memory.memsw.limit_in_bytes", memory, true})
-		add(l.cpu, groupSetting{"cpu", "cpu.cfs_period_us", strconv.Itoa(cpuPeriod), false}, groupSetting{"cpu", "cpu.cfs_quota_us", quota, false})
+		add(l.memory, groupSetting{"memory", "memory.limit_in_bytes", memory, false},
+			groupSetting{"memory", "memory.memsw.limit_in_bytes", memory, true})
+		add(l.cpu, groupSetting{"cpu", "cpu.cfs_period_us", strconv.Itoa(cpuPeriod), false},
+			groupSetting{"cpu", "cpu.cfs_quota_us", quota, false})
 	}
 	add(l.pids, groupSetting{"pids", "pids.max", pids, false})
 	return list

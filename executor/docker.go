@@ -143,7 +143,11 @@ func openDocker(cfg DockerConfig, log *slog.Logger) (*Docker, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Docker{cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents, secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(), warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{})}
+	d := &Docker{
+		cfg: cfg, log: log, api: api, puller: puller, store: store, intents: intents,
+		secrets: secretDir{cfg.SecretDir, cfg.Node}, cgroups: detectCgroups(),
+		warm: newWarmPool(cfg), shutdownDeadline: make(chan struct{}),
+	}
 	if cfg.Dir != "" {
 		if d.lease, err = supervise.OpenLease(d.leaseFile()); err != nil {
 			return nil, fmt.Errorf("docker executor: %w", errors.Join(err, api.Close(), puller.Close()))

@@ -111,7 +111,8 @@ func (d *Docker) Sweep(ctx context.Context, keep func(fsm.AttemptRef) bool) erro
 		return kept(c.Labels)
 	})
 	for _, c := range found {
-		d.log.Info("removing orphaned container", "container", c.ID[:12], "attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
+		d.log.Info("removing orphaned container", "container", c.ID[:12],
+			"attempt", c.Labels[labelJob]+"#"+c.Labels[labelAttempt], "names", c.Names)
 	}
 	_, err = d.Networks(ctx) // refresh: other narwhal nodes add and remove networks
 	return errors.Join(

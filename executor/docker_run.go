@@ -150,7 +150,8 @@ func (r *dockerRun) Stop(ctx context.Context, grace time.Duration) error {
 	// Record the request first. The record distinguishes this stop from one by the engine, such as at its shutdown.
 	// If the disk is full, stop the job anyway.
 	r.stopped.Store(true)
-	if err := supervise.AppendRecord(r.t.journal(), supervise.Record{Kind: supervise.RecordStop}); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	record := supervise.Record{Kind: supervise.RecordStop}
+	if err := supervise.AppendRecord(r.t.journal(), record); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("stop attempt %s: %w", r.t.Ref, err)
 	}
 	// Allow slightly more than the grace period. It is better if the supervisor kills the step, because it records

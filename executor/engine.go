@@ -87,12 +87,14 @@ func queryEngine(ctx context.Context, api *client.Client) (Engine, error) {
 		return Engine{}, fmt.Errorf("query Docker engine at %s: %w", api.DaemonHost(), err)
 	}
 	if info.OSType != "linux" {
-		return Engine{}, fmt.Errorf("the Docker engine at %s runs %s containers, but narwhal needs Linux containers", api.DaemonHost(), info.OSType)
+		return Engine{}, fmt.Errorf("the Docker engine at %s runs %s containers, but narwhal needs Linux containers",
+			api.DaemonHost(), info.OSType)
 	}
 	e := Engine{
 		Version: info.ServerVersion, API: api.ClientVersion(), OS: info.OSType, Arch: info.Architecture,
 		CPU: int64(info.NCPU) * 1000, Memory: info.MemTotal,
-		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled, CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
+		CgroupDriver: info.CgroupDriver, LiveRestore: info.LiveRestoreEnabled,
+		CPULimit: info.CPUCfsQuota && info.CPUCfsPeriod, DiskLimit: limitsDisk(info),
 		dataRoot: info.DockerRootDir,
 	}
 	for _, option := range info.SecurityOptions {
@@ -142,7 +144,8 @@ func hasQuota(mounts, dir string) (quota bool) {
 	longest := -1
 	for line := range strings.Lines(mounts) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 || fields[1] != "/" && dir != fields[1] && !strings.HasPrefix(dir, fields[1]+"/") || len(fields[1]) < longest {
+		if len(fields) < 4 || fields[1] != "/" && dir != fields[1] && !strings.HasPrefix(dir, fields[1]+"/") ||
+			len(fields[1]) < longest {
 			continue
 		}
 		longest = len(fields[1])

@@ -82,7 +82,8 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 	}
 	for _, service := range spec.Services {
 		if service.Ready != nil && service.Ready.Port != 0 {
-			s.Services = append(s.Services, supervise.Service{Name: service.Name, Port: service.Ready.Port, Timeout: service.Ready.Timeout})
+			s.Services = append(s.Services,
+				supervise.Service{Name: service.Name, Port: service.Ready.Port, Timeout: service.Ready.Timeout})
 		}
 	}
 	return s
@@ -91,7 +92,8 @@ func supervisorTask(t Task, dir string, baseEnv []string, grace time.Duration, l
 func supervisorStep(step pipeline.Step, spec *pipeline.Job, reserved map[string]string, containerName string) supervise.Step {
 	env := maps.Clone(step.Env)
 	maps.DeleteFunc(env, func(key, _ string) bool { _, taken := reserved[key]; return taken })
-	secrets := slices.DeleteFunc(slices.Concat(spec.Secrets, step.Secrets), func(name string) bool { _, taken := reserved[name]; return taken })
+	secrets := slices.DeleteFunc(slices.Concat(spec.Secrets, step.Secrets),
+		func(name string) bool { _, taken := reserved[name]; return taken })
 	slices.Sort(secrets)
 	where := ""
 	if containerName != "" {

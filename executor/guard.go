@@ -75,7 +75,8 @@ func (p *Process) startGuard(t Task, marks, groups []string) (release func(), er
 	if t.FenceGrace == 0 || p.cfg.Binary == "" {
 		return func() {}, nil
 	}
-	request, err := json.Marshal(guardedAttempt{Marks: marks, Journal: t.journal(), Groups: groups, Lease: p.cfg.Lease, Grace: t.FenceGrace})
+	request, err := json.Marshal(guardedAttempt{Marks: marks, Journal: t.journal(), Groups: groups,
+		Lease: p.cfg.Lease, Grace: t.FenceGrace})
 	if err != nil {
 		return nil, err
 	}

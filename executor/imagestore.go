@@ -50,7 +50,8 @@ type imageStore struct {
 // openStore reads the image records in dir. If the file is corrupt, it starts with no records, so narwhal treats no
 // existing image as its own.
 func openStore(dir string) (*imageStore, error) {
-	s := &imageStore{images: make(map[string]imageRecord), accepted: make(map[string]map[credentialHash]bool), held: make(map[string]int)}
+	s := &imageStore{images: make(map[string]imageRecord),
+		accepted: make(map[string]map[credentialHash]bool), held: make(map[string]int)}
 	if dir == "" {
 		return s, nil
 	}

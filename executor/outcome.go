@@ -98,7 +98,8 @@ func (d *Docker) sidecarOutcome(ctx context.Context, t Task, records []supervise
 		killed := full.State.OOMKilled && full.State.ExitCode == 128+int(syscall.SIGKILL)
 		if killed && (o.Cause == "" || o.Cause == fsm.CauseNodeLost) {
 			o.Status, o.Cause = fsm.Failed, fsm.CauseOOM
-			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory", full.Config.Image, formatBytes(memoryLimit(t)))
+			o.Message = fmt.Sprintf("a step in image %s exceeded the job's memory limit of %s; raise resources.memory",
+				full.Config.Image, formatBytes(memoryLimit(t)))
 		}
 	}
 	return o, nil

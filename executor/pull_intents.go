@@ -49,7 +49,8 @@ func openIntents(dir string) (*pullIntents, error) {
 		err = json.Unmarshal(data, &s.pulls)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the list of pulls in progress: %w; remove private images from the engine, then delete this file", err)
+		return nil, fmt.Errorf("read the list of pulls in progress: %w; "+
+			"remove private images from the engine, then delete this file", err)
 	}
 	if s.pulls == nil {
 		s.pulls = make(map[string]pullIntent)
@@ -128,7 +129,8 @@ func (d *Docker) markPrivateImages(ctx context.Context) error {
 		if found.ID == before {
 			continue
 		}
-		if err := d.store.addIfUnknown(found.ID, imageRecord{Names: []string{name}, Pulled: true, Private: true, Used: time.Now()}); err != nil {
+		record := imageRecord{Names: []string{name}, Pulled: true, Private: true, Used: time.Now()}
+		if err := d.store.addIfUnknown(found.ID, record); err != nil {
 			return err
 		}
 	}

@@ -92,7 +92,8 @@ func (d *Docker) checkServices(ctx context.Context, t Task) (next time.Time, fai
 		}
 		deadline := startedAt.Add(s.Ready.Timeout)
 		if !time.Now().Before(deadline) {
-			return next, notReadyOutcome(s.Name, fmt.Sprintf("was not ready within %s: %s", s.Ready.Timeout, describeProbe(state.Health))), nil
+			return next, notReadyOutcome(s.Name,
+				fmt.Sprintf("was not ready within %s: %s", s.Ready.Timeout, describeProbe(state.Health))), nil
 		}
 		if next.IsZero() || deadline.Before(next) {
 			next = deadline
@@ -119,7 +120,8 @@ func describeProbe(health *container.Health) string {
 	if len(text) > 500 {
 		text = text[:500]
 	}
-	return strings.TrimSpace(fmt.Sprintf("its ready command exited with code %d %s", last.ExitCode, strings.ToValidUTF8(text, "\uFFFD")))
+	return strings.TrimSpace(fmt.Sprintf("its ready command exited with code %d %s",
+		last.ExitCode, strings.ToValidUTF8(text, "\uFFFD")))
 }
 
 func notReadyOutcome(service, reason string) *fsm.Outcome {
@@ -203,8 +205,9 @@ func (d *Docker) deadSidecarOutcome(ctx context.Context, t Task) (*fsm.Outcome, 
 		if role == roleService {
 			return notReadyOutcome(name, describeExit(full.State)+" before it was ready"), nil
 		}
-		return &fsm.Outcome{Status: fsm.Errored, Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
-			full.Config.Image, full.State.ExitCode)}, nil
+		return &fsm.Outcome{Status: fsm.Errored,
+			Message: fmt.Sprintf("the step container for image %s exited with code %d before the steps started",
+				full.Config.Image, full.State.ExitCode)}, nil
 	}
 	return nil, nil
 }

@@ -23,7 +23,8 @@ const killEventDelay = 500 * time.Millisecond
 // That counts as a failure of the job, not as a lost node.
 func (r *dockerRun) detectSelfStop(ctx context.Context, o fsm.Outcome, records []supervise.Record, state *container.State) (fsm.Outcome, error) {
 	recorded, hasOutcome := supervise.Outcome(records)
-	if !hasOutcome || recorded.Status != fsm.Canceled || supervise.Has(records, supervise.RecordStop) || state == nil || !stepsStarted(records) {
+	if !hasOutcome || recorded.Status != fsm.Canceled || supervise.Has(records, supervise.RecordStop) ||
+		state == nil || !stepsStarted(records) {
 		return o, nil
 	}
 	since, err := time.Parse(time.RFC3339Nano, state.StartedAt)
@@ -72,5 +73,6 @@ func (r *dockerRun) sentSignal(ctx context.Context, since time.Time) (known, sen
 // owns reports whether a container is the attempt's main container or one of its sidecars.
 func (r *dockerRun) owns(c events.Actor) bool {
 	ref, err := refOf(c.Attributes)
-	return c.ID == r.id || err == nil && ref == r.t.Ref && c.Attributes[labelNode] == string(r.t.Node) && c.Attributes[labelCluster] == r.t.Cluster
+	return c.ID == r.id || err == nil && ref == r.t.Ref &&
+		c.Attributes[labelNode] == string(r.t.Node) && c.Attributes[labelCluster] == r.t.Cluster
 }

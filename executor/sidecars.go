@@ -37,7 +37,8 @@ func (d *Docker) stepContainerSpecs(s *attemptSetup, job string) []containerSpec
 		if s.images[image].unavailable != nil {
 			continue
 		}
-		specs = append(specs, containerSpec{role: roleStepContainer, name: names[image], image: image, mounts: d.mounts(s.t, false), networkOf: job,
+		specs = append(specs, containerSpec{role: roleStepContainer, name: names[image], image: image,
+			mounts: d.mounts(s.t, false), networkOf: job,
 			config: container.Config{
 				Entrypoint: []string{containerBinary, "supervise", "--satellite", names[image], containerJobDir},
 				WorkingDir: containerWorkspace,

@@ -128,7 +128,8 @@ func (d *Docker) findWarm(ctx context.Context, t Task) (c *container.InspectResp
 			return nil, fmt.Errorf("inspect container: %w", err)
 		}
 		l := found.Config.Labels
-		if l[labelCluster] != t.Cluster || l[labelNode] != string(t.Node) || l[labelRole] != roleWarm || slot != "" && l[labelSlot] != slot {
+		if l[labelCluster] != t.Cluster || l[labelNode] != string(t.Node) || l[labelRole] != roleWarm ||
+			slot != "" && l[labelSlot] != slot {
 			return nil, nil
 		}
 		return &found, nil

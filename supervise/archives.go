@@ -187,7 +187,9 @@ type limitedWriter struct {
 func (c *limitedWriter) Write(p []byte) (int, error) {
 	if c.limit > 0 {
 		if c.remaining -= int64(len(p)); c.remaining < 0 {
-			return 0, fmt.Errorf("%w: the archive exceeds this node's limit of %.1f MiB; list fewer paths or exclude files that are not needed", archive.ErrTooLarge, float64(c.limit)/(1<<20))
+			return 0, fmt.Errorf("%w: the archive exceeds this node's limit of %.1f MiB; "+
+				"list fewer paths or exclude files that are not needed",
+				archive.ErrTooLarge, float64(c.limit)/(1<<20))
 		}
 	}
 	return c.w.Write(p)

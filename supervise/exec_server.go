@@ -123,7 +123,8 @@ func (c ExecRequest) command(dir string, env []string) (*exec.Cmd, error) {
 	if path == "" {
 		return nil, fmt.Errorf("%s not found in the job's PATH", argv[0])
 	}
-	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangupGrace, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
+	return &exec.Cmd{Path: path, Args: argv, Env: env, Dir: dir, WaitDelay: hangupGrace,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}, nil
 }
 
 // execSession is a running ExecRequest.

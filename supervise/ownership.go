@@ -71,7 +71,8 @@ func (o *ownership) lend(u user) (done func()) {
 	case u.UID == 0:
 	case o.usedByOtherThan(u.UID):
 		if !o.shared {
-			o.printf("steps of different users run at the same time: the workspace is writable for all users meanwhile")
+			o.printf("steps of different users are running at the same time; " +
+				"the workspace is temporarily writable for all users")
 		}
 		o.share(o.uids)
 	case o.owner != u.UID:

@@ -108,7 +108,8 @@ func newRun(task *Task, p launcher, log *joblog.Writer, journal *Journal) *run {
 		stepsDone: make(chan struct{}), results: make([]fsm.StepResult, len(task.Steps)), running: make(map[int]RunningStep),
 	}
 	r.hasSecrets = slices.ContainsFunc(task.Steps, func(s Step) bool { return len(s.Secrets) > 0 })
-	r.host = &execHost{task: task, launcher: p, logf: log.Printf, started: r.recordProcess, installLock: newInstallLock(), oom: newOOMTracker()}
+	r.host = &execHost{task: task, launcher: p, logf: log.Printf, started: r.recordProcess,
+		installLock: newInstallLock(), oom: newOOMTracker()}
 	return r
 }
 

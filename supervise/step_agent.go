@@ -119,7 +119,8 @@ type activeRequest struct {
 // started.
 func (a *stepAgent) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
-	c := &stepConn{enc: &frameEncoder{to: conn}, requests: make(chan activeRequest, 1), disconnected: make(chan struct{}), done: make(chan struct{})}
+	c := &stepConn{enc: &frameEncoder{to: conn}, requests: make(chan activeRequest, 1),
+		disconnected: make(chan struct{}), done: make(chan struct{})}
 	var listening sync.WaitGroup
 	listening.Go(func() { c.readRequests(ctx, conn) })
 	defer listening.Wait()
@@ -187,7 +188,8 @@ func (c *stepConn) copyUntilDisconnect(ctx context.Context, out *output) {
 
 func (a *stepAgent) newHost(c *stepConn, req *activeRequest) *execHost {
 	return &execHost{
-		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), now: req.now, installLock: a.installLock, oom: a.oom,
+		task: &req.Task, launcher: a.launcher, env: mergeEnv(a.environ, req.Task.Env), now: req.now,
+		installLock: a.installLock, oom: a.oom,
 		logf:    func(f string, args ...any) { _ = c.enc.send(frameLog, fmt.Appendf(nil, f, args...)) },
 		started: func(_, pid int) { _ = c.enc.sendJSON(framePid, pid) },
 	}

@@ -36,7 +36,8 @@ type stepContainers struct {
 }
 
 func newStepContainers(r *run) *stepContainers {
-	return &stepContainers{r: r, timeout: stepContainerTimeout, runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64)}
+	return &stepContainers{r: r, timeout: stepContainerTimeout,
+		runners: make(map[int]*remoteStepRunner), peaks: make(map[string]int64)}
 }
 
 // connect opens one connection for each step that runs in a step container.

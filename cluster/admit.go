@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	maxWrongTokens  = 5 // of one address a minute
-	wrongTokenWatch = time.Minute
-	maxWatched      = 4096 // addresses
-	maxPeers        = 64   // that a newcomer is told of; gossip tells it the rest
+	maxWrongTokens   = 5 // of one address a minute
+	wrongTokenPeriod = time.Minute
+	maxTrackedAddrs  = 4096 // addresses
+	maxPeers         = 64   // that a newcomer is told of; gossip tells it the rest
 )
 
 // doorman bounds how often an address may try a wrong token.
@@ -39,76 +39,76 @@ func (d *doorman) blocked(ip string, now time.Time) bool {
 func (d *doorman) note(ip string, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.wrong) >= maxWatched {
+	if len(d.wrong) >= maxTrackedAddrs {
 		for k, t := range d.wrong {
 			if now.After(t.until) {
 				delete(d.wrong, k)
 			}
 		}
-		if len(d.wrong) >= maxWatched {
+		if len(d.wrong) >= maxTrackedAddrs {
 			return // the secret has 128 bits: this only keeps the log short
 		}
 	}
 	t := d.wrong[ip]
 	if now.After(t.until) {
-		t = tries{until: now.Add(wrongTokenWatch)}
+		t = tries{until: now.Add(wrongTokenPeriod)}
 	}
 	t.n++
 	d.wrong[ip] = t
 }
 
 // admitNewcomers answers the joinRequests until the lane closes.
-func (c *Cluster) admitNewcomers(ctx context.Context) error {
+func (c *Cluster) serveJoins(ctx context.Context) error {
 	d := &doorman{wrong: map[string]tries{}}
-	return serve(ctx, c.joinLane, func(conn net.Conn) {
+	return serve(ctx, c.joinListener, func(conn net.Conn) {
 		ip := hostOf(conn.RemoteAddr())
 		if d.blocked(ip, time.Now()) {
-			_ = writeMessage(conn, joinAnswer{Refused: refusedOften})
+			_ = writeMessage(conn, joinResponse{Refused: refusedRateLimit})
 			return
 		}
-		answer, err := c.admitOne(conn)
+		response, err := c.handleJoin(conn)
 		if errors.Is(err, ErrTokenRefused) {
 			d.note(ip, time.Now())
-			answer = joinAnswer{Refused: refusedToken}
+			response = joinResponse{Refused: refusedToken}
 		} else if errors.Is(err, ErrProtocol) {
 			c.log.Warn("refused a node", "from", ip, "err", err)
-			answer = joinAnswer{Refused: refusedApart, speaker: speakerOf(c.cfg.Offer)}
+			response = joinResponse{Refused: refusedProtocol, versionInfo: versionInfoOf(c.cfg.Offer)}
 		} else if err != nil {
 			c.log.Warn("let a node in", "from", ip, "err", err)
 			return
 		}
-		if err := writeMessage(conn, answer); err != nil {
+		if err := writeMessage(conn, response); err != nil {
 			c.log.Warn("let a node in", "from", ip, "err", err)
 		}
 	})
 }
 
-func (c *Cluster) admitOne(conn net.Conn) (joinAnswer, error) {
+func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 	var request joinRequest
 	if err := readBounded(conn, &request, maxRequest); err != nil {
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	}
 	id := c.Identity()
 	if subtle.ConstantTimeCompare(request.Secret, id.JoinSecret) != 1 {
 		c.log.Warn("refused a node with a wrong token", "from", conn.RemoteAddr().String(), "node", request.NodeID)
-		return joinAnswer{}, ErrTokenRefused
+		return joinResponse{}, ErrTokenRefused
 	}
 	if !validNodeID(request.NodeID) {
-		return joinAnswer{}, fmt.Errorf("node ID %q is none", request.NodeID)
+		return joinResponse{}, fmt.Errorf("node ID %q is none", request.NodeID)
 	}
-	if err := c.cfg.Offer.reaches(request.offer()); err != nil {
-		return joinAnswer{}, err
+	if err := c.cfg.Offer.checkCompatible(request.nodeInfo()); err != nil {
+		return joinResponse{}, err
 	}
 	cert, err := signRequest(&id, request.NodeID, request.Request)
 	if err != nil {
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	}
-	peers := c.board.addresses()
+	peers := c.members.addresses()
 	c.log.Info("let a node in", "node", request.NodeID, "from", conn.RemoteAddr().String())
-	return joinAnswer{
+	return joinResponse{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey, Cert: cert,
 		GossipKey: id.GossipKey, APISecret: id.APISecret, Peers: peers[:min(len(peers), maxPeers)],
-		speaker: speakerOf(c.cfg.Offer),
+		versionInfo: versionInfoOf(c.cfg.Offer),
 	}, nil
 }
 
@@ -126,7 +126,7 @@ func validNodeID(id string) bool {
 
 // serve answers each connection of a lane, a few seconds each, and returns when
 // the lane is closed and all are answered.
-func serve(ctx context.Context, l *lane, answer func(net.Conn)) error {
+func serve(ctx context.Context, l *protoListener, handle func(net.Conn)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
@@ -139,7 +139,7 @@ func serve(ctx context.Context, l *lane, answer func(net.Conn)) error {
 		wg.Go(func() {
 			defer conn.Close()
 			_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
-			answer(conn)
+			handle(conn)
 		})
 	}
 }

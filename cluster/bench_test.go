@@ -12,7 +12,7 @@ import (
 // BenchmarkApply is one entry of 256 bytes, three voters on loopback with TLS
 // and fsync, from 128 proposers.
 func BenchmarkApply(b *testing.B) {
-	leader := leaderOf(b, soon, benchNodes(b)...)
+	leader := waitForLeader(b, waitTimeout, benchNodes(b)...)
 	entry := bytes.Repeat([]byte("x"), 256)
 	b.SetParallelism(64)
 	b.ResetTimer() // the nodes take seconds to find each other
@@ -28,7 +28,7 @@ func BenchmarkApply(b *testing.B) {
 
 // BenchmarkApplyOne is the same, one at a time.
 func BenchmarkApplyOne(b *testing.B) {
-	leader := leaderOf(b, soon, benchNodes(b)...)
+	leader := waitForLeader(b, waitTimeout, benchNodes(b)...)
 	entry := bytes.Repeat([]byte("x"), 256)
 	for b.Loop() {
 		if _, _, err := leader.Apply(context.Background(), entry); err != nil {
@@ -61,12 +61,12 @@ func BenchmarkIdle(b *testing.B) {
 
 func benchNodes(b *testing.B) []*node {
 	cfg := func(name string, join ...*node) Config {
-		c := real(b, name, join...)
+		c := loopbackConfig(b, name, join...)
 		c.HeartbeatTimeout, c.ProbeInterval, c.ProbeTimeout, c.Reconcile = 0, 0, 0, 0
 		return c
 	}
 	a := start(b, cfg("a"))
 	nodes := []*node{a, start(b, cfg("b", a)), start(b, cfg("c", a))}
-	a.untilVoters(3, soon)
+	a.waitForVoters(3, waitTimeout)
 	return nodes
 }

@@ -12,11 +12,11 @@ import (
 )
 
 // forgetAfter is how long a member that is gone stays on the board.
-const forgetAfter = 24 * time.Hour
+const memberRetention = 24 * time.Hour
 
 // unnamed begins the key of an address that was learned at joining; the first
 // member that answers tells of all.
-const unnamed = "joined-"
+const seedKeyPrefix = "joined-"
 
 // Snapshot is the cluster as this node sees it. It never changes.
 type Snapshot struct {
@@ -29,7 +29,7 @@ type Snapshot struct {
 }
 
 // logView is what this node's own Raft knows.
-type logView struct {
+type raftView struct {
 	InLog  bool // this node is in the configuration
 	Leads  bool
 	Leader string
@@ -37,23 +37,23 @@ type logView struct {
 }
 
 // board is what gossip and Raft have told, and who waits for news.
-type board struct {
+type memberTable struct {
 	self string
 
 	mu      sync.Mutex
 	members map[string]Member
 	known   map[string]string // last address by node ID, this node's not
-	view    logView
+	view    raftView
 	snap    *Snapshot // nil when it has to be made anew
 	changed chan struct{}
 }
 
-func newBoard(self string, known map[string]string) *board {
-	return &board{self: self, members: map[string]Member{}, known: known, changed: make(chan struct{})}
+func newMemberTable(self string, known map[string]string) *memberTable {
+	return &memberTable{self: self, members: map[string]Member{}, known: known, changed: make(chan struct{})}
 }
 
 // touch wakes all who watch. The lock must be held.
-func (b *board) touch() {
+func (b *memberTable) notify() {
 	b.snap = nil
 	close(b.changed)
 	b.changed = make(chan struct{})
@@ -74,78 +74,78 @@ func splitName(name string) (nodeID string, incarnation uint64) {
 
 // see notes what gossip says of a member, and returns its state when that has
 // changed. News of an earlier start are old.
-func (b *board) see(m Member, now time.Time) State {
+func (b *memberTable) update(m Member, now time.Time) State {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	old, there := b.members[m.ID]
-	if there && old.Incarnation > m.Incarnation {
+	old, exists := b.members[m.ID]
+	if exists && old.Incarnation > m.Incarnation {
 		return ""
 	}
-	if m.State != Alive && (!there || old.Incarnation != m.Incarnation) {
+	if m.State != Alive && (!exists || old.Incarnation != m.Incarnation) {
 		return ""
 	}
 	if m.State != Alive && old.Leaving {
 		m.State = Left
 	}
 	m.Since = now
-	news := m.State
-	if there && old.State == m.State && old.Incarnation == m.Incarnation {
-		m.Since, news = old.Since, ""
+	newState := m.State
+	if exists && old.State == m.State && old.Incarnation == m.Incarnation {
+		m.Since, newState = old.Since, ""
 	}
 	b.members[m.ID] = m
 	// One that has begun without a network says that it is at 127.0.0.1, where nobody finds it.
-	if m.ID != b.self && (!loopback(m.Addr) || loopback(b.known[m.ID])) {
+	if m.ID != b.self && (!isLoopback(m.Addr) || isLoopback(b.known[m.ID])) {
 		b.known[m.ID] = m.Addr
 	}
 	if m.ID != b.self && m.State == Alive {
-		maps.DeleteFunc(b.known, func(id, _ string) bool { return strings.HasPrefix(id, unnamed) })
+		maps.DeleteFunc(b.known, func(id, _ string) bool { return strings.HasPrefix(id, seedKeyPrefix) })
 	}
 	if m.State == Left {
 		delete(b.known, m.ID)
 	}
-	b.touch()
-	return news
+	b.notify()
+	return newState
 }
 
 // maxKnown is how many addresses of nodes that are gone are kept at most: after a cut of
 // days each side finds the other by them.
-const maxKnown = 100
+const maxKnownAddrs = 100
 
 // loopback reports whether only the machine itself has an address, or there is none.
-func loopback(addr string) bool {
-	at, err := netip.ParseAddrPort(addr)
-	return err != nil || at.Addr().IsLoopback()
+func isLoopback(addr string) bool {
+	addrPort, err := netip.ParseAddrPort(addr)
+	return err != nil || addrPort.Addr().IsLoopback()
 }
 
 // prune forgets who has been gone for long, but for where they were.
-func (b *board) prune(now time.Time) {
+func (b *memberTable) prune(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, m := range b.members {
-		if m.State != Alive && now.Sub(m.Since) > forgetAfter {
+		if m.State != Alive && now.Sub(m.Since) > memberRetention {
 			delete(b.members, id)
-			if len(b.known) > maxKnown {
+			if len(b.known) > maxKnownAddrs {
 				delete(b.known, id)
 			}
-			b.touch()
+			b.notify()
 		}
 	}
 }
 
 // setView reports whether the view is another than before.
-func (b *board) setView(v logView) bool {
+func (b *memberTable) setView(v raftView) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.view == v {
 		return false
 	}
 	b.view = v
-	b.touch()
+	b.notify()
 	return true
 }
 
 // watch returns what there is and a channel that closes when there is more.
-func (b *board) watch() (Snapshot, <-chan struct{}) {
+func (b *memberTable) watch() (Snapshot, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.snap == nil {
@@ -159,27 +159,27 @@ func (b *board) watch() (Snapshot, <-chan struct{}) {
 // leader picks the leader of the highest term that this node's Raft or a member
 // that is alive knows of. Of two of one term the one that says it of itself is
 // right: a voter may for a moment pair the new term with the old leader.
-func (b *board) leader() (Member, uint64, bool) {
-	best, own := hint{}, false
-	consider := func(h hint, fromItself bool) {
+func (b *memberTable) leader() (Member, uint64, bool) {
+	best, own := leaderHint{}, false
+	consider := func(h leaderHint, fromItself bool) {
 		if h.Leader != "" && (h.Term > best.Term || h.Term == best.Term && fromItself && !own) {
 			best, own = h, fromItself
 		}
 	}
 	if b.view.Leader != "" {
-		consider(hint{b.view.Leader, b.view.Term}, b.view.Leads)
+		consider(leaderHint{b.view.Leader, b.view.Term}, b.view.Leads)
 	}
 	for id, m := range b.members {
 		if id != b.self && m.State == Alive {
 			consider(m.hint, m.hint.Leader == id)
 		}
 	}
-	switch m, there := b.members[best.Leader]; {
+	switch m, exists := b.members[best.Leader]; {
 	case best.Leader == "":
 		return Member{}, 0, false
 	case b.view.InLog && b.view.Leader == "" && best.Term <= b.view.Term:
 		return Member{}, best.Term, false // an election: the hint is of the leader that was lost
-	case !there:
+	case !exists:
 		return Member{ID: best.Leader, Addr: b.known[best.Leader]}, best.Term, b.view.Leader == best.Leader
 	case m.State != Alive && b.view.Leader != best.Leader:
 		return m, best.Term, false
@@ -188,21 +188,21 @@ func (b *board) leader() (Member, uint64, bool) {
 	}
 }
 
-func (b *board) member(id string) (Member, bool) {
+func (b *memberTable) member(id string) (Member, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m, ok := b.members[id]
 	return m, ok
 }
 
-func (b *board) logView() logView {
+func (b *memberTable) raftView() raftView {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.view
 }
 
 // address is where a node was last.
-func (b *board) address(id string) (string, bool) {
+func (b *memberTable) address(id string) (string, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if m, ok := b.members[id]; ok {
@@ -213,7 +213,7 @@ func (b *board) address(id string) (string, bool) {
 }
 
 // addresses are those of all members that are alive, this node's too.
-func (b *board) addresses() []string {
+func (b *memberTable) addresses() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []string
@@ -227,7 +227,7 @@ func (b *board) addresses() []string {
 }
 
 // missing are the known addresses of other nodes where none is alive.
-func (b *board) missing() []string {
+func (b *memberTable) missingAddresses() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []string
@@ -240,7 +240,7 @@ func (b *board) missing() []string {
 }
 
 // alone reports whether no other node is alive.
-func (b *board) alone() bool {
+func (b *memberTable) alone() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, m := range b.members {
@@ -251,7 +251,7 @@ func (b *board) alone() bool {
 	return true
 }
 
-func (b *board) knownAddresses() map[string]string {
+func (b *memberTable) knownAddresses() map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.known)

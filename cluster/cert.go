@@ -19,8 +19,8 @@ import (
 // 1970 too: they name a node, its membership is the log's and the gossip's
 // business. RFC 5280 gives the year 9999 for "no end".
 var (
-	certFrom  = time.Date(1970, 1, 1, 0, 0, 1, 0, time.UTC)
-	certUntil = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	certNotBefore = time.Date(1970, 1, 1, 0, 0, 1, 0, time.UTC)
+	certNotAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
 // uriScheme is the scheme of the URI in a node's certificate:
@@ -61,8 +61,8 @@ func newCA(clusterID string) (certDER, keyDER []byte, err error) {
 	template := &x509.Certificate{
 		SerialNumber:          newSerial(),
 		Subject:               pkix.Name{CommonName: "narwhal cluster " + clusterID},
-		NotBefore:             certFrom,
-		NotAfter:              certUntil,
+		NotBefore:             certNotBefore,
+		NotAfter:              certNotAfter,
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
@@ -105,8 +105,8 @@ func signRequest(id *Identity, nodeID string, requestDER []byte) ([]byte, error)
 		SerialNumber: newSerial(),
 		Subject:      pkix.Name{CommonName: nodeID},
 		URIs:         []*url.URL{nodeURI(id.ClusterID, nodeID)},
-		NotBefore:    certFrom,
-		NotAfter:     certUntil,
+		NotBefore:    certNotBefore,
+		NotAfter:     certNotAfter,
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
@@ -156,11 +156,11 @@ func (c *credentials) verify(wantNode string) func(tls.ConnectionState) error {
 		_, err := leaf.Verify(x509.VerifyOptions{Roots: c.roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 		switch {
 		case err != nil && clusterID != "" && clusterID != c.clusterID:
-			return foreignError(c.clusterID, clusterID)
+			return wrongClusterError(c.clusterID, clusterID)
 		case err != nil:
 			return fmt.Errorf("check peer's certificate: %w", err)
 		case clusterID != c.clusterID || nodeID == "":
-			return foreignError(c.clusterID, clusterID)
+			return wrongClusterError(c.clusterID, clusterID)
 		case wantNode != "" && nodeID != wantNode:
 			return fmt.Errorf("node %s answered instead of %s", nodeID, wantNode)
 		}
@@ -194,7 +194,7 @@ func (c *credentials) server(alpns []string) *tls.Config {
 }
 
 // newcomers is the configuration for those who have no certificate yet.
-func (c *credentials) newcomers() *tls.Config {
+func (c *credentials) joinServer() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{c.cert},
@@ -203,6 +203,6 @@ func (c *credentials) newcomers() *tls.Config {
 	}
 }
 
-func foreignError(ours, theirs string) error {
-	return fmt.Errorf("%w: the peer is of cluster %s, this node of %s", ErrForeign, orDefault(theirs, "(none)"), ours)
+func wrongClusterError(ours, theirs string) error {
+	return fmt.Errorf("%w: the peer is of cluster %s, this node of %s", ErrWrongCluster, orDefault(theirs, "(none)"), ours)
 }

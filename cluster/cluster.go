@@ -17,42 +17,42 @@ import (
 
 // Cluster is this node's part in the cluster. Open it, Join, then Run.
 type Cluster struct {
-	cfg      Config
-	log      *slog.Logger
-	fsm      *driver
-	lock     *os.File
-	packets  net.PacketConn
-	mux      *mux
-	notify   chan bool
-	office   *office
-	ready    chan struct{}
-	leaving  atomic.Bool
-	stopping atomic.Bool
-	load     atomic.Pointer[Load]
-	met      atomic.Bool // has seen another member alive since it was started
-	closed   sync.Once
+	cfg        Config
+	log        *slog.Logger
+	fsm        *raftFSM
+	lock       *os.File
+	packets    net.PacketConn
+	mux        *mux
+	notify     chan bool
+	leadership *leadership
+	ready      chan struct{}
+	leaving    atomic.Bool
+	stopping   atomic.Bool
+	load       atomic.Pointer[Load]
+	sawPeer    atomic.Bool // has seen another member alive since it was started
+	closed     sync.Once
 
 	mu sync.Mutex
 	id *Identity // nil until joined
 
 	// Set with the identity, by Open or Join.
-	nodeID string
-	board  *board
+	nodeID  string
+	members *memberTable
 
 	// Set by Run before Ready is closed.
-	joinLane  *lane
-	peerLane  *lane
-	gossip    *gossip
-	transport *transport
-	store     *raftLogStore
-	trans     *raft.NetworkTransport
-	raft      atomic.Pointer[raft.Raft]
-	lent      lending
-	startedAt time.Time
-	addr      string      // advertised
-	end       chan error  // why this node can't go on beside the others, one slot
-	newer     chan uint64 // a generation above this node's, one slot
-	hungUp    chan string // a leader that has closed a connection of the log, one slot
+	joinListener    *protoListener
+	peerListener    *protoListener
+	gossip          *gossip
+	transport       *transport
+	store           *raftLogStore
+	trans           *raft.NetworkTransport
+	raft            atomic.Pointer[raft.Raft]
+	raftRefs        raftRefs
+	startedAt       time.Time
+	addr            string      // advertised
+	fatal           chan error  // why this node can't go on beside the others, one slot
+	newerGeneration chan uint64 // a generation above this node's, one slot
+	leaderClosed    chan string // a leader that has closed a connection of the log, one slot
 }
 
 // Open decides by the data directory and the configuration alone what this start
@@ -65,15 +65,15 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	}
 	cfg = cfg.withDefaults()
 	c := &Cluster{
-		cfg: cfg, log: log, fsm: newDriver(machine), office: newOffice(), ready: make(chan struct{}),
-		notify: make(chan bool, notifyBuffer), newer: make(chan uint64, 1), end: make(chan error, 1), hungUp: make(chan string, 1),
+		cfg: cfg, log: log, fsm: newRaftFSM(machine), leadership: newLeadership(), ready: make(chan struct{}),
+		notify: make(chan bool, notifyBuffer), newerGeneration: make(chan uint64, 1), fatal: make(chan error, 1), leaderClosed: make(chan string, 1),
 	}
 	c.load.Store(&Load{})
 	var err error
 	if c.lock, err = lockDir(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	if err := c.decideStart(); err != nil {
+	if err := c.initIdentity(); err != nil {
 		_ = c.lock.Close()
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 }
 
 // decideStart is the table of what a start does.
-func (c *Cluster) decideStart() error {
+func (c *Cluster) initIdentity() error {
 	if err := finishRestore(c.cfg.DataDir); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (c *Cluster) decideStart() error {
 		if _, err := parseToken(c.cfg.Token); err != nil {
 			return err // before anything is forgotten: an empty directory might found a cluster
 		}
-		if err := c.forget(); err != nil {
+		if err := c.deleteIdentity(); err != nil {
 			return err
 		}
 		id = nil
@@ -123,7 +123,7 @@ func (c *Cluster) decideStart() error {
 	case c.cfg.Role == RoleNoVoter:
 		return errors.New("found cluster: the first node must be able to vote")
 	}
-	if id, err = found(); err != nil {
+	if id, err = newClusterIdentity(); err != nil {
 		return err
 	}
 	id.Incarnation = 1
@@ -141,14 +141,14 @@ func (c *Cluster) checkToken(id *Identity) error {
 		return err
 	}
 	if t.digest != caDigest(id.CACert) {
-		return fmt.Errorf("%w: this node %s is of cluster %s and the token is of another; leave --join and --token out, or move %s away to join that one", ErrForeign, id.NodeID, id.ClusterID, c.cfg.DataDir)
+		return fmt.Errorf("%w: this node %s is of cluster %s and the token is of another; leave --join and --token out, or move %s away to join that one", ErrWrongCluster, id.NodeID, id.ClusterID, c.cfg.DataDir)
 	}
 	return nil
 }
 
 // forget drops the identity and log of a node that has left. The identity goes
 // last: without a log it can be forgotten again, not the other way round.
-func (c *Cluster) forget() error {
+func (c *Cluster) deleteIdentity() error {
 	for _, name := range []string{raftDir, peersFile, identityFile} {
 		if err := os.RemoveAll(filepath.Join(c.cfg.DataDir, name)); err != nil {
 			return fmt.Errorf("forget the old identity: %w", err)
@@ -167,10 +167,10 @@ func (c *Cluster) setIdentity(id *Identity) error {
 	}
 	c.mu.Lock()
 	c.id, c.nodeID = id, id.NodeID
-	c.board = newBoard(id.NodeID, loadPeers(c.cfg.DataDir, c.log))
+	c.members = newMemberTable(id.NodeID, loadPeers(c.cfg.DataDir, c.log))
 	c.mu.Unlock()
 	if c.mux != nil {
-		c.mux.use(creds)
+		c.mux.setCredentials(creds)
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func (c *Cluster) Join(ctx context.Context) error {
 	}
 	known := map[string]string{}
 	for i, addr := range peers {
-		known[fmt.Sprintf("%s%d", unnamed, i)] = addr
+		known[fmt.Sprintf("%s%d", seedKeyPrefix, i)] = addr
 	}
 	if err := savePeers(c.cfg.DataDir, known); err != nil {
 		return err
@@ -241,15 +241,15 @@ func (c *Cluster) checkHosts(ctx context.Context, id Identity) error {
 	if err != nil {
 		return err
 	}
-	c.mux.use(creds)
+	c.mux.setCredentials(creds)
 	for _, host := range c.cfg.Join {
-		ctx, cancel := context.WithTimeout(ctx, 2*askTimeout)
+		ctx, cancel := context.WithTimeout(ctx, 2*statsTimeout)
 		conn, err := c.mux.dial(ctx, host, alpnPeer, "")
 		cancel()
 		switch {
 		case err == nil:
 			_ = conn.Close()
-		case errors.Is(err, ErrForeign):
+		case errors.Is(err, ErrWrongCluster):
 			return fmt.Errorf("join %s: %w; leave --join out, or move %s away to join that cluster", host, err, c.cfg.DataDir)
 		default:
 			c.log.Info("a host to join does not answer, going on without", "host", host, "err", err)
@@ -275,7 +275,7 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID, alpn string) (net.Conn, 
 	default:
 		return nil, fmt.Errorf("dial node %s: %w", nodeID, ErrNotRunning)
 	}
-	addr, ok := c.board.address(nodeID)
+	addr, ok := c.members.address(nodeID)
 	if !ok {
 		return nil, fmt.Errorf("dial node %s: %w", nodeID, ErrUnknownNode)
 	}
@@ -288,7 +288,7 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID, alpn string) (net.Conn, 
 
 // Watch is the cluster as this node sees it, and a channel that closes when that
 // has changed. It may be called once the node has joined.
-func (c *Cluster) Watch() (Snapshot, <-chan struct{}) { return c.board.watch() }
+func (c *Cluster) Watch() (Snapshot, <-chan struct{}) { return c.members.watch() }
 
 // Members are all nodes that gossip knows, by ID.
 func (c *Cluster) Members() []Member {
@@ -298,7 +298,7 @@ func (c *Cluster) Members() []Member {
 
 // Self is this node as the others see it.
 func (c *Cluster) Self() Member {
-	m, _ := c.board.member(c.nodeID)
+	m, _ := c.members.member(c.nodeID)
 	return m
 }
 
@@ -311,7 +311,7 @@ func (c *Cluster) Leader() (leader Member, term uint64, ok bool) {
 // HasLog reports whether this node holds the log: only then is its Machine up to
 // date, more or less.
 func (c *Cluster) HasLog() bool {
-	return c.raft.Load() != nil && c.board.logView().InLog && !c.store.bolt.failing.Load()
+	return c.raft.Load() != nil && c.members.raftView().InLog && !c.store.bolt.failing.Load()
 }
 
 // UpdateLoad tells the others how busy this node is.
@@ -321,7 +321,7 @@ func (c *Cluster) UpdateLoad(l Load) {
 	}
 	select {
 	case <-c.ready:
-		c.gossip.tell()
+		c.gossip.announceLater()
 	default:
 	}
 }

@@ -30,7 +30,7 @@ type Config struct {
 	Token     string   // from Cluster.Token, for the first start with Join
 	Role      Role
 	MaxVoters int // 1, 3 or 5; default 5
-	Offer     Offer
+	Offer     NodeInfo
 
 	HeartbeatTimeout  time.Duration // without a leader until an election, default 500ms; also the election's timeout
 	LeaderLease       time.Duration // without a majority until a leader steps down, default half the heartbeat timeout
@@ -55,7 +55,7 @@ type Config struct {
 // Offer is what a node tells the others of itself by gossip. It is a hint: the
 // leader's books decide. The sum of the texts should stay below 250 bytes;
 // labels that do not fit travel as a hash only.
-type Offer struct {
+type NodeInfo struct {
 	Name     string // for people, default the node ID
 	APIAddr  string // host:port of its HTTP API as others reach it
 	Version  string

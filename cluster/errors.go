@@ -6,7 +6,7 @@ import "errors"
 var (
 	// ErrForeign is returned when a peer, token or data directory belongs to
 	// another cluster.
-	ErrForeign = errors.New("another cluster")
+	ErrWrongCluster = errors.New("another cluster")
 	// ErrTokenRefused is returned when the cluster did not take the join token.
 	ErrTokenRefused = errors.New("the token was refused")
 	// ErrToken is returned when a join token is missing or has no token's form.
@@ -25,7 +25,7 @@ var (
 	ErrSuperseded = errors.New("the cluster was recovered without this node")
 	// ErrTwin is returned when another process runs under this node's ID, from a
 	// copy of its data directory.
-	ErrTwin = errors.New("another process runs as this node")
+	ErrDuplicateNode = errors.New("another process runs as this node")
 	// ErrProtocol is returned when the versions of this node and of the cluster's are too
 	// far apart for them to talk to each other.
 	ErrProtocol = errors.New("the versions are too far apart")
@@ -46,5 +46,5 @@ var (
 	ErrAlone = errors.New("this is the only node: stop it and remove its data directory instead")
 	// ErrMachine is returned when this node cannot understand an entry of the log.
 	// It must stop: skipping one would make its state differ from the others'.
-	ErrMachine = errors.New("this node cannot apply the log")
+	ErrUnreadableEntry = errors.New("this node cannot apply the log")
 )

@@ -16,29 +16,29 @@ import (
 )
 
 const (
-	peersFile    = "peers.json"
-	rejoinAlone  = 2 * time.Second        // between tries while no other node is alive
-	rejoinOthers = 10 * time.Second       // between looks for members that are missing
-	maxRejoin    = 3                      // addresses a try
-	tellTimeout  = 100 * time.Millisecond // for a first member to have been told; the others hear of it anyway
+	peersFile           = "peers.json"
+	rejoinIntervalAlone = 2 * time.Second        // between tries while no other node is alive
+	rejoinInterval      = 10 * time.Second       // between looks for members that are missing
+	maxRejoin           = 3                      // addresses a try
+	announceTimeout     = 100 * time.Millisecond // for a first member to have been told; the others hear of it anyway
 )
 
 // gossip keeps the board up to date, and tells the others of this node.
 type gossip struct {
-	cfg       Config
-	log       *slog.Logger
-	clusterID string
-	board     *board
-	self      func() Member
-	list      *memberlist.Memberlist
-	seen      func(Member)  // is told of every announcement; must not block
-	apart     func(error)   // is told of nodes that this one can't talk to; must not block
-	news      chan struct{} // of self, one slot
-	turn      chan struct{} // to announce it: memberlist takes one announcement at a time
+	cfg            Config
+	log            *slog.Logger
+	clusterID      string
+	members        *memberTable
+	self           func() Member
+	list           *memberlist.Memberlist
+	onMember       func(Member)  // is told of every announcement; must not block
+	onIncompatible func(error)   // is told of nodes that this one can't talk to; must not block
+	selfChanged    chan struct{} // of self, one slot
+	announcing     chan struct{} // to announce it: memberlist takes one announcement at a time
 }
 
-func newGossip(cfg Config, id Identity, b *board, self func() Member, seen func(Member), apart func(error), t *transport, log *slog.Logger) (*gossip, error) {
-	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, board: b, self: self, seen: seen, apart: apart, news: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMember func(Member), onIncompatible func(error), t *transport, log *slog.Logger) (*gossip, error) {
+	g := &gossip{cfg: cfg, log: log, clusterID: id.ClusterID, members: b, self: self, onMember: onMember, onIncompatible: onIncompatible, selfChanged: make(chan struct{}, 1), announcing: make(chan struct{}, 1)}
 	if _, err := encodeMeta(g.clusterID, self()); err != nil {
 		return nil, err
 	}
@@ -97,29 +97,29 @@ func (g *gossip) check(p *memberlist.Node) error {
 		return err
 	}
 	if m.Cluster != g.clusterID {
-		return foreignError(g.clusterID, m.Cluster)
+		return wrongClusterError(g.clusterID, m.Cluster)
 	}
-	if err := g.cfg.Offer.reaches(m.member().Offer); err != nil {
-		g.apart(err)
+	if err := g.cfg.Offer.checkCompatible(m.member().Offer); err != nil {
+		g.onIncompatible(err)
 		return err
 	}
 	return nil
 }
 
-func (g *gossip) NotifyJoin(n *memberlist.Node)   { g.note(n, Alive) }
-func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.note(n, Alive) }
+func (g *gossip) NotifyJoin(n *memberlist.Node)   { g.record(n, Alive) }
+func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.record(n, Alive) }
 
-func (g *gossip) NotifyLeave(n *memberlist.Node) { g.note(n, Dead) }
+func (g *gossip) NotifyLeave(n *memberlist.Node) { g.record(n, Dead) }
 
 // NotifyConflict hears of two nodes of one name, which a start of its own has.
 func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
 	g.log.Error("two processes run as one node: is a data directory a copy?", "node", old.Name, "at", old.Address(), "and", other.Address())
-	if id, incarnation := splitName(old.Name); id == g.board.self {
-		g.seen(Member{ID: id, Addr: other.Address(), Incarnation: incarnation, State: Alive})
+	if id, incarnation := splitName(old.Name); id == g.members.self {
+		g.onMember(Member{ID: id, Addr: other.Address(), Incarnation: incarnation, State: Alive})
 	}
 }
 
-func (g *gossip) note(n *memberlist.Node, state State) {
+func (g *gossip) record(n *memberlist.Node, state State) {
 	announced, err := decodeMeta(n.Meta)
 	if err != nil {
 		g.log.Warn("read announcement", "node", n.Name, "err", err)
@@ -131,34 +131,34 @@ func (g *gossip) note(n *memberlist.Node, state State) {
 	if state == Dead && m.stopping {
 		m.State = Stopped
 	}
-	if m.ID == g.board.self {
+	if m.ID == g.members.self {
 		m.Offer.Labels = g.cfg.Offer.Labels
 	}
-	g.seen(m)
-	if news := g.board.see(m, time.Now()); news != "" && m.ID != g.board.self {
-		g.log.Info("member is "+string(news), "node", m.ID, "name", m.Offer.Name, "addr", m.Addr)
+	g.onMember(m)
+	if newState := g.members.update(m, time.Now()); newState != "" && m.ID != g.members.self {
+		g.log.Info("member is "+string(newState), "node", m.ID, "name", m.Offer.Name, "addr", m.Addr)
 	}
 }
 
 // tell has the others hear that self is another than before.
-func (g *gossip) tell() {
+func (g *gossip) announceLater() {
 	select {
-	case g.news <- struct{}{}:
+	case g.selfChanged <- struct{}{}:
 	default:
 	}
 }
 
 // announce tells the others what this node is now.
 func (g *gossip) announce() error {
-	g.turn <- struct{}{}
-	defer func() { <-g.turn }()
-	return g.list.UpdateNode(tellTimeout)
+	g.announcing <- struct{}{}
+	defer func() { <-g.announcing }()
+	return g.list.UpdateNode(announceTimeout)
 }
 
-func (g *gossip) tellLoop(ctx context.Context) error {
+func (g *gossip) announceLoop(ctx context.Context) error {
 	for {
 		select {
-		case <-g.news:
+		case <-g.selfChanged:
 			if err := g.announce(); err != nil {
 				g.log.Debug("announce this node", "err", err)
 			}
@@ -171,32 +171,32 @@ func (g *gossip) tellLoop(ctx context.Context) error {
 // joinLoop looks for members that are not here: after a start, and after a
 // partition, which memberlist does not heal once it has forgotten the dead.
 func (g *gossip) joinLoop(ctx context.Context) error {
-	told := time.Now()
+	lastWarning := time.Now()
 	for {
-		addrs := g.missing(ctx)
+		addrs := g.rejoinAddresses(ctx)
 		if len(addrs) > 0 {
 			if n, err := g.list.Join(addrs); n == 0 {
 				g.log.Debug("look for members", "err", err)
 			}
 		}
-		pause := rejoinOthers
-		if len(addrs) > 0 && g.board.alone() {
-			pause = rejoinAlone
-			if time.Since(told) >= 10*time.Second {
-				told = time.Now()
+		interval := rejoinInterval
+		if len(addrs) > 0 && g.members.alone() {
+			interval = rejoinIntervalAlone
+			if time.Since(lastWarning) >= 10*time.Second {
+				lastWarning = time.Now()
 				g.log.Warn("no other member answers, still trying", "peers", addrs)
 			}
 		}
-		if !wait(ctx, pause) {
+		if !wait(ctx, interval) {
 			return nil
 		}
 	}
 }
 
 // missing is a few addresses, at random, where no member is known to be alive.
-func (g *gossip) missing(ctx context.Context) []string {
+func (g *gossip) rejoinAddresses(ctx context.Context) []string {
 	want := map[string]bool{}
-	for _, addr := range g.board.missing() {
+	for _, addr := range g.members.missingAddresses() {
 		want[addr] = true
 	}
 	for _, host := range g.cfg.Join {
@@ -208,7 +208,7 @@ func (g *gossip) missing(ctx context.Context) []string {
 			want[addr] = true
 		}
 	}
-	for _, addr := range g.board.addresses() {
+	for _, addr := range g.members.addresses() {
 		delete(want, addr)
 	}
 	var out []string
@@ -222,11 +222,11 @@ func (g *gossip) missing(ctx context.Context) []string {
 
 // saveLoop keeps the members' addresses on disk for the next start.
 func (g *gossip) saveLoop(ctx context.Context) error {
-	saved := g.board.knownAddresses()
+	saved := g.members.knownAddresses()
 	for {
-		_, changed := g.board.watch()
-		g.board.prune(time.Now())
-		if known := g.board.knownAddresses(); !maps.Equal(known, saved) {
+		_, changed := g.members.watch()
+		g.members.prune(time.Now())
+		if known := g.members.knownAddresses(); !maps.Equal(known, saved) {
 			if err := savePeers(g.cfg.DataDir, known); err != nil {
 				g.log.Warn("keep the members' addresses", "err", err)
 			}

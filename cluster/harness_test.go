@@ -164,9 +164,9 @@ func (n *node) stop() error {
 }
 
 // until waits for a condition on what this node sees of the cluster.
-func (n *node) until(what string, within time.Duration, ok func(Snapshot) bool) {
+func (n *node) waitFor(what string, timeout time.Duration, ok func(Snapshot) bool) {
 	n.t.Helper()
-	deadline := time.NewTimer(within)
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(20 * time.Millisecond) // what Stats says has no channel
 	defer tick.Stop()
@@ -179,7 +179,7 @@ func (n *node) until(what string, within time.Duration, ok func(Snapshot) bool) 
 		case <-changed:
 		case <-tick.C:
 		case <-deadline.C:
-			n.t.Fatalf("%s: not within %s; %s sees %s; stats %+v", what, within, n.nodeID, describe(s), n.Stats())
+			n.t.Fatalf("%s: not within %s; %s sees %s; stats %+v", what, timeout, n.nodeID, describe(s), n.Stats())
 		}
 	}
 }
@@ -193,9 +193,9 @@ func describe(s Snapshot) string {
 	return b.String()
 }
 
-func (n *node) untilVoters(want int, within time.Duration) {
+func (n *node) waitForVoters(want int, timeout time.Duration) {
 	n.t.Helper()
-	n.until(fmt.Sprintf("%d voters", want), within, func(Snapshot) bool { return len(n.voters()) == want })
+	n.waitFor(fmt.Sprintf("%d voters", want), timeout, func(Snapshot) bool { return len(n.voters()) == want })
 }
 
 func (n *node) voters() []string {
@@ -216,9 +216,9 @@ func (n *node) mustApply(text string) {
 }
 
 // leaderOf waits until all nodes agree on a leader, and returns it.
-func leaderOf(t testing.TB, within time.Duration, nodes ...*node) *node {
+func waitForLeader(t testing.TB, timeout time.Duration, nodes ...*node) *node {
 	t.Helper()
-	limit := time.After(within)
+	limit := time.After(timeout)
 	first, firstChanged := nodes[0].Watch()
 	for i := 0; i < len(nodes); {
 		s, changed := nodes[i].Watch()
@@ -230,7 +230,7 @@ func leaderOf(t testing.TB, within time.Duration, nodes ...*node) *node {
 		case <-firstChanged:
 		case <-changed:
 		case <-limit:
-			t.Fatalf("no leader that all agree on within %v: one has %s, another %s", within, describe(first), describe(s))
+			t.Fatalf("no leader that all agree on within %v: one has %s, another %s", timeout, describe(first), describe(s))
 		}
 		first, firstChanged = nodes[0].Watch()
 		i = 0

@@ -11,18 +11,18 @@ import (
 
 // raftLog hands Raft's log to slog. Its errors are warnings here, and mere
 // details when they say that a peer does not answer: gossip tells that once.
-type raftLog struct {
+type raftLogger struct {
 	hclog.Logger // what is not here does nothing
 	log          *slog.Logger
 	name         string
 	args         []any
 }
 
-func newRaftLog(log *slog.Logger) hclog.Logger {
-	return &raftLog{Logger: hclog.NewNullLogger(), log: log.With("component", "raft")}
+func newRaftLogger(log *slog.Logger) hclog.Logger {
+	return &raftLogger{Logger: hclog.NewNullLogger(), log: log.With("component", "raft")}
 }
 
-func (l *raftLog) Log(level hclog.Level, msg string, args ...any) {
+func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	switch level {
 	case hclog.Error:
 		l.Error(msg, args...)
@@ -31,13 +31,13 @@ func (l *raftLog) Log(level hclog.Level, msg string, args ...any) {
 	}
 }
 
-func (l *raftLog) Trace(string, ...any)          {}
-func (l *raftLog) Debug(string, ...any)          {}
-func (l *raftLog) Info(msg string, args ...any)  { l.log.Debug(msg, args...) }
-func (l *raftLog) Warn(msg string, args ...any)  { l.log.Debug(msg, args...) }
-func (l *raftLog) Error(msg string, args ...any) { l.complain(msg, args) }
+func (l *raftLogger) Trace(string, ...any)          {}
+func (l *raftLogger) Debug(string, ...any)          {}
+func (l *raftLogger) Info(msg string, args ...any)  { l.log.Debug(msg, args...) }
+func (l *raftLogger) Warn(msg string, args ...any)  { l.log.Debug(msg, args...) }
+func (l *raftLogger) Error(msg string, args ...any) { l.logError(msg, args) }
 
-func (l *raftLog) complain(msg string, args []any) {
+func (l *raftLogger) logError(msg string, args []any) {
 	for _, detail := range []string{"failed to heartbeat", "failed to appendEntries", "failed to make requestVote", "failed to pipeline", "failed to decode incoming"} {
 		if strings.HasPrefix(msg, detail) {
 			l.log.Debug(msg, args...)
@@ -47,30 +47,30 @@ func (l *raftLog) complain(msg string, args []any) {
 	l.log.Warn(msg, args...)
 }
 
-func (l *raftLog) IsTrace() bool { return false }
-func (l *raftLog) IsDebug() bool { return false }
-func (l *raftLog) IsInfo() bool  { return true }
-func (l *raftLog) IsWarn() bool  { return true }
-func (l *raftLog) IsError() bool { return true }
+func (l *raftLogger) IsTrace() bool { return false }
+func (l *raftLogger) IsDebug() bool { return false }
+func (l *raftLogger) IsInfo() bool  { return true }
+func (l *raftLogger) IsWarn() bool  { return true }
+func (l *raftLogger) IsError() bool { return true }
 
-func (l *raftLog) ImpliedArgs() []any { return l.args }
-func (l *raftLog) Name() string       { return l.name }
+func (l *raftLogger) ImpliedArgs() []any { return l.args }
+func (l *raftLogger) Name() string       { return l.name }
 
-func (l *raftLog) With(args ...any) hclog.Logger {
-	return &raftLog{Logger: l.Logger, log: l.log.With(args...), name: l.name, args: append(l.args[:len(l.args):len(l.args)], args...)}
+func (l *raftLogger) With(args ...any) hclog.Logger {
+	return &raftLogger{Logger: l.Logger, log: l.log.With(args...), name: l.name, args: append(l.args[:len(l.args):len(l.args)], args...)}
 }
 
-func (l *raftLog) Named(name string) hclog.Logger {
-	return &raftLog{Logger: l.Logger, log: l.log, name: name, args: l.args}
+func (l *raftLogger) Named(name string) hclog.Logger {
+	return &raftLogger{Logger: l.Logger, log: l.log, name: name, args: l.args}
 }
 
-func (l *raftLog) ResetNamed(name string) hclog.Logger { return l.Named(name) }
+func (l *raftLogger) ResetNamed(name string) hclog.Logger { return l.Named(name) }
 
-func (l *raftLog) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
+func (l *raftLogger) StandardLogger(opts *hclog.StandardLoggerOptions) *log.Logger {
 	return log.New(l.StandardWriter(opts), "", 0)
 }
 
-func (l *raftLog) StandardWriter(*hclog.StandardLoggerOptions) io.Writer {
+func (l *raftLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer {
 	return memberlistLog{log: l.log}
 }
 

@@ -54,7 +54,7 @@ func (id *Identity) token() token {
 }
 
 // found makes a new cluster with this node as its only one.
-func found() (*Identity, error) {
+func newClusterIdentity() (*Identity, error) {
 	id := &Identity{
 		NodeID: newNodeID(), ClusterID: hex.EncodeToString(randomBytes(16)), Generation: 1,
 		GossipKey: randomBytes(32), JoinSecret: randomBytes(secretSize), APISecret: randomBytes(32),
@@ -64,11 +64,11 @@ func found() (*Identity, error) {
 	if id.CACert, id.CAKey, err = newCA(id.ClusterID); err != nil {
 		return nil, err
 	}
-	return id, id.certify()
+	return id, id.issueCert()
 }
 
 // certify gives the node a key of its own, and the cluster's certificate for it.
-func (id *Identity) certify() error {
+func (id *Identity) issueCert() error {
 	key, keyDER, err := newKey()
 	if err != nil {
 		return err
@@ -94,13 +94,13 @@ func randomBytes(n int) []byte {
 // identity, or the reverse, is refused: which cluster it is of, or what it voted
 // for, cannot be known.
 func loadIdentity(dir string) (*Identity, error) {
-	logHere, err := hasLogStore(dir)
+	hasLog, err := hasLogStore(dir)
 	if err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(filepath.Join(dir, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		if logHere {
+		if hasLog {
 			return nil, fmt.Errorf("%w: %s holds a log but no %s; restore that file, or move the directory away and join anew", ErrDamaged, dir, identityFile)
 		}
 		return nil, nil
@@ -115,7 +115,7 @@ func loadIdentity(dir string) (*Identity, error) {
 	if id.NodeID == "" || id.ClusterID == "" || len(id.GossipKey) != 32 || len(id.Cert) == 0 {
 		return nil, fmt.Errorf("%w: %s is incomplete", ErrDamaged, filepath.Join(dir, identityFile))
 	}
-	if id.Logged && !logHere {
+	if id.Logged && !hasLog {
 		return nil, fmt.Errorf("%w: node %s took part in the log and its store %s is gone; move the directory away and join anew", ErrDamaged, id.NodeID, filepath.Join(dir, raftDir))
 	}
 	return id, nil

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestStartIsDecidedByTheDisk(t *testing.T) {
+func TestOpenCreatesAndReusesIdentity(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a")
 	cfg := Config{DataDir: dir, Bind: "127.0.0.1:0"}
 	a := open(t, cfg)
@@ -32,7 +32,7 @@ func TestStartIsDecidedByTheDisk(t *testing.T) {
 	again.Close()
 }
 
-func TestStartIsRefused(t *testing.T) {
+func TestOpenErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		make func(t *testing.T, cfg *Config)
@@ -48,7 +48,7 @@ func TestStartIsRefused(t *testing.T) {
 			writeTestFile(t, filepath.Join(cfg.DataDir, identityFile), `{"node_id": "00"}`)
 		}, ErrDamaged},
 		{"a log that is gone", func(t *testing.T, cfg *Config) {
-			id, err := found()
+			id, err := newClusterIdentity()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -83,12 +83,12 @@ func TestStartIsRefused(t *testing.T) {
 }
 
 // TestFoundingIsResumed starts a founder that died before its log was there.
-func TestFoundingIsResumed(t *testing.T) {
-	cfg := real(t, "a")
+func TestBootstrapResumes(t *testing.T) {
+	cfg := loopbackConfig(t, "a")
 	a := open(t, cfg)
 	a.Close() // the identity is written, the log is not
 	again := start(t, cfg)
-	again.until("to lead", soon, func(s Snapshot) bool { return s.HasLeader })
+	again.waitFor("to lead", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	if id := again.Identity(); id.Founding || !id.Logged {
 		t.Errorf("founding %v, logged %v", id.Founding, id.Logged)
 	}
@@ -102,7 +102,7 @@ func TestHello(t *testing.T) {
 		want   error
 	}{
 		{"same", hello{"c", 2, "b"}, nil},
-		{"another cluster", hello{"d", 2, "b"}, ErrForeign},
+		{"another cluster", hello{"d", 2, "b"}, ErrWrongCluster},
 		{"an older generation", hello{"c", 1, "b"}, ErrSuperseded},
 		{"a newer generation", hello{"c", 3, "b"}, ErrSuperseded},
 	} {
@@ -115,10 +115,10 @@ func TestHello(t *testing.T) {
 	}
 }
 
-func TestTwinIsNoticed(t *testing.T) {
-	a := start(t, real(t, "a"))
-	b := start(t, real(t, "b", a))
-	b.until("a", soon, func(s Snapshot) bool { return len(s.Members) == 2 })
+func TestDuplicateNodeIsDetected(t *testing.T) {
+	a := start(t, loopbackConfig(t, "a"))
+	b := start(t, loopbackConfig(t, "b", a))
+	b.waitFor("a", waitTimeout, func(s Snapshot) bool { return len(s.Members) == 2 })
 	copied := filepath.Join(t.TempDir(), "copy")
 	if err := os.CopyFS(copied, os.DirFS(b.cfg.DataDir)); err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestTwinIsNoticed(t *testing.T) {
 	cfg := b.cfg
 	cfg.DataDir = copied
 	start(t, cfg)
-	if err := <-b.done; !errors.Is(err, ErrTwin) {
+	if err := <-b.done; !errors.Is(err, ErrDuplicateNode) {
 		t.Errorf("a copy runs: %v", err)
 	}
 	b.done <- nil
@@ -134,8 +134,8 @@ func TestTwinIsNoticed(t *testing.T) {
 
 func TestMetaFits(t *testing.T) {
 	m := Member{Generation: 1 << 40, Role: RoleVoterOnly, Leaving: true, InLog: true, stopping: true, Started: time.Unix(1<<33, 0),
-		hint: hint{"0123456789abcdef", 1 << 60}, Load: Load{1 << 20, 1 << 50, 1 << 60, 1 << 60, true, true, "0123456789ab", true, 1000, true, 1 << 7},
-		Offer: Offer{Name: strings.Repeat("ü", 200), APIAddr: strings.Repeat("h", 200), Version: strings.Repeat("v", 99), Protocol: 1 << 31, Oldest: 1 << 31, State: 1 << 31,
+		hint: leaderHint{"0123456789abcdef", 1 << 60}, Load: Load{1 << 20, 1 << 50, 1 << 60, 1 << 60, true, true, "0123456789ab", true, 1000, true, 1 << 7},
+		Offer: NodeInfo{Name: strings.Repeat("ü", 200), APIAddr: strings.Repeat("h", 200), Version: strings.Repeat("v", 99), Protocol: 1 << 31, Oldest: 1 << 31, State: 1 << 31,
 			CPU: 1 << 60, Memory: 1 << 60, Disk: 1 << 60, OS: strings.Repeat("o", 99), Arch: strings.Repeat("a", 99), Zone: strings.Repeat("z", 99)}}
 	for _, labels := range []map[string]string{nil, {"gpu": "a100"}, {"much": strings.Repeat("x", 400)}} {
 		m.Offer.Labels = labels
@@ -151,7 +151,7 @@ func TestMetaFits(t *testing.T) {
 			t.Errorf("labels %v are neither there nor hashed", labels)
 		}
 	}
-	m.Offer = Offer{Name: "short", Labels: map[string]string{"gpu": "a100"}}
+	m.Offer = NodeInfo{Name: "short", Labels: map[string]string{"gpu": "a100"}}
 	body, err := encodeMeta("0123456789abcdef0123456789abcdef", m)
 	if err != nil {
 		t.Fatal(err)

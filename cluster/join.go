@@ -18,27 +18,27 @@ type joinRequest struct {
 	Secret  []byte `cbor:"1,keyasint"`
 	NodeID  string `cbor:"2,keyasint"`
 	Request []byte `cbor:"3,keyasint"` // certificate request, DER
-	speaker
+	versionInfo
 }
 
 // speaker is what both sides say of their version.
-type speaker struct {
+type versionInfo struct {
 	Protocol uint32 `cbor:"11,keyasint,omitempty"`
 	Oldest   uint32 `cbor:"12,keyasint,omitempty"`
 	Version  string `cbor:"13,keyasint,omitempty"`
 	Name     string `cbor:"14,keyasint,omitempty"`
 }
 
-func speakerOf(o Offer) speaker {
-	return speaker{o.Protocol, o.Oldest, cut(o.Version, 32), cut(o.Name, 63)}
+func versionInfoOf(o NodeInfo) versionInfo {
+	return versionInfo{o.Protocol, o.Oldest, truncate(o.Version, 32), truncate(o.Name, 63)}
 }
 
-func (s speaker) offer() Offer {
-	return Offer{Protocol: s.Protocol, Oldest: s.Oldest, Version: s.Version, Name: s.Name}
+func (s versionInfo) nodeInfo() NodeInfo {
+	return NodeInfo{Protocol: s.Protocol, Oldest: s.Oldest, Version: s.Version, Name: s.Name}
 }
 
 // joinAnswer carries the cluster, or why not.
-type joinAnswer struct {
+type joinResponse struct {
 	Refused    string   `cbor:"1,keyasint,omitempty"`
 	ClusterID  string   `cbor:"2,keyasint,omitempty"`
 	Generation uint64   `cbor:"3,keyasint,omitempty"`
@@ -48,13 +48,13 @@ type joinAnswer struct {
 	GossipKey  []byte   `cbor:"7,keyasint,omitempty"`
 	APISecret  []byte   `cbor:"8,keyasint,omitempty"`
 	Peers      []string `cbor:"9,keyasint,omitempty"`
-	speaker
+	versionInfo
 }
 
 const (
-	refusedToken = "token" // codes, not texts: they cross the wire
-	refusedOften = "often"
-	refusedApart = "protocol"
+	refusedToken     = "token" // codes, not texts: they cross the wire
+	refusedRateLimit = "often"
+	refusedProtocol  = "protocol"
 )
 
 // joiner asks the hosts in turn, for ever, to let this node in.
@@ -82,12 +82,12 @@ func newJoiner(cfg Config, port string, log *slog.Logger) (*joiner, error) {
 // run returns the peers that the cluster named. It gives up only on an answer
 // that will not change: a refused token, another cluster, itself.
 func (j *joiner) run(ctx context.Context) ([]string, error) {
-	delay, told := 100*time.Millisecond, time.Time{}
+	delay, lastWarning := 100*time.Millisecond, time.Time{}
 	for {
-		var last error
+		var lastErr error
 		others := len(j.cfg.Join)
 		for _, host := range j.cfg.Join {
-			peers, err := j.ask(ctx, host)
+			peers, err := j.request(ctx, host)
 			if err == nil {
 				return peers, nil
 			}
@@ -97,14 +97,14 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 			if errors.Is(err, ErrJoinSelf) && others > 0 {
 				continue // one list for all hosts
 			}
-			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrForeign) || errors.Is(err, ErrJoinSelf) || errors.Is(err, ErrProtocol) {
+			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrJoinSelf) || errors.Is(err, ErrProtocol) {
 				return nil, fmt.Errorf("join %s: %w", host, err)
 			}
-			last = fmt.Errorf("%s: %w", host, err)
+			lastErr = fmt.Errorf("%s: %w", host, err)
 		}
-		if time.Since(told) >= 10*time.Second {
-			told = time.Now()
-			j.log.Warn("waiting to be let into the cluster", "join", strings.Join(j.cfg.Join, ","), "err", last)
+		if time.Since(lastWarning) >= 10*time.Second {
+			lastWarning = time.Now()
+			j.log.Warn("waiting to be let into the cluster", "join", strings.Join(j.cfg.Join, ","), "err", lastErr)
 		}
 		if !wait(ctx, delay) {
 			return nil, fmt.Errorf("join %s: %w", strings.Join(j.cfg.Join, ","), ctx.Err())
@@ -113,7 +113,7 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 	}
 }
 
-func (j *joiner) ask(ctx context.Context, host string) ([]string, error) {
+func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*handshakeTimeout)
 	defer cancel()
 	raw, err := j.cfg.Network.Dial(ctx, host)
@@ -139,14 +139,14 @@ func (j *joiner) ask(ctx context.Context, host string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writeMessage(conn, joinRequest{Secret: j.token.secret, NodeID: j.id.NodeID, Request: request, speaker: speakerOf(j.cfg.Offer)}); err != nil {
+	if err := writeMessage(conn, joinRequest{Secret: j.token.secret, NodeID: j.id.NodeID, Request: request, versionInfo: versionInfoOf(j.cfg.Offer)}); err != nil {
 		return nil, err
 	}
-	var answer joinAnswer
-	if err := readMessage(conn, &answer); err != nil {
+	var response joinResponse
+	if err := readMessage(conn, &response); err != nil {
 		return nil, err
 	}
-	return answer.Peers, j.take(answer)
+	return response.Peers, j.handleResponse(response)
 }
 
 // verify checks the host before the secret is sent: its CA is the token's, and
@@ -165,33 +165,33 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 		return nil
 	}
 	clusterID, _ := certNames(leaf)
-	return fmt.Errorf("%w: the host is of cluster %s, the token is not", ErrForeign, orDefault(clusterID, "(none)"))
+	return fmt.Errorf("%w: the host is of cluster %s, the token is not", ErrWrongCluster, orDefault(clusterID, "(none)"))
 }
 
-func (j *joiner) take(a joinAnswer) error {
-	if err := j.cfg.Offer.reaches(a.offer()); err != nil && a.Refused == "" {
+func (j *joiner) handleResponse(resp joinResponse) error {
+	if err := j.cfg.Offer.checkCompatible(resp.nodeInfo()); err != nil && resp.Refused == "" {
 		return err // the host's version does not know that
 	}
-	switch a.Refused {
+	switch resp.Refused {
 	case "":
 	case refusedToken:
 		return ErrTokenRefused
-	case refusedApart:
-		if err := j.cfg.Offer.reaches(a.offer()); err != nil {
+	case refusedProtocol:
+		if err := j.cfg.Offer.checkCompatible(resp.nodeInfo()); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w: the host (narwhal %s) says so", ErrProtocol, a.Version)
-	case refusedOften:
+		return fmt.Errorf("%w: the host (narwhal %s) says so", ErrProtocol, resp.Version)
+	case refusedRateLimit:
 		return errors.New("the host refuses tries for a while: too many wrong tokens")
 	default:
-		return fmt.Errorf("the host refused: %s", a.Refused)
+		return fmt.Errorf("the host refused: %s", resp.Refused)
 	}
-	if caDigest(a.CACert) != j.token.digest || a.ClusterID == "" || len(a.GossipKey) != 32 || len(a.Cert) == 0 {
+	if caDigest(resp.CACert) != j.token.digest || resp.ClusterID == "" || len(resp.GossipKey) != 32 || len(resp.Cert) == 0 {
 		return errors.New("the host's answer is incomplete")
 	}
-	j.id.ClusterID, j.id.Generation = a.ClusterID, a.Generation
-	j.id.CACert, j.id.CAKey, j.id.Cert = a.CACert, a.CAKey, a.Cert
-	j.id.GossipKey, j.id.APISecret, j.id.JoinSecret = a.GossipKey, a.APISecret, j.token.secret
+	j.id.ClusterID, j.id.Generation = resp.ClusterID, resp.Generation
+	j.id.CACert, j.id.CAKey, j.id.Cert = resp.CACert, resp.CAKey, resp.Cert
+	j.id.GossipKey, j.id.APISecret, j.id.JoinSecret = resp.GossipKey, resp.APISecret, j.token.secret
 	return nil
 }
 

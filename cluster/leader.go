@@ -17,16 +17,16 @@ const (
 )
 
 // tenure is one uninterrupted time as leader.
-type tenure struct {
-	ctx context.Context // ends with it
-	end context.CancelFunc
+type leaderTerm struct {
+	ctx    context.Context // ends with it
+	cancel context.CancelFunc
 
 	mu       sync.Mutex
 	caughtUp bool // all that was committed before it is applied here
 }
 
 // catchUp waits for that, the first time that it is asked for.
-func (t *tenure) catchUp(barrier func() error) error {
+func (t *leaderTerm) catchUp(barrier func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.caughtUp {
@@ -38,44 +38,44 @@ func (t *tenure) catchUp(barrier func() error) error {
 }
 
 // office holds the current tenure, where there is one.
-type office struct {
+type leadership struct {
 	mu      sync.Mutex
-	now     *tenure
+	term    *leaderTerm
 	changed chan struct{}
 }
 
-func newOffice() *office { return &office{changed: make(chan struct{})} }
+func newLeadership() *leadership { return &leadership{changed: make(chan struct{})} }
 
 // turn takes Raft's word. A second true without a false between is a loss and a
 // gain that came close together.
-func (o *office) turn(ctx context.Context, leads bool) {
+func (o *leadership) set(ctx context.Context, isLeader bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.now != nil {
-		o.now.end()
-		o.now = nil
+	if o.term != nil {
+		o.term.cancel()
+		o.term = nil
 	}
-	if leads {
-		t := &tenure{}
-		t.ctx, t.end = context.WithCancel(ctx)
-		o.now = t
+	if isLeader {
+		t := &leaderTerm{}
+		t.ctx, t.cancel = context.WithCancel(ctx)
+		o.term = t
 	}
 	close(o.changed)
 	o.changed = make(chan struct{})
 }
 
 // current is the tenure that goes on, or nil.
-func (o *office) current() *tenure {
+func (o *leadership) current() *leaderTerm {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.now
+	return o.term
 }
 
 // await returns the current tenure, or the next.
-func (o *office) await(ctx context.Context) (*tenure, error) {
+func (o *leadership) await(ctx context.Context) (*leaderTerm, error) {
 	for {
 		o.mu.Lock()
-		t, changed := o.now, o.changed
+		t, changed := o.term, o.changed
 		o.mu.Unlock()
 		if t != nil && t.ctx.Err() == nil {
 			return t, nil
@@ -90,13 +90,13 @@ func (o *office) await(ctx context.Context) (*tenure, error) {
 
 // drainNotify reads what Raft says of leadership for as long as it lives: Raft
 // stands still while nobody does.
-func (c *Cluster) drainNotify(ctx context.Context) error {
-	defer c.office.turn(ctx, false)
+func (c *Cluster) watchLeadership(ctx context.Context) error {
+	defer c.leadership.set(ctx, false)
 	for {
 		select {
-		case leads := <-c.notify:
-			c.office.turn(ctx, leads)
-			c.look()
+		case isLeader := <-c.notify:
+			c.leadership.set(ctx, isLeader)
+			c.refreshView()
 		case <-ctx.Done():
 			return nil
 		}
@@ -111,11 +111,11 @@ func (c *Cluster) drainNotify(ctx context.Context) error {
 func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, term uint64) error) error {
 	delay := minRetry
 	for {
-		t, err := c.office.await(ctx)
+		t, err := c.leadership.await(ctx)
 		if err != nil {
 			return err
 		}
-		began := time.Now()
+		started := time.Now()
 		err = c.lead(ctx, t, fn)
 		switch {
 		case ctx.Err() != nil:
@@ -123,11 +123,11 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 		case t.ctx.Err() != nil: // the next tenure needs no pause
 			delay = minRetry
 			continue
-		case time.Since(began) > maxRetry:
+		case time.Since(started) > maxRetry:
 			delay = minRetry
 		}
 		c.log.Error("leader's work failed, handing over", "err", err)
-		if err := c.handOver(); err != nil {
+		if err := c.transferLeadership(); err != nil {
 			c.log.Warn("hand leadership over", "err", err)
 		}
 		if !wait(ctx, delay) {
@@ -138,7 +138,7 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 }
 
 // lead is one tenure's call of fn. It returns nil only once the tenure is over.
-func (c *Cluster) lead(ctx context.Context, t *tenure, fn func(context.Context, uint64) error) error {
+func (c *Cluster) lead(ctx context.Context, t *leaderTerm, fn func(context.Context, uint64) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(t.ctx, cancel)
@@ -163,11 +163,11 @@ func (c *Cluster) lead(ctx context.Context, t *tenure, fn func(context.Context, 
 // may be called by many at a time; their entries share disk writes. The error is
 // ErrNotLeader, ErrUncertain, ErrTooLarge, ErrMachine or ErrNotRunning.
 func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result any, err error) {
-	r := c.lent.take(&c.raft)
+	r := c.raftRefs.acquire(&c.raft)
 	if r == nil {
 		return 0, nil, ErrNotRunning
 	}
-	defer c.lent.back()
+	defer c.raftRefs.release()
 	if len(entry) > MaxEntry {
 		return 0, nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(entry), MaxEntry)
 	}
@@ -180,7 +180,7 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 		return 0, nil, fmt.Errorf("apply entry: %w: %w", ErrUncertain, ErrNotRunning)
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("apply entry: %w", logError(err))
+		return 0, nil, fmt.Errorf("apply entry: %w", translateRaftError(err))
 	}
 	switch response := future.Response().(type) {
 	case applied:
@@ -195,13 +195,13 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 // Barrier waits until all that was committed before is applied here. Leader
 // only.
 func (c *Cluster) Barrier(ctx context.Context) error {
-	r := c.lent.take(&c.raft)
+	r := c.raftRefs.acquire(&c.raft)
 	if r == nil {
 		return ErrNotRunning
 	}
-	defer c.lent.back()
+	defer c.raftRefs.release()
 	if err := r.Barrier(timeLeft(ctx)).Error(); err != nil {
-		return fmt.Errorf("wait for the log: %w", logError(err))
+		return fmt.Errorf("wait for the log: %w", translateRaftError(err))
 	}
 	return nil
 }
@@ -219,22 +219,22 @@ func (c *Cluster) AnnounceCommit() {
 // was committed under earlier leaders is applied here: a node leads some time before it
 // has. The state that is read after it holds whatever was acknowledged before it was asked.
 func (c *Cluster) VerifyLeader(ctx context.Context) error {
-	t := c.office.current()
+	t := c.leadership.current()
 	if t == nil {
 		return fmt.Errorf("verify leadership: %w", ErrNotLeader)
 	}
 	if err := t.catchUp(func() error { return c.Barrier(ctx) }); err != nil {
 		return err
 	}
-	r := c.lent.take(&c.raft)
+	r := c.raftRefs.acquire(&c.raft)
 	if r == nil {
 		return ErrNotRunning
 	}
-	defer c.lent.back()
+	defer c.raftRefs.release()
 	if err := r.VerifyLeader().Error(); err != nil {
-		return fmt.Errorf("verify leadership: %w", logError(err))
+		return fmt.Errorf("verify leadership: %w", translateRaftError(err))
 	}
-	if c.office.current() != t { // it was lost and won again, and the barrier was before that
+	if c.leadership.current() != t { // it was lost and won again, and the barrier was before that
 		return fmt.Errorf("verify leadership: %w", ErrNotLeader)
 	}
 	return nil
@@ -249,7 +249,7 @@ func timeLeft(ctx context.Context) time.Duration {
 }
 
 // logError puts this package's error in the place of Raft's.
-func logError(err error) error {
+func translateRaftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return ErrNotLeader
@@ -263,7 +263,7 @@ func logError(err error) error {
 
 // handOver makes another voter the leader. It does nothing on a node that does
 // not lead, and fails where there is no other voter.
-func (c *Cluster) handOver() error {
+func (c *Cluster) transferLeadership() error {
 	r := c.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return nil

@@ -19,14 +19,14 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	default:
 		return fmt.Errorf("leave cluster: %w", ErrNotRunning)
 	}
-	if c.board.alone() && len(c.board.knownAddresses()) == 0 {
+	if c.members.alone() && len(c.members.knownAddresses()) == 0 {
 		return fmt.Errorf("leave cluster: %w", ErrAlone)
 	}
 	c.leaving.Store(true)
-	c.gossip.tell()
+	c.gossip.announceLater()
 	if err := c.awaitRemoval(ctx); err != nil {
 		c.leaving.Store(false)
-		c.gossip.tell()
+		c.gossip.announceLater()
 		return fmt.Errorf("leave cluster: %w", err)
 	}
 	return c.updateIdentity(func(id *Identity) { id.Left = true })
@@ -45,7 +45,7 @@ func (c *Cluster) awaitRemoval(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !wait(ctx, leavePoll) {
+		if !wait(ctx, leavePollInterval) {
 			return fmt.Errorf("wait to be removed from the log: %w", ctx.Err())
 		}
 	}
@@ -90,7 +90,7 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	addr, trans := raft.NewInmemTransport("")
 	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id.NodeID), Address: addr}}}
 	conf := raftConfig(cfg, id.NodeID, nil, log)
-	if err := raft.RecoverCluster(conf, newDriver(machine), store.cache, store.bolt, store.snaps, trans, only); err != nil {
+	if err := raft.RecoverCluster(conf, newRaftFSM(machine), store.cache, store.bolt, store.snaps, trans, only); err != nil {
 		return Identity{}, fmt.Errorf("recover cluster: %w", err)
 	}
 	log.Warn("recovered the cluster with this node only", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation)

@@ -10,13 +10,13 @@ import (
 
 // TestEveryApplyIsAnswered stops a node while many wait for entries of theirs: none of them
 // waits on, which in virtual time is a deadlock.
-func TestEveryApplyIsAnswered(t *testing.T) {
+func TestApplyReturnsOnShutdown(t *testing.T) {
 	for range 30 {
 		synctest.Test(t, func(t *testing.T) {
-			n := leaderOf(t, time.Minute, virtualNodes(t, memory(t), 1)...)
-			var wait sync.WaitGroup
+			n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)
+			var wg sync.WaitGroup
 			for range 16 {
-				wait.Go(func() {
+				wg.Go(func() {
 					for {
 						if _, _, err := n.Apply(t.Context(), []byte("more")); err != nil {
 							if !errors.Is(err, ErrNotRunning) && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
@@ -30,21 +30,21 @@ func TestEveryApplyIsAnswered(t *testing.T) {
 			if err := n.stop(); err != nil {
 				t.Error(err)
 			}
-			wait.Wait()
+			wg.Wait()
 		})
 	}
 }
 
 // TestEndWithoutAnAnswer stops a leader whose entries stay uncommitted while its followers answer.
-func TestEndWithoutAnAnswer(t *testing.T) {
+func TestShutdownWithStuckCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := leaderOf(t, time.Minute, virtualNodes(t, memory(t), 1)...)
-		if n.lent.take(&n.raft) == nil {
+		n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)
+		if n.raftRefs.acquire(&n.raft) == nil {
 			t.Fatal("it has no Raft")
 		}
 		if err := n.stop(); err != nil {
 			t.Error(err)
 		}
-		n.lent.back()
+		n.raftRefs.release()
 	})
 }

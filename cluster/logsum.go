@@ -25,7 +25,7 @@ func checksum(l *raft.Log) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, l.Data))
 }
 
-func checkSum(l *raft.Log) error {
+func verifyChecksum(l *raft.Log) error {
 	if len(l.Extensions) > 0 && string(l.Extensions) != string(checksum(l)) {
 		return fmt.Errorf("%w: entry %d of the log is not what it was", ErrDamaged, l.Index)
 	}
@@ -33,14 +33,14 @@ func checkSum(l *raft.Log) error {
 }
 
 // StoreLogs implements raft.LogStore.
-func (s *storeHealth) StoreLogs(logs []*raft.Log) error {
+func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
-		if err := checkSum(l); err != nil {
+		if err := verifyChecksum(l); err != nil {
 			return fmt.Errorf("store what another node sent: %w", err)
 		}
 		l.Extensions = checksum(l)
 	}
-	defer s.hang.watch()()
+	defer s.stall.watch()()
 	err := s.BoltStore.StoreLogs(logs)
 	s.failing.Store(err != nil)
 	if err == nil {
@@ -50,7 +50,7 @@ func (s *storeHealth) StoreLogs(logs []*raft.Log) error {
 }
 
 // GetLog implements raft.LogStore.
-func (s *storeHealth) GetLog(index uint64, l *raft.Log) error {
+func (s *checkedStore) GetLog(index uint64, l *raft.Log) error {
 	err := s.BoltStore.GetLog(index, l)
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
@@ -60,7 +60,7 @@ func (s *storeHealth) GetLog(index uint64, l *raft.Log) error {
 	case l.Index != index:
 		return fmt.Errorf("%w: entry %d of the log says that it is entry %d", ErrDamaged, index, l.Index)
 	}
-	return checkSum(l)
+	return verifyChecksum(l)
 }
 
 // checkEntries reads the log to its end before Raft applies any of it. snapshot is the last
@@ -75,21 +75,21 @@ func checkEntries(store raft.LogStore, snapshot uint64, log *slog.Logger) error 
 	if err != nil || last == 0 {
 		return err
 	}
-	spoilt := uint64(0)
+	lastCorrupt := uint64(0)
 	for i := first; i <= last; i++ {
 		switch err := store.GetLog(i, new(raft.Log)); {
 		case err == nil, i <= snapshot && errors.Is(err, raft.ErrLogNotFound):
 		case i <= snapshot:
-			spoilt = i
+			lastCorrupt = i
 		case errors.Is(err, raft.ErrLogNotFound):
 			return fmt.Errorf("%w: entry %d of the log is missing", ErrDamaged, i)
 		default:
 			return err
 		}
 	}
-	if spoilt == 0 {
+	if lastCorrupt == 0 {
 		return nil
 	}
-	log.Warn("the log was damaged where a snapshot has it too: that part is dropped", "from", first, "to", spoilt)
-	return store.DeleteRange(first, spoilt)
+	log.Warn("the log was damaged where a snapshot has it too: that part is dropped", "from", first, "to", lastCorrupt)
+	return store.DeleteRange(first, lastCorrupt)
 }

@@ -26,7 +26,7 @@ func openTestStore(t *testing.T, dir string) *raftLogStore {
 
 // TestEveryBitOfAnEntry turns each bit that the store has of an entry: what is read is what
 // was written, or an error.
-func TestEveryBitOfAnEntry(t *testing.T) {
+func TestBitFlipsAreDetected(t *testing.T) {
 	dir := t.TempDir()
 	s := openTestStore(t, dir)
 	defer func() { _ = s.bolt.Close() }()
@@ -38,35 +38,35 @@ func TestEveryBitOfAnEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = file.Close() }()
-	whole, err := os.ReadFile(file.Name())
+	original, err := os.ReadFile(file.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
-	from, to := bytes.Index(whole, []byte("AppendedAt")), bytes.Index(whole, []byte("Type"))+len("Type")+1
-	if from < 0 || to < from || bytes.Count(whole, []byte("ship it")) != 1 {
+	from, to := bytes.Index(original, []byte("AppendedAt")), bytes.Index(original, []byte("Type"))+len("Type")+1
+	if from < 0 || to < from || bytes.Count(original, []byte("ship it")) != 1 {
 		t.Fatalf("the entry is not where it was looked for: %d to %d", from, to)
 	}
-	found := 0
+	detected := 0
 	for at := int64(from); at < int64(to); at++ {
 		for bit := range 8 {
 			// The store has the file mapped: it reads what is written here.
-			if _, err := file.WriteAt([]byte{whole[at] ^ 1<<bit}, at); err != nil {
+			if _, err := file.WriteAt([]byte{original[at] ^ 1<<bit}, at); err != nil {
 				t.Fatal(err)
 			}
 			var l raft.Log
 			switch err := s.bolt.GetLog(1, &l); {
 			case errors.Is(err, ErrDamaged):
-				found++
+				detected++
 			case err != nil || l.Index != 1 || l.Term != 3 || l.Type != raft.LogCommand || string(l.Data) != "ship it":
 				t.Errorf("bit %d of byte %d: read %+v, %v", bit, at-int64(from), l, err)
 			}
 		}
-		if _, err := file.WriteAt(whole[at:at+1], at); err != nil {
+		if _, err := file.WriteAt(original[at:at+1], at); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if found < 8*len("ship it") {
-		t.Errorf("%d of %d bits were found out", found, 8*(to-from))
+	if detected < 8*len("ship it") {
+		t.Errorf("%d of %d bits were found out", detected, 8*(to-from))
 	}
 }
 
@@ -76,16 +76,16 @@ func TestDamagedEntries(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		snapshot    uint64
-		spoil       func(*testing.T, *raftLogStore)
+		damage      func(*testing.T, *raftLogStore)
 		first, last uint64 // zero where it is refused
 	}{
 		{"whole", 0, func(*testing.T, *raftLogStore) {}, 1, 5},
-		{"another text", 0, replaced(3), 0, 0},
-		{"the last one", 0, replaced(5), 0, 0},
-		{"before the snapshot's end", 4, replaced(3), 4, 5},
-		{"behind the snapshot's end", 2, replaced(3), 0, 0},
-		{"missing", 0, removed(3), 0, 0},
-		{"missing before the snapshot's end", 4, removed(3), 1, 5},
+		{"another text", 0, corruptEntry(3), 0, 0},
+		{"the last one", 0, corruptEntry(5), 0, 0},
+		{"before the snapshot's end", 4, corruptEntry(3), 4, 5},
+		{"behind the snapshot's end", 2, corruptEntry(3), 0, 0},
+		{"missing", 0, deleteEntry(3), 0, 0},
+		{"missing before the snapshot's end", 4, deleteEntry(3), 1, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := openTestStore(t, t.TempDir())
@@ -95,7 +95,7 @@ func TestDamagedEntries(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c.spoil(t, s)
+			c.damage(t, s)
 			err := checkEntries(s.bolt, c.snapshot, testLog(t))
 			if c.last == 0 {
 				if !errors.Is(err, ErrDamaged) {
@@ -113,7 +113,7 @@ func TestDamagedEntries(t *testing.T) {
 }
 
 // replaced writes another text beside the checksum that was.
-func replaced(index uint64) func(*testing.T, *raftLogStore) {
+func corruptEntry(index uint64) func(*testing.T, *raftLogStore) {
 	return func(t *testing.T, s *raftLogStore) {
 		l := entryOf(index, "ship it")
 		l.Extensions = checksum(l)
@@ -124,7 +124,7 @@ func replaced(index uint64) func(*testing.T, *raftLogStore) {
 	}
 }
 
-func removed(index uint64) func(*testing.T, *raftLogStore) {
+func deleteEntry(index uint64) func(*testing.T, *raftLogStore) {
 	return func(t *testing.T, s *raftLogStore) {
 		if err := s.bolt.DeleteRange(index, index); err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func removed(index uint64) func(*testing.T, *raftLogStore) {
 
 // TestEntriesOfBefore takes what versions without checksums wrote, and refuses what was
 // damaged on its way from another node.
-func TestEntriesOfBefore(t *testing.T) {
+func TestEntriesWithoutChecksum(t *testing.T) {
 	dir := t.TempDir()
 	old, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, storeFile), MsgpackUseNewTimeFormat: true})
 	if err != nil {

@@ -26,52 +26,52 @@ type Machine interface {
 
 // otherVersion is the way out where an entry can't be applied: every node that holds the log
 // comes to it.
-const otherVersion = "run the newest version that any node of the cluster has had; if that does not help, restore a snapshot (narwhal snapshot restore)"
+const upgradeAdvice = "run the newest version that any node of the cluster has had; if that does not help, restore a snapshot (narwhal snapshot restore)"
 
 // driver lets Raft drive a Machine.
-type driver struct {
+type raftFSM struct {
 	machine Machine
 	fatal   chan error // one slot
 
-	mu     sync.Mutex
-	broken error
+	mu      sync.Mutex
+	failure error
 }
 
-func newDriver(m Machine) *driver {
-	return &driver{machine: m, fatal: make(chan error, 1)}
+func newRaftFSM(m Machine) *raftFSM {
+	return &raftFSM{machine: m, fatal: make(chan error, 1)}
 }
 
 // breakDown stops the machine for good: an entry must not be skipped.
-func (d *driver) breakDown(err error) error {
+func (d *raftFSM) fail(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.broken == nil {
-		d.broken = err
+	if d.failure == nil {
+		d.failure = err
 		d.fatal <- err
 	}
-	return d.broken
+	return d.failure
 }
 
-func (d *driver) err() error {
+func (d *raftFSM) err() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.broken
+	return d.failure
 }
 
 // Apply returns the machine's result, or an error once it has broken down. A machine that
 // panics has: the process would be started again, and come to the same entry.
-func (d *driver) Apply(entry *raft.Log) (answer any) {
+func (d *raftFSM) Apply(entry *raft.Log) (response any) {
 	if err := d.err(); err != nil {
 		return err
 	}
 	defer func() {
 		if reason := recover(); reason != nil {
-			answer = d.breakDown(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrMachine, entry.Index, reason, otherVersion, debug.Stack()))
+			response = d.fail(fmt.Errorf("%w: entry %d: %v; %s\n%s", ErrUnreadableEntry, entry.Index, reason, upgradeAdvice, debug.Stack()))
 		}
 	}()
 	result, err := d.machine.Apply(entry.Index, entry.Term, entry.Data)
 	if err != nil {
-		return d.breakDown(fmt.Errorf("%w: entry %d: %w; %s", ErrMachine, entry.Index, err, otherVersion))
+		return d.fail(fmt.Errorf("%w: entry %d: %w; %s", ErrUnreadableEntry, entry.Index, err, upgradeAdvice))
 	}
 	return applied{result}
 }
@@ -81,30 +81,30 @@ type applied struct{ result any }
 
 // Snapshot is refused after a breakdown: Raft would take it for one that holds
 // the entries that were not applied.
-func (d *driver) Snapshot() (raft.FSMSnapshot, error) {
+func (d *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := d.err(); err != nil {
 		return nil, err
 	}
-	return snapshot(d.machine.Snapshot()), nil
+	return fsmSnapshot(d.machine.Snapshot()), nil
 }
 
 // Restore breaks the machine down, too, where it can't read the snapshot: Raft would try
 // an older one, with which entries may be missing.
-func (d *driver) Restore(r io.ReadCloser) error {
+func (d *raftFSM) Restore(r io.ReadCloser) error {
 	if err := d.err(); err != nil {
 		return err
 	}
 	if err := d.machine.Restore(r); err != nil {
-		return d.breakDown(fmt.Errorf("%w: restore snapshot: %w; %s", ErrMachine, err, otherVersion))
+		return d.fail(fmt.Errorf("%w: restore snapshot: %w; %s", ErrUnreadableEntry, err, upgradeAdvice))
 	}
 	return nil
 }
 
 // snapshot writes the state as it was at an entry.
-type snapshot func(io.Writer) error
+type fsmSnapshot func(io.Writer) error
 
 // Persist implements raft.FSMSnapshot.
-func (s snapshot) Persist(sink raft.SnapshotSink) error {
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s(sink); err != nil {
 		_ = sink.Cancel()
 		return fmt.Errorf("write snapshot: %w", err)
@@ -113,4 +113,4 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (snapshot) Release() {}
+func (fsmSnapshot) Release() {}

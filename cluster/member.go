@@ -26,7 +26,7 @@ const (
 // Member is a node as gossip knows it.
 type Member struct {
 	ID          string
-	Offer       Offer
+	Offer       NodeInfo
 	LabelsHash  uint64 // where Offer.Labels did not fit
 	Addr        string // ip:port of its cluster port
 	Incarnation uint64 // counts its starts
@@ -39,12 +39,12 @@ type Member struct {
 	Since       time.Time // when this node saw the state begin
 
 	InLog    bool // believes to be in the log's configuration
-	hint     hint
+	hint     leaderHint
 	stopping bool
 }
 
 // hint is the leader that a member knows of.
-type hint struct {
+type leaderHint struct {
 	Leader string `cbor:"1,keyasint,omitempty"`
 	Term   uint64 `cbor:"2,keyasint,omitempty"`
 }
@@ -71,7 +71,7 @@ type meta struct {
 	Leaving    bool              `cbor:"14,keyasint,omitempty"`
 	Started    int64             `cbor:"15,keyasint,omitempty"` // Unix seconds
 	InLog      bool              `cbor:"16,keyasint,omitempty"`
-	Hint       hint              `cbor:"17,keyasint,omitempty"`
+	Hint       leaderHint        `cbor:"17,keyasint,omitempty"`
 	Load       Load              `cbor:"18,keyasint,omitempty"`
 	LabelsHash uint64            `cbor:"19,keyasint,omitempty"`
 	Labels     map[string]string `cbor:"20,keyasint,omitempty"`
@@ -84,9 +84,9 @@ type meta struct {
 // a hash, then texts are cut.
 func encodeMeta(clusterID string, m Member) ([]byte, error) {
 	out := meta{
-		Cluster: clusterID, Generation: m.Generation, Name: cut(m.Offer.Name, 63), API: cut(m.Offer.APIAddr, 80),
-		Version: cut(m.Offer.Version, 32), Protocol: m.Offer.Protocol, CPU: m.Offer.CPU, Memory: m.Offer.Memory,
-		Disk: m.Offer.Disk, OS: cut(m.Offer.OS, 16), Arch: cut(m.Offer.Arch, 16), Zone: cut(m.Offer.Zone, 32),
+		Cluster: clusterID, Generation: m.Generation, Name: truncate(m.Offer.Name, 63), API: truncate(m.Offer.APIAddr, 80),
+		Version: truncate(m.Offer.Version, 32), Protocol: m.Offer.Protocol, CPU: m.Offer.CPU, Memory: m.Offer.Memory,
+		Disk: m.Offer.Disk, OS: truncate(m.Offer.OS, 16), Arch: truncate(m.Offer.Arch, 16), Zone: truncate(m.Offer.Zone, 32),
 		Role: m.Role, Leaving: m.Leaving, Started: m.Started.Unix(), InLog: m.InLog, Hint: m.hint, Load: m.Load,
 		Stopping: m.stopping, Oldest: m.Offer.Oldest, State: m.Offer.State,
 		Labels: m.Offer.Labels,
@@ -117,12 +117,12 @@ func (m meta) member() Member {
 	return Member{
 		Generation: m.Generation, Role: m.Role, Leaving: m.Leaving, Load: m.Load, InLog: m.InLog, hint: m.Hint, stopping: m.Stopping,
 		Started: time.Unix(m.Started, 0), LabelsHash: m.LabelsHash,
-		Offer: Offer{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest, State: m.State, CPU: m.CPU,
+		Offer: NodeInfo{Name: m.Name, APIAddr: m.API, Version: m.Version, Protocol: m.Protocol, Oldest: m.Oldest, State: m.State, CPU: m.CPU,
 			Memory: m.Memory, Disk: m.Disk, OS: m.OS, Arch: m.Arch, Zone: m.Zone, Labels: m.Labels},
 	}
 }
 
-func cut(s string, n int) string {
+func truncate(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]
 	}

@@ -29,7 +29,7 @@ func newMemPipe(n *Memory, a, b net.Addr) (*memConn, *memConn) {
 func (c *memConn) Read(b []byte) (int, error) { return c.in.read(b) }
 
 func (c *memConn) Write(b []byte) (int, error) {
-	if c.net.loses(c.local, c.remote) {
+	if c.net.dropsWrites(c.local, c.remote) {
 		return len(b), nil
 	}
 	return c.out.write(b)

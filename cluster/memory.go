@@ -30,7 +30,7 @@ func NewMemory() *Memory {
 
 // Cut sets which pairs of IPs do not reach each other, and breaks their
 // connections. Nil heals the network.
-func (m *Memory) Cut(cut func(from, to string) bool) {
+func (m *Memory) Partition(cut func(from, to string) bool) {
 	m.mu.Lock()
 	m.cut = cut
 	var broken []*memConn
@@ -47,13 +47,13 @@ func (m *Memory) Cut(cut func(from, to string) bool) {
 
 // Lose sets between which pairs of IPs whatever is sent on connections stays on its way, as it
 // does when the sender's process is about to end.
-func (m *Memory) Lose(lost func(from, to string) bool) {
+func (m *Memory) DropWrites(lost func(from, to string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lost = lost
 }
 
-func (m *Memory) loses(from, to net.Addr) bool {
+func (m *Memory) dropsWrites(from, to net.Addr) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.lost != nil && m.lost(hostOf(from), hostOf(to))
@@ -70,11 +70,11 @@ func (m *Memory) Crash(ip string) {
 	}
 	m.cut = func(from, _ string) bool { return from == ip }
 	m.mu.Unlock()
-	m.HangUp(ip)
+	m.CloseConns(ip)
 }
 
 // HangUp closes a host's connections, at its end.
-func (m *Memory) HangUp(ip string) {
+func (m *Memory) CloseConns(ip string) {
 	m.mu.Lock()
 	var ends []*memConn
 	for c := range m.conns {

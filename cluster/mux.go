@@ -49,7 +49,7 @@ func (c *Conn) RemoteAddr() net.Addr { return PeerAddr{Addr: c.Conn.RemoteAddr()
 
 // Close ends the connection.
 func (c *Conn) Close() error {
-	c.mux.forget(c)
+	c.mux.untrack(c)
 	return c.Conn.Close()
 }
 
@@ -68,18 +68,18 @@ type mux struct {
 	network Network
 	ln      net.Listener
 
-	mu    sync.Mutex
-	creds *credentials
-	lanes map[string]*lane
-	conns map[*Conn]struct{}
-	ended bool
+	mu        sync.Mutex
+	creds     *credentials
+	listeners map[string]*protoListener
+	conns     map[*Conn]struct{}
+	closed    bool
 }
 
 func newMux(network Network, ln net.Listener, log *slog.Logger) *mux {
-	return &mux{log: log, network: network, ln: ln, lanes: map[string]*lane{}, conns: map[*Conn]struct{}{}}
+	return &mux{log: log, network: network, ln: ln, listeners: map[string]*protoListener{}, conns: map[*Conn]struct{}{}}
 }
 
-func (m *mux) use(creds *credentials) {
+func (m *mux) setCredentials(creds *credentials) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.creds = creds
@@ -87,12 +87,12 @@ func (m *mux) use(creds *credentials) {
 
 // listen registers a protocol. greet, where it is not nil, runs on a new
 // connection before it is accepted; its error closes the connection.
-func (m *mux) listen(alpn string, greet func(*Conn) error) *lane {
-	l := &lane{mux: m, alpn: alpn, greet: greet, queue: make(chan net.Conn), done: make(chan struct{})}
+func (m *mux) listen(alpn string, greet func(*Conn) error) *protoListener {
+	l := &protoListener{mux: m, alpn: alpn, greet: greet, queue: make(chan net.Conn), done: make(chan struct{})}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lanes[alpn] = l
-	if m.ended {
+	m.listeners[alpn] = l
+	if m.closed {
 		l.once.Do(func() { close(l.done) })
 	}
 	return l
@@ -121,7 +121,7 @@ func (m *mux) run(ctx context.Context) error {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			m.admit(ctx, raw)
+			m.handshake(ctx, raw)
 		})
 	}
 	m.close()
@@ -134,9 +134,9 @@ func (m *mux) run(ctx context.Context) error {
 
 func (m *mux) close() {
 	m.mu.Lock()
-	m.ended = true
-	lanes, conns := m.lanes, m.conns
-	m.lanes, m.conns = map[string]*lane{}, map[*Conn]struct{}{}
+	m.closed = true
+	lanes, conns := m.listeners, m.conns
+	m.listeners, m.conns = map[string]*protoListener{}, map[*Conn]struct{}{}
 	m.mu.Unlock()
 	_ = m.ln.Close()
 	for _, l := range lanes {
@@ -148,18 +148,18 @@ func (m *mux) close() {
 }
 
 // admit does the handshake and hands the connection to its protocol.
-func (m *mux) admit(ctx context.Context, raw net.Conn) {
+func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: m.configFor})
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
-		m.refuse(raw, err)
+		m.reject(raw, err)
 		return
 	}
 	state := conn.ConnectionState()
 	m.mu.Lock()
-	l := m.lanes[state.NegotiatedProtocol]
+	l := m.listeners[state.NegotiatedProtocol]
 	m.mu.Unlock()
 	c := m.track(conn)
 	if l == nil || c == nil {
@@ -168,7 +168,7 @@ func (m *mux) admit(ctx context.Context, raw net.Conn) {
 	}
 	if l.greet != nil {
 		if err := l.greet(c); err != nil {
-			m.refuse(raw, err)
+			m.reject(raw, err)
 			_ = c.Close()
 			return
 		}
@@ -177,9 +177,9 @@ func (m *mux) admit(ctx context.Context, raw net.Conn) {
 	l.deliver(c)
 }
 
-func (m *mux) refuse(raw net.Conn, err error) {
+func (m *mux) reject(raw net.Conn, err error) {
 	_ = raw.Close()
-	if errors.Is(err, ErrForeign) || errors.Is(err, ErrSuperseded) {
+	if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
 		m.log.Error("refused a connection", "from", raw.RemoteAddr().String(), "err", err)
 		return
 	}
@@ -195,10 +195,10 @@ func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return nil, errors.New("this node has not joined a cluster yet")
 	}
 	if len(hello.SupportedProtos) == 1 && hello.SupportedProtos[0] == alpnJoin {
-		return m.creds.newcomers(), nil
+		return m.creds.joinServer(), nil
 	}
 	var alpns []string
-	for alpn := range m.lanes {
+	for alpn := range m.listeners {
 		if alpn != alpnJoin {
 			alpns = append(alpns, alpn)
 		}
@@ -243,21 +243,21 @@ func (m *mux) track(conn *tls.Conn) *Conn {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ended {
+	if m.closed {
 		return nil
 	}
 	m.conns[c] = struct{}{}
 	return c
 }
 
-func (m *mux) forget(c *Conn) {
+func (m *mux) untrack(c *Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.conns, c)
 }
 
 // lane is one protocol's listener.
-type lane struct {
+type protoListener struct {
 	mux   *mux
 	alpn  string
 	greet func(*Conn) error
@@ -266,22 +266,22 @@ type lane struct {
 	done  chan struct{}
 }
 
-func (l *lane) deliver(c *Conn) {
+func (l *protoListener) deliver(c *Conn) {
 	timer := time.NewTimer(handshakeTimeout)
 	defer timer.Stop()
 	select {
 	case l.queue <- c:
 	case <-l.done:
 		_ = c.NetConn().Close()
-		l.mux.forget(c)
+		l.mux.untrack(c)
 	case <-timer.C: // nobody accepts
 		_ = c.NetConn().Close()
-		l.mux.forget(c)
+		l.mux.untrack(c)
 	}
 }
 
 // Accept waits for the next connection of the protocol; its type is *Conn.
-func (l *lane) Accept() (net.Conn, error) {
+func (l *protoListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.queue:
 		return c, nil
@@ -291,11 +291,11 @@ func (l *lane) Accept() (net.Conn, error) {
 }
 
 // Close ends the protocol on the port, not its connections.
-func (l *lane) Close() error {
+func (l *protoListener) Close() error {
 	l.once.Do(func() {
 		l.mux.mu.Lock()
-		if l.mux.lanes[l.alpn] == l {
-			delete(l.mux.lanes, l.alpn)
+		if l.mux.listeners[l.alpn] == l {
+			delete(l.mux.listeners, l.alpn)
 		}
 		l.mux.mu.Unlock()
 		close(l.done)
@@ -303,4 +303,4 @@ func (l *lane) Close() error {
 	return nil
 }
 
-func (l *lane) Addr() net.Addr { return l.mux.ln.Addr() }
+func (l *protoListener) Addr() net.Addr { return l.mux.ln.Addr() }

@@ -7,7 +7,7 @@ import (
 
 // reaches says why two nodes can't talk to each other; nil where they can. Nodes that
 // announce no protocol have 0.
-func (o Offer) reaches(theirs Offer) error {
+func (o NodeInfo) checkCompatible(theirs NodeInfo) error {
 	name := cmp.Or(theirs.Name, "the other node")
 	switch {
 	case o.Protocol < theirs.Oldest:
@@ -22,12 +22,12 @@ func (o Offer) reaches(theirs Offer) error {
 
 // apart ends a node that has met nobody since its start but nodes that it can't talk to.
 // One that has, or leads, refuses such a newcomer and goes on.
-func (c *Cluster) apart(err error) {
-	if c.met.Load() || c.board.logView().Leads {
+func (c *Cluster) handleIncompatible(err error) {
+	if c.sawPeer.Load() || c.members.raftView().Leads {
 		return
 	}
 	select {
-	case c.end <- err:
+	case c.fatal <- err:
 	default:
 	}
 }

@@ -20,22 +20,22 @@ import (
 )
 
 const (
-	storeFile       = "raft.db"
-	keepSnapshots   = 2
-	cachedEntries   = 512
-	maxAppend       = 256 // entries a message
-	notifyBuffer    = 32
-	transferTries   = 3
-	observationRoom = 64
+	storeFile         = "raft.db"
+	keepSnapshots     = 2
+	cachedEntries     = 512
+	maxAppend         = 256 // entries a message
+	notifyBuffer      = 32
+	transferTries     = 3
+	observationBuffer = 64
 
 	// reserved bytes of the disk beyond the end of the log's file are the log's before it
 	// needs them: a node whose disk somebody else has filled goes on to vote and to follow.
 	// They are made up for once the file has grown by half of them.
-	reserved = 32 << 20
+	reservedBytes = 32 << 20
 )
 
 // joinAnew is the way out for a node whose log can't be trusted.
-const joinAnew = "move the data directory away and join anew; where no other node has the log, restore a snapshot (narwhal snapshot restore)"
+const rejoinAdvice = "move the data directory away and join anew; where no other node has the log, restore a snapshot (narwhal snapshot restore)"
 
 // MaxEntry is the largest entry that Apply takes, bytes. Heartbeats wait behind
 // entries, so one of hundreds of megabytes would cost the leader its office.
@@ -44,7 +44,7 @@ const MaxEntry = 4 << 20
 // raftLogStore is the log on disk. Every node opens one: it stays empty until
 // the leader asks the node to hold the log.
 type raftLogStore struct {
-	bolt  *storeHealth
+	bolt  *checkedStore
 	cache *raft.LogCache
 	snaps *raft.FileSnapshotStore
 }
@@ -53,12 +53,12 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make log directory: %w", err)
 	}
-	if err := removeTorn(dir); err != nil {
+	if err := removePartialSnapshots(dir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, storeFile)
 	if err := checkLogStore(path); err != nil {
-		return nil, fmt.Errorf("open log %s: %w; %s", path, err, joinAnew)
+		return nil, fmt.Errorf("open log %s: %w; %s", path, err, rejoinAdvice)
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
@@ -69,20 +69,20 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	s := &raftLogStore{}
-	if s.bolt, err = newStoreHealth(bolt, path, log); err != nil {
+	if s.bolt, err = newCheckedStore(bolt, path, log); err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}
 	if s.cache, err = raft.NewLogCache(cachedEntries, s.bolt); err == nil {
-		s.snaps, err = raft.NewFileSnapshotStoreWithLogger(dir, keepSnapshots, newRaftLog(log))
+		s.snaps, err = raft.NewFileSnapshotStoreWithLogger(dir, keepSnapshots, newRaftLogger(log))
 	}
 	if err == nil {
-		var held uint64
-		if held, err = checkSnapshots(dir, s.snaps, s.bolt); err == nil {
-			err = checkEntries(s.bolt, held, log)
+		var snapshotIndex uint64
+		if snapshotIndex, err = checkSnapshots(dir, s.snaps, s.bolt); err == nil {
+			err = checkEntries(s.bolt, snapshotIndex, log)
 		}
 	}
 	if errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w; %s", err, joinAnew)
+		err = fmt.Errorf("%w; %s", err, rejoinAdvice)
 	}
 	if err != nil {
 		_ = s.bolt.Close()
@@ -93,46 +93,46 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 
 // storeHealth is the log's file, of which it knows whether entries can be stored at the
 // moment, and that keeps room on the disk for it.
-type storeHealth struct {
+type checkedStore struct {
 	*raftboltdb.BoltStore
 	failing atomic.Bool
-	hang    hang
+	stall   stallDetector
 
-	file *os.File // the same
-	end  int64    // of the file when room was last taken
-	log  *slog.Logger
+	file       *os.File // the same
+	reservedAt int64    // of the file when room was last taken
+	log        *slog.Logger
 }
 
-func newStoreHealth(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) (*storeHealth, error) {
+func newCheckedStore(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) (*checkedStore, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("reserve room for the log: %w", err)
 	}
-	s := &storeHealth{BoltStore: bolt, file: file, end: -reserved, log: log, hang: hang{after: hangsAfter, log: log}}
+	s := &checkedStore{BoltStore: bolt, file: file, reservedAt: -reservedBytes, log: log, stall: stallDetector{timeout: diskStallTimeout, log: log}}
 	return s, s.reserve()
 }
 
 // Close ends it.
-func (s *storeHealth) Close() error { return errors.Join(s.file.Close(), s.BoltStore.Close()) }
+func (s *checkedStore) Close() error { return errors.Join(s.file.Close(), s.BoltStore.Close()) }
 
 // StoreLog implements raft.LogStore.
-func (s *storeHealth) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
+func (s *checkedStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 // reserve takes room beyond the end of the file, where it has come near to what was taken
 // before. Where there is none, or the file system can't, the log does without.
-func (s *storeHealth) reserve() error {
+func (s *checkedStore) reserve() error {
 	info, err := s.file.Stat()
 	if err != nil {
 		return fmt.Errorf("reserve room for the log: %w", err)
 	}
-	if info.Size()-s.end < reserved/2 {
+	if info.Size()-s.reservedAt < reservedBytes/2 {
 		return nil
 	}
-	err = unix.Fallocate(int(s.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, info.Size()+reserved)
+	err = unix.Fallocate(int(s.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, info.Size()+reservedBytes)
 	if errors.Is(err, unix.EINTR) { // the next write tries again
 		return nil
 	}
-	s.end = info.Size()
+	s.reservedAt = info.Size()
 	if err != nil { // there is none, the file system can't, or a quota is in the way
 		s.log.Warn("no room can be kept free for the log: it may have none when the disk is full", "file", s.file.Name(), "err", err)
 	}
@@ -156,7 +156,7 @@ func raftConfig(cfg Config, nodeID string, notify chan<- bool, log *slog.Logger)
 	c.ShutdownOnRemove = false // a node that was removed waits to be wanted again
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = notify
-	c.Logger = newRaftLog(log)
+	c.Logger = newRaftLogger(log)
 	return c
 }
 
@@ -171,7 +171,7 @@ type hello struct {
 func (h hello) check(theirs hello, peer string) error {
 	switch {
 	case theirs.Cluster != h.Cluster:
-		return foreignError(h.Cluster, theirs.Cluster)
+		return wrongClusterError(h.Cluster, theirs.Cluster)
 	case theirs.Generation != h.Generation:
 		return fmt.Errorf("%w: node %s holds generation %d of the log, this node %d", ErrSuperseded, theirs.Node, theirs.Generation, h.Generation)
 	case theirs.Node != peer:
@@ -200,29 +200,29 @@ func (h hello) exchange(c *Conn, first bool) error {
 }
 
 // streams is Raft's way to other nodes.
-type streams struct {
-	*lane
+type streamLayer struct {
+	*protoListener
 	ctx  context.Context // ends with the node: Raft's calls bring none
 	log  *slog.Logger
 	addr net.Addr
 	self func() hello
 
-	hungUp func(peer string) // a node has closed a connection that it had opened
-	hang   *hang             // this node's disk
+	onPeerClose func(peer string) // a node has closed a connection that it had opened
+	stall       *stallDetector    // this node's disk
 }
 
-func newStreams(ctx context.Context, m *mux, addr net.Addr, self func() hello, hungUp func(string), disk *hang, log *slog.Logger) *streams {
-	s := &streams{ctx: ctx, log: log, addr: addr, self: self, hungUp: hungUp, hang: disk}
-	s.lane = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
+func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string), disk *stallDetector, log *slog.Logger) *streamLayer {
+	s := &streamLayer{ctx: ctx, log: log, addr: addr, self: self, onPeerClose: onPeerClose, stall: disk}
+	s.protoListener = m.listen(alpnRaft, func(c *Conn) error { return self().exchange(c, false) })
 	return s
 }
 
-func (s *streams) Addr() net.Addr { return s.addr }
+func (s *streamLayer) Addr() net.Addr { return s.addr }
 
 // Dial takes an address as roster gives it.
-func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	if s.hang.now.Load() {
-		return nil, errHangs
+func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if s.stall.stalled.Load() {
+		return nil, errDiskStalled
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
@@ -237,27 +237,27 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := s.self().exchange(c, true); err != nil {
 		_ = c.Close()
-		if errors.Is(err, ErrForeign) || errors.Is(err, ErrSuperseded) {
+		if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
 			s.log.Error("refused a node", "addr", address, "err", err)
 		}
 		return nil, fmt.Errorf("greet %s: %w", address, err)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return outgoing{c, s.hang}, nil
+	return outgoingConn{c, s.stall}, nil
 }
 
 // roster says where the log's nodes are.
-type roster struct {
-	board *board
-	raft  *atomic.Pointer[raft.Raft]
+type addressProvider struct {
+	members *memberTable
+	raft    *atomic.Pointer[raft.Raft]
 }
 
 // ServerAddr finds a node by gossip, or where it was last: that its address has changed since
 // the log was told is no event. Another node may have got that address since, and Raft would
 // count what it says for the one that was asked, its vote too. So the address is NODE@HOST:PORT,
 // and whoever dials it talks to that node or to none.
-func (r roster) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if addr, ok := r.board.address(string(id)); ok {
+func (r addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if addr, ok := r.members.address(string(id)); ok {
 		return raft.ServerAddress(string(id) + "@" + addr), nil
 	}
 	if log := r.raft.Load(); log != nil {
@@ -274,7 +274,7 @@ func (r roster) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 // more on the way a follower that has refused some, whose disk was full for a moment, may
 // never be sent another, while it hears heartbeats; and Raft does not end then
 // (hashicorp/raft issue 612).
-const oneAtATime = 1
+const maxRPCsInFlight = 1
 
 // openRaft starts Raft. A founder's first configuration is written before it.
 func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
@@ -283,12 +283,12 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 		return hello{Cluster: id.ClusterID, Generation: id.Generation, Node: id.NodeID}
 	}
 	c.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider:   roster{c.board, &c.raft},
-		Logger:                  newRaftLog(c.log),
-		Stream:                  newStreams(ctx, c.mux, addr, self, c.noteHangUp, &c.store.bolt.hang, c.log),
+		ServerAddressProvider:   addressProvider{c.members, &c.raft},
+		Logger:                  newRaftLogger(c.log),
+		Stream:                  newStreamLayer(ctx, c.mux, addr, self, c.handlePeerClose, &c.store.bolt.stall, c.log),
 		MaxPool:                 3,
 		Timeout:                 max(2*time.Second, 4*c.cfg.HeartbeatTimeout),
-		MaxRPCsInFlight:         oneAtATime,
+		MaxRPCsInFlight:         maxRPCsInFlight,
 		MsgpackUseNewTimeFormat: true,
 	})
 	id := c.Identity()

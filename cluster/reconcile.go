@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	changeTimeout = 5 * time.Second
-	askTimeout    = time.Second
-	avoidFor      = 10 * time.Second // a node that did not answer, or was just removed
-	catchUpWithin = 2 * time.Minute  // after which another one is asked too
-	maxTrailing   = 250              // entries behind that still count as caught up
+	changeTimeout  = 5 * time.Second
+	statsTimeout   = time.Second
+	avoidDuration  = 10 * time.Second // a node that did not answer, or was just removed
+	catchUpTimeout = 2 * time.Minute  // after which another one is asked too
+	maxTrailing    = 250              // entries behind that still count as caught up
 )
 
 // keeper keeps the voter set as decide wants it, for one tenure.
-type keeper struct {
+type voterReconciler struct {
 	c        *Cluster
 	raft     *raft.Raft
 	caughtUp map[string]time.Time // since when
@@ -30,11 +30,11 @@ type keeper struct {
 }
 
 // keepVoters is the leader's loop around decide: one change at a time.
-func (c *Cluster) keepVoters(ctx context.Context, _ uint64) error {
-	k := &keeper{c: c, raft: c.raft.Load(), caughtUp: map[string]time.Time{}, lagging: map[string]time.Time{}, avoid: map[string]time.Time{}}
+func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
+	k := &voterReconciler{c: c, raft: c.raft.Load(), caughtUp: map[string]time.Time{}, lagging: map[string]time.Time{}, avoid: map[string]time.Time{}}
 	for wait(ctx, c.cfg.Reconcile) {
 		for ctx.Err() == nil {
-			e, err := k.survey(ctx, time.Now())
+			e, err := k.observe(ctx, time.Now())
 			if err != nil {
 				return err
 			}
@@ -43,9 +43,9 @@ func (c *Cluster) keepVoters(ctx context.Context, _ uint64) error {
 				break
 			}
 			c.log.Info("change the voters", "what", string(step.Kind), "node", step.ID, "why", step.Reason)
-			if err := k.do(ctx, step); err != nil {
+			if err := k.apply(ctx, step); err != nil {
 				c.log.Warn("change the voters", "what", string(step.Kind), "node", step.ID, "err", err)
-				k.avoid[step.ID] = time.Now().Add(avoidFor)
+				k.avoid[step.ID] = time.Now().Add(avoidDuration)
 				break
 			}
 		}
@@ -55,28 +55,28 @@ func (c *Cluster) keepVoters(ctx context.Context, _ uint64) error {
 
 // survey gathers what decide looks at. Only non-voters are asked: of the others
 // gossip and Raft know enough.
-func (k *keeper) survey(ctx context.Context, now time.Time) (electorate, error) {
+func (k *voterReconciler) observe(ctx context.Context, now time.Time) (voterInput, error) {
 	future := k.raft.GetConfiguration()
 	if err := future.Error(); err != nil {
-		return electorate{}, fmt.Errorf("read configuration: %w", logError(err))
+		return voterInput{}, fmt.Errorf("read configuration: %w", translateRaftError(err))
 	}
 	cfg := k.c.cfg
-	e := electorate{Self: k.c.nodeID, MaxVoters: cfg.MaxVoters, DeadVoterAfter: cfg.DeadVoterAfter}
-	var ask []string
+	e := voterInput{Self: k.c.nodeID, MaxVoters: cfg.MaxVoters, DeadVoterAfter: cfg.DeadVoterAfter}
+	var nonvoters []string
 	for _, s := range future.Configuration().Servers {
 		voter := s.Suffrage == raft.Voter
 		e.Servers = append(e.Servers, server{ID: string(s.ID), Voter: voter})
 		if !voter {
-			ask = append(ask, string(s.ID))
+			nonvoters = append(nonvoters, string(s.ID))
 		}
 	}
-	k.ask(ctx, ask, now)
-	snap, _ := k.c.board.watch()
+	k.updateProgress(ctx, nonvoters, now)
+	snap, _ := k.c.members.watch()
 	for _, m := range snap.Members {
 		since, ok := k.caughtUp[m.ID]
 		x := candidate{ID: m.ID, State: m.State, Role: m.Role, Leaving: m.Leaving, Zone: m.Offer.Zone, Started: m.Started,
 			CaughtUp: ok, Ready: ok && now.Sub(since) >= cfg.StabilizationTime, Avoid: now.Before(k.avoid[m.ID]), InLog: m.InLog}
-		if since, ok := k.lagging[m.ID]; ok && now.Sub(since) > catchUpWithin {
+		if since, ok := k.lagging[m.ID]; ok && now.Sub(since) > catchUpTimeout {
 			x.Lagging = true
 		}
 		if m.State != Alive {
@@ -93,7 +93,7 @@ func (k *keeper) survey(ctx context.Context, now time.Time) (electorate, error) 
 
 // addUnseen has servers that gossip has not shown yet count as gone since this
 // node became leader, not for ever.
-func (k *keeper) addUnseen(e electorate, now time.Time) []candidate {
+func (k *voterReconciler) addUnseen(e voterInput, now time.Time) []candidate {
 	for _, s := range e.Servers {
 		if !slices.ContainsFunc(e.Members, func(m candidate) bool { return m.ID == s.ID }) {
 			e.Members = append(e.Members, candidate{ID: s.ID, State: Dead, GoneFor: now.Sub(k.c.startedAt)})
@@ -103,21 +103,21 @@ func (k *keeper) addUnseen(e electorate, now time.Time) []candidate {
 }
 
 // ask finds out which non-voters have caught up.
-func (k *keeper) ask(ctx context.Context, ids []string, now time.Time) {
+func (k *voterReconciler) updateProgress(ctx context.Context, ids []string, now time.Time) {
 	var wg sync.WaitGroup
-	answers := make([]error, len(ids))
+	reachable := make([]error, len(ids))
 	for i, id := range ids {
-		wg.Go(func() { answers[i] = k.behind(ctx, id) })
+		wg.Go(func() { reachable[i] = k.checkCaughtUp(ctx, id) })
 	}
 	wg.Wait()
 	for i, id := range ids {
-		if answers[i] != nil {
-			k.c.log.Debug("non-voter is not ready", "node", id, "err", answers[i])
+		if reachable[i] != nil {
+			k.c.log.Debug("non-voter is not ready", "node", id, "err", reachable[i])
 			delete(k.caughtUp, id)
-			begin(k.lagging, id, now)
+			setIfAbsent(k.lagging, id, now)
 			continue
 		}
-		begin(k.caughtUp, id, now)
+		setIfAbsent(k.caughtUp, id, now)
 		delete(k.lagging, id)
 	}
 	other := func(id string, _ time.Time) bool { return !slices.Contains(ids, id) }
@@ -126,15 +126,15 @@ func (k *keeper) ask(ctx context.Context, ids []string, now time.Time) {
 }
 
 // begin notes since when something is so of a node.
-func begin(since map[string]time.Time, id string, now time.Time) {
+func setIfAbsent(since map[string]time.Time, id string, now time.Time) {
 	if _, ok := since[id]; !ok {
 		since[id] = now
 	}
 }
 
 // behind is nil when the node follows this one closely.
-func (k *keeper) behind(ctx context.Context, id string) error {
-	s, err := k.c.ask(ctx, id)
+func (k *voterReconciler) checkCaughtUp(ctx context.Context, id string) error {
+	s, err := k.c.fetchStats(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -152,24 +152,24 @@ func (k *keeper) behind(ctx context.Context, id string) error {
 }
 
 // do makes one change, where this node still leads: another may have made some since.
-func (k *keeper) do(ctx context.Context, step change) error {
-	addr, known := k.c.board.address(step.ID)
+func (k *voterReconciler) apply(ctx context.Context, step change) error {
+	addr, known := k.c.members.address(step.ID)
 	switch step.Kind {
 	case changeAdd:
 		if !known {
 			return ErrUnknownNode
 		}
-		if _, err := k.c.ask(ctx, step.ID); err != nil {
+		if _, err := k.c.fetchStats(ctx, step.ID); err != nil {
 			return err
 		}
 	case changePromote:
-		if err := k.behind(ctx, step.ID); err != nil {
+		if err := k.checkCaughtUp(ctx, step.ID); err != nil {
 			return err
 		}
 	case changeRemove:
-		k.avoid[step.ID] = time.Now().Add(avoidFor)
+		k.avoid[step.ID] = time.Now().Add(avoidDuration)
 	case changeTransfer:
-		return k.c.handOver()
+		return k.c.transferLeadership()
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -179,12 +179,12 @@ func (k *keeper) do(ctx context.Context, step change) error {
 
 // configure changes the log's configuration. Raft goes by one from when it has tried to store it,
 // also where the disk did not take it: only a start has it read what holds.
-func (k *keeper) configure(kind changeKind, id raft.ServerID, addr raft.ServerAddress) error {
-	r := k.c.lent.take(&k.c.raft)
+func (k *voterReconciler) configure(kind changeKind, id raft.ServerID, addr raft.ServerAddress) error {
+	r := k.c.raftRefs.acquire(&k.c.raft)
 	if r == nil {
 		return ErrNotRunning
 	}
-	defer k.c.lent.back()
+	defer k.c.raftRefs.release()
 	var future raft.IndexFuture
 	switch kind {
 	case changeAdd:
@@ -200,7 +200,7 @@ func (k *keeper) configure(kind changeKind, id raft.ServerID, addr raft.ServerAd
 	stored := err == nil || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrNotLeader)
 	if !stored && k.c.store.bolt.failing.Load() {
 		select {
-		case k.c.end <- fmt.Errorf("change the log's configuration: the disk did not take it: %w", err):
+		case k.c.fatal <- fmt.Errorf("change the log's configuration: the disk did not take it: %w", err):
 		default:
 		}
 	}

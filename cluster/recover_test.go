@@ -12,10 +12,10 @@ import (
 // different logs from then on, and one log must not become part of the other.
 func TestVirtualRecoveredTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes := virtualNodes(t, memory(t), 3)
-		leaderOf(t, time.Minute, nodes...).mustApply("all")
+		nodes := virtualNodes(t, newTestNetwork(t), 3)
+		waitForLeader(t, time.Minute, nodes...).mustApply("all")
 		for _, n := range nodes {
-			n.until("the entry", time.Minute, func(Snapshot) bool { return len(n.journal.all()) == 1 })
+			n.waitFor("the entry", time.Minute, func(Snapshot) bool { return len(n.journal.all()) == 1 })
 		}
 		for _, n := range nodes {
 			if err := n.stop(); err != nil {
@@ -27,7 +27,7 @@ func TestVirtualRecoveredTwice(t *testing.T) {
 				t.Fatal(err)
 			}
 			n = start(t, n.cfg)
-			leaderOf(t, time.Minute, n).mustApply("of " + n.cfg.Offer.Name)
+			waitForLeader(t, time.Minute, n).mustApply("of " + n.cfg.Offer.Name)
 			return n
 		}
 		early := recovered(nodes[0])

@@ -60,7 +60,7 @@ func UnmarshalKeys(text []byte) (Keys, error) {
 }
 
 // Saved is a state that was taken out of a cluster's log.
-type Saved struct {
+type SavedState struct {
 	Keys  Keys
 	Index uint64                // of the last entry in it; 0 where there was none yet
 	Term  uint64                // of an entry in it: the restored log goes on from there
@@ -72,7 +72,7 @@ type Saved struct {
 // cluster keeps who it is and what it stores, and its old log is set aside, as
 // raft.old-TIME. Any other is refused: ErrForeign, ErrLocked. Nodes of an earlier
 // generation that hold a log will refuse this one, and it them.
-func Restore(cfg Config, saved Saved, log *slog.Logger) (Identity, error) {
+func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	if err := cfg.Validate(); err != nil {
 		return Identity{}, err
 	}
@@ -97,7 +97,7 @@ func Restore(cfg Config, saved Saved, log *slog.Logger) (Identity, error) {
 	if err := writeLog(next, id.NodeID, saved, log); err != nil {
 		return Identity{}, errors.Join(err, os.RemoveAll(next))
 	}
-	if err := takeOver(cfg.DataDir, next, id); err != nil {
+	if err := commitRestore(cfg.DataDir, next, id); err != nil {
 		return Identity{}, fmt.Errorf("restore: %w", err)
 	}
 	log.Warn("restored the cluster with this node only", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation, "index", saved.Index)
@@ -111,11 +111,11 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 	case err != nil:
 		return nil, fmt.Errorf("restore: %w", err)
 	case id == nil:
-		if id, err = newMember(keys); err != nil {
+		if id, err = newIdentity(keys); err != nil {
 			return nil, fmt.Errorf("restore: %w", err)
 		}
 	case id.Left || id.ClusterID != keys.ClusterID:
-		return nil, fmt.Errorf("restore: %w: %s is of node %s of cluster %s, the snapshot of cluster %s; give an empty --data-dir", ErrForeign, dir, id.NodeID, id.ClusterID, keys.ClusterID)
+		return nil, fmt.Errorf("restore: %w: %s is of node %s of cluster %s, the snapshot of cluster %s; give an empty --data-dir", ErrWrongCluster, dir, id.NodeID, id.ClusterID, keys.ClusterID)
 	}
 	id.Generation = nextGeneration(id.Generation, keys.Generation)
 	id.Founding, id.Logged = false, true
@@ -130,16 +130,16 @@ func nextGeneration(known ...uint64) uint64 {
 }
 
 // newMember is a new node of the cluster whose keys these are.
-func newMember(keys Keys) (*Identity, error) {
+func newIdentity(keys Keys) (*Identity, error) {
 	id := &Identity{
 		NodeID: newNodeID(), ClusterID: keys.ClusterID, CACert: keys.CACert, CAKey: keys.CAKey,
 		GossipKey: keys.GossipKey, JoinSecret: keys.JoinSecret, APISecret: keys.APISecret,
 	}
-	return id, id.certify()
+	return id, id.issueCert()
 }
 
 // writeLog makes a log directory that holds nothing but the state, with one voter.
-func writeLog(dir, nodeID string, saved Saved, log *slog.Logger) error {
+func writeLog(dir, nodeID string, saved SavedState, log *slog.Logger) error {
 	store, err := openLogStore(dir, log)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -172,7 +172,7 @@ const restoredDir = raftDir + ".restored"
 
 // takeOver puts a new log and identity in the place of the old ones, all or nothing: once
 // the log has its new name, whoever opens the directory next finishes what was cut short.
-func takeOver(dir, next string, id *Identity) error {
+func commitRestore(dir, next string, id *Identity) error {
 	if err := id.save(next); err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ var restoreSteps = []func(dir string) error{
 		}
 		return writeFile(filepath.Join(dir, identityFile), text)
 	},
-	func(dir string) error { return removeIfThere(filepath.Join(dir, peersFile)) },
+	func(dir string) error { return removeIfExists(filepath.Join(dir, peersFile)) },
 	func(dir string) error {
 		now := filepath.Join(dir, raftDir)
 		err := os.Rename(now, now+".old-"+time.Now().UTC().Format("20060102-150405.000"))
@@ -223,7 +223,7 @@ var restoreSteps = []func(dir string) error{
 		}
 		return err
 	},
-	func(dir string) error { return removeIfThere(filepath.Join(dir, restoredDir, identityFile)) },
+	func(dir string) error { return removeIfExists(filepath.Join(dir, restoredDir, identityFile)) },
 	func(dir string) error {
 		if err := os.Rename(filepath.Join(dir, restoredDir), filepath.Join(dir, raftDir)); err != nil {
 			return err
@@ -232,7 +232,7 @@ var restoreSteps = []func(dir string) error{
 	},
 }
 
-func removeIfThere(path string) error {
+func removeIfExists(path string) error {
 	err := os.Remove(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -12,7 +12,7 @@ import (
 )
 
 // saved is the state and the keys of a node that runs.
-func saved(t *testing.T, n *node) Saved {
+func saveState(t *testing.T, n *node) SavedState {
 	t.Helper()
 	keys, err := ReadKeys(n.cfg.DataDir)
 	if err != nil {
@@ -25,27 +25,27 @@ func saved(t *testing.T, n *node) Saved {
 	if keys, err = UnmarshalKeys(text); err != nil {
 		t.Fatal(err)
 	}
-	return Saved{Keys: keys, Index: n.Stats().Applied, Term: n.Stats().Term, State: n.journal.Snapshot()}
+	return SavedState{Keys: keys, Index: n.Stats().Applied, Term: n.Stats().Term, State: n.journal.Snapshot()}
 }
 
 // TestRestore brings a cluster back on a machine that was none of its nodes, and has
 // others join it with the token of before.
 func TestRestore(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")
-	s, token := saved(t, a), a.Token()
+	s, token := saveState(t, a), a.Token()
 	a.mustApply("after the snapshot")
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	cfg := real(t, "b")
+	cfg := loopbackConfig(t, "b")
 	id, err := Restore(cfg, s, testLog(t))
 	if err != nil || id.Generation <= s.Keys.Generation || id.ClusterID != s.Keys.ClusterID || id.NodeID == a.nodeID {
 		t.Fatalf("restore: %+v, %v", id, err)
 	}
 	b := start(t, cfg)
-	b.until("to lead alone", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == id.NodeID })
+	b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == id.NodeID })
 	b.mustApply("two")
 	if got := b.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after the restore: %q", got)
@@ -53,8 +53,8 @@ func TestRestore(t *testing.T) {
 	if b.Token() != token {
 		t.Error("the cluster's token has changed")
 	}
-	c := start(t, real(t, "c", b))
-	c.until("the leader", soon, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 2 })
+	c := start(t, loopbackConfig(t, "c", b))
+	c.waitFor("the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 2 })
 	old := a.cfg
 	old.Join = []string{b.Addr().String()}
 	a2 := start(t, old)
@@ -65,25 +65,25 @@ func TestRestore(t *testing.T) {
 }
 
 // TestRestoreOfNothing brings a cluster back that had not been told anything.
-func TestRestoreOfNothing(t *testing.T) {
-	a := start(t, real(t, "a"))
-	s := saved(t, a)
+func TestRestoreEmptyState(t *testing.T) {
+	a := start(t, loopbackConfig(t, "a"))
+	s := saveState(t, a)
 	s.Index, s.Term = 0, 0
-	cfg := real(t, "b")
+	cfg := loopbackConfig(t, "b")
 	if _, err := Restore(cfg, s, testLog(t)); err != nil {
 		t.Fatal(err)
 	}
 	b := start(t, cfg)
-	b.until("to lead alone", soon, func(s Snapshot) bool { return s.HasLeader })
+	b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	b.mustApply("one")
 }
 
 // TestRestoreInPlace keeps the node that it is, and what it has beside the log.
 func TestRestoreInPlace(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")
-	s := saved(t, a)
+	s := saveState(t, a)
 	a.mustApply("after the snapshot")
 	if _, err := Restore(a.cfg, s, testLog(t)); !errors.Is(err, ErrLocked) {
 		t.Errorf("restore under a node that runs: %v", err)
@@ -99,7 +99,7 @@ func TestRestoreInPlace(t *testing.T) {
 		t.Errorf("the old log: %v, %v", old, err)
 	}
 	a2 := start(t, a.cfg)
-	a2.until("to lead alone", soon, func(s Snapshot) bool { return s.HasLeader })
+	a2.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a2.mustApply("two")
 	if got := a2.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after the restore: %q", got)
@@ -108,17 +108,17 @@ func TestRestoreInPlace(t *testing.T) {
 
 // TestRestoreCutShort ends a restore after each of its steps: the next start has the old log
 // where nothing had been decided, and finishes the restore where it had.
-func TestRestoreCutShort(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+func TestRestoreInterrupted(t *testing.T) {
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")
-	s := saved(t, a)
+	s := saveState(t, a)
 	a.mustApply("after the snapshot")
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
 	for done := -1; done < len(restoreSteps); done++ {
-		cfg := real(t, fmt.Sprintf("cut short after %d", done))
+		cfg := loopbackConfig(t, fmt.Sprintf("cut short after %d", done))
 		if err := os.CopyFS(cfg.DataDir, os.DirFS(a.cfg.DataDir)); err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func TestRestoreCutShort(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := start(t, cfg)
-		b.until("to lead alone", soon, func(s Snapshot) bool { return s.HasLeader })
+		b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 		b.mustApply("two")
 		if got := b.journal.all(); !slices.Equal(got, append(want, "two")) {
 			t.Errorf("cut short after step %d: %q, want %q and two", done, got, want)
@@ -158,18 +158,18 @@ func TestRestoreCutShort(t *testing.T) {
 }
 
 // TestRestoreRefuses leaves what is there as it was.
-func TestRestoreRefuses(t *testing.T) {
-	a, other := start(t, real(t, "a")), start(t, real(t, "other"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+func TestRestoreErrors(t *testing.T) {
+	a, other := start(t, loopbackConfig(t, "a")), start(t, loopbackConfig(t, "other"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")
-	s := saved(t, a)
+	s := saveState(t, a)
 	if err := other.stop(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Restore(other.cfg, s, testLog(t)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "empty --data-dir") {
+	if _, err := Restore(other.cfg, s, testLog(t)); !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), "empty --data-dir") {
 		t.Errorf("into another cluster's node: %v", err)
 	}
-	cfg := real(t, "b")
+	cfg := loopbackConfig(t, "b")
 	s.State = func(io.Writer) error { return errPoison }
 	if _, err := Restore(cfg, s, testLog(t)); !errors.Is(err, errPoison) {
 		t.Errorf("a state that can't be had: %v", err)

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	lookEvery    = time.Second
-	leaveGossip  = time.Second
-	leavePoll    = 200 * time.Millisecond
-	startTimeout = 10 * time.Second
+	viewInterval       = time.Second
+	gossipLeaveTimeout = time.Second
+	leavePollInterval  = 200 * time.Millisecond
+	startTimeout       = 10 * time.Second
 )
 
 // Run takes part in the cluster until ctx ends, hands leadership over, says
@@ -30,17 +30,17 @@ func (c *Cluster) Run(ctx context.Context) error {
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx, to say goodbye
 	defer cancel()
 	g, inner := errgroup.WithContext(base)
-	c.joinLane, c.peerLane = c.mux.listen(alpnJoin, nil), c.mux.listen(alpnPeer, nil)
+	c.joinListener, c.peerListener = c.mux.listen(alpnJoin, nil), c.mux.listen(alpnPeer, nil)
 	g.Go(func() error { return c.mux.run(base) })
 	err := c.start(inner, g)
 	if err == nil {
 		close(c.ready)
-		err = c.awaitEnd(ctx, inner)
-		c.sayGoodbye()
+		err = c.awaitStop(ctx, inner)
+		c.announceStop()
 	}
-	errEnd := c.release() // while the port still serves: Raft and gossip end in peace
+	releaseErr := c.release() // while the port still serves: Raft and gossip end in peace
 	cancel()
-	return errors.Join(err, g.Wait(), errEnd)
+	return errors.Join(err, g.Wait(), releaseErr)
 }
 
 // start brings up log and gossip, and the loops that serve them.
@@ -51,7 +51,7 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	c.mux.use(creds)
+	c.mux.setCredentials(creds)
 	addr, err := c.advertise(ctx)
 	if err != nil {
 		return err
@@ -67,17 +67,17 @@ func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	c.transport = t
 	g.Go(t.readPackets)
 	g.Go(t.acceptStreams)
-	if c.gossip, err = newGossip(c.cfg, id, c.board, c.announce, c.seen, c.apart, t, c.log); err != nil {
+	if c.gossip, err = newGossip(c.cfg, id, c.members, c.announcement, c.checkMember, c.handleIncompatible, t, c.log); err != nil {
 		return err
 	}
 	for _, loop := range []func(context.Context) error{
-		c.drainNotify, c.observe, c.succeed, c.followGeneration, c.admitNewcomers, c.answerPeers, c.stayPut,
-		c.gossip.tellLoop, c.gossip.joinLoop, c.gossip.saveLoop,
+		c.watchLeadership, c.observe, c.fastFailover, c.followGeneration, c.serveJoins, c.serveStats, c.watchAddress,
+		c.gossip.announceLoop, c.gossip.joinLoop, c.gossip.saveLoop,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
 	g.Go(func() error {
-		if err := c.WhileLeader(ctx, c.keepVoters); ctx.Err() == nil {
+		if err := c.WhileLeader(ctx, c.reconcileVoters); ctx.Err() == nil {
 			return err
 		}
 		return nil
@@ -89,7 +89,7 @@ func (c *Cluster) advertise(ctx context.Context) (*net.TCPAddr, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	peer := ""
-	for _, addr := range c.board.knownAddresses() {
+	for _, addr := range c.members.knownAddresses() {
 		peer = addr
 	}
 	addr, err := advertised(ctx, c.cfg, c.mux.ln.Addr(), peer)
@@ -100,8 +100,8 @@ func (c *Cluster) advertise(ctx context.Context) (*net.TCPAddr, error) {
 }
 
 // announce is what gossip says of this node.
-func (c *Cluster) announce() Member {
-	view := c.board.logView()
+func (c *Cluster) announcement() Member {
+	view := c.members.raftView()
 	m := Member{
 		ID: c.nodeID, Offer: c.cfg.Offer, Generation: c.Identity().Generation, Role: c.cfg.Role,
 		Leaving: c.leaving.Load(), stopping: c.stopping.Load(), Load: *c.load.Load(), Started: c.startedAt, InLog: view.InLog,
@@ -110,7 +110,7 @@ func (c *Cluster) announce() Member {
 		m.Offer.Name = c.nodeID
 	}
 	if view.InLog {
-		m.hint = hint{Leader: view.Leader, Term: view.Term}
+		m.hint = leaderHint{Leader: view.Leader, Term: view.Term}
 	}
 	return m
 }
@@ -118,8 +118,8 @@ func (c *Cluster) announce() Member {
 // observe keeps the board's view of the log. Raft tells of changes at once; the
 // ticker is for what it does not tell, such as a new term.
 func (c *Cluster) observe(ctx context.Context) error {
-	news := make(chan raft.Observation, observationRoom)
-	o := raft.NewObserver(news, false, func(o *raft.Observation) bool {
+	events := make(chan raft.Observation, observationBuffer)
+	o := raft.NewObserver(events, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState, raft.PeerObservation:
 			return true
@@ -129,12 +129,12 @@ func (c *Cluster) observe(ctx context.Context) error {
 	r := c.raft.Load()
 	r.RegisterObserver(o)
 	defer r.DeregisterObserver(o)
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(viewInterval)
 	defer tick.Stop()
 	for {
-		c.look()
+		c.refreshView()
 		select {
-		case <-news:
+		case <-events:
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
@@ -143,9 +143,9 @@ func (c *Cluster) observe(ctx context.Context) error {
 }
 
 // look compares what Raft says with the board.
-func (c *Cluster) look() {
+func (c *Cluster) refreshView() {
 	r := c.raft.Load()
-	v := logView{Leads: r.State() == raft.Leader, Term: r.CurrentTerm()}
+	v := raftView{Leads: r.State() == raft.Leader, Term: r.CurrentTerm()}
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		v.InLog = v.InLog || string(s.ID) == c.nodeID
 	}
@@ -153,10 +153,10 @@ func (c *Cluster) look() {
 		_, leader := r.LeaderWithID()
 		v.Leader = string(leader)
 	}
-	if !c.board.setView(v) {
+	if !c.members.setView(v) {
 		return
 	}
-	c.gossip.tell()
+	c.gossip.announceLater()
 	if v.InLog && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {
 			c.log.Error("note that this node holds the log", "err", err)
@@ -167,20 +167,20 @@ func (c *Cluster) look() {
 // seen notices a cluster that was recovered without this node, and another
 // process that runs as this node: two voters with one vote would be fatal. What is still told of
 // an earlier start is none.
-func (c *Cluster) seen(m Member) {
+func (c *Cluster) checkMember(m Member) {
 	id := c.Identity()
 	if m.ID != id.NodeID && m.State == Alive {
-		c.met.Store(true)
+		c.sawPeer.Store(true)
 	}
 	if m.ID == id.NodeID && m.State == Alive && (m.Incarnation > id.Incarnation || m.Incarnation == id.Incarnation && m.Addr != c.addr) {
 		select {
-		case c.end <- fmt.Errorf("%w: node %s, at %s since its start %d; this is start %d at %s; remove one of the two data directories and join anew", ErrTwin, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
+		case c.fatal <- fmt.Errorf("%w: node %s, at %s since its start %d; this is start %d at %s; remove one of the two data directories and join anew", ErrDuplicateNode, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
 		default:
 		}
 	}
 	if m.Generation > id.Generation {
 		select {
-		case c.newer <- m.Generation:
+		case c.newerGeneration <- m.Generation:
 		default:
 		}
 	}
@@ -191,7 +191,7 @@ func (c *Cluster) seen(m Member) {
 func (c *Cluster) followGeneration(ctx context.Context) error {
 	for {
 		select {
-		case generation := <-c.newer:
+		case generation := <-c.newerGeneration:
 			id := c.Identity()
 			if generation <= id.Generation {
 				continue
@@ -203,18 +203,18 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 			if err := c.updateIdentity(func(id *Identity) { id.Generation = generation }); err != nil {
 				return err
 			}
-			c.gossip.tell()
+			c.gossip.announceLater()
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (c *Cluster) awaitEnd(ctx, inner context.Context) error {
+func (c *Cluster) awaitStop(ctx, inner context.Context) error {
 	select {
 	case err := <-c.fsm.fatal:
 		return err
-	case err := <-c.end:
+	case err := <-c.fatal:
 		return err
 	case <-ctx.Done():
 	case <-inner.Done():
@@ -224,15 +224,15 @@ func (c *Cluster) awaitEnd(ctx, inner context.Context) error {
 
 // sayGoodbye hands leadership over and tells the others, so that nobody waits
 // for this node. Each step is bounded.
-func (c *Cluster) sayGoodbye() {
-	if err := c.handOver(); err != nil {
+func (c *Cluster) announceStop() {
+	if err := c.transferLeadership(); err != nil {
 		c.log.Info("stopping as leader", "err", err)
 	}
 	c.stopping.Store(true)
 	if err := c.gossip.announce(); err != nil {
 		c.log.Debug("say that this node stops", "err", err)
 	}
-	if err := c.gossip.list.Leave(leaveGossip); err != nil {
+	if err := c.gossip.list.Leave(gossipLeaveTimeout); err != nil {
 		c.log.Debug("say goodbye", "err", err)
 	}
 }
@@ -246,7 +246,7 @@ func (c *Cluster) release() error {
 		errs = append(errs, c.transport.Shutdown())
 	}
 	if r := c.raft.Load(); r != nil {
-		errs = append(errs, c.lent.end(r))
+		errs = append(errs, c.raftRefs.shutdown(r))
 	}
 	if c.trans != nil {
 		_ = c.trans.Close()

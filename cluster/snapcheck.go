@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const tornSuffix = ".tmp" // of a snapshot that is being written
+const partialSuffix = ".tmp" // of a snapshot that is being written
 
 // removeTorn removes the snapshots that were being written when the process ended: Raft passes
 // over them for good.
-func removeTorn(dir string) error {
-	torn, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"+tornSuffix))
-	for _, path := range torn {
+func removePartialSnapshots(dir string) error {
+	partial, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"+partialSuffix))
+	for _, path := range partial {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if err != nil {
@@ -35,17 +35,17 @@ func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
-	there := 0
+	onDisk := 0
 	for _, e := range entries {
-		if e.IsDir() && !strings.HasSuffix(e.Name(), tornSuffix) {
-			there++
+		if e.IsDir() && !strings.HasSuffix(e.Name(), partialSuffix) {
+			onDisk++
 		}
 	}
 	readable, err := snaps.List()
 	if err != nil {
 		return 0, err
 	}
-	if want := min(there, keepSnapshots); len(readable) < want {
+	if want := min(onDisk, keepSnapshots); len(readable) < want {
 		return 0, fmt.Errorf("%w: of %d snapshots %d say what they are", ErrDamaged, want, len(readable))
 	}
 	if len(readable) > 0 {

@@ -17,9 +17,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // real is a node's configuration on loopback sockets, with short times.
-func real(t testing.TB, name string, join ...*node) Config {
+func loopbackConfig(t testing.TB, name string, join ...*node) Config {
 	cfg := Config{
-		DataDir: filepath.Join(t.TempDir(), name), Bind: "127.0.0.1:0", Offer: Offer{Name: name, CPU: 2000},
+		DataDir: filepath.Join(t.TempDir(), name), Bind: "127.0.0.1:0", Offer: NodeInfo{Name: name, CPU: 2000},
 		HeartbeatTimeout: time.Second, Reconcile: 50 * time.Millisecond, StabilizationTime: 100 * time.Millisecond,
 		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 250 * time.Millisecond, // a busy machine is to keep its leader
 	}
@@ -29,27 +29,27 @@ func real(t testing.TB, name string, join ...*node) Config {
 	return cfg
 }
 
-const soon = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 func threeNodes(t testing.TB) (a, b, c *node) {
-	a = start(t, real(t, "a"))
-	b = start(t, real(t, "b", a))
-	c = start(t, real(t, "c", a))
+	a = start(t, loopbackConfig(t, "a"))
+	b = start(t, loopbackConfig(t, "b", a))
+	c = start(t, loopbackConfig(t, "c", a))
 	for _, n := range []*node{a, b, c} {
-		n.untilVoters(3, soon)
+		n.waitForVoters(3, waitTimeout)
 	}
 	return a, b, c
 }
 
 // agreed has the leader apply an entry, and returns it. Where the machine is busy, another may
 // lead by then.
-func agreed(t *testing.T, text string, nodes ...*node) *node {
+func applyOnLeader(t *testing.T, text string, nodes ...*node) *node {
 	t.Helper()
 	for {
-		leads := leaderOf(t, soon, nodes...)
-		_, _, err := leads.Apply(t.Context(), []byte(text))
+		leader := waitForLeader(t, waitTimeout, nodes...)
+		_, _, err := leader.Apply(t.Context(), []byte(text))
 		if err == nil {
-			return leads
+			return leader
 		}
 		if !errors.Is(err, ErrNotLeader) {
 			t.Fatalf("apply %q: %v", text, err)
@@ -57,12 +57,12 @@ func agreed(t *testing.T, text string, nodes ...*node) *node {
 	}
 }
 
-func TestFoundAndJoin(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("its own leader", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
+func TestBootstrapAndJoin(t *testing.T) {
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("its own leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	a.mustApply("one")
-	b := start(t, real(t, "b", a))
-	b.until("the leader by gossip", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
+	b := start(t, loopbackConfig(t, "b", a))
+	b.waitFor("the leader by gossip", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	if b.HasLog() {
 		t.Error("the second of two nodes holds the log")
 	}
@@ -72,11 +72,11 @@ func TestFoundAndJoin(t *testing.T) {
 	if s := a.Stats().Tolerance; !strings.Contains(s, "not fault tolerant") {
 		t.Errorf("two nodes: %q", s)
 	}
-	c := start(t, real(t, "c", b)) // any member lets a node in
+	c := start(t, loopbackConfig(t, "c", b)) // any member lets a node in
 	for _, n := range []*node{a, b, c} {
-		n.untilVoters(3, soon)
-		n.until("all members", soon, func(s Snapshot) bool { return len(s.Members) == 3 })
-		n.until("the entry", soon, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"one"}) })
+		n.waitForVoters(3, waitTimeout)
+		n.waitFor("all members", waitTimeout, func(s Snapshot) bool { return len(s.Members) == 3 })
+		n.waitFor("the entry", waitTimeout, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"one"}) })
 	}
 	if _, _, err := b.Apply(t.Context(), []byte("x")); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("apply at a follower: %v", err)
@@ -91,11 +91,11 @@ func TestFoundAndJoin(t *testing.T) {
 }
 
 func TestWrongTokenIsRefused(t *testing.T) {
-	a := start(t, real(t, "a"))
+	a := start(t, loopbackConfig(t, "a"))
 	id := a.Identity()
 	tok := id.token()
 	tok.secret = make([]byte, secretSize)
-	cfg := real(t, "b", a)
+	cfg := loopbackConfig(t, "b", a)
 	cfg.Token = tok.String()
 	b := open(t, cfg)
 	defer b.Close()
@@ -116,14 +116,14 @@ func TestWrongTokenIsRefused(t *testing.T) {
 	}
 }
 
-func TestForeignTokenIsNotShownTheSecret(t *testing.T) {
-	a, x := start(t, real(t, "a")), start(t, real(t, "x"))
-	cfg := real(t, "b", a)
+func TestJoinWithOtherClustersToken(t *testing.T) {
+	a, x := start(t, loopbackConfig(t, "a")), start(t, loopbackConfig(t, "x"))
+	cfg := loopbackConfig(t, "b", a)
 	cfg.Token = x.Token()
 	b := open(t, cfg)
 	defer b.Close()
 	err := b.Join(t.Context())
-	if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.Identity().ClusterID) {
+	if !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), a.Identity().ClusterID) {
 		t.Errorf("join with another cluster's token: %v", err)
 	}
 }
@@ -140,7 +140,7 @@ func freePort(t *testing.T) string {
 }
 
 func TestJoinItself(t *testing.T) {
-	cfg := real(t, "a")
+	cfg := loopbackConfig(t, "a")
 	cfg.Token = token{secret: make([]byte, secretSize)}.String()
 	cfg.Bind = freePort(t)
 	cfg.Join = []string{cfg.Bind, cfg.Bind}
@@ -151,8 +151,8 @@ func TestJoinItself(t *testing.T) {
 	}
 }
 
-func TestForeignClusterIsRefusedAtRestart(t *testing.T) {
-	a, x := start(t, real(t, "a")), start(t, real(t, "x"))
+func TestWrongClusterIsRefusedAtRestart(t *testing.T) {
+	a, x := start(t, loopbackConfig(t, "a")), start(t, loopbackConfig(t, "x"))
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -161,45 +161,45 @@ func TestForeignClusterIsRefusedAtRestart(t *testing.T) {
 	again := open(t, cfg)
 	defer again.Close()
 	err := again.Join(t.Context())
-	if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.Identity().ClusterID) || !strings.Contains(err.Error(), x.Identity().ClusterID) {
+	if !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), a.Identity().ClusterID) || !strings.Contains(err.Error(), x.Identity().ClusterID) {
 		t.Errorf("join another cluster: %v", err)
 	}
 	again.Close()
 	cfg.Token = x.Token()
-	if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, ErrForeign) {
+	if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, ErrWrongCluster) {
 		t.Errorf("another cluster's token: %v", err)
 	}
 }
 
 func TestLeaderStops(t *testing.T) {
 	a, b, c := threeNodes(t)
-	old := agreed(t, "before", a, b, c)
+	old := applyOnLeader(t, "before", a, b, c)
 	if err := old.stop(); err != nil {
 		t.Fatalf("stop leader: %v", err)
 	}
 	rest := slices.DeleteFunc([]*node{a, b, c}, func(n *node) bool { return n == old })
 	for _, n := range rest {
-		n.until("a new leader", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != old.nodeID })
+		n.waitFor("a new leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != old.nodeID })
 	}
-	next := agreed(t, "after", rest...)
-	next.until("3 voters still", soon, func(Snapshot) bool { return len(next.voters()) == 3 })
+	next := applyOnLeader(t, "after", rest...)
+	next.waitFor("3 voters still", waitTimeout, func(Snapshot) bool { return len(next.voters()) == 3 })
 
 	// It comes back on another port, with the same identity.
 	cfg := old.cfg
-	back := start(t, cfg)
-	if back.Addr().String() == old.Addr().String() {
+	restarted := start(t, cfg)
+	if restarted.Addr().String() == old.Addr().String() {
 		t.Fatal("the port is the same: this tests nothing")
 	}
-	back.until("what it missed", soon, func(Snapshot) bool { return slices.Equal(back.journal.all(), []string{"before", "after"}) })
-	next.until("the new address", soon, func(s Snapshot) bool {
-		m, _ := next.board.member(back.nodeID)
-		return m.State == Alive && m.Addr == back.Addr().String() && m.Incarnation == old.Identity().Incarnation+1
+	restarted.waitFor("what it missed", waitTimeout, func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
+	next.waitFor("the new address", waitTimeout, func(s Snapshot) bool {
+		m, _ := next.members.member(restarted.nodeID)
+		return m.State == Alive && m.Addr == restarted.Addr().String() && m.Incarnation == old.Identity().Incarnation+1
 	})
 }
 
 func TestAllRestartWithOtherPorts(t *testing.T) {
 	a, b, c := threeNodes(t)
-	agreed(t, "kept", a, b, c)
+	applyOnLeader(t, "kept", a, b, c)
 	for _, n := range []*node{a, b, c} {
 		if err := n.stop(); err != nil {
 			t.Fatal(err)
@@ -210,16 +210,16 @@ func TestAllRestartWithOtherPorts(t *testing.T) {
 	cfgB.Join, cfgB.Token = []string{a2.Addr().String()}, ""
 	cfgC.Join, cfgC.Token = cfgB.Join, ""
 	b2, c2 := start(t, cfgB), start(t, cfgC)
-	agreed(t, "more", a2, b2, c2)
+	applyOnLeader(t, "more", a2, b2, c2)
 	for _, n := range []*node{a2, b2, c2} {
-		n.until("both entries", soon, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"kept", "more"}) })
+		n.waitFor("both entries", waitTimeout, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"kept", "more"}) })
 	}
 }
 
-func TestPortWantsThisClustersCertificate(t *testing.T) {
-	a, x := start(t, real(t, "a")), start(t, real(t, "x"))
-	lane := a.Listener("test")
-	defer lane.Close()
+func TestPortRequiresClusterCertificate(t *testing.T) {
+	a, x := start(t, loopbackConfig(t, "a")), start(t, loopbackConfig(t, "x"))
+	listener := a.Listener("test")
+	defer listener.Close()
 	id := x.Identity()
 	foreign, err := newCredentials(&id)
 	if err != nil {
@@ -234,7 +234,7 @@ func TestPortWantsThisClustersCertificate(t *testing.T) {
 			}
 		}
 	}
-	if _, err := x.mux.dial(t.Context(), a.Addr().String(), alpnRaft, ""); !errors.Is(err, ErrForeign) {
+	if _, err := x.mux.dial(t.Context(), a.Addr().String(), alpnRaft, ""); !errors.Is(err, ErrWrongCluster) {
 		t.Errorf("dial another cluster's node: %v", err)
 	}
 }
@@ -246,8 +246,8 @@ func readFrom(addr string, protos []string, certs []tls.Certificate) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(soon)) // nobody is let in: a refusal may be long in coming
-	_, err = conn.Read(make([]byte, 1))        // in TLS 1.3 a client hears of a refusal only now
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout)) // nobody is let in: a refusal may be long in coming
+	_, err = conn.Read(make([]byte, 1))               // in TLS 1.3 a client hears of a refusal only now
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() {
 		return nil // connected, and the server waits for us to speak
@@ -256,16 +256,16 @@ func readFrom(addr string, protos []string, certs []tls.Certificate) error {
 }
 
 func TestDialNode(t *testing.T) {
-	a := start(t, real(t, "a"))
-	b := start(t, real(t, "b", a))
-	b.until("a", soon, func(s Snapshot) bool { return len(s.Members) == 2 })
-	lane := a.Listener("echo")
+	a := start(t, loopbackConfig(t, "a"))
+	b := start(t, loopbackConfig(t, "b", a))
+	b.waitFor("a", waitTimeout, func(s Snapshot) bool { return len(s.Members) == 2 })
+	listener := a.Listener("echo")
 	conn, err := b.DialNode(t.Context(), a.nodeID, "echo")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	in, err := lane.Accept()
+	in, err := listener.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,26 +285,26 @@ func TestDialNode(t *testing.T) {
 }
 
 func TestLeave(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	if err := a.Leave(t.Context()); !errors.Is(err, ErrAlone) {
 		t.Errorf("the only node leaves: %v", err)
 	}
 	a.mustApply("one")
-	b := start(t, real(t, "b", a))
-	b.until("the leader", soon, func(s Snapshot) bool { return s.HasLeader })
-	a.until("b", soon, func(s Snapshot) bool { return len(s.Members) == 2 })
+	b := start(t, loopbackConfig(t, "b", a))
+	b.waitFor("the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
+	a.waitFor("b", waitTimeout, func(s Snapshot) bool { return len(s.Members) == 2 })
 	if err := a.Leave(t.Context()); err != nil {
 		t.Fatalf("leave: %v", err)
 	}
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	b.until("to be the leader", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == b.nodeID })
-	b.untilVoters(1, soon)
+	b.waitFor("to be the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == b.nodeID })
+	b.waitForVoters(1, waitTimeout)
 	b.mustApply("two")
-	b.until("a gone for good", soon, func(s Snapshot) bool {
-		m, _ := b.board.member(a.nodeID)
+	b.waitFor("a gone for good", waitTimeout, func(s Snapshot) bool {
+		m, _ := b.members.member(a.nodeID)
 		return m.State == Left
 	})
 	if _, err := Open(a.cfg, &journal{}, testLog(t)); !errors.Is(err, ErrLeft) {
@@ -330,10 +330,10 @@ func TestLeave(t *testing.T) {
 
 func TestRecover(t *testing.T) {
 	a, b, c := threeNodes(t)
-	agreed(t, "one", a, b, c)
-	a.until("the entry", soon, func(Snapshot) bool { return len(a.journal.all()) == 1 })
-	d := start(t, real(t, "d", a)) // never holds the log
-	d.until("the leader", soon, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 4 })
+	applyOnLeader(t, "one", a, b, c)
+	a.waitFor("the entry", waitTimeout, func(Snapshot) bool { return len(a.journal.all()) == 1 })
+	d := start(t, loopbackConfig(t, "d", a)) // never holds the log
+	d.waitFor("the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 4 })
 	for _, n := range []*node{a, b, c, d} {
 		if err := n.stop(); err != nil {
 			t.Fatal(err)
@@ -344,7 +344,7 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("recover: generation %d, %v", id.Generation, err)
 	}
 	a2 := start(t, a.cfg)
-	a2.until("to lead alone", soon, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
+	a2.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	a2.mustApply("two")
 	if got := a2.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after recovery: %q", got)
@@ -352,7 +352,7 @@ func TestRecover(t *testing.T) {
 	cfg := d.cfg
 	cfg.Join = []string{a2.Addr().String()}
 	d2 := start(t, cfg)
-	d2.until("the new generation", soon, func(s Snapshot) bool { return s.HasLeader && d2.Identity().Generation == id.Generation })
+	d2.waitFor("the new generation", waitTimeout, func(s Snapshot) bool { return s.HasLeader && d2.Identity().Generation == id.Generation })
 	cfg = b.cfg
 	cfg.Join = []string{a2.Addr().String()}
 	b2 := start(t, cfg)
@@ -363,13 +363,13 @@ func TestRecover(t *testing.T) {
 }
 
 func TestPoisonStopsTheNode(t *testing.T) {
-	a := start(t, real(t, "a"))
-	a.until("a leader", soon, func(s Snapshot) bool { return s.HasLeader })
+	a := start(t, loopbackConfig(t, "a"))
+	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a.mustApply("one")
-	if _, _, err := a.Apply(t.Context(), []byte("poison")); !errors.Is(err, ErrMachine) || !errors.Is(err, errPoison) {
+	if _, _, err := a.Apply(t.Context(), []byte("poison")); !errors.Is(err, ErrUnreadableEntry) || !errors.Is(err, errPoison) {
 		t.Errorf("apply poison: %v", err)
 	}
-	if err := <-a.done; !errors.Is(err, ErrMachine) {
+	if err := <-a.done; !errors.Is(err, ErrUnreadableEntry) {
 		t.Errorf("run ended with %v", err)
 	}
 	a.done <- nil

@@ -42,7 +42,7 @@ func (c *Cluster) Stats() Stats {
 		return s
 	}
 	s.Term, s.LastIndex, s.CommitIndex, s.Applied = r.CurrentTerm(), r.LastIndex(), r.CommitIndex(), r.AppliedIndex()
-	s.HasLog = c.HasLog() && !c.store.bolt.hang.now.Load()
+	s.HasLog = c.HasLog() && !c.store.bolt.stall.stalled.Load()
 	state := r.State()
 	if last := r.LastContact(); state == raft.Leader {
 		s.LastContact = 0
@@ -56,7 +56,7 @@ func (c *Cluster) Stats() Stats {
 	voters, alive := 0, 0
 	for _, server := range r.GetConfiguration().Configuration().Servers {
 		x := ServerStats{ID: string(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, State: Dead}
-		if m, ok := c.board.member(x.ID); ok {
+		if m, ok := c.members.member(x.ID); ok {
 			x.Name, x.Addr, x.State = m.Offer.Name, m.Addr, m.State
 		}
 		if x.Voter {
@@ -97,20 +97,20 @@ func (c *Cluster) LeaderStats(ctx context.Context) (Stats, error) {
 	if snap.Leader.ID == c.nodeID {
 		return c.Stats(), nil
 	}
-	return c.ask(ctx, snap.Leader.ID)
+	return c.fetchStats(ctx, snap.Leader.ID)
 }
 
 // ask has another node tell its Stats. That it answers at all is what shows that
 // it can be reached.
-func (c *Cluster) ask(ctx context.Context, nodeID string) (Stats, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (c *Cluster) fetchStats(ctx context.Context, nodeID string) (Stats, error) {
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	conn, err := c.DialNode(ctx, nodeID, alpnPeer)
 	if err != nil {
 		return Stats{}, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(askTimeout))
+	_ = conn.SetDeadline(time.Now().Add(statsTimeout))
 	var s Stats
 	if err := readMessage(conn, &s); err != nil {
 		return Stats{}, fmt.Errorf("ask node %s: %w", nodeID, err)
@@ -118,8 +118,8 @@ func (c *Cluster) ask(ctx context.Context, nodeID string) (Stats, error) {
 	return s, nil
 }
 
-func (c *Cluster) answerPeers(ctx context.Context) error {
-	return serve(ctx, c.peerLane, func(conn net.Conn) {
+func (c *Cluster) serveStats(ctx context.Context) error {
+	return serve(ctx, c.peerListener, func(conn net.Conn) {
 		if err := writeMessage(conn, c.Stats()); err != nil {
 			c.log.Debug("answer a node", "err", err)
 		}

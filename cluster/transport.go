@@ -14,20 +14,20 @@ import (
 // transport carries memberlist's packets over UDP, which it encrypts itself, and
 // its streams over the one TLS port.
 type transport struct {
-	ctx     context.Context // ends with the node: memberlist's calls bring none
-	mux     *mux
-	lane    *lane
-	packets net.PacketConn
-	addr    netip.AddrPort
-	packet  chan *memberlist.Packet
-	stream  chan net.Conn
-	done    context.CancelFunc
+	ctx      context.Context // ends with the node: memberlist's calls bring none
+	mux      *mux
+	listener *protoListener
+	packets  net.PacketConn
+	addr     netip.AddrPort
+	packet   chan *memberlist.Packet
+	stream   chan net.Conn
+	cancel   context.CancelFunc
 }
 
 func newTransport(ctx context.Context, m *mux, packets net.PacketConn, addr netip.AddrPort) *transport {
 	ctx, cancel := context.WithCancel(ctx)
 	return &transport{
-		ctx: ctx, done: cancel, mux: m, lane: m.listen(alpnGossip, nil), packets: packets, addr: addr,
+		ctx: ctx, cancel: cancel, mux: m, listener: m.listen(alpnGossip, nil), packets: packets, addr: addr,
 		packet: make(chan *memberlist.Packet), stream: make(chan net.Conn),
 	}
 }
@@ -58,7 +58,7 @@ func (t *transport) readPackets() error {
 // acceptStreams hands streams on until the transport is shut down.
 func (t *transport) acceptStreams() error {
 	for {
-		conn, err := t.lane.Accept()
+		conn, err := t.listener.Accept()
 		if err != nil {
 			return nil
 		}
@@ -92,7 +92,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	defer cancel()
 	conn, err := t.mux.dial(ctx, addr, alpnGossip, "")
 	if err != nil {
-		if errors.Is(err, ErrForeign) {
+		if errors.Is(err, ErrWrongCluster) {
 			t.mux.log.Error("this host is told to join another cluster's", "host", addr, "err", err) // memberlist keeps it to itself
 		}
 		return nil, err
@@ -101,7 +101,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 }
 
 func (t *transport) Shutdown() error {
-	t.done()
-	_ = t.lane.Close()
+	t.cancel()
+	_ = t.listener.Close()
 	return t.packets.Close()
 }

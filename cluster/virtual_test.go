@@ -15,9 +15,9 @@ import (
 
 // virtual is a node's configuration on a network in memory, with the times that
 // a user gets.
-func virtual(t *testing.T, network *Memory, ip string, join ...*node) Config {
+func virtualConfig(t *testing.T, network *Memory, ip string, join ...*node) Config {
 	cfg := Config{
-		DataDir: filepath.Join(t.TempDir(), ip), Bind: ":9898", Network: network.Host(ip), Offer: Offer{Name: ip},
+		DataDir: filepath.Join(t.TempDir(), ip), Bind: ":9898", Network: network.Host(ip), Offer: NodeInfo{Name: ip},
 		DeadVoterAfter: 30 * time.Second,
 	}
 	for _, n := range join {
@@ -29,17 +29,17 @@ func virtual(t *testing.T, network *Memory, ip string, join ...*node) Config {
 // memory is a network for one test. What memberlist has begun when its node ends
 // runs on for a probe's time, so the test outlives it: virtual time stands still
 // once the test has returned.
-func memory(t *testing.T) *Memory {
+func newTestNetwork(t *testing.T) *Memory {
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	return NewMemory()
 }
 
 func virtualNodes(t *testing.T, network *Memory, count int) []*node {
-	nodes := []*node{start(t, virtual(t, network, "10.0.0.1"))}
+	nodes := []*node{start(t, virtualConfig(t, network, "10.0.0.1"))}
 	for i := 2; i <= count; i++ {
-		nodes = append(nodes, start(t, virtual(t, network, fmt.Sprintf("10.0.0.%d", i), nodes[0])))
+		nodes = append(nodes, start(t, virtualConfig(t, network, fmt.Sprintf("10.0.0.%d", i), nodes[0])))
 	}
-	nodes[0].untilVoters(voterTarget(count, 5), time.Minute)
+	nodes[0].waitForVoters(voterTarget(count, 5), time.Minute)
 	return nodes
 }
 
@@ -62,9 +62,9 @@ func terms(nodes []*node) map[uint64]int {
 
 func TestVirtualFiveNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
-		first := leaderOf(t, time.Minute, nodes...)
+		first := waitForLeader(t, time.Minute, nodes...)
 		first.mustApply("one")
 
 		time.Sleep(10 * time.Minute)
@@ -73,29 +73,29 @@ func TestVirtualFiveNodes(t *testing.T) {
 		}
 
 		// Its machine dies.
-		network.Cut(func(from, _ string) bool { return from == hostOf(first.Addr()) })
+		network.Partition(func(from, _ string) bool { return from == hostOf(first.Addr()) })
 		died := time.Now()
 		rest := without(nodes, first)
 		for _, n := range rest {
-			n.until("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != first.nodeID })
+			n.waitFor("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != first.nodeID })
 		}
 		if took := time.Since(died); took > 10*time.Second {
 			t.Errorf("a new leader after %s", took)
 		}
-		second := leaderOf(t, time.Minute, rest...)
+		second := waitForLeader(t, time.Minute, rest...)
 		second.mustApply("two")
 		if _, _, err := first.Apply(t.Context(), []byte("lost")); err == nil {
 			t.Error("the old leader applied an entry without a majority")
 		}
-		second.until("a spare in the dead one's place", 2*time.Minute, func(Snapshot) bool {
+		second.waitFor("a spare in the dead one's place", 2*time.Minute, func(Snapshot) bool {
 			v := second.voters()
 			return len(v) == 3 && !slices.Contains(v, first.nodeID)
 		})
 
 		// It comes back, with an old log, and finds out that it is no voter now.
-		network.Cut(nil)
-		first.until("the new leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == second.nodeID })
-		first.until("that it was removed", time.Minute, func(Snapshot) bool { return !first.HasLog() })
+		network.Partition(nil)
+		first.waitFor("the new leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == second.nodeID })
+		first.waitFor("that it was removed", time.Minute, func(Snapshot) bool { return !first.HasLog() })
 		second.mustApply("three")
 		for term, n := range terms(nodes) {
 			if n > 1 {
@@ -107,11 +107,11 @@ func TestVirtualFiveNodes(t *testing.T) {
 
 // TestVirtualSuccession ends the leader's process: another leads before Raft's timeout
 // could have run out, and without an election to spare.
-func TestVirtualSuccession(t *testing.T) {
+func TestVirtualFastFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
-		first := leaderOf(t, time.Minute, nodes...)
+		first := waitForLeader(t, time.Minute, nodes...)
 		first.mustApply("one")
 		time.Sleep(time.Second) // for the others to have heard of it
 		term := first.raft.Load().CurrentTerm()
@@ -119,7 +119,7 @@ func TestVirtualSuccession(t *testing.T) {
 		network.Crash(hostOf(first.Addr()))
 		died := time.Now()
 		rest := without(nodes, first)
-		second := leaderOf2(t, rest, first.nodeID)
+		second := waitForNewLeader(t, rest, first.nodeID)
 		if took := time.Since(died); took >= first.Cluster.cfg.HeartbeatTimeout {
 			t.Errorf("a new leader after %s: as late as by Raft's timeout of %s", took, first.Cluster.cfg.HeartbeatTimeout)
 		}
@@ -132,21 +132,21 @@ func TestVirtualSuccession(t *testing.T) {
 
 // TestVirtualSuccessionOfTheNewest has the first in turn lack what was committed last: nobody
 // votes for it, and the next one leads as soon.
-func TestVirtualSuccessionOfTheNewest(t *testing.T) {
+func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		first := leaderOf(t, time.Minute, nodes...)
+		first := waitForLeader(t, time.Minute, nodes...)
 		rest := without(nodes, first)
 		slices.SortFunc(rest, func(a, b *node) int { return strings.Compare(a.nodeID, b.nodeID) })
 		time.Sleep(time.Second)
 
-		leads, behind := hostOf(first.Addr()), hostOf(rest[0].Addr())
-		network.Lose(func(from, to string) bool { return from == leads && to == behind })
+		leaderIP, laggingIP := hostOf(first.Addr()), hostOf(rest[0].Addr())
+		network.DropWrites(func(from, to string) bool { return from == leaderIP && to == laggingIP })
 		first.mustApply("newest")
-		network.Crash(leads)
+		network.Crash(leaderIP)
 		died := time.Now()
-		second := leaderOf2(t, rest, first.nodeID)
+		second := waitForNewLeader(t, rest, first.nodeID)
 		if took := time.Since(died); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
 			t.Errorf("%s leads after %s, want %s before Raft's timeout of %s", second.nodeID, took, rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
 		}
@@ -157,9 +157,9 @@ func TestVirtualSuccessionOfTheNewest(t *testing.T) {
 // it led: it does not vouch for its state until it has.
 func TestVirtualVerifyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		first := leaderOf(t, time.Minute, nodes...)
+		first := waitForLeader(t, time.Minute, nodes...)
 		rest := without(nodes, first)
 		gate := make(chan struct{})
 		for _, n := range rest {
@@ -170,8 +170,8 @@ func TestVirtualVerifyLeader(t *testing.T) {
 		first.mustApply("accepted")
 		time.Sleep(time.Second) // for the others to hear that it is committed
 		network.Crash(hostOf(first.Addr()))
-		second := leaderOf2(t, rest, first.nodeID)
-		if _, err := second.office.await(t.Context()); err != nil { // others may hear of it first
+		second := waitForNewLeader(t, rest, first.nodeID)
+		if _, err := second.leadership.await(t.Context()); err != nil { // others may hear of it first
 			t.Fatal(err)
 		}
 
@@ -202,13 +202,13 @@ func (n *node) mustNotVerify(t *testing.T) {
 }
 
 // TestVirtualHangUp closes the connections of a leader that lives on: it goes on to lead.
-func TestVirtualHangUp(t *testing.T) {
+func TestVirtualClosedConnectionsKeepLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		for range 10 {
-			network.HangUp(hostOf(leader.Addr()))
+			network.CloseConns(hostOf(leader.Addr()))
 			leader.mustApply("on")
 			time.Sleep(time.Second)
 		}
@@ -221,9 +221,9 @@ func TestVirtualHangUp(t *testing.T) {
 // TestVirtualSevenNodes loses two of five voters at once, the leader among them.
 func TestVirtualSevenNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 7)
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		dead := []*node{leader}
 		for _, n := range without(nodes, leader) {
 			if len(dead) < 2 && slices.Contains(leader.voters(), n.nodeID) {
@@ -232,16 +232,16 @@ func TestVirtualSevenNodes(t *testing.T) {
 		}
 		leader.mustApply("one")
 		cut := []string{hostOf(dead[0].Addr()), hostOf(dead[1].Addr())}
-		network.Cut(func(from, _ string) bool { return slices.Contains(cut, from) })
+		network.Partition(func(from, _ string) bool { return slices.Contains(cut, from) })
 		rest := without(nodes, dead...)
-		next := leaderOf2(t, rest, leader.nodeID)
+		next := waitForNewLeader(t, rest, leader.nodeID)
 		next.mustApply("two")
-		next.until("healthy voters only", 5*time.Minute, func(Snapshot) bool {
+		next.waitFor("healthy voters only", 5*time.Minute, func(Snapshot) bool {
 			v := next.voters()
 			return len(v) == 3 && !slices.Contains(v, dead[0].nodeID) && !slices.Contains(v, dead[1].nodeID)
 		})
 		for _, n := range rest {
-			n.until("the leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == next.nodeID })
+			n.waitFor("the leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == next.nodeID })
 		}
 	})
 }
@@ -250,14 +250,14 @@ func TestVirtualSevenNodes(t *testing.T) {
 // spare gets it.
 func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		voters := leader.voters()
 		dead := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n != leader && slices.Contains(voters, n.nodeID) })]
-		network.Cut(func(from, _ string) bool { return from == hostOf(dead.Addr()) })
+		network.Partition(func(from, _ string) bool { return from == hostOf(dead.Addr()) })
 		var chosen *node
-		leader.until("a spare to be asked", 2*time.Minute, func(Snapshot) bool {
+		leader.waitFor("a spare to be asked", 2*time.Minute, func(Snapshot) bool {
 			for _, s := range leader.Stats().Servers {
 				if !s.Voter {
 					chosen = nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.nodeID == s.ID })]
@@ -265,12 +265,12 @@ func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 			}
 			return chosen != nil
 		})
-		chosen.until("its first entries", time.Minute, func(Snapshot) bool { return chosen.Stats().HasLog })
+		chosen.waitFor("its first entries", time.Minute, func(Snapshot) bool { return chosen.Stats().HasLog })
 		if err := chosen.store.bolt.BoltStore.Close(); err != nil { // it takes no entry from now on
 			t.Fatal(err)
 		}
 		leader.mustApply("one too many")
-		leader.until("the other spare in its place", 10*time.Minute, func(Snapshot) bool {
+		leader.waitFor("the other spare in its place", 10*time.Minute, func(Snapshot) bool {
 			v := leader.voters()
 			return len(v) == 3 && !slices.Contains(v, dead.nodeID) && !slices.Contains(v, chosen.nodeID)
 		})
@@ -279,9 +279,9 @@ func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 
 func TestVirtualNewAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		gone := without(nodes, leader)[0]
 		if err := gone.stop(); err != nil {
 			t.Fatal(err)
@@ -289,13 +289,13 @@ func TestVirtualNewAddress(t *testing.T) {
 		leader.mustApply("while it was away")
 		cfg := gone.cfg
 		cfg.Network, cfg.Join = network.Host("10.0.7.7"), nil // it finds the others by what it has on disk
-		back := start(t, cfg)
-		back.until("what it missed", time.Minute, func(Snapshot) bool { return len(back.journal.all()) == 1 })
-		leader.until("the new address", time.Minute, func(Snapshot) bool {
-			m, ok := leader.board.member(back.nodeID)
+		restarted := start(t, cfg)
+		restarted.waitFor("what it missed", time.Minute, func(Snapshot) bool { return len(restarted.journal.all()) == 1 })
+		leader.waitFor("the new address", time.Minute, func(Snapshot) bool {
+			m, ok := leader.members.member(restarted.nodeID)
 			return ok && m.State == Alive && m.Addr == "10.0.7.7:9898"
 		})
-		if got := terms(append(nodes, back)); len(got) != 1 {
+		if got := terms(append(nodes, restarted)); len(got) != 1 {
 			t.Errorf("a new address caused elections: %v", got)
 		}
 	})
@@ -303,9 +303,9 @@ func TestVirtualNewAddress(t *testing.T) {
 
 func TestVirtualPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
-		old := leaderOf(t, time.Minute, nodes...)
+		old := waitForLeader(t, time.Minute, nodes...)
 		var voters []*node
 		for _, n := range nodes {
 			if n != old && slices.Contains(old.voters(), n.nodeID) {
@@ -316,16 +316,16 @@ func TestVirtualPartition(t *testing.T) {
 		// The old leader is with a node that has no log on one side, the majority on
 		// the other, for longer than gossip remembers the dead.
 		minority := []string{hostOf(old.Addr()), hostOf(spare.Addr())}
-		network.Cut(func(from, to string) bool { return slices.Contains(minority, from) != slices.Contains(minority, to) })
-		next := leaderOf2(t, voters, old.nodeID)
+		network.Partition(func(from, to string) bool { return slices.Contains(minority, from) != slices.Contains(minority, to) })
+		next := waitForNewLeader(t, voters, old.nodeID)
 		next.mustApply("of the majority")
 		if _, _, err := old.Apply(t.Context(), []byte("of the minority")); !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
 			t.Errorf("apply in the minority: %v", err)
 		}
 		time.Sleep(5 * time.Minute)
-		network.Cut(nil)
+		network.Partition(nil)
 		for _, n := range nodes {
-			n.until("all five again", 2*time.Minute, func(s Snapshot) bool {
+			n.waitFor("all five again", 2*time.Minute, func(s Snapshot) bool {
 				alive := 0
 				for _, m := range s.Members {
 					if m.State == Alive {
@@ -335,9 +335,9 @@ func TestVirtualPartition(t *testing.T) {
 				return alive == 5 && s.HasLeader
 			})
 		}
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		leader.mustApply("healed")
-		leader.until("three voters", 2*time.Minute, func(Snapshot) bool { return len(leader.voters()) == 3 })
+		leader.waitFor("three voters", 2*time.Minute, func(Snapshot) bool { return len(leader.voters()) == 3 })
 		for _, n := range nodes {
 			if slices.Contains(n.journal.all(), "of the minority") {
 				t.Errorf("%s applied what had no majority", n.nodeID)
@@ -351,21 +351,21 @@ func TestVirtualPartition(t *testing.T) {
 	})
 }
 
-func leaderOf2(t *testing.T, nodes []*node, not string) *node {
+func waitForNewLeader(t *testing.T, nodes []*node, oldID string) *node {
 	t.Helper()
 	for _, n := range nodes {
-		n.until("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != not })
+		n.waitFor("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != oldID })
 	}
-	return leaderOf(t, time.Minute, nodes...)
+	return waitForLeader(t, time.Minute, nodes...)
 }
 
 func TestVirtualTwoClustersStayApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
-		a := start(t, virtual(t, network, "10.0.0.1"))
-		x := start(t, virtual(t, network, "10.0.1.1"))
-		leaderOf(t, time.Minute, a).mustApply("a")
-		leaderOf(t, time.Minute, x).mustApply("x")
+		network := newTestNetwork(t)
+		a := start(t, virtualConfig(t, network, "10.0.0.1"))
+		x := start(t, virtualConfig(t, network, "10.0.1.1"))
+		waitForLeader(t, time.Minute, a).mustApply("a")
+		waitForLeader(t, time.Minute, x).mustApply("x")
 		// Both are told of each other while they run, as an operator's mistake would.
 		for range 3 {
 			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil || !strings.Contains(err.Error(), "another cluster") {
@@ -378,24 +378,24 @@ func TestVirtualTwoClustersStayApart(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		for _, n := range []*node{a, x} {
 			if len(n.Members()) != 1 || len(n.journal.all()) != 1 || len(n.voters()) != 1 {
-				t.Errorf("%s: %s, %q", n.nodeID, describe(first(n.Watch())), n.journal.all())
+				t.Errorf("%s: %s, %q", n.nodeID, describe(snapshotOf(n.Watch())), n.journal.all())
 			}
 			n.mustApply("on")
 		}
 	})
 }
 
-func first(s Snapshot, _ <-chan struct{}) Snapshot { return s }
+func snapshotOf(s Snapshot, _ <-chan struct{}) Snapshot { return s }
 
-func TestVirtualJoinersNeverFound(t *testing.T) {
+func TestVirtualJoinersNeverBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		secret := token{secret: make([]byte, secretSize)}.String()
 		results := make(chan error, 2)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		for _, pair := range [][2]string{{"10.0.0.1", "10.0.0.2"}, {"10.0.0.2", "10.0.0.1"}} {
-			cfg := virtual(t, network, pair[0])
+			cfg := virtualConfig(t, network, pair[0])
 			cfg.Join, cfg.Token = []string{pair[1] + ":9898"}, secret
 			n := open(t, cfg)
 			defer n.Close()
@@ -404,7 +404,7 @@ func TestVirtualJoinersNeverFound(t *testing.T) {
 			wg.Go(func() { results <- n.Join(ctx) })
 		}
 		for range 2 {
-			if err := <-results; err == nil || errors.Is(err, ErrForeign) {
+			if err := <-results; err == nil || errors.Is(err, ErrWrongCluster) {
 				t.Errorf("two empty nodes that join each other: %v, want them to wait", err)
 			}
 		}
@@ -413,30 +413,30 @@ func TestVirtualJoinersNeverFound(t *testing.T) {
 
 func TestVirtualLostMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		leader := leaderOf(t, time.Minute, nodes...)
+		leader := waitForLeader(t, time.Minute, nodes...)
 		rest := without(nodes, leader)
 		for _, n := range rest {
 			if err := n.stop(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		leader.until("no leader", time.Minute, func(s Snapshot) bool { return !s.HasLeader })
+		leader.waitFor("no leader", time.Minute, func(s Snapshot) bool { return !s.HasLeader })
 		time.Sleep(time.Hour)
 		if s := leader.Stats(); !strings.Contains(s.Tolerance, "no majority") {
 			t.Errorf("tolerance: %q", s.Tolerance)
 		}
-		back := start(t, rest[0].cfg)
-		leaderOf(t, time.Minute, leader, back).mustApply("on")
+		restarted := start(t, rest[0].cfg)
+		waitForLeader(t, time.Minute, leader, restarted).mustApply("on")
 	})
 }
 
 func TestVirtualLeaderWorkFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := memory(t)
+		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 3)
-		old := leaderOf(t, time.Minute, nodes...)
+		old := waitForLeader(t, time.Minute, nodes...)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		ended := make(chan error, 1)
@@ -445,7 +445,7 @@ func TestVirtualLeaderWorkFails(t *testing.T) {
 		wg.Go(func() {
 			ended <- old.WhileLeader(ctx, func(context.Context, uint64) error { return errors.New("disk full") })
 		})
-		leaderOf2(t, nodes, old.nodeID)
+		waitForNewLeader(t, nodes, old.nodeID)
 		cancel()
 		if err := <-ended; err == nil {
 			t.Error("WhileLeader returned without an error")

@@ -32,7 +32,7 @@ func (c candidate) alive() bool    { return c.State == Alive }
 func (c candidate) unwanted() bool { return c.Leaving || c.State == Left || c.Role == RoleNoVoter }
 
 // electorate is all that decide looks at.
-type electorate struct {
+type voterInput struct {
 	Self           string
 	Servers        []server
 	Members        []candidate
@@ -60,37 +60,37 @@ type change struct {
 
 // voterTarget is how many voters n nodes should have: two would be worse than
 // one, since either's death would stop the log.
-func voterTarget(n, most int) int {
+func voterTarget(n, limit int) int {
 	switch {
 	case n <= 2:
 		return 1
 	case n <= 6:
-		return min(3, most)
+		return min(3, limit)
 	}
-	return min(5, most)
+	return min(5, limit)
 }
 
 // tally is the electorate, sorted out.
-type tally struct {
-	electorate
-	by        map[string]candidate
+type voterGroups struct {
+	voterInput
+	byID      map[string]candidate
 	voters    []candidate
 	nonvoters []candidate
 	outside   []candidate
 	kept      int // voters that are to stay
-	gone      []candidate
+	dead      []candidate
 	target    int
 }
 
-func count(e electorate) *tally {
-	t := &tally{electorate: e, by: map[string]candidate{}}
+func groupVoters(e voterInput) *voterGroups {
+	t := &voterGroups{voterInput: e, byID: map[string]candidate{}}
 	for _, m := range e.Members {
-		t.by[m.ID] = m
+		t.byID[m.ID] = m
 	}
 	in := map[string]bool{}
 	for _, s := range e.Servers {
 		in[s.ID] = true
-		m, ok := t.by[s.ID]
+		m, ok := t.byID[s.ID]
 		if !ok { // never seen by this node: gossip will tell, or it is long dead
 			m = candidate{ID: s.ID, State: Dead, GoneFor: e.DeadVoterAfter}
 		}
@@ -107,7 +107,7 @@ func count(e electorate) *tally {
 		}
 		n++
 		if !m.alive() && m.GoneFor >= e.DeadVoterAfter {
-			t.gone = append(t.gone, m)
+			t.dead = append(t.dead, m)
 		} else {
 			t.kept++
 		}
@@ -131,9 +131,9 @@ func count(e electorate) *tally {
 // the dead are replaced once a replacement is ready; the voters grow to their
 // target, in pairs; an even number that cannot grow shrinks; what is not needed
 // goes.
-func decide(e electorate) change {
-	t := count(e)
-	for _, step := range []func(*tally) change{dismiss, replace, promote, add, shrink, tidy} {
+func decide(e voterInput) change {
+	t := groupVoters(e)
+	for _, step := range []func(*voterGroups) change{removeUnwanted, replaceDead, promote, add, shrink, cleanUp} {
 		if c := step(t); c.Kind != changeNone {
 			return c
 		}
@@ -141,79 +141,79 @@ func decide(e electorate) change {
 	return change{Kind: changeNone}
 }
 
-var none = change{Kind: changeNone}
+var noChange = change{Kind: changeNone}
 
 // dismiss takes out who is leaving or shall not vote. The leader itself goes
 // last: it hands over once there is another voter.
-func dismiss(t *tally) change {
+func removeUnwanted(t *voterGroups) change {
 	for _, m := range t.nonvoters {
 		if m.unwanted() && !(m.Role == RoleNoVoter && m.alive() && !m.CaughtUp && !m.Leaving) {
 			return change{changeRemove, m.ID, "it is leaving or never votes"}
 		}
 	}
 	for _, m := range t.voters {
-		if m.unwanted() && m.ID != t.Self && t.survivesWithout(m.ID) {
+		if m.unwanted() && m.ID != t.Self && t.hasQuorumWithout(m.ID) {
 			return change{changeRemove, m.ID, "it is leaving or never votes"}
 		}
 	}
-	if self := t.by[t.Self]; self.unwanted() && t.aliveVoters("") > 1 && t.kept > 0 {
+	if self := t.byID[t.Self]; self.unwanted() && t.aliveVoters("") > 1 && t.kept > 0 {
 		return change{changeTransfer, t.Self, "this node is leaving or never votes"}
 	}
-	return none
+	return noChange
 }
 
 // replace removes a dead voter when another node is ready to take its place, or when the
 // others stand no fewer deaths without it: of four voters it is one that all of them need.
 // Removing comes first: with the newcomer's help it would take one death more to
 // lose the majority, but without it one less.
-func replace(t *tally) change {
+func replaceDead(t *voterGroups) change {
 	switch {
-	case len(t.gone) == 0 || !t.survivesWithout(t.gone[0].ID):
-		return none
+	case len(t.dead) == 0 || !t.hasQuorumWithout(t.dead[0].ID):
+		return noChange
 	case len(t.ready()) > 0:
-		return change{changeRemove, t.gone[0].ID, "it is dead and another node is ready"}
+		return change{changeRemove, t.dead[0].ID, "it is dead and another node is ready"}
 	case len(t.voters)%2 == 0 || t.kept >= t.target:
-		return change{changeRemove, t.gone[0].ID, "it is dead and the others are enough"}
+		return change{changeRemove, t.dead[0].ID, "it is dead and the others are enough"}
 	}
-	return none
+	return noChange
 }
 
 // promote makes voters, two at a time from an odd number, so that their number
 // is even only between two steps.
-func promote(t *tally) change {
+func promote(t *voterGroups) change {
 	need, ready := t.target-t.kept, t.ready()
-	if need <= 0 || len(ready) == 0 || len(t.gone) > 0 {
-		return none
+	if need <= 0 || len(ready) == 0 || len(t.dead) > 0 {
+		return noChange
 	}
 	if t.kept%2 == 0 || len(ready) >= min(need, 2) {
 		return change{changePromote, ready[0].ID, "it has caught up"}
 	}
-	return none
+	return noChange
 }
 
 // add brings in as many non-voters as voters are missing.
-func add(t *tally) change {
-	if t.target-t.kept <= t.coming() {
-		return none
+func add(t *voterGroups) change {
+	if t.target-t.kept <= t.pendingVoters() {
+		return noChange
 	}
-	var able []candidate
+	var eligible []candidate
 	for _, m := range t.outside {
 		if m.alive() && !m.unwanted() && !m.Avoid {
-			able = append(able, m)
+			eligible = append(eligible, m)
 		}
 	}
-	if len(able) == 0 {
-		return none
+	if len(eligible) == 0 {
+		return noChange
 	}
-	t.rank(able)
-	return change{changeAdd, able[0].ID, "voters are missing"}
+	t.rank(eligible)
+	return change{changeAdd, eligible[0].ID, "voters are missing"}
 }
 
 // shrink leaves an even number of healthy voters that has no prospect of
 // growing: two voters stop when either dies.
-func shrink(t *tally) change {
+func shrink(t *voterGroups) change {
 	if len(t.voters)%2 != 0 || len(t.voters) <= t.target || t.aliveVoters("") != len(t.voters) {
-		return none
+		return noChange
 	}
 	others := slices.DeleteFunc(slices.Clone(t.voters), func(m candidate) bool { return m.ID == t.Self })
 	t.rank(others)
@@ -222,8 +222,8 @@ func shrink(t *tally) change {
 
 // tidy takes out non-voters that are not needed once they know of it, and has a
 // node that was removed behind its back told so.
-func tidy(t *tally) change {
-	spare := t.coming() - max(0, t.target-t.kept)
+func cleanUp(t *voterGroups) change {
+	spare := t.pendingVoters() - max(0, t.target-t.kept)
 	for _, m := range t.nonvoters {
 		if !m.alive() && m.GoneFor >= t.DeadVoterAfter || spare > 0 && m.CaughtUp {
 			return change{changeRemove, m.ID, "it is not needed"}
@@ -234,12 +234,12 @@ func tidy(t *tally) change {
 			return change{changeAdd, m.ID, "it does not know that it was removed"}
 		}
 	}
-	return none
+	return noChange
 }
 
 // coming counts the non-voters that may be expected to vote. add and tidy go by the same count,
 // or one would take out whom the other has brought in.
-func (t *tally) coming() int {
+func (t *voterGroups) pendingVoters() int {
 	n := 0
 	for _, m := range t.nonvoters {
 		if m.alive() && !m.unwanted() && !m.Avoid && !m.Lagging {
@@ -250,7 +250,7 @@ func (t *tally) coming() int {
 }
 
 // ready are the non-voters that can be promoted, the best first.
-func (t *tally) ready() []candidate {
+func (t *voterGroups) ready() []candidate {
 	var out []candidate
 	for _, m := range t.nonvoters {
 		if m.alive() && m.Ready && !m.unwanted() {
@@ -261,10 +261,10 @@ func (t *tally) ready() []candidate {
 	return out
 }
 
-func (t *tally) aliveVoters(but string) int {
+func (t *voterGroups) aliveVoters(except string) int {
 	n := 0
 	for _, m := range t.voters {
-		if m.alive() && m.ID != but {
+		if m.alive() && m.ID != except {
 			n++
 		}
 	}
@@ -273,14 +273,14 @@ func (t *tally) aliveVoters(but string) int {
 
 // survivesWithout reports whether the voters that are alive are a majority of
 // those that remain.
-func (t *tally) survivesWithout(id string) bool {
+func (t *voterGroups) hasQuorumWithout(id string) bool {
 	rest := len(t.voters) - 1
 	return rest > 0 && t.aliveVoters(id) >= rest/2+1
 }
 
 // rank sorts the best voters first: witnesses, then zones without a voter, then
 // the longest up.
-func (t *tally) rank(list []candidate) {
+func (t *voterGroups) rank(list []candidate) {
 	zones := map[string]bool{}
 	for _, m := range t.voters {
 		zones[m.Zone] = true

@@ -14,8 +14,8 @@ import (
 // moment ago, "r" ready, "l" leaving, "w" witness, "x" never votes, "z" in zone z, "i" thinks
 // it is in the log, "a" does not answer, "b" stays behind. The first node is the leader. IDs
 // sort by age.
-func parseElectorate(text string) electorate {
-	e := electorate{MaxVoters: 5, DeadVoterAfter: time.Minute}
+func parseElectorate(text string) voterInput {
+	e := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
 		id, flags, _ := strings.Cut(field, ":")
 		m := candidate{ID: id, State: Alive, Started: time.Unix(int64(i), 0)}
@@ -117,7 +117,7 @@ func TestDecide(t *testing.T) {
 func TestDecideNeverLosesTheMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "nodes")
-		e := electorate{Self: "n0", MaxVoters: 5, DeadVoterAfter: time.Minute, Servers: []server{{ID: "n0", Voter: true}}}
+		e := voterInput{Self: "n0", MaxVoters: 5, DeadVoterAfter: time.Minute, Servers: []server{{ID: "n0", Voter: true}}}
 		for i := range n {
 			e.Members = append(e.Members, candidate{ID: fmt.Sprintf("n%d", i), State: Alive, Started: time.Unix(int64(i), 0),
 				Role: rapid.SampledFrom([]Role{RoleAny, RoleAny, RoleAny, RoleVoterOnly, RoleNoVoter}).Draw(t, "role")})
@@ -153,25 +153,25 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 			}
 		}
 		alive, voters := majority(e)
-		if c := count(e); alive == voters && voters%2 == 0 {
+		if c := groupVoters(e); alive == voters && voters%2 == 0 {
 			t.Fatalf("rests at %d voters of target %d: %+v", voters, c.target, e)
 		}
-		if c := count(e); len(c.gone) > 0 && voters%2 == 0 {
+		if c := groupVoters(e); len(c.dead) > 0 && voters%2 == 0 {
 			t.Fatalf("rests at %d voters, of whom one is dead: %+v", voters, e)
 		}
-		if c := count(e); c.kept < c.target && len(c.gone) == 0 && alive == voters {
+		if c := groupVoters(e); c.kept < c.target && len(c.dead) == 0 && alive == voters {
 			t.Fatalf("rests at %d of %d voters: %+v", c.kept, c.target, e)
 		}
 	})
 }
 
-func majority(e electorate) (alive, voters int) {
-	c := count(e)
+func majority(e voterInput) (alive, voters int) {
+	c := groupVoters(e)
 	return c.aliveVoters(""), len(c.voters)
 }
 
 // settle has every non-voter that is alive catch up, and know where it is.
-func settle(e electorate) {
+func settle(e voterInput) {
 	for i := range e.Members {
 		m := &e.Members[i]
 		m.Ready, m.CaughtUp = false, false
@@ -183,7 +183,7 @@ func settle(e electorate) {
 	}
 }
 
-func step(t *rapid.T, e electorate) electorate {
+func step(t *rapid.T, e voterInput) voterInput {
 	c := decide(e)
 	next := e
 	next.Servers = nil

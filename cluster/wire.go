@@ -30,13 +30,13 @@ func writeMessage(w io.Writer, v any) error {
 
 func readMessage(r io.Reader, v any) error { return readBounded(r, v, maxMessage) }
 
-func readBounded(r io.Reader, v any, most uint32) error {
+func readBounded(r io.Reader, v any, limit uint32) error {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return fmt.Errorf("read message: %w", err)
 	}
 	n := binary.BigEndian.Uint32(size[:])
-	if n > most {
+	if n > limit {
 		return fmt.Errorf("read message: %d bytes is too long", n)
 	}
 	body := make([]byte, n)

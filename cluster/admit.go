@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	maxWrongTokens   = 5 // of one address a minute
+	maxWrongTokens   = 5 // per IP address and wrongTokenPeriod
 	wrongTokenPeriod = time.Minute
-	maxTrackedAddrs  = 4096 // addresses
-	maxPeers         = 64   // that a newcomer is told of; gossip tells it the rest
+	maxTrackedAddrs  = 4096 // IP addresses in the wrong-token limiter
+	maxPeers         = 64   // addresses sent to a joining node; it learns the rest by gossip
 )
 
 // doorman bounds how often an address may try a wrong token.
@@ -57,7 +57,7 @@ func (d *doorman) note(ip string, now time.Time) {
 	d.wrong[ip] = t
 }
 
-// admitNewcomers answers the joinRequests until the lane closes.
+// serveJoins handles join requests until the listener is closed.
 func (c *Cluster) serveJoins(ctx context.Context) error {
 	d := &doorman{wrong: map[string]tries{}}
 	return serve(ctx, c.joinListener, func(conn net.Conn) {
@@ -124,8 +124,8 @@ func validNodeID(id string) bool {
 	return true
 }
 
-// serve answers each connection of a lane, a few seconds each, and returns when
-// the lane is closed and all are answered.
+// serve handles each connection of l in its own goroutine, with a deadline of handshakeTimeout. It returns when l is
+// closed and all handlers have returned.
 func serve(ctx context.Context, l *protoListener, handle func(net.Conn)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -134,7 +134,7 @@ func serve(ctx context.Context, l *protoListener, handle func(net.Conn)) error {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
-			return nil // closed: there is no other error
+			return nil // Accept fails only when l is closed
 		}
 		wg.Go(func() {
 			defer conn.Close()

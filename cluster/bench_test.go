@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// BenchmarkApply is one entry of 256 bytes, three voters on loopback with TLS
-// and fsync, from 128 proposers.
+// BenchmarkApply applies 256-byte entries from 128 proposers to three voters on loopback, with TLS and fsync.
 func BenchmarkApply(b *testing.B) {
 	leader := waitForLeader(b, waitTimeout, benchNodes(b)...)
 	entry := bytes.Repeat([]byte("x"), 256)
 	b.SetParallelism(64)
-	b.ResetTimer() // the nodes take seconds to find each other
+	b.ResetTimer() // cluster formation takes seconds
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
 			if _, _, err := leader.Apply(context.Background(), entry); err != nil {
@@ -26,7 +25,7 @@ func BenchmarkApply(b *testing.B) {
 	})
 }
 
-// BenchmarkApplyOne is the same, one at a time.
+// BenchmarkApplyOne is like BenchmarkApply with a single proposer.
 func BenchmarkApplyOne(b *testing.B) {
 	leader := waitForLeader(b, waitTimeout, benchNodes(b)...)
 	entry := bytes.Repeat([]byte("x"), 256)
@@ -37,8 +36,8 @@ func BenchmarkApplyOne(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is what three nodes with the default times cost while nothing
-// happens: milliseconds of CPU a second and node, and bytes of heap a node.
+// BenchmarkIdle measures an idle three-node cluster with default timeouts. It reports CPU milliseconds per second
+// and heap bytes, both per node.
 func BenchmarkIdle(b *testing.B) {
 	benchNodes(b)
 	used := func() time.Duration {

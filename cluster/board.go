@@ -11,40 +11,40 @@ import (
 	"time"
 )
 
-// forgetAfter is how long a member that is gone stays on the board.
+// memberRetention is how long a member that is not alive stays in the table.
 const memberRetention = 24 * time.Hour
 
-// unnamed begins the key of an address that was learned at joining; the first
-// member that answers tells of all.
+// seedKeyPrefix starts the placeholder key of an address from the join response, which carries no node IDs. These
+// entries are deleted once another member is alive, because it reports all the others.
 const seedKeyPrefix = "joined-"
 
-// Snapshot is the cluster as this node sees it. It never changes.
+// Snapshot is an immutable view of the cluster from this node.
 type Snapshot struct {
-	Members []Member // by ID; this node is among them
-	Leader  Member   // the one that leads Term, where HasLeader
+	Members []Member // sorted by ID; includes this node
+	Leader  Member   // the leader of Term, if HasLeader
 	Term    uint64
-	// HasLeader is false while there is an election, and while this node knows of
-	// none. A node that is not in the log learns of it by gossip.
+	// HasLeader is false during an election and while this node knows no leader. A node outside the Raft
+	// configuration learns the leader by gossip.
 	HasLeader bool
 }
 
-// logView is what this node's own Raft knows.
+// raftView is the state of the local Raft instance.
 type raftView struct {
-	InLog  bool // this node is in the configuration
+	InLog  bool // this node is in the Raft configuration
 	Leads  bool
 	Leader string
 	Term   uint64
 }
 
-// board is what gossip and Raft have told, and who waits for news.
+// memberTable combines the membership information from gossip and Raft, and notifies watchers of changes.
 type memberTable struct {
 	self string
 
 	mu      sync.Mutex
 	members map[string]Member
-	known   map[string]string // last address by node ID, this node's not
+	known   map[string]string // last address of each other node, by node ID
 	view    raftView
-	snap    *Snapshot // nil when it has to be made anew
+	snap    *Snapshot // cached; nil after a change
 	changed chan struct{}
 }
 
@@ -52,16 +52,16 @@ func newMemberTable(self string, known map[string]string) *memberTable {
 	return &memberTable{self: self, members: map[string]Member{}, known: known, changed: make(chan struct{})}
 }
 
-// touch wakes all who watch. The lock must be held.
+// notify invalidates the cached snapshot and wakes all watchers. The caller must hold b.mu.
 func (b *memberTable) notify() {
 	b.snap = nil
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
-// memberName is a node's name in gossip. Each start is a member of its own, so
-// that a node comes back with another address at once: memberlist would defend
-// the old one until it is declared dead.
+// memberName returns a node's gossip name. The name differs for each start, so that a node can rejoin from a new
+// address immediately. Under the same name, memberlist would reject the new address until it declared the old one
+// dead.
 func memberName(nodeID string, incarnation uint64) string {
 	return nodeID + "." + strconv.FormatUint(incarnation, 10)
 }
@@ -72,8 +72,8 @@ func splitName(name string) (nodeID string, incarnation uint64) {
 	return nodeID, incarnation
 }
 
-// see notes what gossip says of a member, and returns its state when that has
-// changed. News of an earlier start are old.
+// update records a gossip report about a member. It returns the member's state if that changed, and "" otherwise.
+// Reports about an earlier incarnation are ignored.
 func (b *memberTable) update(m Member, now time.Time) State {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -93,7 +93,7 @@ func (b *memberTable) update(m Member, now time.Time) State {
 		m.Since, newState = old.Since, ""
 	}
 	b.members[m.ID] = m
-	// One that has begun without a network says that it is at 127.0.0.1, where nobody finds it.
+	// A node that started without a network advertises 127.0.0.1. That must not replace a routable address.
 	if m.ID != b.self && (!isLoopback(m.Addr) || isLoopback(b.known[m.ID])) {
 		b.known[m.ID] = m.Addr
 	}
@@ -107,17 +107,18 @@ func (b *memberTable) update(m Member, now time.Time) State {
 	return newState
 }
 
-// maxKnown is how many addresses of nodes that are gone are kept at most: after a cut of
-// days each side finds the other by them.
+// maxKnownAddrs limits the addresses kept for pruned members. After a partition that lasts for days, the two sides
+// use them to find each other.
 const maxKnownAddrs = 100
 
-// loopback reports whether only the machine itself has an address, or there is none.
+// isLoopback reports whether addr is a loopback address, or is empty or invalid.
 func isLoopback(addr string) bool {
 	addrPort, err := netip.ParseAddrPort(addr)
 	return err != nil || addrPort.Addr().IsLoopback()
 }
 
-// prune forgets who has been gone for long, but for where they were.
+// prune deletes members that have been down for longer than memberRetention. It keeps their addresses, up to
+// maxKnownAddrs.
 func (b *memberTable) prune(now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -132,7 +133,7 @@ func (b *memberTable) prune(now time.Time) {
 	}
 }
 
-// setView reports whether the view is another than before.
+// setView stores v and reports whether it differs from the previous view.
 func (b *memberTable) setView(v raftView) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,7 +145,7 @@ func (b *memberTable) setView(v raftView) bool {
 	return true
 }
 
-// watch returns what there is and a channel that closes when there is more.
+// watch returns the current snapshot and a channel that is closed on the next change.
 func (b *memberTable) watch() (Snapshot, <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -156,9 +157,9 @@ func (b *memberTable) watch() (Snapshot, <-chan struct{}) {
 	return *b.snap, b.changed
 }
 
-// leader picks the leader of the highest term that this node's Raft or a member
-// that is alive knows of. Of two of one term the one that says it of itself is
-// right: a voter may for a moment pair the new term with the old leader.
+// leader returns the leader of the highest term known to the local Raft instance or to a live member. If two reports
+// have the same term, a node's report about itself wins, because a voter can briefly pair the new term with the old
+// leader.
 func (b *memberTable) leader() (Member, uint64, bool) {
 	best, own := leaderHint{}, false
 	consider := func(h leaderHint, fromItself bool) {
@@ -178,7 +179,7 @@ func (b *memberTable) leader() (Member, uint64, bool) {
 	case best.Leader == "":
 		return Member{}, 0, false
 	case b.view.InLog && b.view.Leader == "" && best.Term <= b.view.Term:
-		return Member{}, best.Term, false // an election: the hint is of the leader that was lost
+		return Member{}, best.Term, false // election in progress; the hint names the old leader
 	case !exists:
 		return Member{ID: best.Leader, Addr: b.known[best.Leader]}, best.Term, b.view.Leader == best.Leader
 	case m.State != Alive && b.view.Leader != best.Leader:
@@ -201,7 +202,7 @@ func (b *memberTable) raftView() raftView {
 	return b.view
 }
 
-// address is where a node was last.
+// address returns the last known address of a node.
 func (b *memberTable) address(id string) (string, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -212,7 +213,7 @@ func (b *memberTable) address(id string) (string, bool) {
 	return addr, ok
 }
 
-// addresses are those of all members that are alive, this node's too.
+// addresses returns the addresses of all live members, including this node.
 func (b *memberTable) addresses() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -226,7 +227,7 @@ func (b *memberTable) addresses() []string {
 	return out
 }
 
-// missing are the known addresses of other nodes where none is alive.
+// missingAddresses returns the last known addresses of the nodes that are not alive.
 func (b *memberTable) missingAddresses() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -15,9 +15,8 @@ import (
 	"time"
 )
 
-// Certificates never run out, and are valid for a machine whose clock stands at
-// 1970 too: they name a node, its membership is the log's and the gossip's
-// business. RFC 5280 gives the year 9999 for "no end".
+// Certificates never expire, and are valid even on a host whose clock is at 1970. They only identify a node; Raft
+// and gossip decide whether it is a member. RFC 5280 uses the year 9999 for "no expiry".
 var (
 	certNotBefore = time.Date(1970, 1, 1, 0, 0, 1, 0, time.UTC)
 	certNotAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -31,7 +30,7 @@ func nodeURI(clusterID, nodeID string) *url.URL {
 	return &url.URL{Scheme: uriScheme, Host: clusterID, Path: "/" + nodeID}
 }
 
-// certNames reads the cluster and node that a certificate claims.
+// certNames returns the cluster ID and node ID in a certificate. It does not verify them.
 func certNames(cert *x509.Certificate) (clusterID, nodeID string) {
 	for _, u := range cert.URIs {
 		if u.Scheme == uriScheme {
@@ -75,7 +74,7 @@ func newCA(clusterID string) (certDER, keyDER []byte, err error) {
 	return certDER, keyDER, nil
 }
 
-// newRequest is a newcomer's certificate request; its key never leaves it.
+// newRequest creates the certificate request of a joining node. The private key never leaves that node.
 func newRequest(nodeID string, key *ecdsa.PrivateKey) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: nodeID}}, key)
 	if err != nil {
@@ -84,7 +83,7 @@ func newRequest(nodeID string, key *ecdsa.PrivateKey) ([]byte, error) {
 	return der, nil
 }
 
-// signRequest makes nodeID's certificate for the key that signed the request.
+// signRequest issues a certificate for nodeID and the key that signed the request.
 func signRequest(id *Identity, nodeID string, requestDER []byte) ([]byte, error) {
 	request, err := x509.ParseCertificateRequest(requestDER)
 	if err != nil {
@@ -119,7 +118,7 @@ func signRequest(id *Identity, nodeID string, requestDER []byte) ([]byte, error)
 
 func newSerial() *big.Int { return new(big.Int).SetBytes(randomBytes(16)) }
 
-// credentials are a node's certificate and what it checks others' with.
+// credentials holds a node's certificate and the CA that verifies its peers.
 type credentials struct {
 	clusterID string
 	roots     *x509.CertPool
@@ -137,15 +136,14 @@ func newCredentials(id *Identity) (*credentials, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AddCert(ca)
-	// The CA goes along, for newcomers who know it by its digest only.
+	// The chain includes the CA, because a joining node knows only its digest.
 	return &credentials{clusterID: id.ClusterID, roots: roots,
 		cert: tls.Certificate{Certificate: [][]byte{id.Cert, id.CACert}, PrivateKey: key}}, nil
 }
 
-// verify is the whole check of a peer, on both sides: signed by this cluster's
-// CA, and the node that was meant where one was. The standard check is off
-// because its error could not name the two clusters; this one is always called,
-// there being no session tickets.
+// verify returns the only peer check, for both client and server. The certificate must be signed by this cluster's
+// CA and, if wantNode is set, must name that node. The standard verification is disabled because its error cannot
+// name the two clusters. Session tickets are disabled, so this check runs on every connection.
 func (c *credentials) verify(wantNode string) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 0 {
@@ -168,32 +166,31 @@ func (c *credentials) verify(wantNode string) func(tls.ConnectionState) error {
 	}
 }
 
-// client is the configuration of a connection to wantNode, or to any member
-// where it is empty.
+// client returns the TLS configuration for connecting to wantNode, or to any member if wantNode is empty.
 func (c *credentials) client(alpn, wantNode string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{c.cert},
 		NextProtos:             []string{alpn},
 		SessionTicketsDisabled: true,
-		InsecureSkipVerify:     true, // VerifyConnection does it: see verify
+		InsecureSkipVerify:     true, // VerifyConnection replaces it; see verify
 		VerifyConnection:       c.verify(wantNode),
 	}
 }
 
-// server is the configuration for members that want one of the protocols.
+// server returns the TLS configuration for accepting members that request one of the protocols.
 func (c *credentials) server(alpns []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{c.cert},
 		NextProtos:             alpns,
 		SessionTicketsDisabled: true,
-		ClientAuth:             tls.RequireAnyClientCert, // VerifyConnection checks it: see verify
+		ClientAuth:             tls.RequireAnyClientCert, // verified by VerifyConnection; see verify
 		VerifyConnection:       c.verify(""),
 	}
 }
 
-// newcomers is the configuration for those who have no certificate yet.
+// joinServer returns the TLS configuration for accepting joining nodes, which have no certificate yet.
 func (c *credentials) joinServer() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,

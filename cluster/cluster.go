@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Cluster is this node's part in the cluster. Open it, Join, then Run.
+// Cluster is this node's membership in the cluster. Call Open, then Join, then Run.
 type Cluster struct {
 	cfg        Config
 	log        *slog.Logger
@@ -29,7 +29,7 @@ type Cluster struct {
 	leaving    atomic.Bool
 	stopping   atomic.Bool
 	load       atomic.Pointer[Load]
-	sawPeer    atomic.Bool // has seen another member alive since it was started
+	sawPeer    atomic.Bool // another member has been alive since this start
 	closed     sync.Once
 
 	mu sync.Mutex
@@ -49,16 +49,15 @@ type Cluster struct {
 	raft            atomic.Pointer[raft.Raft]
 	raftRefs        raftRefs
 	startedAt       time.Time
-	addr            string      // advertised
-	fatal           chan error  // why this node can't go on beside the others, one slot
-	newerGeneration chan uint64 // a generation above this node's, one slot
-	leaderClosed    chan string // a leader that has closed a connection of the log, one slot
+	addr            string      // advertised address
+	fatal           chan error  // an error that stops this node; capacity 1
+	newerGeneration chan uint64 // a generation higher than this node's; capacity 1
+	leaderClosed    chan string // a leader that closed a Raft connection; capacity 1
 }
 
-// Open decides by the data directory and the configuration alone what this start
-// is: founding, joining, or going on. It locks the directory and opens the port.
-// A founder's Token can be had at once. Errors are ErrLocked, ErrDamaged, ErrLeft,
-// ErrToken, ErrForeign, and those of the system.
+// Open locks the data directory and opens the cluster port. It uses only the directory and cfg to decide whether the
+// node bootstraps a cluster, joins one or resumes. On a node that bootstraps, Token is available immediately. Open
+// returns ErrLocked, ErrDamaged, ErrLeft, ErrToken, ErrWrongCluster or an operating system error.
 func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -89,7 +88,8 @@ func Open(cfg Config, machine Machine, log *slog.Logger) (*Cluster, error) {
 	return c, nil
 }
 
-// decideStart is the table of what a start does.
+// initIdentity loads the identity, or creates one if the node bootstraps a cluster. A joining node gets its identity
+// from Join.
 func (c *Cluster) initIdentity() error {
 	if err := finishRestore(c.cfg.DataDir); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (c *Cluster) initIdentity() error {
 			return fmt.Errorf("%w: node %s of cluster %s; start it with --join and --token to come back as a new one, or remove %s", ErrLeft, id.NodeID, id.ClusterID, c.cfg.DataDir)
 		}
 		if _, err := parseToken(c.cfg.Token); err != nil {
-			return err // before anything is forgotten: an empty directory might found a cluster
+			return err // check before deleting: an empty directory could bootstrap a new cluster
 		}
 		if err := c.deleteIdentity(); err != nil {
 			return err
@@ -131,7 +131,7 @@ func (c *Cluster) initIdentity() error {
 	return c.setIdentity(id)
 }
 
-// checkToken refuses another cluster's token on a node that has one already.
+// checkToken rejects a join token of another cluster on a node that is already a member.
 func (c *Cluster) checkToken(id *Identity) error {
 	if c.cfg.Token == "" {
 		return nil
@@ -146,8 +146,8 @@ func (c *Cluster) checkToken(id *Identity) error {
 	return nil
 }
 
-// forget drops the identity and log of a node that has left. The identity goes
-// last: without a log it can be forgotten again, not the other way round.
+// deleteIdentity deletes the identity and Raft log of a node that has left. The identity is deleted last: an
+// interrupted deletion can then be repeated, whereas a log without an identity counts as damage.
 func (c *Cluster) deleteIdentity() error {
 	for _, name := range []string{raftDir, peersFile, identityFile} {
 		if err := os.RemoveAll(filepath.Join(c.cfg.DataDir, name)); err != nil {
@@ -187,8 +187,7 @@ func (c *Cluster) updateIdentity(change func(*Identity)) error {
 	return nil
 }
 
-// Identity is who this node is; its NodeID is empty before Join has let it in.
-// It holds secrets.
+// Identity returns this node's identity, which contains secrets. Its NodeID is empty until the node has joined.
 func (c *Cluster) Identity() Identity {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,7 +197,7 @@ func (c *Cluster) Identity() Identity {
 	return *c.id
 }
 
-// Token is what another node joins with.
+// Token returns the token that other nodes need to join.
 func (c *Cluster) Token() string {
 	id := c.Identity()
 	if id.NodeID == "" {
@@ -207,10 +206,9 @@ func (c *Cluster) Token() string {
 	return id.token().String()
 }
 
-// Join gets a node without an identity let into the cluster, however long that
-// takes; it never founds one. A node that has an identity is checked against the
-// hosts that answer: ErrForeign when one is of another cluster. Errors besides:
-// ErrTokenRefused, ErrJoinSelf, ctx's.
+// Join joins the cluster if the node has no identity, and retries until it succeeds. It never bootstraps a cluster.
+// If the node has an identity, Join checks the reachable hosts in Config.Join and returns ErrWrongCluster if one
+// belongs to another cluster. It can also return ErrTokenRefused, ErrJoinSelf or ctx's error.
 func (c *Cluster) Join(ctx context.Context) error {
 	id := c.Identity()
 	if id.NodeID != "" {
@@ -258,17 +256,17 @@ func (c *Cluster) checkHosts(ctx context.Context, id Identity) error {
 	return nil
 }
 
-// Addr is the bound address of the one port.
+// Addr returns the bound address of the cluster port.
 func (c *Cluster) Addr() net.Addr { return c.mux.ln.Addr() }
 
-// Ready is closed once Run has started gossip and log.
+// Ready returns a channel that is closed once Run has started gossip and Raft.
 func (c *Cluster) Ready() <-chan struct{} { return c.ready }
 
-// Listener registers a protocol on the one port. Its connections are *Conn: both
-// ends have shown a certificate of this cluster.
+// Listener registers a protocol on the cluster port. It accepts connections of type *Conn, on which both ends have
+// presented a certificate of this cluster.
 func (c *Cluster) Listener(alpn string) net.Listener { return c.mux.listen(alpn, nil) }
 
-// DialNode connects to a node over mutual TLS; who answers is checked to be it.
+// DialNode connects to a node over mutual TLS and verifies that the peer is that node.
 func (c *Cluster) DialNode(ctx context.Context, nodeID, alpn string) (net.Conn, error) {
 	select {
 	case <-c.ready:
@@ -286,35 +284,35 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID, alpn string) (net.Conn, 
 	return conn, nil
 }
 
-// Watch is the cluster as this node sees it, and a channel that closes when that
-// has changed. It may be called once the node has joined.
+// Watch returns this node's view of the cluster and a channel that is closed when the view changes. Call it only
+// after the node has joined.
 func (c *Cluster) Watch() (Snapshot, <-chan struct{}) { return c.members.watch() }
 
-// Members are all nodes that gossip knows, by ID.
+// Members returns all nodes known to gossip, sorted by ID.
 func (c *Cluster) Members() []Member {
 	s, _ := c.Watch()
 	return s.Members
 }
 
-// Self is this node as the others see it.
+// Self returns this node as the other nodes see it.
 func (c *Cluster) Self() Member {
 	m, _ := c.members.member(c.nodeID)
 	return m
 }
 
-// Leader is who leads, as far as this node knows.
+// Leader returns the leader, as far as this node knows.
 func (c *Cluster) Leader() (leader Member, term uint64, ok bool) {
 	s, _ := c.Watch()
 	return s.Leader, s.Term, s.HasLeader
 }
 
-// HasLog reports whether this node holds the log: only then is its Machine up to
-// date, more or less.
+// HasLog reports whether this node stores the Raft log. Only then does its Machine follow the leader, possibly with
+// some lag.
 func (c *Cluster) HasLog() bool {
 	return c.raft.Load() != nil && c.members.raftView().InLog && !c.store.bolt.failing.Load()
 }
 
-// UpdateLoad tells the others how busy this node is.
+// UpdateLoad gossips this node's load to the other nodes.
 func (c *Cluster) UpdateLoad(l Load) {
 	if *c.load.Swap(&l) == l {
 		return
@@ -326,7 +324,7 @@ func (c *Cluster) UpdateLoad(l Load) {
 	}
 }
 
-// Close releases what Open took on a node that was never Run.
+// Close releases the resources that Open acquired. It is needed only if Run is never called.
 func (c *Cluster) Close() {
 	c.closed.Do(func() {
 		c.mux.close()

@@ -7,84 +7,82 @@ import (
 	"unicode/utf8"
 )
 
-// DefaultPort is the port of everything node to node, TCP and UDP.
+// DefaultPort is the default TCP and UDP port for all traffic between nodes.
 const DefaultPort = "9898"
 
-// Role says whether a node may be made a voter.
+// Role determines whether a node can become a voter.
 type Role string
 
 // The roles.
 const (
-	RoleAny       Role = ""           // may vote, may run jobs
-	RoleVoterOnly Role = "voter-only" // a witness: votes, runs no jobs; preferred as voter
+	RoleAny       Role = ""           // can vote and run jobs
+	RoleVoterOnly Role = "voter-only" // a witness: runs no jobs; preferred as a voter
 	RoleNoVoter   Role = "no-voter"   // runs jobs, never votes
 )
 
-// Config is what a node is started with. Zero durations and counts take the
-// default that their comment names.
+// Config configures a node. A zero duration or count selects the default given in its comment.
 type Config struct {
-	DataDir   string   // must exist or be creatable; holds identity.json, peers.json and raft/
-	Bind      string   // host:port to listen on, TCP and UDP; default ":9898", port 0 lets the kernel choose
-	Advertise string   // host:port that others reach this node at; default: the bound port at the address that routes to them
-	Join      []string // host[:port] of any members; empty founds a cluster in an empty DataDir
-	Token     string   // from Cluster.Token, for the first start with Join
+	DataDir   string   // created if missing; holds identity.json, peers.json and raft/
+	Bind      string   // TCP and UDP host:port to listen on; default ":9898"; port 0 picks a free port
+	Advertise string   // host:port for other nodes; default: the bound port on the IP that routes to them
+	Join      []string // host[:port] of any members; if empty, an empty DataDir bootstraps a cluster
+	Token     string   // from Cluster.Token; needed for the first start with Join
 	Role      Role
 	MaxVoters int // 1, 3 or 5; default 5
 	Offer     NodeInfo
 
-	HeartbeatTimeout  time.Duration // without a leader until an election, default 500ms; also the election's timeout
-	LeaderLease       time.Duration // without a majority until a leader steps down, default half the heartbeat timeout
-	CommitTimeout     time.Duration // until followers hear of the last commit when nothing follows it, at most twice this; default 100ms (50ms costs 0.2 % of a core more)
-	SnapshotThreshold uint64        // log entries between snapshots, default 8192
-	SnapshotInterval  time.Duration // how often to look whether one is due, default 30s
-	TrailingLogs      uint64        // entries kept behind a snapshot for slow followers, default 10240
+	HeartbeatTimeout  time.Duration // leader silence before an election, and the election timeout; default 500ms
+	LeaderLease       time.Duration // time without a quorum before a leader steps down; default HeartbeatTimeout/2
+	CommitTimeout     time.Duration // idle followers learn of a commit within twice this; default 100ms (50ms costs 0.2% more of a core)
+	SnapshotThreshold uint64        // Raft log entries between snapshots; default 8192
+	SnapshotInterval  time.Duration // interval between checks for a due snapshot; default 30s
+	TrailingLogs      uint64        // entries kept after a snapshot for slow followers; default 10240
 
-	ProbeInterval time.Duration // gossip's probe of one random member, default 500ms
-	ProbeTimeout  time.Duration // of a probe, default 250ms
+	ProbeInterval time.Duration // interval between gossip probes of a random member; default 500ms
+	ProbeTimeout  time.Duration // timeout of a gossip probe; default 250ms
 
-	LookAround        time.Duration // how often to make sure that this node is where it told the others, default 5s
-	Reconcile         time.Duration // the leader's look at the voter set, default 1s
-	StabilizationTime time.Duration // caught up until made a voter, default 3s
-	DeadVoterAfter    time.Duration // gone until replaced as voter, default 60s
+	LookAround        time.Duration // interval between checks of the advertised address; default 5s
+	Reconcile         time.Duration // interval between the leader's checks of the voter set; default 1s
+	StabilizationTime time.Duration // time a node must stay caught up before promotion; default 3s
+	DeadVoterAfter    time.Duration // time a voter must be down before replacement; default 60s
 
-	Network Network // default: sockets
-	// Guard wraps the TCP listener, such as to refuse some addresses; nil leaves it.
+	Network Network // default: real sockets
+	// Guard, if not nil, wraps the TCP listener, for example to reject some addresses.
 	Guard func(net.Listener) net.Listener
 }
 
-// Offer is what a node tells the others of itself by gossip. It is a hint: the
-// leader's books decide. The sum of the texts should stay below 250 bytes;
-// labels that do not fit travel as a hash only.
+// NodeInfo is the description of itself that a node gossips. It is only a hint; the leader's records are
+// authoritative. The strings should total less than 250 bytes. Labels that do not fit are replaced by a hash.
 type NodeInfo struct {
-	Name     string // for people, default the node ID
-	APIAddr  string // host:port of its HTTP API as others reach it
+	Name     string // display name; default: the node ID
+	APIAddr  string // advertised host:port of the HTTP API
 	Version  string
-	Protocol uint32 // of the messages between nodes; what it means is the caller's
-	Oldest   uint32 // the oldest Protocol that it can talk to
-	State    uint32 // the newest log entries that it can apply; what it means is the caller's
+	Protocol uint32 // version of the node-to-node protocol; defined by the caller
+	Oldest   uint32 // oldest Protocol that the node supports
+	State    uint32 // newest state version that the node can apply; defined by the caller
 	CPU      int64  // milli-CPUs
 	Memory   int64  // bytes
 	Disk     int64  // bytes
 	OS       string
 	Arch     string
-	Zone     string // voters are spread over these
+	Zone     string // voters are spread across zones
 	Labels   map[string]string
 }
 
-// Load is how busy a node is. It changes while the node runs.
+// Load describes how busy a node is. It changes while the node runs.
 type Load struct {
-	Running int   `cbor:"1,keyasint,omitempty"`  // jobs
-	CPU     int64 `cbor:"2,keyasint,omitempty"`  // milli-CPUs that are busy, with jobs or with all else
-	Memory  int64 `cbor:"3,keyasint,omitempty"`  // bytes that are in use
-	Disk    int64 `cbor:"8,keyasint,omitempty"`  // bytes that are free below its data directory
-	Full    bool  `cbor:"4,keyasint,omitempty"`  // its disk is: it takes no jobs
-	Hangs   bool  `cbor:"10,keyasint,omitempty"` // its disk does: it takes no jobs, and no copies
+	Running int   `cbor:"1,keyasint,omitempty"`  // number of jobs
+	CPU     int64 `cbor:"2,keyasint,omitempty"`  // milli-CPUs in use by jobs and all other processes
+	Memory  int64 `cbor:"3,keyasint,omitempty"`  // bytes in use
+	Disk    int64 `cbor:"8,keyasint,omitempty"`  // bytes free in the data directory
+	Full    bool  `cbor:"4,keyasint,omitempty"`  // the disk is full: accepts no jobs
+	Hangs   bool  `cbor:"10,keyasint,omitempty"` // the disk is stalled: accepts no jobs or replicas
 
-	Bucket     string `cbor:"5,keyasint,omitempty"` // the ID of the one that it puts blobs into
-	BucketDown bool   `cbor:"6,keyasint,omitempty"` // it can't use it now
-	Waiting    int    `cbor:"7,keyasint,omitempty"` // blobs that stay on it until they are there
+	Bucket     string `cbor:"5,keyasint,omitempty"` // ID of the bucket that the node uploads to
+	BucketDown bool   `cbor:"6,keyasint,omitempty"` // the node cannot use the bucket now
+	Waiting    int    `cbor:"7,keyasint,omitempty"` // blobs waiting for upload to the bucket
 
-	Open bool `cbor:"9,keyasint,omitempty"` // nothing keeps its containers off other nodes' ports
+	Open bool `cbor:"9,keyasint,omitempty"` // no firewall keeps its containers off other nodes' ports
 
 	EngineWarnings uint32 `cbor:"11,keyasint,omitempty"` // bits of executor.EngineWarnings
 }
@@ -115,7 +113,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate says what is wrong with the configuration, defaults applied.
+// Validate applies the defaults and returns an error if the configuration is invalid.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
@@ -153,8 +151,7 @@ func orDefault[T comparable](v, def T) T {
 	return v
 }
 
-// withPort adds a port to a host that has none. A bare IPv6 address gets its
-// brackets.
+// withPort adds port to host unless it already has one. It puts a bare IPv6 address in brackets.
 func withPort(host, port string) string {
 	if _, _, err := net.SplitHostPort(host); err == nil {
 		return host

@@ -2,49 +2,46 @@ package cluster
 
 import "errors"
 
-// The package's errors. They come wrapped, with the IDs and ways out in the text.
+// Errors of this package. They are returned wrapped, with the relevant IDs and a remedy in the message.
 var (
-	// ErrForeign is returned when a peer, token or data directory belongs to
-	// another cluster.
+	// ErrWrongCluster is returned when a peer, token or data directory belongs to another cluster.
 	ErrWrongCluster = errors.New("another cluster")
-	// ErrTokenRefused is returned when the cluster did not take the join token.
+	// ErrTokenRefused is returned when the cluster rejects the join token.
 	ErrTokenRefused = errors.New("the token was refused")
-	// ErrToken is returned when a join token is missing or has no token's form.
+	// ErrToken is returned when a join token is missing or malformed.
 	ErrToken = errors.New("invalid join token")
 	// ErrJoinSelf is returned when the host to join is this node.
 	ErrJoinSelf = errors.New("the host to join is this node itself: start the first node without --join")
 	// ErrLocked is returned when another process has the data directory open.
 	ErrLocked = errors.New("the data directory is in use by another process")
-	// ErrDamaged is returned when the data directory holds a log without an
-	// identity, or an identity whose log is gone.
+	// ErrDamaged is returned when the data directory is corrupt, for example if it has a Raft log but no identity,
+	// or an identity whose log is missing.
 	ErrDamaged = errors.New("the data directory is damaged")
-	// ErrLeft is returned when the node has left its cluster for good.
+	// ErrLeft is returned when the node has permanently left its cluster.
 	ErrLeft = errors.New("this node has left its cluster")
-	// ErrSuperseded is returned when the cluster was recovered without this node,
-	// which holds a log from before.
+	// ErrSuperseded is returned when the cluster was recovered without this node, whose Raft log predates the
+	// recovery.
 	ErrSuperseded = errors.New("the cluster was recovered without this node")
-	// ErrTwin is returned when another process runs under this node's ID, from a
-	// copy of its data directory.
+	// ErrDuplicateNode is returned when another process runs with this node's ID, from a copy of its data directory.
 	ErrDuplicateNode = errors.New("another process runs as this node")
-	// ErrProtocol is returned when the versions of this node and of the cluster's are too
-	// far apart for them to talk to each other.
+	// ErrProtocol is returned when this node and the cluster have no protocol version in common.
 	ErrProtocol = errors.New("the versions are too far apart")
-	// ErrMoved is returned by Run when this machine has got another address. Start again.
+	// ErrMoved is returned by Run when the host's IP address has changed. The caller should restart the node.
 	ErrMoved = errors.New("this machine's address has changed")
-	// ErrNotRunning is returned before Run has started the log and after it ended.
+	// ErrNotRunning is returned before Run has started Raft and after Raft has stopped.
 	ErrNotRunning = errors.New("the node is not running")
-	// ErrNotLeader is returned when what was asked can be done by the leader only.
+	// ErrNotLeader is returned when an operation that requires the leader is called on another node.
 	ErrNotLeader = errors.New("this node is not the leader")
-	// ErrUncertain is returned when leadership was lost while an entry was on its
-	// way: it may be committed, or not. Propose it again only if it is idempotent.
+	// ErrUncertain is returned when leadership is lost while an entry is being replicated. The entry may or may not
+	// be committed, so propose it again only if it is idempotent.
 	ErrUncertain = errors.New("leadership was lost: the entry may or may not be committed")
 	// ErrTooLarge is returned when an entry exceeds MaxEntry.
 	ErrTooLarge = errors.New("the entry is too large")
 	// ErrUnknownNode is returned when no member has the ID.
 	ErrUnknownNode = errors.New("no such node in the cluster")
-	// ErrAlone is returned when the only node is told to leave.
+	// ErrAlone is returned by Leave on the only node of a cluster.
 	ErrAlone = errors.New("this is the only node: stop it and remove its data directory instead")
-	// ErrMachine is returned when this node cannot understand an entry of the log.
-	// It must stop: skipping one would make its state differ from the others'.
+	// ErrUnreadableEntry is returned when this node cannot interpret a Raft log entry. The node must stop, because
+	// skipping the entry would make its state diverge.
 	ErrUnreadableEntry = errors.New("this node cannot apply the log")
 )

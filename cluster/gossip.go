@@ -17,13 +17,13 @@ import (
 
 const (
 	peersFile           = "peers.json"
-	rejoinIntervalAlone = 2 * time.Second        // between tries while no other node is alive
-	rejoinInterval      = 10 * time.Second       // between looks for members that are missing
-	maxRejoin           = 3                      // addresses a try
-	announceTimeout     = 100 * time.Millisecond // for a first member to have been told; the others hear of it anyway
+	rejoinIntervalAlone = 2 * time.Second        // while no other node is alive
+	rejoinInterval      = 10 * time.Second       // otherwise
+	maxRejoin           = 3                      // addresses per attempt
+	announceTimeout     = 100 * time.Millisecond // wait for the first broadcast; gossip spreads it anyway
 )
 
-// gossip keeps the board up to date, and tells the others of this node.
+// gossip keeps the member table up to date and announces this node to the others.
 type gossip struct {
 	cfg            Config
 	log            *slog.Logger
@@ -31,10 +31,10 @@ type gossip struct {
 	members        *memberTable
 	self           func() Member
 	list           *memberlist.Memberlist
-	onMember       func(Member)  // is told of every announcement; must not block
-	onIncompatible func(error)   // is told of nodes that this one can't talk to; must not block
-	selfChanged    chan struct{} // of self, one slot
-	announcing     chan struct{} // to announce it: memberlist takes one announcement at a time
+	onMember       func(Member)  // called for every announcement; must not block
+	onIncompatible func(error)   // called for nodes with an incompatible version; must not block
+	selfChanged    chan struct{} // requests an announcement; capacity 1
+	announcing     chan struct{} // semaphore: memberlist handles one announcement at a time
 }
 
 func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMember func(Member), onIncompatible func(error), t *transport, log *slog.Logger) (*gossip, error) {
@@ -62,7 +62,7 @@ func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMe
 	return g, nil
 }
 
-// NodeMeta is memberlist's question for this node's announcement.
+// NodeMeta implements memberlist.Delegate. It returns this node's announcement.
 func (g *gossip) NodeMeta(int) []byte {
 	body, err := encodeMeta(g.clusterID, g.self())
 	if err != nil {
@@ -76,8 +76,7 @@ func (g *gossip) GetBroadcasts(_, _ int) [][]byte { return nil }
 func (g *gossip) LocalState(bool) []byte          { return nil }
 func (g *gossip) MergeRemoteState([]byte, bool)   {}
 
-// NotifyMerge refuses another cluster's members. The label and key do so too,
-// but without saying why.
+// NotifyMerge rejects members of another cluster. The gossip label and key would too, but without a useful error.
 func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	for _, p := range peers {
 		if err := g.check(p); err != nil {
@@ -88,7 +87,7 @@ func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	return nil
 }
 
-// NotifyAlive is the same check for what comes by other ways than joining.
+// NotifyAlive applies the check of NotifyMerge to members that are learned outside a join.
 func (g *gossip) NotifyAlive(p *memberlist.Node) error { return g.check(p) }
 
 func (g *gossip) check(p *memberlist.Node) error {
@@ -111,7 +110,8 @@ func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.record(n, Alive) }
 
 func (g *gossip) NotifyLeave(n *memberlist.Node) { g.record(n, Dead) }
 
-// NotifyConflict hears of two nodes of one name, which a start of its own has.
+// NotifyConflict is called when two nodes have the same gossip name. Names are unique per start, so one node must be
+// running from a copied data directory.
 func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
 	g.log.Error("two processes run as one node: is a data directory a copy?", "node", old.Name, "at", old.Address(), "and", other.Address())
 	if id, incarnation := splitName(old.Name); id == g.members.self {
@@ -140,7 +140,7 @@ func (g *gossip) record(n *memberlist.Node, state State) {
 	}
 }
 
-// tell has the others hear that self is another than before.
+// announceLater schedules an announcement of this node's changed state. It does not block.
 func (g *gossip) announceLater() {
 	select {
 	case g.selfChanged <- struct{}{}:
@@ -148,7 +148,7 @@ func (g *gossip) announceLater() {
 	}
 }
 
-// announce tells the others what this node is now.
+// announce gossips this node's current state.
 func (g *gossip) announce() error {
 	g.announcing <- struct{}{}
 	defer func() { <-g.announcing }()
@@ -168,8 +168,8 @@ func (g *gossip) announceLoop(ctx context.Context) error {
 	}
 }
 
-// joinLoop looks for members that are not here: after a start, and after a
-// partition, which memberlist does not heal once it has forgotten the dead.
+// joinLoop contacts missing members. This is needed after a start, and after a partition: memberlist does not heal
+// one once it has forgotten the dead members.
 func (g *gossip) joinLoop(ctx context.Context) error {
 	lastWarning := time.Now()
 	for {
@@ -193,7 +193,7 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 	}
 }
 
-// missing is a few addresses, at random, where no member is known to be alive.
+// rejoinAddresses returns up to maxRejoin random addresses at which no live member is known.
 func (g *gossip) rejoinAddresses(ctx context.Context) []string {
 	want := map[string]bool{}
 	for _, addr := range g.members.missingAddresses() {
@@ -220,7 +220,7 @@ func (g *gossip) rejoinAddresses(ctx context.Context) []string {
 	return out
 }
 
-// saveLoop keeps the members' addresses on disk for the next start.
+// saveLoop persists the members' addresses for the next start.
 func (g *gossip) saveLoop(ctx context.Context) error {
 	saved := g.members.knownAddresses()
 	for {
@@ -254,8 +254,8 @@ func savePeers(dir string, known map[string]string) error {
 	return nil
 }
 
-// loadPeers reads what savePeers wrote. A damaged file is no reason not to
-// start: it holds hints.
+// loadPeers reads the file that savePeers wrote. The addresses are only hints, so a damaged file does not prevent a
+// start.
 func loadPeers(dir string, log *slog.Logger) map[string]string {
 	known := map[string]string{}
 	text, err := os.ReadFile(filepath.Join(dir, peersFile))

@@ -8,31 +8,31 @@ import (
 	"time"
 )
 
-// errHangs is what Raft gets instead of a way to other nodes while its disk hangs.
+// errDiskStalled is returned for outgoing Raft traffic while the local disk is stalled.
 var errDiskStalled = errors.New("this node's disk does not answer")
 
-// hang is a disk that neither takes an entry nor refuses it. Raft waits for it, also with giving
-// up leadership, while its heartbeats go on: nothing would be committed any more, and nobody
-// elected. So a node whose disk hangs falls silent, and the others elect.
+// stallDetector detects a disk write that neither completes nor fails. Raft blocks on such a write and cannot step
+// down, but keeps sending heartbeats, so nothing would be committed and no new leader elected. A node with a stalled
+// disk therefore stops all outgoing Raft traffic, which lets the others hold an election.
 type stallDetector struct {
 	timeout time.Duration
 	stalled atomic.Bool
 	log     *slog.Logger
 
 	mu  sync.Mutex
-	seq uint64 // how often the disk was given something, or had taken it
+	seq uint64 // incremented when a write starts and when it ends
 }
 
-// hangsAfter is far above what a busy disk takes.
+// diskStallTimeout is far longer than a write to a busy disk takes.
 const diskStallTimeout = 10 * time.Second
 
-// watch is called before the disk is given something, and what it returns after.
+// watch must be called before a disk write. Call done when the write has returned.
 func (h *stallDetector) watch() (done func()) {
 	seq := h.next()
 	timer := time.AfterFunc(h.timeout, func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if h.seq == seq { // else it has taken it meanwhile
+		if h.seq == seq { // otherwise the write has just returned
 			h.stalled.Store(true)
 			h.log.Error("the disk takes nothing of the log: this node falls silent, for others to lead", "for", h.timeout)
 		}
@@ -53,7 +53,7 @@ func (h *stallDetector) next() uint64 {
 	return h.seq
 }
 
-// outgoing is a connection of the log that this node has opened.
+// outgoingConn is a Raft connection that this node dialed.
 type outgoingConn struct {
 	*Conn
 	stall *stallDetector

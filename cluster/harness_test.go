@@ -16,11 +16,11 @@ import (
 	"time"
 )
 
-// journal is a Machine that remembers what was applied.
+// journal is a Machine that records the applied entries.
 type journal struct {
 	mu      sync.Mutex
 	entries []string
-	gate    chan struct{} // where it is set, nothing is applied until it is closed
+	gate    chan struct{} // if not nil, Apply blocks until it is closed
 }
 
 var errPoison = errors.New("upgrade this node")
@@ -74,7 +74,7 @@ type node struct {
 	scopes  *scopes
 }
 
-// scopes checks that WhileLeader's function never runs twice at a time.
+// scopes checks that calls of the WhileLeader function never overlap, and records their terms.
 type scopes struct {
 	mu      sync.Mutex
 	running int
@@ -112,7 +112,7 @@ func (w testWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// start opens, joins and runs; the test's end stops it.
+// start opens, joins and runs a node. The node stops when the test ends.
 func start(t testing.TB, cfg Config) *node {
 	t.Helper()
 	n := open(t, cfg)
@@ -155,7 +155,7 @@ func (n *node) run() {
 	}
 }
 
-// stop ends the node and waits.
+// stop stops the node and returns the result of Run.
 func (n *node) stop() error {
 	n.cancel()
 	err := <-n.done
@@ -163,12 +163,12 @@ func (n *node) stop() error {
 	return err
 }
 
-// until waits for a condition on what this node sees of the cluster.
+// waitFor waits until this node's view of the cluster satisfies ok.
 func (n *node) waitFor(what string, timeout time.Duration, ok func(Snapshot) bool) {
 	n.t.Helper()
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond) // what Stats says has no channel
+	tick := time.NewTicker(20 * time.Millisecond) // Stats has no change notification
 	defer tick.Stop()
 	for {
 		s, changed := n.Watch()
@@ -215,7 +215,7 @@ func (n *node) mustApply(text string) {
 	}
 }
 
-// leaderOf waits until all nodes agree on a leader, and returns it.
+// waitForLeader waits until all nodes agree on a leader, and returns it.
 func waitForLeader(t testing.TB, timeout time.Duration, nodes ...*node) *node {
 	t.Helper()
 	limit := time.After(timeout)

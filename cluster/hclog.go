@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog hands Raft's log to slog. Its errors are warnings here, and mere
-// details when they say that a peer does not answer: gossip tells that once.
+// raftLogger adapts Raft's logger to slog. Raft's errors are logged as warnings. Errors about an unreachable peer
+// are logged at debug level, because gossip already reports that once.
 type raftLogger struct {
-	hclog.Logger // what is not here does nothing
+	hclog.Logger // no-op for the methods not overridden
 	log          *slog.Logger
 	name         string
 	args         []any
@@ -74,8 +74,7 @@ func (l *raftLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer {
 	return memberlistLog{log: l.log}
 }
 
-// memberlistLog takes the lines of memberlist's log. All are details: what
-// matters comes as events.
+// memberlistLog writes memberlist's log lines at debug level. The important changes also arrive as events.
 type memberlistLog struct{ log *slog.Logger }
 
 func (w memberlistLog) Write(line []byte) (int, error) {

@@ -18,15 +18,15 @@ const (
 	raftDir      = "raft"
 )
 
-// Identity is who a node is: written once, at founding or joining, and then the
-// only thing that decides what a start does. It holds secrets.
+// Identity identifies a node. It is created when the node bootstraps or joins a cluster, and from then on it alone
+// determines how the node starts. It contains secrets.
 type Identity struct {
 	NodeID      string `json:"node_id"`
 	ClusterID   string `json:"cluster_id"`
-	Generation  uint64 `json:"generation"`  // 1, and more with each Recover and Restore
-	Incarnation uint64 `json:"incarnation"` // counts the starts of this node
+	Generation  uint64 `json:"generation"`  // starts at 1; increased by Recover and Restore
+	Incarnation uint64 `json:"incarnation"` // number of starts of this node
 
-	CACert []byte `json:"ca_cert"` // DER, as the three below
+	CACert []byte `json:"ca_cert"` // DER, like the next three fields
 	CAKey  []byte `json:"ca_key"`
 	Cert   []byte `json:"cert"`
 	Key    []byte `json:"key"`
@@ -35,13 +35,13 @@ type Identity struct {
 	JoinSecret []byte `json:"join_secret"` // 16 bytes
 	APISecret  []byte `json:"api_secret"`  // 32 bytes, the same on all nodes
 
-	Founding bool `json:"founding,omitempty"` // the first configuration is not in the log yet
-	Logged   bool `json:"logged,omitempty"`   // has taken part in the log: its store must be there
-	Left     bool `json:"left,omitempty"`     // has left the cluster for good
+	Founding bool `json:"founding,omitempty"` // the initial configuration is not in the Raft log yet
+	Logged   bool `json:"logged,omitempty"`   // has taken part in Raft, so its store must exist
+	Left     bool `json:"left,omitempty"`     // has permanently left the cluster
 }
 
-// Series is what the numbers of the cluster's messages count in: a restored cluster gives them
-// out again, and who has seen the earlier ones must not take the new ones for those.
+// Series returns the namespace of the cluster's message sequence numbers. A restored cluster reuses numbers, so it
+// gets a new series. Otherwise a receiver would discard the new messages as duplicates.
 func (id *Identity) Series() string {
 	if id.Generation <= 1 {
 		return id.ClusterID
@@ -53,7 +53,7 @@ func (id *Identity) token() token {
 	return token{digest: caDigest(id.CACert), secret: id.JoinSecret}
 }
 
-// found makes a new cluster with this node as its only one.
+// newClusterIdentity creates the identity of the first node of a new cluster.
 func newClusterIdentity() (*Identity, error) {
 	id := &Identity{
 		NodeID: newNodeID(), ClusterID: hex.EncodeToString(randomBytes(16)), Generation: 1,
@@ -67,7 +67,7 @@ func newClusterIdentity() (*Identity, error) {
 	return id, id.issueCert()
 }
 
-// certify gives the node a key of its own, and the cluster's certificate for it.
+// issueCert generates the node's key and signs its certificate with the cluster's CA.
 func (id *Identity) issueCert() error {
 	key, keyDER, err := newKey()
 	if err != nil {
@@ -86,13 +86,12 @@ func newNodeID() string { return hex.EncodeToString(randomBytes(8)) }
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)
-	_, _ = rand.Read(b) // never fails: it ends the process instead
+	_, _ = rand.Read(b) // never returns an error; it crashes the process instead
 	return b
 }
 
-// loadIdentity reads the identity; nil where there is none. A log without an
-// identity, or the reverse, is refused: which cluster it is of, or what it voted
-// for, cannot be known.
+// loadIdentity reads the identity, and returns nil if there is none. It rejects a Raft log without an identity,
+// whose cluster is unknown, and an identity without its log, whose votes are unknown.
 func loadIdentity(dir string) (*Identity, error) {
 	hasLog, err := hasLogStore(dir)
 	if err != nil {
@@ -129,7 +128,7 @@ func hasLogStore(dir string) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("look for the log: %w", err)
 	}
-	return info.Size() > 0, nil // an empty one is a log whose making was cut short, or that was cut off
+	return info.Size() > 0, nil // an empty file was never initialized, or was truncated
 }
 
 func (id *Identity) save(dir string) error {
@@ -177,8 +176,7 @@ func syncDir(dir string) error {
 	return d.Sync()
 }
 
-// lockDir keeps a second process out of the data directory until the file is
-// closed.
+// lockDir locks the data directory against other processes until the returned file is closed.
 func lockDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make data directory: %w", err)

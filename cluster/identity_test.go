@@ -82,11 +82,11 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// TestFoundingIsResumed starts a founder that died before its log was there.
+// TestBootstrapResumes restarts a first node that crashed before it wrote its Raft log.
 func TestBootstrapResumes(t *testing.T) {
 	cfg := loopbackConfig(t, "a")
 	a := open(t, cfg)
-	a.Close() // the identity is written, the log is not
+	a.Close() // the identity exists, the log does not
 	again := start(t, cfg)
 	again.waitFor("to lead", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	if id := again.Identity(); id.Founding || !id.Logged {

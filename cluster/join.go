@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// joinRequest is what a newcomer sends once it knows the cluster by its CA.
+// joinRequest is sent by a joining node after it has verified the cluster's CA.
 type joinRequest struct {
 	Secret  []byte `cbor:"1,keyasint"`
 	NodeID  string `cbor:"2,keyasint"`
@@ -21,7 +21,7 @@ type joinRequest struct {
 	versionInfo
 }
 
-// speaker is what both sides say of their version.
+// versionInfo is the version information that both sides of a join exchange.
 type versionInfo struct {
 	Protocol uint32 `cbor:"11,keyasint,omitempty"`
 	Oldest   uint32 `cbor:"12,keyasint,omitempty"`
@@ -37,7 +37,7 @@ func (s versionInfo) nodeInfo() NodeInfo {
 	return NodeInfo{Protocol: s.Protocol, Oldest: s.Oldest, Version: s.Version, Name: s.Name}
 }
 
-// joinAnswer carries the cluster, or why not.
+// joinResponse carries the cluster's credentials, or the reason for a rejection.
 type joinResponse struct {
 	Refused    string   `cbor:"1,keyasint,omitempty"`
 	ClusterID  string   `cbor:"2,keyasint,omitempty"`
@@ -52,18 +52,18 @@ type joinResponse struct {
 }
 
 const (
-	refusedToken     = "token" // codes, not texts: they cross the wire
+	refusedToken     = "token" // wire codes; do not reword
 	refusedRateLimit = "often"
 	refusedProtocol  = "protocol"
 )
 
-// joiner asks the hosts in turn, for ever, to let this node in.
+// joiner sends join requests to the configured hosts in turn until one succeeds.
 type joiner struct {
 	cfg   Config
 	log   *slog.Logger
-	port  string // this node's own, to notice that it asks itself
+	port  string // this node's port, to detect a request to itself
 	token token
-	id    *Identity // filled in by a success
+	id    *Identity // completed by a successful join
 	key   *ecdsa.PrivateKey
 }
 
@@ -79,8 +79,8 @@ func newJoiner(cfg Config, port string, log *slog.Logger) (*joiner, error) {
 	return &joiner{cfg: cfg, log: log, port: port, token: token, key: key, id: &Identity{NodeID: newNodeID(), Key: keyDER}}, nil
 }
 
-// run returns the peers that the cluster named. It gives up only on an answer
-// that will not change: a refused token, another cluster, itself.
+// run joins and returns the peer addresses from the response. It retries until ctx is done, except after a permanent
+// error: a rejected token, the wrong cluster, an incompatible version, or no host other than this node.
 func (j *joiner) run(ctx context.Context) ([]string, error) {
 	delay, lastWarning := 100*time.Millisecond, time.Time{}
 	for {
@@ -95,7 +95,7 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 				others--
 			}
 			if errors.Is(err, ErrJoinSelf) && others > 0 {
-				continue // one list for all hosts
+				continue // all hosts may be given the same join list
 			}
 			if errors.Is(err, ErrTokenRefused) || errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrJoinSelf) || errors.Is(err, ErrProtocol) {
 				return nil, fmt.Errorf("join %s: %w", host, err)
@@ -129,7 +129,7 @@ func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 	conn := tls.Client(raw, &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{alpnJoin},
-		InsecureSkipVerify: true, // VerifyConnection knows the CA by the token's digest
+		InsecureSkipVerify: true, // VerifyConnection checks the CA against the token's digest
 		VerifyConnection:   j.verify,
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {
@@ -149,8 +149,8 @@ func (j *joiner) request(ctx context.Context, host string) ([]string, error) {
 	return response.Peers, j.handleResponse(response)
 }
 
-// verify checks the host before the secret is sent: its CA is the token's, and
-// has signed it.
+// verify authenticates the host before the secret is sent. The host's certificate must be signed by the CA that the
+// token names.
 func (j *joiner) verify(state tls.ConnectionState) error {
 	leaf := state.PeerCertificates[0]
 	for _, ca := range state.PeerCertificates[1:] {
@@ -170,7 +170,7 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 
 func (j *joiner) handleResponse(resp joinResponse) error {
 	if err := j.cfg.Offer.checkCompatible(resp.nodeInfo()); err != nil && resp.Refused == "" {
-		return err // the host's version does not know that
+		return err // the host's version does not make this check
 	}
 	switch resp.Refused {
 	case "":

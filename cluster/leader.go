@@ -16,16 +16,16 @@ const (
 	maxRetry       = 10 * time.Second
 )
 
-// tenure is one uninterrupted time as leader.
+// leaderTerm is one uninterrupted period of leadership.
 type leaderTerm struct {
-	ctx    context.Context // ends with it
+	ctx    context.Context // canceled when leadership is lost
 	cancel context.CancelFunc
 
 	mu       sync.Mutex
-	caughtUp bool // all that was committed before it is applied here
+	caughtUp bool // all entries committed in earlier terms are applied locally
 }
 
-// catchUp waits for that, the first time that it is asked for.
+// catchUp calls barrier unless an earlier call in this term has succeeded.
 func (t *leaderTerm) catchUp(barrier func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -37,7 +37,7 @@ func (t *leaderTerm) catchUp(barrier func() error) error {
 	return err
 }
 
-// office holds the current tenure, where there is one.
+// leadership holds the current leaderTerm, if this node is the leader.
 type leadership struct {
 	mu      sync.Mutex
 	term    *leaderTerm
@@ -46,8 +46,8 @@ type leadership struct {
 
 func newLeadership() *leadership { return &leadership{changed: make(chan struct{})} }
 
-// turn takes Raft's word. A second true without a false between is a loss and a
-// gain that came close together.
+// set records a leadership notification from Raft. Two consecutive true values mean that leadership was lost and
+// quickly regained, so the second one starts a new term.
 func (o *leadership) set(ctx context.Context, isLeader bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -64,14 +64,14 @@ func (o *leadership) set(ctx context.Context, isLeader bool) {
 	o.changed = make(chan struct{})
 }
 
-// current is the tenure that goes on, or nil.
+// current returns the current term, or nil if this node is not the leader.
 func (o *leadership) current() *leaderTerm {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.term
 }
 
-// await returns the current tenure, or the next.
+// await returns the current term, or waits for the next one.
 func (o *leadership) await(ctx context.Context) (*leaderTerm, error) {
 	for {
 		o.mu.Lock()
@@ -88,8 +88,8 @@ func (o *leadership) await(ctx context.Context) (*leaderTerm, error) {
 	}
 }
 
-// drainNotify reads what Raft says of leadership for as long as it lives: Raft
-// stands still while nobody does.
+// watchLeadership reads Raft's leadership notifications. It must run for as long as Raft does, because Raft blocks
+// if the channel is not drained.
 func (c *Cluster) watchLeadership(ctx context.Context) error {
 	defer c.leadership.set(ctx, false)
 	for {
@@ -103,11 +103,10 @@ func (c *Cluster) watchLeadership(ctx context.Context) error {
 	}
 }
 
-// WhileLeader calls fn whenever this node leads, after a barrier, so that fn
-// sees all that was committed before. fn's context ends with the leadership, and
-// fn is not called again before it has returned. When fn fails, leadership is
-// handed to another node; where there is none, fn is called again after a pause.
-// It returns ctx's error when ctx ends.
+// WhileLeader calls fn whenever this node becomes the leader. It waits for a barrier first, so fn sees all entries
+// committed earlier. The context passed to fn is canceled when leadership is lost, and calls of fn never overlap. If
+// fn fails, leadership is transferred to another node; if there is none, fn is retried with back-off. WhileLeader
+// returns ctx's error when ctx is done.
 func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, term uint64) error) error {
 	delay := minRetry
 	for {
@@ -120,7 +119,7 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case t.ctx.Err() != nil: // the next tenure needs no pause
+		case t.ctx.Err() != nil: // no back-off before the next term
 			delay = minRetry
 			continue
 		case time.Since(started) > maxRetry:
@@ -137,7 +136,7 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 	}
 }
 
-// lead is one tenure's call of fn. It returns nil only once the tenure is over.
+// lead calls fn for one term. It returns nil only after the term has ended.
 func (c *Cluster) lead(ctx context.Context, t *leaderTerm, fn func(context.Context, uint64) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -159,9 +158,9 @@ func (c *Cluster) lead(ctx context.Context, t *leaderTerm, fn func(context.Conte
 	return err
 }
 
-// Apply proposes an entry and waits until it is committed and applied here. It
-// may be called by many at a time; their entries share disk writes. The error is
-// ErrNotLeader, ErrUncertain, ErrTooLarge, ErrMachine or ErrNotRunning.
+// Apply proposes an entry and waits until it is committed and applied locally. It is safe for concurrent use;
+// concurrent entries share disk writes. It returns ErrNotLeader, ErrUncertain, ErrTooLarge, ErrUnreadableEntry or
+// ErrNotRunning.
 func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result any, err error) {
 	r := c.raftRefs.acquire(&c.raft)
 	if r == nil {
@@ -175,7 +174,7 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 		return 0, nil, err
 	}
 	future := r.Apply(entry, timeLeft(ctx))
-	err = future.Error() // waits no longer than a leader without a majority stays one
+	err = future.Error() // bounded: a leader without a quorum steps down
 	if errors.Is(err, raft.ErrRaftShutdown) {
 		return 0, nil, fmt.Errorf("apply entry: %w: %w", ErrUncertain, ErrNotRunning)
 	}
@@ -192,8 +191,7 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 	}
 }
 
-// Barrier waits until all that was committed before is applied here. Leader
-// only.
+// Barrier waits until all previously committed entries are applied locally. It works only on the leader.
 func (c *Cluster) Barrier(ctx context.Context) error {
 	r := c.raftRefs.acquire(&c.raft)
 	if r == nil {
@@ -215,9 +213,9 @@ func (c *Cluster) AnnounceCommit() {
 	}
 }
 
-// VerifyLeader asks a majority whether this node still leads, and makes sure that all that
-// was committed under earlier leaders is applied here: a node leads some time before it
-// has. The state that is read after it holds whatever was acknowledged before it was asked.
+// VerifyLeader confirms with a quorum that this node is still the leader. It also waits until the entries committed
+// by earlier leaders are applied locally, which a new leader may not have done yet. State read afterwards includes
+// every write acknowledged before the call.
 func (c *Cluster) VerifyLeader(ctx context.Context) error {
 	t := c.leadership.current()
 	if t == nil {
@@ -234,13 +232,13 @@ func (c *Cluster) VerifyLeader(ctx context.Context) error {
 	if err := r.VerifyLeader().Error(); err != nil {
 		return fmt.Errorf("verify leadership: %w", translateRaftError(err))
 	}
-	if c.leadership.current() != t { // it was lost and won again, and the barrier was before that
+	if c.leadership.current() != t { // leadership was lost and regained after the barrier
 		return fmt.Errorf("verify leadership: %w", ErrNotLeader)
 	}
 	return nil
 }
 
-// timeLeft bounds the wait for a place in the queue.
+// timeLeft returns how long to wait for room in Raft's queue.
 func timeLeft(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return max(time.Until(deadline), time.Millisecond)
@@ -248,7 +246,7 @@ func timeLeft(ctx context.Context) time.Duration {
 	return barrierTimeout
 }
 
-// logError puts this package's error in the place of Raft's.
+// translateRaftError maps Raft's errors to this package's errors.
 func translateRaftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
@@ -261,8 +259,8 @@ func translateRaftError(err error) error {
 	return err
 }
 
-// handOver makes another voter the leader. It does nothing on a node that does
-// not lead, and fails where there is no other voter.
+// transferLeadership makes another voter the leader. It does nothing on a follower, and fails if there is no other
+// voter.
 func (c *Cluster) transferLeadership() error {
 	r := c.raft.Load()
 	if r == nil || r.State() != raft.Leader {

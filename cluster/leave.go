@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Leave takes this node out of the cluster for good: the leader removes it from
-// the log, after another node has taken its place, and leadership with it. It
-// returns once that is done; then Run's context is to be ended. A start without
-// --join is refused from then on. When ctx ends before, the node stays a member.
+// Leave permanently removes this node from the cluster. The leader removes it from the Raft configuration after
+// another node has replaced it as voter and, if necessary, as leader. When Leave returns nil, the caller should
+// cancel Run's context; the node then refuses to start without --join. If ctx is done first, the node remains a
+// member.
 func (c *Cluster) Leave(ctx context.Context) error {
 	select {
 	case <-c.ready:
@@ -32,7 +32,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	return c.updateIdentity(func(id *Identity) { id.Left = true })
 }
 
-// awaitRemoval asks the leader until its configuration is without this node.
+// awaitRemoval polls the leader until its Raft configuration no longer includes this node.
 func (c *Cluster) awaitRemoval(ctx context.Context) error {
 	for {
 		s, err := c.LeaderStats(ctx)
@@ -51,10 +51,9 @@ func (c *Cluster) awaitRemoval(ctx context.Context) error {
 	}
 }
 
-// Recover makes this node the only voter of a new generation of its cluster,
-// after the majority was lost for good. What only the lost nodes knew is lost,
-// and entries that were not committed yet may become so. The others, should they
-// come back, are refused. The machine is a scratch one: use another to go on. No
+// Recover makes this node the only voter of a new generation of its cluster, after the quorum is permanently lost.
+// Entries stored only on the lost nodes are lost, and uncommitted local entries may become committed. The other
+// nodes are rejected if they return. Recover uses machine as scratch space, so run the node with a new one. No other
 // process may have the data directory open.
 func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	if err := cfg.Validate(); err != nil {
@@ -80,9 +79,9 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	defer func() { _ = store.bolt.Close() }() // its writes are on disk
-	// The generation goes first: with it alone the node still refuses the others,
-	// with the log alone it would talk to them.
+	defer func() { _ = store.bolt.Close() }() // its writes are already synced
+	// Save the generation first. After a crash, a node with only the new generation still rejects the old members,
+	// but a node with only the new log would talk to them.
 	id.Generation = nextGeneration(id.Generation)
 	if err := id.save(cfg.DataDir); err != nil {
 		return Identity{}, err

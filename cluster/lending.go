@@ -8,20 +8,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lending keeps Raft from ending under those who wait for an entry of theirs. Raft
-// answers nobody whose entry was committed and not yet applied when it was shut down:
-// they would wait for ever.
+// raftRefs counts in-flight Raft calls and delays shutdown until they return. Raft never resolves the future of an
+// entry that is committed but not yet applied at shutdown, so its caller would block forever.
 type raftRefs struct {
 	mu      sync.Mutex
-	count   int           // to how many
-	drained chan struct{} // set with the end; closed once nobody has it
+	count   int           // in-flight calls
+	drained chan struct{} // created by shutdown; closed when count reaches zero
 }
 
-// endWithin is how long a node that stops waits for them. A leader whose followers answer, and
-// can't store anything, commits nothing and never gives up; its end gives them an error.
+// drainTimeout limits how long shutdown waits for in-flight calls. If the followers respond but cannot store
+// entries, the leader neither commits nor steps down; shutting down makes those calls fail.
 const drainTimeout = 10 * time.Second
 
-// take returns Raft, to be given back; nil before it runs and once it ends.
+// acquire returns Raft, or nil if it has not started or is shutting down. If the result is not nil, the caller must
+// call release.
 func (l *raftRefs) acquire(from *atomic.Pointer[raft.Raft]) *raft.Raft {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,7 +41,7 @@ func (l *raftRefs) release() {
 	}
 }
 
-// end shuts Raft down once all have given it back.
+// shutdown stops Raft once all references are released, or after drainTimeout.
 func (l *raftRefs) shutdown(r *raft.Raft) error {
 	l.mu.Lock()
 	l.drained = make(chan struct{})

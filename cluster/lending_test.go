@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestEveryApplyIsAnswered stops a node while many wait for entries of theirs: none of them
-// waits on, which in virtual time is a deadlock.
+// TestApplyReturnsOnShutdown stops a node during many concurrent Apply calls. A call that never returns shows up as
+// a synctest deadlock.
 func TestApplyReturnsOnShutdown(t *testing.T) {
 	for range 30 {
 		synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,8 @@ func TestApplyReturnsOnShutdown(t *testing.T) {
 	}
 }
 
-// TestEndWithoutAnAnswer stops a leader whose entries stay uncommitted while its followers answer.
+// TestShutdownWithStuckCall checks that a leader stops even if a Raft call never returns, as when entries stay
+// uncommitted.
 func TestShutdownWithStuckCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)

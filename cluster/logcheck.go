@@ -12,21 +12,20 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// checkLogStore reads the log's file to its end before anything trusts it: bbolt maps
-// it into memory, and where it is torn it would end the process by a fault at whatever
-// moment it comes to that page. The error is ErrDamaged. What the entries say is for
-// checkEntries.
+// checkLogStore reads the whole Raft log file and returns ErrDamaged if it is corrupt. bbolt memory-maps the file,
+// so a torn page would otherwise crash the process whenever it is first accessed. The contents of the entries are
+// verified by checkEntries.
 func checkLogStore(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
-		return nil // it is made anew; loadIdentity knows whether it may be
+		return nil // it will be created; loadIdentity checks that this is allowed
 	}
 	if err != nil {
 		return err
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if reason := recover(); reason != nil { // bbolt's word on pages that it did not write, or a fault
+		if reason := recover(); reason != nil { // a bbolt panic on a corrupt page, or a memory fault
 			err = fmt.Errorf("%w: %v", ErrDamaged, reason)
 		}
 	}()
@@ -51,6 +50,6 @@ func checkLogStore(path string) (err error) {
 			})
 		})
 	})
-	runtime.KeepAlive(sum) // or the compiler might leave out what is only read
+	runtime.KeepAlive(sum) // keeps the compiler from removing the reads
 	return errors.Join(err, db.Close())
 }

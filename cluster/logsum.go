@@ -10,10 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Each entry of the log carries a checksum in its Extensions, since the store has none: a
-// bit that turned on the disk would be applied here, and on no other node. Whoever leads
-// computes it, and it travels with the entry. Entries of versions that had none are taken
-// as they are; a follower gives them theirs.
+// The store has no checksums, so each Raft log entry carries one in its Extensions. Without it, a bit flipped on
+// disk would be applied on this node only. The leader computes the checksum, and it is replicated with the entry.
+// Entries from versions without checksums are accepted; a follower adds the checksum when it stores them.
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -54,7 +53,7 @@ func (s *checkedStore) GetLog(index uint64, l *raft.Log) error {
 	err := s.BoltStore.GetLog(index, l)
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
-		return err // Raft compares it
+		return err // not wrapped: Raft compares it with ==
 	case err != nil:
 		return fmt.Errorf("%w: entry %d of the log can't be read: %w", ErrDamaged, index, err)
 	case l.Index != index:
@@ -63,9 +62,9 @@ func (s *checkedStore) GetLog(index uint64, l *raft.Log) error {
 	return verifyChecksum(l)
 }
 
-// checkEntries reads the log to its end before Raft applies any of it. snapshot is the last
-// entry that the newest snapshot holds: what is damaged up to there nobody needs, and it is
-// dropped, as Raft would have sooner or later. Behind it every entry has to be there.
+// checkEntries verifies the whole log before Raft applies any of it. snapshot is the last index in the newest
+// snapshot. Corrupt entries up to that index are not needed and are deleted, as compaction would do eventually.
+// Every later entry must be present and intact.
 func checkEntries(store raft.LogStore, snapshot uint64, log *slog.Logger) error {
 	first, err := store.FirstIndex()
 	if err != nil {

@@ -24,8 +24,7 @@ func openTestStore(t *testing.T, dir string) *raftLogStore {
 	return s
 }
 
-// TestEveryBitOfAnEntry turns each bit that the store has of an entry: what is read is what
-// was written, or an error.
+// TestBitFlipsAreDetected flips each stored bit of an entry. GetLog must return the original entry or an error.
 func TestBitFlipsAreDetected(t *testing.T) {
 	dir := t.TempDir()
 	s := openTestStore(t, dir)
@@ -49,7 +48,7 @@ func TestBitFlipsAreDetected(t *testing.T) {
 	detected := 0
 	for at := int64(from); at < int64(to); at++ {
 		for bit := range 8 {
-			// The store has the file mapped: it reads what is written here.
+			// The store memory-maps the file, so it sees this write.
 			if _, err := file.WriteAt([]byte{original[at] ^ 1<<bit}, at); err != nil {
 				t.Fatal(err)
 			}
@@ -70,14 +69,13 @@ func TestBitFlipsAreDetected(t *testing.T) {
 	}
 }
 
-// TestDamagedEntries opens a log with an entry that is not what it was: it is refused, but
-// for what the newest snapshot has as well.
+// TestDamagedEntries checks that a corrupt or missing entry is an error unless the newest snapshot covers it.
 func TestDamagedEntries(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		snapshot    uint64
 		damage      func(*testing.T, *raftLogStore)
-		first, last uint64 // zero where it is refused
+		first, last uint64 // zero if ErrDamaged is expected
 	}{
 		{"whole", 0, func(*testing.T, *raftLogStore) {}, 1, 5},
 		{"another text", 0, corruptEntry(3), 0, 0},
@@ -112,7 +110,7 @@ func TestDamagedEntries(t *testing.T) {
 	}
 }
 
-// replaced writes another text beside the checksum that was.
+// corruptEntry changes an entry's data but keeps its old checksum.
 func corruptEntry(index uint64) func(*testing.T, *raftLogStore) {
 	return func(t *testing.T, s *raftLogStore) {
 		l := entryOf(index, "ship it")
@@ -132,8 +130,8 @@ func deleteEntry(index uint64) func(*testing.T, *raftLogStore) {
 	}
 }
 
-// TestEntriesOfBefore takes what versions without checksums wrote, and refuses what was
-// damaged on its way from another node.
+// TestEntriesWithoutChecksum checks that entries from versions without checksums are readable, and that an entry
+// corrupted in transit is rejected.
 func TestEntriesWithoutChecksum(t *testing.T) {
 	dir := t.TempDir()
 	old, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, storeFile), MsgpackUseNewTimeFormat: true})

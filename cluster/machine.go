@@ -9,29 +9,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Machine is the replicated state machine that the log drives. Apply and
-// Snapshot are never called at the same time; what Snapshot returned may run
-// while Apply does.
+// Machine is the replicated state machine. Apply and Snapshot are never called concurrently, but the function
+// returned by Snapshot may run concurrently with Apply.
 type Machine interface {
-	// Apply changes the state by one entry, deterministically. What an entry is
-	// refused with belongs into the result. An error means that this node cannot
-	// understand the entry: the node stops, and nothing is applied after it.
+	// Apply applies one entry deterministically. The rejection of an entry belongs in the result. An error means
+	// that this node cannot interpret the entry: the node stops and applies nothing further.
 	Apply(index, term uint64, entry []byte) (any, error)
-	// Snapshot captures the state at this point, cheaply; the function it returns
-	// writes it.
+	// Snapshot cheaply captures the current state and returns a function that writes it.
 	Snapshot() func(io.Writer) error
-	// Restore replaces the state by a snapshot; on an error it changes nothing.
+	// Restore replaces the state with a snapshot. On error, the state is unchanged.
 	Restore(io.Reader) error
 }
 
-// otherVersion is the way out where an entry can't be applied: every node that holds the log
-// comes to it.
+// upgradeAdvice is the remedy for an entry that cannot be applied. Every node that stores the Raft log reaches the
+// same entry.
 const upgradeAdvice = "run the newest version that any node of the cluster has had; if that does not help, restore a snapshot (narwhal snapshot restore)"
 
-// driver lets Raft drive a Machine.
+// raftFSM adapts a Machine to raft.FSM.
 type raftFSM struct {
 	machine Machine
-	fatal   chan error // one slot
+	fatal   chan error // capacity 1
 
 	mu      sync.Mutex
 	failure error
@@ -41,7 +38,7 @@ func newRaftFSM(m Machine) *raftFSM {
 	return &raftFSM{machine: m, fatal: make(chan error, 1)}
 }
 
-// breakDown stops the machine for good: an entry must not be skipped.
+// fail stops the machine permanently, because an entry must never be skipped. It returns the first failure.
 func (d *raftFSM) fail(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,8 +55,8 @@ func (d *raftFSM) err() error {
 	return d.failure
 }
 
-// Apply returns the machine's result, or an error once it has broken down. A machine that
-// panics has: the process would be started again, and come to the same entry.
+// Apply returns the machine's result, or an error once the machine has failed. A panic counts as a failure, because
+// a restarted process would only reach the same entry again.
 func (d *raftFSM) Apply(entry *raft.Log) (response any) {
 	if err := d.err(); err != nil {
 		return err
@@ -76,11 +73,11 @@ func (d *raftFSM) Apply(entry *raft.Log) (response any) {
 	return applied{result}
 }
 
-// applied tells a result, whatever its type, from a breakdown.
+// applied wraps a result, so that a result of type error is not mistaken for a failure.
 type applied struct{ result any }
 
-// Snapshot is refused after a breakdown: Raft would take it for one that holds
-// the entries that were not applied.
+// Snapshot returns an error after a failure. Raft would otherwise assume that the snapshot includes the entries that
+// were not applied.
 func (d *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := d.err(); err != nil {
 		return nil, err
@@ -88,8 +85,8 @@ func (d *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	return fsmSnapshot(d.machine.Snapshot()), nil
 }
 
-// Restore breaks the machine down, too, where it can't read the snapshot: Raft would try
-// an older one, with which entries may be missing.
+// Restore fails the machine if the snapshot is unreadable. Raft would otherwise fall back to an older snapshot, and
+// entries could be missing.
 func (d *raftFSM) Restore(r io.ReadCloser) error {
 	if err := d.err(); err != nil {
 		return err
@@ -100,7 +97,7 @@ func (d *raftFSM) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// snapshot writes the state as it was at an entry.
+// fsmSnapshot writes the state as of one entry.
 type fsmSnapshot func(io.Writer) error
 
 // Persist implements raft.FSMSnapshot.

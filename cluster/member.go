@@ -11,49 +11,48 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// State is what gossip knows of a member.
+// State is a member's state according to gossip.
 type State string
 
-// The states. Stopped members may come back as they are; members that left for
-// good do not.
+// Member states. A stopped member may return with the same identity; a member that left does not.
 const (
 	Alive   State = "alive"
-	Dead    State = "dead"    // does not answer
-	Stopped State = "stopped" // said that it stops; in large clusters not all get to hear it, and see it dead
-	Left    State = "left"    // said that it leaves for good
+	Dead    State = "dead"    // not responding
+	Stopped State = "stopped" // announced its shutdown; nodes that miss this see it as Dead
+	Left    State = "left"    // announced that it leaves permanently
 )
 
-// Member is a node as gossip knows it.
+// Member is a node as reported by gossip.
 type Member struct {
 	ID          string
 	Offer       NodeInfo
-	LabelsHash  uint64 // where Offer.Labels did not fit
+	LabelsHash  uint64 // set if Offer.Labels did not fit
 	Addr        string // ip:port of its cluster port
-	Incarnation uint64 // counts its starts
+	Incarnation uint64 // number of starts
 	Generation  uint64
 	Role        Role
 	Leaving     bool
 	Load        Load
 	Started     time.Time
 	State       State
-	Since       time.Time // when this node saw the state begin
+	Since       time.Time // when this node first saw the current State
 
-	InLog    bool // believes to be in the log's configuration
+	InLog    bool // the member believes it is in the Raft configuration
 	hint     leaderHint
 	stopping bool
 }
 
-// hint is the leader that a member knows of.
+// leaderHint is the leader as known to a member.
 type leaderHint struct {
 	Leader string `cbor:"1,keyasint,omitempty"`
 	Term   uint64 `cbor:"2,keyasint,omitempty"`
 }
 
-// metaMax is memberlist's limit.
+// metaMax is memberlist's size limit for node metadata, in bytes.
 const metaMax = 512
 
-// meta is a member's announcement: at most metaMax bytes of CBOR. The node's ID
-// and address travel beside it.
+// meta is a member's announcement, encoded as at most metaMax bytes of CBOR. memberlist sends the node's ID and
+// address separately.
 type meta struct {
 	Cluster    string            `cbor:"1,keyasint"`
 	Generation uint64            `cbor:"2,keyasint"`
@@ -80,8 +79,8 @@ type meta struct {
 	State      uint32            `cbor:"23,keyasint,omitempty"`
 }
 
-// encodeMeta leaves out what does not fit, the least needed first: labels become
-// a hash, then texts are cut.
+// encodeMeta encodes an announcement. To fit metaMax, it truncates long strings and, if necessary, replaces the
+// labels with their hash.
 func encodeMeta(clusterID string, m Member) ([]byte, error) {
 	out := meta{
 		Cluster: clusterID, Generation: m.Generation, Name: truncate(m.Offer.Name, 63), API: truncate(m.Offer.APIAddr, 80),
@@ -126,7 +125,7 @@ func truncate(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]
 	}
-	return strings.ToValidUTF8(s, "") // CBOR takes no other
+	return strings.ToValidUTF8(s, "") // CBOR requires valid UTF-8
 }
 
 func hashLabels(labels map[string]string) uint64 {

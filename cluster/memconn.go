@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// memConn is one end of a connection in memory. Writes never block, which is
-// what keeps virtual time from standing still while a lock is held.
+// memConn is one end of an in-memory connection. Writes never block, so a writer that holds a lock cannot stop
+// virtual time from advancing.
 type memConn struct {
 	net           *Memory
 	local, remote net.Addr
 	in, out       *memQueue
 }
 
-// newMemPipe makes both ends. The network's lock must be held.
+// newMemPipe returns both ends of a connection. The caller must hold n.mu.
 func newMemPipe(n *Memory, a, b net.Addr) (*memConn, *memConn) {
 	ab, ba := newMemQueue(), newMemQueue()
 	x := &memConn{net: n, local: a, remote: b, in: ba, out: ab}
@@ -39,8 +39,8 @@ func (c *memConn) Close() error {
 	c.net.mu.Lock()
 	delete(c.net.conns, c)
 	c.net.mu.Unlock()
-	c.out.close(io.EOF)       // the other end reads what is there, then its end
-	c.in.close(net.ErrClosed) // and can write no more
+	c.out.close(io.EOF)       // the peer reads the buffered data, then EOF
+	c.in.close(net.ErrClosed) // the peer's writes fail
 	return nil
 }
 

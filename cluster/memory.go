@@ -11,16 +11,15 @@ import (
 	"time"
 )
 
-// Memory is a network in memory for tests in virtual time. Hosts are IP
-// addresses; links between them can be cut. It starts no goroutine and looks at
-// no clock but for deadlines.
+// Memory is an in-memory network for tests in virtual time. Hosts are identified by IP address and can be
+// partitioned. It starts no goroutines and uses the clock only for deadlines.
 type Memory struct {
 	mu      sync.Mutex
 	streams map[string]*memListener
 	packets map[string]*memPacketConn
 	conns   map[*memConn]struct{}
-	cut     func(from, to string) bool // IPs
-	lost    func(from, to string) bool // the same
+	cut     func(from, to string) bool // set by Partition
+	lost    func(from, to string) bool // set by DropWrites
 }
 
 // NewMemory returns a network on which every host reaches every other.
@@ -28,8 +27,8 @@ func NewMemory() *Memory {
 	return &Memory{streams: map[string]*memListener{}, packets: map[string]*memPacketConn{}, conns: map[*memConn]struct{}{}}
 }
 
-// Cut sets which pairs of IPs do not reach each other, and breaks their
-// connections. Nil heals the network.
+// Partition disconnects the pairs of IP addresses for which cut returns true, and closes their connections. A nil
+// function heals the network.
 func (m *Memory) Partition(cut func(from, to string) bool) {
 	m.mu.Lock()
 	m.cut = cut
@@ -45,8 +44,8 @@ func (m *Memory) Partition(cut func(from, to string) bool) {
 	}
 }
 
-// Lose sets between which pairs of IPs whatever is sent on connections stays on its way, as it
-// does when the sender's process is about to end.
+// DropWrites silently discards the data written to connections for which lost returns true. This simulates data
+// still in flight when the sender's process exits.
 func (m *Memory) DropWrites(lost func(from, to string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,8 +58,8 @@ func (m *Memory) dropsWrites(from, to net.Addr) bool {
 	return m.lost != nil && m.lost(hostOf(from), hostOf(to))
 }
 
-// Crash ends what listens on a host and breaks its connections, as the death of a
-// process does: who dials it is refused.
+// Crash simulates the exit of a host's process: it removes the host's listeners and closes its connections. Later
+// dials are refused.
 func (m *Memory) Crash(ip string) {
 	m.mu.Lock()
 	for addr, ln := range m.streams {
@@ -73,7 +72,7 @@ func (m *Memory) Crash(ip string) {
 	m.CloseConns(ip)
 }
 
-// HangUp closes a host's connections, at its end.
+// CloseConns closes the host's end of all its connections.
 func (m *Memory) CloseConns(ip string) {
 	m.mu.Lock()
 	var ends []*memConn
@@ -101,13 +100,13 @@ func hostOf(a net.Addr) string {
 	return host
 }
 
-// Host is the network as the host with this IP sees it.
+// Host returns the Network of the host with the given IP address.
 func (m *Memory) Host(ip string) Network { return &memHost{net: m, ip: netip.MustParseAddr(ip)} }
 
 type memHost struct {
 	net  *Memory
 	ip   netip.Addr
-	port uint16 // the last one given to an outgoing connection
+	port uint16 // last source port assigned
 }
 
 func (h *memHost) addr(port uint16) (net.Addr, net.Addr) {
@@ -143,7 +142,7 @@ func (h *memHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	ln := h.net.streams[addr]
 	if ln != nil && h.net.isCut(local, ln.addr) {
 		h.net.mu.Unlock()
-		<-ctx.Done() // as behind a firewall that drops
+		<-ctx.Done() // like a firewall that drops packets
 		return nil, fmt.Errorf("dial %s: %w", addr, ctx.Err())
 	}
 	if ln == nil {
@@ -231,7 +230,7 @@ func (p *memPacketConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	}
 }
 
-// WriteTo loses what nobody listens for, as UDP does.
+// WriteTo drops the packet if there is no listener, like UDP.
 func (p *memPacketConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	p.net.mu.Lock()
 	dst := p.net.packets[to.String()]

@@ -6,12 +6,12 @@ import (
 	"net/netip"
 )
 
-// looks is how often in a row an address has to be another: a cable may be out for a moment.
+// addressChecks is the number of consecutive checks that must find a changed address. A link can be down briefly.
 const addressChecks = 3
 
-// stayPut ends Run with ErrMoved when the others can't find this node where it told them: after a new
-// lease, or where the network came up after the node. Gossip takes no new address of a node that
-// runs, so it is for the next start to tell it.
+// watchAddress stops Run with ErrMoved when the advertised address is no longer valid, for example after a new DHCP
+// lease or if the network came up after the node. Gossip cannot change the address of a running node, so the node
+// must restart to advertise the new one.
 func (c *Cluster) watchAddress(ctx context.Context) error {
 	announced := netip.MustParseAddrPort(c.addr)
 	for mismatches := 0; mismatches < addressChecks; {
@@ -23,25 +23,25 @@ func (c *Cluster) watchAddress(ctx context.Context) error {
 			continue
 		}
 		current, err := c.advertise(ctx)
-		if err != nil || current.IP.IsLoopback() { // there is no network
+		if err != nil || current.IP.IsLoopback() { // the network is down
 			mismatches = 0
 			continue
 		}
 		if mismatches++; mismatches == addressChecks {
 			select {
 			case c.fatal <- fmt.Errorf("%w: the others were told %s, it is %s now; the next start tells them", ErrMoved, announced, current):
-			default: // it ends anyway
+			default: // the node is already stopping
 			}
 		}
 	}
 	return nil
 }
 
-// isAt reports whether ip is still what a start would tell: where packets to one of the others
-// leave from. A node that knows no other stays as long as the address is the machine's.
+// addressValid reports whether a restart could still advertise ip, that is, whether ip is the source address for
+// packets to some peer. If there are no peers, it is enough that the host still has the address.
 func (c *Cluster) addressValid(ip netip.Addr) bool {
 	if bound := netip.MustParseAddrPort(c.mux.ln.Addr().String()); c.cfg.Advertise != "" || !bound.Addr().IsUnspecified() {
-		return true // the operator has said so
+		return true // the operator configured the address
 	}
 	peers := c.members.knownAddresses()
 	for _, peer := range peers {

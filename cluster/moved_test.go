@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// roaming is a machine that packets leave from another address each time.
+// roamingNetwork is a Network whose source address can change.
 type roamingNetwork struct {
 	sockets
 	from        atomic.Pointer[netip.Addr]
-	permanentIP string        // an address that it has all the time
-	queried     chan struct{} // has one after each question
+	permanentIP string        // an address that the host always has
+	queried     chan struct{} // signaled after each query
 }
 
 func (r *roamingNetwork) LocalIP(string) (net.IP, error) {
@@ -41,13 +41,13 @@ func (r *roamingNetwork) move(ip string) {
 	r.from.Store(&to)
 }
 
-// TestMoved: a node that the others can't find where it told them ends, for its next start to
-// tell them.
+// TestAddressChange checks that a node stops when its advertised address becomes invalid, so that a restart can
+// advertise the new one.
 func TestAddressChange(t *testing.T) {
 	for name, test := range map[string]struct {
-		sourceIPs []string // where packets leave from, one after the other
+		sourceIPs []string // successive source addresses
 		keeps     string
-		peers     bool // it knows another node
+		peers     bool // the node knows a peer
 		stops     bool
 	}{
 		"a new lease":                    {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
@@ -92,8 +92,8 @@ func TestAddressChange(t *testing.T) {
 	}
 }
 
-// TestAllBeforeTheNetwork: nodes that have all begun without a network tell each other that they
-// are at 127.0.0.1, and find each other, and themselves, by where they were before.
+// TestLoopbackKeepsKnownAddress covers nodes that all start before the network and advertise 127.0.0.1. They must
+// keep the previous addresses to find each other and their own routes.
 func TestLoopbackKeepsKnownAddress(t *testing.T) {
 	for addr, want := range map[string]string{"127.0.0.1:9898": "10.0.0.2:9898", "10.0.0.3:9898": "10.0.0.3:9898"} {
 		b := newMemberTable("a", map[string]string{"b": "10.0.0.2:9898"})
@@ -109,10 +109,10 @@ func TestLoopbackKeepsKnownAddress(t *testing.T) {
 	}
 }
 
-// TestMovedAgainstOrders: an address that the operator has given is the node's, whatever the
-// machine has.
+// TestConfiguredAddressIsKept checks that an address set by the operator stays valid regardless of the host's
+// addresses.
 func TestConfiguredAddressIsKept(t *testing.T) {
-	bound, configured := loopbackConfig(t, "a"), loopbackConfig(t, "b") // at 127.0.0.1
+	bound, configured := loopbackConfig(t, "a"), loopbackConfig(t, "b") // bound to 127.0.0.1
 	configured.Bind, configured.Advertise = ":0", "ci.example:9898"
 	for _, cfg := range []Config{bound, configured} {
 		if c := open(t, cfg); !c.addressValid(netip.MustParseAddr("10.0.0.1")) {

@@ -12,49 +12,46 @@ import (
 	"time"
 )
 
-// The protocols of this package on the one port. Callers register more with
-// Cluster.Listener.
+// This package's protocols on the cluster port. Callers register others with Cluster.Listener.
 const (
 	alpnRaft   = "narwhal-raft"
 	alpnGossip = "narwhal-gossip" // memberlist's streams
-	alpnJoin   = "narwhal-join"   // the only one without a client certificate
-	alpnPeer   = "narwhal-peer"   // what one node asks another of its log
+	alpnJoin   = "narwhal-join"   // the only protocol without a client certificate
+	alpnPeer   = "narwhal-peer"   // queries for a node's Raft status
 )
 
 const (
 	handshakeTimeout = 5 * time.Second
-	maxHandshakes    = 256 // at a time; more wait in the kernel's queue
+	maxHandshakes    = 256 // concurrent; further connections wait in the kernel's backlog
 )
 
-// PeerAddr is the remote address of a connection with the identity that was
-// proved on it. A gRPC server finds it in peer.FromContext, an HTTP server in
-// ConnContext.
+// PeerAddr is a connection's remote address together with the authenticated node ID. A gRPC server gets it from
+// peer.FromContext, and an HTTP server from ConnContext.
 type PeerAddr struct {
 	net.Addr
-	NodeID string // empty for a newcomer that is joining
+	NodeID string // empty for a joining node
 }
 
-// Conn is a connection with another member over mutual TLS.
+// Conn is a mutual TLS connection to another member.
 type Conn struct {
 	*tls.Conn
 	mux  *mux
 	peer string
 }
 
-// PeerID is the ID in the certificate that the other end proved to hold.
+// PeerID returns the node ID in the peer's certificate.
 func (c *Conn) PeerID() string { return c.peer }
 
-// RemoteAddr is a PeerAddr.
+// RemoteAddr returns a PeerAddr.
 func (c *Conn) RemoteAddr() net.Addr { return PeerAddr{Addr: c.Conn.RemoteAddr(), NodeID: c.peer} }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Conn) Close() error {
 	c.mux.untrack(c)
 	return c.Conn.Close()
 }
 
-// PeerID is the node at the other end of a connection of this package; empty
-// for others.
+// PeerID returns the ID of the remote node, or "" if conn was not created by this package.
 func PeerID(conn net.Conn) string {
 	if c, ok := conn.(interface{ PeerID() string }); ok {
 		return c.PeerID()
@@ -62,7 +59,7 @@ func PeerID(conn net.Conn) string {
 	return ""
 }
 
-// mux shares one TCP port by ALPN. Its connections end with it.
+// mux multiplexes protocols on one TCP port by ALPN. Closing it closes all its connections.
 type mux struct {
 	log     *slog.Logger
 	network Network
@@ -85,8 +82,8 @@ func (m *mux) setCredentials(creds *credentials) {
 	m.creds = creds
 }
 
-// listen registers a protocol. greet, where it is not nil, runs on a new
-// connection before it is accepted; its error closes the connection.
+// listen registers a protocol. If greet is not nil, it runs on each new connection before Accept returns it. If
+// greet fails, the connection is closed.
 func (m *mux) listen(alpn string, greet func(*Conn) error) *protoListener {
 	l := &protoListener{mux: m, alpn: alpn, greet: greet, queue: make(chan net.Conn), done: make(chan struct{})}
 	m.mu.Lock()
@@ -98,7 +95,7 @@ func (m *mux) listen(alpn string, greet func(*Conn) error) *protoListener {
 	return l
 }
 
-// run accepts until ctx ends, and returns when every connection is closed.
+// run accepts connections until ctx is done, and returns after closing all of them.
 func (m *mux) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	stop := context.AfterFunc(ctx, m.close)
@@ -111,7 +108,7 @@ func (m *mux) run(ctx context.Context) error {
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			break
 		}
-		if err != nil { // such as no file descriptor left: it passes
+		if err != nil { // temporary, such as running out of file descriptors
 			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 			m.log.Warn("accept connection", "err", err)
 			wait(ctx, delay)
@@ -143,11 +140,11 @@ func (m *mux) close() {
 		_ = l.Close()
 	}
 	for c := range conns {
-		_ = c.NetConn().Close() // not TLS's goodbye, which may wait for a dead peer
+		_ = c.NetConn().Close() // skip the TLS close alert, which can block on a dead peer
 	}
 }
 
-// admit does the handshake and hands the connection to its protocol.
+// handshake performs the TLS handshake and passes the connection to its protocol's listener.
 func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	conn := tls.Server(raw, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: m.configFor})
@@ -186,8 +183,8 @@ func (m *mux) reject(raw net.Conn, err error) {
 	m.log.Debug("refused a connection", "from", raw.RemoteAddr().String(), "err", err)
 }
 
-// configFor lets a client that asks for joining, and for nothing else, come
-// without a certificate.
+// configFor selects the TLS configuration for a client. A client certificate is required unless the join protocol is
+// the only one requested.
 func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -209,7 +206,7 @@ func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	return m.creds.server(alpns), nil
 }
 
-// dial connects to a member. wantNode may be empty: any member will do.
+// dial connects to a member. If wantNode is empty, any member is accepted.
 func (m *mux) dial(ctx context.Context, addr, alpn, wantNode string) (*Conn, error) {
 	m.mu.Lock()
 	creds := m.creds
@@ -256,7 +253,7 @@ func (m *mux) untrack(c *Conn) {
 	delete(m.conns, c)
 }
 
-// lane is one protocol's listener.
+// protoListener is the net.Listener for one protocol.
 type protoListener struct {
 	mux   *mux
 	alpn  string
@@ -274,13 +271,13 @@ func (l *protoListener) deliver(c *Conn) {
 	case <-l.done:
 		_ = c.NetConn().Close()
 		l.mux.untrack(c)
-	case <-timer.C: // nobody accepts
+	case <-timer.C: // Accept was not called in time
 		_ = c.NetConn().Close()
 		l.mux.untrack(c)
 	}
 }
 
-// Accept waits for the next connection of the protocol; its type is *Conn.
+// Accept waits for the protocol's next connection, which has type *Conn.
 func (l *protoListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.queue:
@@ -290,7 +287,7 @@ func (l *protoListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends the protocol on the port, not its connections.
+// Close unregisters the protocol. Existing connections stay open.
 func (l *protoListener) Close() error {
 	l.once.Do(func() {
 		l.mux.mu.Lock()

@@ -9,26 +9,25 @@ import (
 	"strconv"
 )
 
-// Network is what nodes talk over: sockets, or memory in tests.
+// Network is the transport between nodes: real sockets, or Memory in tests.
 type Network interface {
 	// Listen opens a TCP listener and a UDP socket on the same port.
 	Listen(addr string) (net.Listener, net.PacketConn, error)
-	// Dial connects to host:port. It is ECONNREFUSED where the host is there and no
-	// process listens.
+	// Dial connects to host:port. It returns ECONNREFUSED if the host is up but no process is listening.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
-	// Resolve turns host:port into the ip:port that it stands for.
+	// Resolve resolves host:port to a list of ip:port addresses.
 	Resolve(ctx context.Context, addr string) ([]string, error)
-	// LocalIP is the address from which packets to a peer leave, which is the one
-	// where it can answer. An empty peer stands for the world.
+	// LocalIP returns the source address for packets to peer, which is where the peer can reach this host. An empty
+	// peer selects the default route.
 	LocalIP(peer string) (net.IP, error)
-	// Has reports whether ip is one of this machine's.
+	// Has reports whether ip is an address of this host.
 	Has(ip netip.Addr) bool
 }
 
 type sockets struct{}
 
-// Listen opens both sockets. Where the kernel chooses, the UDP port may be taken
-// already, so a few are tried.
+// Listen opens both sockets. If the kernel picks the TCP port, the same UDP port may be in use, so it retries a few
+// times.
 func (sockets) Listen(addr string) (net.Listener, net.PacketConn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -72,11 +71,11 @@ func (sockets) Resolve(ctx context.Context, addr string) ([]string, error) {
 	return out, nil
 }
 
-// LocalIP asks the kernel which way packets would go; none is sent.
+// LocalIP asks the kernel for the route. It sends no packets.
 func (sockets) LocalIP(peer string) (net.IP, error) {
-	conn, err := net.Dial("udp", orDefault(peer, "192.0.2.1:9")) // a network that is never used: the default route
+	conn, err := net.Dial("udp", orDefault(peer, "192.0.2.1:9")) // a reserved address selects the default route
 	if err != nil {
-		return net.IPv4(127, 0, 0, 1), nil // no network: only nodes on this machine can reach it
+		return net.IPv4(127, 0, 0, 1), nil // no network: only nodes on this host can connect
 	}
 	defer conn.Close()
 	return conn.LocalAddr().(*net.UDPAddr).IP, nil
@@ -90,8 +89,8 @@ func (sockets) Has(ip netip.Addr) bool {
 	})
 }
 
-// advertised is the address that the others are told: what was configured, else
-// the bound port at the bound IP, else at the IP that routes to peer.
+// advertised returns the address to advertise. It prefers the configured address, then the bound IP address, then
+// the IP address that routes to peer. The port defaults to the bound port.
 func advertised(ctx context.Context, cfg Config, bound net.Addr, peer string) (netip.AddrPort, error) {
 	boundHost, boundPort, err := net.SplitHostPort(bound.String())
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// reaches says why two nodes can't talk to each other; nil where they can. Nodes that
-// announce no protocol have 0.
+// checkCompatible returns ErrProtocol if the two nodes have no protocol version in common. A node that announces no
+// protocol has version 0.
 func (o NodeInfo) checkCompatible(theirs NodeInfo) error {
 	name := cmp.Or(theirs.Name, "the other node")
 	switch {
@@ -20,8 +20,8 @@ func (o NodeInfo) checkCompatible(theirs NodeInfo) error {
 	return nil
 }
 
-// apart ends a node that has met nobody since its start but nodes that it can't talk to.
-// One that has, or leads, refuses such a newcomer and goes on.
+// handleIncompatible stops this node if it has seen only incompatible nodes since it started. A node that is the
+// leader or has seen a compatible peer rejects the other node and keeps running.
 func (c *Cluster) handleIncompatible(err error) {
 	if c.sawPeer.Load() || c.members.raftView().Leads {
 		return

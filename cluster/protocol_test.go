@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// speaking is an offer of a version.
+// nodeWithProtocol returns the NodeInfo of a node that supports the protocols from oldest to protocol.
 func nodeWithProtocol(name string, protocol, oldest uint32) NodeInfo {
 	return NodeInfo{Name: name, Version: "v" + name, Protocol: protocol, Oldest: oldest}
 }
 
-// TestVersionsTooFarApart has neither a node that is too old nor one that is too new let
-// in, and both told why. One in between is.
+// TestJoinChecksProtocolVersion checks that nodes that are too old or too new are rejected with an explanation, and
+// that compatible nodes can join.
 func TestJoinChecksProtocolVersion(t *testing.T) {
 	cfg := loopbackConfig(t, "a")
 	cfg.Offer = nodeWithProtocol("a", 3, 2)
@@ -36,7 +36,7 @@ func TestJoinChecksProtocolVersion(t *testing.T) {
 		}
 		n.Close()
 	}
-	// The two could not talk to each other: each has a cluster of its own.
+	// These two versions are incompatible with each other, so each joins its own cluster.
 	for _, offer := range []NodeInfo{nodeWithProtocol("before", 2, 1), nodeWithProtocol("after", 4, 3)} {
 		cfg := loopbackConfig(t, "of "+offer.Name)
 		cfg.Offer = nodeWithProtocol("a", 3, 2)
@@ -55,8 +55,8 @@ func TestJoinChecksProtocolVersion(t *testing.T) {
 	}
 }
 
-// TestVirtualUpgradeTooFar restarts a node as a version that can't talk to the others':
-// it ends and says why, and they go on.
+// TestVirtualIncompatibleUpgrade restarts a node with an incompatible version. It must stop with an explanation
+// while the others keep running.
 func TestVirtualIncompatibleUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)

@@ -23,26 +23,26 @@ const (
 	storeFile         = "raft.db"
 	keepSnapshots     = 2
 	cachedEntries     = 512
-	maxAppend         = 256 // entries a message
+	maxAppend         = 256 // entries per message
 	notifyBuffer      = 32
 	transferTries     = 3
 	observationBuffer = 64
 
-	// reserved bytes of the disk beyond the end of the log's file are the log's before it
-	// needs them: a node whose disk somebody else has filled goes on to vote and to follow.
-	// They are made up for once the file has grown by half of them.
+	// reservedBytes is the disk space preallocated beyond the end of the Raft log file, so that a node can still
+	// vote and follow when other programs fill the disk. The reserve is replenished when the file has grown by half
+	// of it.
 	reservedBytes = 32 << 20
 )
 
-// joinAnew is the way out for a node whose log can't be trusted.
+// rejoinAdvice is the remedy for a corrupt Raft log.
 const rejoinAdvice = "move the data directory away and join anew; where no other node has the log, restore a snapshot (narwhal snapshot restore)"
 
-// MaxEntry is the largest entry that Apply takes, bytes. Heartbeats wait behind
-// entries, so one of hundreds of megabytes would cost the leader its office.
+// MaxEntry is the size limit of an entry passed to Apply, in bytes. Heartbeats queue behind entries, so an entry of
+// hundreds of megabytes would cause an election.
 const MaxEntry = 4 << 20
 
-// raftLogStore is the log on disk. Every node opens one: it stays empty until
-// the leader asks the node to hold the log.
+// raftLogStore is the Raft log on disk. Every node opens one. It stays empty until the leader adds the node to the
+// Raft configuration.
 type raftLogStore struct {
 	bolt  *checkedStore
 	cache *raft.LogCache
@@ -91,15 +91,15 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	return s, nil
 }
 
-// storeHealth is the log's file, of which it knows whether entries can be stored at the
-// moment, and that keeps room on the disk for it.
+// checkedStore wraps the Raft log file. It checksums entries, tracks whether writes are failing or stalled, and
+// preallocates disk space.
 type checkedStore struct {
 	*raftboltdb.BoltStore
 	failing atomic.Bool
 	stall   stallDetector
 
-	file       *os.File // the same
-	reservedAt int64    // of the file when room was last taken
+	file       *os.File // the store's file, opened again for preallocation
+	reservedAt int64    // file size at the last preallocation
 	log        *slog.Logger
 }
 
@@ -112,14 +112,14 @@ func newCheckedStore(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) 
 	return s, s.reserve()
 }
 
-// Close ends it.
+// Close closes the store.
 func (s *checkedStore) Close() error { return errors.Join(s.file.Close(), s.BoltStore.Close()) }
 
 // StoreLog implements raft.LogStore.
 func (s *checkedStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// reserve takes room beyond the end of the file, where it has come near to what was taken
-// before. Where there is none, or the file system can't, the log does without.
+// reserve preallocates space beyond the end of the file once half of the previous reserve is used. A failure to
+// allocate is only logged.
 func (s *checkedStore) reserve() error {
 	info, err := s.file.Stat()
 	if err != nil {
@@ -129,11 +129,11 @@ func (s *checkedStore) reserve() error {
 		return nil
 	}
 	err = unix.Fallocate(int(s.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, info.Size()+reservedBytes)
-	if errors.Is(err, unix.EINTR) { // the next write tries again
+	if errors.Is(err, unix.EINTR) { // the next write retries
 		return nil
 	}
 	s.reservedAt = info.Size()
-	if err != nil { // there is none, the file system can't, or a quota is in the way
+	if err != nil { // disk full, quota exceeded, or not supported
 		s.log.Warn("no room can be kept free for the log: it may have none when the disk is full", "file", s.file.Name(), "err", err)
 	}
 	return nil
@@ -143,7 +143,7 @@ func (s *raftLogStore) hasState() (bool, error) {
 	return raft.HasExistingState(s.cache, s.bolt, s.snaps)
 }
 
-// raftConfig is the log's tuning. FACTS.md has the measurements behind it.
+// raftConfig returns the Raft configuration for cfg.
 func raftConfig(cfg Config, nodeID string, notify chan<- bool, log *slog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(nodeID)
@@ -153,15 +153,15 @@ func raftConfig(cfg Config, nodeID string, notify chan<- bool, log *slog.Logger)
 	c.MaxAppendEntries = maxAppend
 	c.BatchApplyCh = true
 	c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs
-	c.ShutdownOnRemove = false // a node that was removed waits to be wanted again
+	c.ShutdownOnRemove = false // a removed node keeps running and can be added again
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = notify
 	c.Logger = newRaftLogger(log)
 	return c
 }
 
-// hello goes both ways over a new connection of the log, before any byte of
-// Raft: two clusters that were joined by mistake would diverge silently.
+// hello is exchanged on each new Raft connection before any Raft traffic. Without this check, two clusters connected
+// by mistake would diverge silently.
 type hello struct {
 	Cluster    string `cbor:"1,keyasint"`
 	Generation uint64 `cbor:"2,keyasint"`
@@ -180,7 +180,7 @@ func (h hello) check(theirs hello, peer string) error {
 	return nil
 }
 
-// exchange is the handshake; the one that dialed speaks first.
+// exchange performs the handshake. The dialing side sets first and sends first.
 func (h hello) exchange(c *Conn, first bool) error {
 	var theirs hello
 	if first {
@@ -199,16 +199,16 @@ func (h hello) exchange(c *Conn, first bool) error {
 	return h.check(theirs, c.PeerID())
 }
 
-// streams is Raft's way to other nodes.
+// streamLayer implements raft.StreamLayer on the cluster port.
 type streamLayer struct {
 	*protoListener
-	ctx  context.Context // ends with the node: Raft's calls bring none
+	ctx  context.Context // the node's lifetime; Raft's calls have no context
 	log  *slog.Logger
 	addr net.Addr
 	self func() hello
 
-	onPeerClose func(peer string) // a node has closed a connection that it had opened
-	stall       *stallDetector    // this node's disk
+	onPeerClose func(peer string) // called when a peer closes a connection that it dialed
+	stall       *stallDetector    // state of the local disk
 }
 
 func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hello, onPeerClose func(string), disk *stallDetector, log *slog.Logger) *streamLayer {
@@ -219,7 +219,7 @@ func newStreamLayer(ctx context.Context, m *mux, addr net.Addr, self func() hell
 
 func (s *streamLayer) Addr() net.Addr { return s.addr }
 
-// Dial takes an address as roster gives it.
+// Dial connects to an address in the format returned by addressProvider.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.stall.stalled.Load() {
 		return nil, errDiskStalled
@@ -246,16 +246,16 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	return outgoingConn{c, s.stall}, nil
 }
 
-// roster says where the log's nodes are.
+// addressProvider implements raft.ServerAddressProvider.
 type addressProvider struct {
 	members *memberTable
 	raft    *atomic.Pointer[raft.Raft]
 }
 
-// ServerAddr finds a node by gossip, or where it was last: that its address has changed since
-// the log was told is no event. Another node may have got that address since, and Raft would
-// count what it says for the one that was asked, its vote too. So the address is NODE@HOST:PORT,
-// and whoever dials it talks to that node or to none.
+// ServerAddr returns a node's address from gossip, or its last known address, so an address change needs no
+// configuration change. Another node may have taken over the address, and Raft would attribute its responses,
+// including votes, to the intended node. The result therefore has the form NODE@HOST:PORT, and Dial verifies the
+// node ID.
 func (r addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if addr, ok := r.members.address(string(id)); ok {
 		return raft.ServerAddress(string(id) + "@" + addr), nil
@@ -270,13 +270,12 @@ func (r addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error
 	return "", fmt.Errorf("find node %s: %w", id, ErrUnknownNode)
 }
 
-// oneAtATime has Raft send a follower no entries before it has answered those before. With
-// more on the way a follower that has refused some, whose disk was full for a moment, may
-// never be sent another, while it hears heartbeats; and Raft does not end then
-// (hashicorp/raft issue 612).
+// maxRPCsInFlight disables pipelining. With pipelining, a follower that rejected some entries, for example because
+// its disk was briefly full, may receive only heartbeats from then on, and Raft's shutdown hangs (hashicorp/raft
+// issue 612).
 const maxRPCsInFlight = 1
 
-// openRaft starts Raft. A founder's first configuration is written before it.
+// openRaft starts Raft. On a node that bootstraps a cluster, it first writes the initial configuration.
 func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 	self := func() hello {
 		id := c.Identity()
@@ -300,7 +299,7 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 	}
 	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, c.trans)
 	if err != nil {
-		return fmt.Errorf("start log: %w", cmp.Or(c.fsm.err(), err)) // of the first it says less
+		return fmt.Errorf("start log: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}
 	c.raft.Store(r)
 	return nil

@@ -15,21 +15,21 @@ import (
 const (
 	changeTimeout  = 5 * time.Second
 	statsTimeout   = time.Second
-	avoidDuration  = 10 * time.Second // a node that did not answer, or was just removed
-	catchUpTimeout = 2 * time.Minute  // after which another one is asked too
-	maxTrailing    = 250              // entries behind that still count as caught up
+	avoidDuration  = 10 * time.Second // skip a node this long after a failed change or its removal
+	catchUpTimeout = 2 * time.Minute  // after this, another non-voter is added as well
+	maxTrailing    = 250              // lag, in entries, that still counts as caught up
 )
 
-// keeper keeps the voter set as decide wants it, for one tenure.
+// voterReconciler applies the changes chosen by decide during one leader term.
 type voterReconciler struct {
 	c        *Cluster
 	raft     *raft.Raft
-	caughtUp map[string]time.Time // since when
-	lagging  map[string]time.Time // the same, of non-voters that have not
-	avoid    map[string]time.Time // until when
+	caughtUp map[string]time.Time // since when each non-voter has been caught up
+	lagging  map[string]time.Time // since when each non-voter has been lagging
+	avoid    map[string]time.Time // until when each node is skipped
 }
 
-// keepVoters is the leader's loop around decide: one change at a time.
+// reconcileVoters is the leader's loop around decide. It makes one change at a time.
 func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
 	k := &voterReconciler{c: c, raft: c.raft.Load(), caughtUp: map[string]time.Time{}, lagging: map[string]time.Time{}, avoid: map[string]time.Time{}}
 	for wait(ctx, c.cfg.Reconcile) {
@@ -53,8 +53,8 @@ func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
 	return nil
 }
 
-// survey gathers what decide looks at. Only non-voters are asked: of the others
-// gossip and Raft know enough.
+// observe collects the input of decide. It queries only the non-voters; gossip and Raft provide enough information
+// about the other nodes.
 func (k *voterReconciler) observe(ctx context.Context, now time.Time) (voterInput, error) {
 	future := k.raft.GetConfiguration()
 	if err := future.Error(); err != nil {
@@ -83,7 +83,7 @@ func (k *voterReconciler) observe(ctx context.Context, now time.Time) (voterInpu
 			x.GoneFor = now.Sub(m.Since)
 		}
 		if m.ID == k.c.nodeID {
-			x.Leaving = k.c.leaving.Load() // gossip may not have told this node of itself yet
+			x.Leaving = k.c.leaving.Load() // gossip may not reflect the local flag yet
 		}
 		e.Members = append(e.Members, x)
 	}
@@ -91,8 +91,8 @@ func (k *voterReconciler) observe(ctx context.Context, now time.Time) (voterInpu
 	return e, nil
 }
 
-// addUnseen has servers that gossip has not shown yet count as gone since this
-// node became leader, not for ever.
+// addUnseen adds the servers that gossip has not reported yet. They count as down since this node started, not as
+// long dead.
 func (k *voterReconciler) addUnseen(e voterInput, now time.Time) []candidate {
 	for _, s := range e.Servers {
 		if !slices.ContainsFunc(e.Members, func(m candidate) bool { return m.ID == s.ID }) {
@@ -102,7 +102,7 @@ func (k *voterReconciler) addUnseen(e voterInput, now time.Time) []candidate {
 	return e.Members
 }
 
-// ask finds out which non-voters have caught up.
+// updateProgress checks which non-voters have caught up.
 func (k *voterReconciler) updateProgress(ctx context.Context, ids []string, now time.Time) {
 	var wg sync.WaitGroup
 	reachable := make([]error, len(ids))
@@ -125,21 +125,21 @@ func (k *voterReconciler) updateProgress(ctx context.Context, ids []string, now 
 	maps.DeleteFunc(k.lagging, other)
 }
 
-// begin notes since when something is so of a node.
+// setIfAbsent records now for id unless it already has a time.
 func setIfAbsent(since map[string]time.Time, id string, now time.Time) {
 	if _, ok := since[id]; !ok {
 		since[id] = now
 	}
 }
 
-// behind is nil when the node follows this one closely.
+// checkCaughtUp returns nil if the node is closely following this leader.
 func (k *voterReconciler) checkCaughtUp(ctx context.Context, id string) error {
 	s, err := k.c.fetchStats(ctx, id)
 	if err != nil {
 		return err
 	}
 	switch last := k.raft.LastIndex(); {
-	case !s.HasLog: // as a voter it would be counted on for each entry
+	case !s.HasLog: // as a voter it could not acknowledge entries
 		return errors.New("it can't store the log")
 	case s.Term != k.raft.CurrentTerm():
 		return fmt.Errorf("its term is %d", s.Term)
@@ -151,7 +151,8 @@ func (k *voterReconciler) checkCaughtUp(ctx context.Context, id string) error {
 	return nil
 }
 
-// do makes one change, where this node still leads: another may have made some since.
+// apply makes one change, but only if this node is still the leader. A later leader may have changed the
+// configuration since.
 func (k *voterReconciler) apply(ctx context.Context, step change) error {
 	addr, known := k.c.members.address(step.ID)
 	switch step.Kind {
@@ -177,8 +178,8 @@ func (k *voterReconciler) apply(ctx context.Context, step change) error {
 	return k.configure(step.Kind, raft.ServerID(step.ID), raft.ServerAddress(addr))
 }
 
-// configure changes the log's configuration. Raft goes by one from when it has tried to store it,
-// also where the disk did not take it: only a start has it read what holds.
+// configure changes the Raft configuration. Raft adopts a new configuration even if writing it to disk fails, and
+// only a restart reloads the stored one. A failed write therefore stops the node.
 func (k *voterReconciler) configure(kind changeKind, id raft.ServerID, addr raft.ServerAddress) error {
 	r := k.c.raftRefs.acquire(&k.c.raft)
 	if r == nil {

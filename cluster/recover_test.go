@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestVirtualRecoveredTwice has two survivors recovered, each by itself: they have
-// different logs from then on, and one log must not become part of the other.
+// TestVirtualRecoveredTwice recovers two surviving nodes independently. Their logs then differ, so they must not
+// merge into one cluster.
 func TestVirtualRecoveredTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := virtualNodes(t, newTestNetwork(t), 3)

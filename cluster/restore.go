@@ -15,19 +15,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Keys are what makes nodes one cluster: whoever holds them can be any of its nodes.
+// Keys are the secrets shared by all nodes of a cluster. Anyone who has them can impersonate any node.
 type Keys struct {
 	ClusterID  string `json:"cluster_id"`
 	Generation uint64 `json:"generation"`
-	CACert     []byte `json:"ca_cert"` // DER, as CAKey
+	CACert     []byte `json:"ca_cert"` // DER, like CAKey
 	CAKey      []byte `json:"ca_key"`
 	GossipKey  []byte `json:"gossip_key"`
 	JoinSecret []byte `json:"join_secret"`
 	APISecret  []byte `json:"api_secret"`
 }
 
-// ReadKeys reads the cluster's keys from a node's data directory; a node may be
-// running in it. ErrDamaged, ErrLeft and ErrNotRunning say that there are none.
+// ReadKeys reads the cluster's keys from a node's data directory, which may be in use. If there are no keys, it
+// returns ErrDamaged, ErrLeft or ErrNotRunning.
 func ReadKeys(dir string) (Keys, error) {
 	id, err := loadIdentity(dir)
 	switch {
@@ -44,10 +44,10 @@ func ReadKeys(dir string) (Keys, error) {
 	}, nil
 }
 
-// Marshal is the form that UnmarshalKeys reads. It holds secrets.
+// Marshal encodes the keys for UnmarshalKeys. The result contains secrets.
 func (k Keys) Marshal() ([]byte, error) { return json.Marshal(k) }
 
-// UnmarshalKeys reads what Marshal wrote.
+// UnmarshalKeys decodes the output of Marshal.
 func UnmarshalKeys(text []byte) (Keys, error) {
 	var k Keys
 	if err := json.Unmarshal(text, &k); err != nil {
@@ -59,19 +59,18 @@ func UnmarshalKeys(text []byte) (Keys, error) {
 	return k, nil
 }
 
-// Saved is a state that was taken out of a cluster's log.
+// SavedState is a backup of a cluster's replicated state.
 type SavedState struct {
 	Keys  Keys
-	Index uint64                // of the last entry in it; 0 where there was none yet
-	Term  uint64                // of an entry in it: the restored log goes on from there
-	State func(io.Writer) error // writes what a Machine restores
+	Index uint64                // index of the last entry included; 0 if there is none
+	Term  uint64                // term of an included entry; the restored log continues from it
+	State func(io.Writer) error // writes the input for Machine.Restore
 }
 
-// Restore makes cfg.DataDir the first node of a new generation of the saved cluster,
-// alone, with the saved state. An empty directory becomes a new node's; a node of that
-// cluster keeps who it is and what it stores, and its old log is set aside, as
-// raft.old-TIME. Any other is refused: ErrForeign, ErrLocked. Nodes of an earlier
-// generation that hold a log will refuse this one, and it them.
+// Restore makes cfg.DataDir the only node of a new generation of the saved cluster. An empty directory gets a new
+// node identity. A node of the same cluster keeps its identity and stored data, and its old Raft log is renamed to
+// raft.old-TIME. Restore returns ErrWrongCluster for any other directory, and ErrLocked if it is in use. The
+// restored node and nodes with a Raft log of an earlier generation reject each other.
 func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	if err := cfg.Validate(); err != nil {
 		return Identity{}, err
@@ -82,14 +81,14 @@ func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 		return Identity{}, err
 	}
 	defer func() { _ = lock.Close() }()
-	if err := finishRestore(cfg.DataDir); err != nil { // an earlier one
+	if err := finishRestore(cfg.DataDir); err != nil { // an earlier, interrupted restore
 		return Identity{}, err
 	}
 	id, err := restoredIdentity(cfg.DataDir, saved.Keys)
 	if err != nil {
 		return Identity{}, err
 	}
-	// Beside the log that is there, and in its place only when it is whole.
+	// Write the new log next to the old one, and swap them only when it is complete.
 	next := filepath.Join(cfg.DataDir, raftDir+".new")
 	if err := os.RemoveAll(next); err != nil {
 		return Identity{}, fmt.Errorf("restore: %w", err)
@@ -104,7 +103,7 @@ func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	return *id, nil
 }
 
-// restoredIdentity is who the node will be.
+// restoredIdentity returns the identity that the node will have after the restore.
 func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 	id, err := loadIdentity(dir)
 	switch {
@@ -122,14 +121,13 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 	return id, nil
 }
 
-// nextGeneration comes after those that are known. Two nodes that were recovered, or
-// restored, each by itself must not take each other for their own, and know nothing of each
-// other: the time sets them apart.
+// nextGeneration returns a generation higher than all known ones. It is based on the time, so that two nodes that
+// were recovered or restored independently get different generations and reject each other.
 func nextGeneration(known ...uint64) uint64 {
 	return max(slices.Max(known), uint64(time.Now().Unix())) + 1
 }
 
-// newMember is a new node of the cluster whose keys these are.
+// newIdentity creates the identity of a new node in the cluster that keys belongs to.
 func newIdentity(keys Keys) (*Identity, error) {
 	id := &Identity{
 		NodeID: newNodeID(), ClusterID: keys.ClusterID, CACert: keys.CACert, CAKey: keys.CAKey,
@@ -138,16 +136,16 @@ func newIdentity(keys Keys) (*Identity, error) {
 	return id, id.issueCert()
 }
 
-// writeLog makes a log directory that holds nothing but the state, with one voter.
+// writeLog creates a Raft directory that contains only a snapshot of the saved state, with nodeID as the only voter.
 func writeLog(dir, nodeID string, saved SavedState, log *slog.Logger) error {
 	store, err := openLogStore(dir, log)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	defer func() { _ = store.bolt.Close() }() // its writes are on disk
+	defer func() { _ = store.bolt.Close() }() // its writes are already synced
 	addr, trans := raft.NewInmemTransport("")
 	only := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID), Address: addr}}}
-	index, term := max(saved.Index, 1), max(saved.Term, 1) // Raft takes a log that has none for one without voters
+	index, term := max(saved.Index, 1), max(saved.Term, 1) // Raft ignores the voters of a snapshot at index 0
 	sink, err := store.snaps.Create(raft.SnapshotVersionMax, index, term, only, index, trans)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -158,20 +156,19 @@ func writeLog(dir, nodeID string, saved SavedState, log *slog.Logger) error {
 	if err := sink.Close(); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	// RecoverCluster would read it all again to say who votes: the snapshot says so
-	// already. Only the term is in the store itself.
+	// The snapshot already lists the voters, so there is no need for RecoverCluster, which would read it all again.
+	// Only the term must be set in the store.
 	if err := store.bolt.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	return nil
 }
 
-// restoredDir holds a whole log, and the identity that belongs to it, until both have
-// taken their places.
+// restoredDir holds a complete new Raft log and its identity until both are moved into place.
 const restoredDir = raftDir + ".restored"
 
-// takeOver puts a new log and identity in the place of the old ones, all or nothing: once
-// the log has its new name, whoever opens the directory next finishes what was cut short.
+// commitRestore atomically replaces the Raft log and the identity. The rename to restoredDir is the commit point:
+// after a crash, the next process to open the directory finishes the remaining steps.
 func commitRestore(dir, next string, id *Identity) error {
 	if err := id.save(next); err != nil {
 		return err
@@ -185,7 +182,7 @@ func commitRestore(dir, next string, id *Identity) error {
 	return finishRestore(dir)
 }
 
-// finishRestore does what is left to do of a restore. It takes the directory's lock.
+// finishRestore completes a committed restore, if there is one. The caller must hold the directory lock.
 func finishRestore(dir string) error {
 	_, err := os.Stat(filepath.Join(dir, restoredDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -202,12 +199,12 @@ func finishRestore(dir string) error {
 	return nil
 }
 
-// restoreSteps may be cut short after any of them, and are done again from the first.
+// restoreSteps are safe to repeat from the start after a crash between any two of them.
 var restoreSteps = []func(dir string) error{
 	func(dir string) error {
 		text, err := os.ReadFile(filepath.Join(dir, restoredDir, identityFile))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // it has been there, and the log has not yet taken its place
+			return nil // already installed; only the log remains to be moved
 		}
 		if err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// saved is the state and the keys of a node that runs.
+// saveState returns the state and keys of a running node.
 func saveState(t *testing.T, n *node) SavedState {
 	t.Helper()
 	keys, err := ReadKeys(n.cfg.DataDir)
@@ -28,8 +28,7 @@ func saveState(t *testing.T, n *node) SavedState {
 	return SavedState{Keys: keys, Index: n.Stats().Applied, Term: n.Stats().Term, State: n.journal.Snapshot()}
 }
 
-// TestRestore brings a cluster back on a machine that was none of its nodes, and has
-// others join it with the token of before.
+// TestRestore restores a cluster on a new host, and checks that other nodes can join with the old token.
 func TestRestore(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
@@ -64,7 +63,7 @@ func TestRestore(t *testing.T) {
 	a2.done <- nil
 }
 
-// TestRestoreOfNothing brings a cluster back that had not been told anything.
+// TestRestoreEmptyState restores a cluster that had no entries.
 func TestRestoreEmptyState(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	s := saveState(t, a)
@@ -78,7 +77,8 @@ func TestRestoreEmptyState(t *testing.T) {
 	b.mustApply("one")
 }
 
-// TestRestoreInPlace keeps the node that it is, and what it has beside the log.
+// TestRestoreInPlace checks that restoring into a member's data directory keeps its node ID and sets the old log
+// aside.
 func TestRestoreInPlace(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
@@ -106,8 +106,8 @@ func TestRestoreInPlace(t *testing.T) {
 	}
 }
 
-// TestRestoreCutShort ends a restore after each of its steps: the next start has the old log
-// where nothing had been decided, and finishes the restore where it had.
+// TestRestoreInterrupted interrupts a restore after each step. The next start must use the old log if the restore
+// was not committed, and finish the restore if it was.
 func TestRestoreInterrupted(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
@@ -157,7 +157,7 @@ func TestRestoreInterrupted(t *testing.T) {
 	}
 }
 
-// TestRestoreRefuses leaves what is there as it was.
+// TestRestoreErrors checks that a failed restore leaves the directory unchanged.
 func TestRestoreErrors(t *testing.T) {
 	a, other := start(t, loopbackConfig(t, "a")), start(t, loopbackConfig(t, "other"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestAnotherNodeAtTheAddress asks one node where another was, as after the router has given
-// their addresses out anew: what it says must not count for that one.
+// TestRaftDialVerifiesNodeID dials one node at another node's address, as can happen after DHCP reassigns addresses.
+// The response must not count for the intended node.
 func TestRaftDialVerifiesNodeID(t *testing.T) {
 	a, b, c := threeNodes(t)
 	addr, err := addressProvider{a.members, &a.raft}.ServerAddr(raft.ServerID(b.nodeID))
@@ -20,7 +20,7 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 	preVote := func(node string) error {
 		at := raft.ServerAddress(node + "@" + b.Addr().String())
 		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.nodeID), Addr: []byte(at)}}
-		return a.trans.RequestPreVote("nobody that is known", at, &request, &raft.RequestPreVoteResponse{}) // so that it goes to this address
+		return a.trans.RequestPreVote("nobody that is known", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
 	}
 	if err := preVote(b.nodeID); err != nil {
 		t.Errorf("ask b: %v", err)
@@ -33,7 +33,7 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 	}
 }
 
-// TestOneListForAllHosts joins by a list that has the newcomer, too.
+// TestJoinListIncludesSelf joins with a host list that includes the joining node.
 func TestJoinListIncludesSelf(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	cfg := loopbackConfig(t, "b", a)
@@ -44,7 +44,8 @@ func TestJoinListIncludesSelf(t *testing.T) {
 	b.waitFor("the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 }
 
-// TestTornSnapshotsGo: Raft leaves them lying, and each has the size of the state.
+// TestPartialSnapshotsAreDeleted checks the cleanup at startup. Raft never deletes partial snapshots, and each can
+// be as large as the state.
 func TestPartialSnapshotsAreDeleted(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })

@@ -19,15 +19,15 @@ const (
 	startTimeout       = 10 * time.Second
 )
 
-// Run takes part in the cluster until ctx ends, hands leadership over, says
-// goodbye and returns nil when all that it started has ended. It returns early
-// with ErrMachine, ErrSuperseded, or what kept it from starting.
+// Run takes part in the cluster until ctx is done. It then transfers leadership, announces the shutdown, and returns
+// nil once everything it started has stopped. It returns early with a startup error or a fatal error such as
+// ErrUnreadableEntry or ErrSuperseded.
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.Close()
 	if c.Identity().NodeID == "" {
 		return fmt.Errorf("run cluster: %w: it has not joined yet", ErrNotRunning)
 	}
-	base, cancel := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx, to say goodbye
+	base, cancel := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx, for a graceful shutdown
 	defer cancel()
 	g, inner := errgroup.WithContext(base)
 	c.joinListener, c.peerListener = c.mux.listen(alpnJoin, nil), c.mux.listen(alpnPeer, nil)
@@ -38,12 +38,12 @@ func (c *Cluster) Run(ctx context.Context) error {
 		err = c.awaitStop(ctx, inner)
 		c.announceStop()
 	}
-	releaseErr := c.release() // while the port still serves: Raft and gossip end in peace
+	releaseErr := c.release() // with the port still open, so that Raft and gossip stop cleanly
 	cancel()
 	return errors.Join(err, g.Wait(), releaseErr)
 }
 
-// start brings up log and gossip, and the loops that serve them.
+// start starts Raft, gossip and their background loops.
 func (c *Cluster) start(ctx context.Context, g *errgroup.Group) error {
 	c.startedAt = time.Now()
 	id := c.Identity()
@@ -99,7 +99,7 @@ func (c *Cluster) advertise(ctx context.Context) (*net.TCPAddr, error) {
 	return net.TCPAddrFromAddrPort(addr), nil
 }
 
-// announce is what gossip says of this node.
+// announcement returns the state that this node gossips about itself.
 func (c *Cluster) announcement() Member {
 	view := c.members.raftView()
 	m := Member{
@@ -115,8 +115,8 @@ func (c *Cluster) announcement() Member {
 	return m
 }
 
-// observe keeps the board's view of the log. Raft tells of changes at once; the
-// ticker is for what it does not tell, such as a new term.
+// observe keeps the member table's Raft view up to date. Raft reports most changes immediately. The ticker catches
+// the others, such as a new term.
 func (c *Cluster) observe(ctx context.Context) error {
 	events := make(chan raft.Observation, observationBuffer)
 	o := raft.NewObserver(events, false, func(o *raft.Observation) bool {
@@ -142,7 +142,7 @@ func (c *Cluster) observe(ctx context.Context) error {
 	}
 }
 
-// look compares what Raft says with the board.
+// refreshView copies Raft's state to the member table and announces any change.
 func (c *Cluster) refreshView() {
 	r := c.raft.Load()
 	v := raftView{Leads: r.State() == raft.Leader, Term: r.CurrentTerm()}
@@ -164,9 +164,9 @@ func (c *Cluster) refreshView() {
 	}
 }
 
-// seen notices a cluster that was recovered without this node, and another
-// process that runs as this node: two voters with one vote would be fatal. What is still told of
-// an earlier start is none.
+// checkMember inspects a gossip report for two conditions: a cluster that was recovered without this node, and
+// another process with this node's ID. Two processes that share one vote would break Raft's safety. Stale reports
+// about an earlier incarnation of this node are ignored.
 func (c *Cluster) checkMember(m Member) {
 	id := c.Identity()
 	if m.ID != id.NodeID && m.State == Alive {
@@ -186,8 +186,8 @@ func (c *Cluster) checkMember(m Member) {
 	}
 }
 
-// followGeneration adopts a recovered cluster's generation when there is no log
-// here that could contradict it.
+// followGeneration adopts the generation of a recovered cluster, provided that this node has no Raft log that could
+// conflict with it.
 func (c *Cluster) followGeneration(ctx context.Context) error {
 	for {
 		select {
@@ -222,8 +222,8 @@ func (c *Cluster) awaitStop(ctx, inner context.Context) error {
 	return nil
 }
 
-// sayGoodbye hands leadership over and tells the others, so that nobody waits
-// for this node. Each step is bounded.
+// announceStop transfers leadership and gossips the shutdown, so that the other nodes need not wait for a timeout.
+// Each step has a time limit.
 func (c *Cluster) announceStop() {
 	if err := c.transferLeadership(); err != nil {
 		c.log.Info("stopping as leader", "err", err)
@@ -237,7 +237,7 @@ func (c *Cluster) announceStop() {
 	}
 }
 
-// release ends log and gossip, in the reverse order of start.
+// release stops gossip and Raft, in the reverse order of start.
 func (c *Cluster) release() error {
 	var errs []error
 	if c.gossip != nil {

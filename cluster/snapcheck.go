@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const partialSuffix = ".tmp" // of a snapshot that is being written
+const partialSuffix = ".tmp" // marks a snapshot that is being written
 
-// removeTorn removes the snapshots that were being written when the process ended: Raft passes
-// over them for good.
+// removePartialSnapshots deletes the snapshots that were being written when the process exited. Raft ignores them
+// and never deletes them.
 func removePartialSnapshots(dir string) error {
 	partial, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"+partialSuffix))
 	for _, path := range partial {
@@ -26,10 +26,9 @@ func removePartialSnapshots(dir string) error {
 	return nil
 }
 
-// checkSnapshots makes sure that the newest snapshot can be read, and that the log goes on
-// from it. Raft would take the one before it where there is one, whose entries the log may
-// not hold any more, or none. The error is ErrDamaged. It returns the last entry that the
-// newest one holds.
+// checkSnapshots verifies that the newest snapshot is readable and that the log continues from it, and returns the
+// snapshot's last index. Otherwise it returns ErrDamaged. Raft itself would fall back to an older snapshot or to
+// none, although the log may no longer have the entries in between.
 func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore) (newest uint64, err error) {
 	entries, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -49,7 +48,7 @@ func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore
 		return 0, fmt.Errorf("%w: of %d snapshots %d say what they are", ErrDamaged, want, len(readable))
 	}
 	if len(readable) > 0 {
-		_, r, err := snaps.Open(readable[0].ID) // which compares it with its checksum
+		_, r, err := snaps.Open(readable[0].ID) // Open verifies the checksum
 		if err != nil {
 			return 0, fmt.Errorf("%w: snapshot %s: %w", ErrDamaged, readable[0].ID, err)
 		}

@@ -16,12 +16,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// real is a node's configuration on loopback sockets, with short times.
+// loopbackConfig returns a node configuration with loopback sockets and short intervals.
 func loopbackConfig(t testing.TB, name string, join ...*node) Config {
 	cfg := Config{
 		DataDir: filepath.Join(t.TempDir(), name), Bind: "127.0.0.1:0", Offer: NodeInfo{Name: name, CPU: 2000},
 		HeartbeatTimeout: time.Second, Reconcile: 50 * time.Millisecond, StabilizationTime: 100 * time.Millisecond,
-		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 250 * time.Millisecond, // a busy machine is to keep its leader
+		ProbeInterval: 500 * time.Millisecond, ProbeTimeout: 250 * time.Millisecond, // long enough to keep the leader on a busy host
 	}
 	for _, n := range join {
 		cfg.Join, cfg.Token = append(cfg.Join, n.Addr().String()), n.Token()
@@ -41,8 +41,8 @@ func threeNodes(t testing.TB) (a, b, c *node) {
 	return a, b, c
 }
 
-// agreed has the leader apply an entry, and returns it. Where the machine is busy, another may
-// lead by then.
+// applyOnLeader applies an entry on the leader and returns that node. It retries if leadership moves, which can
+// happen on a busy host.
 func applyOnLeader(t *testing.T, text string, nodes ...*node) *node {
 	t.Helper()
 	for {
@@ -72,7 +72,7 @@ func TestBootstrapAndJoin(t *testing.T) {
 	if s := a.Stats().Tolerance; !strings.Contains(s, "not fault tolerant") {
 		t.Errorf("two nodes: %q", s)
 	}
-	c := start(t, loopbackConfig(t, "c", b)) // any member lets a node in
+	c := start(t, loopbackConfig(t, "c", b)) // any member can handle a join
 	for _, n := range []*node{a, b, c} {
 		n.waitForVoters(3, waitTimeout)
 		n.waitFor("all members", waitTimeout, func(s Snapshot) bool { return len(s.Members) == 3 })
@@ -104,7 +104,7 @@ func TestWrongTokenIsRefused(t *testing.T) {
 			t.Fatalf("join with a wrong secret: %v", err)
 		}
 	}
-	// Further tries, even right ones, have to wait.
+	// Further attempts are rate-limited, even with the right token.
 	b.Cluster.cfg.Token = a.Token()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -128,7 +128,7 @@ func TestJoinWithOtherClustersToken(t *testing.T) {
 	}
 }
 
-// freePort is an address that nobody listens at.
+// freePort returns a loopback address with no listener.
 func freePort(t *testing.T) string {
 	t.Helper()
 	probe, err := net.Listen("tcp", "127.0.0.1:0")
@@ -184,7 +184,7 @@ func TestLeaderStops(t *testing.T) {
 	next := applyOnLeader(t, "after", rest...)
 	next.waitFor("3 voters still", waitTimeout, func(Snapshot) bool { return len(next.voters()) == 3 })
 
-	// It comes back on another port, with the same identity.
+	// The old leader restarts on another port with the same identity.
 	cfg := old.cfg
 	restarted := start(t, cfg)
 	if restarted.Addr().String() == old.Addr().String() {
@@ -239,18 +239,18 @@ func TestPortRequiresClusterCertificate(t *testing.T) {
 	}
 }
 
-// readFrom returns nil when a server lets the client in.
+// readFrom returns nil if the server accepts the client.
 func readFrom(addr string, protos []string, certs []tls.Certificate) error {
 	conn, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true, NextProtos: protos, Certificates: certs})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(waitTimeout)) // nobody is let in: a refusal may be long in coming
-	_, err = conn.Read(make([]byte, 1))               // in TLS 1.3 a client hears of a refusal only now
+	_ = conn.SetDeadline(time.Now().Add(waitTimeout)) // a rejection is expected, but can be slow
+	_, err = conn.Read(make([]byte, 1))               // in TLS 1.3 the client sees a rejection only on read
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() {
-		return nil // connected, and the server waits for us to speak
+		return nil // accepted: the server is waiting for data
 	}
 	return err
 }
@@ -311,7 +311,7 @@ func TestLeave(t *testing.T) {
 		t.Errorf("start after leaving: %v", err)
 	}
 	cfg := a.cfg
-	cfg.Join = []string{b.Addr().String()} // as a unit file may say: it is no way back without a token
+	cfg.Join = []string{b.Addr().String()} // a unit file may still pass --join; rejoining also needs a token
 	for token, want := range map[string]error{"": ErrLeft, "NWL1-nonsense": ErrToken} {
 		cfg.Token = token
 		if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, want) {
@@ -332,7 +332,7 @@ func TestRecover(t *testing.T) {
 	a, b, c := threeNodes(t)
 	applyOnLeader(t, "one", a, b, c)
 	a.waitFor("the entry", waitTimeout, func(Snapshot) bool { return len(a.journal.all()) == 1 })
-	d := start(t, loopbackConfig(t, "d", a)) // never holds the log
+	d := start(t, loopbackConfig(t, "d", a)) // never stores the Raft log
 	d.waitFor("the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && len(s.Members) == 4 })
 	for _, n := range []*node{a, b, c, d} {
 		if err := n.stop(); err != nil {

@@ -9,31 +9,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Stats is how the log stands at one node.
+// Stats is the Raft status of one node.
 type Stats struct {
 	NodeID      string        `cbor:"1,keyasint" json:"node_id"`
 	Generation  uint64        `cbor:"2,keyasint" json:"generation"`
-	HasLog      bool          `cbor:"3,keyasint" json:"has_log"` // it is in the log's configuration
-	State       string        `cbor:"4,keyasint" json:"state"`   // "leader", "follower", "candidate"; "none" without the log
+	HasLog      bool          `cbor:"3,keyasint" json:"has_log"` // the node is in the Raft configuration
+	State       string        `cbor:"4,keyasint" json:"state"`   // "leader", "follower", "candidate", or "none" if !HasLog
 	Term        uint64        `cbor:"5,keyasint" json:"term"`
 	LastIndex   uint64        `cbor:"6,keyasint" json:"last_index"`
 	CommitIndex uint64        `cbor:"7,keyasint" json:"commit_index"`
 	Applied     uint64        `cbor:"8,keyasint" json:"applied_index"`
-	LastContact time.Duration `cbor:"9,keyasint" json:"last_contact"` // with the leader, 0 on it, -1 for never
-	Servers     []ServerStats `cbor:"10,keyasint" json:"servers"`     // empty without the log
-	Tolerance   string        `cbor:"11,keyasint" json:"tolerance"`   // how many deaths the log stands, in words
+	LastContact time.Duration `cbor:"9,keyasint" json:"last_contact"` // time since contact with the leader; 0 on the leader, -1 if never
+	Servers     []ServerStats `cbor:"10,keyasint" json:"servers"`     // empty if !HasLog
+	Tolerance   string        `cbor:"11,keyasint" json:"tolerance"`   // fault tolerance, as text for display
 }
 
-// ServerStats is a node in the log's configuration.
+// ServerStats describes a node in the Raft configuration.
 type ServerStats struct {
 	ID    string `cbor:"1,keyasint" json:"id"`
 	Name  string `cbor:"2,keyasint" json:"name"`
 	Addr  string `cbor:"3,keyasint" json:"addr"`
 	Voter bool   `cbor:"4,keyasint" json:"voter"`
-	State State  `cbor:"5,keyasint" json:"state"` // by gossip
+	State State  `cbor:"5,keyasint" json:"state"` // according to gossip
 }
 
-// Stats is how the log stands here.
+// Stats returns this node's Raft status.
 func (c *Cluster) Stats() Stats {
 	id := c.Identity()
 	s := Stats{NodeID: id.NodeID, Generation: id.Generation, State: "none", LastContact: -1}
@@ -71,7 +71,7 @@ func (c *Cluster) Stats() Stats {
 	return s
 }
 
-// tolerance says what the next death does.
+// tolerance describes how many more voter failures the cluster tolerates.
 func tolerance(voters, alive int) string {
 	quorum := voters/2 + 1
 	switch spare := alive - quorum; {
@@ -88,7 +88,7 @@ func tolerance(voters, alive int) string {
 	}
 }
 
-// LeaderStats is how the log stands at the leader, which any node may ask.
+// LeaderStats returns the leader's Raft status. It can be called on any node.
 func (c *Cluster) LeaderStats(ctx context.Context) (Stats, error) {
 	snap, _ := c.Watch()
 	if !snap.HasLeader {
@@ -100,8 +100,7 @@ func (c *Cluster) LeaderStats(ctx context.Context) (Stats, error) {
 	return c.fetchStats(ctx, snap.Leader.ID)
 }
 
-// ask has another node tell its Stats. That it answers at all is what shows that
-// it can be reached.
+// fetchStats requests another node's Stats. Callers also use it as a reachability check.
 func (c *Cluster) fetchStats(ctx context.Context, nodeID string) (Stats, error) {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()

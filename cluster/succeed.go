@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// A process that ends closes its connections one after the other, its port among them.
+	// An exiting process closes its sockets one by one, so the first probe may still find its port open.
 	probes       = 3
 	probeDelay   = 20 * time.Millisecond
 	probeTimeout = 250 * time.Millisecond
-	// standAfter is the head start of each voter before the next: two that stood at once
-	// would split the votes.
+	// candidateStagger is the delay between successive voters' campaigns. Simultaneous campaigns would split the
+	// vote.
 	candidateStagger = 150 * time.Millisecond
-	// noticeWithin is for the other voters to see the hang-up, too. A request for their votes makes
-	// them forget who led: they would not stand, should the first lack the newest entries.
+	// detectionDelay gives the other voters time to see the closed connection too. A vote request makes them forget
+	// the old leader, and then they would not campaign if the first candidate lacks the newest entries.
 	detectionDelay = 10 * time.Millisecond
 )
 
-// incoming is a connection of the log that another node has opened.
+// incomingConn is a Raft connection that another node dialed.
 type incomingConn struct {
 	*Conn
 	once        sync.Once
@@ -36,7 +36,7 @@ type incomingConn struct {
 // Read implements net.Conn.
 func (c *incomingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err != nil && !errors.Is(err, net.ErrClosed) { // that would be this end's doing
+	if err != nil && !errors.Is(err, net.ErrClosed) { // ErrClosed means that this end closed it
 		c.once.Do(func() { c.onPeerClose(c.PeerID()) })
 	}
 	return n, err
@@ -51,7 +51,7 @@ func (s *streamLayer) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-// noteHangUp tells succeed of a leader that has closed a connection.
+// handlePeerClose notifies fastFailover if the peer that closed a connection is the leader.
 func (c *Cluster) handlePeerClose(peer string) {
 	r := c.raft.Load()
 	if r == nil {
@@ -60,22 +60,20 @@ func (c *Cluster) handlePeerClose(peer string) {
 	if _, leader := r.LeaderWithID(); string(leader) == peer {
 		select {
 		case c.leaderClosed <- peer:
-		default: // it is being looked at
+		default: // a notification is already pending
 		}
 	}
 }
 
-// succeed has a voter stand for election as soon as it is certain that the leader's
-// process is gone: its connections are closed and its port refuses new ones. A leader
-// that is slow, stopped or cut off refuses nothing, so that busy machines and bad roads
-// cause no election; for them, and for a machine that has lost its power, Raft's timeout
-// is there. A firewall that rejects instead of dropping speaks in the leader's name: then
-// it costs one election that was not needed.
+// fastFailover starts an election as soon as the leader's process has certainly exited: its connections are closed
+// and its port refuses new ones. A leader that is slow, suspended or partitioned does not refuse connections, so
+// overload and bad links cause no early election. Raft's timeout covers those cases, and power loss. A firewall that
+// rejects packets instead of dropping them looks like an exited leader, and causes one unnecessary election.
 //
-// Raft would wait for the timeout of a majority: a voter that believes in a leader votes
-// for nobody else, unless the candidate says that leadership was handed to it (Ongaro's
-// dissertation, 3.10). That is what is said here, in the name of the dead. It is as safe:
-// a candidate still needs the votes of a majority, whose logs are no newer than its own.
+// Normally Raft waits until a majority has timed out, because a voter that still has a leader rejects vote requests,
+// unless the request is part of a leadership transfer (section 3.10 of Ongaro's dissertation). This code simulates a
+// transfer from the dead leader. That is safe: the candidate still needs votes from a majority whose logs are no
+// newer than its own.
 func (c *Cluster) fastFailover(ctx context.Context) error {
 	for {
 		select {
@@ -99,11 +97,11 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 	if !wait(ctx, detectionDelay+time.Duration(rank)*candidateStagger) {
 		return nil
 	}
-	if _, current := r.LeaderWithID(); current != leader && !wait(ctx, candidateStagger) { // another has stood, and Raft may still be storing this node's vote
+	if _, current := r.LeaderWithID(); current != leader && !wait(ctx, candidateStagger) { // another node has campaigned; Raft may still be persisting this node's vote
 		return nil
 	}
 	if !c.noSuccessor(leader, term) {
-		return nil // another was faster
+		return nil // another node was faster
 	}
 	c.log.Info("the leader's process is gone, standing for election", "leader", leader, "term", r.CurrentTerm()+1)
 	self := c.trans.LocalAddr()
@@ -113,20 +111,21 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 	return c.trans.TimeoutNow(raft.ServerID(c.nodeID), self, &request, &raft.TimeoutNowResponse{})
 }
 
-// lastVote is Raft's key for the term in which this node has last voted.
+// lastVoteKey is Raft's store key for the last term in which this node voted.
 var lastVoteKey = []byte("LastVoteTerm")
 
-// vacant reports whether this node knows of no leader after the one of a term, nor has voted
-// for one. Who stood before, and lacks what was committed last, got no vote of those that have it.
+// noSuccessor reports whether this node neither knows nor has voted for a leader after last, which led in term. An
+// earlier candidate that lacks committed entries does not count, because the nodes that have them refuse to vote for
+// it.
 func (c *Cluster) noSuccessor(last raft.ServerID, term uint64) bool {
 	r := c.raft.Load()
 	_, current := r.LeaderWithID()
-	voted, _ := c.store.bolt.GetUint64(lastVoteKey) // an error where it never has
+	voted, _ := c.store.bolt.GetUint64(lastVoteKey) // fails if the node has never voted
 	return r.State() == raft.Follower && (current == last || current == "") && voted <= term
 }
 
-// turn is this node's place among the voters that may succeed a leader, from 0; -1 where
-// it doesn't vote.
+// candidateRank returns this node's zero-based position among the voters other than leader, or -1 if it is not a
+// voter.
 func (c *Cluster) candidateRank(leader raft.ServerID) int {
 	var voters []raft.ServerID
 	for _, s := range c.raft.Load().GetConfiguration().Configuration().Servers {
@@ -138,15 +137,15 @@ func (c *Cluster) candidateRank(leader raft.ServerID) int {
 	return slices.Index(voters, raft.ServerID(c.nodeID))
 }
 
-// processGone reports whether a node's host says that nothing listens on its port. It is
-// false where the host says nothing.
+// processGone reports whether a node's host refuses connections to its port. It returns false if the host does not
+// respond.
 func (c *Cluster) processGone(ctx context.Context, id raft.ServerID) bool {
 	_, refused := c.Probe(ctx, string(id))
 	return refused
 }
 
-// Knock asks a node's host for its port: whether the host answers at all, and whether it refuses
-// connections, since the node's process has ended. It takes up to a second.
+// Probe dials a node's cluster port. It reports whether the host responds at all, and whether it refuses the
+// connection, which means that the node's process has exited. Probe takes up to one second.
 func (c *Cluster) Probe(ctx context.Context, id string) (reachable, refused bool) {
 	addr, ok := c.members.address(id)
 	if !ok {

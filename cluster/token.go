@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// A join token is "NWL1-" + the digest of the cluster's CA + "-" + a secret. The
-// digest lets a newcomer know the cluster before it shows the secret.
+// A join token has the form "NWL1-DIGEST-SECRET". DIGEST identifies the cluster's CA, so that a joining node can
+// authenticate the cluster before it sends the secret.
 const (
 	tokenPrefix = "NWL1"
 	digestSize  = 16 // bytes of the CA certificate's SHA-256
@@ -39,7 +39,7 @@ func parseToken(text string) (token, error) {
 	return token{digest: [digestSize]byte(digest), secret: secret}, nil
 }
 
-// caDigest is what a token knows a cluster by.
+// caDigest returns the digest that identifies a cluster's CA in a token.
 func caDigest(caDER []byte) [digestSize]byte {
 	sum := sha256.Sum256(caDER)
 	return [digestSize]byte(sum[:digestSize])

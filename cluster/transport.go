@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// transport carries memberlist's packets over UDP, which it encrypts itself, and
-// its streams over the one TLS port.
+// transport implements memberlist.Transport. Packets use UDP and are encrypted by memberlist. Streams use TLS on the
+// cluster port.
 type transport struct {
-	ctx      context.Context // ends with the node: memberlist's calls bring none
+	ctx      context.Context // the node's lifetime; memberlist's calls have no context
 	mux      *mux
 	listener *protoListener
 	packets  net.PacketConn
@@ -32,7 +32,7 @@ func newTransport(ctx context.Context, m *mux, packets net.PacketConn, addr neti
 	}
 }
 
-// readPackets hands packets on until the transport is shut down.
+// readPackets forwards packets to memberlist until the transport is shut down.
 func (t *transport) readPackets() error {
 	buf := make([]byte, 65536)
 	for {
@@ -41,7 +41,7 @@ func (t *transport) readPackets() error {
 			return nil
 		}
 		if err != nil || n == 0 {
-			if !wait(t.ctx, 10*time.Millisecond) { // an ICMP error of an earlier packet, say
+			if !wait(t.ctx, 10*time.Millisecond) { // for example, an ICMP error for an earlier packet
 				return nil
 			}
 			continue
@@ -55,7 +55,7 @@ func (t *transport) readPackets() error {
 	}
 }
 
-// acceptStreams hands streams on until the transport is shut down.
+// acceptStreams forwards streams to memberlist until the transport is shut down.
 func (t *transport) acceptStreams() error {
 	for {
 		conn, err := t.listener.Accept()
@@ -93,7 +93,7 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	conn, err := t.mux.dial(ctx, addr, alpnGossip, "")
 	if err != nil {
 		if errors.Is(err, ErrWrongCluster) {
-			t.mux.log.Error("this host is told to join another cluster's", "host", addr, "err", err) // memberlist keeps it to itself
+			t.mux.log.Error("this host is told to join another cluster's", "host", addr, "err", err) // memberlist does not report this error
 		}
 		return nil, err
 	}

@@ -13,8 +13,7 @@ import (
 	"time"
 )
 
-// virtual is a node's configuration on a network in memory, with the times that
-// a user gets.
+// virtualConfig returns a node configuration with an in-memory network and the default timeouts.
 func virtualConfig(t *testing.T, network *Memory, ip string, join ...*node) Config {
 	cfg := Config{
 		DataDir: filepath.Join(t.TempDir(), ip), Bind: ":9898", Network: network.Host(ip), Offer: NodeInfo{Name: ip},
@@ -26,9 +25,8 @@ func virtualConfig(t *testing.T, network *Memory, ip string, join ...*node) Conf
 	return cfg
 }
 
-// memory is a network for one test. What memberlist has begun when its node ends
-// runs on for a probe's time, so the test outlives it: virtual time stands still
-// once the test has returned.
+// newTestNetwork returns an in-memory network for one test. memberlist's goroutines outlive their node by up to one
+// probe, and virtual time stops when the test returns, so the cleanup waits for them.
 func newTestNetwork(t *testing.T) *Memory {
 	t.Cleanup(func() { time.Sleep(time.Minute) })
 	return NewMemory()
@@ -47,7 +45,7 @@ func without(nodes []*node, gone ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(gone, n) })
 }
 
-// terms are those in which the nodes led, one count a term.
+// terms returns the number of leaders in each term.
 func terms(nodes []*node) map[uint64]int {
 	out := map[uint64]int{}
 	for _, n := range nodes {
@@ -72,7 +70,7 @@ func TestVirtualFiveNodes(t *testing.T) {
 			t.Errorf("ten idle minutes: terms %v, want one", got)
 		}
 
-		// Its machine dies.
+		// The leader's host fails.
 		network.Partition(func(from, _ string) bool { return from == hostOf(first.Addr()) })
 		died := time.Now()
 		rest := without(nodes, first)
@@ -92,7 +90,7 @@ func TestVirtualFiveNodes(t *testing.T) {
 			return len(v) == 3 && !slices.Contains(v, first.nodeID)
 		})
 
-		// It comes back, with an old log, and finds out that it is no voter now.
+		// The old leader returns with a stale log and learns that it is no longer a voter.
 		network.Partition(nil)
 		first.waitFor("the new leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == second.nodeID })
 		first.waitFor("that it was removed", time.Minute, func(Snapshot) bool { return !first.HasLog() })
@@ -105,15 +103,15 @@ func TestVirtualFiveNodes(t *testing.T) {
 	})
 }
 
-// TestVirtualSuccession ends the leader's process: another leads before Raft's timeout
-// could have run out, and without an election to spare.
+// TestVirtualFastFailover kills the leader's process. A single election must produce a new leader before Raft's
+// timeout.
 func TestVirtualFastFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
 		nodes := virtualNodes(t, network, 5)
 		first := waitForLeader(t, time.Minute, nodes...)
 		first.mustApply("one")
-		time.Sleep(time.Second) // for the others to have heard of it
+		time.Sleep(time.Second) // let the followers learn of the commit
 		term := first.raft.Load().CurrentTerm()
 
 		network.Crash(hostOf(first.Addr()))
@@ -130,8 +128,8 @@ func TestVirtualFastFailover(t *testing.T) {
 	})
 }
 
-// TestVirtualSuccessionOfTheNewest has the first in turn lack what was committed last: nobody
-// votes for it, and the next one leads as soon.
+// TestVirtualFastFailoverSkipsLaggingVoter makes the first candidate miss the last committed entry. It gets no
+// votes, and the second candidate still wins before Raft's timeout.
 func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
@@ -153,8 +151,8 @@ func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 	})
 }
 
-// TestVirtualVerifyLeader has a leader that has not applied yet what was committed before
-// it led: it does not vouch for its state until it has.
+// TestVirtualVerifyLeader checks that VerifyLeader blocks until a new leader has applied the entries committed
+// before its term.
 func TestVirtualVerifyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
@@ -168,10 +166,10 @@ func TestVirtualVerifyLeader(t *testing.T) {
 			n.journal.mu.Unlock()
 		}
 		first.mustApply("accepted")
-		time.Sleep(time.Second) // for the others to hear that it is committed
+		time.Sleep(time.Second) // let the followers learn of the commit
 		network.Crash(hostOf(first.Addr()))
 		second := waitForNewLeader(t, rest, first.nodeID)
-		if _, err := second.leadership.await(t.Context()); err != nil { // others may hear of it first
+		if _, err := second.leadership.await(t.Context()); err != nil { // other nodes may learn of the new leader first
 			t.Fatal(err)
 		}
 
@@ -201,7 +199,7 @@ func (n *node) mustNotVerify(t *testing.T) {
 	}
 }
 
-// TestVirtualHangUp closes the connections of a leader that lives on: it goes on to lead.
+// TestVirtualClosedConnectionsKeepLeader checks that closing a live leader's connections causes no election.
 func TestVirtualClosedConnectionsKeepLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
@@ -218,7 +216,7 @@ func TestVirtualClosedConnectionsKeepLeader(t *testing.T) {
 	})
 }
 
-// TestVirtualSevenNodes loses two of five voters at once, the leader among them.
+// TestVirtualSevenNodes loses two of five voters at once, including the leader.
 func TestVirtualSevenNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
@@ -246,8 +244,8 @@ func TestVirtualSevenNodes(t *testing.T) {
 	})
 }
 
-// TestVirtualSpareThatNeverCatchesUp is to take a dead voter's place, and its disk is full: another
-// spare gets it.
+// TestVirtualSpareThatNeverCatchesUp checks that a second spare replaces a dead voter if the first spare cannot
+// store entries.
 func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newTestNetwork(t)
@@ -266,7 +264,7 @@ func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 			return chosen != nil
 		})
 		chosen.waitFor("its first entries", time.Minute, func(Snapshot) bool { return chosen.Stats().HasLog })
-		if err := chosen.store.bolt.BoltStore.Close(); err != nil { // it takes no entry from now on
+		if err := chosen.store.bolt.BoltStore.Close(); err != nil { // all further writes fail
 			t.Fatal(err)
 		}
 		leader.mustApply("one too many")
@@ -288,7 +286,7 @@ func TestVirtualNewAddress(t *testing.T) {
 		}
 		leader.mustApply("while it was away")
 		cfg := gone.cfg
-		cfg.Network, cfg.Join = network.Host("10.0.7.7"), nil // it finds the others by what it has on disk
+		cfg.Network, cfg.Join = network.Host("10.0.7.7"), nil // it finds the others through peers.json
 		restarted := start(t, cfg)
 		restarted.waitFor("what it missed", time.Minute, func(Snapshot) bool { return len(restarted.journal.all()) == 1 })
 		leader.waitFor("the new address", time.Minute, func(Snapshot) bool {
@@ -313,8 +311,8 @@ func TestVirtualPartition(t *testing.T) {
 			}
 		}
 		spare := without(nodes, append(voters, old)...)[0]
-		// The old leader is with a node that has no log on one side, the majority on
-		// the other, for longer than gossip remembers the dead.
+		// Partition the old leader and a node without a Raft log from the majority, for longer than gossip remembers
+		// dead members.
 		minority := []string{hostOf(old.Addr()), hostOf(spare.Addr())}
 		network.Partition(func(from, to string) bool { return slices.Contains(minority, from) != slices.Contains(minority, to) })
 		next := waitForNewLeader(t, voters, old.nodeID)
@@ -366,7 +364,7 @@ func TestVirtualTwoClustersStayApart(t *testing.T) {
 		x := start(t, virtualConfig(t, network, "10.0.1.1"))
 		waitForLeader(t, time.Minute, a).mustApply("a")
 		waitForLeader(t, time.Minute, x).mustApply("x")
-		// Both are told of each other while they run, as an operator's mistake would.
+		// Simulate an operator's mistake: point each running cluster at the other.
 		for range 3 {
 			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil || !strings.Contains(err.Error(), "another cluster") {
 				t.Errorf("gossip with another cluster: %d, %v", n, err)

@@ -6,32 +6,32 @@ import (
 	"time"
 )
 
-// server is a node in the log's configuration.
+// server is a node in the Raft configuration.
 type server struct {
 	ID    string
 	Voter bool
 }
 
-// candidate is what the leader knows of a member, besides the configuration.
+// candidate is the leader's information about a member, apart from the Raft configuration.
 type candidate struct {
 	ID       string
 	State    State
-	GoneFor  time.Duration // since it was seen alive
+	GoneFor  time.Duration // time since it was last alive
 	Role     Role
 	Leaving  bool
 	Zone     string
 	Started  time.Time
-	Ready    bool // caught up, and for long enough
+	Ready    bool // caught up for at least StabilizationTime
 	CaughtUp bool
-	Lagging  bool // it should have by now: its disk may be full
-	Avoid    bool // did not answer a moment ago
-	InLog    bool // believes to be in the configuration
+	Lagging  bool // not caught up after catchUpTimeout; its disk may be full
+	Avoid    bool // recently unreachable or removed
+	InLog    bool // believes it is in the Raft configuration
 }
 
 func (c candidate) alive() bool    { return c.State == Alive }
 func (c candidate) unwanted() bool { return c.Leaving || c.State == Left || c.Role == RoleNoVoter }
 
-// electorate is all that decide looks at.
+// voterInput is the complete input of decide.
 type voterInput struct {
 	Self           string
 	Servers        []server
@@ -40,26 +40,26 @@ type voterInput struct {
 	DeadVoterAfter time.Duration
 }
 
-// changeKind is what is done to the configuration.
+// changeKind is a kind of change to the Raft configuration.
 type changeKind string
 
 const (
 	changeNone     changeKind = "none"
-	changeAdd      changeKind = "add"      // as non-voter: an unreachable voter would cost the majority
-	changePromote  changeKind = "promote"  // a non-voter
+	changeAdd      changeKind = "add"      // as a non-voter: an unreachable voter could cost the quorum
+	changePromote  changeKind = "promote"  // non-voter to voter
 	changeRemove   changeKind = "remove"   // from the configuration
-	changeTransfer changeKind = "transfer" // leadership, away from this node
+	changeTransfer changeKind = "transfer" // move leadership away from this node
 )
 
-// change is at most one step; the next one is decided on what has become of it.
+// change is at most one step. The next step is decided from its outcome.
 type change struct {
 	Kind   changeKind
 	ID     string
 	Reason string
 }
 
-// voterTarget is how many voters n nodes should have: two would be worse than
-// one, since either's death would stop the log.
+// voterTarget returns the number of voters for a cluster of n nodes. Two voters would be worse than one, because the
+// failure of either would stop Raft.
 func voterTarget(n, limit int) int {
 	switch {
 	case n <= 2:
@@ -70,14 +70,14 @@ func voterTarget(n, limit int) int {
 	return min(5, limit)
 }
 
-// tally is the electorate, sorted out.
+// voterGroups is a voterInput with the members grouped by their role in Raft.
 type voterGroups struct {
 	voterInput
 	byID      map[string]candidate
 	voters    []candidate
 	nonvoters []candidate
 	outside   []candidate
-	kept      int // voters that are to stay
+	kept      int // number of voters that will stay
 	dead      []candidate
 	target    int
 }
@@ -91,7 +91,7 @@ func groupVoters(e voterInput) *voterGroups {
 	for _, s := range e.Servers {
 		in[s.ID] = true
 		m, ok := t.byID[s.ID]
-		if !ok { // never seen by this node: gossip will tell, or it is long dead
+		if !ok { // never seen by this node: long dead, or not yet reported by gossip
 			m = candidate{ID: s.ID, State: Dead, GoneFor: e.DeadVoterAfter}
 		}
 		if s.Voter {
@@ -127,10 +127,9 @@ func groupVoters(e voterInput) *voterGroups {
 	return t
 }
 
-// decide is the leader's whole policy for who votes. In order: what left goes;
-// the dead are replaced once a replacement is ready; the voters grow to their
-// target, in pairs; an even number that cannot grow shrinks; what is not needed
-// goes.
+// decide is the leader's complete policy for the voter set. In order of priority, it removes leaving nodes, replaces
+// dead voters once a replacement is ready, grows the set to its target in pairs, shrinks an even set that cannot
+// grow, and removes unneeded non-voters.
 func decide(e voterInput) change {
 	t := groupVoters(e)
 	for _, step := range []func(*voterGroups) change{removeUnwanted, replaceDead, promote, add, shrink, cleanUp} {
@@ -143,8 +142,8 @@ func decide(e voterInput) change {
 
 var noChange = change{Kind: changeNone}
 
-// dismiss takes out who is leaving or shall not vote. The leader itself goes
-// last: it hands over once there is another voter.
+// removeUnwanted removes nodes that are leaving or must not vote. The leader comes last: it transfers leadership
+// once there is another voter.
 func removeUnwanted(t *voterGroups) change {
 	for _, m := range t.nonvoters {
 		if m.unwanted() && !(m.Role == RoleNoVoter && m.alive() && !m.CaughtUp && !m.Leaving) {
@@ -162,10 +161,9 @@ func removeUnwanted(t *voterGroups) change {
 	return noChange
 }
 
-// replace removes a dead voter when another node is ready to take its place, or when the
-// others stand no fewer deaths without it: of four voters it is one that all of them need.
-// Removing comes first: with the newcomer's help it would take one death more to
-// lose the majority, but without it one less.
+// replaceDead removes a dead voter if a replacement is ready, or if the removal does not reduce fault tolerance. For
+// example, with one of four voters dead, the quorum needs all three others. The removal comes before the promotion,
+// because promoting first would raise the quorum while the dead voter still counts.
 func replaceDead(t *voterGroups) change {
 	switch {
 	case len(t.dead) == 0 || !t.hasQuorumWithout(t.dead[0].ID):
@@ -178,8 +176,8 @@ func replaceDead(t *voterGroups) change {
 	return noChange
 }
 
-// promote makes voters, two at a time from an odd number, so that their number
-// is even only between two steps.
+// promote turns non-voters into voters. From an odd count it promotes only if two are ready, so that the count is
+// even only between two steps.
 func promote(t *voterGroups) change {
 	need, ready := t.target-t.kept, t.ready()
 	if need <= 0 || len(ready) == 0 || len(t.dead) > 0 {
@@ -191,7 +189,7 @@ func promote(t *voterGroups) change {
 	return noChange
 }
 
-// add brings in as many non-voters as voters are missing.
+// add adds one non-voter for each missing voter.
 func add(t *voterGroups) change {
 	if t.target-t.kept <= t.pendingVoters() {
 		return noChange
@@ -209,8 +207,8 @@ func add(t *voterGroups) change {
 	return change{changeAdd, eligible[0].ID, "voters are missing"}
 }
 
-// shrink leaves an even number of healthy voters that has no prospect of
-// growing: two voters stop when either dies.
+// shrink removes a voter from an even number of healthy voters that cannot grow. Two voters, for example, lose their
+// quorum if either fails.
 func shrink(t *voterGroups) change {
 	if len(t.voters)%2 != 0 || len(t.voters) <= t.target || t.aliveVoters("") != len(t.voters) {
 		return noChange
@@ -220,8 +218,8 @@ func shrink(t *voterGroups) change {
 	return change{changeRemove, others[len(others)-1].ID, "an even number of voters stands no more deaths than one less"}
 }
 
-// tidy takes out non-voters that are not needed once they know of it, and has a
-// node that was removed behind its back told so.
+// cleanUp removes unneeded non-voters once they have caught up, so that they learn of their removal. It also re-adds
+// a node that missed its own removal, so that the removal can be repeated.
 func cleanUp(t *voterGroups) change {
 	spare := t.pendingVoters() - max(0, t.target-t.kept)
 	for _, m := range t.nonvoters {
@@ -237,8 +235,8 @@ func cleanUp(t *voterGroups) change {
 	return noChange
 }
 
-// coming counts the non-voters that may be expected to vote. add and tidy go by the same count,
-// or one would take out whom the other has brought in.
+// pendingVoters counts the non-voters that are expected to become voters. add and cleanUp must use the same count,
+// or each would undo the other's changes.
 func (t *voterGroups) pendingVoters() int {
 	n := 0
 	for _, m := range t.nonvoters {
@@ -249,7 +247,7 @@ func (t *voterGroups) pendingVoters() int {
 	return n
 }
 
-// ready are the non-voters that can be promoted, the best first.
+// ready returns the non-voters that can be promoted, best first.
 func (t *voterGroups) ready() []candidate {
 	var out []candidate
 	for _, m := range t.nonvoters {
@@ -271,15 +269,13 @@ func (t *voterGroups) aliveVoters(except string) int {
 	return n
 }
 
-// survivesWithout reports whether the voters that are alive are a majority of
-// those that remain.
+// hasQuorumWithout reports whether the live voters would form a majority after id is removed.
 func (t *voterGroups) hasQuorumWithout(id string) bool {
 	rest := len(t.voters) - 1
 	return rest > 0 && t.aliveVoters(id) >= rest/2+1
 }
 
-// rank sorts the best voters first: witnesses, then zones without a voter, then
-// the longest up.
+// rank sorts candidates best first: witnesses, then nodes in zones without a voter, then by longest uptime.
 func (t *voterGroups) rank(list []candidate) {
 	zones := map[string]bool{}
 	for _, m := range t.voters {

@@ -10,13 +10,13 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// What a peer can make this node hold in memory, bytes.
+// Message size limits, in bytes. They bound the memory that a peer can make this node allocate.
 const (
 	maxMessage = 1 << 20
-	maxRequest = 16 << 10 // of one that has no certificate
+	maxRequest = 16 << 10 // join requests, which are unauthenticated
 )
 
-// writeMessage sends one CBOR message with its length before it.
+// writeMessage sends one length-prefixed CBOR message.
 func writeMessage(w io.Writer, v any) error {
 	body, err := cbor.Marshal(v)
 	if err != nil {

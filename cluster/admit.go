@@ -71,14 +71,14 @@ func (c *Cluster) serveJoins(ctx context.Context) error {
 			d.note(ip, time.Now())
 			response = joinResponse{Refused: refusedToken}
 		} else if errors.Is(err, ErrProtocol) {
-			c.log.Warn("refused a node", "from", ip, "err", err)
+			c.log.Warn("join rejected: incompatible version", "from", ip, "err", err)
 			response = joinResponse{Refused: refusedProtocol, versionInfo: versionInfoOf(c.cfg.Offer)}
 		} else if err != nil {
-			c.log.Warn("let a node in", "from", ip, "err", err)
+			c.log.Warn("join request failed", "from", ip, "err", err)
 			return
 		}
 		if err := writeMessage(conn, response); err != nil {
-			c.log.Warn("let a node in", "from", ip, "err", err)
+			c.log.Warn("cannot send the join response", "from", ip, "err", err)
 		}
 	})
 }
@@ -90,11 +90,11 @@ func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 	}
 	id := c.Identity()
 	if subtle.ConstantTimeCompare(request.Secret, id.JoinSecret) != 1 {
-		c.log.Warn("refused a node with a wrong token", "from", conn.RemoteAddr().String(), "node", request.NodeID)
+		c.log.Warn("join rejected: wrong token", "from", conn.RemoteAddr().String(), "node", request.NodeID)
 		return joinResponse{}, ErrTokenRefused
 	}
 	if !validNodeID(request.NodeID) {
-		return joinResponse{}, fmt.Errorf("node ID %q is none", request.NodeID)
+		return joinResponse{}, fmt.Errorf("invalid node ID %q", request.NodeID)
 	}
 	if err := c.cfg.Offer.checkCompatible(request.nodeInfo()); err != nil {
 		return joinResponse{}, err
@@ -104,7 +104,7 @@ func (c *Cluster) handleJoin(conn net.Conn) (joinResponse, error) {
 		return joinResponse{}, err
 	}
 	peers := c.members.addresses()
-	c.log.Info("let a node in", "node", request.NodeID, "from", conn.RemoteAddr().String())
+	c.log.Info("node joined", "node", request.NodeID, "from", conn.RemoteAddr().String())
 	return joinResponse{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey, Cert: cert,
 		GossipKey: id.GossipKey, APISecret: id.APISecret, Peers: peers[:min(len(peers), maxPeers)],

@@ -43,7 +43,7 @@ func certNames(cert *x509.Certificate) (clusterID, nodeID string) {
 func newKey() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make key: %w", err)
+		return nil, nil, fmt.Errorf("generate key: %w", err)
 	}
 	der, err := x509.MarshalECPrivateKey(key)
 	if err != nil {
@@ -69,7 +69,7 @@ func newCA(clusterID string) (certDER, keyDER []byte, err error) {
 	}
 	certDER, err = x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make CA: %w", err)
+		return nil, nil, fmt.Errorf("create CA: %w", err)
 	}
 	return certDER, keyDER, nil
 }
@@ -78,7 +78,7 @@ func newCA(clusterID string) (certDER, keyDER []byte, err error) {
 func newRequest(nodeID string, key *ecdsa.PrivateKey) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: nodeID}}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return der, nil
 }
@@ -147,7 +147,7 @@ func newCredentials(id *Identity) (*credentials, error) {
 func (c *credentials) verify(wantNode string) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		if len(state.PeerCertificates) == 0 {
-			return errors.New("the peer showed no certificate")
+			return errors.New("the peer sent no certificate")
 		}
 		leaf := state.PeerCertificates[0]
 		clusterID, nodeID := certNames(leaf)
@@ -156,11 +156,11 @@ func (c *credentials) verify(wantNode string) func(tls.ConnectionState) error {
 		case err != nil && clusterID != "" && clusterID != c.clusterID:
 			return wrongClusterError(c.clusterID, clusterID)
 		case err != nil:
-			return fmt.Errorf("check peer's certificate: %w", err)
+			return fmt.Errorf("verify peer certificate: %w", err)
 		case clusterID != c.clusterID || nodeID == "":
 			return wrongClusterError(c.clusterID, clusterID)
 		case wantNode != "" && nodeID != wantNode:
-			return fmt.Errorf("node %s answered instead of %s", nodeID, wantNode)
+			return fmt.Errorf("connected to node %s instead of %s", nodeID, wantNode)
 		}
 		return nil
 	}
@@ -201,5 +201,5 @@ func (c *credentials) joinServer() *tls.Config {
 }
 
 func wrongClusterError(ours, theirs string) error {
-	return fmt.Errorf("%w: the peer is of cluster %s, this node of %s", ErrWrongCluster, orDefault(theirs, "(none)"), ours)
+	return fmt.Errorf("%w: the peer belongs to cluster %s, this node to %s", ErrWrongCluster, orDefault(theirs, "(none)"), ours)
 }

@@ -100,7 +100,7 @@ func (c *Cluster) initIdentity() error {
 	}
 	if id != nil && id.Left {
 		if len(c.cfg.Join) == 0 || c.cfg.Token == "" {
-			return fmt.Errorf("%w: node %s of cluster %s; start it with --join and --token to come back as a new one, or remove %s", ErrLeft, id.NodeID, id.ClusterID, c.cfg.DataDir)
+			return fmt.Errorf("%w: node %s of cluster %s; start it with --join and --token to rejoin as a new node, or delete %s", ErrLeft, id.NodeID, id.ClusterID, c.cfg.DataDir)
 		}
 		if _, err := parseToken(c.cfg.Token); err != nil {
 			return err // check before deleting: an empty directory could bootstrap a new cluster
@@ -121,13 +121,13 @@ func (c *Cluster) initIdentity() error {
 		_, err := parseToken(c.cfg.Token)
 		return err
 	case c.cfg.Role == RoleNoVoter:
-		return errors.New("found cluster: the first node must be able to vote")
+		return errors.New("bootstrap cluster: the first node must be able to vote")
 	}
 	if id, err = newClusterIdentity(); err != nil {
 		return err
 	}
 	id.Incarnation = 1
-	c.log.Info("founded a cluster", "cluster", id.ClusterID, "node", id.NodeID)
+	c.log.Info("created a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
 	return c.setIdentity(id)
 }
 
@@ -141,7 +141,8 @@ func (c *Cluster) checkToken(id *Identity) error {
 		return err
 	}
 	if t.digest != caDigest(id.CACert) {
-		return fmt.Errorf("%w: this node %s is of cluster %s and the token is of another; leave --join and --token out, or move %s away to join that one", ErrWrongCluster, id.NodeID, id.ClusterID, c.cfg.DataDir)
+		return fmt.Errorf("%w: this node %s belongs to cluster %s but the token is for another; omit --join and --token, "+
+			"or move %s away to join the other cluster", ErrWrongCluster, id.NodeID, id.ClusterID, c.cfg.DataDir)
 	}
 	return nil
 }
@@ -151,7 +152,7 @@ func (c *Cluster) checkToken(id *Identity) error {
 func (c *Cluster) deleteIdentity() error {
 	for _, name := range []string{raftDir, peersFile, identityFile} {
 		if err := os.RemoveAll(filepath.Join(c.cfg.DataDir, name)); err != nil {
-			return fmt.Errorf("forget the old identity: %w", err)
+			return fmt.Errorf("delete the old identity: %w", err)
 		}
 	}
 	return syncDir(c.cfg.DataDir)
@@ -248,9 +249,9 @@ func (c *Cluster) checkHosts(ctx context.Context, id Identity) error {
 		case err == nil:
 			_ = conn.Close()
 		case errors.Is(err, ErrWrongCluster):
-			return fmt.Errorf("join %s: %w; leave --join out, or move %s away to join that cluster", host, err, c.cfg.DataDir)
+			return fmt.Errorf("join %s: %w; omit --join, or move %s away to join that cluster", host, err, c.cfg.DataDir)
 		default:
-			c.log.Info("a host to join does not answer, going on without", "host", host, "err", err)
+			c.log.Info("join host is unreachable; continuing without it", "host", host, "err", err)
 		}
 	}
 	return nil

@@ -124,11 +124,11 @@ func (c Config) Validate() error {
 	case c.MaxVoters != 1 && c.MaxVoters != 3 && c.MaxVoters != 5:
 		return fmt.Errorf("cluster config: %d voters: want 1, 3 or 5", c.MaxVoters)
 	case c.LeaderLease > c.HeartbeatTimeout:
-		return fmt.Errorf("cluster config: leader lease %s is above the heartbeat timeout %s", c.LeaderLease, c.HeartbeatTimeout)
+		return fmt.Errorf("cluster config: leader lease %s exceeds the heartbeat timeout %s", c.LeaderLease, c.HeartbeatTimeout)
 	case c.HeartbeatTimeout < 20*time.Millisecond || c.LeaderLease < 10*time.Millisecond || c.CommitTimeout < time.Millisecond:
 		return fmt.Errorf("cluster config: a timeout is too short")
 	case c.ProbeTimeout > c.ProbeInterval:
-		return fmt.Errorf("cluster config: probe timeout %s is above the probe interval %s", c.ProbeTimeout, c.ProbeInterval)
+		return fmt.Errorf("cluster config: probe timeout %s exceeds the probe interval %s", c.ProbeTimeout, c.ProbeInterval)
 	}
 	for k, v := range c.Offer.Labels {
 		if !utf8.ValidString(k) || !utf8.ValidString(v) {

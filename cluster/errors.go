@@ -5,13 +5,13 @@ import "errors"
 // Errors of this package. They are returned wrapped, with the relevant IDs and a remedy in the message.
 var (
 	// ErrWrongCluster is returned when a peer, token or data directory belongs to another cluster.
-	ErrWrongCluster = errors.New("another cluster")
+	ErrWrongCluster = errors.New("wrong cluster")
 	// ErrTokenRefused is returned when the cluster rejects the join token.
 	ErrTokenRefused = errors.New("the token was refused")
 	// ErrToken is returned when a join token is missing or malformed.
 	ErrToken = errors.New("invalid join token")
 	// ErrJoinSelf is returned when the host to join is this node.
-	ErrJoinSelf = errors.New("the host to join is this node itself: start the first node without --join")
+	ErrJoinSelf = errors.New("cannot join this node to itself; start the first node without --join")
 	// ErrLocked is returned when another process has the data directory open.
 	ErrLocked = errors.New("the data directory is in use by another process")
 	// ErrDamaged is returned when the data directory is corrupt, for example if it has a Raft log but no identity,
@@ -23,11 +23,11 @@ var (
 	// recovery.
 	ErrSuperseded = errors.New("the cluster was recovered without this node")
 	// ErrDuplicateNode is returned when another process runs with this node's ID, from a copy of its data directory.
-	ErrDuplicateNode = errors.New("another process runs as this node")
+	ErrDuplicateNode = errors.New("another process is running with this node's ID")
 	// ErrProtocol is returned when this node and the cluster have no protocol version in common.
-	ErrProtocol = errors.New("the versions are too far apart")
+	ErrProtocol = errors.New("incompatible versions")
 	// ErrMoved is returned by Run when the host's IP address has changed. The caller should restart the node.
-	ErrMoved = errors.New("this machine's address has changed")
+	ErrMoved = errors.New("this host's address has changed")
 	// ErrNotRunning is returned before Run has started Raft and after Raft has stopped.
 	ErrNotRunning = errors.New("the node is not running")
 	// ErrNotLeader is returned when an operation that requires the leader is called on another node.
@@ -40,8 +40,8 @@ var (
 	// ErrUnknownNode is returned when no member has the ID.
 	ErrUnknownNode = errors.New("no such node in the cluster")
 	// ErrAlone is returned by Leave on the only node of a cluster.
-	ErrAlone = errors.New("this is the only node: stop it and remove its data directory instead")
+	ErrAlone = errors.New("this is the only node; stop it and delete its data directory instead")
 	// ErrUnreadableEntry is returned when this node cannot interpret a Raft log entry. The node must stop, because
 	// skipping the entry would make its state diverge.
-	ErrUnreadableEntry = errors.New("this node cannot apply the log")
+	ErrUnreadableEntry = errors.New("this node cannot apply the Raft log")
 )

@@ -66,7 +66,7 @@ func newGossip(cfg Config, id Identity, b *memberTable, self func() Member, onMe
 func (g *gossip) NodeMeta(int) []byte {
 	body, err := encodeMeta(g.clusterID, g.self())
 	if err != nil {
-		g.log.Error("announce this node", "err", err)
+		g.log.Error("cannot encode the gossip announcement", "err", err)
 	}
 	return body
 }
@@ -80,7 +80,7 @@ func (g *gossip) MergeRemoteState([]byte, bool)   {}
 func (g *gossip) NotifyMerge(peers []*memberlist.Node) error {
 	for _, p := range peers {
 		if err := g.check(p); err != nil {
-			g.log.Error("refused to merge", "node", p.Name, "err", err)
+			g.log.Error("gossip merge rejected", "node", p.Name, "err", err)
 			return err
 		}
 	}
@@ -113,7 +113,7 @@ func (g *gossip) NotifyLeave(n *memberlist.Node) { g.record(n, Dead) }
 // NotifyConflict is called when two nodes have the same gossip name. Names are unique per start, so one node must be
 // running from a copied data directory.
 func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
-	g.log.Error("two processes run as one node: is a data directory a copy?", "node", old.Name, "at", old.Address(), "and", other.Address())
+	g.log.Error("two processes have the same node ID; check for a copied data directory", "node", old.Name, "at", old.Address(), "and", other.Address())
 	if id, incarnation := splitName(old.Name); id == g.members.self {
 		g.onMember(Member{ID: id, Addr: other.Address(), Incarnation: incarnation, State: Alive})
 	}
@@ -122,7 +122,7 @@ func (g *gossip) NotifyConflict(old, other *memberlist.Node) {
 func (g *gossip) record(n *memberlist.Node, state State) {
 	announced, err := decodeMeta(n.Meta)
 	if err != nil {
-		g.log.Warn("read announcement", "node", n.Name, "err", err)
+		g.log.Warn("cannot decode a gossip announcement", "node", n.Name, "err", err)
 		return
 	}
 	m := announced.member()
@@ -160,7 +160,7 @@ func (g *gossip) announceLoop(ctx context.Context) error {
 		select {
 		case <-g.selfChanged:
 			if err := g.announce(); err != nil {
-				g.log.Debug("announce this node", "err", err)
+				g.log.Debug("gossip announcement failed", "err", err)
 			}
 		case <-ctx.Done():
 			return nil
@@ -176,7 +176,7 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 		addrs := g.rejoinAddresses(ctx)
 		if len(addrs) > 0 {
 			if n, err := g.list.Join(addrs); n == 0 {
-				g.log.Debug("look for members", "err", err)
+				g.log.Debug("cannot contact missing members", "err", err)
 			}
 		}
 		interval := rejoinInterval
@@ -184,7 +184,7 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 			interval = rejoinIntervalAlone
 			if time.Since(lastWarning) >= 10*time.Second {
 				lastWarning = time.Now()
-				g.log.Warn("no other member answers, still trying", "peers", addrs)
+				g.log.Warn("no other member is reachable; retrying", "peers", addrs)
 			}
 		}
 		if !wait(ctx, interval) {
@@ -202,7 +202,7 @@ func (g *gossip) rejoinAddresses(ctx context.Context) []string {
 	for _, host := range g.cfg.Join {
 		addrs, err := g.cfg.Network.Resolve(ctx, host)
 		if err != nil {
-			g.log.Debug("look for members", "err", err)
+			g.log.Debug("cannot resolve a join host", "err", err)
 		}
 		for _, addr := range addrs {
 			want[addr] = true
@@ -228,7 +228,7 @@ func (g *gossip) saveLoop(ctx context.Context) error {
 		g.members.prune(time.Now())
 		if known := g.members.knownAddresses(); !maps.Equal(known, saved) {
 			if err := savePeers(g.cfg.DataDir, known); err != nil {
-				g.log.Warn("keep the members' addresses", "err", err)
+				g.log.Warn("cannot save member addresses", "err", err)
 			}
 			saved = known
 		}
@@ -263,7 +263,7 @@ func loadPeers(dir string, log *slog.Logger) map[string]string {
 		err = json.Unmarshal(text, &known)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("read the members' addresses", "err", err)
+		log.Warn("cannot read member addresses", "err", err)
 	}
 	if known == nil {
 		known = map[string]string{}

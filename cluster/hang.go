@@ -9,7 +9,7 @@ import (
 )
 
 // errDiskStalled is returned for outgoing Raft traffic while the local disk is stalled.
-var errDiskStalled = errors.New("this node's disk does not answer")
+var errDiskStalled = errors.New("this node's disk is not responding")
 
 // stallDetector detects a disk write that neither completes nor fails. Raft blocks on such a write and cannot step
 // down, but keeps sending heartbeats, so nothing would be committed and no new leader elected. A node with a stalled
@@ -34,14 +34,14 @@ func (h *stallDetector) watch() (done func()) {
 		defer h.mu.Unlock()
 		if h.seq == seq { // otherwise the write has just returned
 			h.stalled.Store(true)
-			h.log.Error("the disk takes nothing of the log: this node falls silent, for others to lead", "for", h.timeout)
+			h.log.Error("disk is not responding; stopping Raft traffic so that another node can lead", "for", h.timeout)
 		}
 	})
 	return func() {
 		timer.Stop()
 		h.next()
 		if h.stalled.Swap(false) {
-			h.log.Warn("the disk answers again")
+			h.log.Warn("disk is responding again")
 		}
 	}
 }

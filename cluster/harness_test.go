@@ -86,7 +86,7 @@ func (s *scopes) enter(t testing.TB, term uint64) {
 	defer s.mu.Unlock()
 	s.running++
 	if s.running > 1 {
-		t.Error("two leader scopes of one node at a time")
+		t.Error("WhileLeader calls overlap on one node")
 	}
 	s.terms = append(s.terms, term)
 }
@@ -179,7 +179,7 @@ func (n *node) waitFor(what string, timeout time.Duration, ok func(Snapshot) boo
 		case <-changed:
 		case <-tick.C:
 		case <-deadline.C:
-			n.t.Fatalf("%s: not within %s; %s sees %s; stats %+v", what, timeout, n.nodeID, describe(s), n.Stats())
+			n.t.Fatalf("waiting for %s: timed out after %s; %s sees %s; stats %+v", what, timeout, n.nodeID, describe(s), n.Stats())
 		}
 	}
 }
@@ -230,7 +230,7 @@ func waitForLeader(t testing.TB, timeout time.Duration, nodes ...*node) *node {
 		case <-firstChanged:
 		case <-changed:
 		case <-limit:
-			t.Fatalf("no leader that all agree on within %v: one has %s, another %s", timeout, describe(first), describe(s))
+			t.Fatalf("nodes did not agree on a leader within %v: one sees %s, another %s", timeout, describe(first), describe(s))
 		}
 		first, firstChanged = nodes[0].Watch()
 		i = 0
@@ -241,7 +241,7 @@ func waitForLeader(t testing.TB, timeout time.Duration, nodes ...*node) *node {
 			return n
 		}
 	}
-	t.Fatalf("leader %s is none of the nodes", id)
+	t.Fatalf("leader %s is not one of the given nodes", id)
 	return nil
 }
 

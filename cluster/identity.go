@@ -100,7 +100,7 @@ func loadIdentity(dir string) (*Identity, error) {
 	text, err := os.ReadFile(filepath.Join(dir, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		if hasLog {
-			return nil, fmt.Errorf("%w: %s holds a log but no %s; restore that file, or move the directory away and join anew", ErrDamaged, dir, identityFile)
+			return nil, fmt.Errorf("%w: %s has a Raft log but no %s; restore that file, or move the directory away and join again", ErrDamaged, dir, identityFile)
 		}
 		return nil, nil
 	}
@@ -115,7 +115,7 @@ func loadIdentity(dir string) (*Identity, error) {
 		return nil, fmt.Errorf("%w: %s is incomplete", ErrDamaged, filepath.Join(dir, identityFile))
 	}
 	if id.Logged && !hasLog {
-		return nil, fmt.Errorf("%w: node %s took part in the log and its store %s is gone; move the directory away and join anew", ErrDamaged, id.NodeID, filepath.Join(dir, raftDir))
+		return nil, fmt.Errorf("%w: node %s had a Raft log but its store %s is missing; move the directory away and join again", ErrDamaged, id.NodeID, filepath.Join(dir, raftDir))
 	}
 	return id, nil
 }
@@ -126,7 +126,7 @@ func hasLogStore(dir string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for the log: %w", err)
+		return false, fmt.Errorf("check for a Raft log: %w", err)
 	}
 	return info.Size() > 0, nil // an empty file was never initialized, or was truncated
 }
@@ -179,7 +179,7 @@ func syncDir(dir string) error {
 // lockDir locks the data directory against other processes until the returned file is closed.
 func lockDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

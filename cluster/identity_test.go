@@ -15,14 +15,14 @@ func TestOpenCreatesAndReusesIdentity(t *testing.T) {
 	a := open(t, cfg)
 	id := a.Identity()
 	if id.NodeID == "" || !strings.HasPrefix(a.Token(), "NWL1-") || id.Incarnation != 1 {
-		t.Errorf("a founder has no token right after Open: %q, incarnation %d", a.Token(), id.Incarnation)
+		t.Errorf("after bootstrap: token %q, incarnation %d; want a token and incarnation 1", a.Token(), id.Incarnation)
 	}
 	info, err := os.Stat(filepath.Join(dir, identityFile))
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("identity's mode: %v, %v", info.Mode(), err)
+		t.Errorf("identity file mode = %v, %v; want 0600", info.Mode(), err)
 	}
 	if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, ErrLocked) {
-		t.Errorf("second process: %v", err)
+		t.Errorf("second Open = %v, want ErrLocked", err)
 	}
 	a.Close()
 	again := open(t, cfg)
@@ -38,16 +38,16 @@ func TestOpenErrors(t *testing.T) {
 		make func(t *testing.T, cfg *Config)
 		want error
 	}{
-		{"a log without an identity", func(t *testing.T, cfg *Config) {
+		{"log without identity", func(t *testing.T, cfg *Config) {
 			writeTestFile(t, filepath.Join(cfg.DataDir, raftDir, storeFile), "x")
 		}, ErrDamaged},
-		{"an identity that is cut off", func(t *testing.T, cfg *Config) {
+		{"truncated identity", func(t *testing.T, cfg *Config) {
 			writeTestFile(t, filepath.Join(cfg.DataDir, identityFile), `{"node_id": "00`)
 		}, ErrDamaged},
-		{"an identity without what matters", func(t *testing.T, cfg *Config) {
+		{"incomplete identity", func(t *testing.T, cfg *Config) {
 			writeTestFile(t, filepath.Join(cfg.DataDir, identityFile), `{"node_id": "00"}`)
 		}, ErrDamaged},
-		{"a log that is gone", func(t *testing.T, cfg *Config) {
+		{"missing log", func(t *testing.T, cfg *Config) {
 			id, err := newClusterIdentity()
 			if err != nil {
 				t.Fatal(err)
@@ -60,8 +60,8 @@ func TestOpenErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, ErrDamaged},
-		{"joining without a token", func(_ *testing.T, cfg *Config) { cfg.Join = []string{"127.0.0.1:1"} }, ErrToken},
-		{"joining with half a token", func(_ *testing.T, cfg *Config) {
+		{"join without token", func(_ *testing.T, cfg *Config) { cfg.Join = []string{"127.0.0.1:1"} }, ErrToken},
+		{"join with truncated token", func(_ *testing.T, cfg *Config) {
 			cfg.Join, cfg.Token = []string{"127.0.0.1:1"}, "NWL1-abc"
 		}, ErrToken},
 	} {
@@ -76,7 +76,7 @@ func TestOpenErrors(t *testing.T) {
 				c.Close()
 			}
 			if _, err := lockDir(cfg.DataDir); err != nil {
-				t.Errorf("the directory stays locked: %v", err)
+				t.Errorf("directory is still locked: %v", err)
 			}
 		})
 	}
@@ -88,7 +88,7 @@ func TestBootstrapResumes(t *testing.T) {
 	a := open(t, cfg)
 	a.Close() // the identity exists, the log does not
 	again := start(t, cfg)
-	again.waitFor("to lead", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
+	again.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	if id := again.Identity(); id.Founding || !id.Logged {
 		t.Errorf("founding %v, logged %v", id.Founding, id.Logged)
 	}
@@ -111,7 +111,7 @@ func TestHello(t *testing.T) {
 		}
 	}
 	if err := ours.check(hello{"c", 2, "x"}, "b"); err == nil {
-		t.Error("a node that names another than its certificate was let in")
+		t.Error("accepted a hello whose node ID differs from the certificate")
 	}
 }
 
@@ -127,7 +127,7 @@ func TestDuplicateNodeIsDetected(t *testing.T) {
 	cfg.DataDir = copied
 	start(t, cfg)
 	if err := <-b.done; !errors.Is(err, ErrDuplicateNode) {
-		t.Errorf("a copy runs: %v", err)
+		t.Errorf("Run with a duplicate node = %v, want ErrDuplicateNode", err)
 	}
 	b.done <- nil
 }
@@ -148,7 +148,7 @@ func TestMetaFits(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(labels) > 0 && len(got.Labels) == 0 && got.LabelsHash != hashLabels(labels) {
-			t.Errorf("labels %v are neither there nor hashed", labels)
+			t.Errorf("labels %v are neither included nor hashed", labels)
 		}
 	}
 	m.Offer = NodeInfo{Name: "short", Labels: map[string]string{"gpu": "a100"}}
@@ -157,7 +157,7 @@ func TestMetaFits(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := decodeMeta(body); err != nil || got.Labels["gpu"] != "a100" {
-		t.Errorf("labels that fit: %v, %v", got.Labels, err)
+		t.Errorf("small labels were not preserved: %v, %v", got.Labels, err)
 	}
 }
 

@@ -104,7 +104,7 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 		}
 		if time.Since(lastWarning) >= 10*time.Second {
 			lastWarning = time.Now()
-			j.log.Warn("waiting to be let into the cluster", "join", strings.Join(j.cfg.Join, ","), "err", lastErr)
+			j.log.Warn("cannot join the cluster yet; retrying", "join", strings.Join(j.cfg.Join, ","), "err", lastErr)
 		}
 		if !wait(ctx, delay) {
 			return nil, fmt.Errorf("join %s: %w", strings.Join(j.cfg.Join, ","), ctx.Err())
@@ -160,12 +160,12 @@ func (j *joiner) verify(state tls.ConnectionState) error {
 		roots := x509.NewCertPool()
 		roots.AddCert(ca)
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
-			return fmt.Errorf("check host's certificate: %w", err)
+			return fmt.Errorf("verify host certificate: %w", err)
 		}
 		return nil
 	}
 	clusterID, _ := certNames(leaf)
-	return fmt.Errorf("%w: the host is of cluster %s, the token is not", ErrWrongCluster, orDefault(clusterID, "(none)"))
+	return fmt.Errorf("%w: the host belongs to cluster %s but the token is for another", ErrWrongCluster, orDefault(clusterID, "(none)"))
 }
 
 func (j *joiner) handleResponse(resp joinResponse) error {
@@ -180,14 +180,14 @@ func (j *joiner) handleResponse(resp joinResponse) error {
 		if err := j.cfg.Offer.checkCompatible(resp.nodeInfo()); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w: the host (narwhal %s) says so", ErrProtocol, resp.Version)
+		return fmt.Errorf("%w: rejected by the host (narwhal %s)", ErrProtocol, resp.Version)
 	case refusedRateLimit:
-		return errors.New("the host refuses tries for a while: too many wrong tokens")
+		return errors.New("the host is rate-limiting join requests after too many wrong tokens")
 	default:
-		return fmt.Errorf("the host refused: %s", resp.Refused)
+		return fmt.Errorf("the host rejected the request: %s", resp.Refused)
 	}
 	if caDigest(resp.CACert) != j.token.digest || resp.ClusterID == "" || len(resp.GossipKey) != 32 || len(resp.Cert) == 0 {
-		return errors.New("the host's answer is incomplete")
+		return errors.New("the host's response is incomplete")
 	}
 	j.id.ClusterID, j.id.Generation = resp.ClusterID, resp.Generation
 	j.id.CACert, j.id.CAKey, j.id.Cert = resp.CACert, resp.CAKey, resp.Cert

@@ -125,9 +125,9 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 		case time.Since(started) > maxRetry:
 			delay = minRetry
 		}
-		c.log.Error("leader's work failed, handing over", "err", err)
+		c.log.Error("leader task failed; transferring leadership", "err", err)
 		if err := c.transferLeadership(); err != nil {
-			c.log.Warn("hand leadership over", "err", err)
+			c.log.Warn("leadership transfer failed", "err", err)
 		}
 		if !wait(ctx, delay) {
 			return ctx.Err()
@@ -149,7 +149,7 @@ func (c *Cluster) lead(ctx context.Context, t *leaderTerm, fn func(context.Conte
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("wait for the log: %w", err)
+		return fmt.Errorf("wait for Raft barrier: %w", err)
 	}
 	err = fn(ctx, c.raft.Load().CurrentTerm())
 	if err == nil {
@@ -168,7 +168,7 @@ func (c *Cluster) Apply(ctx context.Context, entry []byte) (index uint64, result
 	}
 	defer c.raftRefs.release()
 	if len(entry) > MaxEntry {
-		return 0, nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(entry), MaxEntry)
+		return 0, nil, fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, len(entry), MaxEntry)
 	}
 	if err := ctx.Err(); err != nil {
 		return 0, nil, err
@@ -199,7 +199,7 @@ func (c *Cluster) Barrier(ctx context.Context) error {
 	}
 	defer c.raftRefs.release()
 	if err := r.Barrier(timeLeft(ctx)).Error(); err != nil {
-		return fmt.Errorf("wait for the log: %w", translateRaftError(err))
+		return fmt.Errorf("wait for Raft barrier: %w", translateRaftError(err))
 	}
 	return nil
 }
@@ -272,5 +272,5 @@ func (c *Cluster) transferLeadership() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("hand leadership over: %w", err)
+	return fmt.Errorf("transfer leadership: %w", err)
 }

@@ -46,7 +46,7 @@ func (c *Cluster) awaitRemoval(ctx context.Context) error {
 			}
 		}
 		if !wait(ctx, leavePollInterval) {
-			return fmt.Errorf("wait to be removed from the log: %w", ctx.Err())
+			return fmt.Errorf("wait for removal from the Raft configuration: %w", ctx.Err())
 		}
 	}
 }
@@ -73,7 +73,7 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 		return Identity{}, err
 	}
 	if id == nil || id.Left || !id.Logged {
-		return Identity{}, fmt.Errorf("recover cluster: %s holds no log to recover from; use a node that was a voter", filepath.Join(cfg.DataDir, raftDir))
+		return Identity{}, fmt.Errorf("recover cluster: %s has no Raft log to recover from; use a node that was a voter", filepath.Join(cfg.DataDir, raftDir))
 	}
 	store, err := openLogStore(filepath.Join(cfg.DataDir, raftDir), log)
 	if err != nil {
@@ -92,6 +92,6 @@ func Recover(cfg Config, machine Machine, log *slog.Logger) (Identity, error) {
 	if err := raft.RecoverCluster(conf, newRaftFSM(machine), store.cache, store.bolt, store.snaps, trans, only); err != nil {
 		return Identity{}, fmt.Errorf("recover cluster: %w", err)
 	}
-	log.Warn("recovered the cluster with this node only", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation)
+	log.Warn("recovered the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation)
 	return *id, nil
 }

@@ -20,7 +20,7 @@ func TestApplyReturnsOnShutdown(t *testing.T) {
 					for {
 						if _, _, err := n.Apply(t.Context(), []byte("more")); err != nil {
 							if !errors.Is(err, ErrNotRunning) && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
-								t.Errorf("an entry of a node that stops: %v", err)
+								t.Errorf("Apply during shutdown: unexpected error %v", err)
 							}
 							return
 						}
@@ -41,7 +41,7 @@ func TestShutdownWithStuckCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := waitForLeader(t, time.Minute, virtualNodes(t, newTestNetwork(t), 1)...)
 		if n.raftRefs.acquire(&n.raft) == nil {
-			t.Fatal("it has no Raft")
+			t.Fatal("acquire returned nil on a running node")
 		}
 		if err := n.stop(); err != nil {
 			t.Error(err)

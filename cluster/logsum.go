@@ -26,7 +26,7 @@ func checksum(l *raft.Log) []byte {
 
 func verifyChecksum(l *raft.Log) error {
 	if len(l.Extensions) > 0 && string(l.Extensions) != string(checksum(l)) {
-		return fmt.Errorf("%w: entry %d of the log is not what it was", ErrDamaged, l.Index)
+		return fmt.Errorf("%w: Raft log entry %d has a wrong checksum", ErrDamaged, l.Index)
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func verifyChecksum(l *raft.Log) error {
 func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		if err := verifyChecksum(l); err != nil {
-			return fmt.Errorf("store what another node sent: %w", err)
+			return fmt.Errorf("store replicated entry: %w", err)
 		}
 		l.Extensions = checksum(l)
 	}
@@ -55,9 +55,9 @@ func (s *checkedStore) GetLog(index uint64, l *raft.Log) error {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return err // not wrapped: Raft compares it with ==
 	case err != nil:
-		return fmt.Errorf("%w: entry %d of the log can't be read: %w", ErrDamaged, index, err)
+		return fmt.Errorf("%w: cannot read Raft log entry %d: %w", ErrDamaged, index, err)
 	case l.Index != index:
-		return fmt.Errorf("%w: entry %d of the log says that it is entry %d", ErrDamaged, index, l.Index)
+		return fmt.Errorf("%w: Raft log entry %d has index %d", ErrDamaged, index, l.Index)
 	}
 	return verifyChecksum(l)
 }
@@ -81,7 +81,7 @@ func checkEntries(store raft.LogStore, snapshot uint64, log *slog.Logger) error 
 		case i <= snapshot:
 			lastCorrupt = i
 		case errors.Is(err, raft.ErrLogNotFound):
-			return fmt.Errorf("%w: entry %d of the log is missing", ErrDamaged, i)
+			return fmt.Errorf("%w: Raft log entry %d is missing", ErrDamaged, i)
 		default:
 			return err
 		}
@@ -89,6 +89,6 @@ func checkEntries(store raft.LogStore, snapshot uint64, log *slog.Logger) error 
 	if lastCorrupt == 0 {
 		return nil
 	}
-	log.Warn("the log was damaged where a snapshot has it too: that part is dropped", "from", first, "to", lastCorrupt)
+	log.Warn("deleting corrupt Raft log entries that a snapshot covers", "from", first, "to", lastCorrupt)
 	return store.DeleteRange(first, lastCorrupt)
 }

@@ -43,7 +43,7 @@ func TestBitFlipsAreDetected(t *testing.T) {
 	}
 	from, to := bytes.Index(original, []byte("AppendedAt")), bytes.Index(original, []byte("Type"))+len("Type")+1
 	if from < 0 || to < from || bytes.Count(original, []byte("ship it")) != 1 {
-		t.Fatalf("the entry is not where it was looked for: %d to %d", from, to)
+		t.Fatalf("cannot locate the entry in the file: offsets %d to %d", from, to)
 	}
 	detected := 0
 	for at := int64(from); at < int64(to); at++ {
@@ -65,7 +65,7 @@ func TestBitFlipsAreDetected(t *testing.T) {
 		}
 	}
 	if detected < 8*len("ship it") {
-		t.Errorf("%d of %d bits were found out", detected, 8*(to-from))
+		t.Errorf("only %d of %d bit flips were detected", detected, 8*(to-from))
 	}
 }
 
@@ -78,12 +78,12 @@ func TestDamagedEntries(t *testing.T) {
 		first, last uint64 // zero if ErrDamaged is expected
 	}{
 		{"whole", 0, func(*testing.T, *raftLogStore) {}, 1, 5},
-		{"another text", 0, corruptEntry(3), 0, 0},
-		{"the last one", 0, corruptEntry(5), 0, 0},
-		{"before the snapshot's end", 4, corruptEntry(3), 4, 5},
-		{"behind the snapshot's end", 2, corruptEntry(3), 0, 0},
+		{"corrupt entry", 0, corruptEntry(3), 0, 0},
+		{"corrupt last entry", 0, corruptEntry(5), 0, 0},
+		{"corrupt entry covered by snapshot", 4, corruptEntry(3), 4, 5},
+		{"corrupt entry after snapshot", 2, corruptEntry(3), 0, 0},
 		{"missing", 0, deleteEntry(3), 0, 0},
-		{"missing before the snapshot's end", 4, deleteEntry(3), 1, 5},
+		{"missing entry covered by snapshot", 4, deleteEntry(3), 1, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := openTestStore(t, t.TempDir())
@@ -97,7 +97,7 @@ func TestDamagedEntries(t *testing.T) {
 			err := checkEntries(s.bolt, c.snapshot, testLog(t))
 			if c.last == 0 {
 				if !errors.Is(err, ErrDamaged) {
-					t.Errorf("it was taken: %v", err)
+					t.Errorf("checkEntries = %v, want ErrDamaged", err)
 				}
 				return
 			}
@@ -151,6 +151,6 @@ func TestEntriesWithoutChecksum(t *testing.T) {
 	sent.Extensions = checksum(sent)
 	sent.Data = []byte("now")
 	if err := s.bolt.StoreLog(sent); !errors.Is(err, ErrDamaged) {
-		t.Errorf("an entry that was damaged on its way: %v", err)
+		t.Errorf("storing an entry corrupted in transit = %v, want ErrDamaged", err)
 	}
 }

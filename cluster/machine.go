@@ -23,7 +23,8 @@ type Machine interface {
 
 // upgradeAdvice is the remedy for an entry that cannot be applied. Every node that stores the Raft log reaches the
 // same entry.
-const upgradeAdvice = "run the newest version that any node of the cluster has had; if that does not help, restore a snapshot (narwhal snapshot restore)"
+const upgradeAdvice = "run the newest version that any node of the cluster has run; " +
+	"if that does not help, restore a snapshot (narwhal snapshot restore)"
 
 // raftFSM adapts a Machine to raft.FSM.
 type raftFSM struct {

@@ -96,7 +96,7 @@ func encodeMeta(clusterID string, m Member) ([]byte, error) {
 		body, err = cbor.Marshal(out)
 	}
 	if err == nil && len(body) > metaMax {
-		err = fmt.Errorf("%d bytes is above %d", len(body), metaMax)
+		err = fmt.Errorf("%d bytes exceeds the limit of %d", len(body), metaMax)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encode announcement: %w", err)

@@ -29,7 +29,7 @@ func (c *Cluster) watchAddress(ctx context.Context) error {
 		}
 		if mismatches++; mismatches == addressChecks {
 			select {
-			case c.fatal <- fmt.Errorf("%w: the others were told %s, it is %s now; the next start tells them", ErrMoved, announced, current):
+			case c.fatal <- fmt.Errorf("%w: advertised %s, now %s; restart the node to advertise the new address", ErrMoved, announced, current):
 			default: // the node is already stopping
 			}
 		}

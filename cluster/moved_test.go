@@ -50,12 +50,12 @@ func TestAddressChange(t *testing.T) {
 		peers     bool // the node knows a peer
 		stops     bool
 	}{
-		"a new lease":                    {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
-		"a new lease, with others":       {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, peers: true, stops: true},
-		"a network after the node":       {sourceIPs: []string{"127.0.0.1", "10.0.0.2"}, stops: true},
-		"back on the first of two cards": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, keeps: "192.168.0.1", peers: true, stops: true},
-		"a cable out and in":             {sourceIPs: []string{"10.0.0.1", "127.0.0.1", "10.0.0.1"}},
-		"a way to elsewhere":             {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, keeps: "10.0.0.1"},
+		"new DHCP lease":                 {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, stops: true},
+		"new DHCP lease with peers":      {sourceIPs: []string{"10.0.0.1", "10.0.0.2"}, peers: true, stops: true},
+		"network comes up late":          {sourceIPs: []string{"127.0.0.1", "10.0.0.2"}, stops: true},
+		"route moves to other interface": {sourceIPs: []string{"192.168.0.1", "10.0.0.1"}, keeps: "192.168.0.1", peers: true, stops: true},
+		"link briefly down":              {sourceIPs: []string{"10.0.0.1", "127.0.0.1", "10.0.0.1"}},
+		"default route changes":          {sourceIPs: []string{"10.0.0.1", "172.16.0.1"}, keeps: "10.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -76,14 +76,14 @@ func TestAddressChange(t *testing.T) {
 					case <-host.queried:
 					case err := <-n.done:
 						if !test.stops || !errors.Is(err, ErrMoved) {
-							t.Errorf("at %s the node ended: %v", ip, err)
+							t.Errorf("node stopped unexpectedly at %s: %v", ip, err)
 						}
 						return
 					}
 				}
 			}
 			if test.stops {
-				t.Error("the node stays where nobody finds it")
+				t.Error("node kept running with an invalid address")
 			}
 			if err := n.stop(); err != nil {
 				t.Error(err)
@@ -99,13 +99,13 @@ func TestLoopbackKeepsKnownAddress(t *testing.T) {
 		b := newMemberTable("a", map[string]string{"b": "10.0.0.2:9898"})
 		b.update(Member{ID: "b", Addr: addr, State: Alive}, time.Now())
 		if got := b.knownAddresses()["b"]; got != want {
-			t.Errorf("b is at %s, and now it says %s: it is looked for at %s", "10.0.0.2:9898", addr, got)
+			t.Errorf("b was at %s and now advertises %s: wrong known address %s", "10.0.0.2:9898", addr, got)
 		}
 	}
 	b := newMemberTable("a", map[string]string{})
 	b.update(Member{ID: "b", Addr: "127.0.0.2:1", State: Alive}, time.Now())
 	if got := b.knownAddresses()["b"]; got != "127.0.0.2:1" {
-		t.Errorf("a node of this machine is looked for at %q", got)
+		t.Errorf("known address of a node on the same host = %q, want its loopback address", got)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestConfiguredAddressIsKept(t *testing.T) {
 	configured.Bind, configured.Advertise = ":0", "ci.example:9898"
 	for _, cfg := range []Config{bound, configured} {
 		if c := open(t, cfg); !c.addressValid(netip.MustParseAddr("10.0.0.1")) {
-			t.Errorf("a node at %s leaves it", cfg.Bind)
+			t.Errorf("node bound to %s treats its configured address as invalid", cfg.Bind)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func (m *mux) run(ctx context.Context) error {
 		}
 		if err != nil { // temporary, such as running out of file descriptors
 			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
-			m.log.Warn("accept connection", "err", err)
+			m.log.Warn("cannot accept a connection", "err", err)
 			wait(ctx, delay)
 			continue
 		}
@@ -177,10 +177,10 @@ func (m *mux) handshake(ctx context.Context, raw net.Conn) {
 func (m *mux) reject(raw net.Conn, err error) {
 	_ = raw.Close()
 	if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
-		m.log.Error("refused a connection", "from", raw.RemoteAddr().String(), "err", err)
+		m.log.Error("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
 		return
 	}
-	m.log.Debug("refused a connection", "from", raw.RemoteAddr().String(), "err", err)
+	m.log.Debug("connection rejected", "from", raw.RemoteAddr().String(), "err", err)
 }
 
 // configFor selects the TLS configuration for a client. A client certificate is required unless the join protocol is
@@ -201,7 +201,7 @@ func (m *mux) configFor(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		}
 	}
 	if !slices.ContainsFunc(hello.SupportedProtos, func(p string) bool { return slices.Contains(alpns, p) }) {
-		return nil, fmt.Errorf("no protocol here of %q", hello.SupportedProtos)
+		return nil, fmt.Errorf("unsupported protocols %q", hello.SupportedProtos)
 	}
 	return m.creds.server(alpns), nil
 }

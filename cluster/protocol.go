@@ -11,10 +11,12 @@ func (o NodeInfo) checkCompatible(theirs NodeInfo) error {
 	name := cmp.Or(theirs.Name, "the other node")
 	switch {
 	case o.Protocol < theirs.Oldest:
-		return fmt.Errorf("%w: this node speaks protocol %d (narwhal %s), and %s none before %d (narwhal %s): start this node with a newer narwhal",
+		return fmt.Errorf("%w: this node uses protocol %d (narwhal %s), but %s requires at least %d (narwhal %s); "+
+			"start this node with a newer narwhal",
 			ErrProtocol, o.Protocol, o.Version, name, theirs.Oldest, theirs.Version)
 	case theirs.Protocol < o.Oldest:
-		return fmt.Errorf("%w: %s speaks protocol %d (narwhal %s), and this node none before %d (narwhal %s): upgrade the cluster to a version in between first",
+		return fmt.Errorf("%w: %s uses protocol %d (narwhal %s), but this node requires at least %d (narwhal %s); "+
+			"upgrade the cluster to an intermediate version first",
 			ErrProtocol, name, theirs.Protocol, theirs.Version, o.Oldest, o.Version)
 	}
 	return nil

@@ -23,16 +23,18 @@ func TestJoinChecksProtocolVersion(t *testing.T) {
 		offer NodeInfo
 		want  string
 	}{
-		{nodeWithProtocol("old", 1, 0), "this node speaks protocol 1 (narwhal vold), and a none before 2 (narwhal va): start this node with a newer narwhal"},
-		{NodeInfo{Name: "oldest"}, "this node speaks protocol 0"},
-		{nodeWithProtocol("new", 5, 4), "a speaks protocol 3 (narwhal va), and this node none before 4 (narwhal vnew): upgrade the cluster to a version in between first"},
+		{nodeWithProtocol("old", 1, 0), "this node uses protocol 1 (narwhal vold), but a requires at least 2 (narwhal va); " +
+			"start this node with a newer narwhal"},
+		{NodeInfo{Name: "oldest"}, "this node uses protocol 0"},
+		{nodeWithProtocol("new", 5, 4), "a uses protocol 3 (narwhal va), but this node requires at least 4 (narwhal vnew); " +
+			"upgrade the cluster to an intermediate version first"},
 	} {
 		cfg := loopbackConfig(t, c.offer.Name, a)
 		cfg.Offer = c.offer
 		n := open(t, cfg)
 		err := n.Join(t.Context())
 		if !errors.Is(err, ErrProtocol) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s is told %v, want %q", c.offer.Name, err, c.want)
+			t.Errorf("%s: Join = %v, want %q", c.offer.Name, err, c.want)
 		}
 		n.Close()
 	}
@@ -44,7 +46,7 @@ func TestJoinChecksProtocolVersion(t *testing.T) {
 		cfg = loopbackConfig(t, offer.Name, a)
 		cfg.Offer = offer
 		n := start(t, cfg)
-		a.waitFor(offer.Name+" is there", time.Minute, func(s Snapshot) bool {
+		a.waitFor(offer.Name+" to be alive", time.Minute, func(s Snapshot) bool {
 			for _, m := range s.Members {
 				if m.ID == n.nodeID && m.State == Alive && m.Offer.Protocol == offer.Protocol && m.Offer.Oldest == offer.Oldest {
 					return true
@@ -73,17 +75,17 @@ func TestVirtualIncompatibleUpgrade(t *testing.T) {
 		select {
 		case err = <-again.done:
 		case <-time.After(time.Hour):
-			t.Fatal("it goes on")
+			t.Fatal("incompatible node is still running")
 		}
-		if !errors.Is(err, ErrProtocol) || !strings.Contains(err.Error(), "upgrade the cluster to a version in between first") {
-			t.Errorf("it ended with %v", err)
+		if !errors.Is(err, ErrProtocol) || !strings.Contains(err.Error(), "upgrade the cluster to an intermediate version first") {
+			t.Errorf("Run = %v, want ErrProtocol with upgrade advice", err)
 		}
 		again.done <- nil
 		leader.mustApply("one")
 		time.Sleep(time.Minute)
 		leader.mustApply("two")
 		if got := terms(nodes); len(got) != 1 {
-			t.Errorf("the others had the terms %v, want one", got)
+			t.Errorf("leader terms = %v, want exactly one", got)
 		}
 	})
 }

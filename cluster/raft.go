@@ -35,7 +35,8 @@ const (
 )
 
 // rejoinAdvice is the remedy for a corrupt Raft log.
-const rejoinAdvice = "move the data directory away and join anew; where no other node has the log, restore a snapshot (narwhal snapshot restore)"
+const rejoinAdvice = "move the data directory away and join again; " +
+	"if no other node has the Raft log, restore a snapshot (narwhal snapshot restore)"
 
 // MaxEntry is the size limit of an entry passed to Apply, in bytes. Heartbeats queue behind entries, so an entry of
 // hundreds of megabytes would cause an election.
@@ -51,14 +52,14 @@ type raftLogStore struct {
 
 func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make log directory: %w", err)
+		return nil, fmt.Errorf("create Raft directory: %w", err)
 	}
 	if err := removePartialSnapshots(dir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, storeFile)
 	if err := checkLogStore(path); err != nil {
-		return nil, fmt.Errorf("open log %s: %w; %s", path, err, rejoinAdvice)
+		return nil, fmt.Errorf("open Raft log %s: %w; %s", path, err, rejoinAdvice)
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path:                    path,
@@ -66,7 +67,7 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 		MsgpackUseNewTimeFormat: true,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open log: %w", err)
+		return nil, fmt.Errorf("open Raft log: %w", err)
 	}
 	s := &raftLogStore{}
 	if s.bolt, err = newCheckedStore(bolt, path, log); err != nil {
@@ -86,7 +87,7 @@ func openLogStore(dir string, log *slog.Logger) (*raftLogStore, error) {
 	}
 	if err != nil {
 		_ = s.bolt.Close()
-		return nil, fmt.Errorf("open log: %w", err)
+		return nil, fmt.Errorf("open Raft log: %w", err)
 	}
 	return s, nil
 }
@@ -106,7 +107,7 @@ type checkedStore struct {
 func newCheckedStore(bolt *raftboltdb.BoltStore, path string, log *slog.Logger) (*checkedStore, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, fmt.Errorf("reserve room for the log: %w", err)
+		return nil, fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	s := &checkedStore{BoltStore: bolt, file: file, reservedAt: -reservedBytes, log: log, stall: stallDetector{timeout: diskStallTimeout, log: log}}
 	return s, s.reserve()
@@ -123,7 +124,7 @@ func (s *checkedStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raf
 func (s *checkedStore) reserve() error {
 	info, err := s.file.Stat()
 	if err != nil {
-		return fmt.Errorf("reserve room for the log: %w", err)
+		return fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	if info.Size()-s.reservedAt < reservedBytes/2 {
 		return nil
@@ -134,7 +135,7 @@ func (s *checkedStore) reserve() error {
 	}
 	s.reservedAt = info.Size()
 	if err != nil { // disk full, quota exceeded, or not supported
-		s.log.Warn("no room can be kept free for the log: it may have none when the disk is full", "file", s.file.Name(), "err", err)
+		s.log.Warn("cannot reserve disk space for the Raft log; its writes may fail if the disk fills up", "file", s.file.Name(), "err", err)
 	}
 	return nil
 }
@@ -173,9 +174,9 @@ func (h hello) check(theirs hello, peer string) error {
 	case theirs.Cluster != h.Cluster:
 		return wrongClusterError(h.Cluster, theirs.Cluster)
 	case theirs.Generation != h.Generation:
-		return fmt.Errorf("%w: node %s holds generation %d of the log, this node %d", ErrSuperseded, theirs.Node, theirs.Generation, h.Generation)
+		return fmt.Errorf("%w: node %s has Raft log generation %d, this node has %d", ErrSuperseded, theirs.Node, theirs.Generation, h.Generation)
 	case theirs.Node != peer:
-		return fmt.Errorf("node %s says it is %s", peer, theirs.Node)
+		return fmt.Errorf("node %s identifies itself as %s", peer, theirs.Node)
 	}
 	return nil
 }
@@ -228,7 +229,7 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	defer cancel()
 	node, addr, ok := strings.Cut(string(address), "@")
 	if !ok {
-		return nil, fmt.Errorf("dial %s for the log: %w", address, ErrUnknownNode)
+		return nil, fmt.Errorf("dial %s for Raft: %w", address, ErrUnknownNode)
 	}
 	c, err := s.mux.dial(ctx, addr, alpnRaft, node)
 	if err != nil {
@@ -238,9 +239,9 @@ func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	if err := s.self().exchange(c, true); err != nil {
 		_ = c.Close()
 		if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrSuperseded) {
-			s.log.Error("refused a node", "addr", address, "err", err)
+			s.log.Error("Raft peer rejected", "addr", address, "err", err)
 		}
-		return nil, fmt.Errorf("greet %s: %w", address, err)
+		return nil, fmt.Errorf("Raft handshake with %s: %w", address, err)
 	}
 	_ = c.SetDeadline(time.Time{})
 	return outgoingConn{c, s.stall}, nil
@@ -299,7 +300,7 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 	}
 	r, err := raft.NewRaft(conf, c.fsm, c.store.cache, c.store.bolt, c.store.snaps, c.trans)
 	if err != nil {
-		return fmt.Errorf("start log: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
+		return fmt.Errorf("start Raft: %w", cmp.Or(c.fsm.err(), err)) // the machine's error has more detail than Raft's
 	}
 	c.raft.Store(r)
 	return nil
@@ -308,12 +309,12 @@ func (c *Cluster) openRaft(ctx context.Context, addr net.Addr) error {
 func (c *Cluster) bootstrap(conf *raft.Config) error {
 	has, err := c.store.hasState()
 	if err != nil {
-		return fmt.Errorf("look for the log: %w", err)
+		return fmt.Errorf("check for a Raft log: %w", err)
 	}
 	if !has {
 		first := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: c.trans.LocalAddr()}}}
 		if err := raft.BootstrapCluster(conf, c.store.cache, c.store.bolt, c.store.snaps, c.trans, first); err != nil {
-			return fmt.Errorf("found cluster: %w", err)
+			return fmt.Errorf("bootstrap cluster: %w", err)
 		}
 	}
 	return c.updateIdentity(func(id *Identity) { id.Founding, id.Logged = false, true })

@@ -42,9 +42,9 @@ func (c *Cluster) reconcileVoters(ctx context.Context, _ uint64) error {
 			if step.Kind == changeNone {
 				break
 			}
-			c.log.Info("change the voters", "what", string(step.Kind), "node", step.ID, "why", step.Reason)
+			c.log.Info("changing the voter set", "what", string(step.Kind), "node", step.ID, "why", step.Reason)
 			if err := k.apply(ctx, step); err != nil {
-				c.log.Warn("change the voters", "what", string(step.Kind), "node", step.ID, "err", err)
+				c.log.Warn("voter change failed", "what", string(step.Kind), "node", step.ID, "err", err)
 				k.avoid[step.ID] = time.Now().Add(avoidDuration)
 				break
 			}
@@ -140,13 +140,13 @@ func (k *voterReconciler) checkCaughtUp(ctx context.Context, id string) error {
 	}
 	switch last := k.raft.LastIndex(); {
 	case !s.HasLog: // as a voter it could not acknowledge entries
-		return errors.New("it can't store the log")
+		return errors.New("the node cannot store the Raft log")
 	case s.Term != k.raft.CurrentTerm():
-		return fmt.Errorf("its term is %d", s.Term)
+		return fmt.Errorf("the node is in term %d", s.Term)
 	case s.LastIndex+maxTrailing < last:
-		return fmt.Errorf("it has %d of %d entries", s.LastIndex, last)
+		return fmt.Errorf("the node has %d of %d entries", s.LastIndex, last)
 	case s.LastContact < 0 || s.LastContact > k.c.cfg.HeartbeatTimeout:
-		return errors.New("it does not hear from this node")
+		return errors.New("the node has no recent contact with the leader")
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (k *voterReconciler) configure(kind changeKind, id raft.ServerID, addr raft
 	stored := err == nil || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrNotLeader)
 	if !stored && k.c.store.bolt.failing.Load() {
 		select {
-		case k.c.fatal <- fmt.Errorf("change the log's configuration: the disk did not take it: %w", err):
+		case k.c.fatal <- fmt.Errorf("change the Raft configuration: disk write failed: %w", err):
 		default:
 		}
 	}

@@ -40,15 +40,15 @@ func TestVirtualRecoveredTwice(t *testing.T) {
 		select {
 		case err := <-early.done:
 			if !errors.Is(err, ErrSuperseded) {
-				t.Errorf("the one that was recovered first ends with %v", err)
+				t.Errorf("node recovered first: Run = %v, want ErrSuperseded", err)
 			}
 			early.done <- nil
 		case <-time.After(time.Hour):
-			t.Fatal("the two take each other for one cluster")
+			t.Fatal("the independently recovered nodes did not reject each other")
 		}
 		late.mustApply("on")
 		if got := late.journal.all(); !slices.Equal(got, []string{"all", "of 10.0.0.2", "on"}) {
-			t.Errorf("the one that was recovered last has %q", got)
+			t.Errorf("node recovered last has unexpected entries %q", got)
 		}
 	})
 }

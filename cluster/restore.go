@@ -34,9 +34,9 @@ func ReadKeys(dir string) (Keys, error) {
 	case err != nil:
 		return Keys{}, err
 	case id == nil:
-		return Keys{}, fmt.Errorf("read the cluster's keys: %w: %s is of no node", ErrNotRunning, dir)
+		return Keys{}, fmt.Errorf("read cluster keys: %w: %s is not a node's data directory", ErrNotRunning, dir)
 	case id.Left:
-		return Keys{}, fmt.Errorf("read the cluster's keys: %w: node %s of cluster %s", ErrLeft, id.NodeID, id.ClusterID)
+		return Keys{}, fmt.Errorf("read cluster keys: %w: node %s of cluster %s", ErrLeft, id.NodeID, id.ClusterID)
 	}
 	return Keys{
 		ClusterID: id.ClusterID, Generation: id.Generation, CACert: id.CACert, CAKey: id.CAKey,
@@ -51,10 +51,10 @@ func (k Keys) Marshal() ([]byte, error) { return json.Marshal(k) }
 func UnmarshalKeys(text []byte) (Keys, error) {
 	var k Keys
 	if err := json.Unmarshal(text, &k); err != nil {
-		return Keys{}, fmt.Errorf("read the cluster's keys: %w", err)
+		return Keys{}, fmt.Errorf("read cluster keys: %w", err)
 	}
 	if k.ClusterID == "" || len(k.CACert) == 0 || len(k.CAKey) == 0 || len(k.GossipKey) != 32 || len(k.JoinSecret) != secretSize || len(k.APISecret) != 32 {
-		return Keys{}, errors.New("read the cluster's keys: they are incomplete")
+		return Keys{}, errors.New("read cluster keys: some keys are missing")
 	}
 	return k, nil
 }
@@ -99,7 +99,7 @@ func Restore(cfg Config, saved SavedState, log *slog.Logger) (Identity, error) {
 	if err := commitRestore(cfg.DataDir, next, id); err != nil {
 		return Identity{}, fmt.Errorf("restore: %w", err)
 	}
-	log.Warn("restored the cluster with this node only", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation, "index", saved.Index)
+	log.Warn("restored the cluster with this node as its only member", "cluster", id.ClusterID, "node", id.NodeID, "generation", id.Generation, "index", saved.Index)
 	return *id, nil
 }
 
@@ -114,7 +114,7 @@ func restoredIdentity(dir string, keys Keys) (*Identity, error) {
 			return nil, fmt.Errorf("restore: %w", err)
 		}
 	case id.Left || id.ClusterID != keys.ClusterID:
-		return nil, fmt.Errorf("restore: %w: %s is of node %s of cluster %s, the snapshot of cluster %s; give an empty --data-dir", ErrWrongCluster, dir, id.NodeID, id.ClusterID, keys.ClusterID)
+		return nil, fmt.Errorf("restore: %w: %s belongs to node %s of cluster %s, but the snapshot is from cluster %s; use an empty --data-dir", ErrWrongCluster, dir, id.NodeID, id.ClusterID, keys.ClusterID)
 	}
 	id.Generation = nextGeneration(id.Generation, keys.Generation)
 	id.Founding, id.Logged = false, true

@@ -44,7 +44,7 @@ func TestRestore(t *testing.T) {
 		t.Fatalf("restore: %+v, %v", id, err)
 	}
 	b := start(t, cfg)
-	b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == id.NodeID })
+	b.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == id.NodeID })
 	b.mustApply("two")
 	if got := b.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after the restore: %q", got)
@@ -58,7 +58,7 @@ func TestRestore(t *testing.T) {
 	old.Join = []string{b.Addr().String()}
 	a2 := start(t, old)
 	if err := <-a2.done; !errors.Is(err, ErrSuperseded) {
-		t.Errorf("the node of before the restore: %v", err)
+		t.Errorf("node from before the restore: Run = %v, want ErrSuperseded", err)
 	}
 	a2.done <- nil
 }
@@ -73,7 +73,7 @@ func TestRestoreEmptyState(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := start(t, cfg)
-	b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
+	b.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	b.mustApply("one")
 }
 
@@ -86,7 +86,7 @@ func TestRestoreInPlace(t *testing.T) {
 	s := saveState(t, a)
 	a.mustApply("after the snapshot")
 	if _, err := Restore(a.cfg, s, testLog(t)); !errors.Is(err, ErrLocked) {
-		t.Errorf("restore under a node that runs: %v", err)
+		t.Errorf("Restore while the node runs = %v, want ErrLocked", err)
 	}
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
@@ -96,10 +96,10 @@ func TestRestoreInPlace(t *testing.T) {
 		t.Fatalf("restore: %+v, %v", id, err)
 	}
 	if old, err := filepath.Glob(filepath.Join(a.cfg.DataDir, "raft.old-*")); err != nil || len(old) != 1 {
-		t.Errorf("the old log: %v, %v", old, err)
+		t.Errorf("old log directories = %v, %v; want one", old, err)
 	}
 	a2 := start(t, a.cfg)
-	a2.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
+	a2.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	a2.mustApply("two")
 	if got := a2.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after the restore: %q", got)
@@ -118,7 +118,7 @@ func TestRestoreInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for done := -1; done < len(restoreSteps); done++ {
-		cfg := loopbackConfig(t, fmt.Sprintf("cut short after %d", done))
+		cfg := loopbackConfig(t, fmt.Sprintf("interrupted after %d", done))
 		if err := os.CopyFS(cfg.DataDir, os.DirFS(a.cfg.DataDir)); err != nil {
 			t.Fatal(err)
 		}
@@ -140,19 +140,19 @@ func TestRestoreInterrupted(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := start(t, cfg)
-		b.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
+		b.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 		b.mustApply("two")
 		if got := b.journal.all(); !slices.Equal(got, append(want, "two")) {
-			t.Errorf("cut short after step %d: %q, want %q and two", done, got, want)
+			t.Errorf("interrupted after step %d: entries %q, want %q followed by two", done, got, want)
 		}
 		if restored := b.Identity().Generation == id.Generation; restored != (done >= 0) {
-			t.Errorf("cut short after step %d: generation %d", done, b.Identity().Generation)
+			t.Errorf("interrupted after step %d: wrong generation %d", done, b.Identity().Generation)
 		}
 		if err := b.stop(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Restore(cfg, s, testLog(t)); err != nil {
-			t.Errorf("cut short after step %d, and restored again: %v", done, err)
+			t.Errorf("interrupted after step %d: second Restore: %v", done, err)
 		}
 	}
 }
@@ -167,18 +167,18 @@ func TestRestoreErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Restore(other.cfg, s, testLog(t)); !errors.Is(err, ErrWrongCluster) || !strings.Contains(err.Error(), "empty --data-dir") {
-		t.Errorf("into another cluster's node: %v", err)
+		t.Errorf("Restore into another cluster's node = %v, want ErrWrongCluster", err)
 	}
 	cfg := loopbackConfig(t, "b")
 	s.State = func(io.Writer) error { return errPoison }
 	if _, err := Restore(cfg, s, testLog(t)); !errors.Is(err, errPoison) {
-		t.Errorf("a state that can't be had: %v", err)
+		t.Errorf("Restore with a failing state writer = %v, want the writer's error", err)
 	}
 	left, err := os.ReadDir(cfg.DataDir)
 	if err != nil || slices.ContainsFunc(left, func(e os.DirEntry) bool { return e.Name() != lockFile }) {
-		t.Errorf("it left %v, %v", left, err)
+		t.Errorf("failed restore left files %v, %v", left, err)
 	}
 	if _, err := ReadKeys(t.TempDir()); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("keys of no node: %v", err)
+		t.Errorf("ReadKeys of an empty directory = %v, want ErrNotRunning", err)
 	}
 }

@@ -15,21 +15,21 @@ func TestRaftDialVerifiesNodeID(t *testing.T) {
 	a, b, c := threeNodes(t)
 	addr, err := addressProvider{a.members, &a.raft}.ServerAddr(raft.ServerID(b.nodeID))
 	if want := b.nodeID + "@" + b.Addr().String(); err != nil || string(addr) != want {
-		t.Fatalf("b is at %q, want %q: %v", addr, want, err)
+		t.Fatalf("address of b = %q, want %q: %v", addr, want, err)
 	}
 	preVote := func(node string) error {
 		at := raft.ServerAddress(node + "@" + b.Addr().String())
 		request := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(a.nodeID), Addr: []byte(at)}}
-		return a.trans.RequestPreVote("nobody that is known", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
+		return a.trans.RequestPreVote("unknown node", at, &request, &raft.RequestPreVoteResponse{}) // an unknown ID makes Raft use the given address
 	}
 	if err := preVote(b.nodeID); err != nil {
-		t.Errorf("ask b: %v", err)
+		t.Errorf("pre-vote request to b: %v", err)
 	}
 	if err := preVote(c.nodeID); err == nil || !strings.Contains(err.Error(), b.nodeID) {
-		t.Errorf("b has answered for c: %v", err)
+		t.Errorf("request for c at b's address = %v, want an error naming b", err)
 	}
-	if _, err := a.trans.AppendEntriesPipeline("nobody that is known", raft.ServerAddress(b.Addr().String())); err == nil {
-		t.Error("an address without a node is dialed")
+	if _, err := a.trans.AppendEntriesPipeline("unknown node", raft.ServerAddress(b.Addr().String())); err == nil {
+		t.Error("dialed an address without a node ID")
 	}
 }
 
@@ -58,6 +58,6 @@ func TestPartialSnapshotsAreDeleted(t *testing.T) {
 	}
 	start(t, a.cfg)
 	if _, err := os.Stat(partial); !os.IsNotExist(err) {
-		t.Errorf("it is there: %v", err)
+		t.Errorf("partial snapshot still exists: %v", err)
 	}
 }

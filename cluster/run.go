@@ -25,7 +25,7 @@ const (
 func (c *Cluster) Run(ctx context.Context) error {
 	defer c.Close()
 	if c.Identity().NodeID == "" {
-		return fmt.Errorf("run cluster: %w: it has not joined yet", ErrNotRunning)
+		return fmt.Errorf("run cluster: %w: the node has not joined yet", ErrNotRunning)
 	}
 	base, cancel := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx, for a graceful shutdown
 	defer cancel()
@@ -159,7 +159,7 @@ func (c *Cluster) refreshView() {
 	c.gossip.announceLater()
 	if v.InLog && !c.Identity().Logged {
 		if err := c.updateIdentity(func(id *Identity) { id.Logged = true }); err != nil {
-			c.log.Error("note that this node holds the log", "err", err)
+			c.log.Error("cannot record that this node stores the Raft log", "err", err)
 		}
 	}
 }
@@ -174,7 +174,8 @@ func (c *Cluster) checkMember(m Member) {
 	}
 	if m.ID == id.NodeID && m.State == Alive && (m.Incarnation > id.Incarnation || m.Incarnation == id.Incarnation && m.Addr != c.addr) {
 		select {
-		case c.fatal <- fmt.Errorf("%w: node %s, at %s since its start %d; this is start %d at %s; remove one of the two data directories and join anew", ErrDuplicateNode, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
+		case c.fatal <- fmt.Errorf("%w: node %s is at %s with start number %d, and this process has start number %d at %s; "+
+			"delete one of the two data directories and join that node again", ErrDuplicateNode, m.ID, m.Addr, m.Incarnation, id.Incarnation, c.addr):
 		default:
 		}
 	}
@@ -197,9 +198,10 @@ func (c *Cluster) followGeneration(ctx context.Context) error {
 				continue
 			}
 			if c.raft.Load().LastIndex() > 0 {
-				return fmt.Errorf("%w: generation %d, this node %s holds a log of generation %d; move %s away and join anew", ErrSuperseded, generation, id.NodeID, id.Generation, c.cfg.DataDir)
+				return fmt.Errorf("%w: the cluster is at generation %d, but this node %s has a Raft log of generation %d; "+
+					"move %s away and join again", ErrSuperseded, generation, id.NodeID, id.Generation, c.cfg.DataDir)
 			}
-			c.log.Warn("the cluster was recovered, following it", "generation", generation)
+			c.log.Warn("the cluster was recovered; adopting its new generation", "generation", generation)
 			if err := c.updateIdentity(func(id *Identity) { id.Generation = generation }); err != nil {
 				return err
 			}
@@ -226,14 +228,14 @@ func (c *Cluster) awaitStop(ctx, inner context.Context) error {
 // Each step has a time limit.
 func (c *Cluster) announceStop() {
 	if err := c.transferLeadership(); err != nil {
-		c.log.Info("stopping as leader", "err", err)
+		c.log.Info("stopping without transferring leadership", "err", err)
 	}
 	c.stopping.Store(true)
 	if err := c.gossip.announce(); err != nil {
-		c.log.Debug("say that this node stops", "err", err)
+		c.log.Debug("cannot announce the shutdown", "err", err)
 	}
 	if err := c.gossip.list.Leave(gossipLeaveTimeout); err != nil {
-		c.log.Debug("say goodbye", "err", err)
+		c.log.Debug("cannot leave gossip", "err", err)
 	}
 }
 

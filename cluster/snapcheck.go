@@ -21,7 +21,7 @@ func removePartialSnapshots(dir string) error {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if err != nil {
-		return fmt.Errorf("remove half a snapshot: %w", err)
+		return fmt.Errorf("delete partial snapshot: %w", err)
 	}
 	return nil
 }
@@ -45,7 +45,7 @@ func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore
 		return 0, err
 	}
 	if want := min(onDisk, keepSnapshots); len(readable) < want {
-		return 0, fmt.Errorf("%w: of %d snapshots %d say what they are", ErrDamaged, want, len(readable))
+		return 0, fmt.Errorf("%w: of %d snapshots, only %d have readable metadata", ErrDamaged, want, len(readable))
 	}
 	if len(readable) > 0 {
 		_, r, err := snaps.Open(readable[0].ID) // Open verifies the checksum
@@ -62,7 +62,7 @@ func checkSnapshots(dir string, snaps *raft.FileSnapshotStore, log raft.LogStore
 		return 0, err
 	}
 	if first > newest+1 {
-		return 0, fmt.Errorf("%w: it begins with entry %d, and the newest snapshot ends with %d", ErrDamaged, first, newest)
+		return 0, fmt.Errorf("%w: the Raft log starts at entry %d, but the newest snapshot ends at %d", ErrDamaged, first, newest)
 	}
 	return newest, nil
 }

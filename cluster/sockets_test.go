@@ -59,12 +59,12 @@ func applyOnLeader(t *testing.T, text string, nodes ...*node) *node {
 
 func TestBootstrapAndJoin(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
-	a.waitFor("its own leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
+	a.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	a.mustApply("one")
 	b := start(t, loopbackConfig(t, "b", a))
 	b.waitFor("the leader by gossip", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	if b.HasLog() {
-		t.Error("the second of two nodes holds the log")
+		t.Error("the second of two nodes stores the Raft log")
 	}
 	if got := a.voters(); len(got) != 1 {
 		t.Errorf("two nodes have voters %v, want one", got)
@@ -79,7 +79,7 @@ func TestBootstrapAndJoin(t *testing.T) {
 		n.waitFor("the entry", waitTimeout, func(Snapshot) bool { return slices.Equal(n.journal.all(), []string{"one"}) })
 	}
 	if _, _, err := b.Apply(t.Context(), []byte("x")); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("apply at a follower: %v", err)
+		t.Errorf("Apply on a follower = %v, want ErrNotLeader", err)
 	}
 	index, result, err := a.Apply(t.Context(), []byte("two"))
 	if err != nil || result != 2 || index == 0 {
@@ -109,10 +109,10 @@ func TestWrongTokenIsRefused(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if err := b.Join(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("join after too many tries: %v", err)
+		t.Errorf("Join after too many wrong tokens = %v, want a timeout", err)
 	}
 	if id := b.Identity(); id.NodeID != "" {
-		t.Errorf("a refused node has identity %s", id.NodeID)
+		t.Errorf("rejected node has identity %s", id.NodeID)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestJoinItself(t *testing.T) {
 	a := open(t, cfg)
 	defer a.Close()
 	if err := a.Join(t.Context()); !errors.Is(err, ErrJoinSelf) {
-		t.Errorf("join itself: %v", err)
+		t.Errorf("Join to itself = %v, want ErrJoinSelf", err)
 	}
 }
 
@@ -182,15 +182,15 @@ func TestLeaderStops(t *testing.T) {
 		n.waitFor("a new leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != old.nodeID })
 	}
 	next := applyOnLeader(t, "after", rest...)
-	next.waitFor("3 voters still", waitTimeout, func(Snapshot) bool { return len(next.voters()) == 3 })
+	next.waitFor("3 voters", waitTimeout, func(Snapshot) bool { return len(next.voters()) == 3 })
 
 	// The old leader restarts on another port with the same identity.
 	cfg := old.cfg
 	restarted := start(t, cfg)
 	if restarted.Addr().String() == old.Addr().String() {
-		t.Fatal("the port is the same: this tests nothing")
+		t.Fatal("the node restarted on the same port, so the test is ineffective")
 	}
-	restarted.waitFor("what it missed", waitTimeout, func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
+	restarted.waitFor("the missed entries", waitTimeout, func(Snapshot) bool { return slices.Equal(restarted.journal.all(), []string{"before", "after"}) })
 	next.waitFor("the new address", waitTimeout, func(s Snapshot) bool {
 		m, _ := next.members.member(restarted.nodeID)
 		return m.State == Alive && m.Addr == restarted.Addr().String() && m.Incarnation == old.Identity().Incarnation+1
@@ -229,7 +229,7 @@ func TestPortRequiresClusterCertificate(t *testing.T) {
 		for _, alpn := range []string{alpnRaft, alpnGossip, alpnPeer, "test"} {
 			for _, protos := range [][]string{{alpn}, {alpnJoin, alpn}} {
 				if err := readFrom(a.Addr().String(), protos, cert); err == nil {
-					t.Errorf("certificate %s got through to %v", name, protos)
+					t.Errorf("certificate %s was accepted for protocols %v", name, protos)
 				}
 			}
 		}
@@ -277,10 +277,10 @@ func TestDialNode(t *testing.T) {
 		t.Errorf("remote address %#v", in.RemoteAddr())
 	}
 	if _, err := b.mux.dial(t.Context(), a.Addr().String(), "echo", b.nodeID); err == nil {
-		t.Error("a node that answers for another was not noticed")
+		t.Error("dial succeeded although another node is at the address")
 	}
 	if _, err := b.DialNode(t.Context(), "0000000000000000", "echo"); !errors.Is(err, ErrUnknownNode) {
-		t.Errorf("dial nobody: %v", err)
+		t.Errorf("DialNode to an unknown node = %v, want ErrUnknownNode", err)
 	}
 }
 
@@ -288,7 +288,7 @@ func TestLeave(t *testing.T) {
 	a := start(t, loopbackConfig(t, "a"))
 	a.waitFor("a leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader })
 	if err := a.Leave(t.Context()); !errors.Is(err, ErrAlone) {
-		t.Errorf("the only node leaves: %v", err)
+		t.Errorf("Leave on the only node = %v, want ErrAlone", err)
 	}
 	a.mustApply("one")
 	b := start(t, loopbackConfig(t, "b", a))
@@ -300,10 +300,10 @@ func TestLeave(t *testing.T) {
 	if err := a.stop(); err != nil {
 		t.Fatal(err)
 	}
-	b.waitFor("to be the leader", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == b.nodeID })
+	b.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == b.nodeID })
 	b.waitForVoters(1, waitTimeout)
 	b.mustApply("two")
-	b.waitFor("a gone for good", waitTimeout, func(s Snapshot) bool {
+	b.waitFor("a to have left", waitTimeout, func(s Snapshot) bool {
 		m, _ := b.members.member(a.nodeID)
 		return m.State == Left
 	})
@@ -315,16 +315,16 @@ func TestLeave(t *testing.T) {
 	for token, want := range map[string]error{"": ErrLeft, "NWL1-nonsense": ErrToken} {
 		cfg.Token = token
 		if _, err := Open(cfg, &journal{}, testLog(t)); !errors.Is(err, want) {
-			t.Errorf("start after leaving, to join with the token %q: %v", token, err)
+			t.Errorf("Open after leaving, with token %q: unexpected result %v", token, err)
 		}
 		if id, err := loadIdentity(cfg.DataDir); err != nil || id == nil {
-			t.Errorf("the identity of a node that left is gone with nothing in its place: %v, %v", id, err)
+			t.Errorf("a failed Open deleted the identity of a node that left: %v, %v", id, err)
 		}
 	}
 	cfg.Token = b.Token()
 	again := start(t, cfg)
 	if again.nodeID == a.nodeID {
-		t.Error("a node that left came back as the same")
+		t.Error("a node that left rejoined with the same ID")
 	}
 }
 
@@ -344,7 +344,7 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("recover: generation %d, %v", id.Generation, err)
 	}
 	a2 := start(t, a.cfg)
-	a2.waitFor("to lead alone", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
+	a2.waitFor("leadership", waitTimeout, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == a.nodeID })
 	a2.mustApply("two")
 	if got := a2.journal.all(); !slices.Equal(got, []string{"one", "two"}) {
 		t.Errorf("after recovery: %q", got)
@@ -357,7 +357,7 @@ func TestRecover(t *testing.T) {
 	cfg.Join = []string{a2.Addr().String()}
 	b2 := start(t, cfg)
 	if err := <-b2.done; !errors.Is(err, ErrSuperseded) {
-		t.Errorf("a voter of before the recovery: %v", err)
+		t.Errorf("voter from before the recovery: Run = %v, want ErrSuperseded", err)
 	}
 	b2.done <- nil
 }
@@ -370,7 +370,7 @@ func TestPoisonStopsTheNode(t *testing.T) {
 		t.Errorf("apply poison: %v", err)
 	}
 	if err := <-a.done; !errors.Is(err, ErrUnreadableEntry) {
-		t.Errorf("run ended with %v", err)
+		t.Errorf("Run = %v, want ErrUnreadableEntry", err)
 	}
 	a.done <- nil
 	if got := a.journal.all(); !slices.Equal(got, []string{"one"}) {

@@ -76,15 +76,15 @@ func tolerance(voters, alive int) string {
 	quorum := voters/2 + 1
 	switch spare := alive - quorum; {
 	case alive < quorum:
-		return fmt.Sprintf("no majority: %d of %d voters are alive, %d are needed; nothing is placed until one is back", alive, voters, quorum)
+		return fmt.Sprintf("no majority: %d of %d voters are alive and %d are needed; no jobs are scheduled until a majority is back", alive, voters, quorum)
 	case voters == 1:
-		return "not fault tolerant: one voter; builds stop being placed while it is down. Three nodes stand the death of one"
+		return "not fault tolerant: one voter; no jobs are scheduled while it is down. Three nodes tolerate one failure"
 	case spare == 0:
-		return fmt.Sprintf("not fault tolerant now: %d of %d voters are alive, all of them are needed", alive, voters)
+		return fmt.Sprintf("not fault tolerant now: %d of %d voters are alive and all of them are needed", alive, voters)
 	case spare == 1:
-		return fmt.Sprintf("stands the death of 1 of %d voters", voters)
+		return fmt.Sprintf("tolerates the loss of 1 of %d voters", voters)
 	default:
-		return fmt.Sprintf("stands the death of %d of %d voters", spare, voters)
+		return fmt.Sprintf("tolerates the loss of %d of %d voters", spare, voters)
 	}
 }
 
@@ -92,7 +92,7 @@ func tolerance(voters, alive int) string {
 func (c *Cluster) LeaderStats(ctx context.Context) (Stats, error) {
 	snap, _ := c.Watch()
 	if !snap.HasLeader {
-		return Stats{}, fmt.Errorf("ask the leader: there is none")
+		return Stats{}, fmt.Errorf("get leader status: no leader")
 	}
 	if snap.Leader.ID == c.nodeID {
 		return c.Stats(), nil
@@ -112,7 +112,7 @@ func (c *Cluster) fetchStats(ctx context.Context, nodeID string) (Stats, error) 
 	_ = conn.SetDeadline(time.Now().Add(statsTimeout))
 	var s Stats
 	if err := readMessage(conn, &s); err != nil {
-		return Stats{}, fmt.Errorf("ask node %s: %w", nodeID, err)
+		return Stats{}, fmt.Errorf("get status of node %s: %w", nodeID, err)
 	}
 	return s, nil
 }
@@ -120,7 +120,7 @@ func (c *Cluster) fetchStats(ctx context.Context, nodeID string) (Stats, error) 
 func (c *Cluster) serveStats(ctx context.Context) error {
 	return serve(ctx, c.peerListener, func(conn net.Conn) {
 		if err := writeMessage(conn, c.Stats()); err != nil {
-			c.log.Debug("answer a node", "err", err)
+			c.log.Debug("cannot send Raft status to a peer", "err", err)
 		}
 	})
 }

@@ -79,7 +79,7 @@ func (c *Cluster) fastFailover(ctx context.Context) error {
 		select {
 		case leader := <-c.leaderClosed:
 			if err := c.campaign(ctx, raft.ServerID(leader)); err != nil {
-				c.log.Warn("stand for election", "err", err)
+				c.log.Warn("cannot start an early election", "err", err)
 			}
 		case <-ctx.Done():
 			return nil
@@ -103,7 +103,7 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 	if !c.noSuccessor(leader, term) {
 		return nil // another node was faster
 	}
-	c.log.Info("the leader's process is gone, standing for election", "leader", leader, "term", r.CurrentTerm()+1)
+	c.log.Info("leader process exited; starting an election", "leader", leader, "term", r.CurrentTerm()+1)
 	self := c.trans.LocalAddr()
 	request := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.nodeID), Addr: []byte(self),

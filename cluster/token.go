@@ -29,12 +29,12 @@ func (t token) String() string {
 func parseToken(text string) (token, error) {
 	parts := strings.Split(strings.TrimSpace(text), "-")
 	if len(parts) != 3 || parts[0] != tokenPrefix {
-		return token{}, fmt.Errorf("%w: want the text that the first node printed, %s-…-…", ErrToken, tokenPrefix)
+		return token{}, fmt.Errorf("%w: use the token that the first node printed (%s-…-…)", ErrToken, tokenPrefix)
 	}
 	digest, errD := tokenText.DecodeString(strings.ToUpper(parts[1]))
 	secret, errS := tokenText.DecodeString(strings.ToUpper(parts[2]))
 	if errD != nil || errS != nil || len(digest) != digestSize || len(secret) != secretSize {
-		return token{}, fmt.Errorf("%w: it is cut off or mistyped", ErrToken)
+		return token{}, fmt.Errorf("%w: it is truncated or mistyped", ErrToken)
 	}
 	return token{digest: [digestSize]byte(digest), secret: secret}, nil
 }

@@ -78,14 +78,14 @@ func TestVirtualFiveNodes(t *testing.T) {
 			n.waitFor("another leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID != first.nodeID })
 		}
 		if took := time.Since(died); took > 10*time.Second {
-			t.Errorf("a new leader after %s", took)
+			t.Errorf("electing a new leader took %s", took)
 		}
 		second := waitForLeader(t, time.Minute, rest...)
 		second.mustApply("two")
 		if _, _, err := first.Apply(t.Context(), []byte("lost")); err == nil {
 			t.Error("the old leader applied an entry without a majority")
 		}
-		second.waitFor("a spare in the dead one's place", 2*time.Minute, func(Snapshot) bool {
+		second.waitFor("a spare to replace the dead voter", 2*time.Minute, func(Snapshot) bool {
 			v := second.voters()
 			return len(v) == 3 && !slices.Contains(v, first.nodeID)
 		})
@@ -93,7 +93,7 @@ func TestVirtualFiveNodes(t *testing.T) {
 		// The old leader returns with a stale log and learns that it is no longer a voter.
 		network.Partition(nil)
 		first.waitFor("the new leader", time.Minute, func(s Snapshot) bool { return s.HasLeader && s.Leader.ID == second.nodeID })
-		first.waitFor("that it was removed", time.Minute, func(Snapshot) bool { return !first.HasLog() })
+		first.waitFor("its removal", time.Minute, func(Snapshot) bool { return !first.HasLog() })
 		second.mustApply("three")
 		for term, n := range terms(nodes) {
 			if n > 1 {
@@ -119,10 +119,10 @@ func TestVirtualFastFailover(t *testing.T) {
 		rest := without(nodes, first)
 		second := waitForNewLeader(t, rest, first.nodeID)
 		if took := time.Since(died); took >= first.Cluster.cfg.HeartbeatTimeout {
-			t.Errorf("a new leader after %s: as late as by Raft's timeout of %s", took, first.Cluster.cfg.HeartbeatTimeout)
+			t.Errorf("failover took %s, want less than Raft's timeout of %s", took, first.Cluster.cfg.HeartbeatTimeout)
 		}
 		if got := second.raft.Load().CurrentTerm(); got != term+1 {
-			t.Errorf("it leads in term %d, the dead one led in %d", got, term)
+			t.Errorf("new leader has term %d, want one more than %d", got, term)
 		}
 		second.mustApply("two")
 	})
@@ -146,7 +146,7 @@ func TestVirtualFastFailoverSkipsLaggingVoter(t *testing.T) {
 		died := time.Now()
 		second := waitForNewLeader(t, rest, first.nodeID)
 		if took := time.Since(died); second != rest[1] || took >= first.Cluster.cfg.HeartbeatTimeout {
-			t.Errorf("%s leads after %s, want %s before Raft's timeout of %s", second.nodeID, took, rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
+			t.Errorf("%s became leader after %s, want %s within Raft's timeout of %s", second.nodeID, took, rest[1].nodeID, first.Cluster.cfg.HeartbeatTimeout)
 		}
 	})
 }
@@ -179,14 +179,14 @@ func TestVirtualVerifyLeader(t *testing.T) {
 		time.Sleep(time.Second)
 		select {
 		case err := <-verified:
-			t.Errorf("it vouches for a state that lacks what was accepted: %v", err)
+			t.Errorf("VerifyLeader returned before a committed entry was applied: %v", err)
 			verified <- err
 		default:
 		}
 		close(gate)
 		wg.Wait()
 		if err := <-verified; err != nil || !slices.Equal(second.journal.all(), []string{"accepted"}) {
-			t.Errorf("%v, with the entries %q", err, second.journal.all())
+			t.Errorf("VerifyLeader = %v with entries %q", err, second.journal.all())
 		}
 		first.mustNotVerify(t)
 	})
@@ -195,7 +195,7 @@ func TestVirtualVerifyLeader(t *testing.T) {
 func (n *node) mustNotVerify(t *testing.T) {
 	t.Helper()
 	if err := n.VerifyLeader(t.Context()); err == nil {
-		t.Errorf("%s vouches for its state, and does not lead", n.nodeID)
+		t.Errorf("VerifyLeader succeeded on %s, which is not the leader", n.nodeID)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 		dead := nodes[slices.IndexFunc(nodes, func(n *node) bool { return n != leader && slices.Contains(voters, n.nodeID) })]
 		network.Partition(func(from, _ string) bool { return from == hostOf(dead.Addr()) })
 		var chosen *node
-		leader.waitFor("a spare to be asked", 2*time.Minute, func(Snapshot) bool {
+		leader.waitFor("a spare to be added", 2*time.Minute, func(Snapshot) bool {
 			for _, s := range leader.Stats().Servers {
 				if !s.Voter {
 					chosen = nodes[slices.IndexFunc(nodes, func(n *node) bool { return n.nodeID == s.ID })]
@@ -268,7 +268,7 @@ func TestVirtualSpareThatNeverCatchesUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		leader.mustApply("one too many")
-		leader.waitFor("the other spare in its place", 10*time.Minute, func(Snapshot) bool {
+		leader.waitFor("the other spare to become a voter", 10*time.Minute, func(Snapshot) bool {
 			v := leader.voters()
 			return len(v) == 3 && !slices.Contains(v, dead.nodeID) && !slices.Contains(v, chosen.nodeID)
 		})
@@ -288,7 +288,7 @@ func TestVirtualNewAddress(t *testing.T) {
 		cfg := gone.cfg
 		cfg.Network, cfg.Join = network.Host("10.0.7.7"), nil // it finds the others through peers.json
 		restarted := start(t, cfg)
-		restarted.waitFor("what it missed", time.Minute, func(Snapshot) bool { return len(restarted.journal.all()) == 1 })
+		restarted.waitFor("the missed entry", time.Minute, func(Snapshot) bool { return len(restarted.journal.all()) == 1 })
 		leader.waitFor("the new address", time.Minute, func(Snapshot) bool {
 			m, ok := leader.members.member(restarted.nodeID)
 			return ok && m.State == Alive && m.Addr == "10.0.7.7:9898"
@@ -323,7 +323,7 @@ func TestVirtualPartition(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		network.Partition(nil)
 		for _, n := range nodes {
-			n.waitFor("all five again", 2*time.Minute, func(s Snapshot) bool {
+			n.waitFor("all five nodes", 2*time.Minute, func(s Snapshot) bool {
 				alive := 0
 				for _, m := range s.Members {
 					if m.State == Alive {
@@ -338,7 +338,7 @@ func TestVirtualPartition(t *testing.T) {
 		leader.waitFor("three voters", 2*time.Minute, func(Snapshot) bool { return len(leader.voters()) == 3 })
 		for _, n := range nodes {
 			if slices.Contains(n.journal.all(), "of the minority") {
-				t.Errorf("%s applied what had no majority", n.nodeID)
+				t.Errorf("%s applied an entry that had no quorum", n.nodeID)
 			}
 		}
 		for term, n := range terms(nodes) {
@@ -366,11 +366,11 @@ func TestVirtualTwoClustersStayApart(t *testing.T) {
 		waitForLeader(t, time.Minute, x).mustApply("x")
 		// Simulate an operator's mistake: point each running cluster at the other.
 		for range 3 {
-			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil || !strings.Contains(err.Error(), "another cluster") {
+			if n, err := a.gossip.list.Join([]string{"10.0.1.1:9898"}); n != 0 || err == nil || !strings.Contains(err.Error(), "wrong cluster") {
 				t.Errorf("gossip with another cluster: %d, %v", n, err)
 			}
 			if n, _ := x.gossip.list.Join([]string{"10.0.0.1:9898"}); n != 0 {
-				t.Error("gossip with another cluster")
+				t.Error("gossip joined another cluster")
 			}
 		}
 		time.Sleep(5 * time.Minute)

@@ -147,16 +147,16 @@ var noChange = change{Kind: changeNone}
 func removeUnwanted(t *voterGroups) change {
 	for _, m := range t.nonvoters {
 		if m.unwanted() && !(m.Role == RoleNoVoter && m.alive() && !m.CaughtUp && !m.Leaving) {
-			return change{changeRemove, m.ID, "it is leaving or never votes"}
+			return change{changeRemove, m.ID, "node is leaving or has role no-voter"}
 		}
 	}
 	for _, m := range t.voters {
 		if m.unwanted() && m.ID != t.Self && t.hasQuorumWithout(m.ID) {
-			return change{changeRemove, m.ID, "it is leaving or never votes"}
+			return change{changeRemove, m.ID, "node is leaving or has role no-voter"}
 		}
 	}
 	if self := t.byID[t.Self]; self.unwanted() && t.aliveVoters("") > 1 && t.kept > 0 {
-		return change{changeTransfer, t.Self, "this node is leaving or never votes"}
+		return change{changeTransfer, t.Self, "this node is leaving or has role no-voter"}
 	}
 	return noChange
 }
@@ -169,9 +169,9 @@ func replaceDead(t *voterGroups) change {
 	case len(t.dead) == 0 || !t.hasQuorumWithout(t.dead[0].ID):
 		return noChange
 	case len(t.ready()) > 0:
-		return change{changeRemove, t.dead[0].ID, "it is dead and another node is ready"}
+		return change{changeRemove, t.dead[0].ID, "voter is dead and a replacement is ready"}
 	case len(t.voters)%2 == 0 || t.kept >= t.target:
-		return change{changeRemove, t.dead[0].ID, "it is dead and the others are enough"}
+		return change{changeRemove, t.dead[0].ID, "voter is dead and the remaining voters suffice"}
 	}
 	return noChange
 }
@@ -184,7 +184,7 @@ func promote(t *voterGroups) change {
 		return noChange
 	}
 	if t.kept%2 == 0 || len(ready) >= min(need, 2) {
-		return change{changePromote, ready[0].ID, "it has caught up"}
+		return change{changePromote, ready[0].ID, "node has caught up"}
 	}
 	return noChange
 }
@@ -204,7 +204,7 @@ func add(t *voterGroups) change {
 		return noChange
 	}
 	t.rank(eligible)
-	return change{changeAdd, eligible[0].ID, "voters are missing"}
+	return change{changeAdd, eligible[0].ID, "too few voters"}
 }
 
 // shrink removes a voter from an even number of healthy voters that cannot grow. Two voters, for example, lose their
@@ -215,7 +215,7 @@ func shrink(t *voterGroups) change {
 	}
 	others := slices.DeleteFunc(slices.Clone(t.voters), func(m candidate) bool { return m.ID == t.Self })
 	t.rank(others)
-	return change{changeRemove, others[len(others)-1].ID, "an even number of voters stands no more deaths than one less"}
+	return change{changeRemove, others[len(others)-1].ID, "an even number of voters adds no fault tolerance"}
 }
 
 // cleanUp removes unneeded non-voters once they have caught up, so that they learn of their removal. It also re-adds
@@ -224,12 +224,12 @@ func cleanUp(t *voterGroups) change {
 	spare := t.pendingVoters() - max(0, t.target-t.kept)
 	for _, m := range t.nonvoters {
 		if !m.alive() && m.GoneFor >= t.DeadVoterAfter || spare > 0 && m.CaughtUp {
-			return change{changeRemove, m.ID, "it is not needed"}
+			return change{changeRemove, m.ID, "non-voter is not needed"}
 		}
 	}
 	for _, m := range t.outside {
 		if m.InLog && m.alive() && !m.Leaving && !m.Avoid {
-			return change{changeAdd, m.ID, "it does not know that it was removed"}
+			return change{changeAdd, m.ID, "node missed its own removal"}
 		}
 	}
 	return noChange

@@ -37,7 +37,7 @@ func readBounded(r io.Reader, v any, limit uint32) error {
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n > limit {
-		return fmt.Errorf("read message: %d bytes is too long", n)
+		return fmt.Errorf("read message: %d bytes exceeds the size limit", n)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {

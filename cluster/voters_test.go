@@ -14,7 +14,7 @@ import (
 // moment ago, "r" ready, "l" leaving, "w" witness, "x" never votes, "z" in zone z, "i" thinks
 // it is in the log, "a" does not answer, "b" stays behind. The first node is the leader. IDs
 // sort by age.
-func parseElectorate(text string) voterInput {
+func parseVoterInput(text string) voterInput {
 	e := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
 		id, flags, _ := strings.Cut(field, ":")
@@ -103,7 +103,7 @@ func TestDecide(t *testing.T) {
 		{"thinks it is in the log", "a:v+ b:v+ c:v+ d:.i", "add d"},
 		{"four healthy of six nodes", "a:v+ b:v+ c:v+ d:v+ e:.+ f:.+", "remove d"},
 	} {
-		got := decide(parseElectorate(tc.in))
+		got := decide(parseVoterInput(tc.in))
 		text := strings.TrimSpace(string(got.Kind) + " " + got.ID)
 		if text != tc.want {
 			t.Errorf("%s: %q: got %q (%s), want %q", tc.name, tc.in, text, got.Reason, tc.want)
@@ -136,15 +136,15 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 			case "leave":
 				e.Members[i].Leaving = i > 0
 			}
-			if alive, voters := majority(e); alive < voters/2+1 {
+			if alive, voters := countVoters(e); alive < voters/2+1 {
 				e.Members[i] = before // the leader would have stepped down
 			}
-			settle(e)
-			e = step(t, e)
+			catchUpAll(e)
+			e = applyStep(t, e)
 		}
 		for i := 0; ; i++ {
-			settle(e)
-			next := step(t, e)
+			catchUpAll(e)
+			next := applyStep(t, e)
 			if len(next.Servers) == len(e.Servers) && decide(e).Kind == changeNone {
 				break
 			}
@@ -152,7 +152,7 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 				t.Fatalf("does not come to rest: %+v", e)
 			}
 		}
-		alive, voters := majority(e)
+		alive, voters := countVoters(e)
 		if c := groupVoters(e); alive == voters && voters%2 == 0 {
 			t.Fatalf("rests at %d voters of target %d: %+v", voters, c.target, e)
 		}
@@ -165,13 +165,13 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 	})
 }
 
-func majority(e voterInput) (alive, voters int) {
+func countVoters(e voterInput) (alive, voters int) {
 	c := groupVoters(e)
 	return c.aliveVoters(""), len(c.voters)
 }
 
 // settle has every non-voter that is alive catch up, and know where it is.
-func settle(e voterInput) {
+func catchUpAll(e voterInput) {
 	for i := range e.Members {
 		m := &e.Members[i]
 		m.Ready, m.CaughtUp = false, false
@@ -183,7 +183,7 @@ func settle(e voterInput) {
 	}
 }
 
-func step(t *rapid.T, e voterInput) voterInput {
+func applyStep(t *rapid.T, e voterInput) voterInput {
 	c := decide(e)
 	next := e
 	next.Servers = nil
@@ -200,7 +200,7 @@ func step(t *rapid.T, e voterInput) voterInput {
 	if c.Kind == changeAdd {
 		next.Servers = append(next.Servers, server{ID: c.ID})
 	}
-	if alive, voters := majority(next); alive < voters/2+1 {
+	if alive, voters := countVoters(next); alive < voters/2+1 {
 		t.Fatalf("%v leaves %d of %d voters alive: %+v", c, alive, voters, e)
 	}
 	return next

@@ -9,11 +9,13 @@ import (
 	"pgregory.net/rapid"
 )
 
-// parseElectorate reads "a:vL b:v- c:n…": a node's ID, "v" for voter, "n" for
-// non-voter, "." for neither, and flags: "+" alive, "d" dead for long, "s" gone a
-// moment ago, "r" ready, "l" leaving, "w" witness, "x" never votes, "z" in zone z, "i" thinks
-// it is in the log, "a" does not answer, "b" stays behind. The first node is the leader. IDs
-// sort by age.
+// parseVoterInput parses fields of the form "ID:FLAGS", such as "a:v+ b:nr c:.d". The first node is the leader, and
+// earlier nodes have longer uptime. The flags are:
+//
+//	v  voter          +  alive           r  ready       w  witness
+//	n  non-voter      d  long dead       c  caught up   x  role no-voter
+//	.  neither        s  just stopped    b  lagging     z  in zone z
+//	l  leaving        a  unreachable     i  believes it is in the configuration
 func parseVoterInput(text string) voterInput {
 	e := voterInput{MaxVoters: 5, DeadVoterAfter: time.Minute}
 	for i, field := range strings.Fields(text) {
@@ -111,9 +113,8 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestDecideNeverLosesTheMajority plays clusters whose nodes come, go and die.
-// Whatever happens, a change never leaves fewer voters alive than a majority,
-// and once nothing happens the voters come to rest at a healthy odd number.
+// TestDecideNeverLosesTheMajority simulates clusters whose nodes fail, return and leave. No change may cost the
+// quorum, and once the events stop, the voter set must converge to a healthy odd size.
 func TestDecideNeverLosesTheMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "nodes")
@@ -170,7 +171,7 @@ func countVoters(e voterInput) (alive, voters int) {
 	return c.aliveVoters(""), len(c.voters)
 }
 
-// settle has every non-voter that is alive catch up, and know where it is.
+// catchUpAll marks every live non-voter as caught up and ready.
 func catchUpAll(e voterInput) {
 	for i := range e.Members {
 		m := &e.Members[i]

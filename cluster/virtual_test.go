@@ -403,7 +403,7 @@ func TestVirtualJoinersNeverBootstrap(t *testing.T) {
 		}
 		for range 2 {
 			if err := <-results; err == nil || errors.Is(err, ErrWrongCluster) {
-				t.Errorf("two empty nodes that join each other: %v, want them to wait", err)
+				t.Errorf("two empty nodes joining each other: Join = %v, want a timeout", err)
 			}
 		}
 	})

@@ -61,49 +61,49 @@ func TestDecide(t *testing.T) {
 	for _, tc := range []struct{ name, in, want string }{
 		{"alone", "a:v+", "none"},
 		{"two nodes keep one voter", "a:v+ b:.+", "none"},
-		{"the third brings two non-voters", "a:v+ b:.+ c:.+", "add b"},
-		{"the second of them", "a:v+ b:n+ c:.+", "add c"},
-		{"not before both are ready", "a:v+ b:nr c:n+", "none"},
-		{"both are", "a:v+ b:nr c:nr", "promote b"},
-		{"never stays at two", "a:v+ b:v+ c:nr", "promote c"},
-		{"the third got lost on the way", "a:v+ b:v+ c:nd", "remove b"},
-		{"the third does not answer", "a:v+ b:v+ c:.a", "remove b"},
-		{"three of six", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+", "none"},
-		{"the seventh", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+ g:.+", "add d"},
-		{"three to five in a pair", "a:v+ b:v+ c:v+ d:nr e:n+ f:.+ g:.+", "none"},
+		{"third node: add a non-voter", "a:v+ b:.+ c:.+", "add b"},
+		{"third node: add a second non-voter", "a:v+ b:n+ c:.+", "add c"},
+		{"no promotion until both are ready", "a:v+ b:nr c:n+", "none"},
+		{"both are ready", "a:v+ b:nr c:nr", "promote b"},
+		{"two voters grow to three", "a:v+ b:v+ c:nr", "promote c"},
+		{"third node dies before promotion", "a:v+ b:v+ c:nd", "remove b"},
+		{"third node is unreachable", "a:v+ b:v+ c:.a", "remove b"},
+		{"six nodes keep three voters", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+", "none"},
+		{"seventh node: add a non-voter", "a:v+ b:v+ c:v+ d:.+ e:.+ f:.+ g:.+", "add d"},
+		{"three to five waits for a pair", "a:v+ b:v+ c:v+ d:nr e:n+ f:.+ g:.+", "none"},
 		{"four to five", "a:v+ b:v+ c:v+ d:v+ e:nr f:.+ g:.+", "promote e"},
-		{"five stay when a node goes", "a:v+ b:v+ c:v+ d:v+ e:v+ f:.d g:.+", "none"},
+		{"five voters stay when another node dies", "a:v+ b:v+ c:v+ d:v+ e:v+ f:.d g:.+", "none"},
 		{"an unreachable node is never added", "a:v+ b:.d c:.a d:.+", "none"},
-		{"a witness first", "a:v+ b:.+ c:.w", "add c"},
-		{"another zone first", "a:vz b:.z c:.", "add b"},
+		{"witness is preferred", "a:v+ b:.+ c:.w", "add c"},
+		{"same zone as a voter", "a:vz b:.z c:.", "add b"},
 		{"zones", "a:v b:. c:.z", "add c"},
-		{"never votes", "a:v+ b:.x c:.+", "none"},
-		{"never votes and is left out", "a:v+ b:.x c:.+ d:.+", "add c"},
-		{"was made one that never votes", "a:v+ b:v+ c:vx", "remove c"},
-		{"a voter gone a moment ago", "a:v+ b:v+ c:vs d:.+", "none"},
-		{"a dead voter with no other", "a:v+ b:v+ c:vd", "none"},
-		{"a dead voter and a spare", "a:v+ b:v+ c:vd d:.+", "add d"},
-		{"the spare is coming", "a:v+ b:v+ c:vd d:n+", "none"},
-		{"the spare never comes", "a:v+ b:v+ c:vd d:nb e:.+", "add e"},
-		{"it is slow, and all there is", "a:v+ b:nr c:nb", "none"},
-		{"the spare is ready", "a:v+ b:v+ c:vd d:nr", "remove c"},
-		{"and takes its place", "a:v+ b:v+ d:nr", "promote d"},
-		{"two of five dead, the others are enough", "a:v+ b:v+ c:v+ d:vd e:vd", "remove d"},
-		{"and the second, which died later", "a:v+ b:v+ c:v+ e:vd", "remove e"},
+		{"no-voter does not count", "a:v+ b:.x c:.+", "none"},
+		{"no-voter is skipped", "a:v+ b:.x c:.+ d:.+", "add c"},
+		{"voter becomes no-voter", "a:v+ b:v+ c:vx", "remove c"},
+		{"voter just stopped", "a:v+ b:v+ c:vs d:.+", "none"},
+		{"dead voter without a spare", "a:v+ b:v+ c:vd", "none"},
+		{"dead voter with a spare", "a:v+ b:v+ c:vd d:.+", "add d"},
+		{"spare is catching up", "a:v+ b:v+ c:vd d:n+", "none"},
+		{"spare never catches up", "a:v+ b:v+ c:vd d:nb e:.+", "add e"},
+		{"lagging non-voter without an alternative", "a:v+ b:nr c:nb", "none"},
+		{"spare is ready", "a:v+ b:v+ c:vd d:nr", "remove c"},
+		{"spare is promoted", "a:v+ b:v+ d:nr", "promote d"},
+		{"two of five dead, the others suffice", "a:v+ b:v+ c:v+ d:vd e:vd", "remove d"},
+		{"second dead voter is removed", "a:v+ b:v+ c:v+ e:vd", "remove e"},
 		{"two of five dead, one spare", "a:v+ b:v+ c:v+ d:vd e:vd f:nr", "remove d"},
 		{"a voter leaves", "a:v+ b:v+ c:vl", "remove c"},
-		{"two are left of three", "a:v+ b:v+", "remove b"},
-		{"the leader leaves and hands over", "a:vl b:v+ c:v+", "transfer a"},
-		{"the only voter leaves: another comes", "a:vl b:.+", "add b"},
-		{"is made voter", "a:vl b:nr", "promote b"},
-		{"and takes over", "a:vl b:v+", "transfer a"},
-		{"and dismisses it", "b:v+ a:vl", "remove a"},
-		{"a leaver that never heard of it", "a:v+ b:nl", "remove b"},
-		{"not needed any more", "a:v+ b:v+ c:v+ d:nr", "remove d"},
-		{"not needed, but would not know", "a:v+ b:v+ c:v+ d:n+", "none"},
-		{"dead and not needed", "a:v+ b:v+ c:v+ d:nd", "remove d"},
-		{"thinks it is in the log", "a:v+ b:v+ c:v+ d:.i", "add d"},
-		{"four healthy of six nodes", "a:v+ b:v+ c:v+ d:v+ e:.+ f:.+", "remove d"},
+		{"two of three voters remain", "a:v+ b:v+", "remove b"},
+		{"leaving leader transfers leadership", "a:vl b:v+ c:v+", "transfer a"},
+		{"only voter leaves: successor is added", "a:vl b:.+", "add b"},
+		{"only voter leaves: successor is promoted", "a:vl b:nr", "promote b"},
+		{"only voter leaves: successor becomes leader", "a:vl b:v+", "transfer a"},
+		{"only voter leaves: successor removes it", "b:v+ a:vl", "remove a"},
+		{"leaving non-voter that has not caught up", "a:v+ b:nl", "remove b"},
+		{"unneeded non-voter", "a:v+ b:v+ c:v+ d:nr", "remove d"},
+		{"unneeded non-voter that has not caught up", "a:v+ b:v+ c:v+ d:n+", "none"},
+		{"dead unneeded non-voter", "a:v+ b:v+ c:v+ d:nd", "remove d"},
+		{"node missed its removal", "a:v+ b:v+ c:v+ d:.i", "add d"},
+		{"four healthy voters in six nodes", "a:v+ b:v+ c:v+ d:v+ e:.+ f:.+", "remove d"},
 	} {
 		got := decide(parseVoterInput(tc.in))
 		text := strings.TrimSpace(string(got.Kind) + " " + got.ID)
@@ -150,18 +150,18 @@ func TestDecideNeverLosesTheMajority(t *testing.T) {
 				break
 			}
 			if e = next; i > 40 {
-				t.Fatalf("does not come to rest: %+v", e)
+				t.Fatalf("did not converge: %+v", e)
 			}
 		}
 		alive, voters := countVoters(e)
 		if c := groupVoters(e); alive == voters && voters%2 == 0 {
-			t.Fatalf("rests at %d voters of target %d: %+v", voters, c.target, e)
+			t.Fatalf("converged to an even number of voters, %d, with target %d: %+v", voters, c.target, e)
 		}
 		if c := groupVoters(e); len(c.dead) > 0 && voters%2 == 0 {
-			t.Fatalf("rests at %d voters, of whom one is dead: %+v", voters, e)
+			t.Fatalf("converged to %d voters, including a dead one: %+v", voters, e)
 		}
 		if c := groupVoters(e); c.kept < c.target && len(c.dead) == 0 && alive == voters {
-			t.Fatalf("rests at %d of %d voters: %+v", c.kept, c.target, e)
+			t.Fatalf("converged to only %d of %d voters: %+v", c.kept, c.target, e)
 		}
 	})
 }

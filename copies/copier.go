@@ -19,23 +19,23 @@ type Peers interface {
 	// Alive lists those that gossip says are there.
 	Alive() []fsm.NodeID
 	// Tell brings chunks to a node, whose Shelf answers.
-	Tell(ctx context.Context, node fsm.NodeID, chunks []Chunk) (Answer, error)
+	Tell(ctx context.Context, node fsm.NodeID, chunks []Chunk) (Response, error)
 	// Fetch reads a node's copy of a log that this node wrote; fs.ErrNotExist where it
 	// has none.
-	Fetch(ctx context.Context, node fsm.NodeID, want Want) (io.ReadCloser, error)
+	Fetch(ctx context.Context, node fsm.NodeID, want FetchRequest) (io.ReadCloser, error)
 	// Give has a node keep a sealed log of this node's.
 	Give(ctx context.Context, node fsm.NodeID, b fsm.Blob) error
 }
 
 // Register enters seals into the replicated state. The errors are Apply's answers;
 // err is that of all.
-type Register func(ctx context.Context, seals []fsm.SealLog) (answers []error, err error)
+type Register func(ctx context.Context, seals []fsm.SealLog) (results []error, err error)
 
 // Config is what a Copier works with.
 type Config struct {
 	Self     fsm.NodeID
 	Peers    Peers
-	Shelf    *Shelf
+	Shelf    *ReplicaStore
 	Sealed   *blob.Store
 	Register Register
 	// Limit is how long a log may be in bytes, joblog.DefaultLimit where it is 0: what a
@@ -59,18 +59,18 @@ type Config struct {
 
 // Copier copies and seals the logs that are written on this node, and seals those
 // of nodes that have died.
-type Copier struct {
-	cfg    Config
-	began  time.Time
-	sealer *joblog.Sealer // settle's alone
-	work   sync.WaitGroup // what runs beside the loops: messages to peers, uploads to the bucket
-	slots  chan struct{}  // bound the uploads
+type Replicator struct {
+	cfg         Config
+	started     time.Time
+	sealer      *joblog.Sealer // settle's alone
+	work        sync.WaitGroup // what runs beside the loops: messages to peers, uploads to the bucket
+	uploadSlots chan struct{}  // bound the uploads
 
-	mu   sync.Mutex
-	logs map[fsm.AttemptRef]*entry
-	lent map[fsm.AttemptRef]lent // sealed logs that others gave, until they have registered them
-	away map[fsm.NodeID]time.Time
-	step chan struct{} // closed and replaced after each round
+	mu           sync.Mutex
+	logs         map[fsm.AttemptRef]*entry
+	unregistered map[fsm.AttemptRef]receivedSeal // sealed logs that others gave, until they have registered them
+	downSince    map[fsm.NodeID]time.Time
+	roundDone    chan struct{} // closed and replaced after each round
 }
 
 // entry is a log that is not done with. What is not under Copier.mu, nor said to be
@@ -81,37 +81,37 @@ type entry struct {
 	owner fsm.NodeID // this node, or a dead one
 
 	// Under Copier.mu.
-	over    bool // nothing more is written
-	overAt  time.Time
-	given   bool // the bucket or the peer has the sealed log, or nobody is there to have it
-	done    bool // the state knows, or refused to
-	claimed bool // somebody deals with the peer
+	ended      bool // nothing more is written
+	endedAt    time.Time
+	replicated bool // the bucket or the peer has the sealed log, or nobody is there to have it
+	done       bool // the state knows, or refused to
+	claimed    bool // somebody deals with the peer
 
 	// Of who has claimed the entry.
-	peer    fsm.NodeID // who has the copy; empty for none
-	tries   int        // how many peers did not answer
-	greeted time.Time  // when the peer was last asked what it has
-	allAt   time.Time  // when it was last seen to have all
-	sent    int64      // what the peer has; -1 where it isn't known
-	most    int64      // what a peer can have, where this node has lost nothing
+	peer       fsm.NodeID // who has the copy; empty for none
+	failures   int        // how many peers did not answer
+	lastProbe  time.Time  // when the peer was last asked what it has
+	caughtUpAt time.Time  // when it was last seen to have all
+	sent       int64      // what the peer has; -1 where it isn't known
+	maxSent    int64      // what a peer can have, where this node has lost nothing
 
 	// Of a log during which the machine went down: see restore.go.
-	torn bool
-	cut  int64 // what there was of it then, the first time
-	last int64 // the same, the last time
+	torn           bool
+	firstCrashSize int64 // what there was of it then, the first time
+	lastCrashSize  int64 // the same, the last time
 
-	askedAt time.Time // when others were first asked for it
+	restoreStarted time.Time // when others were first asked for it
 
-	seal     *fsm.SealLog
-	packed   []byte    // the sealed log, where it is small
-	put      *put      // its way into the bucket; nil where it has not begun, or has failed
-	noBucket bool      // it has failed
-	doneAt   time.Time // zero until it is done
-	wasKnown bool      // the peer has been told
+	seal         *fsm.SealLog
+	packed       []byte         // the sealed log, where it is small
+	upload       *pendingUpload // its way into the bucket; nil where it has not begun, or has failed
+	uploadFailed bool           // it has failed
+	doneAt       time.Time      // zero until it is done
+	peerNotified bool           // the peer has been told
 }
 
 // NewCopier makes a copier. It starts nothing.
-func NewCopier(cfg Config) (*Copier, error) {
+func NewReplicator(cfg Config) (*Replicator, error) {
 	cfg.Limit = cmp.Or(cfg.Limit, joblog.DefaultLimit) + joblog.Slack
 	cfg.Every = cmp.Or(cfg.Every, time.Second)
 	cfg.Grace = cmp.Or(cfg.Grace, time.Minute)
@@ -120,50 +120,50 @@ func NewCopier(cfg Config) (*Copier, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Copier{
-		cfg: cfg, began: time.Now(), sealer: sealer, logs: make(map[fsm.AttemptRef]*entry),
-		slots: make(chan struct{}, uploads), lent: make(map[fsm.AttemptRef]lent), away: make(map[fsm.NodeID]time.Time), step: make(chan struct{}),
+	return &Replicator{
+		cfg: cfg, started: time.Now(), sealer: sealer, logs: make(map[fsm.AttemptRef]*entry),
+		uploadSlots: make(chan struct{}, maxUploads), unregistered: make(map[fsm.AttemptRef]receivedSeal), downSince: make(map[fsm.NodeID]time.Time), roundDone: make(chan struct{}),
 	}, nil
 }
 
 // Watch begins with the log of an attempt, which need not be there yet.
-func (c *Copier) Watch(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, false) }
+func (c *Replicator) Watch(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, false) }
 
 // Over says that nothing more is written to the log.
-func (c *Copier) Over(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, true) }
+func (c *Replicator) Over(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, true) }
 
-func (c *Copier) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, over bool) {
+func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, ok := c.logs[ref]
 	if !ok {
 		e = &entry{ref: ref, path: path, owner: owner, sent: -1}
 		if owner == c.cfg.Self {
-			if err := c.found(e); err != nil {
+			if err := c.loadCrashState(e); err != nil {
 				c.cfg.Log.Warn("see what a log has lost", "attempt", ref.String(), "error", err)
 			}
 		}
 		c.logs[ref] = e
 	}
-	if over && !e.over {
-		e.over, e.overAt = true, time.Now()
+	if ended && !e.ended {
+		e.ended, e.endedAt = true, time.Now()
 	}
 }
 
 // Run copies and seals until ctx ends. Logs that are written to don't wait for those that
 // are sealed, which takes fsyncs, and other nodes'.
-func (c *Copier) Run(ctx context.Context) error {
+func (c *Replicator) Run(ctx context.Context) error {
 	defer c.work.Wait()
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { each(ctx, c.cfg.Every, c.copy) })
-	loops.Go(func() { each(ctx, c.cfg.Every, c.settle) })
-	loops.Go(func() { each(ctx, c.cfg.Orphaned/4, c.lookForOrphans) })
+	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.replicate) })
+	loops.Go(func() { runEvery(ctx, c.cfg.Every, c.settle) })
+	loops.Go(func() { runEvery(ctx, c.cfg.Orphaned/4, c.adoptOrphans) })
 	return nil
 }
 
-func each(ctx context.Context, every time.Duration, do func(context.Context)) {
-	ticker := time.NewTicker(every)
+func runEvery(ctx context.Context, interval time.Duration, do func(context.Context)) {
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -177,27 +177,27 @@ func each(ctx context.Context, every time.Duration, do func(context.Context)) {
 
 // Settled returns when every log that has ended is sealed and the state knows. A node
 // that leaves for good waits for it.
-func (c *Copier) Settled(ctx context.Context) error {
+func (c *Replicator) WaitSealed(ctx context.Context) error {
 	for {
-		left, step := c.unsettled()
-		if left == 0 {
+		pending, roundDone := c.pendingSeals()
+		if pending == 0 {
 			return nil
 		}
 		select {
-		case <-step:
+		case <-roundDone:
 		case <-ctx.Done():
-			return fmt.Errorf("%d logs are not on another node yet: %w", left, ctx.Err())
+			return fmt.Errorf("%d logs are not on another node yet: %w", pending, ctx.Err())
 		}
 	}
 }
 
-func (c *Copier) unsettled() (left int, step <-chan struct{}) {
+func (c *Replicator) pendingSeals() (pending int, roundDone <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.logs {
-		if e.over && !e.done {
-			left++
+		if e.ended && !e.done {
+			pending++
 		}
 	}
-	return left, c.step
+	return pending, c.roundDone
 }

@@ -19,13 +19,13 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestCopyIsASecondBehind, and whole where its node is not there any more.
-func TestCopyIsASecondBehind(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestReplicaLagsAtMostOneSecond(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		a := l.nodes["n1"].begin(7)
 		a.w.Printf("one")
-		pass(1100 * time.Millisecond)
-		text, first := l.copyOf(a, "n1")
+		advance(1100 * time.Millisecond)
+		text, first := l.replicaOf(a, "n1")
 		if text != read(t, a.path) || text == "" {
 			t.Fatalf("after a second the copy is %q", text)
 		}
@@ -33,67 +33,67 @@ func TestCopyIsASecondBehind(t *testing.T) {
 			a.w.Printf("%s", strings.Repeat(strings.Repeat("long ", 1000)+"\n", 100))
 		}
 		a.w.Printf("two")
-		pass(1100 * time.Millisecond)
-		if text, at := l.copyOf(a, "n1"); text != read(t, a.path) || at != first {
+		advance(1100 * time.Millisecond)
+		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at != first {
 			t.Fatalf("the copy has %d bytes of %d, at %s and not %s", len(text), len(read(t, a.path)), at, first)
 		}
-		l.nodes[first].die()
-		pass(2 * time.Second)
-		if text, at := l.copyOf(a, "n1"); text != read(t, a.path) || at == first {
+		l.nodes[first].kill()
+		advance(2 * time.Second)
+		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
 			t.Errorf("of another node: %d bytes at %q", len(text), at)
 		}
 	})
 }
 
 // TestQuietLogCostsNothing: no message is sent that says nothing.
-func TestQuietLogCostsNothing(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestIdleLogSendsNoMessages(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		l.nodes["n1"].begin(7).w.Printf("one")
-		pass(3 * time.Second)
-		before := l.tells
-		pass(time.Minute)
-		if l.tells != before {
-			t.Errorf("%d messages in a quiet minute", l.tells-before)
+		advance(3 * time.Second)
+		before := l.messages
+		advance(time.Minute)
+		if l.messages != before {
+			t.Errorf("%d messages in a quiet minute", l.messages-before)
 		}
 	})
 }
 
 // TestSilentLogKeepsItsCopy is of a job that has said nothing for a day, and runs.
-func TestSilentLogKeepsItsCopy(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestIdleLogKeepsItsReplica(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		a := l.nodes["n1"].begin(7)
 		a.w.Printf("one")
-		pass(3 * time.Second)
-		held, ok := l.nodes["n2"].shelf.Find(a.ref.Job, a.ref.N)
+		advance(3 * time.Second)
+		replica, ok := l.nodes["n2"].replicas.Find(a.ref.Job, a.ref.N)
 		if !ok {
 			t.Fatal("there is no copy")
 		}
-		long := time.Now().Add(time.Hour - abandoned)
-		if err := os.Chtimes(held.Path, long, long); err != nil {
+		longAgo := time.Now().Add(time.Hour - replicaRetention)
+		if err := os.Chtimes(replica.Path, longAgo, longAgo); err != nil {
 			t.Fatal(err)
 		}
-		pass(greetEvery + 10*time.Minute)
-		if text, _ := l.copyOf(a, "n1"); text != read(t, a.path) {
+		advance(probeInterval + 10*time.Minute)
+		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("the copy is %q", text)
 		}
 	})
 }
 
 // TestPeerThatDoesNotAnswer is one that gossip still sees: the next one is asked.
-func TestPeerThatDoesNotAnswer(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestFailingPeerIsSkipped(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3", "n4")
 		a := l.nodes["n1"].begin(7)
 		first := fsm.Rank(fsm.LogKey(a.ref.Job, a.ref.N), l.nodes["n1"].Alive())[0]
-		blocked := l.nodes[first].shelf.dir
+		blocked := l.nodes[first].replicas.dir
 		if err := errors.Join(os.Remove(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil { // nothing can be kept there
 			t.Fatal(err)
 		}
 		a.w.Printf("one")
-		pass(3 * time.Second)
-		if text, at := l.copyOf(a, "n1"); text != read(t, a.path) || at == first {
+		advance(3 * time.Second)
+		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
 			t.Errorf("the copy is %q at %s", text, at)
 		}
 	})
@@ -101,8 +101,8 @@ func TestPeerThatDoesNotAnswer(t *testing.T) {
 
 // TestSlowOnesHoldUpNobody: neither another node that takes its time for a message, nor a
 // leader that does for sealed logs, keeps the copies of other logs from being a second behind.
-func TestSlowOnesHoldUpNobody(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
 		at := map[fsm.NodeID]*attempt{} // by who has the copy
@@ -110,42 +110,42 @@ func TestSlowOnesHoldUpNobody(t *testing.T) {
 			a := n.begin(build)
 			at[fsm.Rank(fsm.LogKey(a.ref.Job, 1), n.Alive())[0]] = a
 		}
-		l.nodes["n2"].slow, l.slow = 9*time.Second, 9*time.Second
-		n.over(at["n2"])
+		l.nodes["n2"].delay, l.leaderDelay = 9*time.Second, 9*time.Second
+		n.finish(at["n2"])
 		l.end(at["n2"].ref)
 		for range 30 {
 			at["n3"].w.Printf("more")
-			pass(1100 * time.Millisecond)
-			if text, _ := l.copyOf(at["n3"], "n1"); text != read(t, at["n3"].path) {
+			advance(1100 * time.Millisecond)
+			if text, _ := l.replicaOf(at["n3"], "n1"); text != read(t, at["n3"].path) {
 				t.Fatalf("after a second the copy has %d bytes of %d", len(text), len(read(t, at["n3"].path)))
 			}
 		}
-		pass(time.Minute)
+		advance(time.Minute)
 		l.wantSealed(at["n2"].ref, 0, "n1", "n2")
 	})
 }
 
 // TestPeerThatLostItsCopy is given all of it again.
-func TestPeerThatLostItsCopy(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestLostReplicaIsResent(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		a := l.nodes["n1"].begin(7)
 		a.w.Printf("one")
-		pass(2 * time.Second)
-		if err := l.nodes["n2"].shelf.Drop("n1", a.ref); err != nil {
+		advance(2 * time.Second)
+		if err := l.nodes["n2"].replicas.Drop("n1", a.ref); err != nil {
 			t.Fatal(err)
 		}
 		a.w.Printf("two")
-		pass(2 * time.Second)
-		if text, _ := l.copyOf(a, "n1"); text != read(t, a.path) {
+		advance(2 * time.Second)
+		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("the copy is %q", text)
 		}
 	})
 }
 
 // TestEndedLogIsSealedOnTwo: small, large, and one that ended before it was copied.
-func TestEndedLogIsSealedOnTwo(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		n := l.nodes["n1"]
 		small, large, quick := n.begin(1), n.begin(2), n.begin(3)
@@ -158,27 +158,27 @@ func TestEndedLogIsSealedOnTwo(t *testing.T) {
 			large.w.Printf("%d %s", i, random)
 		}
 		quick.w.Printf("one")
-		n.over(quick)
+		n.finish(quick)
 		l.end(quick.ref)
-		pass(2 * time.Second)
-		n.over(small)
-		n.over(large)
+		advance(2 * time.Second)
+		n.finish(small)
+		n.finish(large)
 		l.end(small.ref)
 		l.end(large.ref)
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		l.wantSealed(small.ref, 2, "n1", "n2")
 		l.wantSealed(large.ref, 60_000, "n1", "n2")
 		l.wantSealed(quick.ref, 1, "n1", "n2")
-		if err := n.copier.Settled(t.Context()); err != nil {
+		if err := n.replicator.WaitSealed(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if text, _ := l.copyOf(small, "n1"); text != "" {
+		if text, _ := l.replicaOf(small, "n1"); text != "" {
 			t.Error("the copy of what is sealed is left")
 		}
 		if read(t, small.path) == "" {
 			t.Error("it is gone from where it was written at once")
 		}
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		for _, a := range []*attempt{small, large, quick} {
 			if _, err := os.Stat(a.path); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("%s is left where it was written: %v", a.ref, err)
@@ -189,28 +189,28 @@ func TestEndedLogIsSealedOnTwo(t *testing.T) {
 
 // TestSealWaits for the result, for a leader, and needs no second node.
 func TestSealWaits(t *testing.T) {
-	onLab(t, func(l *lab) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one")
-		n.over(a)
-		pass(time.Minute)
-		if _, ok := l.entered(a.ref); ok {
+		n.finish(a)
+		advance(time.Minute)
+		if _, ok := l.registered(a.ref); ok {
 			t.Fatal("sealed before the state knows the result")
 		}
 		l.end(a.ref)
 		l.mu.Lock()
-		l.away = true
+		l.noLeader = true
 		l.mu.Unlock()
-		pass(time.Minute)
-		if _, ok := l.entered(a.ref); ok || read(t, a.path) == "" {
+		advance(time.Minute)
+		if _, ok := l.registered(a.ref); ok || read(t, a.path) == "" {
 			t.Fatal("without a leader it was entered, or it is gone")
 		}
 		l.mu.Lock()
-		l.away = false
+		l.noLeader = false
 		l.mu.Unlock()
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		l.wantSealed(a.ref, 1, "n1")
 	})
 }
@@ -218,32 +218,32 @@ func TestSealWaits(t *testing.T) {
 // TestLogOfADeadNodeIsSealed by who has the copy, on a second node again; and replaced
 // by what its node has when that is back. Until then the copy stays, for a day.
 func TestLogOfADeadNodeIsSealed(t *testing.T) {
-	onLab(t, func(l *lab) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one\ntwo")
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		a.w.Printf("three") // nobody else has it
-		n.die()
+		n.kill()
 		l.end(a.ref) // as lost
-		pass(50 * time.Second)
-		if _, ok := l.entered(a.ref); ok {
+		advance(50 * time.Second)
+		if _, ok := l.registered(a.ref); ok {
 			t.Error("sealed while its node may come back")
 		}
-		pass(time.Minute)
+		advance(time.Minute)
 		l.wantSealed(a.ref, 2, "n2", "n3")
-		pass(2 * time.Minute)
-		if text, _ := l.copyOf(a, "n1"); text == "" {
+		advance(2 * time.Minute)
+		if text, _ := l.replicaOf(a, "n1"); text == "" {
 			t.Error("the copy is gone, of which its node may have lost a part")
 		}
 		n.start()
-		n.over(a)
-		pass(15 * time.Second)
-		if text, at := l.copyOf(a, "n1"); text != "" {
+		n.finish(a)
+		advance(15 * time.Second)
+		if text, at := l.replicaOf(a, "n1"); text != "" {
 			t.Errorf("the copy of what is sealed is left at %s", at)
 		}
-		s, _ := l.entered(a.ref)
+		s, _ := l.registered(a.ref)
 		if s.Bytes != int64(len(read(t, a.path))) {
 			t.Errorf("the state has %d bytes of %d", s.Bytes, len(read(t, a.path)))
 		}
@@ -252,38 +252,38 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 
 // TestNodeThatWasAwayGoesOn with its log, and dies later: what was sealed in its place while
 // it was away is not all that is left then.
-func TestNodeThatWasAwayGoesOn(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestReturningOwnerCancelsTakeover(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one")
-		pass(2 * time.Second)
-		n.set(true)
-		pass(3 * time.Minute)
-		n.set(false)
+		advance(2 * time.Second)
+		n.setDown(true)
+		advance(3 * time.Minute)
+		n.setDown(false)
 		a.w.Printf("two")
-		pass(5 * time.Second)
-		n.die()
+		advance(5 * time.Second)
+		n.kill()
 		l.end(a.ref)
-		pass(2 * time.Minute)
+		advance(2 * time.Minute)
 		l.wantSealed(a.ref, 2, "n2", "n3")
 	})
 }
 
 // TestSealThatItsNodeDidNotEnter: it dies in between.
-func TestSealThatItsNodeDidNotEnter(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one")
-		n.over(a) // the result is not known, so it is not entered
-		pass(2 * time.Second)
-		n.die()
+		n.finish(a) // the result is not known, so it is not entered
+		advance(2 * time.Second)
+		n.kill()
 		l.end(a.ref)
-		pass(2 * time.Minute)
-		s, ok := l.entered(a.ref)
+		advance(2 * time.Minute)
+		s, ok := l.registered(a.ref)
 		if !ok {
 			t.Fatal("nobody has entered it")
 		}
@@ -295,20 +295,20 @@ func TestSealThatItsNodeDidNotEnter(t *testing.T) {
 }
 
 // TestRestartGoesOn has the sender begin anew: what the peer has is not sent again.
-func TestRestartGoesOn(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestReplicationResumesAfterRestart(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one")
-		pass(2 * time.Second)
-		n.die()
-		pass(10 * time.Second)
+		advance(2 * time.Second)
+		n.kill()
+		advance(10 * time.Second)
 		a.w.Printf("two")
 		n.start()
-		n.copier.Watch(a.ref, a.path)
-		pass(2 * time.Second)
-		if text, _ := l.copyOf(a, "n1"); text != read(t, a.path) {
+		n.replicator.Watch(a.ref, a.path)
+		advance(2 * time.Second)
+		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
 			t.Errorf("the copy is %q", text)
 		}
 	})
@@ -316,37 +316,37 @@ func TestRestartGoesOn(t *testing.T) {
 
 // TestAlone keeps logs on their node.
 func TestAlone(t *testing.T) {
-	onLab(t, func(l *lab) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		n := l.nodes["n1"]
-		n.copier.cfg.Alone = true
+		n.replicator.cfg.Alone = true
 		a := n.begin(1)
 		a.w.Printf("one")
-		pass(2 * time.Second)
-		n.over(a)
+		advance(2 * time.Second)
+		n.finish(a)
 		l.end(a.ref)
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		l.wantSealed(a.ref, 1, "n1")
-		if text, _ := l.copyOf(a, "n1"); text != "" || l.tells > 0 {
-			t.Errorf("copied: %q, %d messages", text, l.tells)
+		if text, _ := l.replicaOf(a, "n1"); text != "" || l.messages > 0 {
+			t.Errorf("copied: %q, %d messages", text, l.messages)
 		}
 	})
 }
 
 // TestShelf takes no data that would leave a gap, and none twice.
-func TestShelf(t *testing.T) {
-	s, err := OpenShelf(t.TempDir())
+func TestReplicaStore(t *testing.T) {
+	s, err := OpenReplicaStore(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 4, Seq: 2}, N: 3, Token: fsm.Token{Epoch: 1, Index: 99}}
-	for _, step := range []struct {
+	for _, roundDone := range []struct {
 		offset int64
 		data   string
 		size   int64
 	}{{0, "", 0}, {5, "gap", 0}, {0, "abc", 3}, {0, "abc", 3}, {1, "bcde", 5}, {9, "x", 5}, {5, "f", 6}, {-1, "zz", 6}} {
-		if size, err := s.Append("n1", ref, step.offset, []byte(step.data)); err != nil || size != step.size {
-			t.Errorf("%q at %d: %d bytes, want %d: %v", step.data, step.offset, size, step.size, err)
+		if size, err := s.Append("n1", ref, roundDone.offset, []byte(roundDone.data)); err != nil || size != roundDone.size {
+			t.Errorf("%q at %d: %d bytes, want %d: %v", roundDone.data, roundDone.offset, size, roundDone.size, err)
 		}
 	}
 	c, ok := s.Find(ref.Job, ref.N)
@@ -372,18 +372,18 @@ func TestShelf(t *testing.T) {
 }
 
 // TestStrangeSenders: what is no node's ID would be part of a path.
-func TestStrangeSenders(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestInvalidRequests(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1")
 		chunk := []Chunk{{Ref: fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1}, Data: []byte("x")}}
 		for _, owner := range []fsm.NodeID{"", "../x", "a/b", "a-b", "a b"} {
-			if _, err := l.nodes["n1"].copier.Take(t.Context(), owner, chunk); err == nil {
+			if _, err := l.nodes["n1"].replicator.Receive(t.Context(), owner, chunk); err == nil {
 				t.Errorf("took a log of %q", owner)
 			}
 		}
 		for name, body := range map[string][]byte{"rubbish": []byte("rubbish"), "too long": make([]byte, maxMessage+1)} {
 			w := httptest.NewRecorder()
-			l.nodes["n1"].copier.ServeHTTP(w, httptest.NewRequest("POST", "/", bytes.NewReader(body)))
+			l.nodes["n1"].replicator.ServeHTTP(w, httptest.NewRequest("POST", "/", bytes.NewReader(body)))
 			if w.Code != 400 {
 				t.Errorf("%s: answered %d", name, w.Code)
 			}
@@ -392,8 +392,8 @@ func TestStrangeSenders(t *testing.T) {
 }
 
 // TestWrongBytes have the seal refused: its name is what is in it.
-func TestWrongBytes(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestSealWithWrongDigest(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1")
 		n := l.nodes["n1"]
 		ref := fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1}
@@ -401,7 +401,7 @@ func TestWrongBytes(t *testing.T) {
 			"others":  {Log: fsm.Blob{Digest: strings.Repeat("0", 64)}, Packed: []byte("x")},
 			"missing": {Log: fsm.Blob{Digest: strings.Repeat("1", 64)}},
 		} {
-			if _, err := n.copier.Take(t.Context(), "n2", []Chunk{{Ref: ref, Seal: seal}}); err == nil {
+			if _, err := n.replicator.Receive(t.Context(), "n2", []Chunk{{Ref: ref, Seal: seal}}); err == nil {
 				t.Errorf("%s: taken", name)
 			}
 		}
@@ -412,17 +412,17 @@ func TestWrongBytes(t *testing.T) {
 }
 
 // TestCopyStopsAtTheLimit, though the job has made its log longer.
-func TestCopyStopsAtTheLimit(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestReplicaStopsAtLimit(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		n := l.nodes["n1"]
-		n.copier.cfg.Limit = 3 * maxData / 2
+		n.replicator.cfg.Limit = 3 * maxData / 2
 		a := n.begin(7)
 		if err := os.Truncate(a.path, 10*maxData); err != nil {
 			t.Fatal(err)
 		}
-		pass(3 * time.Second)
-		if text, at := l.copyOf(a, "n1"); len(text) != 3*maxData/2 {
+		advance(3 * time.Second)
+		if text, at := l.replicaOf(a, "n1"); len(text) != 3*maxData/2 {
 			t.Errorf("the copy at %q has %d bytes", at, len(text))
 		}
 	})

@@ -28,11 +28,11 @@ func TestTornOnAFullDisk(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(disk, "others"), make([]byte, 2<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the disk is not full: %v", err)
 	}
-	onLab(t, func(l *lab) {
+	withCluster(t, func(l *testCluster) {
 		l.add("before", "after")
-		l.nodes["before"].copier.Torn(path)
+		l.nodes["before"].replicator.Torn(path)
 		e := &entry{path: path}
-		if err := l.nodes["after"].copier.found(e); err != nil || !e.torn || e.cut != 8 || e.last != 8 {
+		if err := l.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 || e.lastCrashSize != 8 {
 			t.Errorf("the next start finds it as %+v: %v", e, err)
 		}
 	})
@@ -70,25 +70,25 @@ func TestFill(t *testing.T) {
 
 // TestLogThatWasCutStaysSo: a job may make its log longer than it may be before the machine goes
 // down, and then it is cut when it ends.
-func TestLogThatWasCutStaysSo(t *testing.T) {
-	onLab(t, func(l *lab) {
+func TestTruncatedLogStaysTruncated(t *testing.T) {
+	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
 		n := l.nodes["n1"]
 		a := n.begin(7)
 		a.w.Printf("one")
 		a.w.Printf("two")
-		pass(2 * time.Second)
-		n.die()
+		advance(2 * time.Second)
+		n.kill()
 		n.start()
-		n.copier.Torn(a.path)
-		n.copier.Watch(a.ref, a.path)
-		pass(2 * time.Second)
+		n.replicator.Torn(a.path)
+		n.replicator.Watch(a.ref, a.path)
+		advance(2 * time.Second)
 		if err := os.Truncate(a.path, int64(len(read(t, a.path))/2)); err != nil {
 			t.Fatal(err)
 		}
-		n.over(a)
+		n.finish(a)
 		l.end(a.ref)
-		pass(knownAfter + 3*time.Second)
+		advance(gossipWarmUp + 3*time.Second)
 		l.wantSealed(a.ref, 1, "n1", "n2")
 	})
 }

@@ -27,8 +27,8 @@ func TestRandomFaults(t *testing.T) {
 		first, last = *seed, *seed
 	}
 	for s := first; s <= last && !t.Failed(); s++ {
-		onLab(t, func(l *lab) {
-			w := &writers{lab: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
+		withCluster(t, func(l *testCluster) {
+			w := &simulation{testCluster: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
 			w.run()
 			if t.Failed() {
 				t.Logf("again: go test ./copies -run TestRandomFaults -seed %d", s)
@@ -38,113 +38,113 @@ func TestRandomFaults(t *testing.T) {
 }
 
 // writers are the logs of a run, and what goes wrong with their nodes.
-type writers struct {
-	*lab
-	rng     *rand.Rand
-	ids     []fsm.NodeID
-	logs    []*numbered
-	trouble time.Time // until when copies may have had nowhere to go
+type simulation struct {
+	*testCluster
+	rng        *rand.Rand
+	ids        []fsm.NodeID
+	logs       []*numberedLog
+	faultUntil time.Time // until when copies may have had nowhere to go
 }
 
 // numbered is a log of numbered lines.
-type numbered struct {
+type numberedLog struct {
 	*attempt
-	node *labNode
-	over bool // its job has ended
-	at   []time.Time
-	safe int // a power cut may have taken lines from here on, of those before the last one
-	cut  int // how many there were by the last one
+	node         *testNode
+	ended        bool // its job has ended
+	at           []time.Time
+	safeLines    int // a power cut may have taken lines from here on, of those before the last one
+	linesAtCrash int // how many there were by the last one
 }
 
-func (w *writers) run() {
+func (w *simulation) run() {
 	for i := range 3 + w.rng.IntN(5) {
 		id := fsm.NodeID(fmt.Sprintf("n%d", i+1))
 		w.ids = append(w.ids, id)
 		w.add(id)
 	}
-	pass(knownAfter)
+	advance(gossipWarmUp)
 	for i := range 6 {
-		n := w.any()
-		w.logs = append(w.logs, &numbered{attempt: n.begin(fsm.BuildID(i + 1)), node: n})
+		n := w.randomNode()
+		w.logs = append(w.logs, &numberedLog{attempt: n.begin(fsm.BuildID(i + 1)), node: n})
 	}
 	for range 120 {
 		w.write()
 		if w.rng.IntN(8) == 0 {
 			w.fault()
 		}
-		pass(time.Duration(w.rng.IntN(1000)) * time.Millisecond)
+		advance(time.Duration(w.rng.IntN(1000)) * time.Millisecond)
 	}
-	w.mend()
+	w.healAll()
 	for _, a := range w.logs {
 		w.finish(a)
 	}
-	pass(5 * time.Minute)
+	advance(5 * time.Minute)
 	for _, a := range w.logs {
-		w.judge(a)
+		w.check(a)
 	}
 }
 
-func (w *writers) any() *labNode { return w.nodes[w.ids[w.rng.IntN(len(w.ids))]] }
+func (w *simulation) randomNode() *testNode { return w.nodes[w.ids[w.rng.IntN(len(w.ids))]] }
 
 // write has jobs print, also while their node's narwhal is away: they don't notice.
-func (w *writers) write() {
+func (w *simulation) write() {
 	for _, a := range w.logs {
-		if !a.over && w.rng.IntN(2) == 0 {
+		if !a.ended && w.rng.IntN(2) == 0 {
 			a.w.Printf("line %04d.", len(a.at))
 			a.at = append(a.at, time.Now())
 		}
 	}
 }
 
-func (w *writers) fault() {
-	n, calm := w.any(), time.Now().After(w.trouble)
-	away := time.Duration(w.rng.IntN(90_000)) * time.Millisecond
-	w.trouble = time.Now().Add(away + 15*time.Second)
+func (w *simulation) fault() {
+	n, calm := w.randomNode(), time.Now().After(w.faultUntil)
+	duration := time.Duration(w.rng.IntN(90_000)) * time.Millisecond
+	w.faultUntil = time.Now().Add(duration + 15*time.Second)
 	for _, a := range w.logs {
-		if _, sealed := w.entered(a.ref); !sealed && a.cut > 0 { // two machines fail at a time
-			a.safe = 0
+		if _, sealed := w.registered(a.ref); !sealed && a.linesAtCrash > 0 { // two machines fail at a time
+			a.safeLines = 0
 		}
 	}
 	switch w.rng.IntN(5) {
 	case 0:
-		w.killed(n)
+		w.kill(n)
 	case 1:
 		w.powerOff(n, calm)
 	case 2:
-		n.answers(false)
-		time.AfterFunc(away, func() { n.answers(true) })
+		n.setResponding(false)
+		time.AfterFunc(duration, func() { n.setResponding(true) })
 	case 3:
-		w.leaderless(true)
-		time.AfterFunc(away, func() { w.leaderless(false) })
+		w.setLeaderless(true)
+		time.AfterFunc(duration, func() { w.setLeaderless(false) })
 	case 4:
 		if !n.down {
 			return
 		}
-		w.back(n)
+		w.restart(n)
 	}
 }
 
-func (w *writers) leaderless(is bool) {
+func (w *simulation) setLeaderless(noLeader bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.away = is
+	w.noLeader = noLeader
 }
 
-func (w *writers) killed(n *labNode) {
+func (w *simulation) kill(n *testNode) {
 	if !n.down {
-		n.die()
+		n.kill()
 	}
 }
 
 // powerOff ends the node's jobs, and takes from its logs what was not synced, which may be
 // anything: the end, or some of it. In calm times another node has all but the last second.
-func (w *writers) powerOff(n *labNode, calm bool) {
+func (w *simulation) powerOff(n *testNode, calm bool) {
 	if n.down {
 		return
 	}
-	n.die()
+	n.kill()
 	for _, a := range w.logs {
-		if a.node != n || a.over {
+		if a.node != n || a.ended {
 			continue
 		}
 		data := []byte(read(w.t, a.path))
@@ -157,27 +157,27 @@ func (w *writers) powerOff(n *labNode, calm bool) {
 		if err := errors.Join(a.w.Close(), os.WriteFile(a.path, data, 0o600)); err != nil {
 			w.t.Fatal(err)
 		}
-		a.over, a.cut = true, len(a.at)
+		a.ended, a.linesAtCrash = true, len(a.at)
 		if !calm || len(n.Alive()) == 0 {
 			continue
 		}
-		for a.safe = a.cut; a.safe > 0 && time.Since(a.at[a.safe-1]) < 2*time.Second; a.safe-- {
+		for a.safeLines = a.linesAtCrash; a.safeLines > 0 && time.Since(a.at[a.safeLines-1]) < 2*time.Second; a.safeLines-- {
 		}
 	}
 }
 
 // back starts a node: its runner tells its copier what runs and what has ended.
-func (w *writers) back(n *labNode) {
+func (w *simulation) restart(n *testNode) {
 	n.start()
 	for _, a := range w.logs {
 		switch {
 		case a.node != n:
-		case !a.over:
-			n.copier.Watch(a.ref, a.path)
+		case !a.ended:
+			n.replicator.Watch(a.ref, a.path)
 		default:
 			if _, err := os.Stat(a.path); err == nil { // it takes a moment to see that the job is there no more
-				copier := n.copier
-				if a.cut > 0 {
+				copier := n.replicator
+				if a.linesAtCrash > 0 {
 					copier.Torn(a.path)
 				}
 				copier.Watch(a.ref, a.path)
@@ -187,46 +187,46 @@ func (w *writers) back(n *labNode) {
 	}
 }
 
-func (w *writers) mend() {
-	w.leaderless(false)
+func (w *simulation) healAll() {
+	w.setLeaderless(false)
 	for _, id := range w.ids {
 		n := w.nodes[id]
-		n.answers(true)
+		n.setResponding(true)
 		if n.down {
-			w.back(n)
+			w.restart(n)
 		}
 	}
 }
 
-func (w *writers) finish(a *numbered) {
+func (w *simulation) finish(a *numberedLog) {
 	w.end(a.ref)
-	if !a.over {
-		a.over = true
-		a.node.over(a.attempt)
+	if !a.ended {
+		a.ended = true
+		a.node.finish(a.attempt)
 	}
 }
 
 // judge holds a sealed log against what its job has printed.
-func (w *writers) judge(a *numbered) {
-	s, ok := w.entered(a.ref)
+func (w *simulation) check(a *numberedLog) {
+	s, ok := w.registered(a.ref)
 	if !ok { // one holder is enough here: package mend sees to the second
 		w.t.Errorf("the log of %s on %s is not sealed", a.ref, a.node.id)
 		return
 	}
 	for _, id := range s.Log.Holders {
 		var numbers []int
-		for _, line := range w.sealed(id, s.Log) {
+		for _, line := range w.sealedLines(id, s.Log) {
 			var n int
 			if _, err := fmt.Sscanf(line, "line %04d.", &n); err == nil && len(line) == len("line 0000.") {
 				numbers = append(numbers, n)
-			} else if a.cut == 0 || strings.ContainsRune(line, 0) { // a power cut leaves parts of lines
+			} else if a.linesAtCrash == 0 || strings.ContainsRune(line, 0) { // a power cut leaves parts of lines
 				w.t.Errorf("the log of %s at %s has the line %q", a.ref, id, line)
 			}
 		}
 		for n := range a.at {
-			may := a.cut > 0 && n >= a.safe && n < a.cut
-			if !may && !slices.Contains(numbers, n) {
-				w.t.Errorf("the log of %s at %s has not line %d of %d; a power cut at %d may have taken those from %d on", a.ref, id, n, len(a.at), a.cut, a.safe)
+			mayBeLost := a.linesAtCrash > 0 && n >= a.safeLines && n < a.linesAtCrash
+			if !mayBeLost && !slices.Contains(numbers, n) {
+				w.t.Errorf("the log of %s at %s has not line %d of %d; a power cut at %d may have taken those from %d on", a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
 			}
 		}
 		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {

@@ -15,24 +15,24 @@ import (
 
 // choose has the entry's copy on a node that is there: the first one of its rank, or
 // the one after those that did not answer.
-func (c *Copier) choose(e *entry, alive []fsm.NodeID) {
+func (c *Replicator) choosePeer(e *entry, alive []fsm.NodeID) {
 	if e.peer != "" && slices.Contains(alive, e.peer) {
 		return
 	}
 	e.peer, e.sent = "", -1
 	if ranked := fsm.Rank(fsm.LogKey(e.ref.Job, e.ref.N), alive); len(ranked) > 0 && !c.cfg.Alone {
-		e.peer = ranked[e.tries%len(ranked)]
+		e.peer = ranked[e.failures%len(ranked)]
 	}
 }
 
 // lost notes that the peer did not answer: the next round tries another.
-func (e *entry) lost() {
-	e.peer, e.sent, e.tries = "", -1, e.tries+1
+func (e *entry) peerFailed() {
+	e.peer, e.sent, e.failures = "", -1, e.failures+1
 }
 
 // claim has the caller alone deal with an entry's peer, until it releases it; false where
 // somebody else does.
-func (c *Copier) claim(e *entry) bool {
+func (c *Replicator) claim(e *entry) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.claimed {
@@ -42,7 +42,7 @@ func (c *Copier) claim(e *entry) bool {
 	return true
 }
 
-func (c *Copier) release(list ...*entry) {
+func (c *Replicator) release(list ...*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range list {
@@ -54,14 +54,14 @@ func (c *Copier) release(list ...*entry) {
 // are written to, and of those that have ended the ones that are not safe yet. What has just
 // ended, and was not sent before, goes as a whole; what may have lost something is restored
 // first.
-func (c *Copier) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
+func (c *Replicator) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.logs {
-		if e.claimed || e.given || e.done || e.owner != c.cfg.Self || e.whole(alive) {
+		if e.claimed || e.replicated || e.done || e.owner != c.cfg.Self || e.fullyReplicated(alive) {
 			continue
 		}
-		if !e.over || !e.torn && (e.sent >= 0 || now.Sub(e.overAt) > c.cfg.Every) {
+		if !e.ended || !e.torn && (e.sent >= 0 || now.Sub(e.endedAt) > c.cfg.Every) {
 			e.claimed = true
 			list = append(list, e)
 		}
@@ -71,16 +71,16 @@ func (c *Copier) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) 
 
 // whole reports whether a peer has all of a log that has ended. Who would look again and again
 // would keep the sealed log from being given.
-func (e *entry) whole(alive []fsm.NodeID) bool {
-	return e.over && e.allAt.After(e.overAt) && slices.Contains(alive, e.peer)
+func (e *entry) fullyReplicated(alive []fsm.NodeID) bool {
+	return e.ended && e.caughtUpAt.After(e.endedAt) && slices.Contains(alive, e.peer)
 }
 
 // byPeer sorts entries, which the caller has claimed, by who has their copies. Nobody is
 // there to have those that are alone.
-func (c *Copier) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, alone []*entry) {
+func (c *Replicator) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, alone []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
-		if c.choose(e, alive); e.peer == "" {
+		if c.choosePeer(e, alive); e.peer == "" {
 			alone = append(alone, e)
 			continue
 		}
@@ -90,18 +90,18 @@ func (c *Copier) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeI
 }
 
 // copy sends what was written since, to each peer by itself: a slow one holds up no other.
-func (c *Copier) copy(ctx context.Context) {
+func (c *Replicator) replicate(ctx context.Context) {
 	alive := c.cfg.Peers.Alive()
 	groups, alone := c.byPeer(c.claimUnsent(time.Now(), alive), alive)
 	c.release(alone...)
 	for peer, list := range groups {
-		c.work.Go(func() { c.copyTo(ctx, peer, list) })
+		c.work.Go(func() { c.replicateTo(ctx, peer, list) })
 	}
 }
 
 // copyTo sends until the peer has what there was at the beginning of each log's turn, and
 // releases each then.
-func (c *Copier) copyTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
+func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 	defer func() { c.release(list...) }()
 	for len(list) > 0 && ctx.Err() == nil {
 		var batch batch
@@ -111,7 +111,7 @@ func (c *Copier) copyTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 				rest = append(rest, e)
 				continue
 			}
-			chunk, more := c.next(e)
+			chunk, more := c.nextChunk(e)
 			if chunk != nil {
 				batch.add(e, *chunk)
 			}
@@ -121,7 +121,7 @@ func (c *Copier) copyTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 				last = append(last, e)
 			}
 		}
-		if !c.tell(ctx, peer, &batch) {
+		if !c.sendBatch(ctx, peer, &batch) {
 			return
 		}
 		c.release(last...)
@@ -131,16 +131,16 @@ func (c *Copier) copyTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 
 // greetEvery is how often the peer hears of a log to which nothing is added: long before it
 // takes it for abandoned.
-const greetEvery = abandoned / 24
+const probeInterval = replicaRetention / 24
 
 // next is the chunk to be sent of a log now; nil for nothing. more says that another
 // one follows it.
-func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
-	if now := time.Now(); e.sent < 0 || now.Sub(e.greeted) > greetEvery {
-		e.greeted = now
+func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
+	if now := time.Now(); e.sent < 0 || now.Sub(e.lastProbe) > probeInterval {
+		e.lastProbe = now
 		return &Chunk{Ref: e.ref}, true // the answer says what the peer has
 	}
-	if e.sent > e.most { // what this node has lost, or cut: nothing can follow it
+	if e.sent > e.maxSent { // what this node has lost, or cut: nothing can follow it
 		return nil, false
 	}
 	file, err := os.Open(e.path)
@@ -155,7 +155,7 @@ func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
 	info, err := file.Stat()
 	if err == nil {
 		if size = min(info.Size(), c.cfg.Limit); size <= e.sent {
-			e.allAt = time.Now()
+			e.caughtUpAt = time.Now()
 			return nil, false
 		}
 	}
@@ -168,11 +168,11 @@ func (c *Copier) next(e *entry) (chunk *Chunk, more bool) {
 		c.cfg.Log.Warn("copy log", "attempt", e.ref.String(), "error", err)
 		return nil, false
 	}
-	if before := min(int64(len(data)), e.last-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
+	if before := min(int64(len(data)), e.lastCrashSize-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
 		return nil, false // a hole, as far as can be told: no copy is to have that for the log
 	}
 	end := e.sent + int64(len(data))
-	e.most = max(e.most, end)
+	e.maxSent = max(e.maxSent, end)
 	return &Chunk{Ref: e.ref, Offset: e.sent, Data: data}, end < size
 }
 
@@ -194,12 +194,12 @@ func (b *batch) add(e *entry, chunk Chunk) {
 }
 
 // tell sends a batch and notes what the peer has then.
-func (c *Copier) tell(ctx context.Context, peer fsm.NodeID, b *batch) bool {
+func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) bool {
 	if len(b.chunks) == 0 {
 		return true
 	}
-	answer, err := c.cfg.Peers.Tell(ctx, peer, b.chunks)
-	if err == nil && len(answer.Sizes) != len(b.chunks) {
+	response, err := c.cfg.Peers.Tell(ctx, peer, b.chunks)
+	if err == nil && len(response.Sizes) != len(b.chunks) {
 		err = errors.New("it answered on other logs")
 	}
 	if err != nil {
@@ -207,21 +207,21 @@ func (c *Copier) tell(ctx context.Context, peer fsm.NodeID, b *batch) bool {
 			c.cfg.Log.Info("copy logs to another node, trying the next one", "node", peer, "logs", len(b.chunks), "error", err)
 		}
 		for _, e := range b.entries {
-			e.lost()
+			e.peerFailed()
 		}
 		return false
 	}
 	for i, e := range b.entries {
-		e.sent = answer.Sizes[i]
+		e.sent = response.Sizes[i]
 	}
 	return true
 }
 
 // give has a second node keep what is sealed: the small ones many at a time.
-func (c *Copier) give(ctx context.Context, over []*entry) {
+func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	var ready []*entry
-	for _, e := range over {
-		if e.seal != nil && !e.given && e.put == nil && c.claim(e) {
+	for _, e := range ended {
+		if e.seal != nil && !e.replicated && e.upload == nil && c.claim(e) {
 			ready = append(ready, e)
 		}
 	}
@@ -230,22 +230,22 @@ func (c *Copier) give(ctx context.Context, over []*entry) {
 	defer wg.Wait()
 	groups, alone := c.byPeer(ready, c.cfg.Peers.Alive())
 	for _, e := range alone {
-		c.gave(e)
+		c.markReplicated(e)
 	}
 	for peer, list := range groups {
-		wg.Go(func() { c.giveTo(ctx, peer, list) })
+		wg.Go(func() { c.sendSealedTo(ctx, peer, list) })
 	}
 }
 
 // gave notes who has a sealed log besides this node, if anybody.
-func (c *Copier) gave(e *entry, to ...fsm.NodeID) {
+func (c *Replicator) markReplicated(e *entry, to ...fsm.NodeID) {
 	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, to...)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e.given = true
+	e.replicated = true
 }
 
-func (c *Copier) giveTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
+func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 	for len(list) > 0 && ctx.Err() == nil {
 		var batch batch
 		for len(list) > 0 && !batch.full() {
@@ -254,32 +254,32 @@ func (c *Copier) giveTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 			if e.packed == nil {
 				if err := c.cfg.Peers.Give(ctx, peer, e.seal.Log); err != nil {
 					c.cfg.Log.Info("copy sealed log to another node, trying the next one", "node", peer, "attempt", e.ref.String(), "error", err)
-					e.lost()
+					e.peerFailed()
 					continue
 				}
 			}
 			batch.add(e, Chunk{Ref: e.ref, Seal: &Seal{Log: e.seal.Log, Bytes: e.seal.Bytes, Packed: e.packed}})
 		}
-		if !c.tell(ctx, peer, &batch) {
+		if !c.sendBatch(ctx, peer, &batch) {
 			return
 		}
 		for _, e := range batch.entries {
-			c.gave(e, peer)
+			c.markReplicated(e, peer)
 		}
 	}
 }
 
 // tellKnown lets peers forget what they keep in case that this node dies.
-func (c *Copier) tellKnown(ctx context.Context, over []*entry) {
+func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 	groups := make(map[fsm.NodeID]*batch)
-	var told []*entry
-	defer func() { c.release(told...) }()
-	for _, e := range over {
-		if e.doneAt.IsZero() || e.wasKnown || !c.claim(e) {
+	var claimed []*entry
+	defer func() { c.release(claimed...) }()
+	for _, e := range ended {
+		if e.doneAt.IsZero() || e.peerNotified || !c.claim(e) {
 			continue
 		}
-		told = append(told, e)
-		e.wasKnown = true // if it gets lost, the peer finds out by itself
+		claimed = append(claimed, e)
+		e.peerNotified = true // if it gets lost, the peer finds out by itself
 		if e.peer == "" {
 			continue
 		}

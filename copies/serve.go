@@ -15,13 +15,13 @@ import (
 const headerOwner = "X-Narwhal-Owner" // the ID of the node that sends
 
 // wanted is the query of who asks for a copy. Earlier versions refuse what comes with it.
-const wanted = "wanted"
+const fetchParam = "wanted"
 
 // ServeHTTP is Take for other nodes, and gives them back what they wrote. Only nodes
 // reach it: the port's TLS asks for a certificate of the cluster's.
-func (c *Copier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Query().Has(wanted) {
-		c.giveBack(w, r)
+func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Has(fetchParam) {
+		c.serveReplica(w, r)
 		return
 	}
 	var chunks []Chunk
@@ -29,13 +29,13 @@ func (c *Copier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	answer, err := c.Take(r.Context(), fsm.NodeID(r.Header.Get(headerOwner)), chunks)
+	response, err := c.Receive(r.Context(), fsm.NodeID(r.Header.Get(headerOwner)), chunks)
 	if err != nil {
 		c.cfg.Log.Warn("keep another node's logs", "node", r.Header.Get(headerOwner), "error", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	data, err := encoding.Marshal(answer)
+	data, err := encoding.Marshal(response)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -43,9 +43,9 @@ func (c *Copier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(data) // the sender has gone: it asks again
 }
 
-func (c *Copier) giveBack(w http.ResponseWriter, r *http.Request) {
+func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
 	owner := fsm.NodeID(r.Header.Get(headerOwner))
-	var want Want
+	var want FetchRequest
 	if err := readMessage(r.Body, &want); err != nil || !ownerPattern.MatchString(string(owner)) {
 		http.Error(w, fmt.Sprintf("node %q asks for a copy of its log: %v", owner, err), http.StatusBadRequest)
 		return
@@ -66,8 +66,8 @@ func (c *Copier) giveBack(w http.ResponseWriter, r *http.Request) {
 }
 
 // Fetch is Peers.Fetch over HTTP, as Tell is that of Peers.
-func Fetch(ctx context.Context, road http.RoundTripper, self fsm.NodeID, url string, want Want) (io.ReadCloser, error) {
-	resp, err := post(ctx, road, self, url+"?"+wanted, want)
+func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, want FetchRequest) (io.ReadCloser, error) {
+	resp, err := post(ctx, transport, self, url+"?"+fetchParam, want)
 	if err != nil {
 		return nil, err
 	}
@@ -77,27 +77,27 @@ func Fetch(ctx context.Context, road http.RoundTripper, self fsm.NodeID, url str
 	case http.StatusNotFound, http.StatusBadRequest: // an earlier version has none to give
 		err = fs.ErrNotExist
 	default:
-		err = refusal(resp)
+		err = responseError(resp)
 	}
 	return nil, errors.Join(err, resp.Body.Close())
 }
 
 // Tell is Peers.Tell over HTTP: url is where another node's copier is served, and road
 // reaches it.
-func Tell(ctx context.Context, road http.RoundTripper, self fsm.NodeID, url string, chunks []Chunk) (Answer, error) {
-	var answer Answer
-	resp, err := post(ctx, road, self, url, chunks)
+func Send(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, chunks []Chunk) (Response, error) {
+	var response Response
+	resp, err := post(ctx, transport, self, url, chunks)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return answer, refusal(resp)
+		return response, responseError(resp)
 	}
-	return answer, readMessage(resp.Body, &answer)
+	return response, readMessage(resp.Body, &response)
 }
 
-func post(ctx context.Context, road http.RoundTripper, self fsm.NodeID, url string, message any) (*http.Response, error) {
+func post(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, message any) (*http.Response, error) {
 	data, err := encoding.Marshal(message)
 	if err != nil {
 		return nil, fmt.Errorf("encode message on logs: %w", err)
@@ -107,10 +107,10 @@ func post(ctx context.Context, road http.RoundTripper, self fsm.NodeID, url stri
 		return nil, err
 	}
 	req.Header.Set(headerOwner, string(self))
-	return road.RoundTrip(req)
+	return transport.RoundTrip(req)
 }
 
-func refusal(resp *http.Response) error {
+func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // what there is of it
 	return fmt.Errorf("it answered %s: %s", resp.Status, bytes.TrimSpace(text))
 }

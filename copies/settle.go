@@ -14,32 +14,32 @@ import (
 
 // settle brings all logs that have ended one step on: into seals, seals into the state; and
 // forgets what is done with.
-func (c *Copier) settle(ctx context.Context) {
-	over := c.ended(time.Now())
-	for _, e := range over {
+func (c *Replicator) settle(ctx context.Context) {
+	ended := c.endedLogs(time.Now())
+	for _, e := range ended {
 		if e.seal == nil && e.doneAt.IsZero() {
-			c.pack(ctx, e)
+			c.sealEntry(ctx, e)
 		}
 	}
-	c.upload(ctx, over)
-	c.give(ctx, over)
-	c.register(ctx, over)
-	c.tellKnown(ctx, over)
+	c.upload(ctx, ended)
+	c.sendSealed(ctx, ended)
+	c.register(ctx, ended)
+	c.notifyRegistered(ctx, ended)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.step)
-	c.step = make(chan struct{})
+	close(c.roundDone)
+	c.roundDone = make(chan struct{})
 }
 
 // ended are the logs that nobody writes to any more. It removes those that need nothing.
-func (c *Copier) ended(now time.Time) (over []*entry) {
+func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for ref, e := range c.logs {
 		switch {
-		case !e.over:
-		case e.doneAt.IsZero() || !e.wasKnown:
-			over = append(over, e)
+		case !e.ended:
+		case e.doneAt.IsZero() || !e.peerNotified:
+			ended = append(ended, e)
 		case now.Sub(e.doneAt) >= c.grace(e):
 			for _, path := range []string{e.path, e.path + tornSuffix} {
 				if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -49,15 +49,15 @@ func (c *Copier) ended(now time.Time) (over []*entry) {
 			delete(c.logs, ref)
 		}
 	}
-	return over
+	return ended
 }
 
 // grace is how long a log stays that is sealed. The copy of one whose node has died may be
 // more than that node finds when it is back.
-func (c *Copier) grace(e *entry) time.Duration {
+func (c *Replicator) grace(e *entry) time.Duration {
 	switch {
 	case e.owner != c.cfg.Self:
-		return abandoned
+		return replicaRetention
 	case e.torn: // its copy goes now: a next start would seal it again, with what that has filled missing
 		return 0
 	}
@@ -65,7 +65,7 @@ func (c *Copier) grace(e *entry) time.Duration {
 }
 
 // pack seals a log into this node's store.
-func (c *Copier) pack(ctx context.Context, e *entry) {
+func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 	path := e.path
 	if e.torn {
 		if !c.claim(e) { // the next round sees what its peer has answered
@@ -86,8 +86,8 @@ func (c *Copier) pack(ctx context.Context, e *entry) {
 	b, bytes, packed, err := c.seal(ctx, path)
 	switch {
 	case errors.Is(err, os.ErrNotExist): // it never had one, or it is sealed already
-		e.wasKnown = true
-		c.finish(e)
+		e.peerNotified = true
+		c.markDone(e)
 	case err != nil:
 		if ctx.Err() == nil {
 			c.cfg.Log.Warn("seal log, trying again", "attempt", e.ref.String(), "error", err)
@@ -100,18 +100,18 @@ func (c *Copier) pack(ctx context.Context, e *entry) {
 
 // register enters what the bucket or two nodes have, or one where there is no other, in
 // one go.
-func (c *Copier) register(ctx context.Context, over []*entry) {
+func (c *Replicator) register(ctx context.Context, ended []*entry) {
 	var ready []*entry
 	var seals []fsm.SealLog
-	for _, e := range over {
-		if e.seal != nil && e.given && e.doneAt.IsZero() {
+	for _, e := range ended {
+		if e.seal != nil && e.replicated && e.doneAt.IsZero() {
 			ready, seals = append(ready, e), append(seals, *e.seal)
 		}
 	}
 	if len(seals) == 0 {
 		return
 	}
-	answers, err := c.cfg.Register(ctx, seals)
+	results, err := c.cfg.Register(ctx, seals)
 	if err != nil {
 		if ctx.Err() == nil {
 			c.cfg.Log.Info("enter sealed logs, trying again", "logs", len(seals), "error", err)
@@ -120,16 +120,16 @@ func (c *Copier) register(ctx context.Context, over []*entry) {
 	}
 	for i, e := range ready {
 		switch {
-		case errors.Is(answers[i], fsm.ErrNotEnded): // the result is still on its way
+		case errors.Is(results[i], fsm.ErrNotEnded): // the result is still on its way
 			continue
-		case answers[i] != nil:
-			c.cfg.Log.Info("sealed log refused", "attempt", e.ref.String(), "reason", answers[i])
+		case results[i] != nil:
+			c.cfg.Log.Info("sealed log refused", "attempt", e.ref.String(), "reason", results[i])
 		}
-		c.finish(e)
+		c.markDone(e)
 	}
 }
 
-func (c *Copier) finish(e *entry) {
+func (c *Replicator) markDone(e *entry) {
 	e.doneAt = time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,7 +138,7 @@ func (c *Copier) finish(e *entry) {
 
 // seal compresses the log at path into this node's store. packed is what the store
 // has, where it is small.
-func (c *Copier) seal(ctx context.Context, path string) (b fsm.Blob, size int64, packed []byte, err error) {
+func (c *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size int64, packed []byte, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return b, 0, nil, err

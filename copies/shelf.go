@@ -18,13 +18,13 @@ import (
 
 // Shelf has this node's copies of the logs that other nodes write. Its methods may be
 // called from any goroutine.
-type Shelf struct {
+type ReplicaStore struct {
 	dir string
 	mu  sync.Mutex // over the files
 }
 
 // Copy is one log on a shelf.
-type Copy struct {
+type Replica struct {
 	Ref   fsm.AttemptRef
 	Owner fsm.NodeID // who writes the log
 	Path  string
@@ -33,16 +33,16 @@ type Copy struct {
 }
 
 // OpenShelf readies the folder.
-func OpenShelf(dir string) (*Shelf, error) {
+func OpenReplicaStore(dir string) (*ReplicaStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open copies of logs: %w", err)
 	}
-	return &Shelf{dir: dir}, nil
+	return &ReplicaStore{dir: dir}, nil
 }
 
 // Append adds to a copy what it does not have yet, and gives its size. Data that
 // would leave a gap is not taken: the size says where to go on.
-func (s *Shelf) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (size int64, err error) {
+func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (size int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	file, err := os.OpenFile(filepath.Join(s.dir, fileName(owner, ref)), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -73,7 +73,7 @@ func (s *Shelf) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data 
 }
 
 // Open reads a copy from an offset on; fs.ErrNotExist where there is none.
-func (s *Shelf) Open(owner fsm.NodeID, want Want) (io.ReadCloser, error) {
+func (s *ReplicaStore) Open(owner fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
 	file, err := os.Open(filepath.Join(s.dir, fileName(owner, want.Ref)))
 	if err != nil {
 		return nil, fmt.Errorf("read copy of log: %w", err)
@@ -85,7 +85,7 @@ func (s *Shelf) Open(owner fsm.NodeID, want Want) (io.ReadCloser, error) {
 }
 
 // Drop removes a copy. One that is not here is no error.
-func (s *Shelf) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
+func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := os.Remove(filepath.Join(s.dir, fileName(owner, ref))); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -96,14 +96,14 @@ func (s *Shelf) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 
 // Find is the copy of an attempt's log that is here; of several the longest, of those that
 // came after the cluster was last restored.
-func (s *Shelf) Find(job fsm.JobID, attempt int) (Copy, bool) {
+func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
 	found, err := filepath.Glob(filepath.Join(s.dir, fmt.Sprintf("%s-%d-*", job, attempt)))
 	if err != nil {
-		return Copy{}, false // the pattern is of numbers
+		return Replica{}, false // the pattern is of numbers
 	}
-	var best Copy
+	var best Replica
 	for _, path := range found {
-		if c, ok := look(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(c.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(c.Bytes, best.Bytes)) > 0) {
+		if c, ok := statReplica(path); ok && (best.Path == "" || cmp.Or(cmp.Compare(c.Ref.Token.Epoch, best.Ref.Token.Epoch), cmp.Compare(c.Bytes, best.Bytes)) > 0) {
 			best = c
 		}
 	}
@@ -111,14 +111,14 @@ func (s *Shelf) Find(job fsm.JobID, attempt int) (Copy, bool) {
 }
 
 // List gives all copies.
-func (s *Shelf) List() ([]Copy, error) {
+func (s *ReplicaStore) List() ([]Replica, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("list copies of logs: %w", err)
 	}
-	var list []Copy
+	var list []Replica
 	for _, e := range entries {
-		if c, ok := look(filepath.Join(s.dir, e.Name())); ok {
+		if c, ok := statReplica(filepath.Join(s.dir, e.Name())); ok {
 			list = append(list, c)
 		}
 	}
@@ -130,15 +130,15 @@ func fileName(owner fsm.NodeID, ref fsm.AttemptRef) string {
 	return fmt.Sprintf("%s-%d-%d.%d-%s", ref.Job, ref.N, ref.Token.Epoch, ref.Token.Index, owner)
 }
 
-func look(path string) (Copy, bool) {
+func statReplica(path string) (Replica, bool) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return Copy{}, false // it has just been dropped
+		return Replica{}, false // it has just been dropped
 	}
-	c := Copy{Path: path, Bytes: info.Size(), At: info.ModTime()}
+	c := Replica{Path: path, Bytes: info.Size(), At: info.ModTime()}
 	parts := strings.SplitN(filepath.Base(path), "-", 4)
 	if len(parts) != 4 || parts[3] == "" {
-		return Copy{}, false
+		return Replica{}, false
 	}
 	c.Owner = fsm.NodeID(parts[3])
 	epoch, index, found := strings.Cut(parts[2], ".")

@@ -7,10 +7,10 @@ import (
 )
 
 // uploads is how many sealed logs are on their way into the bucket at a time.
-const uploads = 4
+const maxUploads = 4
 
 // put is a sealed log's way into the bucket.
-type put struct {
+type pendingUpload struct {
 	done   chan struct{} // closed when the rest is set
 	holder fsm.NodeID
 	err    error
@@ -18,29 +18,29 @@ type put struct {
 
 // upload has the bucket keep what is sealed. The copies of what is being written do not
 // wait for it: each round sees how far it has come.
-func (c *Copier) upload(ctx context.Context, over []*entry) {
+func (c *Replicator) upload(ctx context.Context, ended []*entry) {
 	if c.cfg.Bucket == nil {
 		return
 	}
-	for _, e := range over {
+	for _, e := range ended {
 		switch {
-		case e.seal == nil || e.given || e.noBucket:
-		case e.put == nil:
-			e.put = c.begin(ctx, e.seal.Log)
+		case e.seal == nil || e.replicated || e.uploadFailed:
+		case e.upload == nil:
+			e.upload = c.startUpload(ctx, e.seal.Log)
 		default:
-			c.end(ctx, e)
+			c.pollUpload(ctx, e)
 		}
 	}
 }
 
-func (c *Copier) begin(ctx context.Context, log fsm.Blob) *put {
-	p := &put{done: make(chan struct{})}
+func (c *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUpload {
+	p := &pendingUpload{done: make(chan struct{})}
 	c.work.Go(func() {
 		defer close(p.done)
 		select {
-		case c.slots <- struct{}{}:
+		case c.uploadSlots <- struct{}{}:
 			p.holder, p.err = c.cfg.Bucket(ctx, log)
-			<-c.slots
+			<-c.uploadSlots
 		case <-ctx.Done():
 			p.err = ctx.Err()
 		}
@@ -49,19 +49,19 @@ func (c *Copier) begin(ctx context.Context, log fsm.Blob) *put {
 }
 
 // end takes an upload's end, if it has come to one.
-func (c *Copier) end(ctx context.Context, e *entry) {
+func (c *Replicator) pollUpload(ctx context.Context, e *entry) {
 	select {
-	case <-e.put.done:
+	case <-e.upload.done:
 	default:
 		return
 	}
-	p := e.put
-	if e.put = nil; p.err != nil {
-		e.noBucket = true
+	p := e.upload
+	if e.upload = nil; p.err != nil {
+		e.uploadFailed = true
 		if ctx.Err() == nil {
 			c.cfg.Log.Info("put sealed log into the bucket, keeping it on nodes for now", "attempt", e.ref.String(), "error", p.err)
 		}
 		return
 	}
-	c.gave(e, p.holder)
+	c.markReplicated(e, p.holder)
 }

@@ -30,13 +30,13 @@ type Seal struct {
 }
 
 // Answer is what the other node has of each log, in the order of the chunks.
-type Answer struct {
+type Response struct {
 	_     struct{} `cbor:",toarray"`
 	Sizes []int64  // bytes of its copy
 }
 
 // Want asks a node for its copy of a log that the asking node wrote.
-type Want struct {
+type FetchRequest struct {
 	_    struct{} `cbor:",toarray"`
 	Ref  fsm.AttemptRef
 	From int64 // bytes that are not wanted

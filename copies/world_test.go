@@ -20,36 +20,36 @@ import (
 )
 
 // lab is some nodes with copiers, in virtual time.
-type lab struct {
-	t     *testing.T
-	mu    sync.Mutex
-	nodes map[fsm.NodeID]*labNode
-	ended map[fsm.AttemptRef]bool        // as the state knows
-	state map[fsm.AttemptRef]fsm.SealLog // what was entered
-	away  bool                           // no leader answers
-	slow  time.Duration                  // what a leader takes to answer
-	tells int                            // messages between nodes
+type testCluster struct {
+	t           *testing.T
+	mu          sync.Mutex
+	nodes       map[fsm.NodeID]*testNode
+	ended       map[fsm.AttemptRef]bool        // as the state knows
+	state       map[fsm.AttemptRef]fsm.SealLog // what was entered
+	noLeader    bool                           // no leader answers
+	leaderDelay time.Duration                  // what a leader takes to answer
+	messages    int                            // messages between nodes
 
 	bucket func(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) // of the nodes that are started from now on
 }
 
-type labNode struct {
-	lab    *lab
-	id     fsm.NodeID
-	dir    string
-	shelf  *Shelf
-	sealed *blob.Store
-	copier *Copier
-	down   bool
-	mute   bool          // it is there, and does not answer
-	slow   time.Duration // what it takes to answer
-	stop   func()
+type testNode struct {
+	cluster      *testCluster
+	id           fsm.NodeID
+	dir          string
+	replicas     *ReplicaStore
+	sealed       *blob.Store
+	replicator   *Replicator
+	down         bool
+	unresponsive bool          // it is there, and does not answer
+	delay        time.Duration // what it takes to answer
+	stop         func()
 }
 
-func onLab(t *testing.T, test func(l *lab)) {
+func withCluster(t *testing.T, test func(l *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{t: t, nodes: map[fsm.NodeID]*labNode{}, ended: map[fsm.AttemptRef]bool{}, state: map[fsm.AttemptRef]fsm.SealLog{}}
+		l := &testCluster{t: t, nodes: map[fsm.NodeID]*testNode{}, ended: map[fsm.AttemptRef]bool{}, state: map[fsm.AttemptRef]fsm.SealLog{}}
 		defer func() {
 			for _, n := range l.nodes {
 				n.stop()
@@ -59,20 +59,20 @@ func onLab(t *testing.T, test func(l *lab)) {
 	})
 }
 
-func (l *lab) add(ids ...fsm.NodeID) {
+func (l *testCluster) add(ids ...fsm.NodeID) {
 	l.t.Helper()
 	for _, id := range ids {
-		n := &labNode{lab: l, id: id, dir: l.t.TempDir()}
+		n := &testNode{cluster: l, id: id, dir: l.t.TempDir()}
 		l.nodes[id] = n
 		n.start()
 	}
 }
 
-func (n *labNode) start() {
-	t := n.lab.t
+func (n *testNode) start() {
+	t := n.cluster.t
 	t.Helper()
 	var err error
-	if n.shelf, err = OpenShelf(filepath.Join(n.dir, "copies")); err != nil {
+	if n.replicas, err = OpenReplicaStore(filepath.Join(n.dir, "copies")); err != nil {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.DiscardHandler)
@@ -80,57 +80,57 @@ func (n *labNode) start() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.copier, err = NewCopier(Config{Self: n.id, Peers: n, Shelf: n.shelf, Sealed: n.sealed, Register: n.lab.register, Bucket: n.lab.bucket, Log: log})
+	n.replicator, err = NewReplicator(Config{Self: n.id, Peers: n, Shelf: n.replicas, Sealed: n.sealed, Register: n.cluster.register, Bucket: n.cluster.bucket, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := n.copier.Run(ctx); err != nil {
+		if err := n.replicator.Run(ctx); err != nil {
 			t.Error(err)
 		}
 	})
 	n.stop = func() { cancel(); wg.Wait() }
-	n.set(false)
+	n.setDown(false)
 }
 
-func (n *labNode) set(down bool) {
-	n.lab.mu.Lock()
-	defer n.lab.mu.Unlock()
+func (n *testNode) setDown(down bool) {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
 	n.down = down
 }
 
 // die ends a node; gossip knows at once.
-func (n *labNode) die() {
-	n.set(true)
+func (n *testNode) kill() {
+	n.setDown(true)
 	n.stop()
 }
 
-func (n *labNode) answers(does bool) {
-	n.lab.mu.Lock()
-	defer n.lab.mu.Unlock()
-	n.mute = !does
+func (n *testNode) setResponding(responding bool) {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	n.unresponsive = !responding
 }
 
 var errDown = errors.New("it is down")
 
-func (n *labNode) reach(id fsm.NodeID) (*labNode, error) {
-	n.lab.mu.Lock()
-	defer n.lab.mu.Unlock()
-	n.lab.tells++
-	other := n.lab.nodes[id]
-	if n.down || other.down || other.mute {
+func (n *testNode) reach(id fsm.NodeID) (*testNode, error) {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	n.cluster.messages++
+	other := n.cluster.nodes[id]
+	if n.down || other.down || other.unresponsive {
 		return nil, errDown
 	}
 	return other, nil
 }
 
 // Alive implements Peers.
-func (n *labNode) Alive() (list []fsm.NodeID) {
-	n.lab.mu.Lock()
-	defer n.lab.mu.Unlock()
-	for id, other := range n.lab.nodes {
+func (n *testNode) Alive() (list []fsm.NodeID) {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	for id, other := range n.cluster.nodes {
 		if id != n.id && !other.down {
 			list = append(list, id)
 		}
@@ -139,26 +139,26 @@ func (n *labNode) Alive() (list []fsm.NodeID) {
 }
 
 // Tell implements Peers.
-func (n *labNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Answer, error) {
+func (n *testNode) Tell(ctx context.Context, id fsm.NodeID, chunks []Chunk) (Response, error) {
 	other, err := n.reach(id)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	time.Sleep(other.slow)
-	return other.copier.Take(ctx, n.id, chunks)
+	time.Sleep(other.delay)
+	return other.replicator.Receive(ctx, n.id, chunks)
 }
 
 // Fetch implements Peers.
-func (n *labNode) Fetch(_ context.Context, id fsm.NodeID, want Want) (io.ReadCloser, error) {
+func (n *testNode) Fetch(_ context.Context, id fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
 	other, err := n.reach(id)
 	if err != nil {
 		return nil, err
 	}
-	return other.shelf.Open(n.id, want)
+	return other.replicas.Open(n.id, want)
 }
 
 // Give implements Peers.
-func (n *labNode) Give(ctx context.Context, id fsm.NodeID, b fsm.Blob) error {
+func (n *testNode) Give(ctx context.Context, id fsm.NodeID, b fsm.Blob) error {
 	other, err := n.reach(id)
 	if err != nil {
 		return err
@@ -172,34 +172,34 @@ func (n *labNode) Give(ctx context.Context, id fsm.NodeID, b fsm.Blob) error {
 	return err
 }
 
-func (l *lab) register(_ context.Context, seals []fsm.SealLog) ([]error, error) {
-	time.Sleep(l.slow)
+func (l *testCluster) register(_ context.Context, seals []fsm.SealLog) ([]error, error) {
+	time.Sleep(l.leaderDelay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.away {
+	if l.noLeader {
 		return nil, errDown
 	}
-	answers := make([]error, len(seals))
+	results := make([]error, len(seals))
 	for i, s := range seals {
 		old, ok := l.state[s.Ref]
 		switch {
 		case !l.ended[s.Ref]:
-			answers[i] = fsm.ErrNotEnded
+			results[i] = fsm.ErrNotEnded
 		case !ok || s.Bytes >= old.Bytes:
 			l.state[s.Ref] = s
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
-func (l *lab) end(ref fsm.AttemptRef) {
+func (l *testCluster) end(ref fsm.AttemptRef) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended[ref] = true
 }
 
 // entered is what the state says of a log.
-func (l *lab) entered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
+func (l *testCluster) registered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, ok := l.state[ref]
@@ -213,31 +213,31 @@ type attempt struct {
 	w    *joblog.Writer
 }
 
-func (n *labNode) begin(build fsm.BuildID) *attempt {
-	n.lab.t.Helper()
+func (n *testNode) begin(build fsm.BuildID) *attempt {
+	n.cluster.t.Helper()
 	a := &attempt{ref: fsm.AttemptRef{Job: fsm.JobID{Build: build, Seq: 1}, N: 1, Token: fsm.Token{Index: uint64(build)}}}
 	a.path = filepath.Join(n.dir, fmt.Sprintf("log-%d", build))
 	var err error
 	if a.w, err = joblog.Create(a.path, 0); err != nil {
-		n.lab.t.Fatal(err)
+		n.cluster.t.Fatal(err)
 	}
-	n.copier.Watch(a.ref, a.path)
+	n.replicator.Watch(a.ref, a.path)
 	return a
 }
 
-func (n *labNode) over(a *attempt) {
-	n.lab.t.Helper()
+func (n *testNode) finish(a *attempt) {
+	n.cluster.t.Helper()
 	if err := a.w.Close(); err != nil {
-		n.lab.t.Fatal(err)
+		n.cluster.t.Fatal(err)
 	}
-	n.copier.Over(a.ref, a.path)
+	n.replicator.Over(a.ref, a.path)
 }
 
 // copyOf is what other nodes than not have of the log.
-func (l *lab) copyOf(a *attempt, not fsm.NodeID) (text string, at fsm.NodeID) {
+func (l *testCluster) replicaOf(a *attempt, except fsm.NodeID) (text string, at fsm.NodeID) {
 	l.t.Helper()
 	for id, n := range l.nodes {
-		if c, ok := n.shelf.Find(a.ref.Job, a.ref.N); ok && id != not && !n.down {
+		if c, ok := n.replicas.Find(a.ref.Job, a.ref.N); ok && id != except && !n.down {
 			data, err := os.ReadFile(c.Path)
 			if err != nil {
 				l.t.Fatal(err)
@@ -260,9 +260,9 @@ func read(t *testing.T, path string) string {
 }
 
 // wantSealed checks that the holders, and no others, have the whole log.
-func (l *lab) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
+func (l *testCluster) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
 	l.t.Helper()
-	s, ok := l.entered(ref)
+	s, ok := l.registered(ref)
 	if !ok {
 		l.t.Fatalf("%s: the state does not know it", ref)
 	}
@@ -274,14 +274,14 @@ func (l *lab) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
 			l.t.Errorf("%s at %s: %v", ref, id, err)
 			continue
 		}
-		if n := len(l.sealed(id, s.Log)); n != lines {
+		if n := len(l.sealedLines(id, s.Log)); n != lines {
 			l.t.Errorf("%s at %s: %d lines, want %d", ref, id, n, lines)
 		}
 	}
 }
 
 // sealed are the lines of a sealed log that a node has.
-func (l *lab) sealed(id fsm.NodeID, log fsm.Blob) (lines []string) {
+func (l *testCluster) sealedLines(id fsm.NodeID, log fsm.Blob) (lines []string) {
 	l.t.Helper()
 	r, err := joblog.OpenSealed(filepath.Join(l.nodes[id].dir, "logs", log.Digest+".log.zst"), 0)
 	if err != nil {
@@ -300,7 +300,7 @@ func (l *lab) sealed(id fsm.NodeID, log fsm.Blob) (lines []string) {
 	}
 }
 
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }

@@ -14,103 +14,101 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// Peers are the other nodes.
+// Peers is the client for the other nodes.
 type Peers interface {
-	// Alive lists those that gossip says are there.
+	// Alive returns the other nodes that are alive according to gossip.
 	Alive() []fsm.NodeID
-	// Tell brings chunks to a node, whose Shelf answers.
+	// Tell sends chunks to a node, which handles them with Replicator.Receive.
 	Tell(ctx context.Context, node fsm.NodeID, chunks []Chunk) (Response, error)
-	// Fetch reads a node's copy of a log that this node wrote; fs.ErrNotExist where it
-	// has none.
+	// Fetch reads a node's replica of a log that this node wrote. It returns fs.ErrNotExist if the node has none.
 	Fetch(ctx context.Context, node fsm.NodeID, want FetchRequest) (io.ReadCloser, error)
-	// Give has a node keep a sealed log of this node's.
+	// Give makes a node store one of this node's sealed logs.
 	Give(ctx context.Context, node fsm.NodeID, b fsm.Blob) error
 }
 
-// Register enters seals into the replicated state. The errors are Apply's answers;
-// err is that of all.
+// Register records sealed logs in the replicated state. results has the outcome of Apply for each seal; err is set
+// if the whole proposal failed.
 type Register func(ctx context.Context, seals []fsm.SealLog) (results []error, err error)
 
-// Config is what a Copier works with.
+// Config configures a Replicator.
 type Config struct {
 	Self     fsm.NodeID
 	Peers    Peers
 	Shelf    *ReplicaStore
 	Sealed   *blob.Store
 	Register Register
-	// Limit is how long a log may be in bytes, joblog.DefaultLimit where it is 0: what a
-	// job writes beyond it, to the file itself, is cut when it ends, and is not sent.
+	// Limit is the size limit of a log in bytes; 0 means joblog.DefaultLimit. If a job writes past it directly to
+	// the file, the excess is not replicated and is truncated when the job ends.
 	Limit int64
-	// Bucket puts a sealed log of this node's where it needs no second node, and gives who
-	// holds it then; nil where there is none. Where it fails a second node is given it.
+	// Bucket uploads one of this node's sealed logs and returns the bucket's holder ID. An uploaded log needs no
+	// second node. If Bucket is nil or fails, the log is sent to a second node instead.
 	Bucket func(ctx context.Context, b fsm.Blob) (fsm.NodeID, error)
-	// Alone keeps every log on its own node only.
+	// Alone disables replication to other nodes.
 	Alone bool
-	// Every is how far a copy may be behind, besides the way to it; default 1 s.
+	// Every is the replication interval. It bounds a replica's lag, apart from the transfer time. Default: 1 s.
 	Every time.Duration
-	// Grace is how long a log stays where it was written after it was sealed: who
-	// has just looked the attempt up may still ask for it. Default 1 min.
+	// Grace is how long the original file is kept after sealing, for readers that have just looked up the attempt.
+	// Default: 1 min.
 	Grace time.Duration
-	// Orphaned is how long a node must be away before another one seals its logs;
-	// default 1 min.
+	// Orphaned is how long a node must be down before another node seals its logs. Default: 1 min.
 	Orphaned time.Duration
 	Log      *slog.Logger
 }
 
-// Copier copies and seals the logs that are written on this node, and seals those
-// of nodes that have died.
+// Replicator replicates and seals the job logs written on this node. It also seals the logs of dead nodes from their
+// replicas.
 type Replicator struct {
 	cfg         Config
 	started     time.Time
-	sealer      *joblog.Sealer // settle's alone
-	work        sync.WaitGroup // what runs beside the loops: messages to peers, uploads to the bucket
-	uploadSlots chan struct{}  // bound the uploads
+	sealer      *joblog.Sealer // used only by the settle loop
+	work        sync.WaitGroup // background sends to peers and uploads to the bucket
+	uploadSlots chan struct{}  // limits concurrent uploads
 
 	mu           sync.Mutex
 	logs         map[fsm.AttemptRef]*entry
-	unregistered map[fsm.AttemptRef]receivedSeal // sealed logs that others gave, until they have registered them
+	unregistered map[fsm.AttemptRef]receivedSeal // sealed logs received from peers and not yet registered
 	downSince    map[fsm.NodeID]time.Time
-	roundDone    chan struct{} // closed and replaced after each round
+	roundDone    chan struct{} // closed and replaced after each settle round
 }
 
-// entry is a log that is not done with. What is not under Copier.mu, nor said to be
-// somebody's, is settle's alone.
+// entry tracks a log until it is sealed, registered and deleted. Unless noted otherwise, only the settle loop uses
+// its fields.
 type entry struct {
 	ref   fsm.AttemptRef
 	path  string
-	owner fsm.NodeID // this node, or a dead one
+	owner fsm.NodeID // this node, or a dead node
 
-	// Under Copier.mu.
-	ended      bool // nothing more is written
+	// Guarded by Replicator.mu.
+	ended      bool // no more writes
 	endedAt    time.Time
-	replicated bool // the bucket or the peer has the sealed log, or nobody is there to have it
-	done       bool // the state knows, or refused to
-	claimed    bool // somebody deals with the peer
+	replicated bool // the bucket or peer has the sealed log, or there is no peer
+	done       bool // the seal was registered or rejected
+	claimed    bool // a goroutine is communicating with the peer
 
-	// Of who has claimed the entry.
-	peer       fsm.NodeID // who has the copy; empty for none
-	failures   int        // how many peers did not answer
-	lastProbe  time.Time  // when the peer was last asked what it has
-	caughtUpAt time.Time  // when it was last seen to have all
-	sent       int64      // what the peer has; -1 where it isn't known
-	maxSent    int64      // what a peer can have, where this node has lost nothing
+	// Owned by the goroutine that has claimed the entry.
+	peer       fsm.NodeID // the node with the replica; empty if none
+	failures   int        // failed sends; selects the next peer
+	lastProbe  time.Time  // when the peer was last asked for its size
+	caughtUpAt time.Time  // when the peer last had the whole log
+	sent       int64      // size of the peer's replica; -1 if unknown
+	maxSent    int64      // the largest possible replica, unless this node lost data
 
-	// Of a log during which the machine went down: see restore.go.
+	// Set if the host crashed while the log was being written; see restore.go.
 	torn           bool
-	firstCrashSize int64 // what there was of it then, the first time
-	lastCrashSize  int64 // the same, the last time
+	firstCrashSize int64 // log size after the first crash
+	lastCrashSize  int64 // log size after the last crash
 
-	restoreStarted time.Time // when others were first asked for it
+	restoreStarted time.Time // when peers were first asked for their replicas
 
 	seal         *fsm.SealLog
-	packed       []byte         // the sealed log, where it is small
-	upload       *pendingUpload // its way into the bucket; nil where it has not begun, or has failed
-	uploadFailed bool           // it has failed
-	doneAt       time.Time      // zero until it is done
-	peerNotified bool           // the peer has been told
+	packed       []byte         // the sealed log, if it is small
+	upload       *pendingUpload // upload to the bucket; nil unless one is in progress
+	uploadFailed bool           // do not try the bucket again
+	doneAt       time.Time      // zero until done
+	peerNotified bool           // the peer has been told that the seal is registered
 }
 
-// NewCopier makes a copier. It starts nothing.
+// NewReplicator returns a Replicator. Call Run to start it.
 func NewReplicator(cfg Config) (*Replicator, error) {
 	cfg.Limit = cmp.Or(cfg.Limit, joblog.DefaultLimit) + joblog.Slack
 	cfg.Every = cmp.Or(cfg.Every, time.Second)
@@ -126,10 +124,10 @@ func NewReplicator(cfg Config) (*Replicator, error) {
 	}, nil
 }
 
-// Watch begins with the log of an attempt, which need not be there yet.
+// Watch starts replicating an attempt's log. The file need not exist yet.
 func (c *Replicator) Watch(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, false) }
 
-// Over says that nothing more is written to the log.
+// Over reports that the log will receive no more writes, so it can be sealed.
 func (c *Replicator) Over(ref fsm.AttemptRef, path string) { c.watch(c.cfg.Self, ref, path, true) }
 
 func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, ended bool) {
@@ -150,8 +148,8 @@ func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 	}
 }
 
-// Run copies and seals until ctx ends. Logs that are written to don't wait for those that
-// are sealed, which takes fsyncs, and other nodes'.
+// Run replicates and seals logs until ctx is done. The two run in separate loops, so that live logs never wait for
+// sealing, which involves fsyncs on this node and others.
 func (c *Replicator) Run(ctx context.Context) error {
 	defer c.work.Wait()
 	var loops sync.WaitGroup
@@ -175,8 +173,7 @@ func runEvery(ctx context.Context, interval time.Duration, do func(context.Conte
 	}
 }
 
-// Settled returns when every log that has ended is sealed and the state knows. A node
-// that leaves for good waits for it.
+// WaitSealed waits until every ended log is sealed and registered. A node calls it before it leaves the cluster.
 func (c *Replicator) WaitSealed(ctx context.Context) error {
 	for {
 		pending, roundDone := c.pendingSeals()

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestCopyIsASecondBehind, and whole where its node is not there any more.
+// TestReplicaLagsAtMostOneSecond also checks that another node gets the whole log when the peer dies.
 func TestReplicaLagsAtMostOneSecond(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
@@ -45,7 +45,6 @@ func TestReplicaLagsAtMostOneSecond(t *testing.T) {
 	})
 }
 
-// TestQuietLogCostsNothing: no message is sent that says nothing.
 func TestIdleLogSendsNoMessages(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -59,7 +58,7 @@ func TestIdleLogSendsNoMessages(t *testing.T) {
 	})
 }
 
-// TestSilentLogKeepsItsCopy is of a job that has said nothing for a day, and runs.
+// TestIdleLogKeepsItsReplica covers a running job that has printed nothing for a day.
 func TestIdleLogKeepsItsReplica(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -81,14 +80,14 @@ func TestIdleLogKeepsItsReplica(t *testing.T) {
 	})
 }
 
-// TestPeerThatDoesNotAnswer is one that gossip still sees: the next one is asked.
+// TestFailingPeerIsSkipped checks that the next node gets the replica if the first is alive but returns errors.
 func TestFailingPeerIsSkipped(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3", "n4")
 		a := l.nodes["n1"].begin(7)
 		first := fsm.Rank(fsm.LogKey(a.ref.Job, a.ref.N), l.nodes["n1"].Alive())[0]
 		blocked := l.nodes[first].replicas.dir
-		if err := errors.Join(os.Remove(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil { // nothing can be kept there
+		if err := errors.Join(os.Remove(blocked), os.WriteFile(blocked, nil, 0o600)); err != nil { // makes every write fail
 			t.Fatal(err)
 		}
 		a.w.Printf("one")
@@ -99,13 +98,13 @@ func TestFailingPeerIsSkipped(t *testing.T) {
 	})
 }
 
-// TestSlowOnesHoldUpNobody: neither another node that takes its time for a message, nor a
-// leader that does for sealed logs, keeps the copies of other logs from being a second behind.
+// TestSlowPeerDoesNotDelayOtherLogs checks that neither a slow peer nor a slow leader delays the replication of
+// other logs.
 func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
-		at := map[fsm.NodeID]*attempt{} // by who has the copy
+		at := map[fsm.NodeID]*attempt{} // by the node with the replica
 		for build := fsm.BuildID(1); len(at) < 2; build++ {
 			a := n.begin(build)
 			at[fsm.Rank(fsm.LogKey(a.ref.Job, 1), n.Alive())[0]] = a
@@ -125,7 +124,7 @@ func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
 	})
 }
 
-// TestPeerThatLostItsCopy is given all of it again.
+// TestLostReplicaIsResent checks that a peer that lost its replica receives the whole log again.
 func TestLostReplicaIsResent(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -143,7 +142,7 @@ func TestLostReplicaIsResent(t *testing.T) {
 	})
 }
 
-// TestEndedLogIsSealedOnTwo: small, large, and one that ended before it was copied.
+// TestEndedLogIsSealedOnTwoNodes covers a small log, a large log, and a log that ended before it was replicated.
 func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -151,7 +150,7 @@ func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 		small, large, quick := n.begin(1), n.begin(2), n.begin(3)
 		small.w.Printf("one\ntwo")
 		random := make([]byte, 50)
-		for i := range 60_000 { // more than a message may have, compressed or not
+		for i := range 60_000 { // too large for one chunk, even when compressed
 			for k := range random {
 				random[k] = byte('!' + (i*7919+k*104729+i*k*31)%90)
 			}
@@ -187,7 +186,7 @@ func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 	})
 }
 
-// TestSealWaits for the result, for a leader, and needs no second node.
+// TestSealWaits checks that registration waits for the attempt's result and for a leader, but needs no second node.
 func TestSealWaits(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1")
@@ -215,8 +214,8 @@ func TestSealWaits(t *testing.T) {
 	})
 }
 
-// TestLogOfADeadNodeIsSealed by who has the copy, on a second node again; and replaced
-// by what its node has when that is back. Until then the copy stays, for a day.
+// TestLogOfADeadNodeIsSealed checks that the node with the replica seals a dead node's log onto two nodes. When the
+// owner returns, its version replaces that one. The replica is kept until then, for up to a day.
 func TestLogOfADeadNodeIsSealed(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
@@ -224,9 +223,9 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 		a := n.begin(1)
 		a.w.Printf("one\ntwo")
 		advance(2 * time.Second)
-		a.w.Printf("three") // nobody else has it
+		a.w.Printf("three") // not replicated
 		n.kill()
-		l.end(a.ref) // as lost
+		l.end(a.ref) // the attempt ends as lost
 		advance(50 * time.Second)
 		if _, ok := l.registered(a.ref); ok {
 			t.Error("sealed while its node may come back")
@@ -250,8 +249,8 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 	})
 }
 
-// TestNodeThatWasAwayGoesOn with its log, and dies later: what was sealed in its place while
-// it was away is not all that is left then.
+// TestReturningOwnerCancelsTakeover has an owner that is down for a while, writes more, and then dies. The final
+// sealed log must include the later output.
 func TestReturningOwnerCancelsTakeover(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
@@ -271,14 +270,14 @@ func TestReturningOwnerCancelsTakeover(t *testing.T) {
 	})
 }
 
-// TestSealThatItsNodeDidNotEnter: it dies in between.
+// TestPeerRegistersSealOfDeadOwner has the owner die between sending the sealed log and registering it.
 func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2", "n3")
 		n := l.nodes["n1"]
 		a := n.begin(1)
 		a.w.Printf("one")
-		n.finish(a) // the result is not known, so it is not entered
+		n.finish(a) // no result yet, so the seal is not registered
 		advance(2 * time.Second)
 		n.kill()
 		l.end(a.ref)
@@ -294,7 +293,7 @@ func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 	})
 }
 
-// TestRestartGoesOn has the sender begin anew: what the peer has is not sent again.
+// TestReplicationResumesAfterRestart checks that a restarted sender continues from the peer's replica size.
 func TestReplicationResumesAfterRestart(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -314,7 +313,7 @@ func TestReplicationResumesAfterRestart(t *testing.T) {
 	})
 }
 
-// TestAlone keeps logs on their node.
+// TestAlone checks that Config.Alone disables replication.
 func TestAlone(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")
@@ -333,7 +332,7 @@ func TestAlone(t *testing.T) {
 	})
 }
 
-// TestShelf takes no data that would leave a gap, and none twice.
+// TestReplicaStore checks that Append ignores duplicate data and data that would leave a gap.
 func TestReplicaStore(t *testing.T) {
 	s, err := OpenReplicaStore(t.TempDir())
 	if err != nil {
@@ -353,7 +352,7 @@ func TestReplicaStore(t *testing.T) {
 	if !ok || c.Ref != ref || c.Owner != "n1" || read(t, c.Path) != "abcdef" {
 		t.Errorf("found %+v", c)
 	}
-	restored := fsm.AttemptRef{Job: ref.Job, N: ref.N, Token: fsm.Token{Epoch: 2, Index: 7}} // a cluster that has forgotten ref
+	restored := fsm.AttemptRef{Job: ref.Job, N: ref.N, Token: fsm.Token{Epoch: 2, Index: 7}} // the restored cluster reuses the job ID
 	if _, err := s.Append("n1", restored, 0, []byte("new")); err != nil {
 		t.Fatal(err)
 	}
@@ -371,7 +370,7 @@ func TestReplicaStore(t *testing.T) {
 	}
 }
 
-// TestStrangeSenders: what is no node's ID would be part of a path.
+// TestInvalidRequests covers malformed bodies and invalid node IDs, which would become part of a path.
 func TestInvalidRequests(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1")
@@ -391,7 +390,7 @@ func TestInvalidRequests(t *testing.T) {
 	})
 }
 
-// TestWrongBytes have the seal refused: its name is what is in it.
+// TestSealWithWrongDigest checks that a sealed log is rejected if its data is missing or does not match its digest.
 func TestSealWithWrongDigest(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1")
@@ -411,7 +410,7 @@ func TestSealWithWrongDigest(t *testing.T) {
 	})
 }
 
-// TestCopyStopsAtTheLimit, though the job has made its log longer.
+// TestReplicaStopsAtLimit covers a job that extends its log file past the limit.
 func TestReplicaStopsAtLimit(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")

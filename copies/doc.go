@@ -1,14 +1,12 @@
-// Package copies keeps the logs of attempts from going with the machine that they
-// were written on. While an attempt runs, its node sends what was written to a second
-// node, a second later at most; once it has ended, its log is sealed: compressed,
-// named by its SHA-256, kept on both, and entered into the replicated state.
+// Package copies replicates job logs, so that they survive the loss of the host that wrote them. While an attempt
+// runs, its node sends new output to a second node within a second. When the attempt ends, the log is sealed: it is
+// compressed, named by its SHA-256, stored on both nodes and registered in the replicated state.
 //
-// It doesn't own the log's format (package joblog), the store that sealed logs are in
-// (package blob), nor who reads what from where (package api).
+// The log format belongs to package joblog, the store of sealed logs to package blob, and serving logs to readers to
+// package api.
 //
-// Invariants: a copy is a prefix of its log, at every time; a log is removed from
-// where it was written only after the state names who has it sealed; one whose node
-// has died is sealed by the node that has the copy.
+// Invariants: a replica is always a prefix of its log. The original file is deleted only after the state lists the
+// holders of the sealed log. If a log's node dies, the node with the replica seals it.
 //
-// Start reading at Copier.Run; Shelf is the other end.
+// Start reading at Replicator.Run. ReplicaStore is the receiving side.
 package copies

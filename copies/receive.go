@@ -12,19 +12,19 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// lent is a sealed log that another node gave, and has not entered into the state yet.
+// receivedSeal is a sealed log that another node has sent but not yet registered.
 type receivedSeal struct {
 	owner fsm.NodeID
 	seal  fsm.SealLog
 }
 
-// maxLent bounds how many of them are remembered.
+// maxUnregistered limits the number of receivedSeal values in memory.
 const maxUnregistered = 100_000
 
-// ownerPattern is that of node IDs, which are part of a file's name here.
+// ownerPattern matches valid node IDs. They are checked because they become part of a file name.
 var ownerPattern = regexp.MustCompile(`^[0-9A-Za-z_]{1,64}$`)
 
-// Take is the other end of Peers.Tell.
+// Receive handles the chunks that owner sent with Peers.Tell.
 func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
 	if !ownerPattern.MatchString(string(owner)) {
 		return Response{}, fmt.Errorf("copy logs: %q is no node's ID", owner)
@@ -48,7 +48,7 @@ func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chu
 	return Response{Sizes: sizes}, nil
 }
 
-// keep takes a sealed log in.
+// storeSealed stores a sealed log from a peer.
 func (c *Replicator) storeSealed(ctx context.Context, owner fsm.NodeID, ref fsm.AttemptRef, seal *Seal) error {
 	if seal.Packed != nil {
 		digest, _, err := c.cfg.Sealed.Put(ctx, bytes.NewReader(seal.Packed), 2*maxPacked)
@@ -71,8 +71,8 @@ func (c *Replicator) storeSealed(ctx context.Context, owner fsm.NodeID, ref fsm.
 	return nil
 }
 
-// hear drops what was sealed in the place of a node that is there again and goes on with its
-// log: that is less than what it writes.
+// cancelTakeover stops sealing a log on behalf of an owner that has returned and is still writing it. The sealed log
+// would be incomplete.
 func (c *Replicator) cancelTakeover(owner fsm.NodeID, ref fsm.AttemptRef) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,7 +81,7 @@ func (c *Replicator) cancelTakeover(owner fsm.NodeID, ref fsm.AttemptRef) {
 	}
 }
 
-// forget drops what was kept in case that its owner dies.
+// deleteReplica deletes the data that was kept in case the owner died.
 func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	c.mu.Lock()
 	delete(c.unregistered, ref)
@@ -89,11 +89,11 @@ func (c *Replicator) deleteReplica(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	return c.cfg.Shelf.Drop(owner, ref)
 }
 
-// abandoned is how long a copy is kept of which nothing is heard any more, though its
-// owner is there: it has died between the seal and its word.
+// replicaRetention is how long a replica is kept without updates while its owner is alive. That happens if the owner
+// crashed between registering the seal and notifying this node.
 const replicaRetention = 24 * time.Hour
 
-// lookForOrphans takes over the logs of nodes that have been away for long.
+// adoptOrphans takes over the logs of nodes that have been down for Config.Orphaned, and deletes expired replicas.
 func (c *Replicator) adoptOrphans(context.Context) {
 	now := time.Now()
 	list, err := c.cfg.Shelf.List()
@@ -125,7 +125,7 @@ func (c *Replicator) adoptOrphans(context.Context) {
 	}
 }
 
-// gone reports whether a node has been away for as long as makes its logs orphans.
+// isDead reports whether a node has been down for at least Config.Orphaned.
 func (c *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,7 +140,7 @@ func (c *Replicator) isDead(id fsm.NodeID, alive []fsm.NodeID, now time.Time) bo
 	return known && now.Sub(since) >= c.cfg.Orphaned
 }
 
-// inherit enters into the state what its owner has sealed and did not live to enter.
+// adoptSeal schedules the registration of a log whose owner died after sealing it.
 func (c *Replicator) adoptSeal(l receivedSeal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,28 +18,27 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// A log is not synced before its end: that would cost an fsync a second for each. So a
-// machine that loses its power may find a log shorter than its copy is, or with holes, which
-// read as zeros. What is lost of it is taken from the copy when the log is sealed. The file
-// itself stays as it was found, with a mark beside it that says how much of it is from before:
-// the machine may go down again, and another copy come back.
+// A log is not synced until it ends, because that would cost one fsync per second per log. After a power loss, a log
+// can therefore be shorter than its replica, or have holes that read as zeros. The lost data is restored from the
+// replica when the log is sealed. The file itself is left unchanged, with a marker next to it that records its size
+// after the crash, because the host may crash again and a different replica may become available.
 
-// tornSuffix is that of the mark's name. The mark is a symbolic link to what it says: a short
-// one takes no room, and the machine may be back with a full disk.
+// tornSuffix is the suffix of the crash marker. The marker is a symbolic link whose target holds the data. A short
+// link needs no data block, so it can be created on a full disk.
 const tornSuffix = ".torn"
 
-// asked is how many nodes are asked for a copy at a time. Any of them may have it: which one is
-// the first choice changes with every node that joins or leaves.
+// maxConcurrentFetches is the number of nodes queried for a replica at a time. Any node may have it, because the
+// preferred peer changes whenever a node joins or leaves.
 const maxConcurrentFetches = 8
 
-// fetchWithin is how long one of them has to give it back.
+// fetchTimeout limits the download of one replica.
 const fetchTimeout = time.Minute
 
-// knownAfter is how long after the start of this node gossip may not know all others yet.
+// gossipWarmUp is the time after startup during which gossip may not know all nodes yet.
 const gossipWarmUp = 10 * time.Second
 
-// Torn notes that the machine went down while the log at path was written. It is to be called
-// before Watch and Over. Of several times the first and the last count.
+// Torn records that the host crashed while the log at path was being written. Call it before Watch and Over. If
+// there are several crashes, the first and the last are recorded.
 func (c *Replicator) Torn(path string) {
 	err := func() error {
 		info, err := os.Stat(path)
@@ -57,7 +56,7 @@ func (c *Replicator) Torn(path string) {
 			return err
 		}
 		next := path + tornSuffix + ".new"
-		if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crash has left it
+		if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) { // left over from a crash
 			return err
 		}
 		if err := os.Symlink(fmt.Sprint(first, info.Size()), next); err != nil {
@@ -70,7 +69,7 @@ func (c *Replicator) Torn(path string) {
 	}
 }
 
-// cuts are what there was of a log when the machine first and last went down.
+// crashSizes returns the size of a log after the first and the last crash.
 func crashSizes(path string) (first, last int64, err error) {
 	mark, err := os.Readlink(path + tornSuffix)
 	if err != nil {
@@ -82,7 +81,7 @@ func crashSizes(path string) (first, last int64, err error) {
 	return first, last, nil
 }
 
-// found notes what there is of a log that earlier starts of this node have written to.
+// loadCrashState reads the size and crash marker of a log written before this node's last start.
 func (c *Replicator) loadCrashState(e *entry) error {
 	if info, err := os.Stat(e.path); err == nil {
 		e.maxSent = info.Size()
@@ -92,21 +91,21 @@ func (c *Replicator) loadCrashState(e *entry) error {
 		return nil
 	}
 	e.torn = true
-	e.firstCrashSize, e.lastCrashSize = min(first, e.maxSent), min(last, e.maxSent) // it may be torn again
+	e.firstCrashSize, e.lastCrashSize = min(first, e.maxSent), min(last, e.maxSent) // a later crash may have shortened it
 	e.maxSent = e.firstCrashSize
 	return err
 }
 
-// restore gives the path of what is to be sealed of a log that has ended: where something of it
-// is lost, a file beside it with what others have. While a node that may have more does not
-// answer, it is an error, for as long as Config.Orphaned.
+// restore returns the path of the file to seal for an ended log. If data was lost, that is a new file next to the
+// log, completed from the replicas. If a node that may have more data does not respond, restore returns an error
+// until Config.Orphaned has passed.
 func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err error) {
 	info, err := os.Stat(e.path)
 	if err != nil {
 		return "", err
 	}
 	size := info.Size()
-	cut, last := min(e.firstCrashSize, size), min(e.lastCrashSize, size) // it may have been cut to its limit since
+	cut, last := min(e.firstCrashSize, size), min(e.lastCrashSize, size) // it may have been truncated to its limit since
 	from, err := firstHole(e.path, cut)
 	if err != nil {
 		return "", err
@@ -121,7 +120,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 		}
 		c.cfg.Log.Warn("a log is sealed that others may have more of", "attempt", e.ref.String(), "error", err)
 	}
-	if size < e.lastCrashSize { // and what was cut away stays so
+	if size < e.lastCrashSize { // do not restore data that was truncated on purpose
 		replica = replica[:min(int64(len(replica)), size-from)]
 	}
 	if len(replica) == 0 && from == last {
@@ -139,7 +138,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	return e.path + ".whole", os.WriteFile(e.path+".whole", restored, 0o600)
 }
 
-// longest is what the other nodes have of a log from there on.
+// longestReplica fetches the log from all other nodes, starting at want.From, and returns the longest result.
 func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (data []byte, err error) {
 	if c.cfg.Alone {
 		return nil, nil
@@ -161,7 +160,7 @@ func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (dat
 			return nil
 		})
 	}
-	_ = g.Wait() // each has told of its own
+	_ = g.Wait() // errors are collected in failed
 	for _, replica := range found {
 		if len(replica) > len(data) {
 			data = replica
@@ -184,8 +183,7 @@ func (c *Replicator) fetch(ctx context.Context, peer fsm.NodeID, want FetchReque
 	return data, nil
 }
 
-// firstHole is where the first zero is in the part of a log that was there before, and cut
-// where there is none.
+// firstHole returns the offset of the first zero byte before cut, or cut if there is none.
 func firstHole(path string, cut int64) (at int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -207,12 +205,12 @@ func firstHole(path string, cut int64) (at int64, err error) {
 	}
 }
 
-// fill puts what others have of a log from an offset on into its holes, and after the cut,
-// before what was written since. What is a hole beyond that goes, with a word: also of what was
-// written between the cut and the last one.
+// fill merges a replica that starts at offset from into log. cut and last are the log's sizes after the first and
+// the last crash. Replica data fills the holes, and any excess is inserted at cut, before the output written since.
+// Holes that remain, including those between cut and last, are removed and reported in a note.
 func fill(log []byte, from, cut, last int64, replica []byte) []byte {
 	if len(replica) <= int(cut-from) || consistent(log[cut:last], replica[cut-from:]) {
-		cut = last // the copy went on with the log
+		cut = last // replication continued after the first crash
 	}
 	before, between, since := bytes.Clone(log[from:cut]), log[cut:last], log[last:]
 	both := min(len(replica), len(before))
@@ -222,7 +220,7 @@ func fill(log []byte, from, cut, last int64, replica []byte) []byte {
 		}
 	}
 	more := replica[both:]
-	if bytes.HasPrefix(since, more) { // it was sent since
+	if bytes.HasPrefix(since, more) { // written and replicated after the crash
 		more = nil
 	}
 	text := slices.Concat(before[:both], more, before[both:], between)
@@ -239,7 +237,7 @@ func fill(log []byte, from, cut, last int64, replica []byte) []byte {
 	return append(restored, since...)
 }
 
-// agree reports whether two texts can be the same one, of which each has lost something.
+// consistent reports whether a and b are equal over their common length, ignoring holes.
 func consistent(a, b []byte) bool {
 	for i := range min(len(a), len(b)) {
 		if a[i] != b[i] && a[i] != 0 && b[i] != 0 {

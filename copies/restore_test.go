@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestTornOnAFullDisk: that a log has lost something is noted also where the disk takes nothing.
+// TestTornOnAFullDisk checks that the crash marker can be created on a full disk.
 func TestTornOnAFullDisk(t *testing.T) {
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=1m"); err != nil {
@@ -38,8 +38,7 @@ func TestTornOnAFullDisk(t *testing.T) {
 	})
 }
 
-// TestFill has a log lose some of its text, once or twice, and its copy too. A dot is a byte
-// that is lost.
+// TestFill covers logs that lose data in one or two crashes, and replicas with holes. A dot stands for a lost byte.
 func TestFill(t *testing.T) {
 	missing := regexp.MustCompile(`[^\n]*\t-1\t(\d+) bytes are missing here[^\n]*`)
 	dots := regexp.MustCompile(`\.`)
@@ -68,8 +67,8 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// TestLogThatWasCutStaysSo: a job may make its log longer than it may be before the machine goes
-// down, and then it is cut when it ends.
+// TestTruncatedLogStaysTruncated covers a log that exceeds its limit before a crash and is truncated when the job
+// ends. Restoring must not undo the truncation.
 func TestTruncatedLogStaysTruncated(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.add("n1", "n2")

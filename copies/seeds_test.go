@@ -19,8 +19,8 @@ var (
 	seed  = flag.Uint64("seed", 0, "run only this seed")
 )
 
-// TestRandomFaults has nodes write logs while others, and they themselves, are killed, lose their
-// power, fall silent or slow, and while nobody leads. A failure names its seed.
+// TestRandomFaults writes logs while nodes are killed, lose power or stop responding, and while there is no leader.
+// A failure prints its seed.
 func TestRandomFaults(t *testing.T) {
 	first, last := uint64(1), uint64(*seeds)
 	if *seed != 0 {
@@ -37,23 +37,23 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// writers are the logs of a run, and what goes wrong with their nodes.
+// simulation is one run: the logs being written and the faults injected.
 type simulation struct {
 	*testCluster
 	rng        *rand.Rand
 	ids        []fsm.NodeID
 	logs       []*numberedLog
-	faultUntil time.Time // until when copies may have had nowhere to go
+	faultUntil time.Time // replication may be impossible until then
 }
 
-// numbered is a log of numbered lines.
+// numberedLog is a log of numbered lines.
 type numberedLog struct {
 	*attempt
 	node         *testNode
-	ended        bool // its job has ended
+	ended        bool // the job has ended
 	at           []time.Time
-	safeLines    int // a power cut may have taken lines from here on, of those before the last one
-	linesAtCrash int // how many there were by the last one
+	safeLines    int // lines before this one must survive a power loss
+	linesAtCrash int // number of lines at the last power loss
 }
 
 func (w *simulation) run() {
@@ -86,7 +86,7 @@ func (w *simulation) run() {
 
 func (w *simulation) randomNode() *testNode { return w.nodes[w.ids[w.rng.IntN(len(w.ids))]] }
 
-// write has jobs print, also while their node's narwhal is away: they don't notice.
+// write makes the jobs print. Jobs keep printing while their node's narwhal process is down.
 func (w *simulation) write() {
 	for _, a := range w.logs {
 		if !a.ended && w.rng.IntN(2) == 0 {
@@ -101,7 +101,7 @@ func (w *simulation) fault() {
 	duration := time.Duration(w.rng.IntN(90_000)) * time.Millisecond
 	w.faultUntil = time.Now().Add(duration + 15*time.Second)
 	for _, a := range w.logs {
-		if _, sealed := w.registered(a.ref); !sealed && a.linesAtCrash > 0 { // two machines fail at a time
+		if _, sealed := w.registered(a.ref); !sealed && a.linesAtCrash > 0 { // two overlapping host failures may lose anything
 			a.safeLines = 0
 		}
 	}
@@ -136,8 +136,8 @@ func (w *simulation) kill(n *testNode) {
 	}
 }
 
-// powerOff ends the node's jobs, and takes from its logs what was not synced, which may be
-// anything: the end, or some of it. In calm times another node has all but the last second.
+// powerOff ends the node's jobs and destroys unsynced log data: either the end or a range in the middle. If calm is
+// set, no other fault is active, so a replica must have all but the last second.
 func (w *simulation) powerOff(n *testNode, calm bool) {
 	if n.down {
 		return
@@ -166,7 +166,7 @@ func (w *simulation) powerOff(n *testNode, calm bool) {
 	}
 }
 
-// back starts a node: its runner tells its copier what runs and what has ended.
+// restart starts a node and reports its running and ended attempts to the Replicator, as the runner would.
 func (w *simulation) restart(n *testNode) {
 	n.start()
 	for _, a := range w.logs {
@@ -175,7 +175,7 @@ func (w *simulation) restart(n *testNode) {
 		case !a.ended:
 			n.replicator.Watch(a.ref, a.path)
 		default:
-			if _, err := os.Stat(a.path); err == nil { // it takes a moment to see that the job is there no more
+			if _, err := os.Stat(a.path); err == nil { // the runner needs a moment to notice that the job is gone
 				copier := n.replicator
 				if a.linesAtCrash > 0 {
 					copier.Torn(a.path)
@@ -206,10 +206,10 @@ func (w *simulation) finish(a *numberedLog) {
 	}
 }
 
-// judge holds a sealed log against what its job has printed.
+// check compares a sealed log with the lines that its job printed.
 func (w *simulation) check(a *numberedLog) {
 	s, ok := w.registered(a.ref)
-	if !ok { // one holder is enough here: package mend sees to the second
+	if !ok { // one holder is enough; package mend adds the second
 		w.t.Errorf("the log of %s on %s is not sealed", a.ref, a.node.id)
 		return
 	}
@@ -219,7 +219,7 @@ func (w *simulation) check(a *numberedLog) {
 			var n int
 			if _, err := fmt.Sscanf(line, "line %04d.", &n); err == nil && len(line) == len("line 0000.") {
 				numbers = append(numbers, n)
-			} else if a.linesAtCrash == 0 || strings.ContainsRune(line, 0) { // a power cut leaves parts of lines
+			} else if a.linesAtCrash == 0 || strings.ContainsRune(line, 0) { // a power loss can leave partial lines
 				w.t.Errorf("the log of %s at %s has the line %q", a.ref, id, line)
 			}
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// choose has the entry's copy on a node that is there: the first one of its rank, or
-// the one after those that did not answer.
+// choosePeer makes sure that the entry's peer is alive. It picks the first node in the log's ranking, and moves down
+// the ranking after each failure.
 func (c *Replicator) choosePeer(e *entry, alive []fsm.NodeID) {
 	if e.peer != "" && slices.Contains(alive, e.peer) {
 		return
@@ -25,13 +25,13 @@ func (c *Replicator) choosePeer(e *entry, alive []fsm.NodeID) {
 	}
 }
 
-// lost notes that the peer did not answer: the next round tries another.
+// peerFailed records a failed send, so that the next round picks another peer.
 func (e *entry) peerFailed() {
 	e.peer, e.sent, e.failures = "", -1, e.failures+1
 }
 
-// claim has the caller alone deal with an entry's peer, until it releases it; false where
-// somebody else does.
+// claim gives the caller exclusive use of an entry's peer fields until release. It returns false if the entry is
+// already claimed.
 func (c *Replicator) claim(e *entry) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,10 +50,9 @@ func (c *Replicator) release(list ...*entry) {
 	}
 }
 
-// claimUnsent claims the logs of this node's of which a peer may not have all: those that
-// are written to, and of those that have ended the ones that are not safe yet. What has just
-// ended, and was not sent before, goes as a whole; what may have lost something is restored
-// first.
+// claimUnsent claims this node's logs whose replica may be incomplete: live logs, and ended logs that are not yet
+// safely stored. It skips a log that has just ended and was never sent, which is sent sealed instead, and an ended
+// log that may have lost data, which must be restored first.
 func (c *Replicator) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,14 +68,13 @@ func (c *Replicator) claimUnsent(now time.Time, alive []fsm.NodeID) (list []*ent
 	return list
 }
 
-// whole reports whether a peer has all of a log that has ended. Who would look again and again
-// would keep the sealed log from being given.
+// fullyReplicated reports whether a live peer has all of an ended log. Such entries must not be claimed on every
+// round, or sendSealed could never claim them.
 func (e *entry) fullyReplicated(alive []fsm.NodeID) bool {
 	return e.ended && e.caughtUpAt.After(e.endedAt) && slices.Contains(alive, e.peer)
 }
 
-// byPeer sorts entries, which the caller has claimed, by who has their copies. Nobody is
-// there to have those that are alone.
+// byPeer groups claimed entries by peer. It returns the entries that have no peer in alone.
 func (c *Replicator) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.NodeID][]*entry, alone []*entry) {
 	groups = make(map[fsm.NodeID][]*entry)
 	for _, e := range list {
@@ -89,7 +87,7 @@ func (c *Replicator) byPeer(list []*entry, alive []fsm.NodeID) (groups map[fsm.N
 	return groups, alone
 }
 
-// copy sends what was written since, to each peer by itself: a slow one holds up no other.
+// replicate sends new log data. Each peer has its own goroutine, so a slow peer does not delay the others.
 func (c *Replicator) replicate(ctx context.Context) {
 	alive := c.cfg.Peers.Alive()
 	groups, alone := c.byPeer(c.claimUnsent(time.Now(), alive), alive)
@@ -99,8 +97,7 @@ func (c *Replicator) replicate(ctx context.Context) {
 	}
 }
 
-// copyTo sends until the peer has what there was at the beginning of each log's turn, and
-// releases each then.
+// replicateTo sends chunks until the peer has caught up with each log, and releases each entry as it finishes.
 func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*entry) {
 	defer func() { c.release(list...) }()
 	for len(list) > 0 && ctx.Err() == nil {
@@ -129,18 +126,17 @@ func (c *Replicator) replicateTo(ctx context.Context, peer fsm.NodeID, list []*e
 	}
 }
 
-// greetEvery is how often the peer hears of a log to which nothing is added: long before it
-// takes it for abandoned.
+// probeInterval is how often the peer is contacted about an idle log. It is far shorter than replicaRetention.
 const probeInterval = replicaRetention / 24
 
-// next is the chunk to be sent of a log now; nil for nothing. more says that another
-// one follows it.
+// nextChunk returns the next chunk of a log, or nil if there is nothing to send. more reports whether another chunk
+// follows.
 func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 	if now := time.Now(); e.sent < 0 || now.Sub(e.lastProbe) > probeInterval {
 		e.lastProbe = now
-		return &Chunk{Ref: e.ref}, true // the answer says what the peer has
+		return &Chunk{Ref: e.ref}, true // the response has the replica's size
 	}
-	if e.sent > e.maxSent { // what this node has lost, or cut: nothing can follow it
+	if e.sent > e.maxSent { // this node lost or truncated data, so nothing can be appended
 		return nil, false
 	}
 	file, err := os.Open(e.path)
@@ -169,14 +165,14 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 		return nil, false
 	}
 	if before := min(int64(len(data)), e.lastCrashSize-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
-		return nil, false // a hole, as far as can be told: no copy is to have that for the log
+		return nil, false // probably a hole, which must not be replicated as data
 	}
 	end := e.sent + int64(len(data))
 	e.maxSent = max(e.maxSent, end)
 	return &Chunk{Ref: e.ref, Offset: e.sent, Data: data}, end < size
 }
 
-// batch is what goes to a peer with one message.
+// batch is the contents of one message to a peer.
 type batch struct {
 	entries []*entry
 	chunks  []Chunk
@@ -193,7 +189,7 @@ func (b *batch) add(e *entry, chunk Chunk) {
 	}
 }
 
-// tell sends a batch and notes what the peer has then.
+// sendBatch sends a batch and records the replica sizes from the response. It reports whether it succeeded.
 func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) bool {
 	if len(b.chunks) == 0 {
 		return true
@@ -217,7 +213,7 @@ func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) b
 	return true
 }
 
-// give has a second node keep what is sealed: the small ones many at a time.
+// sendSealed sends sealed logs to a second node. Small logs are batched.
 func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	var ready []*entry
 	for _, e := range ended {
@@ -237,7 +233,7 @@ func (c *Replicator) sendSealed(ctx context.Context, ended []*entry) {
 	}
 }
 
-// gave notes who has a sealed log besides this node, if anybody.
+// markReplicated records the holders of a sealed log: this node and those in to.
 func (c *Replicator) markReplicated(e *entry, to ...fsm.NodeID) {
 	e.packed, e.seal.Log.Holders = nil, append([]fsm.NodeID{c.cfg.Self}, to...)
 	c.mu.Lock()
@@ -269,7 +265,7 @@ func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*
 	}
 }
 
-// tellKnown lets peers forget what they keep in case that this node dies.
+// notifyRegistered tells peers that seals are registered, so that they can delete their replicas.
 func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 	groups := make(map[fsm.NodeID]*batch)
 	var claimed []*entry
@@ -279,7 +275,7 @@ func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 			continue
 		}
 		claimed = append(claimed, e)
-		e.peerNotified = true // if it gets lost, the peer finds out by itself
+		e.peerNotified = true // not retried: the replica expires by itself
 		if e.peer == "" {
 			continue
 		}

@@ -12,13 +12,13 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-const headerOwner = "X-Narwhal-Owner" // the ID of the node that sends
+const headerOwner = "X-Narwhal-Owner" // ID of the sending node
 
-// wanted is the query of who asks for a copy. Earlier versions refuse what comes with it.
+// fetchParam is the query parameter that marks a request for a replica. Older versions reject such a request.
 const fetchParam = "wanted"
 
-// ServeHTTP is Take for other nodes, and gives them back what they wrote. Only nodes
-// reach it: the port's TLS asks for a certificate of the cluster's.
+// ServeHTTP receives chunks from other nodes and serves their replicas back to them. Only nodes can reach it,
+// because the port requires a cluster certificate.
 func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has(fetchParam) {
 		c.serveReplica(w, r)
@@ -40,7 +40,7 @@ func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_, _ = w.Write(data) // the sender has gone: it asks again
+	_, _ = w.Write(data) // if the sender is gone, it retries
 }
 
 func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
@@ -61,11 +61,11 @@ func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
 	}
 	defer func() { _ = file.Close() }()
 	if _, err := io.Copy(w, file); err != nil {
-		panic(http.ErrAbortHandler) // a copy that merely ends would pass for a whole one
+		panic(http.ErrAbortHandler) // otherwise a truncated replica would look complete
 	}
 }
 
-// Fetch is Peers.Fetch over HTTP, as Tell is that of Peers.
+// Fetch implements Peers.Fetch over HTTP. Its arguments are like those of Send.
 func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, want FetchRequest) (io.ReadCloser, error) {
 	resp, err := post(ctx, transport, self, url+"?"+fetchParam, want)
 	if err != nil {
@@ -74,7 +74,7 @@ func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, ur
 	switch resp.StatusCode {
 	case http.StatusOK:
 		return resp.Body, nil
-	case http.StatusNotFound, http.StatusBadRequest: // an earlier version has none to give
+	case http.StatusNotFound, http.StatusBadRequest: // older versions cannot serve replicas
 		err = fs.ErrNotExist
 	default:
 		err = responseError(resp)
@@ -82,8 +82,7 @@ func Fetch(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, ur
 	return nil, errors.Join(err, resp.Body.Close())
 }
 
-// Tell is Peers.Tell over HTTP: url is where another node's copier is served, and road
-// reaches it.
+// Send implements Peers.Tell over HTTP. url is the address of the other node's Replicator.
 func Send(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, chunks []Chunk) (Response, error) {
 	var response Response
 	resp, err := post(ctx, transport, self, url, chunks)
@@ -111,6 +110,6 @@ func post(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url
 }
 
 func responseError(resp *http.Response) error {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // what there is of it
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a partial body is fine
 	return fmt.Errorf("it answered %s: %s", resp.Status, bytes.TrimSpace(text))
 }

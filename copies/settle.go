@@ -12,8 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// settle brings all logs that have ended one step on: into seals, seals into the state; and
-// forgets what is done with.
+// settle advances every ended log by one step: seal, replicate or upload, register, and finally delete.
 func (c *Replicator) settle(ctx context.Context) {
 	ended := c.endedLogs(time.Now())
 	for _, e := range ended {
@@ -31,7 +30,7 @@ func (c *Replicator) settle(ctx context.Context) {
 	c.roundDone = make(chan struct{})
 }
 
-// ended are the logs that nobody writes to any more. It removes those that need nothing.
+// endedLogs returns the ended logs that still need work. It deletes the finished ones whose grace period has passed.
 func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,23 +51,23 @@ func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
 	return ended
 }
 
-// grace is how long a log stays that is sealed. The copy of one whose node has died may be
-// more than that node finds when it is back.
+// grace returns how long to keep the file of a sealed log. A dead node's replica is kept much longer, because it may
+// have data that the node lacks when it returns.
 func (c *Replicator) grace(e *entry) time.Duration {
 	switch {
 	case e.owner != c.cfg.Self:
 		return replicaRetention
-	case e.torn: // its copy goes now: a next start would seal it again, with what that has filled missing
+	case e.torn: // the replica is deleted now, so sealing again after a restart would lose the restored data
 		return 0
 	}
 	return c.cfg.Grace
 }
 
-// pack seals a log into this node's store.
+// sealEntry seals a log into this node's store, after restoring any data lost in a crash.
 func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 	path := e.path
 	if e.torn {
-		if !c.claim(e) { // the next round sees what its peer has answered
+		if !c.claim(e) { // a send is in progress; retry next round
 			return
 		}
 		defer c.release(e)
@@ -80,12 +79,12 @@ func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 			return
 		}
 		if path != e.path {
-			defer func() { _ = os.Remove(path) }() // it is overwritten the next time
+			defer func() { _ = os.Remove(path) }() // a leftover is overwritten next time
 		}
 	}
 	b, bytes, packed, err := c.seal(ctx, path)
 	switch {
-	case errors.Is(err, os.ErrNotExist): // it never had one, or it is sealed already
+	case errors.Is(err, os.ErrNotExist): // the attempt had no log, or it is already sealed
 		e.peerNotified = true
 		c.markDone(e)
 	case err != nil:
@@ -98,8 +97,8 @@ func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 	}
 }
 
-// register enters what the bucket or two nodes have, or one where there is no other, in
-// one go.
+// register records, in one proposal, the sealed logs that are in the bucket or on two nodes. One node suffices if
+// there is no other.
 func (c *Replicator) register(ctx context.Context, ended []*entry) {
 	var ready []*entry
 	var seals []fsm.SealLog
@@ -120,7 +119,7 @@ func (c *Replicator) register(ctx context.Context, ended []*entry) {
 	}
 	for i, e := range ready {
 		switch {
-		case errors.Is(results[i], fsm.ErrNotEnded): // the result is still on its way
+		case errors.Is(results[i], fsm.ErrNotEnded): // the attempt's result is not committed yet
 			continue
 		case results[i] != nil:
 			c.cfg.Log.Info("sealed log refused", "attempt", e.ref.String(), "reason", results[i])
@@ -136,14 +135,13 @@ func (c *Replicator) markDone(e *entry) {
 	e.done = true
 }
 
-// seal compresses the log at path into this node's store. packed is what the store
-// has, where it is small.
+// seal compresses the log at path into this node's store. If the log is small, packed holds the compressed data.
 func (c *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size int64, packed []byte, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return b, 0, nil, err
 	}
-	if info.Size() <= maxPacked { // what doesn't compress grows by a few bytes only
+	if info.Size() <= maxPacked { // incompressible data grows by only a few bytes
 		var buf bytes.Buffer
 		if size, err = c.sealer.Seal(&buf, path); err != nil {
 			return b, 0, nil, err
@@ -156,7 +154,7 @@ func (c *Replicator) seal(ctx context.Context, path string) (b fsm.Blob, size in
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		size, err = c.sealer.Seal(w, path)
-		_ = w.CloseWithError(err) // nil ends it
+		_ = w.CloseWithError(err) // a nil error means EOF
 	})
 	digest, n, putErr := c.cfg.Sealed.Put(ctx, r, 2*info.Size()+maxPacked)
 	_ = r.CloseWithError(putErr)

@@ -16,23 +16,22 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Shelf has this node's copies of the logs that other nodes write. Its methods may be
-// called from any goroutine.
+// ReplicaStore holds this node's replicas of logs written on other nodes. It is safe for concurrent use.
 type ReplicaStore struct {
 	dir string
-	mu  sync.Mutex // over the files
+	mu  sync.Mutex // serializes changes to the files
 }
 
-// Copy is one log on a shelf.
+// Replica describes one log in a ReplicaStore.
 type Replica struct {
 	Ref   fsm.AttemptRef
-	Owner fsm.NodeID // who writes the log
+	Owner fsm.NodeID // the node that writes the log
 	Path  string
 	Bytes int64
-	At    time.Time // when its owner was last heard of it
+	At    time.Time // when the owner last sent an update
 }
 
-// OpenShelf readies the folder.
+// OpenReplicaStore opens the store in dir, and creates the directory if necessary.
 func OpenReplicaStore(dir string) (*ReplicaStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open copies of logs: %w", err)
@@ -40,8 +39,8 @@ func OpenReplicaStore(dir string) (*ReplicaStore, error) {
 	return &ReplicaStore{dir: dir}, nil
 }
 
-// Append adds to a copy what it does not have yet, and gives its size. Data that
-// would leave a gap is not taken: the size says where to go on.
+// Append appends the part of data that the replica does not have yet, and returns the replica's size. Data that
+// would leave a gap is ignored; the sender resumes from the returned size.
 func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64, data []byte) (size int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,13 +65,13 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 		}
 	}
 	now := time.Now()
-	if err := os.Chtimes(file.Name(), now, now); err != nil { // it may have brought nothing new
+	if err := os.Chtimes(file.Name(), now, now); err != nil { // even if no data was written
 		return size, fmt.Errorf("keep copy of log: %w", err)
 	}
 	return size, nil
 }
 
-// Open reads a copy from an offset on; fs.ErrNotExist where there is none.
+// Open opens a replica for reading from want.From. It returns fs.ErrNotExist if there is none.
 func (s *ReplicaStore) Open(owner fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
 	file, err := os.Open(filepath.Join(s.dir, fileName(owner, want.Ref)))
 	if err != nil {
@@ -84,7 +83,7 @@ func (s *ReplicaStore) Open(owner fsm.NodeID, want FetchRequest) (io.ReadCloser,
 	return file, nil
 }
 
-// Drop removes a copy. One that is not here is no error.
+// Drop deletes a replica. A missing replica is not an error.
 func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,12 +93,12 @@ func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	return nil
 }
 
-// Find is the copy of an attempt's log that is here; of several the longest, of those that
-// came after the cluster was last restored.
+// Find returns the local replica of an attempt's log. If there are several, it prefers the latest epoch (a cluster
+// restore starts a new one), then the longest.
 func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
 	found, err := filepath.Glob(filepath.Join(s.dir, fmt.Sprintf("%s-%d-*", job, attempt)))
 	if err != nil {
-		return Replica{}, false // the pattern is of numbers
+		return Replica{}, false // unreachable: the pattern is built from numbers
 	}
 	var best Replica
 	for _, path := range found {
@@ -110,7 +109,7 @@ func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
 	return best, best.Path != ""
 }
 
-// List gives all copies.
+// List returns all replicas.
 func (s *ReplicaStore) List() ([]Replica, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -125,7 +124,7 @@ func (s *ReplicaStore) List() ([]Replica, error) {
 	return list, nil
 }
 
-// fileName is JOB-ATTEMPT-EPOCH.INDEX-OWNER, such as 42.1-2-0.913-4f1b….
+// fileName returns JOB-ATTEMPT-EPOCH.INDEX-OWNER, such as 42.1-2-0.913-4f1b….
 func fileName(owner fsm.NodeID, ref fsm.AttemptRef) string {
 	return fmt.Sprintf("%s-%d-%d.%d-%s", ref.Job, ref.N, ref.Token.Epoch, ref.Token.Index, owner)
 }
@@ -133,7 +132,7 @@ func fileName(owner fsm.NodeID, ref fsm.AttemptRef) string {
 func statReplica(path string) (Replica, bool) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return Replica{}, false // it has just been dropped
+		return Replica{}, false // deleted concurrently
 	}
 	c := Replica{Path: path, Bytes: info.Size(), At: info.ModTime()}
 	parts := strings.SplitN(filepath.Base(path), "-", 4)

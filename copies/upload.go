@@ -6,18 +6,18 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// uploads is how many sealed logs are on their way into the bucket at a time.
+// maxUploads is the number of concurrent uploads to the bucket.
 const maxUploads = 4
 
-// put is a sealed log's way into the bucket.
+// pendingUpload is the upload of one sealed log to the bucket.
 type pendingUpload struct {
-	done   chan struct{} // closed when the rest is set
+	done   chan struct{} // closed once holder and err are set
 	holder fsm.NodeID
 	err    error
 }
 
-// upload has the bucket keep what is sealed. The copies of what is being written do not
-// wait for it: each round sees how far it has come.
+// upload starts uploads of sealed logs and collects the finished ones. It never waits for an upload; each round
+// polls for progress.
 func (c *Replicator) upload(ctx context.Context, ended []*entry) {
 	if c.cfg.Bucket == nil {
 		return
@@ -48,7 +48,7 @@ func (c *Replicator) startUpload(ctx context.Context, log fsm.Blob) *pendingUplo
 	return p
 }
 
-// end takes an upload's end, if it has come to one.
+// pollUpload handles the result of an upload, if it has finished.
 func (c *Replicator) pollUpload(ctx context.Context, e *entry) {
 	select {
 	case <-e.upload.done:

@@ -9,9 +9,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestBucketNeedsNoSecondNode has a sealed log in the bucket and on its own node. Until
-// it is there a second node has all of it, also what was written last: the node may die
-// in an upload, and then the other one seals it.
+// TestBucketNeedsNoSecondNode checks that an uploaded log is held by the bucket and its own node only. Until the
+// upload finishes, a second node must have the complete log, so that it can seal it if the owner dies.
 func TestBucketNeedsNoSecondNode(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		proceed := make(chan struct{})
@@ -42,7 +41,7 @@ func TestBucketNeedsNoSecondNode(t *testing.T) {
 		advance(3 * time.Second)
 		one, other := a, dies
 		if _, ok := l.registered(one.ref); !ok {
-			one, other = dies, a // the two are on their way at a time
+			one, other = dies, a // the two uploads run concurrently
 		}
 		s, ok := l.registered(one.ref)
 		if !ok || !slices.Equal(s.Log.Holders, []fsm.NodeID{"n1", "bucket:b"}) {
@@ -63,7 +62,7 @@ func TestBucketNeedsNoSecondNode(t *testing.T) {
 	})
 }
 
-// TestBucketIsDown has a second node keep what can't go into the bucket.
+// TestBucketIsDown checks that a second node stores the sealed log if the upload fails.
 func TestBucketIsDown(t *testing.T) {
 	withCluster(t, func(l *testCluster) {
 		l.bucket = func(context.Context, fsm.Blob) (fsm.NodeID, error) { return "", errDown }

@@ -10,43 +10,43 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Chunk is what one node tells another of one log. What it can be is in the order in
-// which it comes: more of the log, the whole of it, sealed, and that the state knows.
+// Chunk is one update about one log. Over a log's lifetime, chunks carry new data (Data), then the sealed log
+// (Seal), then the notice that the seal is registered (Known).
 type Chunk struct {
 	_      struct{}       `cbor:",toarray"`
-	Ref    fsm.AttemptRef // of the attempt
-	Offset int64          // where Data belongs, in bytes
+	Ref    fsm.AttemptRef // the attempt
+	Offset int64          // byte offset of Data in the log
 	Data   []byte
 	Seal   *Seal
-	Known  bool // the state names who has it sealed: copies can go
+	Known  bool // the seal is registered, so the replica can be deleted
 }
 
-// Seal is a whole log, compressed.
+// Seal is a complete, compressed log.
 type Seal struct {
 	_      struct{} `cbor:",toarray"`
-	Log    fsm.Blob // held by who sends it
-	Bytes  int64    // of the log as it was written
-	Packed []byte   // the blob's bytes; nil where they were sent before
+	Log    fsm.Blob // held by the sender
+	Bytes  int64    // uncompressed size
+	Packed []byte   // the blob's contents; nil if they were sent separately
 }
 
-// Answer is what the other node has of each log, in the order of the chunks.
+// Response reports the receiver's replica sizes, in the order of the chunks.
 type Response struct {
 	_     struct{} `cbor:",toarray"`
-	Sizes []int64  // bytes of its copy
+	Sizes []int64  // bytes
 }
 
-// Want asks a node for its copy of a log that the asking node wrote.
+// FetchRequest asks a node for its replica of a log that the requesting node wrote.
 type FetchRequest struct {
 	_    struct{} `cbor:",toarray"`
 	Ref  fsm.AttemptRef
-	From int64 // bytes that are not wanted
+	From int64 // byte offset to start at
 }
 
-// What one message may be, in bytes.
+// Message size limits, in bytes.
 const (
-	maxData    = 256 << 10 // of a chunk's Data
-	maxPacked  = 1 << 20   // of a seal that travels in a chunk
-	maxBatch   = 4 << 20   // of a message's data
+	maxData    = 256 << 10 // Chunk.Data
+	maxPacked  = 1 << 20   // a sealed log sent inside a chunk
+	maxBatch   = 4 << 20   // all data in one message
 	maxMessage = 2 * maxBatch
 	maxChunks  = 4096
 )

@@ -19,18 +19,18 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// lab is some nodes with copiers, in virtual time.
+// testCluster is a set of nodes with replicators, in virtual time.
 type testCluster struct {
 	t           *testing.T
 	mu          sync.Mutex
 	nodes       map[fsm.NodeID]*testNode
-	ended       map[fsm.AttemptRef]bool        // as the state knows
-	state       map[fsm.AttemptRef]fsm.SealLog // what was entered
-	noLeader    bool                           // no leader answers
-	leaderDelay time.Duration                  // what a leader takes to answer
+	ended       map[fsm.AttemptRef]bool        // attempts whose result is committed
+	state       map[fsm.AttemptRef]fsm.SealLog // registered seals
+	noLeader    bool                           // registration fails
+	leaderDelay time.Duration                  // latency of a registration
 	messages    int                            // messages between nodes
 
-	bucket func(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) // of the nodes that are started from now on
+	bucket func(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) // applies to nodes started later
 }
 
 type testNode struct {
@@ -41,8 +41,8 @@ type testNode struct {
 	sealed       *blob.Store
 	replicator   *Replicator
 	down         bool
-	unresponsive bool          // it is there, and does not answer
-	delay        time.Duration // what it takes to answer
+	unresponsive bool          // alive in gossip, but requests fail
+	delay        time.Duration // latency of a response
 	stop         func()
 }
 
@@ -101,7 +101,7 @@ func (n *testNode) setDown(down bool) {
 	n.down = down
 }
 
-// die ends a node; gossip knows at once.
+// kill stops a node. Gossip notices immediately.
 func (n *testNode) kill() {
 	n.setDown(true)
 	n.stop()
@@ -198,7 +198,7 @@ func (l *testCluster) end(ref fsm.AttemptRef) {
 	l.ended[ref] = true
 }
 
-// entered is what the state says of a log.
+// registered returns the registered seal of a log.
 func (l *testCluster) registered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -206,7 +206,7 @@ func (l *testCluster) registered(ref fsm.AttemptRef) (fsm.SealLog, bool) {
 	return s, ok
 }
 
-// attempt is one whose log a node writes.
+// attempt is an attempt whose log a node is writing.
 type attempt struct {
 	ref  fsm.AttemptRef
 	path string
@@ -233,7 +233,7 @@ func (n *testNode) finish(a *attempt) {
 	n.replicator.Over(a.ref, a.path)
 }
 
-// copyOf is what other nodes than not have of the log.
+// replicaOf returns the longest replica of a log on a live node other than except.
 func (l *testCluster) replicaOf(a *attempt, except fsm.NodeID) (text string, at fsm.NodeID) {
 	l.t.Helper()
 	for id, n := range l.nodes {
@@ -259,7 +259,7 @@ func read(t *testing.T, path string) string {
 	return string(data)
 }
 
-// wantSealed checks that the holders, and no others, have the whole log.
+// wantSealed checks that the seal is registered with exactly the given holders, and that each has the whole log.
 func (l *testCluster) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.NodeID) {
 	l.t.Helper()
 	s, ok := l.registered(ref)
@@ -280,7 +280,7 @@ func (l *testCluster) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.N
 	}
 }
 
-// sealed are the lines of a sealed log that a node has.
+// sealedLines returns the lines of a sealed log on a node.
 func (l *testCluster) sealedLines(id fsm.NodeID, log fsm.Blob) (lines []string) {
 	l.t.Helper()
 	r, err := joblog.OpenSealed(filepath.Join(l.nodes[id].dir, "logs", log.Digest+".log.zst"), 0)

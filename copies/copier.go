@@ -138,7 +138,7 @@ func (c *Replicator) watch(owner fsm.NodeID, ref fsm.AttemptRef, path string, en
 		e = &entry{ref: ref, path: path, owner: owner, sent: -1}
 		if owner == c.cfg.Self {
 			if err := c.loadCrashState(e); err != nil {
-				c.cfg.Log.Warn("see what a log has lost", "attempt", ref.String(), "error", err)
+				c.cfg.Log.Warn("cannot check a job log for lost data", "attempt", ref.String(), "error", err)
 			}
 		}
 		c.logs[ref] = e
@@ -183,7 +183,7 @@ func (c *Replicator) WaitSealed(ctx context.Context) error {
 		select {
 		case <-roundDone:
 		case <-ctx.Done():
-			return fmt.Errorf("%d logs are not on another node yet: %w", pending, ctx.Err())
+			return fmt.Errorf("%d logs are not replicated to another node yet: %w", pending, ctx.Err())
 		}
 	}
 }

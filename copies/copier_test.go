@@ -27,7 +27,7 @@ func TestReplicaLagsAtMostOneSecond(t *testing.T) {
 		advance(1100 * time.Millisecond)
 		text, first := l.replicaOf(a, "n1")
 		if text != read(t, a.path) || text == "" {
-			t.Fatalf("after a second the copy is %q", text)
+			t.Fatalf("replica after one second = %q, want the whole log", text)
 		}
 		for range 3 { // more than one chunk
 			a.w.Printf("%s", strings.Repeat(strings.Repeat("long ", 1000)+"\n", 100))
@@ -35,12 +35,12 @@ func TestReplicaLagsAtMostOneSecond(t *testing.T) {
 		a.w.Printf("two")
 		advance(1100 * time.Millisecond)
 		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at != first {
-			t.Fatalf("the copy has %d bytes of %d, at %s and not %s", len(text), len(read(t, a.path)), at, first)
+			t.Fatalf("replica has %d of %d bytes on %s, want all on %s", len(text), len(read(t, a.path)), at, first)
 		}
 		l.nodes[first].kill()
 		advance(2 * time.Second)
 		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
-			t.Errorf("of another node: %d bytes at %q", len(text), at)
+			t.Errorf("after the peer died: replica has %d bytes on %q, want the whole log on another node", len(text), at)
 		}
 	})
 }
@@ -53,7 +53,7 @@ func TestIdleLogSendsNoMessages(t *testing.T) {
 		before := l.messages
 		advance(time.Minute)
 		if l.messages != before {
-			t.Errorf("%d messages in a quiet minute", l.messages-before)
+			t.Errorf("%d messages in an idle minute, want 0", l.messages-before)
 		}
 	})
 }
@@ -67,7 +67,7 @@ func TestIdleLogKeepsItsReplica(t *testing.T) {
 		advance(3 * time.Second)
 		replica, ok := l.nodes["n2"].replicas.Find(a.ref.Job, a.ref.N)
 		if !ok {
-			t.Fatal("there is no copy")
+			t.Fatal("no replica")
 		}
 		longAgo := time.Now().Add(time.Hour - replicaRetention)
 		if err := os.Chtimes(replica.Path, longAgo, longAgo); err != nil {
@@ -75,7 +75,7 @@ func TestIdleLogKeepsItsReplica(t *testing.T) {
 		}
 		advance(probeInterval + 10*time.Minute)
 		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
-			t.Errorf("the copy is %q", text)
+			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestFailingPeerIsSkipped(t *testing.T) {
 		a.w.Printf("one")
 		advance(3 * time.Second)
 		if text, at := l.replicaOf(a, "n1"); text != read(t, a.path) || at == first {
-			t.Errorf("the copy is %q at %s", text, at)
+			t.Errorf("replica = %q on %s, want the whole log on another node", text, at)
 		}
 	})
 }
@@ -116,7 +116,7 @@ func TestSlowPeerDoesNotDelayOtherLogs(t *testing.T) {
 			at["n3"].w.Printf("more")
 			advance(1100 * time.Millisecond)
 			if text, _ := l.replicaOf(at["n3"], "n1"); text != read(t, at["n3"].path) {
-				t.Fatalf("after a second the copy has %d bytes of %d", len(text), len(read(t, at["n3"].path)))
+				t.Fatalf("after one second the replica has %d of %d bytes", len(text), len(read(t, at["n3"].path)))
 			}
 		}
 		advance(time.Minute)
@@ -137,7 +137,7 @@ func TestLostReplicaIsResent(t *testing.T) {
 		a.w.Printf("two")
 		advance(2 * time.Second)
 		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
-			t.Errorf("the copy is %q", text)
+			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
 }
@@ -172,15 +172,15 @@ func TestEndedLogIsSealedOnTwoNodes(t *testing.T) {
 			t.Error(err)
 		}
 		if text, _ := l.replicaOf(small, "n1"); text != "" {
-			t.Error("the copy of what is sealed is left")
+			t.Error("the replica of a sealed log was not deleted")
 		}
 		if read(t, small.path) == "" {
-			t.Error("it is gone from where it was written at once")
+			t.Error("the original log was deleted before the grace period ended")
 		}
 		advance(2 * time.Minute)
 		for _, a := range []*attempt{small, large, quick} {
 			if _, err := os.Stat(a.path); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("%s is left where it was written: %v", a.ref, err)
+				t.Errorf("the original log of %s was not deleted: %v", a.ref, err)
 			}
 		}
 	})
@@ -196,7 +196,7 @@ func TestSealWaits(t *testing.T) {
 		n.finish(a)
 		advance(time.Minute)
 		if _, ok := l.registered(a.ref); ok {
-			t.Fatal("sealed before the state knows the result")
+			t.Fatal("registered before the attempt's result was committed")
 		}
 		l.end(a.ref)
 		l.mu.Lock()
@@ -204,7 +204,7 @@ func TestSealWaits(t *testing.T) {
 		l.mu.Unlock()
 		advance(time.Minute)
 		if _, ok := l.registered(a.ref); ok || read(t, a.path) == "" {
-			t.Fatal("without a leader it was entered, or it is gone")
+			t.Fatal("without a leader, the log was registered or deleted")
 		}
 		l.mu.Lock()
 		l.noLeader = false
@@ -228,23 +228,23 @@ func TestLogOfADeadNodeIsSealed(t *testing.T) {
 		l.end(a.ref) // the attempt ends as lost
 		advance(50 * time.Second)
 		if _, ok := l.registered(a.ref); ok {
-			t.Error("sealed while its node may come back")
+			t.Error("sealed before the owner had been down long enough")
 		}
 		advance(time.Minute)
 		l.wantSealed(a.ref, 2, "n2", "n3")
 		advance(2 * time.Minute)
 		if text, _ := l.replicaOf(a, "n1"); text == "" {
-			t.Error("the copy is gone, of which its node may have lost a part")
+			t.Error("the replica was deleted, although the owner may have lost data")
 		}
 		n.start()
 		n.finish(a)
 		advance(15 * time.Second)
 		if text, at := l.replicaOf(a, "n1"); text != "" {
-			t.Errorf("the copy of what is sealed is left at %s", at)
+			t.Errorf("the replica of a sealed log is still on %s", at)
 		}
 		s, _ := l.registered(a.ref)
 		if s.Bytes != int64(len(read(t, a.path))) {
-			t.Errorf("the state has %d bytes of %d", s.Bytes, len(read(t, a.path)))
+			t.Errorf("the registered log has %d bytes, want %d", s.Bytes, len(read(t, a.path)))
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestPeerRegistersSealOfDeadOwner(t *testing.T) {
 		advance(2 * time.Minute)
 		s, ok := l.registered(a.ref)
 		if !ok {
-			t.Fatal("nobody has entered it")
+			t.Fatal("the seal was not registered")
 		}
 		if s.Log.Holders[0] != "n1" || len(s.Log.Holders) != 2 {
 			t.Fatalf("held by %v", s.Log.Holders)
@@ -308,7 +308,7 @@ func TestReplicationResumesAfterRestart(t *testing.T) {
 		n.replicator.Watch(a.ref, a.path)
 		advance(2 * time.Second)
 		if text, _ := l.replicaOf(a, "n1"); text != read(t, a.path) {
-			t.Errorf("the copy is %q", text)
+			t.Errorf("replica = %q, want the whole log", text)
 		}
 	})
 }
@@ -327,7 +327,7 @@ func TestAlone(t *testing.T) {
 		advance(2 * time.Second)
 		l.wantSealed(a.ref, 1, "n1")
 		if text, _ := l.replicaOf(a, "n1"); text != "" || l.messages > 0 {
-			t.Errorf("copied: %q, %d messages", text, l.messages)
+			t.Errorf("replica = %q after %d messages, want neither", text, l.messages)
 		}
 	})
 }
@@ -357,10 +357,10 @@ func TestReplicaStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c, ok := s.Find(ref.Job, ref.N); !ok || c.Ref != restored {
-		t.Errorf("found %+v, want that of the restored cluster", c)
+		t.Errorf("found %+v, want the replica of the restored cluster", c)
 	}
 	if _, ok := s.Find(fsm.JobID{Build: 4, Seq: 2}, 30); ok {
-		t.Error("found another attempt's")
+		t.Error("found the replica of another attempt")
 	}
 	if err := os.WriteFile(filepath.Join(s.dir, "rubbish"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -377,14 +377,14 @@ func TestInvalidRequests(t *testing.T) {
 		chunk := []Chunk{{Ref: fsm.AttemptRef{Job: fsm.JobID{Build: 1}, N: 1}, Data: []byte("x")}}
 		for _, owner := range []fsm.NodeID{"", "../x", "a/b", "a-b", "a b"} {
 			if _, err := l.nodes["n1"].replicator.Receive(t.Context(), owner, chunk); err == nil {
-				t.Errorf("took a log of %q", owner)
+				t.Errorf("accepted a log from invalid node ID %q", owner)
 			}
 		}
 		for name, body := range map[string][]byte{"rubbish": []byte("rubbish"), "too long": make([]byte, maxMessage+1)} {
 			w := httptest.NewRecorder()
 			l.nodes["n1"].replicator.ServeHTTP(w, httptest.NewRequest("POST", "/", bytes.NewReader(body)))
 			if w.Code != 400 {
-				t.Errorf("%s: answered %d", name, w.Code)
+				t.Errorf("%s: status %d, want 400", name, w.Code)
 			}
 		}
 	})
@@ -401,11 +401,11 @@ func TestSealWithWrongDigest(t *testing.T) {
 			"missing": {Log: fsm.Blob{Digest: strings.Repeat("1", 64)}},
 		} {
 			if _, err := n.replicator.Receive(t.Context(), "n2", []Chunk{{Ref: ref, Seal: seal}}); err == nil {
-				t.Errorf("%s: taken", name)
+				t.Errorf("%s: seal was accepted", name)
 			}
 		}
 		if list, err := n.sealed.List(); err != nil || len(list) != 0 {
-			t.Errorf("left: %v, %v", list, err)
+			t.Errorf("stored blobs = %v, %v; want none", list, err)
 		}
 	})
 }
@@ -422,7 +422,7 @@ func TestReplicaStopsAtLimit(t *testing.T) {
 		}
 		advance(3 * time.Second)
 		if text, at := l.replicaOf(a, "n1"); len(text) != 3*maxData/2 {
-			t.Errorf("the copy at %q has %d bytes", at, len(text))
+			t.Errorf("replica on %q has %d bytes, want the limit", at, len(text))
 		}
 	})
 }

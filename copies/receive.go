@@ -27,7 +27,7 @@ var ownerPattern = regexp.MustCompile(`^[0-9A-Za-z_]{1,64}$`)
 // Receive handles the chunks that owner sent with Peers.Tell.
 func (c *Replicator) Receive(ctx context.Context, owner fsm.NodeID, chunks []Chunk) (Response, error) {
 	if !ownerPattern.MatchString(string(owner)) {
-		return Response{}, fmt.Errorf("copy logs: %q is no node's ID", owner)
+		return Response{}, fmt.Errorf("replicate logs: invalid node ID %q", owner)
 	}
 	sizes := make([]int64, len(chunks))
 	for i, chunk := range chunks {
@@ -56,10 +56,10 @@ func (c *Replicator) storeSealed(ctx context.Context, owner fsm.NodeID, ref fsm.
 			return err
 		}
 		if digest != seal.Log.Digest {
-			return errors.Join(fmt.Errorf("sealed log of %s: it came with other bytes than it was sent with", ref), c.cfg.Sealed.Remove(digest))
+			return errors.Join(fmt.Errorf("sealed log of %s: data does not match its digest", ref), c.cfg.Sealed.Remove(digest))
 		}
 	} else if !c.cfg.Sealed.Has(seal.Log.Digest) {
-		return fmt.Errorf("sealed log of %s: it did not come", ref)
+		return fmt.Errorf("sealed log of %s: blob was not received", ref)
 	}
 	b := seal.Log
 	b.Holders = []fsm.NodeID{owner, c.cfg.Self}
@@ -98,7 +98,7 @@ func (c *Replicator) adoptOrphans(context.Context) {
 	now := time.Now()
 	list, err := c.cfg.Shelf.List()
 	if err != nil {
-		c.cfg.Log.Warn("look for copies of logs", "error", err)
+		c.cfg.Log.Warn("cannot list job log replicas", "error", err)
 		return
 	}
 	alive := c.cfg.Peers.Alive()
@@ -108,7 +108,7 @@ func (c *Replicator) adoptOrphans(context.Context) {
 			c.watch(replica.Owner, replica.Ref, replica.Path, true)
 		case slices.Contains(alive, replica.Owner) && now.Sub(replica.At) > replicaRetention:
 			if err := c.cfg.Shelf.Drop(replica.Owner, replica.Ref); err != nil {
-				c.cfg.Log.Warn("drop old copy", "attempt", replica.Ref.String(), "error", err)
+				c.cfg.Log.Warn("cannot delete an expired job log replica", "attempt", replica.Ref.String(), "error", err)
 			}
 		}
 	}

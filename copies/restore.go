@@ -65,7 +65,7 @@ func (c *Replicator) Torn(path string) {
 		return os.Rename(next, path+tornSuffix)
 	}()
 	if err != nil {
-		c.cfg.Log.Warn("note that a log is torn", "path", path, "error", err)
+		c.cfg.Log.Warn("cannot record that a crash interrupted a job log", "path", path, "error", err)
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 		if ctx.Err() != nil || time.Since(e.restoreStarted) < c.cfg.Orphaned {
 			return "", err
 		}
-		c.cfg.Log.Warn("a log is sealed that others may have more of", "attempt", e.ref.String(), "error", err)
+		c.cfg.Log.Warn("sealing a job log that may be incomplete; other nodes may have more of it", "attempt", e.ref.String(), "error", err)
 	}
 	if size < e.lastCrashSize { // do not restore data that was truncated on purpose
 		replica = replica[:min(int64(len(replica)), size-from)]
@@ -134,7 +134,7 @@ func (c *Replicator) restore(ctx context.Context, e *entry) (path string, err er
 	if bytes.Equal(restored, log) {
 		return e.path, nil
 	}
-	c.cfg.Log.Warn("a log has lost some of its lines with a crash of this machine, taking them from its copy", "attempt", e.ref.String(), "bytes", len(log), "then", len(restored))
+	c.cfg.Log.Warn("job log lost lines in a host crash; restoring them from its replica", "attempt", e.ref.String(), "bytes", len(log), "then", len(restored))
 	return e.path + ".whole", os.WriteFile(e.path+".whole", restored, 0o600)
 }
 
@@ -145,7 +145,7 @@ func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (dat
 	}
 	ranked := fsm.Rank(fsm.LogKey(want.Ref.Job, want.Ref.N), c.cfg.Peers.Alive())
 	if len(ranked) == 0 || time.Since(c.started) < gossipWarmUp {
-		return nil, errors.New("the nodes that may have a copy are not known yet")
+		return nil, errors.New("the nodes that may have a replica are not known yet")
 	}
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentFetches)
@@ -154,7 +154,7 @@ func (c *Replicator) longestReplica(ctx context.Context, want FetchRequest) (dat
 		g.Go(func() error {
 			replica, err := c.fetch(ctx, peer, want)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				failed[i] = fmt.Errorf("ask node %s for its copy: %w", peer, err)
+				failed[i] = fmt.Errorf("fetch replica from node %s: %w", peer, err)
 			}
 			found[i] = replica
 			return nil
@@ -232,7 +232,7 @@ func fill(log []byte, from, cut, last int64, replica []byte) []byte {
 	}
 	if holes > 0 {
 		restored = append(restored, joblog.After(restored, fmt.Sprintf(
-			"%d bytes are missing here: this machine went down before they were on its disk, or on another node", holes))...)
+			"%d bytes are missing here: the host crashed before they were written to disk or replicated", holes))...)
 	}
 	return append(restored, since...)
 }

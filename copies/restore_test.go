@@ -14,7 +14,7 @@ import (
 func TestTornOnAFullDisk(t *testing.T) {
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=1m"); err != nil {
-		t.Fatalf("a small file system takes the right to mount one: %v", err)
+		t.Fatalf("mount tmpfs (requires the privilege to mount): %v", err)
 	}
 	defer func() {
 		if err := syscall.Unmount(disk, 0); err != nil {
@@ -33,7 +33,7 @@ func TestTornOnAFullDisk(t *testing.T) {
 		l.nodes["before"].replicator.Torn(path)
 		e := &entry{path: path}
 		if err := l.nodes["after"].replicator.loadCrashState(e); err != nil || !e.torn || e.firstCrashSize != 8 || e.lastCrashSize != 8 {
-			t.Errorf("the next start finds it as %+v: %v", e, err)
+			t.Errorf("entry after restart = %+v, %v; want torn with both crash sizes 8", e, err)
 		}
 	})
 }
@@ -48,17 +48,17 @@ func TestFill(t *testing.T) {
 		theirs    string
 		want      string
 	}{
-		"nothing is lost":                       {"ab\ncd\n", 6, 6, "ab\ncd\n", "ab\ncd\n"},
-		"a hole":                                {"a..cd\n", 6, 6, "ab\ncd\n", "ab\ncd\n"},
-		"its end":                               {"ab\nend\n", 3, 3, "ab\ncd\n", "ab\ncd\nend\n"},
-		"a hole that the copy has, too":         {"a..cd\nend\n", 6, 6, "a..cd\n", "acd\n[2]\nend\n"},
+		"nothing lost":                          {"ab\ncd\n", 6, 6, "ab\ncd\n", "ab\ncd\n"},
+		"hole":                                  {"a..cd\n", 6, 6, "ab\ncd\n", "ab\ncd\n"},
+		"lost end":                              {"ab\nend\n", 3, 3, "ab\ncd\n", "ab\ncd\nend\n"},
+		"same hole in the replica":              {"a..cd\nend\n", 6, 6, "a..cd\n", "acd\n[2]\nend\n"},
 		"different holes":                       {"a..cd\n", 6, 6, "ab\n..\n", "ab\ncd\n"},
-		"a copy with a hole has its end":        {"ab\nend\n", 3, 3, "ab\nc..\n", "ab\nc\n[2]\nend\n"},
-		"twice, the first before anything":      {"a..cd\nend\n", 0, 6, "ab\n", "ab\ncd\nend\n"},
-		"twice, the copy went on":               {"ab\nc..f\nend\n", 3, 8, "ab\ncd\n", "ab\ncd\nf\nend\n"},
-		"twice, the copy has another end":       {"ab\nno.e\nend\n", 3, 8, "ab\ncd\n", "ab\ncd\nnoe\n[1]\nend\n"},
-		"twice, and nobody has a copy":          {"ab\nc..f\nend\n", 3, 8, "", "ab\ncf\n[2]\nend\n"},
-		"what was sent since is not put before": {"ab\ncd\n", 3, 3, "ab\ncd\n", "ab\ncd\n"},
+		"replica has the lost end, with a hole": {"ab\nend\n", 3, 3, "ab\nc..\n", "ab\nc\n[2]\nend\n"},
+		"two crashes, first on an empty log":    {"a..cd\nend\n", 0, 6, "ab\n", "ab\ncd\nend\n"},
+		"two crashes, replication continued":    {"ab\nc..f\nend\n", 3, 8, "ab\ncd\n", "ab\ncd\nf\nend\n"},
+		"two crashes, replica has another end":  {"ab\nno.e\nend\n", 3, 8, "ab\ncd\n", "ab\ncd\nnoe\n[1]\nend\n"},
+		"two crashes, no replica":               {"ab\nc..f\nend\n", 3, 8, "", "ab\ncf\n[2]\nend\n"},
+		"later output is not duplicated":        {"ab\ncd\n", 3, 3, "ab\ncd\n", "ab\ncd\n"},
 	} {
 		got := fill(dots.ReplaceAll([]byte(tt.log), []byte{0}), 0, tt.cut, tt.last, dots.ReplaceAll([]byte(tt.theirs), []byte{0}))
 		if text := missing.ReplaceAllString(string(got), "[$1]"); text != tt.want {

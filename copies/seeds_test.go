@@ -31,7 +31,7 @@ func TestRandomFaults(t *testing.T) {
 			w := &simulation{testCluster: l, rng: rand.New(rand.NewPCG(s, 0x6c6f6773))}
 			w.run()
 			if t.Failed() {
-				t.Logf("again: go test ./copies -run TestRandomFaults -seed %d", s)
+				t.Logf("to reproduce: go test ./copies -run TestRandomFaults -seed %d", s)
 			}
 		})
 	}
@@ -220,17 +220,17 @@ func (w *simulation) check(a *numberedLog) {
 			if _, err := fmt.Sscanf(line, "line %04d.", &n); err == nil && len(line) == len("line 0000.") {
 				numbers = append(numbers, n)
 			} else if a.linesAtCrash == 0 || strings.ContainsRune(line, 0) { // a power loss can leave partial lines
-				w.t.Errorf("the log of %s at %s has the line %q", a.ref, id, line)
+				w.t.Errorf("the log of %s on %s has the unexpected line %q", a.ref, id, line)
 			}
 		}
 		for n := range a.at {
 			mayBeLost := a.linesAtCrash > 0 && n >= a.safeLines && n < a.linesAtCrash
 			if !mayBeLost && !slices.Contains(numbers, n) {
-				w.t.Errorf("the log of %s at %s has not line %d of %d; a power cut at %d may have taken those from %d on", a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
+				w.t.Errorf("the log of %s on %s lacks line %d of %d; power loss at line %d excuses only lines from %d", a.ref, id, n, len(a.at), a.linesAtCrash, a.safeLines)
 			}
 		}
 		if !slices.IsSorted(numbers) || len(slices.Compact(slices.Clone(numbers))) != len(numbers) {
-			w.t.Errorf("the log of %s at %s has its lines out of order, or twice: %v", a.ref, id, numbers)
+			w.t.Errorf("the log of %s on %s has reordered or duplicate lines: %v", a.ref, id, numbers)
 		}
 	}
 }

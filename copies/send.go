@@ -142,7 +142,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 	file, err := os.Open(e.path)
 	if err != nil {
 		if !errors.Is(err, os.ErrNotExist) {
-			c.cfg.Log.Warn("copy log", "attempt", e.ref.String(), "error", err)
+			c.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
 		}
 		return nil, false
 	}
@@ -161,7 +161,7 @@ func (c *Replicator) nextChunk(e *entry) (chunk *Chunk, more bool) {
 		_, err = io.ReadFull(io.NewSectionReader(file, e.sent, int64(len(data))), data)
 	}
 	if err != nil {
-		c.cfg.Log.Warn("copy log", "attempt", e.ref.String(), "error", err)
+		c.cfg.Log.Warn("cannot read a job log for replication", "attempt", e.ref.String(), "error", err)
 		return nil, false
 	}
 	if before := min(int64(len(data)), e.lastCrashSize-e.sent); before > 0 && bytes.IndexByte(data[:before], 0) >= 0 {
@@ -196,11 +196,11 @@ func (c *Replicator) sendBatch(ctx context.Context, peer fsm.NodeID, b *batch) b
 	}
 	response, err := c.cfg.Peers.Tell(ctx, peer, b.chunks)
 	if err == nil && len(response.Sizes) != len(b.chunks) {
-		err = errors.New("it answered on other logs")
+		err = errors.New("the response has the wrong number of logs")
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("copy logs to another node, trying the next one", "node", peer, "logs", len(b.chunks), "error", err)
+			c.cfg.Log.Info("job log replication failed; trying the next node", "node", peer, "logs", len(b.chunks), "error", err)
 		}
 		for _, e := range b.entries {
 			e.peerFailed()
@@ -249,7 +249,7 @@ func (c *Replicator) sendSealedTo(ctx context.Context, peer fsm.NodeID, list []*
 			list = list[1:]
 			if e.packed == nil {
 				if err := c.cfg.Peers.Give(ctx, peer, e.seal.Log); err != nil {
-					c.cfg.Log.Info("copy sealed log to another node, trying the next one", "node", peer, "attempt", e.ref.String(), "error", err)
+					c.cfg.Log.Info("sealed log replication failed; trying the next node", "node", peer, "attempt", e.ref.String(), "error", err)
 					e.peerFailed()
 					continue
 				}
@@ -286,7 +286,7 @@ func (c *Replicator) notifyRegistered(ctx context.Context, ended []*entry) {
 	}
 	for peer, b := range groups {
 		if _, err := c.cfg.Peers.Tell(ctx, peer, b.chunks); err != nil {
-			c.cfg.Log.Debug("tell another node of sealed logs", "node", peer, "error", err)
+			c.cfg.Log.Debug("cannot notify a node of registered logs", "node", peer, "error", err)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (c *Replicator) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	response, err := c.Receive(r.Context(), fsm.NodeID(r.Header.Get(headerOwner)), chunks)
 	if err != nil {
-		c.cfg.Log.Warn("keep another node's logs", "node", r.Header.Get(headerOwner), "error", err)
+		c.cfg.Log.Warn("cannot store another node's job logs", "node", r.Header.Get(headerOwner), "error", err)
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -47,7 +47,7 @@ func (c *Replicator) serveReplica(w http.ResponseWriter, r *http.Request) {
 	owner := fsm.NodeID(r.Header.Get(headerOwner))
 	var want FetchRequest
 	if err := readMessage(r.Body, &want); err != nil || !ownerPattern.MatchString(string(owner)) {
-		http.Error(w, fmt.Sprintf("node %q asks for a copy of its log: %v", owner, err), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("invalid replica request from node %q: %v", owner, err), http.StatusBadRequest)
 		return
 	}
 	file, err := c.cfg.Shelf.Open(owner, want)
@@ -99,7 +99,7 @@ func Send(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url
 func post(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url string, message any) (*http.Response, error) {
 	data, err := encoding.Marshal(message)
 	if err != nil {
-		return nil, fmt.Errorf("encode message on logs: %w", err)
+		return nil, fmt.Errorf("encode log replication message: %w", err)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(data))
 	if err != nil {
@@ -111,5 +111,5 @@ func post(ctx context.Context, transport http.RoundTripper, self fsm.NodeID, url
 
 func responseError(resp *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a partial body is fine
-	return fmt.Errorf("it answered %s: %s", resp.Status, bytes.TrimSpace(text))
+	return fmt.Errorf("peer returned %s: %s", resp.Status, bytes.TrimSpace(text))
 }

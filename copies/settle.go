@@ -42,7 +42,7 @@ func (c *Replicator) endedLogs(now time.Time) (ended []*entry) {
 		case now.Sub(e.doneAt) >= c.grace(e):
 			for _, path := range []string{e.path, e.path + tornSuffix} {
 				if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-					c.cfg.Log.Warn("remove log that is sealed", "attempt", ref.String(), "error", err)
+					c.cfg.Log.Warn("cannot delete the original of a sealed job log", "attempt", ref.String(), "error", err)
 				}
 			}
 			delete(c.logs, ref)
@@ -74,7 +74,7 @@ func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 		var err error
 		if path, err = c.restore(ctx, e); err != nil && !errors.Is(err, os.ErrNotExist) {
 			if ctx.Err() == nil {
-				c.cfg.Log.Debug("look for what a log has lost, trying again", "attempt", e.ref.String(), "error", err)
+				c.cfg.Log.Debug("cannot restore lost job log data; retrying", "attempt", e.ref.String(), "error", err)
 			}
 			return
 		}
@@ -89,7 +89,7 @@ func (c *Replicator) sealEntry(ctx context.Context, e *entry) {
 		c.markDone(e)
 	case err != nil:
 		if ctx.Err() == nil {
-			c.cfg.Log.Warn("seal log, trying again", "attempt", e.ref.String(), "error", err)
+			c.cfg.Log.Warn("cannot seal a job log; retrying", "attempt", e.ref.String(), "error", err)
 		}
 	default:
 		b.Holders = []fsm.NodeID{c.cfg.Self}
@@ -113,7 +113,7 @@ func (c *Replicator) register(ctx context.Context, ended []*entry) {
 	results, err := c.cfg.Register(ctx, seals)
 	if err != nil {
 		if ctx.Err() == nil {
-			c.cfg.Log.Info("enter sealed logs, trying again", "logs", len(seals), "error", err)
+			c.cfg.Log.Info("cannot register sealed logs; retrying", "logs", len(seals), "error", err)
 		}
 		return
 	}
@@ -122,7 +122,7 @@ func (c *Replicator) register(ctx context.Context, ended []*entry) {
 		case errors.Is(results[i], fsm.ErrNotEnded): // the attempt's result is not committed yet
 			continue
 		case results[i] != nil:
-			c.cfg.Log.Info("sealed log refused", "attempt", e.ref.String(), "reason", results[i])
+			c.cfg.Log.Info("sealed log rejected", "attempt", e.ref.String(), "reason", results[i])
 		}
 		c.markDone(e)
 	}

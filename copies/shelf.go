@@ -34,7 +34,7 @@ type Replica struct {
 // OpenReplicaStore opens the store in dir, and creates the directory if necessary.
 func OpenReplicaStore(dir string) (*ReplicaStore, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("open copies of logs: %w", err)
+		return nil, fmt.Errorf("open log replicas: %w", err)
 	}
 	return &ReplicaStore{dir: dir}, nil
 }
@@ -46,27 +46,27 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 	defer s.mu.Unlock()
 	file, err := os.OpenFile(filepath.Join(s.dir, fileName(owner, ref)), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return 0, fmt.Errorf("keep copy of log: %w", err)
+		return 0, fmt.Errorf("write log replica: %w", err)
 	}
 	defer func() {
 		if closeErr := file.Close(); err == nil && closeErr != nil {
-			err = fmt.Errorf("keep copy of log: %w", closeErr)
+			err = fmt.Errorf("write log replica: %w", closeErr)
 		}
 	}()
 	info, err := file.Stat()
 	if err != nil {
-		return 0, fmt.Errorf("keep copy of log: %w", err)
+		return 0, fmt.Errorf("write log replica: %w", err)
 	}
 	size = info.Size()
 	if skip := size - offset; offset >= 0 && skip >= 0 && skip < int64(len(data)) {
 		n, err := file.Write(data[skip:])
 		if size += int64(n); err != nil {
-			return size, fmt.Errorf("keep copy of log: %w", err)
+			return size, fmt.Errorf("write log replica: %w", err)
 		}
 	}
 	now := time.Now()
 	if err := os.Chtimes(file.Name(), now, now); err != nil { // even if no data was written
-		return size, fmt.Errorf("keep copy of log: %w", err)
+		return size, fmt.Errorf("write log replica: %w", err)
 	}
 	return size, nil
 }
@@ -75,10 +75,10 @@ func (s *ReplicaStore) Append(owner fsm.NodeID, ref fsm.AttemptRef, offset int64
 func (s *ReplicaStore) Open(owner fsm.NodeID, want FetchRequest) (io.ReadCloser, error) {
 	file, err := os.Open(filepath.Join(s.dir, fileName(owner, want.Ref)))
 	if err != nil {
-		return nil, fmt.Errorf("read copy of log: %w", err)
+		return nil, fmt.Errorf("read log replica: %w", err)
 	}
 	if _, err := file.Seek(want.From, io.SeekStart); err != nil {
-		return nil, errors.Join(fmt.Errorf("read copy of log: %w", err), file.Close())
+		return nil, errors.Join(fmt.Errorf("read log replica: %w", err), file.Close())
 	}
 	return file, nil
 }
@@ -88,7 +88,7 @@ func (s *ReplicaStore) Drop(owner fsm.NodeID, ref fsm.AttemptRef) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := os.Remove(filepath.Join(s.dir, fileName(owner, ref))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("drop copy of log: %w", err)
+		return fmt.Errorf("delete log replica: %w", err)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (s *ReplicaStore) Find(job fsm.JobID, attempt int) (Replica, bool) {
 func (s *ReplicaStore) List() ([]Replica, error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
-		return nil, fmt.Errorf("list copies of logs: %w", err)
+		return nil, fmt.Errorf("list log replicas: %w", err)
 	}
 	var list []Replica
 	for _, e := range entries {

@@ -32,10 +32,10 @@ func TestBucketNeedsNoSecondNode(t *testing.T) {
 		}
 		advance(time.Minute)
 		if text, at := l.replicaOf(a, "n1"); at != "n2" || text != read(t, a.path) {
-			t.Errorf("while it is on its way %q has %q", at, text)
+			t.Errorf("during the upload, node %q has replica %q; want the whole log on n2", at, text)
 		}
 		if _, ok := l.registered(a.ref); ok {
-			t.Error("it was entered before it was anywhere")
+			t.Error("registered before the upload finished")
 		}
 		proceed <- struct{}{}
 		advance(3 * time.Second)
@@ -45,7 +45,7 @@ func TestBucketNeedsNoSecondNode(t *testing.T) {
 		}
 		s, ok := l.registered(one.ref)
 		if !ok || !slices.Equal(s.Log.Holders, []fsm.NodeID{"n1", "bucket:b"}) {
-			t.Fatalf("it is held by %v", s.Log.Holders)
+			t.Fatalf("holders = %v, want n1 and the bucket", s.Log.Holders)
 		}
 		if blobs, err := l.nodes["n2"].sealed.List(); err != nil || len(blobs) != 0 {
 			t.Errorf("the second node has %v, %v", blobs, err)
@@ -57,7 +57,7 @@ func TestBucketNeedsNoSecondNode(t *testing.T) {
 		close(proceed)
 		advance(2 * time.Minute)
 		if s, ok = l.registered(other.ref); !ok || !slices.Equal(s.Log.Holders, []fsm.NodeID{"n2", "bucket:b"}) {
-			t.Errorf("of the node that died: held by %v", s.Log.Holders)
+			t.Errorf("holders of the dead node's log = %v, want n2 and the bucket", s.Log.Holders)
 		}
 	})
 }

@@ -65,13 +65,13 @@ func modes() (cbor.EncMode, cbor.DecMode) {
 func readMessage(r io.Reader, v any) error {
 	data, err := io.ReadAll(io.LimitReader(r, maxMessage+1))
 	if err != nil {
-		return fmt.Errorf("read message on logs: %w", err)
+		return fmt.Errorf("read log replication message: %w", err)
 	}
 	if len(data) > maxMessage {
-		return fmt.Errorf("read message on logs: it has more than %d bytes", maxMessage)
+		return fmt.Errorf("read log replication message: larger than %d bytes", maxMessage)
 	}
 	if err := decoding.Unmarshal(data, v); err != nil {
-		return fmt.Errorf("read message on logs: %w", err)
+		return fmt.Errorf("read log replication message: %w", err)
 	}
 	return nil
 }

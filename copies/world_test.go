@@ -113,7 +113,7 @@ func (n *testNode) setResponding(responding bool) {
 	n.unresponsive = !responding
 }
 
-var errDown = errors.New("it is down")
+var errDown = errors.New("unavailable")
 
 func (n *testNode) reach(id fsm.NodeID) (*testNode, error) {
 	n.cluster.mu.Lock()
@@ -264,7 +264,7 @@ func (l *testCluster) wantSealed(ref fsm.AttemptRef, lines int, holders ...fsm.N
 	l.t.Helper()
 	s, ok := l.registered(ref)
 	if !ok {
-		l.t.Fatalf("%s: the state does not know it", ref)
+		l.t.Fatalf("%s: not registered", ref)
 	}
 	if !slices.Equal(slices.Sorted(slices.Values(s.Log.Holders)), holders) {
 		l.t.Errorf("%s: held by %v, want %v", ref, s.Log.Holders, holders)

@@ -47,49 +47,49 @@ type Members interface {
 }
 
 // Mender is the leader's: see the package.
-type Mender struct {
-	cfg    Config
-	since  map[fsm.NodeID]time.Time // when a node was first seen away
-	gone   map[Lack]bool            // what holders have evicted: they are not asked for it again
-	failed map[Lack]int             // what could not be given to a node, and how often
+type Repairer struct {
+	cfg       Config
+	downSince map[fsm.NodeID]time.Time // when a node was first seen away
+	evicted   map[MissingReplica]bool  // what holders have evicted: they are not asked for it again
+	failed    map[MissingReplica]int   // what could not be given to a node, and how often
 }
 
 // New makes a mender; it remembers nothing of what another leader has seen.
-func New(cfg Config) *Mender {
+func New(cfg Config) *Repairer {
 	cfg.Patience = cmp.Or(cfg.Patience, 10*time.Minute)
 	cfg.Every = cmp.Or(cfg.Every, time.Minute)
-	return &Mender{cfg: cfg, since: make(map[fsm.NodeID]time.Time), gone: make(map[Lack]bool), failed: make(map[Lack]int)}
+	return &Repairer{cfg: cfg, downSince: make(map[fsm.NodeID]time.Time), evicted: make(map[MissingReplica]bool), failed: make(map[MissingReplica]int)}
 }
 
 // atATime bounds the copies that are being made at a time. How fast each is, the nodes
 // themselves bound.
-const atATime = 4
+const maxConcurrentCopies = 4
 
 // Run mends until ctx, which is the leadership's, ends.
-func (m *Mender) Run(ctx context.Context) error {
+func (m *Repairer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		who := m.who()
+		members := m.membership()
 		s := m.cfg.State()
-		m.note(absent(s, who.Alive), who.left, time.Now())
-		see := who.Sight
-		see.Away, see.Lacking, see.Failed = m.since, m.gone, m.failed
-		tasks := Plan(s, see, m.cfg.Patience, time.Now())
-		if lacking := len(m.gone); m.round(ctx, tasks) && len(m.gone) > lacking {
+		m.trackAbsent(absent(s, members.Alive), members.left, time.Now())
+		view := members.Sight
+		view.Away, view.Lacking, view.Failed = m.downSince, m.evicted, m.failed
+		tasks := Plan(s, view, m.cfg.Patience, time.Now())
+		if lacking := len(m.evicted); m.runTasks(ctx, tasks) && len(m.evicted) > lacking {
 			continue // another holder may have it
 		}
-		m.wait(ctx, who, len(tasks) == 0)
+		m.wait(ctx, members, len(tasks) == 0)
 	}
 	return nil
 }
 
 // company is what gossip says, as far as it bears on copies.
-type company struct {
+type membership struct {
 	Sight
 	left    []fsm.NodeID
 	changed <-chan struct{}
 }
 
-func (m *Mender) who() (c company) {
+func (m *Repairer) membership() (c membership) {
 	c.Alive, c.left, c.changed = m.cfg.Members.Watch()
 	c.Full = m.cfg.Members.Full()
 	if m.cfg.Bucket != nil {
@@ -98,33 +98,33 @@ func (m *Mender) who() (c company) {
 	return c
 }
 
-func (c company) same(o company) bool {
+func (c membership) equal(o membership) bool {
 	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) && slices.Equal(c.Uploaders, o.Uploaders)
 }
 
 // wait returns when another look is due. A look goes through all builds, and most of what gossip
 // tells is of load: where nothing was missing, that is no reason for one.
-func (m *Mender) wait(ctx context.Context, was company, whole bool) {
-	ctx, cancel := context.WithTimeout(ctx, m.next(time.Now()))
+func (m *Repairer) wait(ctx context.Context, previous membership, healthy bool) {
+	ctx, cancel := context.WithTimeout(ctx, m.nextCheck(time.Now()))
 	defer cancel()
-	for now := was; now.same(was); now = m.who() {
+	for current := previous; current.equal(previous); current = m.membership() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-now.changed:
+		case <-current.changed:
 		}
-		if !whole {
+		if !healthy {
 			return
 		}
 	}
 }
 
 // next is how long nothing new is due: no holder's patience runs out.
-func (m *Mender) next(now time.Time) time.Duration {
+func (m *Repairer) nextCheck(now time.Time) time.Duration {
 	next := m.cfg.Every
-	for _, at := range m.since {
-		if left := at.Add(m.cfg.Patience).Sub(now); left > 0 {
-			next = min(next, left)
+	for _, at := range m.downSince {
+		if remaining := at.Add(m.cfg.Patience).Sub(now); remaining > 0 {
+			next = min(next, remaining)
 		}
 	}
 	return next
@@ -132,27 +132,27 @@ func (m *Mender) next(now time.Time) time.Duration {
 
 // note keeps since when each holder has been away. What this leader has never seen it
 // may see soon: after a restart of all, gossip knows of one node at first.
-func (m *Mender) note(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Time) {
-	was := m.since
-	m.since = make(map[fsm.NodeID]time.Time, len(absent))
+func (m *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Time) {
+	previous := m.downSince
+	m.downSince = make(map[fsm.NodeID]time.Time, len(absent))
 	for id := range absent {
 		if slices.Contains(left, id) {
 			continue
 		}
-		m.since[id] = now
-		if at, ok := was[id]; ok {
-			m.since[id] = at
+		m.downSince[id] = now
+		if at, ok := previous[id]; ok {
+			m.downSince[id] = at
 		}
 	}
 }
 
 // round makes the copies that are missing, and enters each lot of them together; false
 // where they could not be entered.
-func (m *Mender) round(ctx context.Context, tasks []Task) bool {
+func (m *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 	for len(tasks) > 0 && ctx.Err() == nil {
-		lot := tasks[:min(len(tasks), 64)]
-		tasks = tasks[len(lot):]
-		if done := m.make(ctx, lot); len(done) > 0 {
+		batch := tasks[:min(len(tasks), 64)]
+		tasks = tasks[len(batch):]
+		if done := m.copyBatch(ctx, batch); len(done) > 0 {
 			if err := m.cfg.Propose(ctx, done); err != nil && ctx.Err() == nil {
 				m.cfg.Log.Warn("enter copies that were made again", "blobs", len(done), "error", err)
 				return false
@@ -162,29 +162,29 @@ func (m *Mender) round(ctx context.Context, tasks []Task) bool {
 	return true
 }
 
-func (m *Mender) make(ctx context.Context, lot []Task) (done []fsm.Command) {
-	errs := make([]error, len(lot))
+func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Command) {
+	errs := make([]error, len(batch))
 	var g errgroup.Group
-	g.SetLimit(atATime)
-	for i := range lot {
+	g.SetLimit(maxConcurrentCopies)
+	for i := range batch {
 		g.Go(func() error {
-			errs[i] = m.cfg.Ask(ctx, lot[i])
+			errs[i] = m.cfg.Ask(ctx, batch[i])
 			return nil
 		})
 	}
 	_ = g.Wait() // each has its own
-	for i := range lot {
-		t := &lot[i]
+	for i := range batch {
+		t := &batch[i]
 		switch {
 		case errs[i] == nil:
 			m.cfg.Log.Info("a copy was made", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
-			delete(m.gone, Lack{t.Ref, t.Blob.Digest, t.To})
-			delete(m.failed, Lack{t.Ref, t.Blob.Digest, t.To})
+			delete(m.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
+			delete(m.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			done = append(done, fsm.Command{RehomeBlob: &fsm.RehomeBlob{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
 		case errors.Is(errs[i], ErrNotHeld):
-			m.gone[Lack{t.Ref, t.Blob.Digest, t.From}] = true
+			m.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:
-			m.failed[Lack{t.Ref, t.Blob.Digest, t.To}]++
+			m.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
 			m.cfg.Log.Warn("make a copy, trying later", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To, "error", errs[i])
 		}
 	}

@@ -1,14 +1,13 @@
-// Package mend has what jobs left on two nodes again after one of them was lost: the
-// leader sees in the replicated state which blobs have too few holders left, asks one
-// that is there to give a copy to another, and enters who holds it then. Where the cluster
-// has a bucket, it has them put there what is on nodes only: what jobs left before there
-// was one, and while it was down.
+// Package mend re-replicates logs, artifacts and caches after a node is lost. The leader finds the blobs with too
+// few holders in the replicated state, asks a live holder to copy each to another node, and records the new holders.
+// If the cluster has a bucket, the leader also has nodes upload the blobs that are not in it, because they were
+// created before it was configured or while it was down.
 //
-// It doesn't move bytes, nor know where they lie: nodes do, at its word. A copy whose
-// bytes have changed is a node's own affair (package blob): it fetches it again.
+// This package moves no data; the nodes do that at its request. A node repairs its own corrupt blobs by fetching
+// them again (package blob).
 //
-// Invariant: a blob is only said to be held by who has just been given it, or held it
-// before and is there.
+// Invariant: a node is recorded as a holder only if it has just received the blob, or was already a holder and is
+// alive.
 //
-// Start reading at Plan, which decides.
+// Start reading at Plan, which makes the decisions.
 package mend

@@ -13,59 +13,55 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ErrNotHeld is returned by Ask when the node that is asked does not have the blob any
-// more: it was evicted there.
+// ErrNotHeld is returned by Config.Ask when the source node has evicted the blob.
 var ErrNotHeld = errors.New("the node does not have it any more")
 
-// Config is what a Mender works with.
+// Config configures a Repairer.
 type Config struct {
 	State   func() *fsm.State
 	Members Members
-	// Ask has a node give a blob to another one.
+	// Ask tells the node t.From to copy a blob to t.To.
 	Ask func(ctx context.Context, t Task) error
-	// Bucket is where blobs belong, and who can put them there now; nil where they stay on
-	// nodes.
+	// Bucket returns the bucket's holder ID and the nodes that can currently upload to it. It is nil if there is no
+	// bucket.
 	Bucket func() (bucket fsm.NodeID, uploaders []fsm.NodeID)
-	// Propose enters who holds blobs by now.
+	// Propose records the new holders in the replicated state.
 	Propose func(ctx context.Context, commands []fsm.Command) error
-	// Patience is how long a holder may be away before its copies are made again;
-	// default 10 min.
+	// Patience is how long a holder may be down before its blobs are re-replicated. Default: 10 min.
 	Patience time.Duration
-	// Every is the time between two looks at the state, besides those when a member
-	// comes or goes; default 1 min.
+	// Every is the interval between checks of the state. A membership change also triggers a check. Default: 1 min.
 	Every time.Duration
 	Log   *slog.Logger
 }
 
-// Members is who is here.
+// Members reports the cluster's membership.
 type Members interface {
-	// Watch lists the nodes that are there, those that have left for good, and a channel
-	// that is closed with the next change.
+	// Watch returns the live nodes, the nodes that have left permanently, and a channel that is closed on the next
+	// change.
 	Watch() (alive, left []fsm.NodeID, changed <-chan struct{})
-	// Full lists those whose disks have no room for more.
+	// Full returns the nodes whose disks are full.
 	Full() []fsm.NodeID
 }
 
-// Mender is the leader's: see the package.
+// Repairer runs on the leader and re-replicates blobs that have too few holders.
 type Repairer struct {
 	cfg       Config
-	downSince map[fsm.NodeID]time.Time // when a node was first seen away
-	evicted   map[MissingReplica]bool  // what holders have evicted: they are not asked for it again
-	failed    map[MissingReplica]int   // what could not be given to a node, and how often
+	downSince map[fsm.NodeID]time.Time // when each holder was first seen down
+	evicted   map[MissingReplica]bool  // blobs that a holder has evicted; not requested again
+	failed    map[MissingReplica]int   // failed copies, by blob and destination
 }
 
-// New makes a mender; it remembers nothing of what another leader has seen.
+// New returns a Repairer. It inherits no observations from earlier leaders.
 func New(cfg Config) *Repairer {
 	cfg.Patience = cmp.Or(cfg.Patience, 10*time.Minute)
 	cfg.Every = cmp.Or(cfg.Every, time.Minute)
 	return &Repairer{cfg: cfg, downSince: make(map[fsm.NodeID]time.Time), evicted: make(map[MissingReplica]bool), failed: make(map[MissingReplica]int)}
 }
 
-// atATime bounds the copies that are being made at a time. How fast each is, the nodes
-// themselves bound.
+// maxConcurrentCopies limits the copies in progress. The nodes limit the bandwidth themselves.
 const maxConcurrentCopies = 4
 
-// Run mends until ctx, which is the leadership's, ends.
+// Run repairs blobs until ctx is done. ctx must end when leadership is lost.
 func (m *Repairer) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		members := m.membership()
@@ -75,14 +71,14 @@ func (m *Repairer) Run(ctx context.Context) error {
 		view.Away, view.Lacking, view.Failed = m.downSince, m.evicted, m.failed
 		tasks := Plan(s, view, m.cfg.Patience, time.Now())
 		if lacking := len(m.evicted); m.runTasks(ctx, tasks) && len(m.evicted) > lacking {
-			continue // another holder may have it
+			continue // another holder may have the evicted blob
 		}
 		m.wait(ctx, members, len(tasks) == 0)
 	}
 	return nil
 }
 
-// company is what gossip says, as far as it bears on copies.
+// membership is the part of the gossip state that affects repair.
 type membership struct {
 	Sight
 	left    []fsm.NodeID
@@ -102,8 +98,8 @@ func (c membership) equal(o membership) bool {
 	return slices.Equal(c.Alive, o.Alive) && slices.Equal(c.left, o.left) && slices.Equal(c.Full, o.Full) && slices.Equal(c.Uploaders, o.Uploaders)
 }
 
-// wait returns when another look is due. A look goes through all builds, and most of what gossip
-// tells is of load: where nothing was missing, that is no reason for one.
+// wait returns when the next check is due. A check scans all builds, and most gossip updates only report load, so if
+// healthy is set (nothing was missing), only a change of membership ends the wait early.
 func (m *Repairer) wait(ctx context.Context, previous membership, healthy bool) {
 	ctx, cancel := context.WithTimeout(ctx, m.nextCheck(time.Now()))
 	defer cancel()
@@ -119,7 +115,7 @@ func (m *Repairer) wait(ctx context.Context, previous membership, healthy bool) 
 	}
 }
 
-// next is how long nothing new is due: no holder's patience runs out.
+// nextCheck returns the time until the next periodic check, or until a holder has been down for Config.Patience.
 func (m *Repairer) nextCheck(now time.Time) time.Duration {
 	next := m.cfg.Every
 	for _, at := range m.downSince {
@@ -130,8 +126,8 @@ func (m *Repairer) nextCheck(now time.Time) time.Duration {
 	return next
 }
 
-// note keeps since when each holder has been away. What this leader has never seen it
-// may see soon: after a restart of all, gossip knows of one node at first.
+// trackAbsent records since when each holder has been down. A holder that this leader has never seen gets the full
+// timeout too, because after a restart of all nodes gossip initially knows only one.
 func (m *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, now time.Time) {
 	previous := m.downSince
 	m.downSince = make(map[fsm.NodeID]time.Time, len(absent))
@@ -146,8 +142,8 @@ func (m *Repairer) trackAbsent(absent map[fsm.NodeID]bool, left []fsm.NodeID, no
 	}
 }
 
-// round makes the copies that are missing, and enters each lot of them together; false
-// where they could not be entered.
+// runTasks makes the missing copies in batches, and records each batch in one proposal. It returns false if a
+// proposal fails.
 func (m *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 	for len(tasks) > 0 && ctx.Err() == nil {
 		batch := tasks[:min(len(tasks), 64)]
@@ -172,7 +168,7 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 			return nil
 		})
 	}
-	_ = g.Wait() // each has its own
+	_ = g.Wait() // errors are collected in errs
 	for i := range batch {
 		t := &batch[i]
 		switch {

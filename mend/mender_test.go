@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// keep is a state with a cache for each text "KEY HOLDER…".
+// stateWithCaches returns a state with one cache for each string of the form "KEY HOLDER…".
 func stateWithCaches(t *testing.T, caches ...string) *fsm.State {
 	t.Helper()
 	var commands []fsm.Command
@@ -59,14 +59,14 @@ func TestPlan(t *testing.T) {
 	if want := []string{"alone", "left", "lost", "twice"}; !slices.Equal(got, want) {
 		t.Errorf("to be copied: %v, want %v", got, want)
 	}
-	view.Alive = view.Alive[:1] // there is nobody to give it to
+	view.Alive = view.Alive[:1] // no destination is available
 	if tasks := Plan(s, view, 10*time.Minute, now); len(tasks) != 0 {
 		t.Errorf("with one node: %v", tasks)
 	}
 }
 
-// TestPlanWithBucket has what is on nodes go into the bucket, by those that can put it
-// there; while nobody can, there are two copies as without one.
+// TestPlanWithBucket checks that blobs are uploaded by holders that can reach the bucket. If none can, the blobs get
+// two replicas, as without a bucket.
 func TestPlanWithBucket(t *testing.T) {
 	const live, otherBucket = fsm.NodeID("bucket:0123456789ab"), fsm.NodeID("bucket:ba9876543210")
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -103,19 +103,19 @@ func TestPlanWithBucket(t *testing.T) {
 	}
 }
 
-// world is a cluster as a mender sees it.
+// fakeCluster implements the dependencies of a Repairer.
 type fakeCluster struct {
 	mu          sync.Mutex
 	state       *fsm.State
 	alive, left []fsm.NodeID
 	full        []fsm.NodeID
 	changed     chan struct{}
-	stateReads  int // at the state
+	stateReads  int // calls of currentState
 	requests    []string
 	fail        error
-	refuses     fsm.NodeID // it takes no copies
-	lost        fsm.NodeID // it has nothing any more
-	bucket      fsm.NodeID // all nodes can put something there; empty for none
+	refuses     fsm.NodeID // copies to this node fail
+	lost        fsm.NodeID // this node has evicted everything
+	bucket      fsm.NodeID // reachable from all nodes; empty if none
 }
 
 func (w *fakeCluster) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
@@ -204,7 +204,8 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// TestCopyIsMadeAgain once its holder has been away for long, and once.
+// TestRepairAfterTimeout checks that a blob is copied exactly once, after its holder has been down for
+// Config.Patience.
 func TestRepairAfterTimeout(t *testing.T) {
 	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
 	withRepairer(t, w, func() {
@@ -225,7 +226,6 @@ func TestRepairAfterTimeout(t *testing.T) {
 	})
 }
 
-// TestNodeThatLeftIsReplacedAtOnce: it does not come back.
 func TestNodeThatLeftIsReplacedImmediately(t *testing.T) {
 	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
 	withRepairer(t, w, func() {
@@ -237,7 +237,7 @@ func TestNodeThatLeftIsReplacedImmediately(t *testing.T) {
 	})
 }
 
-// TestNodeThatFlapsIsNotReplaced: each time away counts from its beginning.
+// TestFlappingNodeIsNotReplaced checks that the timeout restarts with each outage.
 func TestFlappingNodeIsNotReplaced(t *testing.T) {
 	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}}
 	withRepairer(t, w, func() {
@@ -253,7 +253,7 @@ func TestFlappingNodeIsNotReplaced(t *testing.T) {
 	})
 }
 
-// TestOtherHolderIsAsked at once for what the first one has no more.
+// TestFallsBackToOtherHolder checks that the second holder is asked immediately if the first has evicted the blob.
 func TestFallsBackToOtherHolder(t *testing.T) {
 	const bucket = fsm.NodeID("bucket:0123456789ab")
 	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}, lost: "n1"}
@@ -268,7 +268,7 @@ func TestFallsBackToOtherHolder(t *testing.T) {
 	}
 }
 
-// TestAnotherNodeIsGivenTheCopy where the first in rank has no room, or has not taken it.
+// TestFallsBackToOtherDestination covers a preferred destination that is full or rejects the copy.
 func TestFallsBackToOtherDestination(t *testing.T) {
 	first := fsm.Rank("of-a", []fsm.NodeID{"n2", "n3", "n4"})
 	for name, tt := range map[string]struct {
@@ -292,8 +292,8 @@ func TestFallsBackToOtherDestination(t *testing.T) {
 	}
 }
 
-// TestSecondNodeGetsCopies of what the first one had alone; what has gone there is
-// not asked for again, what failed is.
+// TestSecondNodeGetsCopies checks that a new node receives the blobs that had only one holder. A failed copy is
+// retried; an evicted blob is not requested again.
 func TestSecondNodeGetsCopies(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fail  error
@@ -318,8 +318,8 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 	}
 }
 
-// TestLoadIsNoNews: gossip tells of each change of a node's load, and a look goes through
-// all builds that are kept.
+// TestLoadChangeTriggersNoScan matters because gossip reports every change of load, and a check scans all retained
+// builds.
 func TestLoadChangeTriggersNoScan(t *testing.T) {
 	both := []fsm.NodeID{"n1", "n2"}
 	w := &fakeCluster{state: stateWithCaches(t, "k n1 n2"), alive: both}

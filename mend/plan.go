@@ -8,36 +8,35 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// copies is how many nodes are to hold each blob, where there are as many.
+// replicationFactor is the number of nodes that should hold each blob, if the cluster has that many.
 const replicationFactor = 2
 
-// Sight is who is there.
+// ClusterView is the leader's view of the nodes, as input to Plan.
 type ClusterView struct {
 	Alive []fsm.NodeID
-	// Away says since when a node that is said to hold something is not there. One that
-	// has left for good is in neither.
+	// Away records since when each absent holder has been down. A node that has left permanently is in neither Alive
+	// nor Away.
 	Away map[fsm.NodeID]time.Time
-	// Bucket is where blobs belong besides those that people pushed; empty for none. Then
-	// Uploaders are those of Alive that can put them there now.
+	// Bucket is the holder ID of the bucket, or empty if there is none. All blobs except pushed bundles belong
+	// there. Uploaders are the live nodes that can currently upload to it.
 	Bucket    fsm.NodeID
 	Uploaders []fsm.NodeID
-	// Lacking are nodes that have been asked for what they are said to hold, and have it
-	// no more.
+	// Lacking lists the recorded holders that turned out not to have the blob.
 	Lacking map[MissingReplica]bool
-	// Full are those of Alive whose disks have no room for a copy.
+	// Full lists the live nodes whose disks are full.
 	Full []fsm.NodeID
-	// Failed counts how often a node could not be given a blob.
+	// Failed counts the failed attempts to copy a blob to a node.
 	Failed map[MissingReplica]int
 }
 
-// Lack is a blob that a node does not have, or not any more.
+// MissingReplica identifies a blob and a node that does not have it.
 type MissingReplica struct {
 	Ref    fsm.BlobRef
 	Digest string
 	Node   fsm.NodeID
 }
 
-// absent are the holders that are not among those who are there.
+// absent returns the holders that are not alive.
 func absent(s *fsm.State, alive []fsm.NodeID) map[fsm.NodeID]bool {
 	out := make(map[fsm.NodeID]bool)
 	for _, b := range s.Blobs() {
@@ -50,16 +49,16 @@ func absent(s *fsm.State, alive []fsm.NodeID) map[fsm.NodeID]bool {
 	return out
 }
 
-// Task is one copy to be made.
+// Task is one copy to make.
 type Task struct {
 	Ref         fsm.BlobRef
 	Blob        fsm.Blob
 	From, To    fsm.NodeID
-	liveHolders []fsm.NodeID // those that are there, From among them
+	liveHolders []fsm.NodeID // includes From
 }
 
-// Holders are who has the blob once the task is done. What is in the bucket needs no
-// second node: the one that gave it may drop it.
+// Holders returns the blob's holders after the task is done. A blob in the bucket needs no second node, and the
+// uploader may evict it.
 func (t *Task) Holders() []fsm.NodeID {
 	if t.To.IsBucket() {
 		return []fsm.NodeID{t.From, t.To}
@@ -67,11 +66,10 @@ func (t *Task) Holders() []fsm.NodeID {
 	return append(slices.Clone(t.liveHolders), t.To)
 }
 
-// Plan lists the copies that are missing now: of blobs that somebody who is there
-// holds, and too few others. A holder that has been away for less than patience counts:
-// it may come back with what it has. What nobody has who is there can't be helped. What
-// is on nodes and belongs in the bucket is to be put there; while nobody can, it is kept
-// on nodes as if there were none.
+// Plan returns the copies to make now, for the blobs that have a live holder but too few replicas. A holder that has
+// been down for less than timeout still counts, because it may return. A blob with no live holder cannot be
+// repaired. A blob that belongs in the bucket is uploaded; while none of its holders can upload, it is replicated
+// between nodes as if there were no bucket.
 func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) []Task {
 	want := min(replicationFactor, len(view.Alive))
 	alive := make(map[fsm.NodeID]bool, len(view.Alive))
@@ -112,8 +110,8 @@ func Plan(s *fsm.State, view ClusterView, timeout time.Duration, now time.Time) 
 	return tasks
 }
 
-// target is who is to be given a blob: of those that have room and not the blob the first in
-// its rank, but for those where that has failed more often.
+// target picks the destination of a copy among the live nodes that have space and lack the blob. It prefers the
+// fewest failures, then the highest rank for the digest.
 func (view *ClusterView) target(ref fsm.BlobRef, digest string, live []fsm.NodeID) (fsm.NodeID, bool) {
 	others := slices.DeleteFunc(fsm.Rank(digest, view.Alive), func(id fsm.NodeID) bool { return slices.Contains(live, id) || slices.Contains(view.Full, id) })
 	if len(others) == 0 {
@@ -124,7 +122,7 @@ func (view *ClusterView) target(ref fsm.BlobRef, digest string, live []fsm.NodeI
 	}), true
 }
 
-// uploader is the first of those that hold a blob that can put it into the bucket.
+// uploader returns the first live holder that can upload to the bucket.
 func uploader(live, uploaders []fsm.NodeID) (fsm.NodeID, bool) {
 	i := slices.IndexFunc(live, func(id fsm.NodeID) bool { return slices.Contains(uploaders, id) })
 	if i < 0 {

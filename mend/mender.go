@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNotHeld is returned by Config.Ask when the source node has evicted the blob.
-var ErrNotHeld = errors.New("the node does not have it any more")
+var ErrNotHeld = errors.New("the node no longer has the blob")
 
 // Config configures a Repairer.
 type Config struct {
@@ -150,7 +150,7 @@ func (m *Repairer) runTasks(ctx context.Context, tasks []Task) bool {
 		tasks = tasks[len(batch):]
 		if done := m.copyBatch(ctx, batch); len(done) > 0 {
 			if err := m.cfg.Propose(ctx, done); err != nil && ctx.Err() == nil {
-				m.cfg.Log.Warn("enter copies that were made again", "blobs", len(done), "error", err)
+				m.cfg.Log.Warn("cannot record re-replicated blobs", "blobs", len(done), "error", err)
 				return false
 			}
 		}
@@ -173,7 +173,7 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 		t := &batch[i]
 		switch {
 		case errs[i] == nil:
-			m.cfg.Log.Info("a copy was made", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
+			m.cfg.Log.Info("blob replicated", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To)
 			delete(m.evicted, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			delete(m.failed, MissingReplica{t.Ref, t.Blob.Digest, t.To})
 			done = append(done, fsm.Command{RehomeBlob: &fsm.RehomeBlob{Ref: t.Ref, Digest: t.Blob.Digest, Holders: t.Holders()}})
@@ -181,7 +181,7 @@ func (m *Repairer) copyBatch(ctx context.Context, batch []Task) (done []fsm.Comm
 			m.evicted[MissingReplica{t.Ref, t.Blob.Digest, t.From}] = true
 		case ctx.Err() == nil:
 			m.failed[MissingReplica{t.Ref, t.Blob.Digest, t.To}]++
-			m.cfg.Log.Warn("make a copy, trying later", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To, "error", errs[i])
+			m.cfg.Log.Warn("cannot replicate a blob; will retry", "kind", t.Ref.Kind, "digest", t.Blob.Digest, "from", t.From, "to", t.To, "error", errs[i])
 		}
 	}
 	return done

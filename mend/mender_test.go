@@ -52,16 +52,16 @@ func TestPlan(t *testing.T) {
 			t.Errorf("%s: from %s to %s", task.Ref.Key, task.From, task.To)
 		}
 		if held := task.Holders(); len(held) != 2 || !slices.Contains(held, task.From) || !slices.Contains(held, task.To) {
-			t.Errorf("%s: held by %v then", task.Ref.Key, held)
+			t.Errorf("%s: wrong holders after the task: %v", task.Ref.Key, held)
 		}
 		got = append(got, task.Ref.Key)
 	}
 	if want := []string{"alone", "left", "lost", "twice"}; !slices.Equal(got, want) {
-		t.Errorf("to be copied: %v, want %v", got, want)
+		t.Errorf("planned copies = %v, want %v", got, want)
 	}
 	view.Alive = view.Alive[:1] // no destination is available
 	if tasks := Plan(s, view, 10*time.Minute, now); len(tasks) != 0 {
-		t.Errorf("with one node: %v", tasks)
+		t.Errorf("tasks with one node = %v, want none", tasks)
 	}
 }
 
@@ -85,21 +85,21 @@ func TestPlanWithBucket(t *testing.T) {
 			}
 			got = append(got, fmt.Sprintf("%s from %s to %s", task.Ref.Key, task.From, to))
 			if task.To.IsBucket() && !slices.Equal(task.Holders(), []fsm.NodeID{task.From, live}) {
-				t.Errorf("%s: held by %v then", task.Ref.Key, task.Holders())
+				t.Errorf("%s: wrong holders after the task: %v", task.Ref.Key, task.Holders())
 			}
 		}
 		return got
 	}
 	in := " to " + string(live)
 	if got, want := plan(), []string{"alone from n2" + in, "both from n1" + in, "moves from n2" + in, "other from n3 to a node"}; !slices.Equal(got, want) {
-		t.Errorf("to be moved: %v, want %v", got, want)
+		t.Errorf("plan = %v, want %v", got, want)
 	}
 	if away := absent(s, view.Alive); len(away) != 1 || !away["gone"] {
-		t.Errorf("absent are %v", away)
+		t.Errorf("absent = %v, want only gone", away)
 	}
 	view.Uploaders = nil
 	if got, want := plan(), []string{"alone from n2 to a node", "other from n3 to a node"}; !slices.Equal(got, want) {
-		t.Errorf("while it is down: %v, want %v", got, want)
+		t.Errorf("plan while the bucket is down = %v, want %v", got, want)
 	}
 }
 
@@ -146,7 +146,7 @@ func (w *fakeCluster) ask(_ context.Context, t Task) error {
 		return ErrNotHeld
 	}
 	if t.To == w.refuses {
-		return errors.New("it can't write")
+		return errors.New("write failed")
 	}
 	return w.fail
 }
@@ -212,16 +212,16 @@ func TestRepairAfterTimeout(t *testing.T) {
 		w.setMembers([]fsm.NodeID{"n1", "n3"}, nil)
 		advance(9 * time.Minute)
 		if w.requestCount() != 0 {
-			t.Fatalf("asked %v while n2 may come back", w.requests)
+			t.Fatalf("requests before the timeout = %v, want none", w.requests)
 		}
 		advance(2 * time.Minute)
 		if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
-			t.Errorf("held by %v", got)
+			t.Errorf("holders = %v, want n1 and n3", got)
 		}
 		w.setMembers([]fsm.NodeID{"n1", "n2", "n3"}, nil)
 		advance(time.Hour)
 		if w.requestCount() != 1 {
-			t.Errorf("asked %v", w.requests)
+			t.Errorf("requests = %v, want one", w.requests)
 		}
 	})
 }
@@ -232,7 +232,7 @@ func TestNodeThatLeftIsReplacedImmediately(t *testing.T) {
 		w.setMembers([]fsm.NodeID{"n1", "n3"}, []fsm.NodeID{"n2"})
 		advance(time.Second)
 		if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n1", "n3"}) {
-			t.Errorf("held by %v", got)
+			t.Errorf("holders = %v, want n1 and n3", got)
 		}
 	})
 }
@@ -248,7 +248,7 @@ func TestFlappingNodeIsNotReplaced(t *testing.T) {
 			advance(time.Minute)
 		}
 		if w.requestCount() != 0 {
-			t.Errorf("asked %v", w.requests)
+			t.Errorf("requests = %v, want none", w.requests)
 		}
 	})
 }
@@ -259,12 +259,12 @@ func TestFallsBackToOtherHolder(t *testing.T) {
 	w := &fakeCluster{state: stateWithCaches(t, "a n1 n2"), alive: []fsm.NodeID{"n1", "n2", "n3"}, lost: "n1"}
 	withRepairer(t, w, func() { advance(time.Minute) })
 	if w.requestCount() != 0 {
-		t.Errorf("two copies are said to be there, and %v was asked", w.requests)
+		t.Errorf("requests with two recorded holders = %v, want none", w.requests)
 	}
 	w.bucket = bucket
 	withRepairer(t, w, func() { advance(30 * time.Second) })
 	if got := w.holders("a"); !slices.Equal(got, []fsm.NodeID{"n2", bucket}) || w.requestCount() != 2 {
-		t.Errorf("asked %v, held by %v", w.requests, got)
+		t.Errorf("requests %v, holders %v; want two requests, and n2 and the bucket", w.requests, got)
 	}
 }
 
@@ -286,7 +286,7 @@ func TestFallsBackToOtherDestination(t *testing.T) {
 			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1", "n2", "n3", "n4"}, full: tt.full, refuses: tt.refuses}
 			withRepairer(t, w, func() { advance(3*time.Minute + time.Second) })
 			if got := w.holders("a"); !slices.Equal(got, tt.holders) || w.requestCount() != tt.asked {
-				t.Errorf("asked %v, held by %v, want %v", w.requests, got, tt.holders)
+				t.Errorf("requests %v, holders %v; want holders %v", w.requests, got, tt.holders)
 			}
 		})
 	}
@@ -302,7 +302,7 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 	}{
 		"given":   {nil, 1, 2},
 		"evicted": {fmt.Errorf("n1: %w", ErrNotHeld), 1, 1},
-		"failed":  {errors.New("it does not answer"), 4, 1},
+		"failed":  {errors.New("no response"), 4, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := &fakeCluster{state: stateWithCaches(t, "a n1"), alive: []fsm.NodeID{"n1"}, fail: tt.fail}
@@ -311,7 +311,7 @@ func TestSecondNodeGetsCopies(t *testing.T) {
 				w.setMembers([]fsm.NodeID{"n1", "n2"}, nil)
 				advance(3 * time.Minute)
 				if w.requestCount() != tt.asked || len(w.holders("a")) != tt.held {
-					t.Errorf("asked %v, held by %v", w.requests, w.holders("a"))
+					t.Errorf("unexpected requests %v or holders %v", w.requests, w.holders("a"))
 				}
 			})
 		})
@@ -331,7 +331,7 @@ func TestLoadChangeTriggersNoScan(t *testing.T) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.stateReads != 1 {
-			t.Errorf("the state was looked through %d times, want once", w.stateReads)
+			t.Errorf("the state was scanned %d times, want 1", w.stateReads)
 		}
 	})
 }

@@ -44,7 +44,7 @@ func (s *Store) Free(bytes int64) (int64, error) {
 	if spared < 0 {
 		spared = len(list)
 	}
-	return s.drop(list[:spared], bytes, "")
+	return s.removeOldest(list[:spared], bytes, "")
 }
 
 // Expire drops the blobs that were not used since before, but for pinned ones.
@@ -59,7 +59,7 @@ func (s *Store) Expire(before time.Time) error {
 	if old < 0 {
 		old = len(list)
 	}
-	_, err = s.drop(list[:old], math.MaxInt64, "")
+	_, err = s.removeOldest(list[:old], math.MaxInt64, "")
 	return err
 }
 
@@ -77,14 +77,14 @@ func (s *Store) evict(keep string, bytes int64) {
 		s.log.Warn("list blobs", "error", err)
 		return
 	}
-	s.bytes = sum(list)
-	freed, err := s.drop(list, s.bytes-s.cfg.Budget, keep)
+	s.bytes = totalSize(list)
+	freed, err := s.removeOldest(list, s.bytes-s.cfg.Budget, keep)
 	if s.bytes -= freed; err != nil {
 		s.log.Warn("remove old blobs", "error", err)
 	}
 }
 
-func sum(list []Info) (total int64) {
+func totalSize(list []Info) (total int64) {
 	for _, b := range list {
 		total += atLeastBlock(b.Size)
 	}
@@ -97,7 +97,7 @@ func atLeastBlock(bytes int64) int64 { return max(bytes, 4<<10) }
 
 // drop removes blobs of the list from its front until they have had that many
 // bytes, those that are still needed only when no others are left. Under mu.
-func (s *Store) drop(list []Info, bytes int64, keep string) (freed int64, err error) {
+func (s *Store) removeOldest(list []Info, bytes int64, keep string) (freed int64, err error) {
 	if len(list) == 0 || bytes <= 0 {
 		return 0, nil
 	}
@@ -105,12 +105,12 @@ func (s *Store) drop(list []Info, bytes int64, keep string) (freed int64, err er
 	if s.cfg.Needed != nil {
 		needed = s.cfg.Needed()
 	}
-	for _, last := range []bool{false, true} {
+	for _, evictNeeded := range []bool{false, true} {
 		for _, b := range list {
-			if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.noted() {
+			if freed >= bytes || time.Since(b.UsedAt) < s.cfg.Floor+s.touchInterval() {
 				break
 			}
-			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 || needed[b.Digest] != last {
+			if _, waits := s.waiting[b.Digest]; waits || b.Digest == keep || s.pinned[b.Digest] > 0 || needed[b.Digest] != evictNeeded {
 				continue
 			}
 			if rmErr := os.Remove(s.path(b.Digest)); rmErr != nil {

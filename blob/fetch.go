@@ -20,7 +20,7 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 		return "", err
 	}
 	for {
-		err := s.here(b.Digest)
+		err := s.markUsed(b.Digest)
 		if err == nil {
 			return s.path(b.Digest), nil
 		}
@@ -28,16 +28,16 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 			return "", err
 		}
 		ch := s.fetch.DoChan(b.Digest, func() (any, error) {
-			if s.here(b.Digest) == nil { // another transfer has ended since the check above
+			if s.markUsed(b.Digest) == nil { // another transfer has ended since the check above
 				return nil, nil
 			}
-			return nil, s.bring(ctx, b.Digest, b.Holders)
+			return nil, s.download(ctx, b.Digest, b.Holders)
 		})
 		select {
 		case <-ctx.Done():
 			return "", ctx.Err()
 		case r := <-ch:
-			if errors.Is(r.Err, errGaveUp) {
+			if errors.Is(r.Err, errFetchCanceled) {
 				if err := ctx.Err(); err != nil {
 					return "", err
 				}
@@ -50,9 +50,9 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 	}
 }
 
-var errGaveUp = errors.New("the caller whose transfer it was gave up")
+var errFetchCanceled = errors.New("the caller whose transfer it was gave up")
 
-func (s *Store) bring(ctx context.Context, digest string, holders []fsm.NodeID) error {
+func (s *Store) download(ctx context.Context, digest string, holders []fsm.NodeID) error {
 	if s.cfg.Fetch == nil || len(holders) == 0 {
 		return fmt.Errorf("blob %s: %w, and no other node is known to hold it", digest, ErrNotFound)
 	}
@@ -62,12 +62,12 @@ func (s *Store) bring(ctx context.Context, digest string, holders []fsm.NodeID) 
 		holders = s.cfg.Near(holders)
 	}
 	for _, node := range holders {
-		err := s.bringFrom(ctx, node, digest)
+		err := s.downloadFrom(ctx, node, digest)
 		if err == nil {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return errGaveUp
+			return errFetchCanceled
 		}
 		gone = gone && (errors.Is(err, ErrNotFound) || errors.Is(err, ErrCorrupt))
 		from := "from node "
@@ -82,7 +82,7 @@ func (s *Store) bring(ctx context.Context, digest string, holders []fsm.NodeID) 
 	return fmt.Errorf("fetch blob %s: %w: %w", digest, ErrUnreachable, errors.Join(errs...))
 }
 
-func (s *Store) bringFrom(ctx context.Context, node fsm.NodeID, digest string) error {
+func (s *Store) downloadFrom(ctx context.Context, node fsm.NodeID, digest string) error {
 	body, err := s.cfg.Fetch(ctx, node, digest)
 	if err != nil {
 		return err

@@ -85,11 +85,11 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	left, err := filepath.Glob(filepath.Join(cfg.Dir, "new-*"))
+	leftovers, err := filepath.Glob(filepath.Join(cfg.Dir, "new-*"))
 	if err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	for _, path := range left {
+	for _, path := range leftovers {
 		if err := os.Remove(path); err != nil {
 			return nil, fmt.Errorf("open blobs: %w", err)
 		}
@@ -102,7 +102,7 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
-	s.bytes = sum(list)
+	s.bytes = totalSize(list)
 	return s, nil
 }
 
@@ -123,7 +123,7 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 		return "", 0, err
 	}
 	sum := sha256.New()
-	size, err = io.Copy(io.MultiWriter(&writeBehind{file: f}, sum), io.LimitReader(untilDone{ctx, r}, limit+1))
+	size, err = io.Copy(io.MultiWriter(&writeBehind{file: f}, sum), io.LimitReader(contextReader{ctx, r}, limit+1))
 	if err == nil {
 		// For all to read, by way of a link from an attempt's folder: this one is closed.
 		err = errors.Join(f.Chmod(0o444), f.Sync())
@@ -149,12 +149,12 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 }
 
 // untilDone is a reader that ends with its context.
-type untilDone struct {
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (u untilDone) Read(p []byte) (int, error) {
+func (u contextReader) Read(p []byte) (int, error) {
 	if err := u.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -172,7 +172,7 @@ func (s *Store) Has(digest string) bool {
 
 // Open reads a blob that is here, and tells its bytes.
 func (s *Store) Open(digest string) (*os.File, int64, error) {
-	if err := s.here(digest); err != nil {
+	if err := s.markUsed(digest); err != nil {
 		return nil, 0, err
 	}
 	f, err := os.Open(s.path(digest))
@@ -187,11 +187,11 @@ func (s *Store) Open(digest string) (*os.File, int64, error) {
 }
 
 // here notes a use, or is ErrNotFound.
-func (s *Store) here(digest string) error {
+func (s *Store) markUsed(digest string) error {
 	if !digestPattern.MatchString(digest) {
 		return fmt.Errorf("blob %q: %w", digest, ErrNotFound)
 	}
-	if !s.use(digest) {
+	if !s.touch(digest) {
 		return fmt.Errorf("blob %s: %w", digest, ErrNotFound)
 	}
 	return nil
@@ -211,7 +211,7 @@ func (s *Store) Verify(ctx context.Context, digest string, size int64) error {
 		return fmt.Errorf("verify blob: %w", err)
 	}
 	sum := sha256.New()
-	n, err := io.Copy(sum, untilDone{ctx, f})
+	n, err := io.Copy(sum, contextReader{ctx, f})
 	_ = f.Close() // it was read only
 	switch {
 	case ctx.Err() != nil:
@@ -259,12 +259,12 @@ func (s *Store) path(digest string) string {
 
 // use reports whether the blob is here, and notes that it is used: the file's
 // time orders evictions, none of which can come between the two.
-func (s *Store) use(digest string) bool {
+func (s *Store) touch(digest string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	info, err := os.Lstat(s.path(digest))
 	now := time.Now()
-	if err == nil && now.Sub(info.ModTime()).Abs() > s.noted() {
+	if err == nil && now.Sub(info.ModTime()).Abs() > s.touchInterval() {
 		err = os.Chtimes(s.path(digest), now, now)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -274,7 +274,7 @@ func (s *Store) use(digest string) bool {
 }
 
 // noted is how old a use may be that is not noted again.
-func (s *Store) noted() time.Duration { return s.cfg.Floor / 2 }
+func (s *Store) touchInterval() time.Duration { return s.cfg.Floor / 2 }
 
 func (s *Store) digestOf(name string) (string, bool) {
 	digest, ok := strings.CutSuffix(name, s.cfg.Suffix)

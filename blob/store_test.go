@@ -56,28 +56,28 @@ func put(t *testing.T, s *blob.Store, data string) string {
 func TestWaiting(t *testing.T) {
 	cfg := blob.Config{Budget: 1, Floor: time.Nanosecond}
 	s, dir := open(t, cfg)
-	waits := put(t, s, "waits")
-	if err := s.Wait(waits); err != nil {
+	waiting := put(t, s, "waits")
+	if err := s.Wait(waiting); err != nil {
 		t.Fatal(err)
 	}
-	goes := put(t, s, "goes")
+	evictable := put(t, s, "goes")
 	cfg.Dir = dir
 	for range 2 {
 		if _, err := s.Free(1 << 20); err != nil {
 			t.Fatal(err)
 		}
-		if list := s.Waiting(); !s.Has(waits) || s.Has(goes) || len(list) != 1 || list[waits].IsZero() {
-			t.Fatalf("waits: %v, there: %v, and the other: %v", list, s.Has(waits), s.Has(goes))
+		if list := s.Waiting(); !s.Has(waiting) || s.Has(evictable) || len(list) != 1 || list[waiting].IsZero() {
+			t.Fatalf("waits: %v, there: %v, and the other: %v", list, s.Has(waiting), s.Has(evictable))
 		}
 		s, _ = open(t, cfg)
 	}
-	if err := s.Settle(waits); err != nil {
+	if err := s.Settle(waiting); err != nil {
 		t.Fatal(err)
 	}
 	if s, _ = open(t, cfg); len(s.Waiting()) != 0 {
 		t.Errorf("after Settle %v", s.Waiting())
 	}
-	if _, err := s.Free(1 << 20); err != nil || s.Has(waits) {
+	if _, err := s.Free(1 << 20); err != nil || s.Has(waiting) {
 		t.Errorf("it is there after it has settled: %v", err)
 	}
 	if len(names(t, dir)) != 0 {
@@ -97,7 +97,7 @@ func names(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-func age(t *testing.T, dir, digest string, by time.Duration) {
+func setAge(t *testing.T, dir, digest string, by time.Duration) {
 	t.Helper()
 	then := time.Now().Add(-by)
 	if err := os.Chtimes(filepath.Join(dir, digest), then, then); err != nil {
@@ -139,7 +139,7 @@ func TestPutAndOpen(t *testing.T) {
 
 func TestVerify(t *testing.T) {
 	s, dir := open(t, blob.Config{})
-	for what, spoil := range map[string]func(path string) error{
+	for what, corrupt := range map[string]func(path string) error{
 		"flipped": func(path string) error { return rewrite(path, "abcdefgX") }, "cut": func(path string) error { return rewrite(path, "abc") },
 		"longer": func(path string) error { return rewrite(path, "abcdefghi") }, "empty": func(path string) error { return rewrite(path, "") },
 		"bad sector": unreadable,
@@ -148,7 +148,7 @@ func TestVerify(t *testing.T) {
 		if err := s.Verify(context.Background(), digest, 8); err != nil {
 			t.Fatal(err)
 		}
-		if err := spoil(filepath.Join(dir, digest)); err != nil {
+		if err := corrupt(filepath.Join(dir, digest)); err != nil {
 			t.Fatal(err)
 		}
 		err := s.Verify(context.Background(), digest, -1)
@@ -176,17 +176,17 @@ func unreadable(path string) error {
 	return errors.Join(os.Remove(path), os.Symlink("/proc/self/mem", path))
 }
 
-func TestRottenIsFetchedAnew(t *testing.T) {
+func TestCorruptBlobIsRefetched(t *testing.T) {
 	fetched := 0
 	s, dir := open(t, blob.Config{Fetch: func(_ context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error) {
 		fetched++
 		return io.NopCloser(strings.NewReader("abcdefgh")), nil
 	}})
 	b := fsm.Blob{Digest: put(t, s, "abcdefgh"), Size: 8, Holders: []fsm.NodeID{"a"}}
-	for _, spoil := range []func(path string) error{
+	for _, corrupt := range []func(path string) error{
 		func(path string) error { return rewrite(path, "abc") }, func(path string) error { return rewrite(path, "abcdefgX") }, unreadable,
 	} {
-		if err := spoil(filepath.Join(dir, b.Digest)); err != nil {
+		if err := corrupt(filepath.Join(dir, b.Digest)); err != nil {
 			t.Fatal(err)
 		}
 		path, err := s.Path(context.Background(), b)
@@ -278,7 +278,7 @@ func TestTransferIsShared(t *testing.T) {
 	}
 }
 
-func TestEvictionSparesPinnedAndYoung(t *testing.T) {
+func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 	s, dir := open(t, blob.Config{Budget: 20})
 	var d []string
 	for i := range 4 {
@@ -288,9 +288,9 @@ func TestEvictionSparesPinnedAndYoung(t *testing.T) {
 		t.Errorf("young ones went: %v", names(t, dir))
 	}
 	unpin, again := s.Pin(d[0]), s.Pin(d[0])
-	age(t, dir, d[0], 9*time.Hour)
-	age(t, dir, d[1], 8*time.Hour)
-	age(t, dir, d[2], 7*time.Hour)
+	setAge(t, dir, d[0], 9*time.Hour)
+	setAge(t, dir, d[1], 8*time.Hour)
+	setAge(t, dir, d[2], 7*time.Hour)
 	put(t, s, "the fifth!") // 50 bytes
 	if s.Has(d[1]) || s.Has(d[2]) || !s.Has(d[0]) || !s.Has(d[3]) {
 		t.Errorf("left are %v of %v", names(t, dir), d)
@@ -313,7 +313,7 @@ func TestFree(t *testing.T) {
 	var d []string
 	for i := range 4 {
 		d = append(d, put(t, s, fmt.Sprintf("%010d", i)))
-		age(t, dir, d[i], time.Duration(9-i)*time.Hour)
+		setAge(t, dir, d[i], time.Duration(9-i)*time.Hour)
 	}
 	if f, _, err := s.Open(d[0]); err != nil { // a use makes it young
 		t.Fatal(err)
@@ -332,19 +332,19 @@ func TestFree(t *testing.T) {
 }
 
 // TestFreeSpares: what others fill the disk with does not cost what was used of late.
-func TestFreeSpares(t *testing.T) {
+func TestFreeSkipsRecentlyUsed(t *testing.T) {
 	s, dir := open(t, blob.Config{Spared: 24 * time.Hour})
-	old, young := put(t, s, "old"), put(t, s, "young")
-	age(t, dir, old, 25*time.Hour)
-	age(t, dir, young, 23*time.Hour)
-	if _, err := s.Free(1 << 40); err != nil || s.Has(old) || !s.Has(young) {
+	old, recent := put(t, s, "old"), put(t, s, "young")
+	setAge(t, dir, old, 25*time.Hour)
+	setAge(t, dir, recent, 23*time.Hour)
+	if _, err := s.Free(1 << 40); err != nil || s.Has(old) || !s.Has(recent) {
 		t.Errorf("%v; left are %v", err, names(t, dir))
 	}
 }
 
 // TestBudgetHoldsSoon: a busy node must not fill its disk for hours before it begins to
 // drop what was used a while ago.
-func TestBudgetHoldsSoon(t *testing.T) {
+func TestBudgetIsEnforcedPromptly(t *testing.T) {
 	dir := t.TempDir()
 	s, err := blob.Open(blob.Config{Dir: dir, Budget: 20 << 10}, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -396,22 +396,22 @@ func TestNearestHolder(t *testing.T) {
 // TestExpire drops by age, whatever room there is.
 func TestExpire(t *testing.T) {
 	s, dir := open(t, blob.Config{})
-	old, young := put(t, s, "old"), put(t, s, "young")
-	age(t, dir, old, 31*24*time.Hour)
-	age(t, dir, young, 29*24*time.Hour)
-	if err := s.Expire(time.Now().Add(-30 * 24 * time.Hour)); err != nil || s.Has(old) || !s.Has(young) {
+	old, recent := put(t, s, "old"), put(t, s, "young")
+	setAge(t, dir, old, 31*24*time.Hour)
+	setAge(t, dir, recent, 29*24*time.Hour)
+	if err := s.Expire(time.Now().Add(-30 * 24 * time.Hour)); err != nil || s.Has(old) || !s.Has(recent) {
 		t.Errorf("%v; left are %v", err, names(t, dir))
 	}
 }
 
 // TestNeededGoLast: what a build has yet to read outlives younger blobs, and not the budget.
-func TestNeededGoLast(t *testing.T) {
+func TestNeededBlobsAreEvictedLast(t *testing.T) {
 	needed := make(map[string]bool)
 	s, dir := open(t, blob.Config{Needed: func() map[string]bool { return needed }})
 	var d []string
 	for i := range 3 {
 		d = append(d, put(t, s, fmt.Sprintf("%010d", i)))
-		age(t, dir, d[i], time.Duration(9-i)*time.Hour)
+		setAge(t, dir, d[i], time.Duration(9-i)*time.Hour)
 	}
 	needed[d[0]] = true
 	if freed, err := s.Free(15); err != nil || freed != 20 || !s.Has(d[0]) {

@@ -1,15 +1,13 @@
-// Package blob is a node's store of files that are named by what is in them: the
-// archives of caches and artifacts, and what `narwhal push` brought. Which nodes
-// hold a blob, and for whom, is not its business: package fsm keeps that.
+// Package blob is a node's content-addressed file store. It holds cache and artifact archives and the bundles from
+// `narwhal push`. Package fsm records which nodes hold a blob and what refers to it.
 //
-// Invariants: a blob's name is the SHA-256 of its bytes, and none is taken in under
-// a name that its bytes don't have. One is in the store whole or not at all, also
-// after a loss of power. None that was used within Config.Floor, is pinned, or waits to be put
-// elsewhere, goes to make room.
+// Invariants: a blob's name is the SHA-256 of its contents, and data that does not match its name is never stored. A
+// blob is stored completely or not at all, even after a power loss. A blob is never evicted if it was used within
+// Config.Floor, is pinned, or is waiting for upload.
 //
-// Disks lie: Path reads a blob before it gives it, as Verify does, and one whose bytes
-// have changed, or can't be read any more, is dropped and fetched from another node.
+// Disks can corrupt data silently, so Path verifies a blob before returning it, like Verify. A corrupt or unreadable
+// blob is deleted and fetched again from another node.
 //
-// Start reading at Store; fetch.go brings blobs from other nodes, evict.go makes room, waiting.go
-// keeps what nobody else has yet.
+// Start reading at Store. fetch.go downloads blobs from other nodes, evict.go frees space, and waiting.go protects
+// blobs that have no other copy yet.
 package blob

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Pin keeps a blob from eviction until the function that it gives is called, which
-// may be done more than once. It needn't be here yet.
+// Pin protects a blob from eviction until unpin is called. The blob need not exist yet. Calling unpin more than once
+// is safe.
 func (s *Store) Pin(digest string) (unpin func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -30,9 +30,8 @@ func (s *Store) Pin(digest string) (unpin func()) {
 	}
 }
 
-// Free drops the least recently used blobs until that many bytes are free, or none
-// is left that may go, and gives the bytes that it freed. It is for a disk that
-// fills up.
+// Free evicts the least recently used blobs until it has freed the given number of bytes or nothing is evictable. It
+// returns the bytes freed. Use it when the disk is filling up.
 func (s *Store) Free(bytes int64) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +46,7 @@ func (s *Store) Free(bytes int64) (int64, error) {
 	return s.removeOldest(list[:spared], bytes, "")
 }
 
-// Expire drops the blobs that were not used since before, but for pinned ones.
+// Expire evicts the blobs last used before the given time, except pinned ones.
 func (s *Store) Expire(before time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,9 +62,8 @@ func (s *Store) Expire(before time.Time) error {
 	return err
 }
 
-// evict brings the store back within its budget, now that keep has come with so many
-// bytes; what it can't remove it logs. The files are looked at only where that may be
-// necessary.
+// evict brings the store back within its budget after the blob keep, of the given size, was added. It logs errors.
+// It lists the directory only if the size estimate exceeds the budget.
 func (s *Store) evict(keep string, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,12 +89,11 @@ func totalSize(list []Info) (total int64) {
 	return total
 }
 
-// atLeastBlock is what a file of that many bytes takes on the disk, roughly: small
-// ones are not free.
+// atLeastBlock estimates the disk space of a file. Even a small file uses one block.
 func atLeastBlock(bytes int64) int64 { return max(bytes, 4<<10) }
 
-// drop removes blobs of the list from its front until they have had that many
-// bytes, those that are still needed only when no others are left. Under mu.
+// removeOldest evicts blobs from the front of list until the given number of bytes is freed. Blobs in Config.Needed
+// are evicted only if no others remain. The caller must hold s.mu.
 func (s *Store) removeOldest(list []Info, bytes int64, keep string) (freed int64, err error) {
 	if len(list) == 0 || bytes <= 0 {
 		return 0, nil
@@ -141,7 +138,7 @@ func (s *Store) list() ([]Info, error) {
 	return list, nil
 }
 
-// Size is how many bytes are kept, or a little more, and how many may be.
+// Size returns the bytes stored, which may be a slight overestimate, and the budget.
 func (s *Store) Size() (bytes, budget int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

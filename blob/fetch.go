@@ -8,10 +8,9 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Path gives the blob's file, to be read only. Its bytes have just been compared with
-// its name: where it is not here, or has rotted, it is fetched from one of its holders.
-// Callers that want the same one share the transfer. Pin the blob where the file is
-// needed for longer than Config.Floor.
+// Path returns the path of a blob's file, which must not be modified. It verifies the contents first, and fetches
+// the blob from a holder if it is missing or corrupt. Concurrent callers share one transfer. Pin the blob if the
+// file is needed for longer than Config.Floor.
 func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 	switch err := s.Verify(ctx, b.Digest, -1); {
 	case errors.Is(err, ErrCorrupt):
@@ -41,7 +40,7 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 				if err := ctx.Err(); err != nil {
 					return "", err
 				}
-				continue // another caller's context it was that ended
+				continue // another caller's context was canceled
 			}
 			if r.Err != nil {
 				return "", r.Err

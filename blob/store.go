@@ -21,63 +21,61 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What the store's methods fail with.
+// Errors returned by Store.
 var (
-	// ErrNotFound is returned when the blob is not here.
+	// ErrNotFound is returned when the blob is not stored on this node.
 	ErrNotFound = errors.New("not here")
-	// ErrGone is returned when every holder has been asked, and none has the blob any
-	// more.
+	// ErrGone is returned when every holder responded and none has the blob.
 	ErrGone = errors.New("none of its holders has it any more")
-	// ErrUnreachable is returned when no holder gave the blob, and not all could be asked.
+	// ErrUnreachable is returned when the blob could not be fetched and at least one holder was unreachable.
 	ErrUnreachable = errors.New("it could not be had from any that holds it")
-	// ErrTooLarge is returned when a blob is larger than its limit.
+	// ErrTooLarge is returned when a blob exceeds its size limit.
 	ErrTooLarge = errors.New("too large")
-	// ErrCorrupt is returned when a blob's bytes are not those of its name, or can't be
-	// read; it has been dropped then.
+	// ErrCorrupt is returned when a blob's contents do not match its digest or cannot be read. The blob has been
+	// deleted.
 	ErrCorrupt = errors.New("its bytes are not the ones of that name")
 )
 
-// Config is what Open needs.
+// Config configures a Store.
 type Config struct {
 	Dir string
-	// Suffix ends the names of the files, such as ".bundle". Default: none.
+	// Suffix is the file name suffix, such as ".bundle". Default: none.
 	Suffix string
-	// Budget is how many bytes are kept. The least recently used go first.
-	// Default: 10 GiB.
+	// Budget is the size limit of the store in bytes. The least recently used blobs are evicted first. Default: 10
+	// GiB.
 	Budget int64
-	// Floor is how long a blob is safe from eviction after its last use, whatever the
-	// budget: so long it is at least there for who has just asked for it. Default: 1 min.
+	// Floor is how long after its last use a blob is never evicted, even if the store is over budget. It gives the
+	// caller time to read the file. Default: 1 min.
 	Floor time.Duration
-	// Spared is how long a blob is safe after its last use when others fill the disk (Free).
-	// Default: as long as from the budget.
+	// Spared is how long after its last use a blob is protected from Free, which runs when other data fills the
+	// disk. Default: only Floor applies.
 	Spared time.Duration
-	// Needed are the digests of blobs that somebody has yet to read: they go last. Nil: none are
-	// known.
+	// Needed returns the digests of blobs that still have to be read. They are evicted last. It may be nil.
 	Needed func() map[string]bool
-	// Limit is how many bytes one that is fetched may have. Default: 1 GiB.
+	// Limit is the size limit of a fetched blob in bytes. Default: 1 GiB.
 	Limit int64
-	// Fetch reads a blob from a node that holds it: ErrNotFound where that node
-	// answers that it doesn't. Without Fetch none is fetched.
+	// Fetch reads a blob from a holder. It must return ErrNotFound if that node does not have the blob. If Fetch is
+	// nil, nothing is fetched.
 	Fetch func(ctx context.Context, node fsm.NodeID, digest string) (io.ReadCloser, error)
-	// Near puts holders into the order in which they are asked. Default: as they come.
+	// Near sorts holders into the order in which to try them. Default: unchanged.
 	Near func(holders []fsm.NodeID) []fsm.NodeID
 }
 
-// Store keeps blobs on this node's disk. Its methods may be called by many at once.
+// Store stores blobs on this node's disk. It is safe for concurrent use.
 type Store struct {
 	cfg   Config
 	log   *slog.Logger
 	fetch singleflight.Group
 
-	mu      sync.Mutex           // held by a use, and by an eviction
-	pinned  map[string]int       // how many want it to stay
-	waiting map[string]time.Time // blobs that stay until Settle, and since when
-	bytes   int64                // of all, or more: a blob that came twice or went counts until the next eviction
+	mu      sync.Mutex           // serializes uses and evictions
+	pinned  map[string]int       // pin counts
+	waiting map[string]time.Time // blobs protected until Settle, and since when
+	bytes   int64                // upper bound of the total size; corrected by the next eviction
 }
 
 var digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// Open readies the folder and throws away what a crash left half written.
+// Open opens the store. It creates the directory if necessary, and deletes partial files left by a crash.
 func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	cfg.Budget = cmp.Or(cfg.Budget, 10<<30)
 	cfg.Limit = cmp.Or(cfg.Limit, 1<<30)
@@ -106,8 +104,8 @@ func Open(cfg Config, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Put stores what r brings, up to limit bytes, durably, and names it by its
-// SHA-256.
+// Put durably stores the contents of r and returns their SHA-256 digest and size. It returns ErrTooLarge if r has
+// more than limit bytes.
 func (s *Store) Put(ctx context.Context, r io.Reader, limit int64) (digest string, size int64, err error) {
 	digest, size, err = s.put(ctx, r, limit, "")
 	if err != nil {
@@ -116,7 +114,7 @@ func (s *Store) Put(ctx context.Context, r io.Reader, limit int64) (digest strin
 	return digest, size, nil
 }
 
-// put is Put for bytes of the name that is expected; empty for any.
+// put is like Put, but also checks the digest unless expected is empty.
 func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected string) (digest string, size int64, err error) {
 	f, err := os.CreateTemp(s.cfg.Dir, "new-")
 	if err != nil {
@@ -125,7 +123,8 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 	sum := sha256.New()
 	size, err = io.Copy(io.MultiWriter(&writeBehind{file: f}, sum), io.LimitReader(contextReader{ctx, r}, limit+1))
 	if err == nil {
-		// For all to read, by way of a link from an attempt's folder: this one is closed.
+		// World-readable, so that a job can read it through a link in its attempt directory. The store's own
+		// directory is private.
 		err = errors.Join(f.Chmod(0o444), f.Sync())
 	}
 	digest = hex.EncodeToString(sum.Sum(nil))
@@ -148,7 +147,7 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 	return digest, size, nil
 }
 
-// untilDone is a reader that ends with its context.
+// contextReader is a reader that fails once its context is done.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -161,7 +160,7 @@ func (u contextReader) Read(p []byte) (int, error) {
 	return u.r.Read(p)
 }
 
-// Has reports whether the blob is here, which is no use of it.
+// Has reports whether the blob is stored. It does not count as a use.
 func (s *Store) Has(digest string) bool {
 	if !digestPattern.MatchString(digest) {
 		return false
@@ -170,7 +169,7 @@ func (s *Store) Has(digest string) bool {
 	return err == nil
 }
 
-// Open reads a blob that is here, and tells its bytes.
+// Open opens a stored blob and returns its size.
 func (s *Store) Open(digest string) (*os.File, int64, error) {
 	if err := s.markUsed(digest); err != nil {
 		return nil, 0, err
@@ -186,7 +185,7 @@ func (s *Store) Open(digest string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// here notes a use, or is ErrNotFound.
+// markUsed records a use of the blob, or returns ErrNotFound.
 func (s *Store) markUsed(digest string) error {
 	if !digestPattern.MatchString(digest) {
 		return fmt.Errorf("blob %q: %w", digest, ErrNotFound)
@@ -197,8 +196,8 @@ func (s *Store) markUsed(digest string) error {
 	return nil
 }
 
-// Verify reads a blob that is here and compares it with its name and, where that
-// isn't negative, its size. One that differs, or can't be read, is dropped: ErrCorrupt.
+// Verify checks a stored blob against its digest and, unless size is negative, its size. If the blob differs or is
+// unreadable, Verify deletes it and returns ErrCorrupt.
 func (s *Store) Verify(ctx context.Context, digest string, size int64) error {
 	if !s.Has(digest) {
 		return fmt.Errorf("blob %q: %w", digest, ErrNotFound)
@@ -212,7 +211,7 @@ func (s *Store) Verify(ctx context.Context, digest string, size int64) error {
 	}
 	sum := sha256.New()
 	n, err := io.Copy(sum, contextReader{ctx, f})
-	_ = f.Close() // it was read only
+	_ = f.Close() // opened read-only
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("verify blob %s: %w", digest, ctx.Err())
@@ -226,7 +225,7 @@ func (s *Store) Verify(ctx context.Context, digest string, size int64) error {
 	return errors.Join(err, s.Remove(digest))
 }
 
-// Remove drops a blob, pinned or not. One that is not here is no error.
+// Remove deletes a blob, even if it is pinned. A missing blob is not an error.
 func (s *Store) Remove(digest string) error {
 	if !digestPattern.MatchString(digest) {
 		return nil
@@ -237,14 +236,14 @@ func (s *Store) Remove(digest string) error {
 	return s.Settle(digest)
 }
 
-// Info is what the store knows of a blob without reading it.
+// Info is a blob's metadata.
 type Info struct {
 	Digest string
 	Size   int64     // bytes
-	UsedAt time.Time // half of Config.Floor behind at most
+	UsedAt time.Time // may lag by up to half of Config.Floor
 }
 
-// List gives all blobs that are here, the least recently used first.
+// List returns all stored blobs, least recently used first.
 func (s *Store) List() ([]Info, error) {
 	list, err := s.list()
 	if err != nil {
@@ -257,8 +256,8 @@ func (s *Store) path(digest string) string {
 	return filepath.Join(s.cfg.Dir, digest+s.cfg.Suffix)
 }
 
-// use reports whether the blob is here, and notes that it is used: the file's
-// time orders evictions, none of which can come between the two.
+// touch reports whether the blob exists and updates its modification time, which determines the eviction order. No
+// eviction can happen between the two steps.
 func (s *Store) touch(digest string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,7 +272,7 @@ func (s *Store) touch(digest string) bool {
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// noted is how old a use may be that is not noted again.
+// touchInterval is the minimum time between updates of a blob's modification time.
 func (s *Store) touchInterval() time.Duration { return s.cfg.Floor / 2 }
 
 func (s *Store) digestOf(name string) (string, bool) {

@@ -52,7 +52,7 @@ func put(t *testing.T, s *blob.Store, data string) string {
 	return digest
 }
 
-// TestWaiting has a blob that waits stay, whatever the room, and over a restart.
+// TestWaiting checks that a waiting blob is never evicted, even after a restart.
 func TestWaiting(t *testing.T) {
 	cfg := blob.Config{Budget: 1, Floor: time.Nanosecond}
 	s, dir := open(t, cfg)
@@ -171,7 +171,7 @@ func rewrite(path, data string) error {
 	return os.WriteFile(path, []byte(data), 0o444)
 }
 
-// unreadable has a file be one that opens, and whose first read is an I/O error.
+// unreadable replaces a file with one that can be opened but fails on the first read.
 func unreadable(path string) error {
 	return errors.Join(os.Remove(path), os.Symlink("/proc/self/mem", path))
 }
@@ -271,7 +271,7 @@ func TestTransferIsShared(t *testing.T) {
 	for range cap(started) {
 		<-started
 	}
-	close(release) // whoever comes later finds it here
+	close(release) // later callers find the blob stored
 	wg.Wait()
 	if n := transfers.Load(); n != 1 {
 		t.Errorf("%d transfers, want 1", n)
@@ -296,7 +296,7 @@ func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 		t.Errorf("left are %v of %v", names(t, dir), d)
 	}
 	unpin()
-	unpin() // once more is no other's
+	unpin() // a second call must not release the other pin
 	put(t, s, "the sixth!")
 	if !s.Has(d[0]) {
 		t.Error("what is still pinned went")
@@ -315,12 +315,12 @@ func TestFree(t *testing.T) {
 		d = append(d, put(t, s, fmt.Sprintf("%010d", i)))
 		setAge(t, dir, d[i], time.Duration(9-i)*time.Hour)
 	}
-	if f, _, err := s.Open(d[0]); err != nil { // a use makes it young
+	if f, _, err := s.Open(d[0]); err != nil { // Open counts as a use
 		t.Fatal(err)
 	} else {
 		f.Close()
 	}
-	if !s.Has(d[1]) { // which is no use
+	if !s.Has(d[1]) { // Has does not
 		t.Error("it is not here")
 	}
 	if freed, err := s.Free(11); err != nil || freed != 20 || s.Has(d[1]) || s.Has(d[2]) || !s.Has(d[3]) {
@@ -331,7 +331,7 @@ func TestFree(t *testing.T) {
 	}
 }
 
-// TestFreeSpares: what others fill the disk with does not cost what was used of late.
+// TestFreeSkipsRecentlyUsed checks that Free keeps the blobs used within Config.Spared.
 func TestFreeSkipsRecentlyUsed(t *testing.T) {
 	s, dir := open(t, blob.Config{Spared: 24 * time.Hour})
 	old, recent := put(t, s, "old"), put(t, s, "young")
@@ -342,8 +342,8 @@ func TestFreeSkipsRecentlyUsed(t *testing.T) {
 	}
 }
 
-// TestBudgetHoldsSoon: a busy node must not fill its disk for hours before it begins to
-// drop what was used a while ago.
+// TestBudgetIsEnforcedPromptly checks that blobs become evictable within minutes of their last use. Otherwise a busy
+// node would fill its disk.
 func TestBudgetIsEnforcedPromptly(t *testing.T) {
 	dir := t.TempDir()
 	s, err := blob.Open(blob.Config{Dir: dir, Budget: 20 << 10}, slog.New(slog.DiscardHandler))
@@ -357,7 +357,7 @@ func TestBudgetIsEnforcedPromptly(t *testing.T) {
 			t.Fatal(err)
 		}
 		digests = append(digests, digest)
-		if i < 3 { // the last one but one was used just now
+		if i < 3 { // the second to last blob was just used
 			at := time.Now().Add(time.Duration(i-4) * time.Minute)
 			if i == 2 {
 				at = time.Now()
@@ -374,7 +374,7 @@ func TestBudgetIsEnforcedPromptly(t *testing.T) {
 	}
 }
 
-// TestNearestHolder asks holders in the order of Near.
+// TestNearestHolder checks that holders are tried in the order given by Config.Near.
 func TestNearestHolder(t *testing.T) {
 	var asked []fsm.NodeID
 	s, _ := open(t, blob.Config{
@@ -393,7 +393,7 @@ func TestNearestHolder(t *testing.T) {
 	}
 }
 
-// TestExpire drops by age, whatever room there is.
+// TestExpire checks eviction by age, regardless of the budget.
 func TestExpire(t *testing.T) {
 	s, dir := open(t, blob.Config{})
 	old, recent := put(t, s, "old"), put(t, s, "young")
@@ -404,7 +404,8 @@ func TestExpire(t *testing.T) {
 	}
 }
 
-// TestNeededGoLast: what a build has yet to read outlives younger blobs, and not the budget.
+// TestNeededBlobsAreEvictedLast checks that a blob that a build still needs outlasts newer blobs, but is evicted if
+// nothing else is left.
 func TestNeededBlobsAreEvictedLast(t *testing.T) {
 	needed := make(map[string]bool)
 	s, dir := open(t, blob.Config{Needed: func() map[string]bool { return needed }})

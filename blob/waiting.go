@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// waitPrefix begins the names of the empty files that say which blobs wait.
+// waitPrefix starts the names of the empty marker files for blobs that are waiting for upload.
 const waitPrefix = "wait-"
 
 func (s *Store) waitPath(digest string) string { return filepath.Join(s.cfg.Dir, waitPrefix+digest) }
 
-// Wait keeps a blob from eviction until Settle, over restarts too: this node's is the
-// only copy until it has been put where it belongs.
+// Wait protects a blob from eviction until Settle is called, even across restarts. Use it while this node has the
+// only copy of a blob that is still to be uploaded.
 func (s *Store) Wait(digest string) error {
 	if !digestPattern.MatchString(digest) {
 		return fmt.Errorf("blob %q: %w", digest, ErrNotFound)
@@ -37,7 +37,7 @@ func (s *Store) Wait(digest string) error {
 	return nil
 }
 
-// Settle is Wait's end. For one that does not wait it does nothing.
+// Settle ends the protection that Wait started. It does nothing if the blob is not waiting.
 func (s *Store) Settle(digest string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,14 +51,14 @@ func (s *Store) Settle(digest string) error {
 	return nil
 }
 
-// Waiting gives the blobs that wait, and since when.
+// Waiting returns the blobs that are waiting for upload, and since when.
 func (s *Store) Waiting() map[string]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.waiting)
 }
 
-// readWaiting finds what waited when the process ended.
+// readWaiting loads the markers left by the previous process.
 func (s *Store) readWaiting() error {
 	entries, err := os.ReadDir(s.cfg.Dir)
 	if err != nil {

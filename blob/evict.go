@@ -72,13 +72,13 @@ func (s *Store) evict(keep string, bytes int64) {
 	}
 	list, err := s.list()
 	if err != nil {
-		s.log.Warn("list blobs", "error", err)
+		s.log.Warn("cannot list blobs", "error", err)
 		return
 	}
 	s.bytes = totalSize(list)
 	freed, err := s.removeOldest(list, s.bytes-s.cfg.Budget, keep)
 	if s.bytes -= freed; err != nil {
-		s.log.Warn("remove old blobs", "error", err)
+		s.log.Warn("cannot evict old blobs", "error", err)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 	switch err := s.Verify(ctx, b.Digest, -1); {
 	case errors.Is(err, ErrCorrupt):
-		s.log.Warn("a blob's bytes have changed on this disk, fetching it again", "digest", b.Digest, "error", err)
+		s.log.Warn("blob is corrupt on this disk; fetching it again", "digest", b.Digest, "error", err)
 	case err != nil && !errors.Is(err, ErrNotFound):
 		return "", err
 	}
@@ -49,7 +49,7 @@ func (s *Store) Path(ctx context.Context, b fsm.Blob) (string, error) {
 	}
 }
 
-var errFetchCanceled = errors.New("the caller whose transfer it was gave up")
+var errFetchCanceled = errors.New("the caller that started the transfer canceled it")
 
 func (s *Store) download(ctx context.Context, digest string, holders []fsm.NodeID) error {
 	if s.cfg.Fetch == nil || len(holders) == 0 {

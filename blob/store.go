@@ -24,16 +24,16 @@ import (
 // Errors returned by Store.
 var (
 	// ErrNotFound is returned when the blob is not stored on this node.
-	ErrNotFound = errors.New("not here")
+	ErrNotFound = errors.New("not stored on this node")
 	// ErrGone is returned when every holder responded and none has the blob.
-	ErrGone = errors.New("none of its holders has it any more")
+	ErrGone = errors.New("no holder has it any more")
 	// ErrUnreachable is returned when the blob could not be fetched and at least one holder was unreachable.
-	ErrUnreachable = errors.New("it could not be had from any that holds it")
+	ErrUnreachable = errors.New("cannot get it from any holder")
 	// ErrTooLarge is returned when a blob exceeds its size limit.
 	ErrTooLarge = errors.New("too large")
 	// ErrCorrupt is returned when a blob's contents do not match its digest or cannot be read. The blob has been
 	// deleted.
-	ErrCorrupt = errors.New("its bytes are not the ones of that name")
+	ErrCorrupt = errors.New("contents do not match the digest")
 )
 
 // Config configures a Store.
@@ -216,11 +216,11 @@ func (s *Store) Verify(ctx context.Context, digest string, size int64) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("verify blob %s: %w", digest, ctx.Err())
 	case err != nil: // a bad sector
-		err = fmt.Errorf("blob %s: %w: this disk gives %d of them, and was dropped: %w", digest, ErrCorrupt, n, err)
+		err = fmt.Errorf("blob %s: %w: reading failed after %d bytes, so it was deleted: %w", digest, ErrCorrupt, n, err)
 	case hex.EncodeToString(sum.Sum(nil)) == digest && (size < 0 || n == size):
 		return nil
 	default:
-		err = fmt.Errorf("blob %s: %w: it has %d bytes on this disk, and was dropped", digest, ErrCorrupt, n)
+		err = fmt.Errorf("blob %s: %w: the local file has %d bytes and was deleted", digest, ErrCorrupt, n)
 	}
 	return errors.Join(err, s.Remove(digest))
 }
@@ -267,7 +267,7 @@ func (s *Store) touch(digest string) bool {
 		err = os.Chtimes(s.path(digest), now, now)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		s.log.Warn("note use of blob", "digest", digest, "error", err)
+		s.log.Warn("cannot update a blob's last-used time", "digest", digest, "error", err)
 	}
 	return !errors.Is(err, os.ErrNotExist)
 }

@@ -47,7 +47,7 @@ func put(t *testing.T, s *blob.Store, data string) string {
 	t.Helper()
 	digest, size, err := s.Put(context.Background(), strings.NewReader(data), 1<<20)
 	if err != nil || size != int64(len(data)) || digest != digestOf(data) {
-		t.Fatalf("put gave %s, %d, %v", digest, size, err)
+		t.Fatalf("Put = %s, %d, %v", digest, size, err)
 	}
 	return digest
 }
@@ -67,7 +67,7 @@ func TestWaiting(t *testing.T) {
 			t.Fatal(err)
 		}
 		if list := s.Waiting(); !s.Has(waiting) || s.Has(evictable) || len(list) != 1 || list[waiting].IsZero() {
-			t.Fatalf("waits: %v, there: %v, and the other: %v", list, s.Has(waiting), s.Has(evictable))
+			t.Fatalf("Waiting = %v; waiting blob stored: %v, other blob stored: %v", list, s.Has(waiting), s.Has(evictable))
 		}
 		s, _ = open(t, cfg)
 	}
@@ -75,13 +75,13 @@ func TestWaiting(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s, _ = open(t, cfg); len(s.Waiting()) != 0 {
-		t.Errorf("after Settle %v", s.Waiting())
+		t.Errorf("Waiting after Settle = %v, want none", s.Waiting())
 	}
 	if _, err := s.Free(1 << 20); err != nil || s.Has(waiting) {
-		t.Errorf("it is there after it has settled: %v", err)
+		t.Errorf("blob was not evicted after Settle: %v", err)
 	}
 	if len(names(t, dir)) != 0 {
-		t.Errorf("left are %v", names(t, dir))
+		t.Errorf("remaining files: %v", names(t, dir))
 	}
 }
 
@@ -118,7 +118,7 @@ func TestPutAndOpen(t *testing.T) {
 		t.Errorf("read %q, %v", data, err)
 	}
 	if info, err := os.Stat(filepath.Join(dir, digest)); err != nil || info.Mode() != 0o444 {
-		t.Errorf("its file is %v, %v", info.Mode(), err)
+		t.Errorf("file mode = %v, %v; want 0444", info.Mode(), err)
 	}
 	for _, bad := range []string{"", "..", "../" + digest, strings.ToUpper(digest), digest + "x", digestOf("other")} {
 		_, _, err := s.Open(bad)
@@ -152,15 +152,15 @@ func TestVerify(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := s.Verify(context.Background(), digest, -1)
-		if !errors.Is(err, blob.ErrCorrupt) || !strings.Contains(err.Error(), "was dropped") || s.Has(digest) {
-			t.Errorf("%s: want ErrCorrupt and that it is dropped, got %v", what, err)
+		if !errors.Is(err, blob.ErrCorrupt) || !strings.Contains(err.Error(), "was deleted") || s.Has(digest) {
+			t.Errorf("%s: want ErrCorrupt and the blob deleted, got %v", what, err)
 		}
 	}
 	digest := put(t, s, "abcdefgh")
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := s.Verify(ctx, digest, 8); !errors.Is(err, context.Canceled) || !s.Has(digest) {
-		t.Errorf("a check that was given up dropped it: %v", err)
+		t.Errorf("canceled Verify = %v, want context.Canceled and the blob kept", err)
 	}
 }
 
@@ -227,13 +227,13 @@ func TestFetch(t *testing.T) {
 	}})
 	b := fsm.Blob{Digest: digestOf("abcdefgh"), Size: 8, Holders: []fsm.NodeID{"down", "cut", "lies", "floods"}}
 	_, err := s.Path(context.Background(), b)
-	for _, want := range []string{"node down: it is down", "node cut: its bytes are not the ones", "(4 bytes)", "node lies: its bytes", "node floods: too large"} {
+	for _, want := range []string{"node down: it is down", "node cut: contents do not match", "(4 bytes)", "node lies: contents", "node floods: too large"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v doesn't say %q", err, want)
+			t.Errorf("error %v does not contain %q", err, want)
 		}
 	}
 	if got := names(t, dir); len(got) > 0 {
-		t.Errorf("%v is left", got)
+		t.Errorf("remaining files: %v", got)
 	}
 	for what, holders := range map[string][]fsm.NodeID{"may come back": {"lies", "down"}, "gone": {"lies", "empty"}} {
 		_, err := s.Path(context.Background(), fsm.Blob{Digest: b.Digest, Holders: holders})
@@ -243,7 +243,7 @@ func TestFetch(t *testing.T) {
 	}
 	b.Holders = append(b.Holders, "holds", "never asked")
 	if _, err := s.Path(context.Background(), b); err != nil || slices.Contains(asked, "never asked") {
-		t.Errorf("%v; asked were %v", err, asked)
+		t.Errorf("Path = %v after requests to %v", err, asked)
 	}
 	if _, err := s.Path(context.Background(), fsm.Blob{Digest: b.Digest}); err != nil {
 		t.Error(err)
@@ -285,7 +285,7 @@ func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 		d = append(d, put(t, s, fmt.Sprintf("%010d", i)))
 	}
 	if len(names(t, dir)) != 4 {
-		t.Errorf("young ones went: %v", names(t, dir))
+		t.Errorf("recently used blobs were evicted; remaining: %v", names(t, dir))
 	}
 	unpin, again := s.Pin(d[0]), s.Pin(d[0])
 	setAge(t, dir, d[0], 9*time.Hour)
@@ -293,18 +293,18 @@ func TestEvictionSkipsPinnedAndRecent(t *testing.T) {
 	setAge(t, dir, d[2], 7*time.Hour)
 	put(t, s, "the fifth!") // 50 bytes
 	if s.Has(d[1]) || s.Has(d[2]) || !s.Has(d[0]) || !s.Has(d[3]) {
-		t.Errorf("left are %v of %v", names(t, dir), d)
+		t.Errorf("remaining blobs %v of %v", names(t, dir), d)
 	}
 	unpin()
 	unpin() // a second call must not release the other pin
 	put(t, s, "the sixth!")
 	if !s.Has(d[0]) {
-		t.Error("what is still pinned went")
+		t.Error("a pinned blob was evicted")
 	}
 	again()
 	put(t, s, "the 7th...")
 	if s.Has(d[0]) {
-		t.Error("what isn't pinned any more stayed")
+		t.Error("an unpinned blob was not evicted")
 	}
 }
 
@@ -321,13 +321,13 @@ func TestFree(t *testing.T) {
 		f.Close()
 	}
 	if !s.Has(d[1]) { // Has does not
-		t.Error("it is not here")
+		t.Error("blob is missing")
 	}
 	if freed, err := s.Free(11); err != nil || freed != 20 || s.Has(d[1]) || s.Has(d[2]) || !s.Has(d[3]) {
-		t.Errorf("freed %d, %v; left are %v", freed, err, names(t, dir))
+		t.Errorf("freed %d, %v; remaining: %v", freed, err, names(t, dir))
 	}
 	if freed, err := s.Free(1 << 40); err != nil || freed != 10 || !s.Has(d[0]) {
-		t.Errorf("freed %d, %v: what was just used stays", freed, err)
+		t.Errorf("freed %d, %v; want 10 and the just-used blob kept", freed, err)
 	}
 }
 
@@ -338,7 +338,7 @@ func TestFreeSkipsRecentlyUsed(t *testing.T) {
 	setAge(t, dir, old, 25*time.Hour)
 	setAge(t, dir, recent, 23*time.Hour)
 	if _, err := s.Free(1 << 40); err != nil || s.Has(old) || !s.Has(recent) {
-		t.Errorf("%v; left are %v", err, names(t, dir))
+		t.Errorf("%v; remaining: %v", err, names(t, dir))
 	}
 }
 
@@ -369,7 +369,7 @@ func TestBudgetIsEnforcedPromptly(t *testing.T) {
 	}
 	for i, want := range []bool{false, false, true, true} {
 		if s.Has(digests[i]) != want {
-			t.Errorf("blob %d is there: %v", i, !want)
+			t.Errorf("blob %d stored = %v, want the opposite", i, !want)
 		}
 	}
 }
@@ -400,7 +400,7 @@ func TestExpire(t *testing.T) {
 	setAge(t, dir, old, 31*24*time.Hour)
 	setAge(t, dir, recent, 29*24*time.Hour)
 	if err := s.Expire(time.Now().Add(-30 * 24 * time.Hour)); err != nil || s.Has(old) || !s.Has(recent) {
-		t.Errorf("%v; left are %v", err, names(t, dir))
+		t.Errorf("%v; remaining: %v", err, names(t, dir))
 	}
 }
 
@@ -416,9 +416,9 @@ func TestNeededBlobsAreEvictedLast(t *testing.T) {
 	}
 	needed[d[0]] = true
 	if freed, err := s.Free(15); err != nil || freed != 20 || !s.Has(d[0]) {
-		t.Errorf("freed %d, %v; left are %v", freed, err, names(t, dir))
+		t.Errorf("freed %d, %v; remaining: %v", freed, err, names(t, dir))
 	}
 	if freed, err := s.Free(1); err != nil || freed != 10 || s.Has(d[0]) {
-		t.Errorf("freed %d, %v; left are %v", freed, err, names(t, dir))
+		t.Errorf("freed %d, %v; remaining: %v", freed, err, names(t, dir))
 	}
 }

@@ -31,7 +31,7 @@ func (s *Store) Wait(digest string) error {
 		err = errors.Join(f.Close(), syncDir(s.cfg.Dir))
 	}
 	if err != nil {
-		return fmt.Errorf("note that a blob waits: %w", err)
+		return fmt.Errorf("mark blob as waiting for upload: %w", err)
 	}
 	s.waiting[digest] = time.Now()
 	return nil
@@ -45,7 +45,7 @@ func (s *Store) Settle(digest string) error {
 		return nil
 	}
 	if err := os.Remove(s.waitPath(digest)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("note that a blob waits no more: %w", err)
+		return fmt.Errorf("clear the blob's upload marker: %w", err)
 	}
 	delete(s.waiting, digest)
 	return nil

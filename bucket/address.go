@@ -20,11 +20,11 @@ var Schemes = []string{"s3", "gs", "azblob", "file"}
 
 // address is a bucket's URL, checked.
 type address struct {
-	open   string // what the driver is given
-	given  string // what the operator gave
-	query  string // of given, raw
-	shown  string // what may be shown: without the query
-	folder bool   // it is a file system's
+	driverURL string // what the driver is given
+	original  string // what the operator gave
+	query     string // of given, raw
+	display   string // what may be shown: without the query
+	isDir     bool   // it is a file system's
 }
 
 // Validate says what is wrong with a bucket's URL, as far as that can be told without
@@ -39,14 +39,14 @@ func parse(raw string) (address, error) {
 	if err != nil { // which quotes the URL, and so what may be a secret in it
 		return address{}, errors.New("it is no URL: want such as s3://BUCKET?region=REGION")
 	}
-	a := address{given: raw, query: u.RawQuery, shown: (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()}
+	a := address{original: raw, query: u.RawQuery, display: (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()}
 	switch {
 	case u.User != nil:
 		return a, errors.New("a user or password stands in it: credentials come from the environment, or from where the provider's own tools have them")
 	case !slices.Contains(Schemes, u.Scheme):
 		return a, fmt.Errorf("unknown scheme %q: want s3://, gs://, azblob:// or file://", u.Scheme)
 	case u.Fragment != "":
-		return a, fmt.Errorf("%s: what follows the # means nothing", a.shown)
+		return a, fmt.Errorf("%s: what follows the # means nothing", a.display)
 	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):
 		return a, errors.New("want file:///FOLDER with the folder's whole path")
 	case u.Scheme != "file" && (u.Host == "" || strings.Trim(u.Path, "/") != ""):
@@ -54,10 +54,10 @@ func parse(raw string) (address, error) {
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return a, fmt.Errorf("%s: what follows the ? can't be read", a.shown)
+		return a, fmt.Errorf("%s: what follows the ? can't be read", a.display)
 	}
 	if prefix := q.Get("prefix"); prefix != "" && !strings.HasSuffix(prefix, "/") {
-		return a, fmt.Errorf("%s: prefix %q: want a / at its end", a.shown, prefix)
+		return a, fmt.Errorf("%s: prefix %q: want a / at its end", a.display, prefix)
 	}
 	if u.Scheme == "s3" && !q.Has("response_checksum_validation") {
 		// What is read is compared with its name anyhow, and the driver says of every answer
@@ -66,34 +66,34 @@ func parse(raw string) (address, error) {
 		u.RawQuery = q.Encode()
 	}
 	if u.Scheme == "file" {
-		a.folder = true
+		a.isDir = true
 		// The folder of temporary files may lie on another disk, and what is known of a
 		// blob is its name.
 		q.Set("no_tmp_dir", "true")
 		q.Set("metadata", "skip")
 		u.RawQuery = q.Encode()
 	}
-	a.open = u.String()
+	a.driverURL = u.String()
 	return a, nil
 }
 
 // clean takes the URL's query out of a driver's error.
-func (a address) clean(err error) error {
+func (a address) redact(err error) error {
 	text := err.Error()
-	for _, hide := range []struct{ what, by string }{{a.given, a.shown}, {a.open, a.shown}, {a.query, "…"}} {
+	for _, hide := range []struct{ what, by string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
 		if hide.what != "" {
 			text = strings.ReplaceAll(text, hide.what, hide.by)
 		}
 	}
-	return cleaned{text, err}
+	return redactedError{text, err}
 }
 
 // cleaned is an error with another text.
-type cleaned struct {
+type redactedError struct {
 	text string
 	err  error
 }
 
-func (c cleaned) Error() string { return c.text }
+func (c redactedError) Error() string { return c.text }
 
-func (c cleaned) Unwrap() error { return c.err }
+func (c redactedError) Unwrap() error { return c.err }

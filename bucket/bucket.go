@@ -57,13 +57,13 @@ type Bucket struct {
 	addr address
 	mark Mark // zero until it is known; not set after Claim
 
-	mu     sync.Mutex
-	road   *blob.Bucket // nil until the driver could open it
-	failed error        // why it can't be used now
-	since  time.Time    // when that began
-	until  time.Time    // when it is asked again
-	wait   time.Duration
-	change chan struct{} // closed and replaced when it fails, or is back
+	mu         sync.Mutex
+	client     *blob.Bucket // nil until the driver could open it
+	failed     error        // why it can't be used now
+	downSince  time.Time    // when that began
+	nextProbe  time.Time    // when it is asked again
+	retryDelay time.Duration
+	changed    chan struct{} // closed and replaced when it fails, or is back
 }
 
 // Open opens a bucket and tries it: it writes, reads, lists and removes an object. What
@@ -76,12 +76,12 @@ func Open(ctx context.Context, cfg Config) (*Bucket, error) {
 	}
 	cfg.Patience = cmp.Or(cfg.Patience, time.Minute)
 	cfg.Retry = cmp.Or(cfg.Retry, time.Second)
-	b := &Bucket{cfg: cfg, addr: addr, mark: cfg.Known, change: make(chan struct{})}
-	if err := b.try(ctx); err != nil {
+	b := &Bucket{cfg: cfg, addr: addr, mark: cfg.Known, changed: make(chan struct{})}
+	if err := b.probe(ctx); err != nil {
 		if cfg.Known.ID == "" || ctx.Err() != nil {
 			return nil, errors.Join(err, b.Close())
 		}
-		b.fail(err)
+		b.markDown(err)
 	}
 	return b, nil
 }
@@ -90,14 +90,14 @@ func Open(ctx context.Context, cfg Config) (*Bucket, error) {
 func (b *Bucket) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.road == nil {
+	if b.client == nil {
 		return nil
 	}
-	return b.road.Close()
+	return b.client.Close()
 }
 
 // String is the URL without its query.
-func (b *Bucket) String() string { return b.addr.shown }
+func (b *Bucket) String() string { return b.addr.display }
 
 // ID is that of the bucket's mark.
 func (b *Bucket) ID() string { return b.mark.ID }
@@ -139,24 +139,24 @@ func (b *Bucket) claim(ctx context.Context, cluster string) (mark Mark, err erro
 	if !errors.Is(err, ErrNotFound) {
 		return mark, err
 	}
-	data, err := json.Marshal(Mark{ID: random(6), Cluster: cluster})
+	data, err := json.Marshal(Mark{ID: randomHex(6), Cluster: cluster})
 	if err != nil {
 		return mark, err
 	}
-	err = b.road.WriteAll(ctx, markKey, data, &blob.WriterOptions{ContentType: "application/json", IfNotExist: true})
+	err = b.client.WriteAll(ctx, markKey, data, &blob.WriterOptions{ContentType: "application/json", IfNotExist: true})
 	if err != nil && gcerrors.Code(err) != gcerrors.FailedPrecondition {
-		return mark, fmt.Errorf("write %s: %w", markKey, b.addr.clean(err))
+		return mark, fmt.Errorf("write %s: %w", markKey, b.addr.redact(err))
 	}
 	return b.readMark(ctx)
 }
 
 func (b *Bucket) readMark(ctx context.Context) (mark Mark, err error) {
-	data, err := b.road.ReadAll(ctx, markKey)
+	data, err := b.client.ReadAll(ctx, markKey)
 	if gcerrors.Code(err) == gcerrors.NotFound {
 		return mark, ErrNotFound
 	}
 	if err != nil {
-		return mark, fmt.Errorf("read %s: %w", markKey, b.addr.clean(err))
+		return mark, fmt.Errorf("read %s: %w", markKey, b.addr.redact(err))
 	}
 	if err := json.Unmarshal(data, &mark); err != nil || !idPattern.MatchString(mark.ID) || mark.Cluster == "" {
 		return mark, fmt.Errorf("%s is no mark of narwhal's: remove it, where the bucket is to be this cluster's", markKey)
@@ -165,40 +165,40 @@ func (b *Bucket) readMark(ctx context.Context) (mark Mark, err error) {
 }
 
 // try tells whether the bucket can be used, and for all that it is used for.
-func (b *Bucket) try(ctx context.Context) error {
+func (b *Bucket) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Patience)
 	defer cancel()
-	road, err := b.opened(ctx)
+	client, err := b.openClient(ctx)
 	if err != nil {
 		return err
 	}
-	if err := b.same(ctx); err != nil {
+	if err := b.checkMark(ctx); err != nil {
 		return fmt.Errorf("%s: %w", b, err)
 	}
-	key, data := probePrefix+random(8), random(8)
+	key, data := probePrefix+randomHex(8), randomHex(8)
 	step := func(what string, err error) error {
 		if err == nil {
 			return nil
 		}
-		return fmt.Errorf("%s: %s: %w", b, what, b.addr.clean(err))
+		return fmt.Errorf("%s: %s: %w", b, what, b.addr.redact(err))
 	}
-	if err := step("write to it", road.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
+	if err := step("write to it", client.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
 		return err
 	}
-	got, err := road.ReadAll(ctx, key)
+	got, err := client.ReadAll(ctx, key)
 	if err == nil && string(got) != data {
 		err = errors.New("it gives other bytes than were written")
 	}
 	if err = step("read from it", err); err == nil {
-		_, _, err = road.ListPage(ctx, blob.FirstPageToken, 1, &blob.ListOptions{Prefix: probePrefix})
+		_, _, err = client.ListPage(ctx, blob.FirstPageToken, 1, &blob.ListOptions{Prefix: probePrefix})
 		err = step("list it", err)
 	}
-	return errors.Join(err, step("delete from it", road.Delete(ctx, key)))
+	return errors.Join(err, step("delete from it", client.Delete(ctx, key)))
 }
 
 // same tells whether the bucket is the one that it was: a file system that is not
 // mounted, for one, is an empty folder.
-func (b *Bucket) same(ctx context.Context) error {
+func (b *Bucket) checkMark(ctx context.Context) error {
 	if b.mark.ID == "" {
 		return nil
 	}
@@ -214,28 +214,28 @@ func (b *Bucket) same(ctx context.Context) error {
 
 // missing is what it means that an object is not there: that there is no such object,
 // or no such bucket any more.
-func (b *Bucket) missing(ctx context.Context) error {
-	if err := b.same(ctx); err != nil {
+func (b *Bucket) notFoundError(ctx context.Context) error {
+	if err := b.checkMark(ctx); err != nil {
 		return fmt.Errorf("%s: %w", b, err)
 	}
 	return fmt.Errorf("%s: %w", b, ErrNotFound)
 }
 
 // opened gives the driver's bucket.
-func (b *Bucket) opened(ctx context.Context) (*blob.Bucket, error) {
+func (b *Bucket) openClient(ctx context.Context) (*blob.Bucket, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.road == nil {
-		road, err := blob.OpenBucket(ctx, b.addr.open)
+	if b.client == nil {
+		client, err := blob.OpenBucket(ctx, b.addr.driverURL)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", b, b.addr.clean(err))
+			return nil, fmt.Errorf("%s: %w", b, b.addr.redact(err))
 		}
-		b.road = road
+		b.client = client
 	}
-	return b.road, nil
+	return b.client, nil
 }
 
-func random(bytes int) string {
+func randomHex(bytes int) string {
 	text := make([]byte, bytes)
 	_, _ = rand.Read(text) // never fails
 	return hex.EncodeToString(text)

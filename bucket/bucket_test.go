@@ -94,11 +94,11 @@ func TestDrivers(t *testing.T) {
 		"file": func(t *testing.T) string { return "file://" + t.TempDir() },
 		"s3":   func(t *testing.T) string { return newS3(t, "builds").URL },
 	} {
-		t.Run(name, func(t *testing.T) { suite(t, url(t)) })
+		t.Run(name, func(t *testing.T) { testDriver(t, url(t)) })
 	}
 }
 
-func suite(t *testing.T, url string) {
+func testDriver(t *testing.T, url string) {
 	b := claimed(t, Config{URL: url}, "c1")
 	again := claimed(t, Config{URL: url}, "c1")
 	if b.Holder() != again.Holder() || !b.Holder().IsBucket() || b.Holder() == "bucket:" {
@@ -107,19 +107,19 @@ func suite(t *testing.T, url string) {
 	if _, err := open(t, Config{URL: url}).Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "c1") {
 		t.Errorf("another cluster's claim: %v", err)
 	}
-	and := "?"
+	sep := "?"
 	if strings.Contains(url, "?") {
-		and = "&"
+		sep = "&"
 	}
-	beside := claimed(t, Config{URL: url + and + "prefix=beside/"}, "c2")
+	prefixed := claimed(t, Config{URL: url + sep + "prefix=beside/"}, "c2")
 
-	small, large := []byte("a log"), bytes.Repeat([]byte("0123456789abcdef"), part/8) // in several parts
-	a, l, none := put(t, b, fsm.BlobLog, small), put(t, b, fsm.BlobCache, large), put(t, b, fsm.BlobArchive, nil)
+	small, large := []byte("a log"), bytes.Repeat([]byte("0123456789abcdef"), partSize/8) // in several parts
+	a, l, empty := put(t, b, fsm.BlobLog, small), put(t, b, fsm.BlobCache, large), put(t, b, fsm.BlobArchive, nil)
 	for _, want := range []struct {
 		kind   fsm.BlobKind
 		digest string
 		data   []byte
-	}{{fsm.BlobLog, a, small}, {fsm.BlobArchive, l, large}, {fsm.BlobArchive, none, nil}} { // caches are archives
+	}{{fsm.BlobLog, a, small}, {fsm.BlobArchive, l, large}, {fsm.BlobArchive, empty, nil}} { // caches are archives
 		got, err := get(again, want.kind, want.digest)
 		if err != nil || !bytes.Equal(got, want.data) {
 			t.Errorf("get of %s %s: %d bytes, %v", want.kind, want.digest, len(got), err)
@@ -128,15 +128,15 @@ func suite(t *testing.T, url string) {
 	if _, err := get(b, fsm.BlobArchive, a); !errors.Is(err, ErrNotFound) || b.Health().Err != nil {
 		t.Errorf("get of what is not there: %v, and then %v", err, b.Health().Err)
 	}
-	if _, err := get(beside, fsm.BlobLog, a); !errors.Is(err, ErrNotFound) {
+	if _, err := get(prefixed, fsm.BlobLog, a); !errors.Is(err, ErrNotFound) {
 		t.Errorf("get from another folder: %v", err)
 	}
 	for range 4 { // more than fit on a page of the list
-		put(t, b, fsm.BlobLog, []byte(random(8)))
+		put(t, b, fsm.BlobLog, []byte(randomHex(8)))
 	}
 	found := keys(t, b)
-	if len(found) != 7 || len(keys(t, beside)) != 0 {
-		t.Errorf("there are %v, beside it %v", found, keys(t, beside))
+	if len(found) != 7 || len(keys(t, prefixed)) != 0 {
+		t.Errorf("there are %v, beside it %v", found, keys(t, prefixed))
 	}
 	object := Object{Key: key(fsm.BlobLog, a)}
 	if at, err := b.PutAt(t.Context(), object); err != nil || time.Since(at).Abs() > time.Hour {
@@ -156,7 +156,7 @@ func suite(t *testing.T, url string) {
 }
 
 // TestWrongAddresses are told of before anything is asked.
-func TestWrongAddresses(t *testing.T) {
+func TestInvalidURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"ftp://x":               `unknown scheme "ftp"`,
 		"s3://user:hunter2@b":   "credentials come from the environment",
@@ -248,11 +248,11 @@ func TestOutage(t *testing.T) {
 	}
 
 	// Another bucket in its place is not taken for it.
-	b.fail(errors.New("down"))
+	b.markDown(errors.New("down"))
 	s.Set(func(s *s3test.State) {
 		s.Have[markKey] = s3test.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), At: time.Now()}
 	})
-	b.again(t.Context())
+	b.reprobe(t.Context())
 	if err := b.Health().Err; !errors.Is(err, ErrForeign) {
 		t.Errorf("with another bucket in its place: %v", err)
 	}
@@ -277,7 +277,7 @@ func TestStall(t *testing.T) {
 
 // TestKnown has a node start while its bucket is down, which only one that it has used
 // before may be.
-func TestKnown(t *testing.T) {
+func TestOpenKnownBucketWhileDown(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -306,7 +306,7 @@ func TestKnown(t *testing.T) {
 	if err := os.Rename(dir+".away", dir); err != nil {
 		t.Fatal(err)
 	}
-	if b.again(t.Context()); b.Health().Err != nil {
+	if b.reprobe(t.Context()); b.Health().Err != nil {
 		t.Errorf("it is not back: %v", b.Health().Err)
 	}
 	put(t, b, fsm.BlobLog, []byte("x"))

@@ -55,20 +55,20 @@ func (s *Sweeper) Run(ctx context.Context) error {
 }
 
 func (s *Sweeper) sweep(ctx context.Context) error {
-	if drop := LeastUsed(s.cfg.State(), s.cfg.Bucket.Holder(), s.cfg.Caches); len(drop) > 0 {
+	if drop := EvictCaches(s.cfg.State(), s.cfg.Bucket.Holder(), s.cfg.Caches); len(drop) > 0 {
 		if err := s.cfg.Propose(ctx, drop); err != nil {
 			return err
 		}
 		s.cfg.Log.Info("the bucket's caches were above their size: the least recently used went", "caches", len(drop))
 	}
 	// The state is read before the list: what was entered in between is young.
-	needs := NeedsOf(s.cfg.State(), time.Now(), s.cfg.KeepLogs)
+	refs := ReferencesOf(s.cfg.State(), time.Now(), s.cfg.KeepLogs)
 	removed := 0
 	for o, err := range s.cfg.Bucket.List(ctx) {
 		if err != nil {
 			return err
 		}
-		if !needs.spare(o) {
+		if !refs.deletable(o) {
 			continue
 		}
 		// It may have been put again since.
@@ -79,7 +79,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		if o.PutAt = at; !needs.spare(o) {
+		if o.PutAt = at; !refs.deletable(o) {
 			continue
 		}
 		if err := s.cfg.Bucket.Delete(ctx, o); err != nil {
@@ -96,18 +96,18 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 // young is how old an object must be that the state does not need: the job that has put
 // it there, or put it there again, may not have ended yet, or its node not have reached
 // a leader.
-const young = 24 * time.Hour
+const minSweepAge = 24 * time.Hour
 
 // Needs is what the state says of the blobs in a bucket at one time.
-type Needs struct {
+type References struct {
 	now      time.Time
 	keepLogs time.Duration
 	needed   map[string]bool // by key: false where all that named it has expired
 }
 
 // NeedsOf reads the state.
-func NeedsOf(s *fsm.State, now time.Time, keepLogs time.Duration) Needs {
-	n := Needs{now, keepLogs, make(map[string]bool)}
+func ReferencesOf(s *fsm.State, now time.Time, keepLogs time.Duration) References {
+	n := References{now, keepLogs, make(map[string]bool)}
 	for ref, b := range s.Blobs() {
 		if ref.Kind == fsm.BlobBundle || len(b.Digest) != 64 {
 			continue
@@ -127,21 +127,21 @@ func expired(s *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 }
 
 // spare tells whether an object may go.
-func (n Needs) spare(o Object) bool {
+func (n References) deletable(o Object) bool {
 	age := n.now.Sub(o.PutAt)
-	needed, named := n.needed[o.Key]
+	needed, referenced := n.needed[o.Key]
 	switch {
 	case o.Kind == "":
 		return false // not ours
-	case o.Kind == fsm.BlobLog && named:
+	case o.Kind == fsm.BlobLog && referenced:
 		return age > n.keepLogs
 	}
-	return !(named && needed) && age > young
+	return !(referenced && needed) && age > minSweepAge
 }
 
 // LeastUsed drops the caches in the bucket that were used least recently, until the
 // rest has that many bytes at most.
-func LeastUsed(s *fsm.State, bucket fsm.NodeID, bytes int64) (drop []fsm.Command) {
+func EvictCaches(s *fsm.State, bucket fsm.NodeID, bytes int64) (drop []fsm.Command) {
 	var list []*fsm.CacheEntry
 	total := int64(0)
 	for e := range s.Caches() {

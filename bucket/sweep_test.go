@@ -80,17 +80,17 @@ func TestSweep(t *testing.T) {
 }
 
 // TestNeeds has logs go by their age, archives by what their jobs said.
-func TestNeeds(t *testing.T) {
+func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	log, expired, lasting, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
-	n := Needs{now, 30 * 24 * time.Hour, map[string]bool{
+	n := References{now, 30 * 24 * time.Hour, map[string]bool{
 		key(fsm.BlobLog, log): true, key(fsm.BlobArchive, expired): false, key(fsm.BlobArchive, lasting): true, key(fsm.BlobArchive, shared): true,
 	}}
 	for _, c := range []struct {
-		kind   fsm.BlobKind
-		digest string
-		age    time.Duration
-		goes   bool
+		kind      fsm.BlobKind
+		digest    string
+		age       time.Duration
+		deletable bool
 	}{
 		{fsm.BlobLog, log, 29 * 24 * time.Hour, false},
 		{fsm.BlobLog, log, 31 * 24 * time.Hour, true},
@@ -101,7 +101,7 @@ func TestNeeds(t *testing.T) {
 		{fsm.BlobArchive, log, 25 * time.Hour, true},
 	} {
 		o := Object{Key: key(c.kind, c.digest), Kind: c.kind, Digest: c.digest, PutAt: now.Add(-c.age)}
-		if got := n.spare(o); got != c.goes {
+		if got := n.deletable(o); got != c.deletable {
 			t.Errorf("%s of %s: goes %v", c.kind, c.age, got)
 		}
 	}

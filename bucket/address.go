@@ -8,27 +8,27 @@ import (
 	"slices"
 	"strings"
 
-	// The four kinds of bucket, by the scheme of their URL.
+	// The four drivers, which register their URL schemes.
 	_ "gocloud.dev/blob/azureblob"
 	_ "gocloud.dev/blob/fileblob"
 	_ "gocloud.dev/blob/gcsblob"
 	_ "gocloud.dev/blob/s3blob"
 )
 
-// Schemes are those of the URLs that name buckets.
+// Schemes lists the supported bucket URL schemes.
 var Schemes = []string{"s3", "gs", "azblob", "file"}
 
-// address is a bucket's URL, checked.
+// address is a validated bucket URL.
 type address struct {
-	driverURL string // what the driver is given
-	original  string // what the operator gave
-	query     string // of given, raw
-	display   string // what may be shown: without the query
-	isDir     bool   // it is a file system's
+	driverURL string // passed to the driver
+	original  string // as configured by the operator
+	query     string // raw query of original
+	display   string // safe to display: without the query
+	isDir     bool   // a file:// URL
 }
 
-// Validate says what is wrong with a bucket's URL, as far as that can be told without
-// asking anybody. The error shows no query and no credential.
+// Validate checks a bucket URL without contacting the bucket. The error includes neither the query nor any
+// credentials.
 func Validate(raw string) error {
 	_, err := parse(raw)
 	return err
@@ -36,7 +36,7 @@ func Validate(raw string) error {
 
 func parse(raw string) (address, error) {
 	u, err := url.Parse(raw)
-	if err != nil { // which quotes the URL, and so what may be a secret in it
+	if err != nil { // not wrapped: it quotes the URL, which may contain a secret
 		return address{}, errors.New("it is no URL: want such as s3://BUCKET?region=REGION")
 	}
 	a := address{original: raw, query: u.RawQuery, display: (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()}
@@ -60,15 +60,14 @@ func parse(raw string) (address, error) {
 		return a, fmt.Errorf("%s: prefix %q: want a / at its end", a.display, prefix)
 	}
 	if u.Scheme == "s3" && !q.Has("response_checksum_validation") {
-		// What is read is compared with its name anyhow, and the driver says of every answer
-		// of a store that has none of its checksums that it has none.
+		// Downloads are verified against their digest anyway, and the driver would log a warning for every response
+		// from a store without checksum support.
 		q.Set("response_checksum_validation", "when_required")
 		u.RawQuery = q.Encode()
 	}
 	if u.Scheme == "file" {
 		a.isDir = true
-		// The folder of temporary files may lie on another disk, and what is known of a
-		// blob is its name.
+		// The temporary directory may be on another disk, and blobs need no metadata besides their name.
 		q.Set("no_tmp_dir", "true")
 		q.Set("metadata", "skip")
 		u.RawQuery = q.Encode()
@@ -77,7 +76,7 @@ func parse(raw string) (address, error) {
 	return a, nil
 }
 
-// clean takes the URL's query out of a driver's error.
+// redact removes the URL's query from a driver error.
 func (a address) redact(err error) error {
 	text := err.Error()
 	for _, hide := range []struct{ what, by string }{{a.original, a.display}, {a.driverURL, a.display}, {a.query, "…"}} {
@@ -88,7 +87,7 @@ func (a address) redact(err error) error {
 	return redactedError{text, err}
 }
 
-// cleaned is an error with another text.
+// redactedError wraps an error and replaces its message.
 type redactedError struct {
 	text string
 	err  error

@@ -19,56 +19,54 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What the methods fail with.
+// Errors returned by Bucket.
 var (
-	// ErrNotFound is returned when the bucket answers that it does not have the blob.
+	// ErrNotFound is returned when the bucket reports that it does not have the blob.
 	ErrNotFound = errors.New("the bucket does not have it")
-	// ErrDown is returned when the bucket can't be used now.
+	// ErrDown is returned while the bucket is unavailable.
 	ErrDown = errors.New("the bucket can't be used now")
-	// ErrForeign is returned when the bucket is another cluster's, or is not the one
-	// that was at this URL before.
+	// ErrForeign is returned when the bucket belongs to another cluster, or is not the bucket that was previously at
+	// this URL.
 	ErrForeign = errors.New("another bucket than this cluster's")
 )
 
-// Config is what Open needs.
+// Config configures a Bucket.
 type Config struct {
 	URL string
-	// Known is what Mark gave at this URL before; zero for the first time. A bucket
-	// that is known may be down when it is opened.
+	// Known is the mark that Claim previously returned for this URL, or zero on first use. If it is set, Open
+	// succeeds even while the bucket is down.
 	Known Mark
-	// Patience is how long the bucket may take for a sign of progress. Default: 1 min.
+	// Patience is how long an operation may make no progress before it fails. Default: 1 min.
 	Patience time.Duration
-	// Retry is the shortest time between two questions whether a bucket that failed is
-	// back; it doubles up to a minute. Default: 1 s.
+	// Retry is the initial delay between probes of a failed bucket. It doubles up to one minute. Default: 1 s.
 	Retry time.Duration
 	Log   *slog.Logger
 }
 
-// Mark is an object in the bucket that says which it is and whose, wherever its URL
-// leads and however it is written.
+// Mark is an object in the bucket that identifies the bucket and its cluster, independently of the URL used to reach
+// it.
 type Mark struct {
 	ID      string `json:"id"` // 12 hexadecimal digits
 	Cluster string `json:"cluster"`
 }
 
-// Bucket is a bucket that was opened. Its methods may be called by many at once.
+// Bucket is an open bucket. It is safe for concurrent use.
 type Bucket struct {
 	cfg  Config
 	addr address
-	mark Mark // zero until it is known; not set after Claim
+	mark Mark // zero until known; constant after Claim
 
 	mu         sync.Mutex
-	client     *blob.Bucket // nil until the driver could open it
-	failed     error        // why it can't be used now
-	downSince  time.Time    // when that began
-	nextProbe  time.Time    // when it is asked again
+	client     *blob.Bucket // nil until the driver has opened the bucket
+	failed     error        // why the bucket is down; nil while it is up
+	downSince  time.Time    // start of the outage
+	nextProbe  time.Time    // when to probe again
 	retryDelay time.Duration
-	changed    chan struct{} // closed and replaced when it fails, or is back
+	changed    chan struct{} // closed and replaced when the bucket goes down or recovers
 }
 
-// Open opens a bucket and tries it: it writes, reads, lists and removes an object. What
-// is known already may fail in that; then Run goes on trying. The error shows nothing
-// that is secret.
+// Open opens a bucket and probes it by writing, reading, listing and deleting an object. If Config.Known is set, a
+// failed probe is not an error, and Run keeps retrying. The error contains no secrets.
 func Open(ctx context.Context, cfg Config) (*Bucket, error) {
 	addr, err := parse(cfg.URL)
 	if err != nil {
@@ -96,17 +94,17 @@ func (b *Bucket) Close() error {
 	return b.client.Close()
 }
 
-// String is the URL without its query.
+// String returns the URL without its query.
 func (b *Bucket) String() string { return b.addr.display }
 
-// ID is that of the bucket's mark.
+// ID returns the ID in the bucket's mark.
 func (b *Bucket) ID() string { return b.mark.ID }
 
-// Holder is the bucket among a blob's holders.
+// Holder returns the ID that represents the bucket in a blob's list of holders.
 func (b *Bucket) Holder() fsm.NodeID { return fsm.BucketHolder(b.mark.ID) }
 
-// Claim marks the bucket as the cluster's, or finds that it is, and gives the mark. A
-// bucket that is known and down is taken at its word.
+// Claim marks the bucket as belonging to cluster, or verifies that it does, and returns the mark. If the mark is
+// already known, Claim trusts it and does not contact the bucket.
 func (b *Bucket) Claim(ctx context.Context, cluster string) (Mark, error) {
 	if b.mark.ID == "" {
 		mark, err := b.claim(ctx, cluster)
@@ -121,7 +119,7 @@ func (b *Bucket) Claim(ctx context.Context, cluster string) (Mark, error) {
 	return b.mark, nil
 }
 
-// The names of objects. A ?prefix= in the URL comes before them.
+// Object keys. A ?prefix= in the URL is prepended to them.
 const (
 	markKey     = "narwhal/bucket.json"
 	probePrefix = "narwhal/probe/"
@@ -130,8 +128,7 @@ const (
 
 var idPattern = regexp.MustCompile(`^[0-9a-f]{12}$`)
 
-// claim reads the mark, and writes it where there is none: of two that do at a time
-// one wins, and both read it.
+// claim reads the mark, and creates it if there is none. If two nodes race, one write wins and both read that mark.
 func (b *Bucket) claim(ctx context.Context, cluster string) (mark Mark, err error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Patience)
 	defer cancel()
@@ -164,7 +161,7 @@ func (b *Bucket) readMark(ctx context.Context) (mark Mark, err error) {
 	return mark, nil
 }
 
-// try tells whether the bucket can be used, and for all that it is used for.
+// probe checks that the bucket supports every operation that narwhal needs.
 func (b *Bucket) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Patience)
 	defer cancel()
@@ -196,8 +193,8 @@ func (b *Bucket) probe(ctx context.Context) error {
 	return errors.Join(err, step("delete from it", client.Delete(ctx, key)))
 }
 
-// same tells whether the bucket is the one that it was: a file system that is not
-// mounted, for one, is an empty folder.
+// checkMark verifies that the bucket still has the known mark. An unmounted file system, for example, looks like an
+// empty directory.
 func (b *Bucket) checkMark(ctx context.Context) error {
 	if b.mark.ID == "" {
 		return nil
@@ -212,8 +209,8 @@ func (b *Bucket) checkMark(ctx context.Context) error {
 	return err
 }
 
-// missing is what it means that an object is not there: that there is no such object,
-// or no such bucket any more.
+// notFoundError returns the error for a missing object. It distinguishes a missing blob from a bucket that has
+// disappeared.
 func (b *Bucket) notFoundError(ctx context.Context) error {
 	if err := b.checkMark(ctx); err != nil {
 		return fmt.Errorf("%s: %w", b, err)
@@ -221,7 +218,7 @@ func (b *Bucket) notFoundError(ctx context.Context) error {
 	return fmt.Errorf("%s: %w", b, ErrNotFound)
 }
 
-// opened gives the driver's bucket.
+// openClient returns the driver's bucket, and opens it on first use.
 func (b *Bucket) openClient(ctx context.Context) (*blob.Bucket, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

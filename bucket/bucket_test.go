@@ -78,7 +78,7 @@ func keys(t *testing.T, b *Bucket) (keys []string) {
 	return keys
 }
 
-// newS3 serves a bucket; its credentials go by the environment.
+// newS3 starts a fake S3 server and sets its credentials in the environment.
 func newS3(t *testing.T, bucket string) *s3test.Server {
 	t.Helper()
 	for _, v := range s3test.Environment() {
@@ -88,7 +88,7 @@ func newS3(t *testing.T, bucket string) *s3test.Server {
 	return s3test.New(t, bucket)
 }
 
-// TestDrivers has the same of every kind of bucket that can be had here.
+// TestDrivers runs the same checks on every driver that can be tested locally.
 func TestDrivers(t *testing.T) {
 	for name, url := range map[string]func(t *testing.T) string{
 		"file": func(t *testing.T) string { return "file://" + t.TempDir() },
@@ -113,13 +113,13 @@ func testDriver(t *testing.T, url string) {
 	}
 	prefixed := claimed(t, Config{URL: url + sep + "prefix=beside/"}, "c2")
 
-	small, large := []byte("a log"), bytes.Repeat([]byte("0123456789abcdef"), partSize/8) // in several parts
+	small, large := []byte("a log"), bytes.Repeat([]byte("0123456789abcdef"), partSize/8) // a multipart upload
 	a, l, empty := put(t, b, fsm.BlobLog, small), put(t, b, fsm.BlobCache, large), put(t, b, fsm.BlobArchive, nil)
 	for _, want := range []struct {
 		kind   fsm.BlobKind
 		digest string
 		data   []byte
-	}{{fsm.BlobLog, a, small}, {fsm.BlobArchive, l, large}, {fsm.BlobArchive, empty, nil}} { // caches are archives
+	}{{fsm.BlobLog, a, small}, {fsm.BlobArchive, l, large}, {fsm.BlobArchive, empty, nil}} { // caches are stored as archives
 		got, err := get(again, want.kind, want.digest)
 		if err != nil || !bytes.Equal(got, want.data) {
 			t.Errorf("get of %s %s: %d bytes, %v", want.kind, want.digest, len(got), err)
@@ -131,7 +131,7 @@ func testDriver(t *testing.T, url string) {
 	if _, err := get(prefixed, fsm.BlobLog, a); !errors.Is(err, ErrNotFound) {
 		t.Errorf("get from another folder: %v", err)
 	}
-	for range 4 { // more than fit on a page of the list
+	for range 4 { // more than one page of a listing
 		put(t, b, fsm.BlobLog, []byte(randomHex(8)))
 	}
 	found := keys(t, b)
@@ -155,7 +155,7 @@ func testDriver(t *testing.T, url string) {
 	}
 }
 
-// TestWrongAddresses are told of before anything is asked.
+// TestInvalidURLs checks the errors that Validate finds without contacting the bucket.
 func TestInvalidURLs(t *testing.T) {
 	for url, want := range map[string]string{
 		"ftp://x":               `unknown scheme "ftp"`,
@@ -178,8 +178,8 @@ func TestInvalidURLs(t *testing.T) {
 	}
 }
 
-// TestProbe has Open refuse buckets that can't be used, and say what can't be done and
-// nothing that is secret.
+// TestProbe checks that Open rejects an unusable bucket with an error that names the failed operation and contains
+// no secrets.
 func TestProbe(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
@@ -206,7 +206,7 @@ func TestProbe(t *testing.T) {
 	refused("file://"+filepath.Join(t.TempDir(), "none"), "no such")
 }
 
-// TestOutage has a bucket that fails and comes back. Meanwhile nobody waits for it.
+// TestOutage checks that calls fail immediately while the bucket is down, and succeed after it recovers.
 func TestOutage(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
@@ -247,7 +247,7 @@ func TestOutage(t *testing.T) {
 		t.Errorf("after it is back: %q, %v", got, err)
 	}
 
-	// Another bucket in its place is not taken for it.
+	// A different bucket at the same URL must be rejected.
 	b.markDown(errors.New("down"))
 	s.Set(func(s *s3test.State) {
 		s.Have[markKey] = s3test.Object{Data: []byte(`{"id":"0123456789ab","cluster":"c1"}`), At: time.Now()}
@@ -258,7 +258,7 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// TestStall has a bucket that takes the connection and says nothing.
+// TestStall uses a server that accepts connections but never responds.
 func TestStall(t *testing.T) {
 	s := newS3(t, "builds")
 	url := s.URL
@@ -275,8 +275,7 @@ func TestStall(t *testing.T) {
 	}
 }
 
-// TestKnown has a node start while its bucket is down, which only one that it has used
-// before may be.
+// TestOpenKnownBucketWhileDown checks that Open accepts an unavailable bucket only if the node has used it before.
 func TestOpenKnownBucketWhileDown(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -1,15 +1,13 @@
-// Package bucket keeps blobs in a place that no node's end touches: a bucket of S3,
-// Google Cloud Storage or Azure, or a folder that all nodes share. What is put there
-// is named by its kind and its SHA-256, as in package blob, which compares the two
-// when it takes one in again.
+// Package bucket stores blobs outside the nodes, so that they survive the loss of any node. It supports S3, Google
+// Cloud Storage, Azure Blob Storage and shared directories. An object's key consists of the blob's kind and SHA-256
+// digest. Package blob verifies the digest when it downloads an object.
 //
-// It doesn't own which blobs are in the bucket (the replicated state has the bucket
-// among a blob's holders), nor the nodes' own stores.
+// The replicated state records which blobs are in the bucket, by listing the bucket among their holders. The nodes'
+// local stores belong to package blob.
 //
-// Invariants: one bucket is one cluster's, as its mark says, so that nobody removes
-// what another one needs. No credential is taken from the URL, and none is shown: the
-// URL's query is left out of every message. While a bucket fails, one question at a
-// time finds out whether it is back; everybody else is told at once.
+// Invariants: a bucket belongs to the one cluster named in its mark, so that no cluster deletes another's objects.
+// Credentials are never taken from the URL and never shown; all messages omit the URL's query. While a bucket is
+// down, a single prober checks for its recovery, and all other calls fail immediately.
 //
-// Start reading at Open; sweep.go removes what is needed no more.
+// Start reading at Open. sweep.go deletes objects that are no longer needed.
 package bucket

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Health is how the bucket stands. Err is nil while it can be used.
+// Health is the bucket's status. Err is nil while the bucket is available.
 type Health struct {
 	Err   error
-	Since time.Time // when it was first seen down
+	Since time.Time // start of the outage
 }
 
-// Health tells how the bucket stood when it was last used.
+// Health returns the bucket's status as of its last use.
 func (b *Bucket) Health() Health {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return Health{Err: b.failed, Since: b.downSince}
 }
 
-// Changed gives a channel that is closed when the bucket goes down, or is back.
+// Changed returns a channel that is closed when the bucket goes down or recovers.
 func (b *Bucket) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -29,7 +29,7 @@ func (b *Bucket) Changed() <-chan struct{} {
 
 const maxRetryDelay = time.Minute
 
-// fail notes that the bucket can't be used.
+// markDown records a failure and schedules the next probe.
 func (b *Bucket) markDown(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,7 +47,7 @@ func (b *Bucket) markDown(err error) {
 	}
 }
 
-// gate is ErrDown while it is not yet known whether a bucket that failed is back.
+// checkUp returns ErrDown if the bucket has failed and no probe has succeeded since.
 func (b *Bucket) checkUp() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,7 +57,7 @@ func (b *Bucket) checkUp() error {
 	return fmt.Errorf("%w, since %s: %w", ErrDown, b.downSince.UTC().Format(time.RFC3339), b.failed)
 }
 
-// Run asks a bucket that has failed whether it is back, until ctx ends.
+// Run probes the bucket whenever it is down, until ctx is done.
 func (b *Bucket) Run(ctx context.Context) error {
 	for {
 		b.mu.Lock()
@@ -82,7 +82,7 @@ func (b *Bucket) Run(ctx context.Context) error {
 	}
 }
 
-// again tries the bucket once more.
+// reprobe probes a failed bucket once and records the result.
 func (b *Bucket) reprobe(ctx context.Context) {
 	err := b.probe(ctx)
 	if ctx.Err() != nil {
@@ -100,8 +100,7 @@ func (b *Bucket) reprobe(ctx context.Context) {
 	b.changed = make(chan struct{})
 }
 
-// judge notes what an answer says of the bucket: that an object is missing, or that the
-// caller gave up, says nothing.
+// recordResult marks the bucket as down after an error, unless the error is a missing object or the caller canceled.
 func (b *Bucket) recordResult(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrNotFound) {
 		b.markDown(err)

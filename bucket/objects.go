@@ -16,10 +16,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Object is a blob in the bucket, or what else lies where blobs do.
+// Object is an object under the blob prefix. It is usually a blob.
 type Object struct {
 	Key    string
-	Kind   fsm.BlobKind // of the store: logs, or archives; empty for what is no blob
+	Kind   fsm.BlobKind // the store, logs or archives; empty if the object is not a blob
 	Digest string
 	Size   int64 // bytes
 	PutAt  time.Time
@@ -29,7 +29,7 @@ func key(kind fsm.BlobKind, digest string) string {
 	return blobPrefix + path.Join(string(kind.Store()), digest[:2], digest)
 }
 
-// parseKey is key's reverse.
+// parseKey is the inverse of key.
 func parseKey(k string) (kind fsm.BlobKind, digest string, ok bool) {
 	parts := strings.Split(strings.TrimPrefix(k, blobPrefix), "/")
 	if len(parts) != 3 || len(parts[2]) != 64 || key(fsm.BlobKind(parts[0]), parts[2]) != k {
@@ -38,15 +38,14 @@ func parseKey(k string) (kind fsm.BlobKind, digest string, ok bool) {
 	return fsm.BlobKind(parts[0]), parts[2], true
 }
 
-// errStalled is the cause of a transfer's end.
+// errStalled is the cancellation cause of a transfer that makes no progress.
 var errStalled = errors.New("it made no progress")
 
-// part is how much of an upload goes with one request, in bytes, where it goes with
-// several, and so what is held in memory.
+// partSize is the size of one part of a multipart upload, in bytes. It is also the memory used by an upload.
 const partSize = 5 << 20
 
-// Put stores what r brings under a blob's name. One that is there already is put
-// again, so that it is young, and not about to be swept.
+// Put uploads r as the given blob. An existing object is overwritten, which resets its age and so protects it from
+// the next sweep.
 func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io.Reader) error {
 	if err := b.checkUp(); err != nil {
 		return err
@@ -54,7 +53,7 @@ func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io
 	t := b.startTransfer(ctx)
 	defer t.end()
 	if b.addr.isDir {
-		if err := b.checkMark(t.ctx); err != nil { // the driver would make the folder
+		if err := b.checkMark(t.ctx); err != nil { // otherwise the driver would recreate a missing directory
 			err = fmt.Errorf("put blob %s into %s: %w", digest, b, err)
 			b.recordResult(ctx, err)
 			return err
@@ -70,8 +69,7 @@ func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io
 	return err
 }
 
-// Get reads a blob: ErrNotFound where it is not there. The bytes are not compared with
-// the name.
+// Get opens a blob for reading, or returns ErrNotFound. It does not verify the digest.
 func (b *Bucket) Get(ctx context.Context, kind fsm.BlobKind, digest string) (io.ReadCloser, error) {
 	if err := b.checkUp(); err != nil {
 		return nil, err
@@ -91,7 +89,7 @@ func (b *Bucket) Get(ctx context.Context, kind fsm.BlobKind, digest string) (io.
 	return &objectReader{b: b, caller: ctx, r: progressReader{r, t}, close: r.Close}, nil
 }
 
-// body is a blob that is being read.
+// objectReader reads a blob from the bucket.
 type objectReader struct {
 	b      *Bucket
 	caller context.Context
@@ -113,7 +111,7 @@ func (r *objectReader) Close() error {
 	return r.close()
 }
 
-// Delete removes an object. One that is not there is no error.
+// Delete deletes an object. A missing object is not an error.
 func (b *Bucket) Delete(ctx context.Context, o Object) error {
 	if err := b.checkUp(); err != nil {
 		return err
@@ -129,7 +127,7 @@ func (b *Bucket) Delete(ctx context.Context, o Object) error {
 	return err
 }
 
-// PutAt is when an object was last put there, or ErrNotFound.
+// PutAt returns the time of an object's last upload, or ErrNotFound.
 func (b *Bucket) PutAt(ctx context.Context, o Object) (time.Time, error) {
 	if err := b.checkUp(); err != nil {
 		return time.Time{}, err
@@ -148,7 +146,7 @@ func (b *Bucket) PutAt(ctx context.Context, o Object) (time.Time, error) {
 	return time.Time{}, err
 }
 
-// List yields what lies where blobs do, or one error at the end.
+// List yields all objects under the blob prefix. An error ends the sequence.
 func (b *Bucket) List(ctx context.Context) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		if err := b.checkUp(); err != nil {
@@ -180,7 +178,7 @@ func (b *Bucket) List(ctx context.Context) iter.Seq2[Object, error] {
 	}
 }
 
-// transfer is a use of the bucket that ends when it makes no progress for too long.
+// transfer is a bucket operation that is canceled if it makes no progress for Config.Patience.
 type transfer struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -200,7 +198,7 @@ func (t *transfer) end() {
 	t.cancel(nil)
 }
 
-// explain says that a transfer stalled, where it did.
+// explain replaces err with errStalled if the transfer was canceled for lack of progress.
 func (t *transfer) explain(err error) error {
 	if errors.Is(context.Cause(t.ctx), errStalled) {
 		return fmt.Errorf("%w for %s", errStalled, t.timeout)
@@ -208,7 +206,7 @@ func (t *transfer) explain(err error) error {
 	return err
 }
 
-// moving is a reader whose reads are progress.
+// progressReader resets its transfer's timeout on each read that returns data.
 type progressReader struct {
 	r io.Reader
 	t *transfer

@@ -11,31 +11,31 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// SweepConfig is what a Sweeper works with.
+// SweepConfig configures a Sweeper.
 type SweepConfig struct {
 	Bucket *Bucket
 	State  func() *fsm.State
-	// Propose enters which caches have gone.
+	// Propose records evicted caches in the replicated state.
 	Propose func(ctx context.Context, commands []fsm.Command) error
-	// KeepLogs is how long sealed logs are kept after they were put there.
+	// KeepLogs is how long sealed logs are kept after their upload.
 	KeepLogs time.Duration
-	// Caches is how many bytes of caches are kept.
+	// Caches is the size limit of all caches, in bytes.
 	Caches int64
-	// Every is the time between two sweeps. Default: 1 h.
+	// Every is the interval between sweeps. Default: 1 h.
 	Every time.Duration
 	Log   *slog.Logger
 }
 
-// Sweeper removes from the bucket what nobody needs any more. It is the leader's.
+// Sweeper deletes unneeded objects from the bucket. It runs on the leader.
 type Sweeper struct{ cfg SweepConfig }
 
-// NewSweeper makes a sweeper. It starts nothing.
+// NewSweeper returns a Sweeper. Call Run to start it.
 func NewSweeper(cfg SweepConfig) *Sweeper {
 	cfg.Every = cmp.Or(cfg.Every, time.Hour)
 	return &Sweeper{cfg}
 }
 
-// Run sweeps until ctx ends.
+// Run sweeps periodically until ctx is done.
 func (s *Sweeper) Run(ctx context.Context) error {
 	ticker := time.NewTicker(s.cfg.Every)
 	defer ticker.Stop()
@@ -61,7 +61,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		}
 		s.cfg.Log.Info("the bucket's caches were above their size: the least recently used went", "caches", len(drop))
 	}
-	// The state is read before the list: what was entered in between is young.
+	// The state is read before the listing. A blob registered in between is too new to be deleted.
 	refs := ReferencesOf(s.cfg.State(), time.Now(), s.cfg.KeepLogs)
 	removed := 0
 	for o, err := range s.cfg.Bucket.List(ctx) {
@@ -71,7 +71,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		if !refs.deletable(o) {
 			continue
 		}
-		// It may have been put again since.
+		// The object may have been uploaded again since the listing.
 		at, err := s.cfg.Bucket.PutAt(ctx, o)
 		switch {
 		case errors.Is(err, ErrNotFound):
@@ -93,19 +93,18 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 	return nil
 }
 
-// young is how old an object must be that the state does not need: the job that has put
-// it there, or put it there again, may not have ended yet, or its node not have reached
-// a leader.
+// minSweepAge is the minimum age at which an unreferenced object is deleted. The job that uploaded it may still be
+// running, or its node may not have reached the leader yet.
 const minSweepAge = 24 * time.Hour
 
-// Needs is what the state says of the blobs in a bucket at one time.
+// References records which bucket objects the state refers to at one point in time.
 type References struct {
 	now      time.Time
 	keepLogs time.Duration
-	needed   map[string]bool // by key: false where all that named it has expired
+	needed   map[string]bool // by key; false if all references have expired
 }
 
-// NeedsOf reads the state.
+// ReferencesOf collects the blob references in s.
 func ReferencesOf(s *fsm.State, now time.Time, keepLogs time.Duration) References {
 	n := References{now, keepLogs, make(map[string]bool)}
 	for ref, b := range s.Blobs() {
@@ -126,21 +125,21 @@ func expired(s *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 	return s.Expired(ref.Job, j.Attempts[ref.N-1].Artifacts, now)
 }
 
-// spare tells whether an object may go.
+// deletable reports whether an object can be deleted.
 func (n References) deletable(o Object) bool {
 	age := n.now.Sub(o.PutAt)
 	needed, referenced := n.needed[o.Key]
 	switch {
 	case o.Kind == "":
-		return false // not ours
+		return false // not written by narwhal
 	case o.Kind == fsm.BlobLog && referenced:
 		return age > n.keepLogs
 	}
 	return !(referenced && needed) && age > minSweepAge
 }
 
-// LeastUsed drops the caches in the bucket that were used least recently, until the
-// rest has that many bytes at most.
+// EvictCaches returns the commands that evict the bucket's least recently used caches until the rest total at most
+// bytes.
 func EvictCaches(s *fsm.State, bucket fsm.NodeID, bytes int64) (drop []fsm.Command) {
 	var list []*fsm.CacheEntry
 	total := int64(0)

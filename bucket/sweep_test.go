@@ -29,8 +29,8 @@ func apply(t *testing.T, s *fsm.State, at time.Time, commands ...fsm.Command) *f
 	return s
 }
 
-// TestSweep has what the state names stay, and what it doesn't go once it is old; and
-// caches above their size be dropped first.
+// TestSweep checks that referenced objects are kept, that unreferenced ones are deleted once they are old, and that
+// caches over the size limit are evicted first.
 func TestSweep(t *testing.T) {
 	store := newS3(t, "builds")
 	b := claimed(t, Config{URL: store.URL}, "c1")
@@ -41,7 +41,7 @@ func TestSweep(t *testing.T) {
 		put(t, b, fsm.BlobArchive, []byte(text))
 	}
 	put(t, b, fsm.BlobLog, []byte("old log"))
-	// The order of use is that of the commands.
+	// The order of the commands sets the order of use.
 	state = apply(t, state, now.Add(-3*time.Hour), cacheOf("k1", name("least used"), 60, b.Holder()))
 	state = apply(t, state, now.Add(-2*time.Hour), cacheOf("k2", name("named"), 60, "n1", b.Holder()))
 	state = apply(t, state, now.Add(-4*time.Hour), cacheOf("k3", name("elsewhere"), 1000, "n1"))
@@ -79,7 +79,7 @@ func TestSweep(t *testing.T) {
 	}
 }
 
-// TestNeeds has logs go by their age, archives by what their jobs said.
+// TestReferences checks that logs are deleted by age, and archives by their jobs' expiry settings.
 func TestReferences(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	log, expired, lasting, shared := digestOf([]byte("log")), digestOf([]byte("expired")), digestOf([]byte("lasting")), digestOf([]byte("shared"))
@@ -94,10 +94,10 @@ func TestReferences(t *testing.T) {
 	}{
 		{fsm.BlobLog, log, 29 * 24 * time.Hour, false},
 		{fsm.BlobLog, log, 31 * 24 * time.Hour, true},
-		{fsm.BlobArchive, expired, time.Hour, false}, // another job may just have put the same there
+		{fsm.BlobArchive, expired, time.Hour, false}, // another job may have just uploaded the same blob
 		{fsm.BlobArchive, expired, 25 * time.Hour, true},
 		{fsm.BlobArchive, lasting, 1000 * 24 * time.Hour, false},
-		{fsm.BlobArchive, log, time.Hour, false}, // not known as that, and young
+		{fsm.BlobArchive, log, time.Hour, false}, // unreferenced as an archive, but recent
 		{fsm.BlobArchive, log, 25 * time.Hour, true},
 	} {
 		o := Object{Key: key(c.kind, c.digest), Kind: c.kind, Digest: c.digest, PutAt: now.Add(-c.age)}

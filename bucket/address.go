@@ -37,27 +37,28 @@ func Validate(raw string) error {
 func parse(raw string) (address, error) {
 	u, err := url.Parse(raw)
 	if err != nil { // not wrapped: it quotes the URL, which may contain a secret
-		return address{}, errors.New("it is no URL: want such as s3://BUCKET?region=REGION")
+		return address{}, errors.New("invalid URL; use a form such as s3://BUCKET?region=REGION")
 	}
 	a := address{original: raw, query: u.RawQuery, display: (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()}
 	switch {
 	case u.User != nil:
-		return a, errors.New("a user or password stands in it: credentials come from the environment, or from where the provider's own tools have them")
+		return a, errors.New("the URL contains a user name or password; " +
+			"credentials come from the environment or from the provider's standard configuration")
 	case !slices.Contains(Schemes, u.Scheme):
 		return a, fmt.Errorf("unknown scheme %q: want s3://, gs://, azblob:// or file://", u.Scheme)
 	case u.Fragment != "":
-		return a, fmt.Errorf("%s: what follows the # means nothing", a.display)
+		return a, fmt.Errorf("%s: the URL must not have a fragment (#)", a.display)
 	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):
-		return a, errors.New("want file:///FOLDER with the folder's whole path")
+		return a, errors.New("want file:///DIRECTORY with an absolute path")
 	case u.Scheme != "file" && (u.Host == "" || strings.Trim(u.Path, "/") != ""):
-		return a, fmt.Errorf("want %s://BUCKET; a folder in it is given as ?prefix=FOLDER/", u.Scheme)
+		return a, fmt.Errorf("want %s://BUCKET; to use a folder in it, add ?prefix=FOLDER/", u.Scheme)
 	}
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return a, fmt.Errorf("%s: what follows the ? can't be read", a.display)
+		return a, fmt.Errorf("%s: cannot parse the query (after ?)", a.display)
 	}
 	if prefix := q.Get("prefix"); prefix != "" && !strings.HasSuffix(prefix, "/") {
-		return a, fmt.Errorf("%s: prefix %q: want a / at its end", a.display, prefix)
+		return a, fmt.Errorf("%s: prefix %q must end with /", a.display, prefix)
 	}
 	if u.Scheme == "s3" && !q.Has("response_checksum_validation") {
 		// Downloads are verified against their digest anyway, and the driver would log a warning for every response

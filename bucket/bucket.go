@@ -22,12 +22,12 @@ import (
 // Errors returned by Bucket.
 var (
 	// ErrNotFound is returned when the bucket reports that it does not have the blob.
-	ErrNotFound = errors.New("the bucket does not have it")
+	ErrNotFound = errors.New("not found in the bucket")
 	// ErrDown is returned while the bucket is unavailable.
-	ErrDown = errors.New("the bucket can't be used now")
+	ErrDown = errors.New("the bucket is unavailable")
 	// ErrForeign is returned when the bucket belongs to another cluster, or is not the bucket that was previously at
 	// this URL.
-	ErrForeign = errors.New("another bucket than this cluster's")
+	ErrForeign = errors.New("not this cluster's bucket")
 )
 
 // Config configures a Bucket.
@@ -114,7 +114,7 @@ func (b *Bucket) Claim(ctx context.Context, cluster string) (Mark, error) {
 		b.mark = mark
 	}
 	if b.mark.Cluster != cluster {
-		return Mark{}, fmt.Errorf("%s: %w: its %s says that it is cluster %s's; give each cluster a bucket, or a ?prefix=FOLDER/, of its own", b, ErrForeign, markKey, b.mark.Cluster)
+		return Mark{}, fmt.Errorf("%s: %w: according to %s it belongs to cluster %s; give each cluster its own bucket or ?prefix=FOLDER/", b, ErrForeign, markKey, b.mark.Cluster)
 	}
 	return b.mark, nil
 }
@@ -156,7 +156,7 @@ func (b *Bucket) readMark(ctx context.Context) (mark Mark, err error) {
 		return mark, fmt.Errorf("read %s: %w", markKey, b.addr.redact(err))
 	}
 	if err := json.Unmarshal(data, &mark); err != nil || !idPattern.MatchString(mark.ID) || mark.Cluster == "" {
-		return mark, fmt.Errorf("%s is no mark of narwhal's: remove it, where the bucket is to be this cluster's", markKey)
+		return mark, fmt.Errorf("%s is not a valid narwhal marker; delete it if this cluster should use the bucket", markKey)
 	}
 	return mark, nil
 }
@@ -179,18 +179,18 @@ func (b *Bucket) probe(ctx context.Context) error {
 		}
 		return fmt.Errorf("%s: %s: %w", b, what, b.addr.redact(err))
 	}
-	if err := step("write to it", client.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
+	if err := step("write test object", client.WriteAll(ctx, key, []byte(data), &blob.WriterOptions{ContentType: "text/plain"})); err != nil {
 		return err
 	}
 	got, err := client.ReadAll(ctx, key)
 	if err == nil && string(got) != data {
-		err = errors.New("it gives other bytes than were written")
+		err = errors.New("data differs from what was written")
 	}
-	if err = step("read from it", err); err == nil {
+	if err = step("read test object", err); err == nil {
 		_, _, err = client.ListPage(ctx, blob.FirstPageToken, 1, &blob.ListOptions{Prefix: probePrefix})
-		err = step("list it", err)
+		err = step("list objects", err)
 	}
-	return errors.Join(err, step("delete from it", client.Delete(ctx, key)))
+	return errors.Join(err, step("delete test object", client.Delete(ctx, key)))
 }
 
 // checkMark verifies that the bucket still has the known mark. An unmounted file system, for example, looks like an
@@ -202,9 +202,9 @@ func (b *Bucket) checkMark(ctx context.Context) error {
 	mark, err := b.readMark(ctx)
 	switch {
 	case errors.Is(err, ErrNotFound):
-		return fmt.Errorf("%w: there is no %s, which says that it is bucket %s; where it is a file system, see whether it is mounted", ErrForeign, markKey, b.mark.ID)
+		return fmt.Errorf("%w: %s, which identifies bucket %s, is missing; if the bucket is a file system, check that it is mounted", ErrForeign, markKey, b.mark.ID)
 	case err == nil && mark != b.mark:
-		return fmt.Errorf("%w: %s is of bucket %s and cluster %s, and was of bucket %s", ErrForeign, markKey, mark.ID, mark.Cluster, b.mark.ID)
+		return fmt.Errorf("%w: %s names bucket %s of cluster %s, but previously named bucket %s", ErrForeign, markKey, mark.ID, mark.Cluster, b.mark.ID)
 	}
 	return err
 }

@@ -102,10 +102,10 @@ func testDriver(t *testing.T, url string) {
 	b := claimed(t, Config{URL: url}, "c1")
 	again := claimed(t, Config{URL: url}, "c1")
 	if b.Holder() != again.Holder() || !b.Holder().IsBucket() || b.Holder() == "bucket:" {
-		t.Errorf("one bucket is %s and %s", b.Holder(), again.Holder())
+		t.Errorf("holder IDs of one bucket are %s and %s, want one valid ID", b.Holder(), again.Holder())
 	}
 	if _, err := open(t, Config{URL: url}).Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "c1") {
-		t.Errorf("another cluster's claim: %v", err)
+		t.Errorf("Claim by another cluster = %v, want ErrForeign naming c1", err)
 	}
 	sep := "?"
 	if strings.Contains(url, "?") {
@@ -126,17 +126,17 @@ func testDriver(t *testing.T, url string) {
 		}
 	}
 	if _, err := get(b, fsm.BlobArchive, a); !errors.Is(err, ErrNotFound) || b.Health().Err != nil {
-		t.Errorf("get of what is not there: %v, and then %v", err, b.Health().Err)
+		t.Errorf("Get of a missing blob = %v with health %v; want ErrNotFound and a healthy bucket", err, b.Health().Err)
 	}
 	if _, err := get(prefixed, fsm.BlobLog, a); !errors.Is(err, ErrNotFound) {
-		t.Errorf("get from another folder: %v", err)
+		t.Errorf("Get under another prefix = %v, want ErrNotFound", err)
 	}
 	for range 4 { // more than one page of a listing
 		put(t, b, fsm.BlobLog, []byte(randomHex(8)))
 	}
 	found := keys(t, b)
 	if len(found) != 7 || len(keys(t, prefixed)) != 0 {
-		t.Errorf("there are %v, beside it %v", found, keys(t, prefixed))
+		t.Errorf("keys = %v, and under the other prefix %v; want 7 and none", found, keys(t, prefixed))
 	}
 	object := Object{Key: key(fsm.BlobLog, a)}
 	if at, err := b.PutAt(t.Context(), object); err != nil || time.Since(at).Abs() > time.Hour {
@@ -148,10 +148,10 @@ func testDriver(t *testing.T, url string) {
 		}
 	}
 	if _, err := b.PutAt(t.Context(), object); !errors.Is(err, ErrNotFound) {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("PutAt after Delete = %v, want ErrNotFound", err)
 	}
 	if slices.Contains(keys(t, b), object.Key) {
-		t.Error("it is still listed")
+		t.Error("deleted object is still listed")
 	}
 }
 
@@ -162,18 +162,18 @@ func TestInvalidURLs(t *testing.T) {
 		"s3://user:hunter2@b":   "credentials come from the environment",
 		"s3://b/folder":         "?prefix=FOLDER/",
 		"s3://":                 "want s3://BUCKET",
-		"file://relative/path":  "whole path",
-		"s3://b?prefix=hunter2": "want a / at its end",
-		"s3://b#hunter2":        "means nothing",
-		"s3://b?x=hunter2;%zz":  "can't be read",
-		":%%hunter2":            "it is no URL",
+		"file://relative/path":  "absolute path",
+		"s3://b?prefix=hunter2": "must end with /",
+		"s3://b#hunter2":        "must not have a fragment",
+		"s3://b?x=hunter2;%zz":  "cannot parse the query",
+		":%%hunter2":            "invalid URL",
 	} {
 		err := Validate(url)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", url, err, want)
 		}
 		if url != "s3://b?prefix=hunter2" && err != nil && strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: the error shows what may be secret: %v", url, err)
+			t.Errorf("%s: the error leaks a secret: %v", url, err)
 		}
 	}
 }
@@ -200,9 +200,9 @@ func TestProbe(t *testing.T) {
 		}
 	}
 	refused(url+"&hunter=hunter2", "unknown query parameter")
-	refused(strings.Replace(url, "//builds", "//other", 1), "write to it")
+	refused(strings.Replace(url, "//builds", "//other", 1), "write test object")
 	s.Set(func(s *s3test.State) { s.Lie = []byte("other") })
-	refused(url, "read from it: it gives other bytes")
+	refused(url, "read test object: data differs")
 	refused("file://"+filepath.Join(t.TempDir(), "none"), "no such")
 }
 
@@ -241,10 +241,10 @@ func TestOutage(t *testing.T) {
 	s.Set(func(s *s3test.State) { s.Refuse = false })
 	<-changed
 	if b.Health().Err != nil {
-		t.Fatalf("it is not back: %v", b.Health().Err)
+		t.Fatalf("bucket did not recover: %v", b.Health().Err)
 	}
 	if got, err := get(b, fsm.BlobLog, digest); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("after it is back: %q, %v", got, err)
+		t.Errorf("Get after recovery = %q, %v", got, err)
 	}
 
 	// A different bucket at the same URL must be rejected.
@@ -254,7 +254,7 @@ func TestOutage(t *testing.T) {
 	})
 	b.reprobe(t.Context())
 	if err := b.Health().Err; !errors.Is(err, ErrForeign) {
-		t.Errorf("with another bucket in its place: %v", err)
+		t.Errorf("health after the bucket was replaced = %v, want ErrForeign", err)
 	}
 }
 
@@ -271,7 +271,7 @@ func TestStall(t *testing.T) {
 		t.Errorf("put: %v", err)
 	}
 	if !errors.Is(b.Health().Err, errStalled) {
-		t.Errorf("it is %v", b.Health().Err)
+		t.Errorf("health = %v, want errStalled", b.Health().Err)
 	}
 }
 
@@ -290,11 +290,11 @@ func TestOpenKnownBucketWhileDown(t *testing.T) {
 	}
 	if b, err := Open(t.Context(), Config{URL: "file://" + dir}); err == nil {
 		_ = b.Close()
-		t.Error("a folder that is not there was opened")
+		t.Error("opened a missing directory")
 	}
 	b := open(t, Config{URL: "file://" + dir, Known: mark})
 	if _, err := b.Claim(t.Context(), "c2"); !errors.Is(err, ErrForeign) {
-		t.Errorf("another cluster's claim: %v", err)
+		t.Errorf("Claim by another cluster = %v, want ErrForeign", err)
 	}
 	if got, err := b.Claim(t.Context(), "c1"); err != nil || got != mark {
 		t.Errorf("claim: %v, %v", got, err)
@@ -306,7 +306,7 @@ func TestOpenKnownBucketWhileDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b.reprobe(t.Context()); b.Health().Err != nil {
-		t.Errorf("it is not back: %v", b.Health().Err)
+		t.Errorf("bucket did not recover: %v", b.Health().Err)
 	}
 	put(t, b, fsm.BlobLog, []byte("x"))
 }

@@ -43,7 +43,7 @@ func (b *Bucket) markDown(err error) {
 	b.retryDelay = min(max(2*b.retryDelay, b.cfg.Retry), maxRetryDelay)
 	b.nextProbe = time.Now().Add(b.retryDelay)
 	if first {
-		b.cfg.Log.Warn("the bucket can't be used: what is to go there stays on its node until it can", "bucket", b.String(), "error", err)
+		b.cfg.Log.Warn("bucket is unavailable; blobs stay on their nodes until it recovers", "bucket", b.String(), "error", err)
 	}
 }
 
@@ -54,7 +54,7 @@ func (b *Bucket) checkUp() error {
 	if b.failed == nil {
 		return nil
 	}
-	return fmt.Errorf("%w, since %s: %w", ErrDown, b.downSince.UTC().Format(time.RFC3339), b.failed)
+	return fmt.Errorf("%w since %s: %w", ErrDown, b.downSince.UTC().Format(time.RFC3339), b.failed)
 }
 
 // Run probes the bucket whenever it is down, until ctx is done.
@@ -94,7 +94,7 @@ func (b *Bucket) reprobe(ctx context.Context) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.cfg.Log.Info("the bucket can be used again", "bucket", b.String(), "down_for", time.Since(b.downSince).Round(time.Second))
+	b.cfg.Log.Info("bucket is available again", "bucket", b.String(), "down_for", time.Since(b.downSince).Round(time.Second))
 	b.failed = nil
 	close(b.changed)
 	b.changed = make(chan struct{})

@@ -39,7 +39,7 @@ func parseKey(k string) (kind fsm.BlobKind, digest string, ok bool) {
 }
 
 // errStalled is the cancellation cause of a transfer that makes no progress.
-var errStalled = errors.New("it made no progress")
+var errStalled = errors.New("no progress")
 
 // partSize is the size of one part of a multipart upload, in bytes. It is also the memory used by an upload.
 const partSize = 5 << 20
@@ -54,7 +54,7 @@ func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io
 	defer t.end()
 	if b.addr.isDir {
 		if err := b.checkMark(t.ctx); err != nil { // otherwise the driver would recreate a missing directory
-			err = fmt.Errorf("put blob %s into %s: %w", digest, b, err)
+			err = fmt.Errorf("upload blob %s to %s: %w", digest, b, err)
 			b.recordResult(ctx, err)
 			return err
 		}
@@ -63,7 +63,7 @@ func (b *Bucket) Put(ctx context.Context, kind fsm.BlobKind, digest string, r io
 		ContentType: "application/octet-stream", BufferSize: partSize, MaxConcurrency: 1,
 	})
 	if err != nil {
-		err = fmt.Errorf("put blob %s into %s: %w", digest, b, t.explain(b.addr.redact(err)))
+		err = fmt.Errorf("upload blob %s to %s: %w", digest, b, t.explain(b.addr.redact(err)))
 		b.recordResult(ctx, err)
 	}
 	return err
@@ -122,7 +122,7 @@ func (b *Bucket) Delete(ctx context.Context, o Object) error {
 	if err == nil || gcerrors.Code(err) == gcerrors.NotFound {
 		return nil
 	}
-	err = fmt.Errorf("remove %s from %s: %w", o.Key, b, t.explain(b.addr.redact(err)))
+	err = fmt.Errorf("delete %s from %s: %w", o.Key, b, t.explain(b.addr.redact(err)))
 	b.recordResult(ctx, err)
 	return err
 }
@@ -141,7 +141,7 @@ func (b *Bucket) PutAt(ctx context.Context, o Object) (time.Time, error) {
 	case gcerrors.Code(err) == gcerrors.NotFound:
 		return time.Time{}, fmt.Errorf("%s in %s: %w", o.Key, b, ErrNotFound)
 	}
-	err = fmt.Errorf("look at %s in %s: %w", o.Key, b, t.explain(b.addr.redact(err)))
+	err = fmt.Errorf("stat %s in %s: %w", o.Key, b, t.explain(b.addr.redact(err)))
 	b.recordResult(ctx, err)
 	return time.Time{}, err
 }

@@ -49,7 +49,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 			continue
 		}
 		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Log.Warn("sweep the bucket, trying later", "bucket", s.cfg.Bucket.String(), "error", err)
+			s.cfg.Log.Warn("bucket sweep failed; will retry", "bucket", s.cfg.Bucket.String(), "error", err)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		if err := s.cfg.Propose(ctx, drop); err != nil {
 			return err
 		}
-		s.cfg.Log.Info("the bucket's caches were above their size: the least recently used went", "caches", len(drop))
+		s.cfg.Log.Info("bucket caches exceeded their size limit; evicted the least recently used", "caches", len(drop))
 	}
 	// The state is read before the listing. A blob registered in between is too new to be deleted.
 	refs := ReferencesOf(s.cfg.State(), time.Now(), s.cfg.KeepLogs)
@@ -88,7 +88,7 @@ func (s *Sweeper) sweep(ctx context.Context) error {
 		removed++
 	}
 	if removed > 0 {
-		s.cfg.Log.Info("removed from the bucket what nobody needs any more", "bucket", s.cfg.Bucket.String(), "objects", removed)
+		s.cfg.Log.Info("deleted unneeded objects from the bucket", "bucket", s.cfg.Bucket.String(), "objects", removed)
 	}
 	return nil
 }

@@ -69,13 +69,13 @@ func TestSweep(t *testing.T) {
 	}
 	slices.Sort(want)
 	if got := keys(t, b); !slices.Equal(got, want) {
-		t.Errorf("left are %v, want %v", got, want)
+		t.Errorf("remaining keys = %v, want %v", got, want)
 	}
 	if _, ok := state.Cache("r", []string{"repo"}, "k1", nil); ok {
-		t.Error("the cache that was used least is still known")
+		t.Error("the least recently used cache was not evicted")
 	}
 	if _, ok := state.Cache("r", []string{"repo"}, "k2", nil); !ok {
-		t.Error("a cache that there was room for is gone")
+		t.Error("a cache within the size limit was evicted")
 	}
 }
 
@@ -102,7 +102,7 @@ func TestReferences(t *testing.T) {
 	} {
 		o := Object{Key: key(c.kind, c.digest), Kind: c.kind, Digest: c.digest, PutAt: now.Add(-c.age)}
 		if got := n.deletable(o); got != c.deletable {
-			t.Errorf("%s of %s: goes %v", c.kind, c.age, got)
+			t.Errorf("%s aged %s: deletable = %v", c.kind, c.age, got)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 // Config is where the figures come from that are asked for at each scrape.
 type Config struct {
 	State    func() *fsm.State
-	Standing func() Standing
+	Standing func() RaftStats
 	// Stores are this node's stores of files; nil for none.
 	Stores func() []Store
 	// Disk is how much of the disk below the data directory is in use, 0 to 1, and
@@ -28,9 +28,9 @@ type Meter struct {
 	registry *prometheus.Registry
 
 	// Turns counts what happens to builds.
-	Turns *Turns
+	Turns *BuildMetrics
 	// Calls measures the Docker engine.
-	Calls *Calls
+	Calls *DockerMetrics
 	// Requests measures the API.
 	Requests *Requests
 
@@ -40,18 +40,18 @@ type Meter struct {
 // New makes a node's metrics.
 func New(cfg Config) *Meter {
 	m := &Meter{
-		registry: prometheus.NewRegistry(), Turns: newTurns(), Calls: newCalls(), Requests: newRequests(),
+		registry: prometheus.NewRegistry(), Turns: newBuildMetrics(), Calls: newDockerMetrics(), Requests: newRequests(),
 		commits: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narwhal_log_commit_seconds", Help: "How long commands took to be on a majority's disks and applied here.",
-			Buckets: quick,
+			Buckets: shortBuckets,
 		}),
 	}
 	m.registry.MustRegister(
-		&state{cfg}, &standing{cfg.Standing}, &stores{cfg.Stores, cfg.Disk}, m.commits,
+		&stateCollector{cfg}, &raftCollector{cfg.Standing}, &storeCollector{cfg.Stores, cfg.Disk}, m.commits,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	m.registry.MustRegister(m.Turns.collectors()...)
-	m.registry.MustRegister(m.Calls.took, m.Requests.took, m.Requests.open)
+	m.registry.MustRegister(m.Calls.duration, m.Requests.duration, m.Requests.inFlight)
 	return m
 }
 
@@ -65,6 +65,6 @@ func (m *Meter) Handler() http.Handler {
 
 // The buckets of histograms, in seconds.
 var (
-	quick = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}      // what machines wait for
-	long  = []float64{.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 150, 300, 600, 1800, 3600} // what people do
+	shortBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}      // what machines wait for
+	longBuckets  = []float64{.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 150, 300, 600, 1800, 3600} // what people do
 )

@@ -15,19 +15,19 @@ import (
 )
 
 // day is a state to which things happen, and a meter that is told.
-type day struct {
+type fixture struct {
 	t     *testing.T
 	state *fsm.State
 	meter *Meter
 	at    time.Time
 }
 
-func newDay(t *testing.T) *day {
-	d := &day{t: t, state: fsm.New(), at: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+func newFixture(t *testing.T) *fixture {
+	d := &fixture{t: t, state: fsm.New(), at: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	d.meter = New(Config{
 		State: func() *fsm.State { return d.state },
-		Standing: func() Standing {
-			return Standing{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11, Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
+		Standing: func() RaftStats {
+			return RaftStats{Leads: true, HasLeader: true, HasLog: true, Term: 7, LastIndex: 12, Committed: 11, Applied: 10, LastContact: 250 * time.Millisecond, Voters: 3, AliveVoters: 2, Alive: 4, Silent: 1, BusyCPU: 1500, UsedMemory: 1024}
 		},
 		Stores: func() []Store { return []Store{{Name: "logs", Bytes: 5, Budget: 9}} },
 		Disk:   func() (float64, bool) { return .5, true },
@@ -37,7 +37,7 @@ func newDay(t *testing.T) *day {
 }
 
 // happens applies a command some time later.
-func (d *day) happens(after time.Duration, c fsm.Command) {
+func (d *fixture) apply(after time.Duration, c fsm.Command) {
 	d.t.Helper()
 	d.at = d.at.Add(after)
 	c.At = d.at
@@ -51,7 +51,7 @@ func (d *day) happens(after time.Duration, c fsm.Command) {
 	}
 }
 
-func (d *day) ref(job fsm.JobID) fsm.AttemptRef {
+func (d *fixture) ref(job fsm.JobID) fsm.AttemptRef {
 	j, _ := d.state.Job(job)
 	a, ok := j.Current()
 	if !ok {
@@ -61,24 +61,24 @@ func (d *day) ref(job fsm.JobID) fsm.AttemptRef {
 }
 
 // live is a day with a build that has failed, and one whose plan waits.
-func live(t *testing.T) *day {
-	d := newDay(t)
+func populatedFixture(t *testing.T) *fixture {
+	d := newFixture(t)
 	commit := fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush}
-	d.happens(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1, Executor: "docker", Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
-	d.happens(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: commit}})
+	d.apply(0, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "a", Name: "host-a", Incarnation: 1, Executor: "docker", Capacity: pipeline.Resources{CPU: 4000, Memory: 8 << 30, Disk: 1 << 40}}}})
+	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "1", Commit: commit}})
 	plan := fsm.JobID{Build: 1}
-	d.happens(2*time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
-	d.happens(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: d.ref(plan)}})
+	d.apply(2*time.Second, fsm.Command{AssignJob: &fsm.AssignJob{Job: plan, N: 1, Node: "a", Incarnation: 1}})
+	d.apply(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: d.ref(plan)}})
 	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: d.ref(plan), Outcome: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "no narwhal.yml"}}}
-	d.happens(3*time.Second, ended)
-	d.happens(time.Second, ended) // said again: it counts once
-	d.happens(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
+	d.apply(3*time.Second, ended)
+	d.apply(time.Second, ended) // said again: it counts once
+	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
 	d.at = d.at.Add(90 * time.Second)
 	return d
 }
 
 func TestMetrics(t *testing.T) {
-	d := live(t)
+	d := populatedFixture(t)
 	d.meter.Committed(3 * time.Millisecond)
 	w := httptest.NewRecorder()
 	d.meter.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -110,9 +110,9 @@ func TestMetrics(t *testing.T) {
 }
 
 // A node that was taken out of the log keeps a state in which a job waits for ever.
-func TestNoStateWithoutTheLog(t *testing.T) {
-	d := live(t)
-	c := &state{Config{State: func() *fsm.State { return d.state }, Standing: func() Standing { return Standing{} }, Now: func() time.Time { return d.at }}}
+func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
+	d := populatedFixture(t)
+	c := &stateCollector{Config{State: func() *fsm.State { return d.state }, Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
 	if n := testutil.CollectAndCount(c); n != 0 {
 		t.Errorf("%d metrics of a state that stands still", n)
 	}
@@ -120,7 +120,7 @@ func TestNoStateWithoutTheLog(t *testing.T) {
 
 // Prometheus has conventions for names, units and help texts, and a linter for them.
 func TestConventions(t *testing.T) {
-	d := live(t)
+	d := populatedFixture(t)
 	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	_, span := d.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "POST /v1.41/containers/3f/start")
 	span.End()
@@ -135,16 +135,16 @@ func TestConventions(t *testing.T) {
 	}
 }
 
-func (d *day) request(pattern, method, path string, answer http.HandlerFunc) *httptest.ResponseRecorder {
+func (d *fixture) request(pattern, method, path string, handler http.HandlerFunc) *httptest.ResponseRecorder {
 	mux := http.NewServeMux()
-	mux.HandleFunc(pattern, answer)
+	mux.HandleFunc(pattern, handler)
 	w := httptest.NewRecorder()
 	d.meter.Requests.Wrap(mux).ServeHTTP(w, httptest.NewRequest(method, path, nil))
 	return w
 }
 
 func TestRequests(t *testing.T) {
-	d := newDay(t)
+	d := newFixture(t)
 	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	d.request("/things/{id}", "BREW", "/things/8", func(w http.ResponseWriter, _ *http.Request) {
 		if err := http.NewResponseController(w).Flush(); err != nil {
@@ -153,13 +153,13 @@ func TestRequests(t *testing.T) {
 	})
 	d.request("/", "GET", "/made/up/by/anybody", http.NotFound)
 	for _, want := range [][3]string{{"/things/{id}", "GET", "418"}, {"/things/{id}", "other", "200"}, {"/", "GET", "404"}} {
-		if n := testutil.CollectAndCount(d.meter.Requests.took); n != 3 {
+		if n := testutil.CollectAndCount(d.meter.Requests.duration); n != 3 {
 			t.Fatalf("%d series, want 3", n)
 		}
-		if !d.meter.Requests.took.DeleteLabelValues(want[:]...) {
+		if !d.meter.Requests.duration.DeleteLabelValues(want[:]...) {
 			t.Errorf("no request is counted as %v", want)
 		}
-		d.meter.Requests.took.WithLabelValues(want[:]...)
+		d.meter.Requests.duration.WithLabelValues(want[:]...)
 	}
 }
 
@@ -173,16 +173,16 @@ func TestCalls(t *testing.T) {
 		"DELETE /v1.41/images/secret/name":      "DELETE images",
 		"GET /v1.41/networks/n":                 "GET networks",
 	} {
-		if got := call(name); got != want {
+		if got := callLabel(name); got != want {
 			t.Errorf("%s is called %q, want %q", name, got, want)
 		}
 	}
-	d := newDay(t)
+	d := newFixture(t)
 	_, span := d.meter.Calls.Tracer().Tracer("t").Start(t.Context(), "GET /v1.41/info")
 	span.RecordError(errors.New("no such engine"))
 	span.SetStatus(1, "no such engine")
 	span.End()
-	if !d.meter.Calls.took.DeleteLabelValues("GET info", "error") {
+	if !d.meter.Calls.duration.DeleteLabelValues("GET info", "error") {
 		t.Error("a call that failed is not counted as one")
 	}
 }

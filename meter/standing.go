@@ -7,7 +7,7 @@ import (
 )
 
 // Standing is how the log and the gossip stand at this node.
-type Standing struct {
+type RaftStats struct {
 	Leads, HasLeader, HasLog   bool
 	Term, LastIndex, Committed uint64
 	Applied                    uint64
@@ -19,7 +19,7 @@ type Standing struct {
 }
 
 // standing makes metrics of it when they are asked for.
-type standing struct{ now func() Standing }
+type raftCollector struct{ stats func() RaftStats }
 
 var (
 	isLeader     = desc("is_leader", "1 where this node leads, else 0.")
@@ -36,17 +36,17 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (c *standing) Describe(ch chan<- *prometheus.Desc) {
+func (c *raftCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{isLeader, hasLeader, raftTerm, raftLast, raftCommit, raftApplied, raftContact, raftVoters, gossipMember, machineCPU, machineMem} {
 		ch <- d
 	}
 }
 
 // Collect implements prometheus.Collector. A node without the log has none of its metrics.
-func (c *standing) Collect(ch chan<- prometheus.Metric) {
-	s := c.now()
-	gauge(ch, isLeader, truth(s.Leads))
-	gauge(ch, hasLeader, truth(s.HasLeader))
+func (c *raftCollector) Collect(ch chan<- prometheus.Metric) {
+	s := c.stats()
+	gauge(ch, isLeader, boolValue(s.Leads))
+	gauge(ch, hasLeader, boolValue(s.HasLeader))
 	gauge(ch, gossipMember, float64(s.Alive), "true")
 	gauge(ch, gossipMember, float64(s.Silent), "false")
 	gauge(ch, machineCPU, float64(s.BusyCPU)/1000)

@@ -16,8 +16,8 @@ func gauge(ch chan<- prometheus.Metric, d *prometheus.Desc, v float64, labels ..
 	ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 }
 
-func truth(is bool) float64 {
-	if is {
+func boolValue(b bool) float64 {
+	if b {
 		return 1
 	}
 	return 0
@@ -25,28 +25,28 @@ func truth(is bool) float64 {
 
 // state makes metrics of the replicated state as it is when they are asked for. They are
 // the cluster's, the same on every node that follows the log.
-type state struct{ Config }
+type stateCollector struct{ Config }
 
 var (
-	buildsKept   = desc("builds", "Builds that are kept, by status.", "status")
-	jobsOpen     = desc("jobs_open", "Jobs of live builds that have not ended, by status.", "status")
-	queueJobs    = desc("queue_jobs", "Jobs that wait for a node.")
-	queueAge     = desc("queue_oldest_seconds", "How long the job waits that has waited for a node the longest; 0 where none does.")
-	placedJobs   = desc("placed_jobs", "Jobs that lie on a node, by node.", "node", "name")
-	nodeDrained  = desc("node_drained", "1 where a node gets no new jobs because somebody said so, else 0.", "node", "name")
-	nodeCPU      = desc("node_capacity_cpu_cores", "CPUs that a node offers to jobs.", "node", "name")
-	nodeCPUTaken = desc("node_reserved_cpu_cores", "CPUs of a node that are reserved by jobs.", "node", "name")
-	nodeMem      = desc("node_capacity_memory_bytes", "Memory that a node offers to jobs.", "node", "name")
-	nodeMemTaken = desc("node_reserved_memory_bytes", "Memory of a node that is reserved by jobs.", "node", "name")
-	stateIndex   = desc("state_index", "Index of the last log entry in this node's state.")
-	eventsWait   = desc("events_waiting", "Events that wait to be published.")
-	eventsLost   = desc("events_dropped_total", "Events lost because too many waited.")
+	buildsKept      = desc("builds", "Builds that are kept, by status.", "status")
+	jobsOpen        = desc("jobs_open", "Jobs of live builds that have not ended, by status.", "status")
+	queueJobs       = desc("queue_jobs", "Jobs that wait for a node.")
+	queueAge        = desc("queue_oldest_seconds", "How long the job waits that has waited for a node the longest; 0 where none does.")
+	placedJobs      = desc("placed_jobs", "Jobs that lie on a node, by node.", "node", "name")
+	nodeDrained     = desc("node_drained", "1 where a node gets no new jobs because somebody said so, else 0.", "node", "name")
+	nodeCPU         = desc("node_capacity_cpu_cores", "CPUs that a node offers to jobs.", "node", "name")
+	nodeCPUReserved = desc("node_reserved_cpu_cores", "CPUs of a node that are reserved by jobs.", "node", "name")
+	nodeMem         = desc("node_capacity_memory_bytes", "Memory that a node offers to jobs.", "node", "name")
+	nodeMemReserved = desc("node_reserved_memory_bytes", "Memory of a node that is reserved by jobs.", "node", "name")
+	stateIndex      = desc("state_index", "Index of the last log entry in this node's state.")
+	eventsWaiting   = desc("events_waiting", "Events that wait to be published.")
+	eventsDropped   = desc("events_dropped_total", "Events lost because too many waited.")
 )
 
 // Describe implements prometheus.Collector.
-func (c *state) Describe(ch chan<- *prometheus.Desc) {
+func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		buildsKept, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU, nodeCPUTaken, nodeMem, nodeMemTaken, stateIndex, eventsWait, eventsLost,
+		buildsKept, jobsOpen, queueJobs, queueAge, placedJobs, nodeDrained, nodeCPU, nodeCPUReserved, nodeMem, nodeMemReserved, stateIndex, eventsWaiting, eventsDropped,
 	} {
 		ch <- d
 	}
@@ -54,7 +54,7 @@ func (c *state) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector. A node that does not follow the log has none of
 // its metrics: its state stands still, and what waits in it would wait for ever.
-func (c *state) Collect(ch chan<- prometheus.Metric) {
+func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	if !c.Standing().HasLog {
 		return
 	}
@@ -69,18 +69,18 @@ func (c *state) Collect(ch chan<- prometheus.Metric) {
 	for n := range s.Nodes() {
 		id := []string{string(n.ID), n.Name}
 		gauge(ch, placedJobs, float64(n.Placed), id...)
-		gauge(ch, nodeDrained, truth(n.Drained), id...)
+		gauge(ch, nodeDrained, boolValue(n.Drained), id...)
 		gauge(ch, nodeCPU, float64(n.Capacity.CPU)/1000, id...)
-		gauge(ch, nodeCPUTaken, float64(n.Reserved.CPU)/1000, id...)
+		gauge(ch, nodeCPUReserved, float64(n.Reserved.CPU)/1000, id...)
 		gauge(ch, nodeMem, float64(n.Capacity.Memory), id...)
-		gauge(ch, nodeMemTaken, float64(n.Reserved.Memory), id...)
+		gauge(ch, nodeMemReserved, float64(n.Reserved.Memory), id...)
 	}
 	gauge(ch, queueJobs, float64(s.QueuedCount()))
 	gauge(ch, queueAge, oldestWait(s, c.Now()).Seconds())
 	gauge(ch, stateIndex, float64(s.Index()))
 	waiting, dropped := s.OutboxLen()
-	gauge(ch, eventsWait, float64(waiting))
-	ch <- prometheus.MustNewConstMetric(eventsLost, prometheus.CounterValue, float64(dropped))
+	gauge(ch, eventsWaiting, float64(waiting))
+	ch <- prometheus.MustNewConstMetric(eventsDropped, prometheus.CounterValue, float64(dropped))
 }
 
 func countByStatus(s *fsm.State) (builds, jobs map[fsm.Status]int) {

@@ -9,7 +9,7 @@ type Store struct {
 }
 
 // stores makes metrics of what is on this node's disk when they are asked for.
-type stores struct {
+type storeCollector struct {
 	list func() []Store
 	disk func() (used float64, full bool)
 }
@@ -22,14 +22,14 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (c *stores) Describe(ch chan<- *prometheus.Desc) {
+func (c *storeCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{storeBytes, storeBudget, diskUsed, diskFull} {
 		ch <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (c *stores) Collect(ch chan<- prometheus.Metric) {
+func (c *storeCollector) Collect(ch chan<- prometheus.Metric) {
 	if c.list != nil {
 		for _, s := range c.list() {
 			gauge(ch, storeBytes, float64(s.Bytes), s.Name)
@@ -39,6 +39,6 @@ func (c *stores) Collect(ch chan<- prometheus.Metric) {
 	if c.disk != nil {
 		used, full := c.disk()
 		gauge(ch, diskUsed, used)
-		gauge(ch, diskFull, truth(full))
+		gauge(ch, diskFull, boolValue(full))
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Turns counts what happens to builds, jobs and attempts.
-type Turns struct {
+type BuildMetrics struct {
 	accepted *prometheus.CounterVec   // by event
 	builds   *prometheus.HistogramVec // by status
 	jobs     *prometheus.CounterVec   // by status and cause
@@ -19,21 +19,21 @@ type Turns struct {
 	ran      *prometheus.HistogramVec // by status
 }
 
-func newTurns() *Turns {
+func newBuildMetrics() *BuildMetrics {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "narwhal_" + name, Help: help}, labels)
 	}
-	times := func(name, help string, buckets []float64) prometheus.HistogramOpts {
+	histogram := func(name, help string, buckets []float64) prometheus.HistogramOpts {
 		return prometheus.HistogramOpts{Name: "narwhal_" + name, Help: help, Buckets: buckets}
 	}
-	t := &Turns{
+	t := &BuildMetrics{
 		accepted: counter("builds_accepted_total", "Builds that were accepted while this node led, by the event that asked for them.", "event"),
-		builds:   prometheus.NewHistogramVec(times("build_duration_seconds", "From a build's acceptance to its end, by status.", long), []string{"status"}),
+		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "From a build's acceptance to its end, by status.", longBuckets), []string{"status"}),
 		jobs:     counter("jobs_ended_total", "Jobs that ended while this node led, by status and cause.", "status", "cause"),
 		attempts: counter("attempts_ended_total", "Placements of jobs that ended while this node led, by status and cause.", "status", "cause"),
-		waited:   prometheus.NewHistogram(times("job_queue_seconds", "How long jobs waited for a node.", long)),
-		started:  prometheus.NewHistogram(times("job_start_seconds", "From a job's placement to its node's word that it runs.", quick)),
-		ran:      prometheus.NewHistogramVec(times("job_duration_seconds", "How long jobs ran, by status.", long), []string{"status"}),
+		waited:   prometheus.NewHistogram(histogram("job_queue_seconds", "How long jobs waited for a node.", longBuckets)),
+		started:  prometheus.NewHistogram(histogram("job_start_seconds", "From a job's placement to its node's word that it runs.", shortBuckets)),
+		ran:      prometheus.NewHistogramVec(histogram("job_duration_seconds", "How long jobs ran, by status.", longBuckets), []string{"status"}),
 	}
 	for _, end := range []struct {
 		status fsm.Status
@@ -50,12 +50,12 @@ func newTurns() *Turns {
 	return t
 }
 
-func (t *Turns) collectors() []prometheus.Collector {
+func (t *BuildMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{t.accepted, t.builds, t.jobs, t.attempts, t.waited, t.started, t.ran}
 }
 
 // Count takes what happened to a build in this node's term.
-func (t *Turns) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
+func (t *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
 	var attempt *fsm.Attempt
 	if m.Job != nil && m.N > 0 && m.N <= len(m.Job.Attempts) {
 		attempt = &m.Job.Attempts[m.N-1]
@@ -65,11 +65,11 @@ func (t *Turns) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
 		t.accepted.WithLabelValues(string(b.Commit.Event)).Inc()
 	case fsm.TurnAssigned:
 		if attempt != nil {
-			t.waited.Observe(span(m.Job.QueuedAt, attempt.AssignedAt))
+			t.waited.Observe(secondsBetween(m.Job.QueuedAt, attempt.AssignedAt))
 		}
 	case fsm.TurnStarted:
 		if attempt != nil {
-			t.started.Observe(span(attempt.AssignedAt, attempt.StartedAt))
+			t.started.Observe(secondsBetween(attempt.AssignedAt, attempt.StartedAt))
 		}
 	case fsm.TurnFinished, fsm.TurnLost, fsm.TurnReturned, fsm.TurnExpired:
 		t.attempts.WithLabelValues(string(m.Status), string(m.Cause)).Inc()
@@ -78,17 +78,17 @@ func (t *Turns) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
 	}
 }
 
-func (t *Turns) end(b *fsm.Build, m fsm.Moment) {
+func (t *BuildMetrics) end(b *fsm.Build, m fsm.Moment) {
 	if m.Job == nil {
-		t.builds.WithLabelValues(string(b.Status)).Observe(span(b.CreatedAt, b.EndedAt))
+		t.builds.WithLabelValues(string(b.Status)).Observe(secondsBetween(b.CreatedAt, b.EndedAt))
 		return
 	}
 	t.jobs.WithLabelValues(string(m.Status), string(m.Cause)).Inc()
 	if !m.Job.StartedAt.IsZero() {
-		t.ran.WithLabelValues(string(m.Status)).Observe(span(m.Job.StartedAt, m.Job.EndedAt))
+		t.ran.WithLabelValues(string(m.Status)).Observe(secondsBetween(m.Job.StartedAt, m.Job.EndedAt))
 	}
 }
 
 // span is in seconds. Both ends are proposers' clocks, and the state's time never goes
 // back.
-func span(from, to time.Time) float64 { return max(0, to.Sub(from).Seconds()) }
+func secondsBetween(from, to time.Time) float64 { return max(0, to.Sub(from).Seconds()) }

@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Calls measures the calls to the Docker engine. Its client traces each by itself; what
-// it says here becomes a figure and goes no further.
+// DockerMetrics measures calls to the Docker engine. The Docker client creates a trace span for each call.
+// DockerMetrics turns these spans into metrics and does not export them.
 type DockerMetrics struct {
 	duration *prometheus.HistogramVec // by call and result
 }
@@ -24,7 +24,7 @@ func newDockerMetrics() *DockerMetrics {
 	}, []string{"call", "result"})}
 }
 
-// Tracer is what the engine's client is to be given.
+// Tracer returns the tracer provider to pass to the Docker client.
 func (c *DockerMetrics) Tracer() trace.TracerProvider {
 	return sdk.NewTracerProvider(sdk.WithSampler(sdk.AlwaysSample()), sdk.WithSpanProcessor(c))
 }
@@ -47,13 +47,12 @@ func (c *DockerMetrics) Shutdown(context.Context) error { return nil }
 // ForceFlush implements trace.SpanProcessor.
 func (c *DockerMetrics) ForceFlush(context.Context) error { return nil }
 
-// kinds are the engine's collections whose next part of the path is a name.
+// enginePath splits an engine API path into its collection and the rest, which may start with an object name.
 var enginePath = regexp.MustCompile(`^/(?:v[\d.]+/)?(\w+)(?:/(.*))?$`)
 
-// call names a call by its method and path, without what it is about:
-// "POST /v1.41/containers/3f…/start" is "POST containers/start". Images have names with
-// slashes in them, so of a path only its first and last part are kept, and the last only
-// where it is a verb of the engine's.
+// callLabel reduces a method and path to a label without object names: "POST /v1.41/containers/3f…/start" becomes
+// "POST containers/start". Image names can contain slashes, so it keeps only the first path element, and the last
+// one if that is a known engine verb.
 func callLabel(name string) string {
 	method, path, _ := strings.Cut(name, " ")
 	parts := enginePath.FindStringSubmatch(path)

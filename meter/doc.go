@@ -1,10 +1,8 @@
-// Package meter is what a node measures of itself and of the cluster, for Prometheus. It
-// owns the metrics' names; it does not own what they tell of, which it is told or asks for
-// when it is scraped.
+// Package meter exports a node's and the cluster's metrics to Prometheus. It owns the metric names. The values are
+// either reported by other packages or read from them on each scrape.
 //
-// Invariant: what happens to builds is counted once in the whole cluster, by the node
-// that leads in the term of the log entry which brought it. A sum over all nodes is the
-// cluster's.
+// Invariant: each build event is counted once in the whole cluster, by the leader of the term in which its Raft log
+// entry was written. The sum over all nodes is therefore the cluster's total.
 //
 // Start reading at Meter.
 package meter

@@ -11,14 +11,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Config is where the figures come from that are asked for at each scrape.
+// Config provides the values that are read on each scrape.
 type Config struct {
 	State    func() *fsm.State
 	Standing func() RaftStats
-	// Stores are this node's stores of files; nil for none.
+	// Stores returns the usage of this node's blob stores. It may be nil.
 	Stores func() []Store
-	// Disk is how much of the disk below the data directory is in use, 0 to 1, and
-	// whether the node takes no jobs because of it. nil: it is not measured.
+	// Disk returns the used fraction of the data directory's disk, from 0 to 1, and whether the node rejects jobs
+	// because the disk is full. It may be nil.
 	Disk func() (used float64, full bool)
 	Now  func() time.Time
 }
@@ -27,17 +27,17 @@ type Config struct {
 type Meter struct {
 	registry *prometheus.Registry
 
-	// Turns counts what happens to builds.
+	// Turns counts build, job and attempt events.
 	Turns *BuildMetrics
-	// Calls measures the Docker engine.
+	// Calls measures Docker engine calls.
 	Calls *DockerMetrics
-	// Requests measures the API.
+	// Requests measures API requests.
 	Requests *Requests
 
 	commits prometheus.Histogram
 }
 
-// New makes a node's metrics.
+// New returns a node's metrics.
 func New(cfg Config) *Meter {
 	m := &Meter{
 		registry: prometheus.NewRegistry(), Turns: newBuildMetrics(), Calls: newDockerMetrics(), Requests: newRequests(),
@@ -55,16 +55,16 @@ func New(cfg Config) *Meter {
 	return m
 }
 
-// Committed notes how long commands took from being proposed to being applied here.
+// Committed records the time from proposing commands until they were applied locally.
 func (m *Meter) Committed(took time.Duration) { m.commits.Observe(took.Seconds()) }
 
-// Handler answers Prometheus.
+// Handler returns the handler for Prometheus scrapes.
 func (m *Meter) Handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry})
 }
 
-// The buckets of histograms, in seconds.
+// Histogram buckets, in seconds.
 var (
-	shortBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}      // what machines wait for
-	longBuckets  = []float64{.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 150, 300, 600, 1800, 3600} // what people do
+	shortBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}      // request latencies
+	longBuckets  = []float64{.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 150, 300, 600, 1800, 3600} // job durations
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// day is a state to which things happen, and a meter that is told.
+// fixture is a state and a Meter that receives its events.
 type fixture struct {
 	t     *testing.T
 	state *fsm.State
@@ -36,7 +36,7 @@ func newFixture(t *testing.T) *fixture {
 	return d
 }
 
-// happens applies a command some time later.
+// apply advances the clock and applies a command.
 func (d *fixture) apply(after time.Duration, c fsm.Command) {
 	d.t.Helper()
 	d.at = d.at.Add(after)
@@ -60,7 +60,7 @@ func (d *fixture) ref(job fsm.JobID) fsm.AttemptRef {
 	return j.Ref(a)
 }
 
-// live is a day with a build that has failed, and one whose plan waits.
+// populatedFixture has one build that ended with an error and one whose plan job is queued.
 func populatedFixture(t *testing.T) *fixture {
 	d := newFixture(t)
 	commit := fsm.Commit{Repo: "api", SHA: strings.Repeat("a", 40), Ref: "refs/heads/main", Event: fsm.EventPush}
@@ -71,7 +71,7 @@ func populatedFixture(t *testing.T) *fixture {
 	d.apply(20*time.Millisecond, fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: d.ref(plan)}})
 	ended := fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: d.ref(plan), Outcome: fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseConfig, Message: "no narwhal.yml"}}}
 	d.apply(3*time.Second, ended)
-	d.apply(time.Second, ended) // said again: it counts once
+	d.apply(time.Second, ended) // a duplicate must be counted only once
 	d.apply(0, fsm.Command{AddBuild: &fsm.AddBuild{Key: "2", Commit: commit}})
 	d.at = d.at.Add(90 * time.Second)
 	return d
@@ -109,7 +109,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// A node that was taken out of the log keeps a state in which a job waits for ever.
+// A node removed from the Raft configuration has a stale state in which a job stays queued forever.
 func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 	d := populatedFixture(t)
 	c := &stateCollector{Config{State: func() *fsm.State { return d.state }, Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
@@ -118,7 +118,7 @@ func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 	}
 }
 
-// Prometheus has conventions for names, units and help texts, and a linter for them.
+// TestConventions runs Prometheus's linter for names, units and help texts.
 func TestConventions(t *testing.T) {
 	d := populatedFixture(t)
 	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })

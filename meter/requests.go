@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Requests measures what the API answers.
+// Requests measures API requests.
 type Requests struct {
 	duration *prometheus.HistogramVec // by route, method and code
 	inFlight prometheus.Gauge
@@ -25,8 +25,8 @@ func newRequests() *Requests {
 	}
 }
 
-// Wrap measures what a handler answers. The route is the pattern that a mux has set in the
-// request, so that there are as many as the API has, whatever is asked for.
+// Wrap measures the requests served by next. The route label is the pattern that the mux matched, so clients cannot
+// increase its cardinality.
 func (q *Requests) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		begin := time.Now()
@@ -34,7 +34,7 @@ func (q *Requests) Wrap(next http.Handler) http.Handler {
 		recorder := &statusRecorder{ResponseWriter: w, code: http.StatusOK}
 		defer func() {
 			q.inFlight.Dec()
-			route := r.Pattern // it is set by now
+			route := r.Pattern // set by the mux during ServeHTTP
 			if _, path, ok := strings.Cut(route, " "); ok {
 				route = path
 			}
@@ -44,7 +44,7 @@ func (q *Requests) Wrap(next http.Handler) http.Handler {
 	})
 }
 
-// method bounds the label: anybody can send any word.
+// methodLabel bounds the label's cardinality, because a client can send any method.
 func methodLabel(m string) string {
 	switch m {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions:
@@ -53,7 +53,7 @@ func methodLabel(m string) string {
 	return "other"
 }
 
-// status remembers what was answered.
+// statusRecorder records a response's status code.
 type statusRecorder struct {
 	http.ResponseWriter
 	code  int
@@ -61,7 +61,7 @@ type statusRecorder struct {
 }
 
 func (s *statusRecorder) WriteHeader(code int) {
-	if !s.wrote && code >= 200 { // what comes before is not the answer
+	if !s.wrote && code >= 200 { // ignore 1xx responses
 		s.code, s.wrote = code, true
 	}
 	s.ResponseWriter.WriteHeader(code)
@@ -72,5 +72,5 @@ func (s *statusRecorder) Write(p []byte) (int, error) {
 	return s.ResponseWriter.Write(p)
 }
 
-// Unwrap lets http.ResponseController flush, set deadlines and take the connection over.
+// Unwrap lets http.ResponseController flush, set deadlines and hijack the connection.
 func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }

@@ -6,19 +6,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Standing is how the log and the gossip stand at this node.
+// RaftStats is the Raft and gossip status of this node.
 type RaftStats struct {
 	Leads, HasLeader, HasLog   bool
 	Term, LastIndex, Committed uint64
 	Applied                    uint64
-	LastContact                time.Duration // with the leader; below 0 for never
-	Voters, AliveVoters        int           // in the log's configuration; 0 where this node has no log
-	Alive, Silent              int           // members, by gossip
-	BusyCPU                    int64         // milli-CPUs of this node's machine, whoever uses them
-	UsedMemory                 int64         // bytes of it
+	LastContact                time.Duration // time since contact with the leader; negative if never
+	Voters, AliveVoters        int           // in the Raft configuration; 0 if !HasLog
+	Alive, Silent              int           // members, according to gossip
+	BusyCPU                    int64         // milli-CPUs in use on this host, by any process
+	UsedMemory                 int64         // bytes in use on this host
 }
 
-// standing makes metrics of it when they are asked for.
+// raftCollector exports RaftStats on each scrape.
 type raftCollector struct{ stats func() RaftStats }
 
 var (
@@ -42,7 +42,7 @@ func (c *raftCollector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. A node without the log has none of its metrics.
+// Collect implements prometheus.Collector. A node that does not store the Raft log omits the Raft metrics.
 func (c *raftCollector) Collect(ch chan<- prometheus.Metric) {
 	s := c.stats()
 	gauge(ch, isLeader, boolValue(s.Leads))

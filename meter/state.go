@@ -23,8 +23,8 @@ func boolValue(b bool) float64 {
 	return 0
 }
 
-// state makes metrics of the replicated state as it is when they are asked for. They are
-// the cluster's, the same on every node that follows the log.
+// stateCollector exports the replicated state on each scrape. These metrics describe the whole cluster, and are the
+// same on every node that stores the Raft log.
 type stateCollector struct{ Config }
 
 var (
@@ -52,8 +52,8 @@ func (c *stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. A node that does not follow the log has none of
-// its metrics: its state stands still, and what waits in it would wait for ever.
+// Collect implements prometheus.Collector. A node that does not store the Raft log omits these metrics, because its
+// state is stale and its queued jobs would appear to wait forever.
 func (c *stateCollector) Collect(ch chan<- prometheus.Metric) {
 	if !c.Standing().HasLog {
 		return
@@ -99,7 +99,8 @@ func countByStatus(s *fsm.State) (builds, jobs map[fsm.Status]int) {
 	return builds, jobs
 }
 
-// oldestWait leaves out the jobs that are to wait, such as for a retry.
+// oldestWait returns the longest time that a job has been queued. It excludes intentional delays, such as retry
+// back-off.
 func oldestWait(s *fsm.State, now time.Time) time.Duration {
 	longest := time.Duration(0)
 	for j := range s.Queued() {

@@ -2,13 +2,13 @@ package meter
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Store is how full one of this node's stores of files is.
+// Store is the usage of one of this node's blob stores.
 type Store struct {
 	Name          string // "files" or "logs"
 	Bytes, Budget int64
 }
 
-// stores makes metrics of what is on this node's disk when they are asked for.
+// storeCollector exports this node's disk usage on each scrape.
 type storeCollector struct {
 	list func() []Store
 	disk func() (used float64, full bool)

@@ -8,7 +8,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Turns counts what happens to builds, jobs and attempts.
+// BuildMetrics counts build, job and attempt events.
 type BuildMetrics struct {
 	accepted *prometheus.CounterVec   // by event
 	builds   *prometheus.HistogramVec // by status
@@ -43,7 +43,7 @@ func newBuildMetrics() *BuildMetrics {
 		{fsm.Errored, fsm.CauseImagePull}, {fsm.Errored, fsm.CauseCheckout}, {fsm.Errored, fsm.CauseNodeLost}, {fsm.Errored, fsm.CauseConfig},
 		{fsm.Errored, fsm.CauseEngine},
 	} {
-		// Prometheus sees no increase in a series that begins with its first count.
+		// Start each series at zero, because Prometheus cannot see an increase in a series' first sample.
 		t.jobs.WithLabelValues(string(end.status), string(end.cause))
 		t.attempts.WithLabelValues(string(end.status), string(end.cause))
 	}
@@ -54,7 +54,7 @@ func (t *BuildMetrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{t.accepted, t.builds, t.jobs, t.attempts, t.waited, t.started, t.ran}
 }
 
-// Count takes what happened to a build in this node's term.
+// Count records a build event from a term in which this node is the leader.
 func (t *BuildMetrics) Count(_ *fsm.State, b *fsm.Build, m fsm.Moment) {
 	var attempt *fsm.Attempt
 	if m.Job != nil && m.N > 0 && m.N <= len(m.Job.Attempts) {
@@ -89,6 +89,6 @@ func (t *BuildMetrics) end(b *fsm.Build, m fsm.Moment) {
 	}
 }
 
-// span is in seconds. Both ends are proposers' clocks, and the state's time never goes
-// back.
+// secondsBetween returns the seconds from one time to another. Both come from the proposers' clocks, and the state's
+// time never decreases.
 func secondsBetween(from, to time.Time) float64 { return max(0, to.Sub(from).Seconds()) }

@@ -20,7 +20,7 @@ type DockerMetrics struct {
 func newDockerMetrics() *DockerMetrics {
 	return &DockerMetrics{duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "narwhal_docker_call_seconds", Buckets: longBuckets,
-		Help: "How long calls to the Docker engine took, by call and whether it was answered without an error. A wait for a container's end lasts as long as that runs.",
+		Help: "Duration of Docker engine calls, by call and result. A wait call lasts as long as its container runs.",
 	}, []string{"call", "result"})}
 }
 

@@ -42,7 +42,7 @@ func New(cfg Config) *Meter {
 	m := &Meter{
 		registry: prometheus.NewRegistry(), Turns: newBuildMetrics(), Calls: newDockerMetrics(), Requests: newRequests(),
 		commits: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "narwhal_log_commit_seconds", Help: "How long commands took to be on a majority's disks and applied here.",
+			Name: "narwhal_log_commit_seconds", Help: "Time from proposing commands until they are committed and applied on this node.",
 			Buckets: shortBuckets,
 		}),
 	}

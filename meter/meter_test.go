@@ -114,7 +114,7 @@ func TestNoStateMetricsWithoutRaftLog(t *testing.T) {
 	d := populatedFixture(t)
 	c := &stateCollector{Config{State: func() *fsm.State { return d.state }, Standing: func() RaftStats { return RaftStats{} }, Now: func() time.Time { return d.at }}}
 	if n := testutil.CollectAndCount(c); n != 0 {
-		t.Errorf("%d metrics of a state that stands still", n)
+		t.Errorf("%d metrics from a stale state, want 0", n)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestRequests(t *testing.T) {
 	d.request("GET /things/{id}", "GET", "/things/7", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
 	d.request("/things/{id}", "BREW", "/things/8", func(w http.ResponseWriter, _ *http.Request) {
 		if err := http.NewResponseController(w).Flush(); err != nil {
-			t.Error("a stream can't be flushed through the meter:", err)
+			t.Error("cannot flush through the metrics wrapper:", err)
 		}
 	})
 	d.request("/", "GET", "/made/up/by/anybody", http.NotFound)
@@ -174,7 +174,7 @@ func TestCalls(t *testing.T) {
 		"GET /v1.41/networks/n":                 "GET networks",
 	} {
 		if got := callLabel(name); got != want {
-			t.Errorf("%s is called %q, want %q", name, got, want)
+			t.Errorf("callLabel(%s) = %q, want %q", name, got, want)
 		}
 	}
 	d := newFixture(t)
@@ -183,6 +183,6 @@ func TestCalls(t *testing.T) {
 	span.SetStatus(1, "no such engine")
 	span.End()
 	if !d.meter.Calls.duration.DeleteLabelValues("GET info", "error") {
-		t.Error("a call that failed is not counted as one")
+		t.Error("the failed call was not counted as an error")
 	}
 }

@@ -19,9 +19,9 @@ func newRequests() *Requests {
 	return &Requests{
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "narwhal_http_request_seconds", Buckets: shortBuckets,
-			Help: "How long the API took to answer, by route, method and status code. Streams last as long as they are followed.",
+			Help: "Duration of API requests, by route, method and status code. A stream lasts as long as the client follows it.",
 		}, []string{"route", "method", "code"}),
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "narwhal_http_requests_open", Help: "Requests that are being answered, streams among them."}),
+		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "narwhal_http_requests_open", Help: "API requests in progress, including streams."}),
 	}
 }
 

@@ -22,17 +22,17 @@ type RaftStats struct {
 type raftCollector struct{ stats func() RaftStats }
 
 var (
-	isLeader     = desc("is_leader", "1 where this node leads, else 0.")
-	hasLeader    = desc("has_leader", "1 where this node knows a leader, else 0.")
-	raftTerm     = desc("raft_term", "The term of the log at this node: it rises with each election.")
-	raftLast     = desc("raft_last_index", "Index of the last log entry that this node has.")
-	raftCommit   = desc("raft_commit_index", "Index of the last log entry that this node knows to be on a majority's disks.")
-	raftApplied  = desc("raft_applied_index", "Index of the last log entry that this node has applied.")
-	raftContact  = desc("raft_leader_last_contact_seconds", "How long ago this node heard of the leader; 0 on the leader.")
-	raftVoters   = desc("raft_voters", "Voters of the log, by whether gossip says that they are alive.", "alive")
-	gossipMember = desc("gossip_members", "Members that this node knows, by whether they are alive.", "alive")
-	machineCPU   = desc("machine_busy_cpu_cores", "CPUs of this node's machine that are busy, with jobs or with anything else.")
-	machineMem   = desc("machine_used_memory_bytes", "Memory of this node's machine that is in use, by jobs or by anything else.")
+	isLeader     = desc("is_leader", "1 if this node is the leader, otherwise 0.")
+	hasLeader    = desc("has_leader", "1 if this node knows the leader, otherwise 0.")
+	raftTerm     = desc("raft_term", "Current Raft term on this node. It increases with each election.")
+	raftLast     = desc("raft_last_index", "Index of the last Raft log entry on this node.")
+	raftCommit   = desc("raft_commit_index", "Index of the last Raft log entry that this node knows is committed.")
+	raftApplied  = desc("raft_applied_index", "Index of the last Raft log entry that this node has applied.")
+	raftContact  = desc("raft_leader_last_contact_seconds", "Time since this node last heard from the leader; 0 on the leader.")
+	raftVoters   = desc("raft_voters", "Raft voters, by whether gossip reports them as alive.", "alive")
+	gossipMember = desc("gossip_members", "Members known to this node, by whether they are alive.", "alive")
+	machineCPU   = desc("machine_busy_cpu_cores", "CPU cores in use on this node's host, by jobs and all other processes.")
+	machineMem   = desc("machine_used_memory_bytes", "Memory in use on this node's host, by jobs and all other processes.")
 )
 
 // Describe implements prometheus.Collector.

@@ -28,19 +28,19 @@ func boolValue(b bool) float64 {
 type stateCollector struct{ Config }
 
 var (
-	buildsKept      = desc("builds", "Builds that are kept, by status.", "status")
-	jobsOpen        = desc("jobs_open", "Jobs of live builds that have not ended, by status.", "status")
-	queueJobs       = desc("queue_jobs", "Jobs that wait for a node.")
-	queueAge        = desc("queue_oldest_seconds", "How long the job waits that has waited for a node the longest; 0 where none does.")
-	placedJobs      = desc("placed_jobs", "Jobs that lie on a node, by node.", "node", "name")
-	nodeDrained     = desc("node_drained", "1 where a node gets no new jobs because somebody said so, else 0.", "node", "name")
-	nodeCPU         = desc("node_capacity_cpu_cores", "CPUs that a node offers to jobs.", "node", "name")
-	nodeCPUReserved = desc("node_reserved_cpu_cores", "CPUs of a node that are reserved by jobs.", "node", "name")
+	buildsKept      = desc("builds", "Retained builds, by status.", "status")
+	jobsOpen        = desc("jobs_open", "Unfinished jobs of active builds, by status.", "status")
+	queueJobs       = desc("queue_jobs", "Jobs waiting for a node.")
+	queueAge        = desc("queue_oldest_seconds", "Waiting time of the oldest queued job; 0 if the queue is empty.")
+	placedJobs      = desc("placed_jobs", "Jobs assigned to a node, by node.", "node", "name")
+	nodeDrained     = desc("node_drained", "1 if the node is drained and receives no new jobs, otherwise 0.", "node", "name")
+	nodeCPU         = desc("node_capacity_cpu_cores", "CPU cores that a node offers to jobs.", "node", "name")
+	nodeCPUReserved = desc("node_reserved_cpu_cores", "CPU cores reserved by jobs on a node.", "node", "name")
 	nodeMem         = desc("node_capacity_memory_bytes", "Memory that a node offers to jobs.", "node", "name")
-	nodeMemReserved = desc("node_reserved_memory_bytes", "Memory of a node that is reserved by jobs.", "node", "name")
-	stateIndex      = desc("state_index", "Index of the last log entry in this node's state.")
-	eventsWaiting   = desc("events_waiting", "Events that wait to be published.")
-	eventsDropped   = desc("events_dropped_total", "Events lost because too many waited.")
+	nodeMemReserved = desc("node_reserved_memory_bytes", "Memory reserved by jobs on a node.", "node", "name")
+	stateIndex      = desc("state_index", "Index of the last Raft log entry in this node's state.")
+	eventsWaiting   = desc("events_waiting", "Events waiting to be published.")
+	eventsDropped   = desc("events_dropped_total", "Events dropped because the queue was full.")
 )
 
 // Describe implements prometheus.Collector.

@@ -15,10 +15,10 @@ type storeCollector struct {
 }
 
 var (
-	storeBytes  = desc("store_bytes", "What this node keeps of a kind: files (caches and artifacts) or logs.", "store")
-	storeBudget = desc("store_budget_bytes", "How much it keeps at most; beyond it the least recently used go.", "store")
-	diskUsed    = desc("disk_used_ratio", "How much of the disk below the data directory is in use, from 0 to 1.")
-	diskFull    = desc("disk_full", "1 where this node takes no jobs because its disk is full, else 0.")
+	storeBytes  = desc("store_bytes", "Bytes stored on this node, by store: files (caches and artifacts) or logs.", "store")
+	storeBudget = desc("store_budget_bytes", "Size limit of a store. Above it, the least recently used blobs are evicted.", "store")
+	diskUsed    = desc("disk_used_ratio", "Used fraction of the data directory's disk, from 0 to 1.")
+	diskFull    = desc("disk_full", "1 if this node accepts no jobs because its disk is full, otherwise 0.")
 )
 
 // Describe implements prometheus.Collector.

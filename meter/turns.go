@@ -27,13 +27,13 @@ func newBuildMetrics() *BuildMetrics {
 		return prometheus.HistogramOpts{Name: "narwhal_" + name, Help: help, Buckets: buckets}
 	}
 	t := &BuildMetrics{
-		accepted: counter("builds_accepted_total", "Builds that were accepted while this node led, by the event that asked for them.", "event"),
-		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "From a build's acceptance to its end, by status.", longBuckets), []string{"status"}),
-		jobs:     counter("jobs_ended_total", "Jobs that ended while this node led, by status and cause.", "status", "cause"),
-		attempts: counter("attempts_ended_total", "Placements of jobs that ended while this node led, by status and cause.", "status", "cause"),
-		waited:   prometheus.NewHistogram(histogram("job_queue_seconds", "How long jobs waited for a node.", longBuckets)),
-		started:  prometheus.NewHistogram(histogram("job_start_seconds", "From a job's placement to its node's word that it runs.", shortBuckets)),
-		ran:      prometheus.NewHistogramVec(histogram("job_duration_seconds", "How long jobs ran, by status.", longBuckets), []string{"status"}),
+		accepted: counter("builds_accepted_total", "Builds accepted while this node was the leader, by triggering event.", "event"),
+		builds:   prometheus.NewHistogramVec(histogram("build_duration_seconds", "Time from accepting a build until it ends, by status.", longBuckets), []string{"status"}),
+		jobs:     counter("jobs_ended_total", "Jobs that ended while this node was the leader, by status and cause.", "status", "cause"),
+		attempts: counter("attempts_ended_total", "Job attempts that ended while this node was the leader, by status and cause.", "status", "cause"),
+		waited:   prometheus.NewHistogram(histogram("job_queue_seconds", "Time that jobs waited for a node.", longBuckets)),
+		started:  prometheus.NewHistogram(histogram("job_start_seconds", "Time from assigning a job until its node reports that it is running.", shortBuckets)),
+		ran:      prometheus.NewHistogramVec(histogram("job_duration_seconds", "Running time of jobs, by status.", longBuckets), []string{"status"}),
 	}
 	for _, end := range []struct {
 		status fsm.Status

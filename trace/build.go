@@ -16,7 +16,7 @@ import (
 
 // drawing makes spans of one build. Names and attributes are those of
 // OpenTelemetry's semantic conventions for CI/CD.
-type drawing struct {
+type spanBuilder struct {
 	cluster Cluster
 	url     string // that people open
 	tracer  otel.Tracer
@@ -25,8 +25,8 @@ type drawing struct {
 }
 
 // span opens one that has been, and returns the context of its children and its end.
-func (d *drawing) span(ctx context.Context, id otel.SpanID, name string, from time.Time, more ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
-	ctx, s := d.tracer.Start(context.WithValue(ctx, givenKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from), otel.WithAttributes(more...))
+func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time, attrs ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
+	ctx, s := d.tracer.Start(context.WithValue(ctx, idsKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from), otel.WithAttributes(attrs...))
 	return ctx, func(status fsm.Status, message string, to time.Time) {
 		if status == fsm.Failed || status == fsm.Errored {
 			s.SetStatus(codes.Error, cmp.Or(message, string(status)))
@@ -38,11 +38,11 @@ func (d *drawing) span(ctx context.Context, id otel.SpanID, name string, from ti
 	}
 }
 
-func (d *drawing) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
+func (d *spanBuilder) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
 	d.state = s
 	c, from := b.Commit, b.CreatedAt
-	if told := c.ReceivedAt; !told.IsZero() && told.Before(from) { // by clocks of two nodes it may not be
-		from = told
+	if received := c.ReceivedAt; !received.IsZero() && received.Before(from) { // by clocks of two nodes it may not be
+		from = received
 	}
 	ctx, end := d.span(ctx, d.cluster.build(b.ID), "BUILD "+c.Repo, from,
 		semconv.CICDPipelineName(c.Repo), semconv.CICDPipelineRunID(strconv.FormatUint(uint64(b.ID), 10)),
@@ -60,7 +60,7 @@ func (d *drawing) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
 }
 
 // job begins when its needs allowed it: the time until its first attempt is its wait.
-func (d *drawing) job(ctx context.Context, j *fsm.Job) {
+func (d *spanBuilder) job(ctx context.Context, j *fsm.Job) {
 	if j.QueuedAt.IsZero() || j.TakenFrom != nil {
 		return // it was left out, or ran in another build
 	}
@@ -73,7 +73,7 @@ func (d *drawing) job(ctx context.Context, j *fsm.Job) {
 	end(j.Status, j.Message, j.EndedAt)
 }
 
-func (d *drawing) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
+func (d *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
 	name := string(a.Node)
 	if n, ok := d.state.Node(a.Node); ok {
 		name = n.Name

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	maxWaiting = 1000 // news that wait to be sent; beyond it new ones are left out, and that is logged
-	sendWithin = 10 * time.Second
+	maxQueued   = 1000 // news that wait to be sent; beyond it new ones are left out, and that is logged
+	sendTimeout = 10 * time.Second
 )
 
 // Config is how an exporter is set up.
@@ -45,15 +45,15 @@ func (c Config) Validate() error {
 
 // Exporter sends builds that have ended to a collector, and what others were told of them.
 type Exporter struct {
-	cfg  Config
-	log  *slog.Logger
-	news chan news
+	cfg   Config
+	log   *slog.Logger
+	queue chan queueItem
 }
 
 // news belongs into a build's trace.
-type news struct {
+type queueItem struct {
 	build fsm.BuildID
-	draw  func(context.Context, *drawing)
+	emit  func(context.Context, *spanBuilder)
 }
 
 // New makes an exporter. It starts nothing.
@@ -61,22 +61,22 @@ func New(cfg Config, log *slog.Logger) (*Exporter, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("trace endpoint %q: %w", cfg.Endpoint, err)
 	}
-	return &Exporter{cfg: cfg, log: log, news: make(chan news, maxWaiting)}, nil
+	return &Exporter{cfg: cfg, log: log, queue: make(chan queueItem, maxQueued)}, nil
 }
 
 // Ended takes a build that has just ended, with the state that says so. It never blocks.
 func (e *Exporter) Ended(s *fsm.State, b *fsm.Build) {
-	e.take(news{b.ID, func(ctx context.Context, d *drawing) { d.build(ctx, s, b) }})
+	e.enqueue(queueItem{b.ID, func(ctx context.Context, d *spanBuilder) { d.build(ctx, s, b) }})
 }
 
 // Posted takes what was answered to a notice. It never blocks.
-func (e *Exporter) Posted(l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer) {
-	e.take(news{n.Build.ID, func(ctx context.Context, d *drawing) { d.post(ctx, l, n, from, to, answer) }})
+func (e *Exporter) Posted(l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
+	e.enqueue(queueItem{n.Build.ID, func(ctx context.Context, d *spanBuilder) { d.post(ctx, l, n, from, to, result) }})
 }
 
-func (e *Exporter) take(x news) {
+func (e *Exporter) enqueue(x queueItem) {
 	select {
-	case e.news <- x:
+	case e.queue <- x:
 	default:
 		e.log.Warn("a part of a build's trace is left out: the collector is slower than builds are", "build", x.build)
 	}
@@ -88,32 +88,32 @@ func (e *Exporter) Run(ctx context.Context) error {
 	if u, err := url.Parse(target); err == nil && (u.Path == "" || u.Path == "/") {
 		target = u.JoinPath("v1", "traces").String()
 	}
-	client, err := otlptracehttp.New(context.WithoutCancel(ctx), otlptracehttp.WithEndpointURL(target), otlptracehttp.WithTimeout(sendWithin))
+	client, err := otlptracehttp.New(context.WithoutCancel(ctx), otlptracehttp.WithEndpointURL(target), otlptracehttp.WithTimeout(sendTimeout))
 	if err != nil {
 		return fmt.Errorf("make OTLP exporter: %w", err)
 	}
-	sender := &complaining{SpanExporter: client, log: e.log}
+	sender := &loggingExporter{SpanExporter: client, log: e.log}
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(sender, sdk.WithBatchTimeout(time.Second), sdk.WithMaxQueueSize(64<<10), sdk.WithBlocking()),
-		sdk.WithIDGenerator(given{}), sdk.WithSampler(sdk.AlwaysSample()), sdk.WithResource(resource.NewSchemaless(
+		sdk.WithIDGenerator(contextIDGenerator{}), sdk.WithSampler(sdk.AlwaysSample()), sdk.WithResource(resource.NewSchemaless(
 			semconv.ServiceName("narwhal"), semconv.ServiceVersion(e.cfg.Version), semconv.ServiceInstanceID(e.cfg.Node),
 			semconv.ServiceNamespace(string(e.cfg.Cluster)))))
 	tracer := provider.Tracer("github.com/codepr/narwhal/trace")
-	send := func(x news) {
-		x.draw(context.WithoutCancel(ctx), &drawing{cluster: e.cfg.Cluster, url: e.cfg.URL, tracer: tracer, trace: e.cfg.Cluster.Trace(x.build)})
+	send := func(x queueItem) {
+		x.emit(context.WithoutCancel(ctx), &spanBuilder{cluster: e.cfg.Cluster, url: e.cfg.URL, tracer: tracer, trace: e.cfg.Cluster.Trace(x.build)})
 	}
 	for ctx.Err() == nil {
 		select {
-		case x := <-e.news:
+		case x := <-e.queue:
 			send(x)
 		case <-ctx.Done():
 		}
 	}
-	for len(e.news) > 0 {
-		send(<-e.news)
+	for len(e.queue) > 0 {
+		send(<-e.queue)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendWithin/2)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout/2)
 	defer cancel()
-	if err := provider.Shutdown(last); err != nil {
+	if err := provider.Shutdown(shutdownCtx); err != nil {
 		e.log.Warn("the last traces were not sent", "error", err)
 	}
 	return nil
@@ -121,7 +121,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 
 // complaining says when traces can't be sent and when they can again: the SDK would tell
 // a handler that is the process's own, each time.
-type complaining struct {
+type loggingExporter struct {
 	sdk.SpanExporter
 	log *slog.Logger
 
@@ -130,7 +130,7 @@ type complaining struct {
 }
 
 // ExportSpans implements trace.SpanExporter.
-func (c *complaining) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+func (c *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
 	err := c.SpanExporter.ExportSpans(ctx, spans)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -46,9 +46,9 @@ func (c Cluster) digest(what string, of ...any) []byte {
 }
 
 // given has the SDK take the IDs that the context carries.
-type given struct{}
+type contextIDGenerator struct{}
 
-type givenKey struct{}
+type idsKey struct{}
 
 type ids struct {
 	trace otel.TraceID
@@ -56,13 +56,13 @@ type ids struct {
 }
 
 // NewIDs implements trace.IDGenerator.
-func (given) NewIDs(ctx context.Context) (otel.TraceID, otel.SpanID) {
-	g, _ := ctx.Value(givenKey{}).(ids)
+func (contextIDGenerator) NewIDs(ctx context.Context) (otel.TraceID, otel.SpanID) {
+	g, _ := ctx.Value(idsKey{}).(ids)
 	return g.trace, g.span
 }
 
 // NewSpanID implements trace.IDGenerator.
-func (given) NewSpanID(ctx context.Context, _ otel.TraceID) otel.SpanID {
-	g, _ := ctx.Value(givenKey{}).(ids)
+func (contextIDGenerator) NewSpanID(ctx context.Context, _ otel.TraceID) otel.SpanID {
+	g, _ := ctx.Value(idsKey{}).(ids)
 	return g.span
 }

@@ -13,17 +13,17 @@ import (
 
 // post draws what a forge or a webhook was told of a build. That one may not have ended,
 // and its own span not been sent: it is known by its ID.
-func (d *drawing) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice, from, to time.Time, answer fsm.Answer) {
+func (d *spanBuilder) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
 	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: d.trace, SpanID: d.cluster.build(n.Build.ID), TraceFlags: otel.FlagsSampled})
 	name := "status"
 	if l.Kind == fsm.KindWebhook {
 		name = "notice"
 	}
 	_, end := d.span(otel.ContextWithRemoteSpanContext(ctx, build), d.cluster.post(n), name, from,
-		attribute.String("narwhal.listener", l.Name), attribute.String("narwhal.status", string(n.Build.Status)), semconv.HTTPResponseStatusCode(answer.Code))
-	came := fsm.Passed
-	if answer.Fate != fsm.FateTaken {
-		came = fsm.Failed
+		attribute.String("narwhal.listener", l.Name), attribute.String("narwhal.status", string(n.Build.Status)), semconv.HTTPResponseStatusCode(result.Code))
+	status := fsm.Passed
+	if result.Fate != fsm.FateTaken {
+		status = fsm.Failed
 	}
-	end(came, answer.Text, to)
+	end(status, result.Text, to)
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // listen is a collector that gives what it is sent.
-func listen(t *testing.T) (url string, spans <-chan *otlp.Span) {
+func startCollector(t *testing.T) (url string, spans <-chan *otlp.Span) {
 	got := make(chan *otlp.Span, 100)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var body io.Reader = r.Body
@@ -40,8 +40,8 @@ func listen(t *testing.T) (url string, spans <-chan *otlp.Span) {
 		if err != nil || r.URL.Path != "/v1/traces" {
 			t.Errorf("%s: %v", r.URL.Path, err)
 		}
-		for _, of := range request.ResourceSpans {
-			for _, scope := range of.ScopeSpans {
+		for _, resource := range request.ResourceSpans {
+			for _, scope := range resource.ScopeSpans {
 				for _, span := range scope.Spans {
 					got <- span
 				}
@@ -55,7 +55,7 @@ func listen(t *testing.T) (url string, spans <-chan *otlp.Span) {
 
 // built is a state in which build 1 has had its plan and one job of two steps, which
 // failed.
-func built(t *testing.T) *fsm.State {
+func failedBuildState(t *testing.T) *fsm.State {
 	s, at := fsm.New(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	do := func(c fsm.Command) {
 		t.Helper()
@@ -96,18 +96,18 @@ func built(t *testing.T) *fsm.State {
 }
 
 func TestTrace(t *testing.T) {
-	url, got := listen(t)
+	url, got := startCollector(t)
 	e, err := New(Config{Endpoint: url, Cluster: "c1", Node: "n1", Version: "v", URL: "http://ci"}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := built(t)
+	s := failedBuildState(t)
 	b, _ := s.Build(1)
 	if !b.Status.Terminal() {
 		t.Fatalf("the build is %s", b.Status)
 	}
-	told := fsm.Notice{Seq: 1, To: "forge", Build: b}
-	e.Posted(&fsm.Listener{Name: "forge", Kind: fsm.KindGitHub}, &told, b.EndedAt, b.EndedAt.Add(30*time.Millisecond), fsm.Answer{Fate: fsm.FateTaken, Code: 201})
+	notification := fsm.Notice{Seq: 1, To: "forge", Build: b}
+	e.Posted(&fsm.Listener{Name: "forge", Kind: fsm.KindGitHub}, &notification, b.EndedAt, b.EndedAt.Add(30*time.Millisecond), fsm.Answer{Fate: fsm.FateTaken, Code: 201})
 	e.Posted(&fsm.Listener{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notice{Seq: 2, Build: b}, b.EndedAt, b.EndedAt.Add(40*time.Millisecond), fsm.Answer{Fate: fsm.FateFailed, Code: 502})
 	e.Ended(s, b)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -14,24 +14,24 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// drawing makes spans of one build. Names and attributes are those of
-// OpenTelemetry's semantic conventions for CI/CD.
+// spanBuilder creates the spans of one build. Names and attributes follow OpenTelemetry's semantic conventions for
+// CI/CD.
 type spanBuilder struct {
 	cluster Cluster
-	url     string // that people open
+	url     string // base URL of the web UI
 	tracer  otel.Tracer
 	trace   otel.TraceID
-	state   *fsm.State // in which the build has ended
+	state   *fsm.State // a state in which the build has ended
 }
 
-// span opens one that has been, and returns the context of its children and its end.
+// span starts a span at a past time. It returns the context for child spans and a function that ends the span.
 func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, from time.Time, attrs ...attribute.KeyValue) (context.Context, func(fsm.Status, string, time.Time)) {
 	ctx, s := d.tracer.Start(context.WithValue(ctx, idsKey{}, ids{d.trace, id}), name, otel.WithTimestamp(from), otel.WithAttributes(attrs...))
 	return ctx, func(status fsm.Status, message string, to time.Time) {
 		if status == fsm.Failed || status == fsm.Errored {
 			s.SetStatus(codes.Error, cmp.Or(message, string(status)))
 		}
-		if to.Before(from) { // it never got so far
+		if to.Before(from) { // it has no end time
 			to = from
 		}
 		s.End(otel.WithTimestamp(to))
@@ -41,7 +41,7 @@ func (d *spanBuilder) span(ctx context.Context, id otel.SpanID, name string, fro
 func (d *spanBuilder) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
 	d.state = s
 	c, from := b.Commit, b.CreatedAt
-	if received := c.ReceivedAt; !received.IsZero() && received.Before(from) { // by clocks of two nodes it may not be
+	if received := c.ReceivedAt; !received.IsZero() && received.Before(from) { // may be later, since the clocks of two nodes differ
 		from = received
 	}
 	ctx, end := d.span(ctx, d.cluster.build(b.ID), "BUILD "+c.Repo, from,
@@ -59,10 +59,11 @@ func (d *spanBuilder) build(ctx context.Context, s *fsm.State, b *fsm.Build) {
 	end(b.Status, b.Message, b.EndedAt)
 }
 
-// job begins when its needs allowed it: the time until its first attempt is its wait.
+// job creates a job's span. It starts when the job was queued, so the gap before the first attempt is the queue
+// time.
 func (d *spanBuilder) job(ctx context.Context, j *fsm.Job) {
 	if j.QueuedAt.IsZero() || j.TakenFrom != nil {
-		return // it was left out, or ran in another build
+		return // skipped, or reused from another build
 	}
 	ctx, end := d.span(ctx, d.cluster.job(j.ID), j.Name, j.QueuedAt,
 		semconv.CICDPipelineTaskName(j.Name), semconv.CICDPipelineTaskRunID(j.ID.String()),
@@ -91,7 +92,7 @@ func (d *spanBuilder) attempt(ctx context.Context, j *fsm.Job, a *fsm.Attempt) {
 	end(a.Status, a.Message, a.EndedAt)
 }
 
-// result is the conventions' word for how something ended.
+// result maps a status to the result value of the semantic conventions.
 func result(status fsm.Status, cause fsm.Cause) string {
 	switch {
 	case cause == fsm.CauseTimeout:

@@ -1,10 +1,9 @@
-// Package trace tells OpenTelemetry of builds: one trace each, from the webhook
-// that told of the commit to the status at its forge, with a span for every job, attempt
-// and step. It owns the IDs and the shape of the trace; the state owns what it tells of.
+// Package trace exports builds to OpenTelemetry. Each build is one trace, from the incoming webhook to the commit
+// status sent to the forge, with a span for every job, attempt and step. The package owns the IDs and the shape of a
+// trace; the data comes from the replicated state.
 //
-// Invariant: a trace's and its spans' IDs follow from the cluster and what they are of.
-// So any node can name them without having been told, and a build that is sent twice is
-// the same trace.
+// Invariant: trace and span IDs are derived from the cluster ID and the object they describe. Any node can therefore
+// compute them, and a build that is exported twice yields the same trace.
 //
 // Start reading at Exporter.
 package trace

@@ -18,23 +18,22 @@ import (
 )
 
 const (
-	maxQueued   = 1000 // news that wait to be sent; beyond it new ones are left out, and that is logged
+	maxQueued   = 1000 // further items are dropped and logged
 	sendTimeout = 10 * time.Second
 )
 
-// Config is how an exporter is set up.
+// Config configures an Exporter.
 type Config struct {
-	// Endpoint is the collector's URL, such as "http://collector:4318"; it is asked at
-	// /v1/traces unless the URL has a path. Headers, such as for a token, are taken from
-	// the environment, as OTLP's specification has it.
+	// Endpoint is the collector's URL, such as "http://collector:4318". If it has no path, /v1/traces is used.
+	// Headers, for example for a token, are read from the environment as specified by OTLP.
 	Endpoint string
 	Cluster  Cluster
-	Node     string // its name
+	Node     string // node name
 	Version  string
-	URL      string // that people open
+	URL      string // base URL of the web UI
 }
 
-// Validate says what is wrong with the endpoint.
+// Validate returns an error if the endpoint is invalid.
 func (c Config) Validate() error {
 	u, err := url.Parse(c.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -43,20 +42,20 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Exporter sends builds that have ended to a collector, and what others were told of them.
+// Exporter sends the spans of finished builds and their notifications to a collector.
 type Exporter struct {
 	cfg   Config
 	log   *slog.Logger
 	queue chan queueItem
 }
 
-// news belongs into a build's trace.
+// queueItem is a pending part of a build's trace.
 type queueItem struct {
 	build fsm.BuildID
 	emit  func(context.Context, *spanBuilder)
 }
 
-// New makes an exporter. It starts nothing.
+// New returns an Exporter. Call Run to start it.
 func New(cfg Config, log *slog.Logger) (*Exporter, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("trace endpoint %q: %w", cfg.Endpoint, err)
@@ -64,12 +63,12 @@ func New(cfg Config, log *slog.Logger) (*Exporter, error) {
 	return &Exporter{cfg: cfg, log: log, queue: make(chan queueItem, maxQueued)}, nil
 }
 
-// Ended takes a build that has just ended, with the state that says so. It never blocks.
+// Ended queues the trace of a build that has just ended in state s. It never blocks.
 func (e *Exporter) Ended(s *fsm.State, b *fsm.Build) {
 	e.enqueue(queueItem{b.ID, func(ctx context.Context, d *spanBuilder) { d.build(ctx, s, b) }})
 }
 
-// Posted takes what was answered to a notice. It never blocks.
+// Posted queues a span for one delivery of a notification. It never blocks.
 func (e *Exporter) Posted(l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
 	e.enqueue(queueItem{n.Build.ID, func(ctx context.Context, d *spanBuilder) { d.post(ctx, l, n, from, to, result) }})
 }
@@ -82,7 +81,7 @@ func (e *Exporter) enqueue(x queueItem) {
 	}
 }
 
-// Run sends until ctx ends, and then what still waits, for some seconds.
+// Run exports spans until ctx is done, and then spends a few seconds flushing the queue.
 func (e *Exporter) Run(ctx context.Context) error {
 	target := e.cfg.Endpoint
 	if u, err := url.Parse(target); err == nil && (u.Path == "" || u.Path == "/") {
@@ -119,8 +118,8 @@ func (e *Exporter) Run(ctx context.Context) error {
 	return nil
 }
 
-// complaining says when traces can't be sent and when they can again: the SDK would tell
-// a handler that is the process's own, each time.
+// loggingExporter logs once when exports start failing and once when they recover. The SDK would report every
+// failure to a process-wide handler.
 type loggingExporter struct {
 	sdk.SpanExporter
 	log *slog.Logger

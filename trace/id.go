@@ -10,18 +10,17 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Cluster is the ID of a cluster, of which the IDs of its traces are made.
+// Cluster is a cluster ID, from which trace and span IDs are derived.
 type Cluster string
 
-// Trace is the ID of a build's trace.
+// Trace returns the ID of a build's trace.
 func (c Cluster) Trace(build fsm.BuildID) (id otel.TraceID) {
 	copy(id[:], c.digest("build", build))
 	return id
 }
 
-// Parent is what a step of an attempt hands on to programs that trace themselves, as the
-// environment variable TRACEPARENT (W3C Trace Context, version 00): their spans are then
-// the attempt's.
+// Parent returns the value of the TRACEPARENT environment variable (W3C Trace Context, version 00) for an attempt's
+// steps. Spans of instrumented programs then become children of the attempt's span.
 func (c Cluster) Parent(job fsm.JobID, attempt int) string {
 	return fmt.Sprintf("00-%s-%s-01", c.Trace(job.Build), c.attempt(job, attempt))
 }
@@ -45,7 +44,7 @@ func (c Cluster) digest(what string, of ...any) []byte {
 	return sum[:]
 }
 
-// given has the SDK take the IDs that the context carries.
+// contextIDGenerator makes the SDK use the IDs stored in the context.
 type contextIDGenerator struct{}
 
 type idsKey struct{}

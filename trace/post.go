@@ -11,8 +11,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// post draws what a forge or a webhook was told of a build. That one may not have ended,
-// and its own span not been sent: it is known by its ID.
+// post creates the span for a notification sent to a forge or webhook. The build may still be running and its span
+// not yet exported, so the parent is referenced by ID.
 func (d *spanBuilder) post(ctx context.Context, l *fsm.Listener, n *fsm.Notice, from, to time.Time, result fsm.Answer) {
 	build := otel.NewSpanContext(otel.SpanContextConfig{TraceID: d.trace, SpanID: d.cluster.build(n.Build.ID), TraceFlags: otel.FlagsSampled})
 	name := "status"

@@ -20,7 +20,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// listen is a collector that gives what it is sent.
+// startCollector starts a fake collector and returns its URL and the spans that it receives.
 func startCollector(t *testing.T) (url string, spans <-chan *otlp.Span) {
 	got := make(chan *otlp.Span, 100)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -53,8 +53,7 @@ func startCollector(t *testing.T) (url string, spans <-chan *otlp.Span) {
 	return s.URL, got
 }
 
-// built is a state in which build 1 has had its plan and one job of two steps, which
-// failed.
+// failedBuildState returns a state in which build 1 has run its plan job and one failing job with two steps.
 func failedBuildState(t *testing.T) *fsm.State {
 	s, at := fsm.New(), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	do := func(c fsm.Command) {
@@ -111,7 +110,7 @@ func TestTrace(t *testing.T) {
 	e.Posted(&fsm.Listener{Name: "ops", Kind: fsm.KindWebhook}, &fsm.Notice{Seq: 2, Build: b}, b.EndedAt, b.EndedAt.Add(40*time.Millisecond), fsm.Answer{Fate: fsm.FateFailed, Code: 502})
 	e.Ended(s, b)
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // what waits is sent all the same
+	cancel() // queued items are still flushed
 	if err := e.Run(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -77,7 +77,7 @@ func (e *Exporter) enqueue(x queueItem) {
 	select {
 	case e.queue <- x:
 	default:
-		e.log.Warn("a part of a build's trace is left out: the collector is slower than builds are", "build", x.build)
+		e.log.Warn("trace queue is full; dropping part of a build's trace", "build", x.build)
 	}
 }
 
@@ -89,7 +89,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 	}
 	client, err := otlptracehttp.New(context.WithoutCancel(ctx), otlptracehttp.WithEndpointURL(target), otlptracehttp.WithTimeout(sendTimeout))
 	if err != nil {
-		return fmt.Errorf("make OTLP exporter: %w", err)
+		return fmt.Errorf("create OTLP exporter: %w", err)
 	}
 	sender := &loggingExporter{SpanExporter: client, log: e.log}
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(sender, sdk.WithBatchTimeout(time.Second), sdk.WithMaxQueueSize(64<<10), sdk.WithBlocking()),
@@ -113,7 +113,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout/2)
 	defer cancel()
 	if err := provider.Shutdown(shutdownCtx); err != nil {
-		e.log.Warn("the last traces were not sent", "error", err)
+		e.log.Warn("cannot flush the remaining traces", "error", err)
 	}
 	return nil
 }
@@ -135,9 +135,9 @@ func (c *loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlyS
 	defer c.mu.Unlock()
 	switch {
 	case err != nil && !c.failed:
-		c.log.Warn("traces can't be sent; they are lost until the collector answers", "error", err)
+		c.log.Warn("cannot export traces; they are dropped until the collector responds", "error", err)
 	case err == nil && c.failed:
-		c.log.Info("traces are sent again")
+		c.log.Info("trace export recovered")
 	}
 	c.failed = err != nil
 	return nil

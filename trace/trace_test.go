@@ -119,7 +119,7 @@ func TestTrace(t *testing.T) {
 		span := <-got
 		byID[string(span.SpanId)] = span
 		if id := Cluster("c1").Trace(1); string(span.TraceId) != string(id[:]) {
-			t.Errorf("span %s is of trace %x", span.Name, span.TraceId)
+			t.Errorf("span %s has the wrong trace ID %x", span.Name, span.TraceId)
 		}
 	}
 	var lines []string
@@ -150,14 +150,14 @@ func TestTrace(t *testing.T) {
 	}
 	attempt := Cluster("c1").attempt(fsm.JobID{Build: 1, Seq: 1}, 1)
 	if byID[string(attempt[:])] == nil || !strings.Contains(Cluster("c1").Parent(fsm.JobID{Build: 1, Seq: 1}, 1), attempt.String()) {
-		t.Error("steps hand on another span than their attempt's")
+		t.Error("TRACEPARENT does not name the attempt's span")
 	}
 }
 
 func TestEndpoint(t *testing.T) {
 	for _, bad := range []string{"", "collector:4318", "grpc://collector:4317", "http://"} {
 		if (Config{Endpoint: bad}).Validate() == nil {
-			t.Errorf("%q is taken", bad)
+			t.Errorf("invalid endpoint %q was accepted", bad)
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	mark    = "narwhal snapshot"
+	magic   = "narwhal snapshot"
 	version = 1
 	// maxHeader bounds the header, bytes: keys and certificates are a few KiB.
 	maxHeader = 1 << 20
@@ -35,13 +35,13 @@ var workFactor = 18
 
 // Shortest is how long a passphrase must be, bytes. The file holds every key of the
 // cluster and may lie anywhere: what can be guessed protects nothing.
-const Shortest = 12
+const MinPassphraseLen = 12
 
 var (
 	// ErrPassphrase is returned for a passphrase that doesn't open the file.
 	ErrPassphrase = errors.New("the passphrase does not open it")
 	// ErrNotOne is returned for a file that is no snapshot.
-	ErrNotOne = errors.New("this is no snapshot of narwhal")
+	ErrNotSnapshot = errors.New("this is no snapshot of narwhal")
 	// ErrDamaged is returned when the file is cut off or was changed.
 	ErrDamaged = errors.New("the snapshot is cut off or damaged: use another")
 	// ErrNewer is returned for what a later narwhal has written.
@@ -67,33 +67,33 @@ type preamble struct {
 // Write encrypts header and state into w. What it has written is a snapshot only once
 // it has returned without an error.
 func Write(w io.Writer, passphrase string, header Header, state io.Reader) error {
-	if len(passphrase) < Shortest {
-		return fmt.Errorf("write snapshot: the passphrase has %d bytes: it takes %d or more", len(passphrase), Shortest)
+	if len(passphrase) < MinPassphraseLen {
+		return fmt.Errorf("write snapshot: the passphrase has %d bytes: it takes %d or more", len(passphrase), MinPassphraseLen)
 	}
-	to, err := age.NewScryptRecipient(passphrase)
+	recipient, err := age.NewScryptRecipient(passphrase)
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	to.SetWorkFactor(workFactor)
-	sealed, err := age.Encrypt(w, to)
+	recipient.SetWorkFactor(workFactor)
+	encrypted, err := age.Encrypt(w, recipient)
 	if err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	if err := writeInside(sealed, header, state); err != nil {
+	if err := writePayload(encrypted, header, state); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	if err := sealed.Close(); err != nil {
+	if err := encrypted.Close(); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	return nil
 }
 
-func writeInside(w io.Writer, header Header, state io.Reader) error {
+func writePayload(w io.Writer, header Header, state io.Reader) error {
 	text, err := cbor.Marshal(header)
 	if err != nil {
 		return err
 	}
-	if err := cbor.NewEncoder(w).Encode(preamble{Mark: mark, Version: version, Header: text}); err != nil {
+	if err := cbor.NewEncoder(w).Encode(preamble{Mark: magic, Version: version, Header: text}); err != nil {
 		return err
 	}
 	packed, err := zstd.NewWriter(w)
@@ -109,23 +109,23 @@ func writeInside(w io.Writer, header Header, state io.Reader) error {
 // Open decrypts what Write has written. The reader gives the state; it must be read to
 // its end, where it fails with ErrDamaged if anything is missing, and be closed.
 func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
-	from, err := age.NewScryptIdentity(passphrase)
+	identity, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	from.SetMaxWorkFactor(workFactor) // a forged file must not keep us busy for hours
-	opened, err := age.Decrypt(r, from)
-	var wrong *age.NoIdentityMatchError
+	identity.SetMaxWorkFactor(workFactor) // a forged file must not keep us busy for hours
+	decrypted, err := age.Decrypt(r, identity)
+	var noMatch *age.NoIdentityMatchError
 	switch {
-	case errors.As(err, &wrong):
+	case errors.As(err, &noMatch):
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", ErrPassphrase)
 	case err != nil:
-		return Header{}, nil, fmt.Errorf("open snapshot: %w (%w)", ErrNotOne, err)
+		return Header{}, nil, fmt.Errorf("open snapshot: %w (%w)", ErrNotSnapshot, err)
 	}
-	dec := cbor.NewDecoder(io.LimitReader(opened, maxHeader))
+	dec := cbor.NewDecoder(io.LimitReader(decrypted, maxHeader))
 	var p preamble
-	if err := dec.Decode(&p); err != nil || p.Mark != mark {
-		return Header{}, nil, fmt.Errorf("open snapshot: %w", ErrNotOne)
+	if err := dec.Decode(&p); err != nil || p.Mark != magic {
+		return Header{}, nil, fmt.Errorf("open snapshot: %w", ErrNotSnapshot)
 	}
 	if p.Version > version {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", ErrNewer)
@@ -134,17 +134,17 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	if err := cbor.Unmarshal(p.Header, &h); err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w: its header: %w", ErrDamaged, err)
 	}
-	packed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), opened))
+	packed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), decrypted))
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	return h, &body{packed}, nil
+	return h, &stateReader{packed}, nil
 }
 
 // body says of every failure but the end that the file is to blame.
-type body struct{ packed *zstd.Decoder }
+type stateReader struct{ packed *zstd.Decoder }
 
-func (b *body) Read(p []byte) (int, error) {
+func (b *stateReader) Read(p []byte) (int, error) {
 	n, err := b.packed.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = fmt.Errorf("read snapshot: %w (%w)", ErrDamaged, err)
@@ -152,7 +152,7 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *body) Close() error {
+func (b *stateReader) Close() error {
 	b.packed.Close()
 	return nil
 }

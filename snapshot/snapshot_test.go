@@ -15,16 +15,16 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-const phrase = "correct horse battery"
+const testPassphrase = "correct horse battery"
 
 var header = Header{
 	ClusterID: "c1", Generation: 3, Index: 42, SavedAt: time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC), SavedBy: "v1", Keys: []byte("the-keys-of-the-cluster"),
 }
 
-func written(t *testing.T, state string) []byte {
+func writeSnapshot(t *testing.T, state string) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	if err := Write(&file, phrase, header, strings.NewReader(state)); err != nil {
+	if err := Write(&file, testPassphrase, header, strings.NewReader(state)); err != nil {
 		t.Fatal(err)
 	}
 	return file.Bytes()
@@ -32,13 +32,13 @@ func written(t *testing.T, state string) []byte {
 
 func TestRoundTrip(t *testing.T) {
 	state := strings.Repeat("the state of the cluster ", 100_000)
-	file := written(t, state)
+	file := writeSnapshot(t, state)
 	for _, secret := range []string{"the-keys-of", "the state of", "c1"} {
 		if bytes.Contains(file, []byte(secret)) {
 			t.Errorf("%q can be read in the file", secret)
 		}
 	}
-	wantInside(t, file, state)
+	checkContents(t, file, state)
 }
 
 // What was saved stays restorable, whatever is written from now on.
@@ -47,12 +47,12 @@ func TestFileOfVersion1IsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantInside(t, file, strings.Repeat("the state of the cluster ", 100))
+	checkContents(t, file, strings.Repeat("the state of the cluster ", 100))
 }
 
-func wantInside(t *testing.T, file []byte, state string) {
+func checkContents(t *testing.T, file []byte, state string) {
 	t.Helper()
-	h, r, err := Open(bytes.NewReader(file), phrase)
+	h, r, err := Open(bytes.NewReader(file), testPassphrase)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,9 +74,9 @@ func TestDamage(t *testing.T) {
 	for x := uint32(1); random.Len() < 200_000; x = x*1664525 + 1013904223 {
 		random.WriteByte(byte(x >> 24))
 	}
-	file := written(t, random.String())
+	file := writeSnapshot(t, random.String())
 	read := func(file []byte) error {
-		_, r, err := Open(bytes.NewReader(file), phrase)
+		_, r, err := Open(bytes.NewReader(file), testPassphrase)
 		if err != nil {
 			return err
 		}
@@ -96,16 +96,16 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestErrors(t *testing.T) {
 	if err := Write(io.Discard, "short", header, strings.NewReader("")); err == nil || !strings.Contains(err.Error(), "12") {
 		t.Errorf("a short passphrase: %v", err)
 	}
-	file := written(t, "state")
+	file := writeSnapshot(t, "state")
 	if _, _, err := Open(bytes.NewReader(file), "another passphrase"); !errors.Is(err, ErrPassphrase) {
 		t.Errorf("another passphrase: %v", err)
 	}
 	for name, file := range map[string]string{"empty": "", "text": "hello\n", "binary": "\x00\x01\x02"} {
-		if _, _, err := Open(strings.NewReader(file), phrase); !errors.Is(err, ErrNotOne) {
+		if _, _, err := Open(strings.NewReader(file), testPassphrase); !errors.Is(err, ErrNotSnapshot) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

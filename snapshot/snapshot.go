@@ -1,14 +1,13 @@
-// Package snapshot is the file that a cluster is saved in: what it knows, and the
-// keys that make its nodes one cluster, encrypted by a passphrase. It owns the file's
-// form; where the state and the keys come from, and what a restored node does with
-// them, is others' business (cmd, cluster).
+// Package snapshot reads and writes cluster backups (not Raft snapshots). A backup contains the replicated state and
+// the cluster's keys, encrypted with a passphrase. The package owns the file format. The callers collect the state
+// and keys, and package cluster restores them.
 //
-// Invariant: what Open gives is what Write was given, whole, or Open's reader fails:
-// every part of the file is authenticated by the passphrase.
+// Invariant: Open returns exactly what was passed to Write, or its reader fails. Every part of the file is
+// authenticated with the passphrase.
 //
-// The file is age's (https://age-encryption.org/v1, a scrypt recipient), so that the
-// `age` command opens it too. Within it lie, as CBOR items, a mark, the Header, and
-// then the state in chunks below zstd. Start reading at Write.
+// The file uses the age format (https://age-encryption.org/v1) with a scrypt recipient, so the `age` command can
+// decrypt it too. The plaintext is a CBOR preamble with a magic string, a version and the Header, followed by the
+// zstd-compressed state. Start reading at Write.
 package snapshot
 
 import (
@@ -25,34 +24,34 @@ import (
 const (
 	magic   = "narwhal snapshot"
 	version = 1
-	// maxHeader bounds the header, bytes: keys and certificates are a few KiB.
+	// maxHeader limits the header's size in bytes. Keys and certificates take a few KiB.
 	maxHeader = 1 << 20
 )
 
-// workFactor is scrypt's log2(N): a second and 256 MiB for each guess, and for us. Tests
+// workFactor is scrypt's log2(N). Each guess, and each legitimate use, costs about one second and 256 MiB. Tests
 // lower it.
 var workFactor = 18
 
-// Shortest is how long a passphrase must be, bytes. The file holds every key of the
-// cluster and may lie anywhere: what can be guessed protects nothing.
+// MinPassphraseLen is the minimum length of a passphrase in bytes. The file contains all of the cluster's keys and
+// may be stored anywhere, so the passphrase must be hard to guess.
 const MinPassphraseLen = 12
 
 var (
-	// ErrPassphrase is returned for a passphrase that doesn't open the file.
+	// ErrPassphrase is returned when the passphrase does not decrypt the file.
 	ErrPassphrase = errors.New("the passphrase does not open it")
-	// ErrNotOne is returned for a file that is no snapshot.
+	// ErrNotSnapshot is returned when the file is not a snapshot.
 	ErrNotSnapshot = errors.New("this is no snapshot of narwhal")
-	// ErrDamaged is returned when the file is cut off or was changed.
+	// ErrDamaged is returned when the file is truncated or modified.
 	ErrDamaged = errors.New("the snapshot is cut off or damaged: use another")
-	// ErrNewer is returned for what a later narwhal has written.
+	// ErrNewer is returned when the file has a newer format version.
 	ErrNewer = errors.New("a newer narwhal has written this snapshot: restore it with that one")
 )
 
-// Header says what the file holds. Keys is the cluster package's form of them.
+// Header describes a snapshot. Keys is the output of cluster.Keys.Marshal.
 type Header struct {
 	ClusterID  string    `cbor:"1,keyasint"`
 	Generation uint64    `cbor:"2,keyasint"`
-	Index      uint64    `cbor:"3,keyasint"` // of the last log entry in the state
+	Index      uint64    `cbor:"3,keyasint"` // last Raft log entry in the state
 	SavedAt    time.Time `cbor:"4,keyasint"`
 	SavedBy    string    `cbor:"5,keyasint"` // narwhal's version
 	Keys       []byte    `cbor:"6,keyasint"`
@@ -64,8 +63,7 @@ type preamble struct {
 	Header  []byte `cbor:"3,keyasint"`
 }
 
-// Write encrypts header and state into w. What it has written is a snapshot only once
-// it has returned without an error.
+// Write encrypts header and state to w. The output is a valid snapshot only if Write returns nil.
 func Write(w io.Writer, passphrase string, header Header, state io.Reader) error {
 	if len(passphrase) < MinPassphraseLen {
 		return fmt.Errorf("write snapshot: the passphrase has %d bytes: it takes %d or more", len(passphrase), MinPassphraseLen)
@@ -106,14 +104,14 @@ func writePayload(w io.Writer, header Header, state io.Reader) error {
 	return packed.Close()
 }
 
-// Open decrypts what Write has written. The reader gives the state; it must be read to
-// its end, where it fails with ErrDamaged if anything is missing, and be closed.
+// Open decrypts a snapshot and returns its header and a reader for the state. The caller must read to the end,
+// because truncation is only detected there (as ErrDamaged), and then close the reader.
 func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	identity, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
 		return Header{}, nil, fmt.Errorf("open snapshot: %w", err)
 	}
-	identity.SetMaxWorkFactor(workFactor) // a forged file must not keep us busy for hours
+	identity.SetMaxWorkFactor(workFactor) // a forged file must not cost hours of work
 	decrypted, err := age.Decrypt(r, identity)
 	var noMatch *age.NoIdentityMatchError
 	switch {
@@ -141,7 +139,7 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	return h, &stateReader{packed}, nil
 }
 
-// body says of every failure but the end that the file is to blame.
+// stateReader wraps every error except io.EOF in ErrDamaged.
 type stateReader struct{ packed *zstd.Decoder }
 
 func (b *stateReader) Read(p []byte) (int, error) {

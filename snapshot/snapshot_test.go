@@ -41,7 +41,7 @@ func TestRoundTrip(t *testing.T) {
 	checkContents(t, file, state)
 }
 
-// What was saved stays restorable, whatever is written from now on.
+// Existing snapshots must stay readable when the format changes.
 func TestFileOfVersion1IsRead(t *testing.T) {
 	file, err := os.ReadFile("testdata/v1.snapshot")
 	if err != nil {
@@ -68,9 +68,9 @@ func checkContents(t *testing.T, file []byte, state string) {
 	}
 }
 
-// TestDamage: wherever a file is cut off or changed, nobody takes it for whole.
+// TestDamage checks that a truncated or modified file is detected.
 func TestDamage(t *testing.T) {
-	var random strings.Builder // what zstd can't make smaller fills several of age's chunks
+	var random strings.Builder // incompressible data fills several age chunks
 	for x := uint32(1); random.Len() < 200_000; x = x*1664525 + 1013904223 {
 		random.WriteByte(byte(x >> 24))
 	}

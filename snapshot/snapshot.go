@@ -38,13 +38,13 @@ const MinPassphraseLen = 12
 
 var (
 	// ErrPassphrase is returned when the passphrase does not decrypt the file.
-	ErrPassphrase = errors.New("the passphrase does not open it")
+	ErrPassphrase = errors.New("wrong passphrase")
 	// ErrNotSnapshot is returned when the file is not a snapshot.
-	ErrNotSnapshot = errors.New("this is no snapshot of narwhal")
+	ErrNotSnapshot = errors.New("not a narwhal snapshot")
 	// ErrDamaged is returned when the file is truncated or modified.
-	ErrDamaged = errors.New("the snapshot is cut off or damaged: use another")
+	ErrDamaged = errors.New("the snapshot is truncated or damaged; use another one")
 	// ErrNewer is returned when the file has a newer format version.
-	ErrNewer = errors.New("a newer narwhal has written this snapshot: restore it with that one")
+	ErrNewer = errors.New("the snapshot was written by a newer narwhal; restore it with that version")
 )
 
 // Header describes a snapshot. Keys is the output of cluster.Keys.Marshal.
@@ -66,7 +66,7 @@ type preamble struct {
 // Write encrypts header and state to w. The output is a valid snapshot only if Write returns nil.
 func Write(w io.Writer, passphrase string, header Header, state io.Reader) error {
 	if len(passphrase) < MinPassphraseLen {
-		return fmt.Errorf("write snapshot: the passphrase has %d bytes: it takes %d or more", len(passphrase), MinPassphraseLen)
+		return fmt.Errorf("write snapshot: the passphrase has %d bytes; it needs at least %d", len(passphrase), MinPassphraseLen)
 	}
 	recipient, err := age.NewScryptRecipient(passphrase)
 	if err != nil {
@@ -130,7 +130,7 @@ func Open(r io.Reader, passphrase string) (Header, io.ReadCloser, error) {
 	}
 	var h Header
 	if err := cbor.Unmarshal(p.Header, &h); err != nil {
-		return Header{}, nil, fmt.Errorf("open snapshot: %w: its header: %w", ErrDamaged, err)
+		return Header{}, nil, fmt.Errorf("open snapshot: %w: invalid header: %w", ErrDamaged, err)
 	}
 	packed, err := zstd.NewReader(io.MultiReader(dec.Buffered(), decrypted))
 	if err != nil {

@@ -35,7 +35,7 @@ func TestRoundTrip(t *testing.T) {
 	file := writeSnapshot(t, state)
 	for _, secret := range []string{"the-keys-of", "the state of", "c1"} {
 		if bytes.Contains(file, []byte(secret)) {
-			t.Errorf("%q can be read in the file", secret)
+			t.Errorf("%q appears in the file as plaintext", secret)
 		}
 	}
 	checkContents(t, file, state)
@@ -86,23 +86,23 @@ func TestDamage(t *testing.T) {
 	}
 	for _, at := range []int{len(file) / 2, len(file) - 1} {
 		if err := read(file[:at]); !errors.Is(err, ErrDamaged) {
-			t.Errorf("cut off after %d of %d bytes: %v", at, len(file), err)
+			t.Errorf("truncated to %d of %d bytes: %v, want ErrDamaged", at, len(file), err)
 		}
 		changed := bytes.Clone(file)
 		changed[at] ^= 1
 		if err := read(changed); !errors.Is(err, ErrDamaged) {
-			t.Errorf("with byte %d of %d changed: %v", at, len(file), err)
+			t.Errorf("byte %d of %d changed: %v, want ErrDamaged", at, len(file), err)
 		}
 	}
 }
 
 func TestErrors(t *testing.T) {
 	if err := Write(io.Discard, "short", header, strings.NewReader("")); err == nil || !strings.Contains(err.Error(), "12") {
-		t.Errorf("a short passphrase: %v", err)
+		t.Errorf("Write with a short passphrase = %v, want an error with the minimum length", err)
 	}
 	file := writeSnapshot(t, "state")
 	if _, _, err := Open(bytes.NewReader(file), "another passphrase"); !errors.Is(err, ErrPassphrase) {
-		t.Errorf("another passphrase: %v", err)
+		t.Errorf("Open with a wrong passphrase = %v, want ErrPassphrase", err)
 	}
 	for name, file := range map[string]string{"empty": "", "text": "hello\n", "binary": "\x00\x01\x02"} {
 		if _, _, err := Open(strings.NewReader(file), testPassphrase); !errors.Is(err, ErrNotSnapshot) {

@@ -57,7 +57,7 @@ func (b *Box) Seal(repo, name, value string) ([]byte, error) {
 		return nil, fmt.Errorf("the value has %d bytes: the most is %d", len(value), MaxValue)
 	}
 	// The first byte is the form's version. NewGCMWithRandomNonce puts the nonce first.
-	return append([]byte{version}, b.aead.Seal(nil, nil, []byte(value), bound(repo, name))...), nil
+	return append([]byte{version}, b.aead.Seal(nil, nil, []byte(value), additionalData(repo, name))...), nil
 }
 
 const version = 1
@@ -67,7 +67,7 @@ func (b *Box) Open(repo, name string, sealed []byte) (string, error) {
 	if len(sealed) == 0 || sealed[0] != version {
 		return "", ErrSealed
 	}
-	value, err := b.aead.Open(nil, nil, sealed[1:], bound(repo, name))
+	value, err := b.aead.Open(nil, nil, sealed[1:], additionalData(repo, name))
 	if err != nil {
 		return "", ErrSealed
 	}
@@ -75,7 +75,7 @@ func (b *Box) Open(repo, name string, sealed []byte) (string, error) {
 }
 
 // bound is what the seal is tied to: the length keeps repository and name apart.
-func bound(repo, name string) []byte {
+func additionalData(repo, name string) []byte {
 	data := binary.BigEndian.AppendUint32(nil, uint32(len(repo)))
 	return append(append(data, repo...), name...)
 }

@@ -18,7 +18,7 @@ func box(t testing.TB, seed byte) *Box {
 	return b
 }
 
-func TestSealOpens(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	b := box(t, 1)
 	rapid.Check(t, func(t *rapid.T) {
 		repo, name, value := rapid.String().Draw(t, "repo"), rapid.String().Draw(t, "name"), rapid.String().Draw(t, "value")
@@ -41,7 +41,7 @@ func TestSealOpens(t *testing.T) {
 }
 
 // TestSealIsBound moves a sealed value to where it doesn't belong.
-func TestSealIsBound(t *testing.T) {
+func TestOpenRequiresSameContext(t *testing.T) {
 	b := box(t, 1)
 	sealed, err := b.Seal("acme/api", "TOKEN", "swordfish")
 	if err != nil {

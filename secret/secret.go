@@ -1,11 +1,9 @@
-// Package secret seals what jobs must keep to themselves. It owns the cipher and the
-// key, which every node derives from what the cluster gave it when it joined; where
-// sealed values are kept (package fsm) and who may name them (package sched) is
-// others' business.
+// Package secret encrypts the secrets used by jobs. It owns the cipher and the key, which every node derives from a
+// secret that it received when joining. Package fsm stores the encrypted values, and package sched decides which
+// jobs may use them.
 //
-// Invariant: a value that was sealed for one repository and name opens as no
-// other's, so that whoever can write to the replicated state, but has no key, can't
-// pass one repository's secret off as another's.
+// Invariant: a value encrypted for one repository and name cannot be decrypted under another. An attacker who can
+// write to the replicated state but has no key therefore cannot move a secret to another repository.
 package secret
 
 import (
@@ -18,19 +16,18 @@ import (
 	"fmt"
 )
 
-// MaxValue is the most bytes that a value may have: with all that a job names it has
-// to fit into a process's environment.
+// MaxValue is the size limit of a value in bytes. All secrets of a job must fit into a process's environment
+// together.
 const MaxValue = 32 << 10
 
-// ErrSealed is returned when a value doesn't open: it was sealed with another
-// cluster's key, for another name, or was tampered with.
+// ErrSealed is returned when a value cannot be decrypted, because it was encrypted with another cluster's key or for
+// another name, or was modified.
 var ErrSealed = errors.New("the secret does not open with this cluster's key: set it again")
 
-// Box seals and opens values. It may be used by many at once.
+// Box encrypts and decrypts values. It is safe for concurrent use.
 type Box struct{ aead cipher.AEAD }
 
-// New derives the key (HKDF, RFC 5869) from what only the cluster's nodes share, at
-// least 32 bytes.
+// New derives the key (HKDF, RFC 5869) from a secret of at least 32 bytes that only the cluster's nodes share.
 func New(shared []byte) (*Box, error) {
 	if len(shared) < 32 {
 		return nil, fmt.Errorf("make key for secrets: %d bytes are too few", len(shared))
@@ -50,19 +47,19 @@ func New(shared []byte) (*Box, error) {
 	return &Box{aead}, nil
 }
 
-// Seal encrypts a value (AES-256-GCM, SP 800-38D) for a repository, empty for all,
-// and a name. Its length shows.
+// Seal encrypts a value (AES-256-GCM, SP 800-38D) for a repository and name. An empty repo means all repositories.
+// The value's length is not hidden.
 func (b *Box) Seal(repo, name, value string) ([]byte, error) {
 	if len(value) > MaxValue {
 		return nil, fmt.Errorf("the value has %d bytes: the most is %d", len(value), MaxValue)
 	}
-	// The first byte is the form's version. NewGCMWithRandomNonce puts the nonce first.
+	// The first byte is the format version. NewGCMWithRandomNonce prepends the nonce.
 	return append([]byte{version}, b.aead.Seal(nil, nil, []byte(value), additionalData(repo, name))...), nil
 }
 
 const version = 1
 
-// Open gives the value that was sealed for this repository and name.
+// Open decrypts a value that was sealed for this repository and name.
 func (b *Box) Open(repo, name string, sealed []byte) (string, error) {
 	if len(sealed) == 0 || sealed[0] != version {
 		return "", ErrSealed
@@ -74,7 +71,8 @@ func (b *Box) Open(repo, name string, sealed []byte) (string, error) {
 	return string(value), nil
 }
 
-// bound is what the seal is tied to: the length keeps repository and name apart.
+// additionalData binds a ciphertext to its repository and name. The length prefix makes the boundary between them
+// unambiguous.
 func additionalData(repo, name string) []byte {
 	data := binary.BigEndian.AppendUint32(nil, uint32(len(repo)))
 	return append(append(data, repo...), name...)

@@ -40,7 +40,8 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestSealIsBound moves a sealed value to where it doesn't belong.
+// TestOpenRequiresSameContext checks that a value cannot be decrypted with another repository, name, key or format
+// version.
 func TestOpenRequiresSameContext(t *testing.T) {
 	b := box(t, 1)
 	sealed, err := b.Seal("acme/api", "TOKEN", "swordfish")

@@ -22,7 +22,7 @@ const MaxValue = 32 << 10
 
 // ErrSealed is returned when a value cannot be decrypted, because it was encrypted with another cluster's key or for
 // another name, or was modified.
-var ErrSealed = errors.New("the secret does not open with this cluster's key: set it again")
+var ErrSealed = errors.New("cannot decrypt the secret with this cluster's key; set it again")
 
 // Box encrypts and decrypts values. It is safe for concurrent use.
 type Box struct{ aead cipher.AEAD }
@@ -30,19 +30,19 @@ type Box struct{ aead cipher.AEAD }
 // New derives the key (HKDF, RFC 5869) from a secret of at least 32 bytes that only the cluster's nodes share.
 func New(shared []byte) (*Box, error) {
 	if len(shared) < 32 {
-		return nil, fmt.Errorf("make key for secrets: %d bytes are too few", len(shared))
+		return nil, fmt.Errorf("derive key for secrets: %d bytes are too few", len(shared))
 	}
 	key, err := hkdf.Key(sha256.New, shared, nil, "narwhal secrets v1", 32)
 	if err != nil {
-		return nil, fmt.Errorf("make key for secrets: %w", err)
+		return nil, fmt.Errorf("derive key for secrets: %w", err)
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return nil, fmt.Errorf("make key for secrets: %w", err)
+		return nil, fmt.Errorf("create cipher for secrets: %w", err)
 	}
 	aead, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
-		return nil, fmt.Errorf("make key for secrets: %w", err)
+		return nil, fmt.Errorf("create cipher for secrets: %w", err)
 	}
 	return &Box{aead}, nil
 }
@@ -51,7 +51,7 @@ func New(shared []byte) (*Box, error) {
 // The value's length is not hidden.
 func (b *Box) Seal(repo, name, value string) ([]byte, error) {
 	if len(value) > MaxValue {
-		return nil, fmt.Errorf("the value has %d bytes: the most is %d", len(value), MaxValue)
+		return nil, fmt.Errorf("the value has %d bytes; the limit is %d", len(value), MaxValue)
 	}
 	// The first byte is the format version. NewGCMWithRandomNonce prepends the nonce.
 	return append([]byte{version}, b.aead.Seal(nil, nil, []byte(value), additionalData(repo, name))...), nil

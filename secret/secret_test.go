@@ -27,7 +27,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(value) > 3 && bytes.Contains(sealed, []byte(value)) {
-			t.Fatalf("the value stands in its sealed form")
+			t.Fatalf("the ciphertext contains the plaintext")
 		}
 		if got, err := b.Open(repo, name, sealed); err != nil || got != value {
 			t.Fatalf("opened %q, %v; sealed %q", got, err, value)
@@ -35,7 +35,7 @@ func TestRoundTrip(t *testing.T) {
 		at := rapid.IntRange(0, len(sealed)-1).Draw(t, "at")
 		sealed[at] ^= 1
 		if got, err := b.Open(repo, name, sealed); !errors.Is(err, ErrSealed) {
-			t.Fatalf("with byte %d changed it opened as %q, %v", at, got, err)
+			t.Fatalf("Open with byte %d changed = %q, %v; want ErrSealed", at, got, err)
 		}
 	})
 }
@@ -49,16 +49,16 @@ func TestOpenRequiresSameContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, open := range map[string]func() (string, error){
-		"another repository":   func() (string, error) { return b.Open("acme/web", "TOKEN", sealed) },
-		"all repositories":     func() (string, error) { return b.Open("", "acme/apiTOKEN", sealed) },
-		"another name":         func() (string, error) { return b.Open("acme/api", "TOKEN2", sealed) },
-		"a shifted border":     func() (string, error) { return b.Open("acme/apiT", "OKEN", sealed) },
-		"another cluster":      func() (string, error) { return box(t, 2).Open("acme/api", "TOKEN", sealed) },
-		"nothing":              func() (string, error) { return b.Open("acme/api", "TOKEN", nil) },
-		"a form of the future": func() (string, error) { return b.Open("acme/api", "TOKEN", append([]byte{9}, sealed[1:]...)) },
+		"another repository":    func() (string, error) { return b.Open("acme/web", "TOKEN", sealed) },
+		"all repositories":      func() (string, error) { return b.Open("", "acme/apiTOKEN", sealed) },
+		"another name":          func() (string, error) { return b.Open("acme/api", "TOKEN2", sealed) },
+		"shifted boundary":      func() (string, error) { return b.Open("acme/apiT", "OKEN", sealed) },
+		"another cluster":       func() (string, error) { return box(t, 2).Open("acme/api", "TOKEN", sealed) },
+		"nothing":               func() (string, error) { return b.Open("acme/api", "TOKEN", nil) },
+		"future format version": func() (string, error) { return b.Open("acme/api", "TOKEN", append([]byte{9}, sealed[1:]...)) },
 	} {
 		if got, err := open(); !errors.Is(err, ErrSealed) {
-			t.Errorf("%s: it opened as %q, %v", name, got, err)
+			t.Errorf("%s: Open = %q, %v; want ErrSealed", name, got, err)
 		}
 	}
 }
@@ -68,19 +68,19 @@ func TestSealsDiffer(t *testing.T) {
 	one, err1 := b.Seal("r", "N", "same")
 	two, err2 := b.Seal("r", "N", "same")
 	if err1 != nil || err2 != nil || bytes.Equal(one, two) {
-		t.Errorf("the same value sealed twice looks the same (%v, %v)", err1, err2)
+		t.Errorf("sealing a value twice gave the same ciphertext (%v, %v)", err1, err2)
 	}
 }
 
 func TestLimits(t *testing.T) {
 	if _, err := New(make([]byte, 31)); err == nil {
-		t.Error("a short key was taken")
+		t.Error("a short key was accepted")
 	}
 	b := box(t, 1)
 	if _, err := b.Seal("r", "N", strings.Repeat("x", MaxValue)); err != nil {
 		t.Error(err)
 	}
 	if _, err := b.Seal("r", "N", strings.Repeat("x", MaxValue+1)); err == nil {
-		t.Error("a value that is too long was sealed")
+		t.Error("an oversized value was accepted")
 	}
 }

@@ -28,25 +28,25 @@ const (
 var (
 	// ErrNothing is returned when a request shows neither a token nor a session that is
 	// still good.
-	ErrNothing = errors.New("it shows no token")
+	ErrNoCredentials = errors.New("it shows no token")
 	// ErrUnknown is returned when the token is not good, or not any more.
-	ErrUnknown = errors.New("its token is not good")
+	ErrInvalidToken = errors.New("its token is not good")
 )
 
 // Grants finds what a token may do, by its SHA-256 or by the first 8 bytes of it, which
 // are a grant's ID. There is no error where there is none: the grant is nil. An error
 // says that it can't be known now.
-type Grants func(ctx context.Context, digest []byte) (*fsm.Grant, error)
+type TokenLookup func(ctx context.Context, digest []byte) (*fsm.Grant, error)
 
 // Auth knows callers by what they show. All nodes are given the same secret, so each
 // takes the cluster's own token and the sessions of the others; sign-in codes are this
 // node's own.
 type Auth struct {
-	token   string
-	digest  [sha256.Size]byte // of token
-	secret  []byte            // that tokens are made of
-	session []byte            // key that signs sessions
-	now     func() time.Time
+	token      string
+	digest     [sha256.Size]byte // of token
+	secret     []byte            // that tokens are made of
+	sessionKey []byte            // key that signs sessions
+	now        func() time.Time
 
 	mu    sync.Mutex
 	codes map[[sha256.Size]byte]time.Time // digest of a code that has not been used, and when it expires
@@ -60,7 +60,7 @@ func NewAuth(secret []byte, now func() time.Time) (*Auth, error) {
 	}
 	token := TokenPrefix + base64.RawURLEncoding.EncodeToString(derive(secret, "api-token v1"))
 	return &Auth{
-		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"), session: derive(secret, "api-session v2"), now: now,
+		token: token, digest: sha256.Sum256([]byte(token)), secret: derive(secret, "api-grants v1"), sessionKey: derive(secret, "api-session v2"), now: now,
 		codes: make(map[[sha256.Size]byte]time.Time),
 	}, nil
 }
@@ -96,9 +96,9 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 
 // Caller says who a request is from, that is for what needs so much. The error is
 // ErrNothing, ErrUnknown, or that of find.
-func (a *Auth) Caller(r *http.Request, n Need, find Grants) (Caller, error) {
-	if given, ok := Bearer(r); ok {
-		return a.ByToken(r.Context(), given, find)
+func (a *Auth) Caller(r *http.Request, n Requirement, find TokenLookup) (Caller, error) {
+	if credential, ok := Bearer(r); ok {
+		return a.ByToken(r.Context(), credential, find)
 	}
 	if user, password, ok := r.BasicAuth(); ok && n.Password {
 		return a.ByToken(r.Context(), cmp.Or(password, user), find)
@@ -110,33 +110,33 @@ func (a *Auth) Caller(r *http.Request, n Need, find Grants) (Caller, error) {
 }
 
 // ByToken says whose a token is.
-func (a *Auth) ByToken(ctx context.Context, given string, find Grants) (Caller, error) {
-	digest := sha256.Sum256([]byte(given)) // equal lengths, so that the comparison tells nothing
+func (a *Auth) ByToken(ctx context.Context, credential string, find TokenLookup) (Caller, error) {
+	digest := sha256.Sum256([]byte(credential)) // equal lengths, so that the comparison tells nothing
 	if subtle.ConstantTimeCompare(digest[:], a.digest[:]) == 1 {
 		return admin(), nil
 	}
-	if !strings.HasPrefix(given, TokenPrefix) {
-		return Caller{}, ErrUnknown
+	if !strings.HasPrefix(credential, TokenPrefix) {
+		return Caller{}, ErrInvalidToken
 	}
-	return a.holder(ctx, digest[:], find)
+	return a.callerForDigest(ctx, digest[:], find)
 }
 
 // admin is who holds the cluster's own token.
 func admin() Caller { return Caller{Name: fsm.ByAdmin, Role: fsm.RoleAdmin} }
 
-func (a *Auth) holder(ctx context.Context, digest []byte, find Grants) (Caller, error) {
+func (a *Auth) callerForDigest(ctx context.Context, digest []byte, find TokenLookup) (Caller, error) {
 	g, err := find(ctx, digest)
 	switch {
 	case err != nil:
 		return Caller{}, err
 	case g == nil || g.Expired(a.now()):
-		return Caller{}, ErrUnknown
+		return Caller{}, ErrInvalidToken
 	}
 	return Caller{Name: g.Name, Role: g.Role, Grant: g.ID(), Scope: g.Repos}, nil
 }
 
 // Bearer is the token that a request shows.
 func Bearer(r *http.Request) (string, bool) {
-	scheme, given, ok := strings.Cut(r.Header.Get("Authorization"), " ")
-	return strings.TrimSpace(given), ok && strings.EqualFold(scheme, "Bearer")
+	scheme, credential, ok := strings.Cut(r.Header.Get("Authorization"), " ")
+	return strings.TrimSpace(credential), ok && strings.EqualFold(scheme, "Bearer")
 }

@@ -13,15 +13,15 @@ import (
 )
 
 // desk is an Auth with a clock of its own, on a state that tokens are given in.
-type desk struct {
+type fixture struct {
 	t     *testing.T
 	auth  *Auth
 	state *fsm.State
 	now   time.Time
 }
 
-func newDesk(t *testing.T) *desk {
-	d := &desk{t: t, state: fsm.New(), now: time.Unix(1_800_000_000, 0)}
+func newFixture(t *testing.T) *fixture {
+	d := &fixture{t: t, state: fsm.New(), now: time.Unix(1_800_000_000, 0)}
 	var err error
 	if d.auth, err = NewAuth([]byte("0123456789abcdef"), func() time.Time { return d.now }); err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func newDesk(t *testing.T) *desk {
 	return d
 }
 
-func (d *desk) do(c fsm.Command) {
+func (d *fixture) apply(c fsm.Command) {
 	d.t.Helper()
 	c.At = d.now
 	var results []fsm.Result
@@ -39,22 +39,24 @@ func (d *desk) do(c fsm.Command) {
 }
 
 // give makes a token.
-func (d *desk) give(name string, role fsm.Role, expires time.Time, repos ...string) string {
+func (d *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
 	d.t.Helper()
 	token, digest := d.auth.NewToken(admin(), "")
-	d.do(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Expires: expires, Repos: repos}}})
+	d.apply(fsm.Command{AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Expires: expires, Repos: repos}}})
 	return token
 }
 
-func (d *desk) find(_ context.Context, digest []byte) (*fsm.Grant, error) {
+func (d *fixture) find(_ context.Context, digest []byte) (*fsm.Grant, error) {
 	g, _ := d.state.Grant(digest)
 	return g, nil
 }
 
 // caller is who a request with these headers is from.
-func (d *desk) caller(headers ...string) (Caller, error) { return d.callerFor(Need{}, headers...) }
+func (d *fixture) caller(headers ...string) (Caller, error) {
+	return d.callerFor(Requirement{}, headers...)
+}
 
-func (d *desk) callerFor(n Need, headers ...string) (Caller, error) {
+func (d *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
 	r, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, "http://narwhal/", nil)
 	if err != nil {
 		d.t.Fatal(err)
@@ -67,41 +69,41 @@ func (d *desk) callerFor(n Need, headers ...string) (Caller, error) {
 
 // TestSessionEndsWithItsToken signs in with tokens that end by each of their ways.
 func TestSessionEndsWithItsToken(t *testing.T) {
-	d := newDesk(t)
+	d := newFixture(t)
 	for name, end := range map[string]func(c Caller){
-		"revoked": func(c Caller) { d.do(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}}) },
+		"revoked": func(c Caller) { d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}}) },
 		"expired": func(Caller) { d.now = d.now.Add(time.Hour) },
 		// Another token of the same name does not bring its sessions back.
 		"renewed": func(c Caller) {
-			d.do(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}})
-			d.give(c.Name, c.Role, time.Time{})
+			d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}})
+			d.createToken(c.Name, c.Role, time.Time{})
 		},
 	} {
-		token := d.give(name, fsm.RoleDeveloper, d.now.Add(time.Hour), "acme/api")
+		token := d.createToken(name, fsm.RoleDeveloper, d.now.Add(time.Hour), "acme/api")
 		c, err := d.caller("Authorization", "Bearer "+token)
-		if err != nil || c.Name != name || c.Role != fsm.RoleDeveloper || !c.Sees("acme/api") || c.Sees("acme/web") || c.Whole() || c.Session {
+		if err != nil || c.Name != name || c.Role != fsm.RoleDeveloper || !c.CanSee("acme/api") || c.CanSee("acme/web") || c.ClusterWide() || c.Session {
 			t.Fatalf("%s: %+v, %v", name, c, err)
 		}
 		cookie := d.auth.NewSession(c, false).String()
 		cookie, _, _ = strings.Cut(cookie, ";")
-		if s, err := d.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper || s.Sees("acme/web") || !s.Session {
+		if s, err := d.caller("Cookie", cookie); err != nil || s.Name != name || s.Role != fsm.RoleDeveloper || s.CanSee("acme/web") || !s.Session {
 			t.Errorf("session of %s: %+v, %v", name, s, err)
 		}
 		end(c)
-		if c, err := d.caller("Authorization", "Bearer "+token); !errors.Is(err, ErrUnknown) || c.Known() {
+		if c, err := d.caller("Authorization", "Bearer "+token); !errors.Is(err, ErrInvalidToken) || c.Authenticated() {
 			t.Errorf("token that is %s: %+v, %v", name, c, err)
 		}
-		if c, err := d.caller("Cookie", cookie); !errors.Is(err, ErrNothing) || c.Known() {
+		if c, err := d.caller("Cookie", cookie); !errors.Is(err, ErrNoCredentials) || c.Authenticated() {
 			t.Errorf("session of a token that is %s: %+v, %v", name, c, err)
 		}
 	}
 }
 
 // TestSessionCannotBeRaised changes each byte of a reader's session.
-func TestSessionCannotBeRaised(t *testing.T) {
-	d := newDesk(t)
-	d.give("root", fsm.RoleAdmin, time.Time{})
-	c, err := d.caller("Authorization", "Bearer "+d.give("eve", fsm.RoleReader, time.Time{}))
+func TestSessionCannotBeForged(t *testing.T) {
+	d := newFixture(t)
+	d.createToken("root", fsm.RoleAdmin, time.Time{})
+	c, err := d.caller("Authorization", "Bearer "+d.createToken("eve", fsm.RoleReader, time.Time{}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,22 +119,22 @@ func TestSessionCannotBeRaised(t *testing.T) {
 
 // TestPassword shows a token as programs do that know passwords only.
 func TestPassword(t *testing.T) {
-	d := newDesk(t)
-	token := d.give("tray", fsm.RoleReader, time.Time{})
+	d := newFixture(t)
+	token := d.createToken("tray", fsm.RoleReader, time.Time{})
 	for _, pair := range []string{"x:" + token, token + ":"} {
 		header := "Basic " + base64.StdEncoding.EncodeToString([]byte(pair))
-		if c, err := d.callerFor(Need{Password: true}, "Authorization", header); err != nil || c.Name != "tray" {
+		if c, err := d.callerFor(Requirement{Password: true}, "Authorization", header); err != nil || c.Name != "tray" {
 			t.Errorf("%+v, %v", c, err)
 		}
-		if c, err := d.callerFor(Need{}, "Authorization", header); !errors.Is(err, ErrNothing) {
+		if c, err := d.callerFor(Requirement{}, "Authorization", header); !errors.Is(err, ErrNoCredentials) {
 			t.Errorf("it is taken where browsers could be made to send it: %+v, %v", c, err)
 		}
 	}
 }
 
 // TestSameKeyMakesSameToken is for who got no answer, and for nobody else.
-func TestSameKeyMakesSameToken(t *testing.T) {
-	d := newDesk(t)
+func TestNewTokenIsIdempotent(t *testing.T) {
+	d := newFixture(t)
 	first, _ := d.auth.NewToken(admin(), "k")
 	again, _ := d.auth.NewToken(admin(), "k")
 	other, _ := d.auth.NewToken(Caller{Grant: "0123456789abcdef"}, "k")
@@ -143,29 +145,29 @@ func TestSameKeyMakesSameToken(t *testing.T) {
 	}
 }
 
-func TestNeed(t *testing.T) {
-	reader, some, open := Caller{Name: "r", Role: fsm.RoleReader}, Caller{Name: "s", Role: fsm.RoleAdmin, Scope: []string{"acme/*"}}, Anybody([]string{"oss/*"})
+func TestRequirement(t *testing.T) {
+	reader, scoped, anonymous := Caller{Name: "r", Role: fsm.RoleReader}, Caller{Name: "s", Role: fsm.RoleAdmin, Scope: []string{"acme/*"}}, Anonymous([]string{"oss/*"})
 	for _, c := range []struct {
-		need   Need
+		need   Requirement
 		caller Caller
-		says   string // empty: it is let in
+		want   string // empty: it is let in
 	}{
-		{Need{Free: true}, Caller{}, ""},
-		{Need{Repos: true}, open, ""},
-		{Need{}, open, "without --repo"}, // what says nothing is closed
-		{Need{Role: fsm.RoleReader, Repos: true}, open, "role reader or developer or admin"},
-		{Need{Role: fsm.RoleReader}, reader, ""},
-		{Need{Role: fsm.RoleDeveloper}, reader, "--role developer"},
-		{Need{Role: fsm.RoleAdmin, Repos: true}, some, ""},
-		{Need{Role: fsm.RoleReader}, some, "without --repo"},
-		{Need{Role: "owner"}, admin(), "owner"}, // a role that nobody has
+		{Requirement{Free: true}, Caller{}, ""},
+		{Requirement{Repos: true}, anonymous, ""},
+		{Requirement{}, anonymous, "without --repo"}, // what says nothing is closed
+		{Requirement{Role: fsm.RoleReader, Repos: true}, anonymous, "role reader or developer or admin"},
+		{Requirement{Role: fsm.RoleReader}, reader, ""},
+		{Requirement{Role: fsm.RoleDeveloper}, reader, "--role developer"},
+		{Requirement{Role: fsm.RoleAdmin, Repos: true}, scoped, ""},
+		{Requirement{Role: fsm.RoleReader}, scoped, "without --repo"},
+		{Requirement{Role: "owner"}, admin(), "owner"}, // a role that nobody has
 	} {
-		got := c.need.Refuses(c.caller)
-		if (got == "") != (c.says == "") || !strings.Contains(got, c.says) {
-			t.Errorf("%+v asks for %+v: %q, want %q", c.caller, c.need, got, c.says)
+		got := c.need.DenialReason(c.caller)
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%+v asks for %+v: %q, want %q", c.caller, c.need, got, c.want)
 		}
 	}
-	if open.Sees("acme/api") || !open.Sees("oss/x") || open.Whole() || Anybody(nil).Sees("oss/x") {
+	if anonymous.CanSee("acme/api") || !anonymous.CanSee("oss/x") || anonymous.ClusterWide() || Anonymous(nil).CanSee("oss/x") {
 		t.Error("anybody sees what is not open")
 	}
 }

@@ -25,29 +25,29 @@ type Caller struct {
 }
 
 // Anybody has shown nothing. What is open to all are repositories, as a grant has them.
-func Anybody(open []string) Caller { return Caller{Name: "anybody", Scope: open} }
+func Anonymous(open []string) Caller { return Caller{Name: "anybody", Scope: open} }
 
 // Known reports whether it is somebody.
-func (c Caller) Known() bool { return c.Role != "" }
+func (c Caller) Authenticated() bool { return c.Role != "" }
 
 // Sees reports whether what is of a repository is the caller's business.
-func (c Caller) Sees(repo string) bool {
-	return (c.Known() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo) || len(c.Open) > 0 && fsm.Covers(c.Open, repo)
+func (c Caller) CanSee(repo string) bool {
+	return (c.Authenticated() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo) || len(c.Open) > 0 && fsm.Covers(c.Open, repo)
 }
 
 // is says in words what the caller has.
-func (c Caller) is() string {
-	if !c.Known() {
+func (c Caller) describeRole() string {
+	if !c.Authenticated() {
 		return "you have shown no token"
 	}
 	return "the token " + c.Name + " has the role " + string(c.Role)
 }
 
 // Whole reports whether it is about the cluster as a whole.
-func (c Caller) Whole() bool { return c.Known() && len(c.Scope) == 0 }
+func (c Caller) ClusterWide() bool { return c.Authenticated() && len(c.Scope) == 0 }
 
 // Need is what a route takes.
-type Need struct {
+type Requirement struct {
 	// Role is the least that may ask; empty lets anybody ask for what is open to all.
 	Role fsm.Role
 	// Repos says that the answer is narrowed to the caller's repositories. Where it is
@@ -64,24 +64,24 @@ type Need struct {
 }
 
 // Refuses says what a caller lacks, in words for them; empty where they may ask.
-func (n Need) Refuses(c Caller) string {
+func (n Requirement) DenialReason(c Caller) string {
 	switch {
 	case n.Free:
 		return ""
 	case n.Role != "" && !c.Role.May(n.Role):
-		return fmt.Sprintf("this takes the role %s, and %s: an admin makes a token that will do by `narwhal token create NAME --role %s`", above(n.Role), c.is(), n.Role)
-	case !n.Repos && !c.Whole():
-		return fmt.Sprintf("this is about the whole cluster, and the token %s is for some repositories only: it takes one without --repo, of the role %s", c.Name, above(n.Role))
+		return fmt.Sprintf("this takes the role %s, and %s: an admin makes a token that will do by `narwhal token create NAME --role %s`", rolesAtLeast(n.Role), c.describeRole(), n.Role)
+	case !n.Repos && !c.ClusterWide():
+		return fmt.Sprintf("this is about the whole cluster, and the token %s is for some repositories only: it takes one without --repo, of the role %s", c.Name, rolesAtLeast(n.Role))
 	}
 	return ""
 }
 
 // above names a role, and those that may do as much.
-func above(r fsm.Role) string {
+func rolesAtLeast(r fsm.Role) string {
 	text := string(r)
 	if at := slices.Index(fsm.Roles, r); at >= 0 {
-		for _, more := range fsm.Roles[at+1:] {
-			text += " or " + string(more)
+		for _, higher := range fsm.Roles[at+1:] {
+			text += " or " + string(higher)
 		}
 	}
 	return text
@@ -89,17 +89,17 @@ func above(r fsm.Role) string {
 
 // Scope reports whether a text can be among the repositories that are open to anybody: as
 // those of a grant, or * for all.
-func Scope(text string) bool { return text == "*" || fsm.ScopeOf(text) }
+func ValidScope(text string) bool { return text == "*" || fsm.ScopeOf(text) }
 
 // String says in words who may ask.
-func (n Need) String() string {
+func (n Requirement) String() string {
 	switch {
 	case n.Free:
 		return "no token"
 	case n.Role == "":
-		return "the role " + above(fsm.RoleReader) + ", or no token where --public-read opens the repository"
+		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token where --public-read opens the repository"
 	case n.Repos:
-		return "the role " + above(n.Role)
+		return "the role " + rolesAtLeast(n.Role)
 	}
-	return "the role " + above(n.Role) + ", of a token for all repositories"
+	return "the role " + rolesAtLeast(n.Role) + ", of a token for all repositories"
 }

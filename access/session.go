@@ -15,37 +15,37 @@ import (
 
 const (
 	sessionCookie = "narwhal_session"
-	sessionLife   = 7 * 24 * time.Hour
-	codeLife      = 10 * time.Minute
+	sessionTTL    = 7 * 24 * time.Hour
+	codeTTL       = 10 * time.Minute
 	maxCodes      = 100
 )
 
 // bySession says who opened the session that a request carries. One that has ended, as by
 // the end of its token, is nothing shown: browsers send it unasked, for days.
-func (a *Auth) bySession(r *http.Request, find Grants) (Caller, error) {
+func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
-		return Caller{}, ErrNothing
+		return Caller{}, ErrNoCredentials
 	}
-	payload, given, ok := strings.Cut(cookie.Value, ".")
-	signature, err := base64.RawURLEncoding.DecodeString(given)
-	if !ok || err != nil || !hmac.Equal(signature, derive(a.session, payload)) {
-		return Caller{}, ErrNothing
+	payload, credential, ok := strings.Cut(cookie.Value, ".")
+	signature, err := base64.RawURLEncoding.DecodeString(credential)
+	if !ok || err != nil || !hmac.Equal(signature, derive(a.sessionKey, payload)) {
+		return Caller{}, ErrNoCredentials
 	}
 	parts := strings.SplitN(payload, "-", 3)
 	unix, err := strconv.ParseInt(parts[0], 10, 64)
 	if err != nil || len(parts) != 3 || !a.now().Before(time.Unix(unix, 0)) {
-		return Caller{}, ErrNothing
+		return Caller{}, ErrNoCredentials
 	}
 	c := admin()
 	if parts[1] != "" {
 		id, err := hex.DecodeString(parts[1])
 		if err != nil {
-			return Caller{}, ErrNothing
+			return Caller{}, ErrNoCredentials
 		}
-		c, err = a.holder(r.Context(), id, find)
-		if errors.Is(err, ErrUnknown) {
-			return Caller{}, ErrNothing
+		c, err = a.callerForDigest(r.Context(), id, find)
+		if errors.Is(err, ErrInvalidToken) {
+			return Caller{}, ErrNoCredentials
 		}
 		if err != nil {
 			return Caller{}, err
@@ -60,15 +60,15 @@ func (a *Auth) bySession(r *http.Request, find Grants) (Caller, error) {
 // a link that is followed from elsewhere, such as a forge's commit status, and not with
 // what another site's page does by itself; the API's guard sees to it for writes.
 func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
-	payload := strconv.FormatInt(a.now().Add(sessionLife).Unix(), 10) + "-" + c.Grant + "-" + rand.Text()
+	payload := strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "-" + c.Grant + "-" + rand.Text()
 	return &http.Cookie{
-		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.session, payload)),
-		Path: "/", MaxAge: int(sessionLife / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
+		Name: sessionCookie, Value: payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.sessionKey, payload)),
+		Path: "/", MaxAge: int(sessionTTL / time.Second), HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode,
 	}
 }
 
 // NoSession makes the cookie that ends a browser's session.
-func NoSession() *http.Cookie {
+func ClearSessionCookie() *http.Cookie {
 	return &http.Cookie{Name: sessionCookie, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode}
 }
 
@@ -78,12 +78,12 @@ func (a *Auth) NewCode() string {
 	code := rand.Text()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.dropCodes()
-	a.codes[sha256.Sum256([]byte(code))] = a.now().Add(codeLife)
+	a.pruneCodes()
+	a.codes[sha256.Sum256([]byte(code))] = a.now().Add(codeTTL)
 	return code
 }
 
-func (a *Auth) dropCodes() {
+func (a *Auth) pruneCodes() {
 	var oldest [sha256.Size]byte
 	var first time.Time
 	for digest, expires := range a.codes {
@@ -107,7 +107,7 @@ func (a *Auth) ByCode(code string) (Caller, error) {
 	expires, ok := a.codes[digest]
 	delete(a.codes, digest)
 	if !ok || !a.now().Before(expires) {
-		return Caller{}, ErrUnknown
+		return Caller{}, ErrInvalidToken
 	}
 	return admin(), nil
 }

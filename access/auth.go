@@ -18,42 +18,39 @@ import (
 )
 
 const (
-	// TokenPrefix is what every API token begins with.
+	// TokenPrefix is the prefix of every API token.
 	TokenPrefix = "nwa_"
 	minSecret   = 16 // bytes
 	tokenBytes  = 32
 )
 
-// What a request is refused with.
+// Authentication errors.
 var (
-	// ErrNothing is returned when a request shows neither a token nor a session that is
-	// still good.
+	// ErrNoCredentials is returned when a request has neither a token nor a valid session.
 	ErrNoCredentials = errors.New("it shows no token")
-	// ErrUnknown is returned when the token is not good, or not any more.
+	// ErrInvalidToken is returned when a token is unknown, revoked or expired.
 	ErrInvalidToken = errors.New("its token is not good")
 )
 
-// Grants finds what a token may do, by its SHA-256 or by the first 8 bytes of it, which
-// are a grant's ID. There is no error where there is none: the grant is nil. An error
-// says that it can't be known now.
+// TokenLookup finds an API token by its SHA-256 digest, or by the digest's first 8 bytes, which are the token's ID.
+// It returns nil and no error if there is no such token. An error means that the lookup is currently impossible.
 type TokenLookup func(ctx context.Context, digest []byte) (*fsm.Grant, error)
 
-// Auth knows callers by what they show. All nodes are given the same secret, so each
-// takes the cluster's own token and the sessions of the others; sign-in codes are this
-// node's own.
+// Auth authenticates requests. All nodes share one secret, so each accepts the cluster's admin token and the
+// sessions created by other nodes. Sign-in codes are valid only on the node that created them.
 type Auth struct {
 	token      string
 	digest     [sha256.Size]byte // of token
-	secret     []byte            // that tokens are made of
-	sessionKey []byte            // key that signs sessions
+	secret     []byte            // key from which tokens are derived
+	sessionKey []byte            // signs sessions, tickets and passes
 	now        func() time.Time
 
 	mu    sync.Mutex
-	codes map[[sha256.Size]byte]time.Time // digest of a code that has not been used, and when it expires
+	codes map[[sha256.Size]byte]time.Time // expiry of each unused code, by digest
 }
 
-// NewAuth makes an Auth of the cluster's API secret (16 bytes or more); now is the clock
-// of tokens, sessions and codes.
+// NewAuth returns an Auth for the cluster's API secret, which must have at least 16 bytes. now is the clock for the
+// expiry of tokens, sessions and codes.
 func NewAuth(secret []byte, now func() time.Time) (*Auth, error) {
 	if len(secret) < minSecret {
 		return nil, errors.New("the cluster's API secret is too short")
@@ -76,16 +73,16 @@ func derive(secret []byte, parts ...string) []byte {
 	return mac.Sum(nil)
 }
 
-// Token is the cluster's own API token, the first admin's. It is a secret.
+// Token returns the cluster's built-in admin token. It is a secret.
 func (a *Auth) Token() string { return a.token }
 
-// NewToken makes a token for a grant, and the digest that the state keeps of it. It is the
-// same one for the same caller and key: who got no answer sends the request again, and
-// nothing that opens a door has to be kept for that.
+// NewToken creates an API token and returns it with the digest to store in the state. The same caller and non-empty
+// idempotency key always yield the same token, so a client can retry after a lost response, and the server never has
+// to store the token itself.
 func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte) {
 	secret := make([]byte, tokenBytes)
 	if key == "" {
-		_, _ = rand.Read(secret) // never fails: it ends the process instead
+		_, _ = rand.Read(secret) // never returns an error; it crashes the process instead
 	} else {
 		secret = derive(a.secret, caller.Grant, key)
 	}
@@ -94,8 +91,8 @@ func (a *Auth) NewToken(caller Caller, key string) (token string, digest []byte)
 	return token, sum[:]
 }
 
-// Caller says who a request is from, that is for what needs so much. The error is
-// ErrNothing, ErrUnknown, or that of find.
+// Caller authenticates a request to a route with the requirements n. It returns ErrNoCredentials, ErrInvalidToken or
+// an error from find.
 func (a *Auth) Caller(r *http.Request, n Requirement, find TokenLookup) (Caller, error) {
 	if credential, ok := Bearer(r); ok {
 		return a.ByToken(r.Context(), credential, find)
@@ -109,9 +106,9 @@ func (a *Auth) Caller(r *http.Request, n Requirement, find TokenLookup) (Caller,
 	return a.bySession(r, find)
 }
 
-// ByToken says whose a token is.
+// ByToken authenticates a token.
 func (a *Auth) ByToken(ctx context.Context, credential string, find TokenLookup) (Caller, error) {
-	digest := sha256.Sum256([]byte(credential)) // equal lengths, so that the comparison tells nothing
+	digest := sha256.Sum256([]byte(credential)) // equal lengths keep the comparison constant-time
 	if subtle.ConstantTimeCompare(digest[:], a.digest[:]) == 1 {
 		return admin(), nil
 	}
@@ -121,7 +118,7 @@ func (a *Auth) ByToken(ctx context.Context, credential string, find TokenLookup)
 	return a.callerForDigest(ctx, digest[:], find)
 }
 
-// admin is who holds the cluster's own token.
+// admin returns the caller that holds the cluster's built-in token.
 func admin() Caller { return Caller{Name: fsm.ByAdmin, Role: fsm.RoleAdmin} }
 
 func (a *Auth) callerForDigest(ctx context.Context, digest []byte, find TokenLookup) (Caller, error) {
@@ -135,7 +132,7 @@ func (a *Auth) callerForDigest(ctx context.Context, digest []byte, find TokenLoo
 	return Caller{Name: g.Name, Role: g.Role, Grant: g.ID(), Scope: g.Repos}, nil
 }
 
-// Bearer is the token that a request shows.
+// Bearer returns a request's bearer token.
 func Bearer(r *http.Request) (string, bool) {
 	scheme, credential, ok := strings.Cut(r.Header.Get("Authorization"), " ")
 	return strings.TrimSpace(credential), ok && strings.EqualFold(scheme, "Bearer")

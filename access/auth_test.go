@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// desk is an Auth with a clock of its own, on a state that tokens are given in.
+// fixture is an Auth with a fake clock and a state that holds API tokens.
 type fixture struct {
 	t     *testing.T
 	auth  *Auth
@@ -38,7 +38,7 @@ func (d *fixture) apply(c fsm.Command) {
 	}
 }
 
-// give makes a token.
+// createToken creates an API token.
 func (d *fixture) createToken(name string, role fsm.Role, expires time.Time, repos ...string) string {
 	d.t.Helper()
 	token, digest := d.auth.NewToken(admin(), "")
@@ -51,7 +51,7 @@ func (d *fixture) find(_ context.Context, digest []byte) (*fsm.Grant, error) {
 	return g, nil
 }
 
-// caller is who a request with these headers is from.
+// caller authenticates a request with the given header names and values.
 func (d *fixture) caller(headers ...string) (Caller, error) {
 	return d.callerFor(Requirement{}, headers...)
 }
@@ -67,13 +67,13 @@ func (d *fixture) callerFor(n Requirement, headers ...string) (Caller, error) {
 	return d.auth.Caller(r, n, d.find)
 }
 
-// TestSessionEndsWithItsToken signs in with tokens that end by each of their ways.
+// TestSessionEndsWithItsToken covers each way in which a token can become invalid.
 func TestSessionEndsWithItsToken(t *testing.T) {
 	d := newFixture(t)
 	for name, end := range map[string]func(c Caller){
 		"revoked": func(c Caller) { d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}}) },
 		"expired": func(Caller) { d.now = d.now.Add(time.Hour) },
-		// Another token of the same name does not bring its sessions back.
+		// A new token with the same name must not revive the old sessions.
 		"renewed": func(c Caller) {
 			d.apply(fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: c.Grant}})
 			d.createToken(c.Name, c.Role, time.Time{})
@@ -99,7 +99,7 @@ func TestSessionEndsWithItsToken(t *testing.T) {
 	}
 }
 
-// TestSessionCannotBeRaised changes each byte of a reader's session.
+// TestSessionCannotBeForged changes each byte of a reader's session payload.
 func TestSessionCannotBeForged(t *testing.T) {
 	d := newFixture(t)
 	d.createToken("root", fsm.RoleAdmin, time.Time{})
@@ -117,7 +117,7 @@ func TestSessionCannotBeForged(t *testing.T) {
 	}
 }
 
-// TestPassword shows a token as programs do that know passwords only.
+// TestPassword sends a token through HTTP Basic authentication.
 func TestPassword(t *testing.T) {
 	d := newFixture(t)
 	token := d.createToken("tray", fsm.RoleReader, time.Time{})
@@ -132,7 +132,7 @@ func TestPassword(t *testing.T) {
 	}
 }
 
-// TestSameKeyMakesSameToken is for who got no answer, and for nobody else.
+// TestNewTokenIsIdempotent checks that only the same caller with the same key gets the same token.
 func TestNewTokenIsIdempotent(t *testing.T) {
 	d := newFixture(t)
 	first, _ := d.auth.NewToken(admin(), "k")
@@ -150,17 +150,17 @@ func TestRequirement(t *testing.T) {
 	for _, c := range []struct {
 		need   Requirement
 		caller Caller
-		want   string // empty: it is let in
+		want   string // empty if access is allowed
 	}{
 		{Requirement{Free: true}, Caller{}, ""},
 		{Requirement{Repos: true}, anonymous, ""},
-		{Requirement{}, anonymous, "without --repo"}, // what says nothing is closed
+		{Requirement{}, anonymous, "without --repo"}, // the zero value denies access
 		{Requirement{Role: fsm.RoleReader, Repos: true}, anonymous, "role reader or developer or admin"},
 		{Requirement{Role: fsm.RoleReader}, reader, ""},
 		{Requirement{Role: fsm.RoleDeveloper}, reader, "--role developer"},
 		{Requirement{Role: fsm.RoleAdmin, Repos: true}, scoped, ""},
 		{Requirement{Role: fsm.RoleReader}, scoped, "without --repo"},
-		{Requirement{Role: "owner"}, admin(), "owner"}, // a role that nobody has
+		{Requirement{Role: "owner"}, admin(), "owner"}, // an unknown role
 	} {
 		got := c.need.DenialReason(c.caller)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

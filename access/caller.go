@@ -7,35 +7,37 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Caller is who asks for something.
+// Caller is the identity behind a request.
 type Caller struct {
-	Name string   // what timelines and the audit log tell
-	Role fsm.Role // empty: anybody, who has shown nothing
-	// Grant is the ID of the token's, empty where it is the cluster's own token, or none.
+	Name string   // shown in timelines and the audit log
+	Role fsm.Role // empty for an anonymous caller
+	// Grant is the API token's ID. It is empty for the cluster's built-in token and for anonymous callers.
 	Grant string
-	// Scope are the repositories that it is about; none is all. Anybody's are those that
-	// are open.
+	// Scope lists the repositories that the token is limited to; empty means all. For an anonymous caller it lists
+	// the public repositories.
 	Scope []string
-	// Open are those that anybody may read, too, where the request only reads.
+	// Open lists the public repositories, which the caller may access in addition to Scope. It is set only for read
+	// requests.
 	Open []string
-	// Session says that a browser sent it, unasked, by its cookie.
+	// Session is set if the request was authenticated by a cookie, which browsers send automatically.
 	Session bool
-	// Origin is that of the page that has shown a ticket; empty where none has.
+	// Origin is the origin of the page that presented a ticket, or empty if there was no ticket.
 	Origin string
 }
 
-// Anybody has shown nothing. What is open to all are repositories, as a grant has them.
+// Anonymous returns a caller without credentials. open lists the public repositories, in the same syntax as a
+// token's scope.
 func Anonymous(open []string) Caller { return Caller{Name: "anybody", Scope: open} }
 
-// Known reports whether it is somebody.
+// Authenticated reports whether the caller presented valid credentials.
 func (c Caller) Authenticated() bool { return c.Role != "" }
 
-// Sees reports whether what is of a repository is the caller's business.
+// CanSee reports whether the caller may access a repository.
 func (c Caller) CanSee(repo string) bool {
 	return (c.Authenticated() || len(c.Scope) > 0) && fsm.Covers(c.Scope, repo) || len(c.Open) > 0 && fsm.Covers(c.Open, repo)
 }
 
-// is says in words what the caller has.
+// describeRole describes the caller's role for an error message.
 func (c Caller) describeRole() string {
 	if !c.Authenticated() {
 		return "you have shown no token"
@@ -43,27 +45,27 @@ func (c Caller) describeRole() string {
 	return "the token " + c.Name + " has the role " + string(c.Role)
 }
 
-// Whole reports whether it is about the cluster as a whole.
+// ClusterWide reports whether the caller is authenticated and not limited to some repositories.
 func (c Caller) ClusterWide() bool { return c.Authenticated() && len(c.Scope) == 0 }
 
-// Need is what a route takes.
+// Requirement is the access policy of a route.
 type Requirement struct {
-	// Role is the least that may ask; empty lets anybody ask for what is open to all.
+	// Role is the minimum role. If it is empty, anonymous callers may access public data.
 	Role fsm.Role
-	// Repos says that the answer is narrowed to the caller's repositories. Where it is
-	// not, a token for some of them is not enough.
+	// Repos is set if the response is filtered to the caller's repositories. Otherwise the route rejects tokens that
+	// are limited to some repositories.
 	Repos bool
-	// Free says that it is answered to whoever asks: a sign of life, the way in, or what
-	// is proven otherwise, such as by a signature.
+	// Free is set if the route needs no token: health checks, sign-in, and requests that are authenticated in
+	// another way, such as by a signature.
 	Free bool
-	// Password takes the token as a password too, by HTTP's Basic: for programs that can
-	// send nothing else. It is for reading alone, since browsers send it unasked.
+	// Password also accepts the token as an HTTP Basic password, for clients that support nothing else. Use it only
+	// for reads, because browsers resend Basic credentials automatically.
 	Password bool
-	// Ticket takes a page's ticket too: for what a page reads on while it is watched.
+	// Ticket also accepts a page's ticket. Use it for the routes that an open page reads for live updates.
 	Ticket bool
 }
 
-// Refuses says what a caller lacks, in words for them; empty where they may ask.
+// DenialReason returns a message for the caller that explains why access is denied, or "" if it is allowed.
 func (n Requirement) DenialReason(c Caller) string {
 	switch {
 	case n.Free:
@@ -76,7 +78,7 @@ func (n Requirement) DenialReason(c Caller) string {
 	return ""
 }
 
-// above names a role, and those that may do as much.
+// rolesAtLeast lists r and all higher roles, joined by "or".
 func rolesAtLeast(r fsm.Role) string {
 	text := string(r)
 	if at := slices.Index(fsm.Roles, r); at >= 0 {
@@ -87,11 +89,11 @@ func rolesAtLeast(r fsm.Role) string {
 	return text
 }
 
-// Scope reports whether a text can be among the repositories that are open to anybody: as
-// those of a grant, or * for all.
+// ValidScope reports whether text is a valid entry in the list of public repositories: a pattern as in a token's
+// scope, or * for all.
 func ValidScope(text string) bool { return text == "*" || fsm.ScopeOf(text) }
 
-// String says in words who may ask.
+// String describes the required credentials.
 func (n Requirement) String() string {
 	switch {
 	case n.Free:

@@ -1,11 +1,10 @@
-// Package access is who asks, and what they may do: tokens, sessions, sign-in, roles,
-// and how often. It owns what a request has to show; it owns no URL, and no grant:
-// those are in the replicated state.
+// Package access implements authentication and authorization: tokens, sessions, sign-in, roles and rate limits. It
+// defines the credentials that a request must present. It defines no URLs, and API tokens are stored in the
+// replicated state.
 //
-// Invariant: who shows nothing that is good is Anybody, and Anybody may do nothing but
-// read what the operator has opened. A session is as good as the token that it was opened
-// with: it names the grant, and has no rights of its own.
+// Invariant: a request without valid credentials is anonymous, and can only read the repositories that the operator
+// has made public. A session has no rights of its own. It refers to the token that opened it, and is valid only as
+// long as that token is.
 //
-// Start reading at Auth.Caller (auth.go); which route takes which Need is said in package
-// api (access.go).
+// Start reading at Auth.Caller (auth.go). Package api assigns a Requirement to each route.
 package access

@@ -20,8 +20,8 @@ const (
 	maxCodes      = 100
 )
 
-// bySession says who opened the session that a request carries. One that has ended, as by
-// the end of its token, is nothing shown: browsers send it unasked, for days.
+// bySession authenticates a request by its session cookie. An expired session, or one whose token is no longer
+// valid, counts as no credentials, because browsers keep sending the cookie for days.
 func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 	cookie, err := r.Cookie(sessionCookie)
 	if err != nil {
@@ -55,10 +55,10 @@ func (a *Auth) bySession(r *http.Request, find TokenLookup) (Caller, error) {
 	return c, nil
 }
 
-// NewSession makes the cookie of a session for who has signed in. It holds when it
-// expires, the grant's ID, a random part, and the signature of all. Browsers send it with
-// a link that is followed from elsewhere, such as a forge's commit status, and not with
-// what another site's page does by itself; the API's guard sees to it for writes.
+// NewSession returns the session cookie for a caller who has signed in. It contains the expiry time, the token ID, a
+// random part and a signature over all three. With SameSite=Lax, browsers send it when following a link from another
+// site, such as a forge's commit status, but not with requests that another site's page makes. The API additionally
+// checks writes.
 func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
 	payload := strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "-" + c.Grant + "-" + rand.Text()
 	return &http.Cookie{
@@ -67,13 +67,13 @@ func (a *Auth) NewSession(c Caller, secure bool) *http.Cookie {
 	}
 }
 
-// NoSession makes the cookie that ends a browser's session.
+// ClearSessionCookie returns a cookie that ends a browser's session.
 func ClearSessionCookie() *http.Cookie {
 	return &http.Cookie{Name: sessionCookie, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode}
 }
 
-// NewCode makes a sign-in code that is good for one use within ten minutes. Of too many
-// the oldest is dropped.
+// NewCode creates a single-use sign-in code that is valid for ten minutes. If there are too many codes, the oldest
+// is deleted.
 func (a *Auth) NewCode() string {
 	code := rand.Text()
 	a.mu.Lock()
@@ -98,8 +98,8 @@ func (a *Auth) pruneCodes() {
 	}
 }
 
-// ByCode says who a sign-in code is for, and makes it void. The operator alone gets one:
-// it is printed where the node was started.
+// ByCode authenticates a sign-in code and invalidates it. A code grants admin access, because only the operator can
+// see it: it is printed where the node was started.
 func (a *Auth) ByCode(code string) (Caller, error) {
 	digest := sha256.Sum256([]byte(code))
 	a.mu.Lock()

@@ -13,30 +13,30 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TicketParam is the part of a query that a ticket comes in: a browser sends no header with
-// a stream of events, and another node's page no cookie.
+// TicketParam is the query parameter that carries a ticket. Browsers cannot add headers to an event stream request,
+// and do not send one node's cookie to another node.
 const TicketParam = "ticket"
 
 const (
-	ticketTTL = 15 * time.Minute // short, since what stands in an address is seen by more than a cookie is
+	ticketTTL = 15 * time.Minute // short, because URLs leak more easily than cookies
 	passTTL   = 24 * time.Hour
 )
 
-// A page's papers. Each is signed for what it is.
+// The kinds of page credential. The kind is part of the signature, so one cannot be used as the other.
 const (
 	kindTicket = "ticket"
 	kindPass   = "pass"
 )
 
-// NewTicket makes a ticket for a page of a caller's: with it the page reads on at another
-// node, when the one that served it is away. It is good for what takes a ticket (Need),
-// for reading, and for pages of that origin, such as "http://host:9797".
+// NewTicket creates a ticket that lets a caller's web page keep reading from another node when the node that served
+// it is down. A ticket is valid only for reads, on routes with Requirement.Ticket, and from the given origin, such
+// as "http://host:9797".
 func (a *Auth) NewTicket(c Caller, origin string) string {
 	return a.issue(kindTicket, c, origin, ticketTTL)
 }
 
-// NewPass makes what a page gets new tickets for, at any node, for as long as it may be
-// watched. It is good for nothing else, and stands in no address.
+// NewPass creates a longer-lived credential that an open page can exchange for new tickets on any node. A pass is
+// valid for nothing else, and never appears in a URL.
 func (a *Auth) NewPass(c Caller, origin string) string { return a.issue(kindPass, c, origin, passTTL) }
 
 func (a *Auth) issue(kind string, c Caller, origin string, ttl time.Duration) string {
@@ -44,7 +44,7 @@ func (a *Auth) issue(kind string, c Caller, origin string, ttl time.Duration) st
 	return payload + "." + base64.RawURLEncoding.EncodeToString(derive(a.sessionKey, kind, payload))
 }
 
-// byTicket says whose page a request comes from.
+// byTicket authenticates a request by its ticket.
 func (a *Auth) byTicket(r *http.Request, find TokenLookup) (Caller, error) {
 	if r.Method != http.MethodGet {
 		return Caller{}, ErrInvalidToken
@@ -52,12 +52,13 @@ func (a *Auth) byTicket(r *http.Request, find TokenLookup) (Caller, error) {
 	return a.verifyPageCredential(r.Context(), kindTicket, r.URL.Query().Get(TicketParam), r.Header.Get("Origin"), find)
 }
 
-// ByPass says whose page of an origin has shown a pass.
+// ByPass authenticates a pass presented by a page of the given origin.
 func (a *Auth) ByPass(ctx context.Context, credential, origin string, find TokenLookup) (Caller, error) {
 	return a.verifyPageCredential(ctx, kindPass, credential, origin, find)
 }
 
-// holderOf says whose page has shown a paper. Whatever they may do, it lets them read.
+// verifyPageCredential authenticates a ticket or pass. The caller gets the reader role, whatever the role of its
+// token.
 func (a *Auth) verifyPageCredential(ctx context.Context, kind, credential, requestOrigin string, find TokenLookup) (Caller, error) {
 	parts := strings.Split(credential, ".")
 	if len(parts) != 4 {

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestTicket lets a page of one origin read, for a while, and nothing else.
+// TestTicket checks that a ticket allows only reads, from one origin, for a limited time.
 func TestTicket(t *testing.T) {
 	d := newFixture(t)
 	const origin = "http://a:9797"

@@ -27,9 +27,9 @@ const (
 // Authentication errors.
 var (
 	// ErrNoCredentials is returned when a request has neither a token nor a valid session.
-	ErrNoCredentials = errors.New("it shows no token")
+	ErrNoCredentials = errors.New("the request has no token")
 	// ErrInvalidToken is returned when a token is unknown, revoked or expired.
-	ErrInvalidToken = errors.New("its token is not good")
+	ErrInvalidToken = errors.New("the token is invalid")
 )
 
 // TokenLookup finds an API token by its SHA-256 digest, or by the digest's first 8 bytes, which are the token's ID.

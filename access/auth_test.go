@@ -112,7 +112,7 @@ func TestSessionCannotBeForged(t *testing.T) {
 		forged := []byte(value)
 		forged[i] ^= 1
 		if c, err := d.caller("Cookie", sessionCookie+"="+string(forged)); err == nil {
-			t.Fatalf("byte %d: %+v", i, c)
+			t.Fatalf("session with byte %d changed was accepted as %+v", i, c)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func TestPassword(t *testing.T) {
 			t.Errorf("%+v, %v", c, err)
 		}
 		if c, err := d.callerFor(Requirement{}, "Authorization", header); !errors.Is(err, ErrNoCredentials) {
-			t.Errorf("it is taken where browsers could be made to send it: %+v, %v", c, err)
+			t.Errorf("Basic credentials on a route without Password: %+v, %v; want ErrNoCredentials", c, err)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestNewTokenIsIdempotent(t *testing.T) {
 	random, _ := d.auth.NewToken(admin(), "")
 	more, _ := d.auth.NewToken(admin(), "")
 	if first != again || first == other || first == random || random == more || first == d.auth.Token() {
-		t.Error("tokens are alike that must not be, or differ that must be one")
+		t.Error("want equal tokens for the same caller and key, and different tokens otherwise")
 	}
 }
 
@@ -164,10 +164,10 @@ func TestRequirement(t *testing.T) {
 	} {
 		got := c.need.DenialReason(c.caller)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%+v asks for %+v: %q, want %q", c.caller, c.need, got, c.want)
+			t.Errorf("caller %+v, requirement %+v: DenialReason = %q, want %q", c.caller, c.need, got, c.want)
 		}
 	}
 	if anonymous.CanSee("acme/api") || !anonymous.CanSee("oss/x") || anonymous.ClusterWide() || Anonymous(nil).CanSee("oss/x") {
-		t.Error("anybody sees what is not open")
+		t.Error("an anonymous caller must see exactly the public repositories")
 	}
 }

@@ -40,7 +40,7 @@ func (c Caller) CanSee(repo string) bool {
 // describeRole describes the caller's role for an error message.
 func (c Caller) describeRole() string {
 	if !c.Authenticated() {
-		return "you have shown no token"
+		return "you sent no token"
 	}
 	return "the token " + c.Name + " has the role " + string(c.Role)
 }
@@ -71,9 +71,11 @@ func (n Requirement) DenialReason(c Caller) string {
 	case n.Free:
 		return ""
 	case n.Role != "" && !c.Role.May(n.Role):
-		return fmt.Sprintf("this takes the role %s, and %s: an admin makes a token that will do by `narwhal token create NAME --role %s`", rolesAtLeast(n.Role), c.describeRole(), n.Role)
+		return fmt.Sprintf("this requires the role %s, but %s; "+
+			"an admin can create a suitable token with `narwhal token create NAME --role %s`", rolesAtLeast(n.Role), c.describeRole(), n.Role)
 	case !n.Repos && !c.ClusterWide():
-		return fmt.Sprintf("this is about the whole cluster, and the token %s is for some repositories only: it takes one without --repo, of the role %s", c.Name, rolesAtLeast(n.Role))
+		return fmt.Sprintf("this affects the whole cluster, but the token %s is limited to some repositories; "+
+			"use a token created without --repo, with the role %s", c.Name, rolesAtLeast(n.Role))
 	}
 	return ""
 }
@@ -99,9 +101,9 @@ func (n Requirement) String() string {
 	case n.Free:
 		return "no token"
 	case n.Role == "":
-		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token where --public-read opens the repository"
+		return "the role " + rolesAtLeast(fsm.RoleReader) + ", or no token if --public-read covers the repository"
 	case n.Repos:
 		return "the role " + rolesAtLeast(n.Role)
 	}
-	return "the role " + rolesAtLeast(n.Role) + ", of a token for all repositories"
+	return "the role " + rolesAtLeast(n.Role) + ", on a token for all repositories"
 }

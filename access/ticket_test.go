@@ -26,24 +26,24 @@ func TestTicket(t *testing.T) {
 	ticketRoute := Requirement{Ticket: true}
 	c, err := request(http.MethodGet, ticket, origin, ticketRoute)
 	if err != nil || c.Role != fsm.RoleReader || c.Origin != origin || c.Session {
-		t.Errorf("an admin's page is %+v, %v", c, err)
+		t.Errorf("an admin's ticket gives %+v, %v; want a reader", c, err)
 	}
 	for name, refused := range map[string]func() (Caller, error){
-		"a write":                func() (Caller, error) { return request(http.MethodPost, ticket, origin, ticketRoute) },
-		"another site's page":    func() (Caller, error) { return request(http.MethodGet, ticket, "http://evil.example", ticketRoute) },
-		"no page":                func() (Caller, error) { return request(http.MethodGet, ticket, "", ticketRoute) },
-		"a forged ticket":        func() (Caller, error) { return request(http.MethodGet, "9"+ticket, origin, ticketRoute) },
-		"half a ticket":          func() (Caller, error) { return request(http.MethodGet, ticket[:20], origin, ticketRoute) },
-		"what takes no ticket":   func() (Caller, error) { return request(http.MethodGet, ticket, origin, Requirement{}) },
-		"a ticket as a password": func() (Caller, error) { return d.auth.ByToken(t.Context(), ticket, d.find) },
+		"a write":                 func() (Caller, error) { return request(http.MethodPost, ticket, origin, ticketRoute) },
+		"another site's page":     func() (Caller, error) { return request(http.MethodGet, ticket, "http://evil.example", ticketRoute) },
+		"no origin":               func() (Caller, error) { return request(http.MethodGet, ticket, "", ticketRoute) },
+		"a forged ticket":         func() (Caller, error) { return request(http.MethodGet, "9"+ticket, origin, ticketRoute) },
+		"a truncated ticket":      func() (Caller, error) { return request(http.MethodGet, ticket[:20], origin, ticketRoute) },
+		"a route without tickets": func() (Caller, error) { return request(http.MethodGet, ticket, origin, Requirement{}) },
+		"a ticket as a password":  func() (Caller, error) { return d.auth.ByToken(t.Context(), ticket, d.find) },
 	} {
 		if c, err := refused(); !errors.Is(err, ErrInvalidToken) && !errors.Is(err, ErrNoCredentials) {
-			t.Errorf("%s is taken, as %+v, %v", name, c, err)
+			t.Errorf("%s was accepted: %+v, %v", name, c, err)
 		}
 	}
 	pass := d.auth.NewPass(admin(), origin)
 	if c, err := d.auth.ByPass(t.Context(), pass, origin, d.find); err != nil || c.Role != fsm.RoleReader {
-		t.Errorf("a page that wants a new ticket is %+v, %v", c, err)
+		t.Errorf("ByPass = %+v, %v; want a reader", c, err)
 	}
 	for name, refused := range map[string]func() (Caller, error){
 		"a pass as a ticket":  func() (Caller, error) { return request(http.MethodGet, pass, origin, ticketRoute) },
@@ -51,11 +51,11 @@ func TestTicket(t *testing.T) {
 		"another site's pass": func() (Caller, error) { return d.auth.ByPass(t.Context(), pass, "http://evil.example", d.find) },
 	} {
 		if c, err := refused(); !errors.Is(err, ErrInvalidToken) {
-			t.Errorf("%s is taken, as %+v, %v", name, c, err)
+			t.Errorf("%s was accepted: %+v, %v", name, c, err)
 		}
 	}
 	d.now = d.now.Add(15 * time.Minute)
 	if _, err := request(http.MethodGet, ticket, origin, ticketRoute); !errors.Is(err, ErrInvalidToken) {
-		t.Errorf("a ticket of 15 minutes ago: %v", err)
+		t.Errorf("expired ticket: %v, want ErrInvalidToken", err)
 	}
 }

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var stamp = time.Date(2024, 2, 29, 12, 0, 0, 0, time.UTC)
+var testModTime = time.Date(2024, 2, 29, 12, 0, 0, 0, time.UTC)
 
 // tree writes files: "dir/" is a folder, "a -> b" a link, "x*" executable.
 func tree(t testing.TB, dir string, files map[string]string) string {
@@ -44,7 +44,7 @@ func tree(t testing.TB, dir string, files map[string]string) string {
 		default:
 			must(t, os.WriteFile(path, []byte(text), 0o640))
 		}
-		must(t, os.Chtimes(path, stamp, stamp))
+		must(t, os.Chtimes(path, testModTime, testModTime))
 	}
 	return dir
 }
@@ -108,7 +108,7 @@ func paths(sum archive.Summary) (out []string) {
 	return out
 }
 
-func TestThereAndBack(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{
 		"dist/app*": "binary", "dist/a/b/c.txt": "deep", "dist/empty/": "", "dist/l -> a/b": "", "dist/dangling -> nowhere": "", "dist/z": "",
 		"dist/large": strings.Repeat("0123456789abcdef", 100_000), "other": "not asked for", "dist/" + strings.Repeat("long/", 40) + "ü name": "x",
@@ -119,9 +119,9 @@ func TestThereAndBack(t *testing.T) {
 		t.Errorf("packed %d files, %d bytes", sum.Files, sum.Bytes)
 	}
 	dst := t.TempDir()
-	back := unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
-	if !slices.Equal(paths(sum), paths(back)) || back.Bytes != sum.Bytes {
-		t.Errorf("packed %v\nunpacked %v", paths(sum), paths(back))
+	unpacked := unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
+	if !slices.Equal(paths(sum), paths(unpacked)) || unpacked.Bytes != sum.Bytes {
+		t.Errorf("packed %v\nunpacked %v", paths(sum), paths(unpacked))
 	}
 	want := files(t, src)
 	delete(want, "other")
@@ -129,8 +129,8 @@ func TestThereAndBack(t *testing.T) {
 		t.Errorf("got  %.600v\nwant %.600v", got, want)
 	}
 	for _, name := range []string{"dist/app", "dist/a/b/c.txt", "dist/empty"} {
-		if info, err := os.Stat(filepath.Join(dst, name)); err != nil || !info.ModTime().Equal(stamp) {
-			t.Errorf("%s is of %v (%v), want %v", name, info.ModTime(), err, stamp)
+		if info, err := os.Stat(filepath.Join(dst, name)); err != nil || !info.ModTime().Equal(testModTime) {
+			t.Errorf("%s is of %v (%v), want %v", name, info.ModTime(), err, testModTime)
 		}
 	}
 	// Once more over itself: what is there is replaced, read-only or not.
@@ -143,7 +143,7 @@ func TestThereAndBack(t *testing.T) {
 	must(t, os.Chmod(filepath.Join(dst, "dist/a/b"), 0o755))
 }
 
-func TestSameFilesSameBytes(t *testing.T) {
+func TestPackIsDeterministic(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	content := map[string]string{}
 	for i := range 300 {
@@ -268,16 +268,16 @@ func TestPackLimits(t *testing.T) {
 		t.Errorf("want canceled, got %v", err)
 	}
 	full := errors.New("disk full")
-	if _, err := archive.Pack(context.Background(), broken{full}, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, full) {
+	if _, err := archive.Pack(context.Background(), failingWriter{full}, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}}); !errors.Is(err, full) {
 		t.Errorf("want %v, got %v", full, err)
 	}
 }
 
-type broken struct{ err error }
+type failingWriter struct{ err error }
 
-func (b broken) Write([]byte) (int, error) { return 0, b.err }
+func (b failingWriter) Write([]byte) (int, error) { return 0, b.err }
 
-func TestOddFiles(t *testing.T) {
+func TestSpecialFiles(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": "a", "set": "s"})
 	must(t, syscall.Mkfifo(filepath.Join(src, "fifo"), 0o600))
 	must(t, os.Chmod(filepath.Join(src, "set"), 0o755|fs.ModeSetuid))
@@ -295,11 +295,11 @@ func TestOddFiles(t *testing.T) {
 func TestHardLinks(t *testing.T) {
 	src := tree(t, t.TempDir(), map[string]string{"a": "shared", "d/": ""})
 	must(t, os.Link(filepath.Join(src, "a"), filepath.Join(src, "d/b")))
-	apart, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
+	separate, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"."}})
 	if sum.Bytes != 12 {
 		t.Errorf("%d bytes", sum.Bytes)
 	}
-	one, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"a", "d"}, HardLinks: true})
+	linked, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"a", "d"}, HardLinks: true})
 	if sum.Bytes != 6 || sum.Files != 2 {
 		t.Errorf("%d bytes in %d files", sum.Bytes, sum.Files)
 	}
@@ -307,7 +307,7 @@ func TestHardLinks(t *testing.T) {
 		data []byte
 		same bool
 		opts archive.UnpackOptions
-	}{{apart, false, archive.UnpackOptions{}}, {one, true, archive.UnpackOptions{}}, {one, false, archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
+	}{{separate, false, archive.UnpackOptions{}}, {linked, true, archive.UnpackOptions{}}, {linked, false, archive.UnpackOptions{Paths: []string{"a", "d"}}}} {
 		c.opts.Root = t.TempDir()
 		unpack(t, c.data, c.opts)
 		a, err1 := os.Stat(filepath.Join(c.opts.Root, "a"))

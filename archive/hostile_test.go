@@ -67,10 +67,10 @@ func special(kind byte) stdtar.Header {
 // Each is refused, and nothing changes beside the folder that it is unpacked to.
 func TestAttacks(t *testing.T) {
 	for name, c := range map[string]struct {
-		entries []stdtar.Header
-		opts    archive.UnpackOptions
-		there   map[string]string // in the folder before
-		want    error
+		entries  []stdtar.Header
+		opts     archive.UnpackOptions
+		existing map[string]string // in the folder before
+		want     error
 	}{
 		"parent":                  {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
 		"parent further in":       {entries: []stdtar.Header{evil("a/../../outside/secret")}, want: archive.ErrUnsafe},
@@ -92,14 +92,14 @@ func TestAttacks(t *testing.T) {
 			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
 		"link after its folder":  {entries: []stdtar.Header{evil("l/x"), link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
 		"onto a link":            {entries: []stdtar.Header{link("l", "OUTSIDE/secret"), evil("l")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"onto a link that is":    {entries: []stdtar.Header{evil("l")}, there: map[string]string{"l -> OUTSIDE/secret": ""}},
-		"through a link that is": {entries: []stdtar.Header{evil("l/secret")}, there: map[string]string{"l -> OUTSIDE": ""}},
-		"folder on a link":       {entries: []stdtar.Header{dir("l"), evil("l/secret")}, there: map[string]string{"l -> OUTSIDE": ""}},
+		"onto a link that is":    {entries: []stdtar.Header{evil("l")}, existing: map[string]string{"l -> OUTSIDE/secret": ""}},
+		"through a link that is": {entries: []stdtar.Header{evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
+		"folder on a link":       {entries: []stdtar.Header{dir("l"), evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
 		"hard link out":          {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
 		"hard link, absolute":    {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
 		"hard link by a link":    {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
 		"hard link to a folder":  {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
-		"hard link to what is":   {entries: []stdtar.Header{hard("l", "mine")}, there: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
+		"hard link to what is":   {entries: []stdtar.Header{hard("l", "mine")}, existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
 		"hard link, then write":  {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
 		"twice":                  {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
 		"twice, spelled anew":    {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
@@ -119,7 +119,7 @@ func TestAttacks(t *testing.T) {
 			t.Parallel()
 			at := tree(t, t.TempDir(), map[string]string{"outside/secret": "secret", "root/": "", "home/": ""})
 			outside := filepath.Join(at, "outside")
-			for name := range c.there {
+			for name := range c.existing {
 				tree(t, filepath.Join(at, "root"), map[string]string{strings.ReplaceAll(name, "OUTSIDE", outside): "mine"})
 			}
 			for i := range c.entries {
@@ -144,7 +144,7 @@ func TestAttacks(t *testing.T) {
 			}) {
 				t.Errorf("there lies %v", all)
 			}
-			if info, err := os.Lstat(filepath.Join(outside, "secret")); err != nil || !info.ModTime().Equal(stamp) {
+			if info, err := os.Lstat(filepath.Join(outside, "secret")); err != nil || !info.ModTime().Equal(testModTime) {
 				t.Errorf("the secret was touched: %v, %v", info.ModTime(), err)
 			}
 			if info, err := os.Lstat(filepath.Join(at, "root/s")); err == nil && info.Mode() != 0o755 {
@@ -217,12 +217,12 @@ func TestBrokenStreams(t *testing.T) {
 	z, err := zstd.NewReader(nil)
 	must(t, err)
 	defer z.Close()
-	whole, err := z.DecodeAll(data, nil)
+	original, err := z.DecodeAll(data, nil)
 	must(t, err)
 	for i := range data {
 		flipped := bytes.Clone(data)
 		flipped[i] ^= 0x10
-		if decompressed, err := z.DecodeAll(flipped, nil); err == nil && bytes.Equal(decompressed, whole) {
+		if decompressed, err := z.DecodeAll(flipped, nil); err == nil && bytes.Equal(decompressed, original) {
 			continue // a bit that means nothing
 		}
 		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err, archive.ErrCorrupt) {

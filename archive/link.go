@@ -12,7 +12,7 @@ import (
 )
 
 // link makes a symbolic or a hard link, in the place of what is there.
-func (u *unpacker) link(l late) error {
+func (u *unpacker) link(l deferredEntry) error {
 	root := l.at.root
 	if _, err := root.Lstat(l.rel); err == nil {
 		if err := root.Remove(l.rel); err != nil { // a folder with something in it stays
@@ -22,7 +22,7 @@ func (u *unpacker) link(l late) error {
 	if l.Mode&fs.ModeSymlink == 0 {
 		return u.hardLink(l)
 	}
-	if !u.opts.OutsideLinks && leadsOut(l.rel, l.Link) {
+	if !u.opts.OutsideLinks && escapes(l.rel, l.Link) {
 		return fmt.Errorf("%w: its link %q leads out", ErrUnsafe, l.Link)
 	}
 	if err := root.Symlink(l.Link, l.rel); err != nil {
@@ -39,13 +39,13 @@ func (u *unpacker) link(l late) error {
 	return errors.Join(fmt.Errorf("%w: its link %q leads out", ErrUnsafe, l.Link), root.Remove(l.rel))
 }
 
-func leadsOut(rel, target string) bool {
+func escapes(rel, target string) bool {
 	joined := path.Join(path.Dir(rel), target)
 	return path.IsAbs(target) || joined == ".." || strings.HasPrefix(joined, "../")
 }
 
 // hardLink gives a second name to a file that came with this archive.
-func (u *unpacker) hardLink(l late) error {
+func (u *unpacker) hardLink(l deferredEntry) error {
 	from, err := u.locate(strings.TrimSuffix(l.Link, "/"))
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (u *unpacker) hardLink(l late) error {
 }
 
 // copyFile stands in for a hard link between two folders, which may be on two disks.
-func copyFile(from spot, to late) (err error) {
+func copyFile(from destPath, to deferredEntry) (err error) {
 	in, err := from.at.root.Open(from.rel)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func copyFile(from spot, to late) (err error) {
 
 // folder gives a folder the mode and time that it was packed with. One that was
 // there before and is another's stays as it is.
-func (l late) folder() error {
+func (l deferredEntry) setDirAttrs() error {
 	err := l.at.root.Chmod(l.rel, l.Mode&modeBits)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil

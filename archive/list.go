@@ -60,7 +60,7 @@ func each(ctx context.Context, r io.Reader, limits Limits, visit func(Entry, io.
 		if err != nil {
 			return err
 		}
-		if err := visit(e, content{in}); err != nil {
+		if err := visit(e, entryReader{in}); err != nil {
 			return fmt.Errorf("%s: %w", e.Path, err)
 		}
 	}
@@ -78,7 +78,7 @@ func Open(ctx context.Context, r io.Reader, path string, limits Limits) (io.Read
 		in.close()
 		return nil, Entry{}, fmt.Errorf("open %q: %w", path, err)
 	}
-	return &file{content{in}}, e, nil
+	return &fileReader{entryReader{in}}, e, nil
 }
 
 func (r *reader) seek(path string) (Entry, error) {
@@ -103,20 +103,20 @@ func (r *reader) seek(path string) (Entry, error) {
 }
 
 // content is an entry's bytes.
-type content struct{ in *reader }
+type entryReader struct{ in *reader }
 
-func (c content) Read(p []byte) (int, error) {
+func (c entryReader) Read(p []byte) (int, error) {
 	n, err := c.in.tar.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = c.in.broken(err)
+		err = c.in.wrapError(err)
 	}
 	return n, err
 }
 
 // file is content that ends its reader.
-type file struct{ content }
+type fileReader struct{ entryReader }
 
-func (f *file) Close() error {
+func (f *fileReader) Close() error {
 	f.in.close()
 	return nil
 }

@@ -73,9 +73,9 @@ func (s *Summary) add(e Entry) {
 
 const (
 	// small is the size up to which files are read, or written, by many at a time.
-	small = 256 << 10
+	smallFileSize = 256 << 10
 	// ahead is how many entries are on their way at a time: 16 MiB at most.
-	ahead = 64
+	queueDepth = 64
 	// modeBits are those that an archive keeps.
 	modeBits = 0o777
 )
@@ -85,13 +85,13 @@ const (
 func workers() int { return 2 * runtime.GOMAXPROCS(0) }
 
 // buffers are of small bytes each.
-var buffers = sync.Pool{New: func() any { b := make([]byte, small); return &b }}
+var buffers = sync.Pool{New: func() any { b := make([]byte, smallFileSize); return &b }}
 
 // Pack writes an archive of files to w. Whatever the error, what it has written
 // is then to be thrown away.
 func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
 	opts.MaxFiles = cmp.Or(opts.MaxFiles, 1_000_000)
-	p := &packer{opts: opts, ordered: make(chan *item, ahead), reads: make(chan *item, ahead)}
+	p := &packer{opts: opts, ordered: make(chan *item, queueDepth), reads: make(chan *item, queueDepth)}
 	if err := p.pack(ctx, w); err != nil {
 		return Summary{}, fmt.Errorf("pack: %w", err)
 	}
@@ -112,13 +112,13 @@ type packer struct {
 // item is an entry on its way from the walker to the writer.
 type item struct {
 	Entry
-	base   string  // in folder
-	folder *folder // held until the file has been opened
-	ready  chan struct{}
-	data   *[]byte // of buffers, where the file is small
-	n      int     // bytes of data
-	skip   bool    // it is nothing that an archive can hold
-	err    error
+	base  string     // in folder
+	dir   *sharedDir // held until the file has been opened
+	ready chan struct{}
+	data  *[]byte // of buffers, where the file is small
+	n     int     // bytes of data
+	skip  bool    // it is nothing that an archive can hold
+	err   error
 }
 
 func (p *packer) pack(ctx context.Context, w io.Writer) error {
@@ -168,9 +168,9 @@ func (it *item) read() {
 
 // open opens the file that the walker saw, and gives the folder back.
 func (it *item) open() (*os.File, error) {
-	f, err := it.folder.root.OpenFile(it.base, os.O_RDONLY|noFollow, 0)
-	err = errors.Join(err, it.folder.release())
-	it.folder = nil
+	f, err := it.dir.root.OpenFile(it.base, os.O_RDONLY|noFollow, 0)
+	err = errors.Join(err, it.dir.release())
+	it.dir = nil
 	if err == nil {
 		var info fs.FileInfo
 		if info, err = f.Stat(); err == nil && info.Mode().IsRegular() {
@@ -184,9 +184,9 @@ func (it *item) open() (*os.File, error) {
 var errNotFile = errors.New("it has become something else while it was packed")
 
 func (it *item) release() {
-	if it.folder != nil {
-		_ = it.folder.release() // nothing was written to it
-		it.folder = nil
+	if it.dir != nil {
+		_ = it.dir.release() // nothing was written to it
+		it.dir = nil
 	}
 	if it.data != nil {
 		buffers.Put(it.data)
@@ -211,7 +211,7 @@ func (p *packer) write(ctx context.Context, tw *tar.Writer) error {
 }
 
 func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err error) {
-	var from *os.File
+	var src *os.File
 	if it.ready != nil {
 		select {
 		case <-it.ready:
@@ -220,8 +220,8 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 			return ctx.Err()
 		}
 		it.Size, err = int64(it.n), it.err
-	} else if it.folder != nil {
-		from, err = it.open()
+	} else if it.dir != nil {
+		src, err = it.open()
 	}
 	if it.skip || errors.Is(err, fs.ErrNotExist) {
 		p.sum.Skipped = append(p.sum.Skipped, it.Path)
@@ -230,11 +230,11 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 	if err != nil {
 		return err
 	}
-	if from != nil {
-		defer func() { err = errors.Join(err, from.Close()) }()
+	if src != nil {
+		defer func() { err = errors.Join(err, src.Close()) }()
 	}
-	if over := p.sum.Bytes + it.Size; p.opts.Limit > 0 && over > p.opts.Limit {
-		return fmt.Errorf("%w: %d bytes in %d files so far, and the limit is %d bytes", ErrTooLarge, over, p.sum.Files+1, p.opts.Limit)
+	if total := p.sum.Bytes + it.Size; p.opts.Limit > 0 && total > p.opts.Limit {
+		return fmt.Errorf("%w: %d bytes in %d files so far, and the limit is %d bytes", ErrTooLarge, total, p.sum.Files+1, p.opts.Limit)
 	}
 	if len(p.sum.Entries) >= p.opts.MaxFiles {
 		return fmt.Errorf("%w: more than %d files, which is the limit", ErrTooLarge, p.opts.MaxFiles)
@@ -243,8 +243,8 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 		return err
 	}
 	p.sum.add(it.Entry)
-	if from != nil {
-		return copyAll(ctx, tw, from, it.Size)
+	if src != nil {
+		return copyAll(ctx, tw, src, it.Size)
 	}
 	if it.data != nil {
 		_, err = tw.Write((*it.data)[:it.n])
@@ -260,7 +260,7 @@ func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		n, err := io.ReadFull(r, (*buf)[:min(left, small)])
+		n, err := io.ReadFull(r, (*buf)[:min(left, smallFileSize)])
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return errors.New("it has become shorter while it was packed")
 		}

@@ -32,10 +32,10 @@ func (p Places) locate(name string) (place, error) {
 	if !doublestar.ValidatePattern(name) {
 		return place{}, fmt.Errorf("%w: %q is no pattern: look at its brackets", ErrPath, name)
 	}
-	rest, ofHome := strings.CutPrefix(name, "~/")
+	rest, inHome := strings.CutPrefix(name, "~/")
 	switch {
 	case name == "~":
-		rest, ofHome = ".", true
+		rest, inHome = ".", true
 	case path.IsAbs(name):
 		if rest = strings.TrimPrefix(path.Clean(name), "/"); rest == "" {
 			return place{}, fmt.Errorf("%w: %q is everything there is", ErrPath, name)
@@ -47,7 +47,7 @@ func (p Places) locate(name string) (place, error) {
 	if rest == ".." || strings.HasPrefix(rest, "../") || path.IsAbs(rest) {
 		return place{}, fmt.Errorf("%w: %q leads out", ErrPath, name)
 	}
-	if !ofHome {
+	if !inHome {
 		return place{dir: p.Root, pattern: rest}, nil
 	}
 	if p.Home == "" {
@@ -78,17 +78,17 @@ func (p place) entryName(rel string) string {
 
 // find gives the path below the place of the entry name; ok is false where the
 // place has no such entry.
-func (p place) find(name string) (rel string, ok bool) {
+func (p place) relPath(name string) (rel string, ok bool) {
 	if p.prefix == "" {
 		name, ok = workspaceName(name)
-		return name, ok && p.holds(name)
+		return name, ok && p.matches(name)
 	}
 	if name+"/" == p.prefix {
 		rel = "."
 	} else if rel, ok = strings.CutPrefix(name, p.prefix); !ok || !fs.ValidPath(rel) {
 		return "", false
 	}
-	return rel, p.holds(rel)
+	return rel, p.matches(rel)
 }
 
 // workspaceName gives the path below the workspace of an entry that is there.
@@ -101,7 +101,7 @@ func workspaceName(name string) (rel string, ok bool) {
 }
 
 // holds reports whether rel is what the pattern names, or lies in it.
-func (p place) holds(rel string) bool {
+func (p place) matches(rel string) bool {
 	if p.pattern == "." {
 		return true
 	}

@@ -25,7 +25,7 @@ type Limits struct {
 	Ratio int64
 }
 
-func (l Limits) filled() Limits {
+func (l Limits) withDefaults() Limits {
 	l.Bytes = cmp.Or(l.Bytes, 64<<30)
 	l.Entries = cmp.Or(l.Entries, 1_000_000)
 	l.Names = cmp.Or(l.Names, 256<<20)
@@ -34,32 +34,32 @@ func (l Limits) filled() Limits {
 }
 
 const (
-	maxWindow  = 64 << 20 // bytes that a decoder may be asked to remember
-	freeOfSize = 64 << 20 // bytes that Ratio says nothing about
-	maxTrailer = 1 << 20  // bytes after an archive's end
-	maxName    = 4 << 10
+	maxWindow      = 64 << 20 // bytes that a decoder may be asked to remember
+	ratioThreshold = 64 << 20 // bytes that Ratio says nothing about
+	maxTrailer     = 1 << 20  // bytes after an archive's end
+	maxName        = 4 << 10
 )
 
 // reader goes through an archive's entries, within limits. Close it.
 type reader struct {
-	ctx     context.Context // of the call that it serves
-	tar     *tar.Reader
-	content *unpacked
-	zstd    *zstd.Decoder
-	limits  Limits
-	packed  atomic.Int64 // bytes of the archive so far
-	bytes   int64        // of files so far
-	names   int64        // bytes of names so far
-	count   int
+	ctx        context.Context // of the call that it serves
+	tar        *tar.Reader
+	content    *decompressedReader
+	zstd       *zstd.Decoder
+	limits     Limits
+	compressed atomic.Int64 // bytes of the archive so far
+	bytes      int64        // of files so far
+	names      int64        // bytes of names so far
+	count      int
 }
 
 func newReader(ctx context.Context, r io.Reader, limits Limits) (*reader, error) {
-	out := &reader{ctx: ctx, limits: limits.filled()}
-	z, err := zstd.NewReader(counter{r, &out.packed}, zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(math.MaxInt64))
+	out := &reader{ctx: ctx, limits: limits.withDefaults()}
+	z, err := zstd.NewReader(countingReader{r, &out.compressed}, zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(math.MaxInt64))
 	if err != nil {
 		return nil, err
 	}
-	out.zstd, out.content = z, &unpacked{r: z, of: out}
+	out.zstd, out.content = z, &decompressedReader{r: z, owner: out}
 	out.tar = tar.NewReader(out.content)
 	return out, nil
 }
@@ -67,32 +67,32 @@ func newReader(ctx context.Context, r io.Reader, limits Limits) (*reader, error)
 func (r *reader) close() { r.zstd.Close() }
 
 // counter counts what is read; a decoder may read from a goroutine of its own.
-type counter struct {
+type countingReader struct {
 	r io.Reader
 	n *atomic.Int64
 }
 
-func (c counter) Read(p []byte) (int, error) {
+func (c countingReader) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.n.Add(int64(n))
 	return n, err
 }
 
 // unpacked is the tar within, all of it counted: headers too may be a bomb.
-type unpacked struct {
-	r  io.Reader
-	of *reader
-	n  int64
+type decompressedReader struct {
+	r     io.Reader
+	owner *reader
+	n     int64
 }
 
-func (u *unpacked) Read(p []byte) (int, error) {
-	if err := u.of.ctx.Err(); err != nil {
+func (u *decompressedReader) Read(p []byte) (int, error) {
+	if err := u.owner.ctx.Err(); err != nil {
 		return 0, err
 	}
 	n, err := u.r.Read(p)
 	u.n += int64(n)
-	if packed := u.of.packed.Load(); u.n > freeOfSize && u.n/max(packed, 1) > u.of.limits.Ratio {
-		return n, fmt.Errorf("%w: %d bytes became %d, and the limit is %d times", ErrTooLarge, packed, u.n, u.of.limits.Ratio)
+	if packed := u.owner.compressed.Load(); u.n > ratioThreshold && u.n/max(packed, 1) > u.owner.limits.Ratio {
+		return n, fmt.Errorf("%w: %d bytes became %d, and the limit is %d times", ErrTooLarge, packed, u.n, u.owner.limits.Ratio)
 	}
 	return n, err
 }
@@ -101,10 +101,10 @@ func (u *unpacked) Read(p []byte) (int, error) {
 func (r *reader) next() (Entry, error) {
 	h, err := r.tar.Next()
 	if errors.Is(err, io.EOF) {
-		return Entry{}, r.end()
+		return Entry{}, r.checkTrailer()
 	}
 	if err != nil {
-		return Entry{}, r.broken(err)
+		return Entry{}, r.wrapError(err)
 	}
 	if r.count++; r.count > r.limits.Entries {
 		return Entry{}, fmt.Errorf("%w: more than %d entries, which is the limit", ErrTooLarge, r.limits.Entries)
@@ -125,13 +125,13 @@ func (r *reader) next() (Entry, error) {
 }
 
 // end reads what follows the archive's end: only there is its sum.
-func (r *reader) end() error {
+func (r *reader) checkTrailer() error {
 	n, err := io.Copy(io.Discard, io.LimitReader(r.content, maxTrailer+1))
 	if err == nil && r.content.n < 1024 {
 		err = io.ErrUnexpectedEOF // not even the two blocks at a tar's end
 	}
 	if err != nil {
-		return r.broken(err)
+		return r.wrapError(err)
 	}
 	if n > maxTrailer {
 		return fmt.Errorf("%w: it goes on after its end", ErrCorrupt)
@@ -140,14 +140,14 @@ func (r *reader) end() error {
 }
 
 // broken says whose fault an error of the stream is.
-func (r *reader) broken(err error) error {
+func (r *reader) wrapError(err error) error {
 	if cause := r.ctx.Err(); cause != nil {
 		return cause
 	}
 	if errors.Is(err, ErrTooLarge) {
 		return err
 	}
-	return fmt.Errorf("%w: after %d entries and %d bytes: %w", ErrCorrupt, r.count, r.packed.Load(), err)
+	return fmt.Errorf("%w: after %d entries and %d bytes: %w", ErrCorrupt, r.count, r.compressed.Load(), err)
 }
 
 // entryOf takes only what Pack writes.

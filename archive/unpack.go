@@ -36,7 +36,7 @@ func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, erro
 		return Summary{}, fmt.Errorf("unpack: %w", err)
 	}
 	defer in.close()
-	u := &unpacker{opts: opts, in: in, seen: make(map[string]fs.FileMode), made: make(map[spot]bool), jobs: make(chan *job, ahead)}
+	u := &unpacker{opts: opts, in: in, seen: make(map[string]fs.FileMode), createdDirs: make(map[destPath]bool), jobs: make(chan *writeJob, queueDepth)}
 	if err := u.unpack(ctx); err != nil {
 		return Summary{}, fmt.Errorf("unpack: %w", err)
 	}
@@ -45,16 +45,16 @@ func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, erro
 
 // unpacker is an Unpack at work: one goroutine reads, many write small files.
 type unpacker struct {
-	opts    UnpackOptions
-	in      *reader
-	anchors []*anchor
-	seen    map[string]fs.FileMode // what came so far, by name
-	made    map[spot]bool          // folders that are there
-	current spot
-	folder  *folder // of current
-	jobs    chan *job
-	late    []late // links, once all files are there: nothing is written through them
-	sum     Summary
+	opts        UnpackOptions
+	in          *reader
+	anchors     []*anchor
+	seen        map[string]fs.FileMode // what came so far, by name
+	createdDirs map[destPath]bool      // folders that are there
+	current     destPath
+	dir         *sharedDir // of current
+	jobs        chan *writeJob
+	deferred    []deferredEntry // links, once all files are there: nothing is written through them
+	sum         Summary
 }
 
 // anchor is a folder below which entries go.
@@ -65,26 +65,26 @@ type anchor struct {
 }
 
 // spot is a path below an anchor.
-type spot struct {
+type destPath struct {
 	at  *anchor
 	rel string
 }
 
 // late is what has to wait until all files are written.
-type late struct {
+type deferredEntry struct {
 	Entry
-	spot
+	destPath
 }
 
 // job is a small file to write.
-type job struct {
+type writeJob struct {
 	Entry
-	folder *folder
-	data   *[]byte
+	dir  *sharedDir
+	data *[]byte
 }
 
 func (u *unpacker) unpack(ctx context.Context) (err error) {
-	if err := u.anchor(); err != nil {
+	if err := u.initAnchors(); err != nil {
 		return err
 	}
 	defer func() {
@@ -98,7 +98,7 @@ func (u *unpacker) unpack(ctx context.Context) (err error) {
 	for range workers() {
 		g.Go(func() error {
 			for j := range u.jobs {
-				if err := u.finish(ctx, j); err != nil {
+				if err := u.runJob(ctx, j); err != nil {
 					return err
 				}
 			}
@@ -108,23 +108,23 @@ func (u *unpacker) unpack(ctx context.Context) (err error) {
 	g.Go(func() error {
 		defer close(u.jobs)
 		err := u.entries(ctx)
-		if u.folder != nil {
-			err = errors.Join(err, u.folder.release())
+		if u.dir != nil {
+			err = errors.Join(err, u.dir.release())
 		}
 		return err
 	})
 	err = g.Wait()
 	for j := range u.jobs { // those that an error has left
-		err = errors.Join(err, j.folder.release())
+		err = errors.Join(err, j.dir.release())
 	}
 	if err != nil {
 		return err
 	}
-	return u.settle()
+	return u.applyDeferred()
 }
 
 // anchor finds where entries may go.
-func (u *unpacker) anchor() error {
+func (u *unpacker) initAnchors() error {
 	if len(u.opts.Paths) == 0 {
 		u.anchors = []*anchor{{place: place{dir: u.opts.Root, pattern: "."}, anywhere: true}}
 		return nil
@@ -143,28 +143,28 @@ func (u *unpacker) anchor() error {
 }
 
 // locate finds where an entry goes.
-func (u *unpacker) locate(name string) (spot, error) {
+func (u *unpacker) locate(name string) (destPath, error) {
 	for _, a := range u.anchors {
-		rel, ok := a.find(name)
+		rel, ok := a.relPath(name)
 		if !ok {
 			continue
 		}
 		if a.root == nil {
 			if err := os.MkdirAll(a.dir, 0o755); err != nil { // as a job's own commands would make it
-				return spot{}, err
+				return destPath{}, err
 			}
 			root, err := os.OpenRoot(a.dir)
 			if err != nil {
-				return spot{}, err
+				return destPath{}, err
 			}
 			a.root = root
 		}
-		return spot{a, rel}, nil
+		return destPath{a, rel}, nil
 	}
 	if len(u.opts.Paths) > 0 {
-		return spot{}, fmt.Errorf("%w: %q is in none of the paths %s", ErrUnsafe, name, strings.Join(u.opts.Paths, ", "))
+		return destPath{}, fmt.Errorf("%w: %q is in none of the paths %s", ErrUnsafe, name, strings.Join(u.opts.Paths, ", "))
 	}
-	return spot{}, fmt.Errorf("%w: %q leads out", ErrUnsafe, name)
+	return destPath{}, fmt.Errorf("%w: %q leads out", ErrUnsafe, name)
 }
 
 func (u *unpacker) entries(ctx context.Context) error {
@@ -189,7 +189,7 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 		return err
 	}
 	key := s.at.entryName(s.rel)
-	if _, twice := u.seen[key]; twice {
+	if _, duplicate := u.seen[key]; duplicate {
 		return fmt.Errorf("%w: it is there twice", ErrUnsafe)
 	}
 	u.seen[key] = e.Mode
@@ -201,24 +201,24 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 		if err := u.enter(s); err != nil {
 			return err
 		}
-		u.late = append(u.late, late{e, s})
+		u.deferred = append(u.deferred, deferredEntry{e, s})
 		return nil
-	case s.rel == "." || u.made[s]:
+	case s.rel == "." || u.createdDirs[s]:
 		return fmt.Errorf("%w: it is no folder, and has files in it", ErrUnsafe)
 	}
-	if err := u.enter(spot{s.at, path.Dir(s.rel)}); err != nil {
+	if err := u.enter(destPath{s.at, path.Dir(s.rel)}); err != nil {
 		return err
 	}
 	if e.Link != "" {
-		u.late = append(u.late, late{e, s})
+		u.deferred = append(u.deferred, deferredEntry{e, s})
 		return nil
 	}
 	return u.file(ctx, e)
 }
 
 // enter makes a folder, with those above it, and opens it.
-func (u *unpacker) enter(s spot) error {
-	if u.folder != nil && u.current == s {
+func (u *unpacker) enter(s destPath) error {
+	if u.dir != nil && u.current == s {
 		return nil
 	}
 	if err := u.mkdir(s); err != nil {
@@ -228,23 +228,23 @@ func (u *unpacker) enter(s spot) error {
 	if err != nil {
 		return err
 	}
-	if u.folder != nil {
-		err = u.folder.release()
+	if u.dir != nil {
+		err = u.dir.release()
 	}
-	u.folder, u.current = newFolder(root), s
+	u.dir, u.current = newSharedDir(root), s
 	return err
 }
 
 // mkdir leaves alone what is there, a link to a folder below the anchor too, but
 // for what came with the archive: that would be a trap.
-func (u *unpacker) mkdir(s spot) error {
+func (u *unpacker) mkdir(s destPath) error {
 	if s.rel == "." {
 		return nil
 	}
-	if _, ok := u.made[s]; ok {
+	if _, ok := u.createdDirs[s]; ok {
 		return nil
 	}
-	if err := u.mkdir(spot{s.at, path.Dir(s.rel)}); err != nil {
+	if err := u.mkdir(destPath{s.at, path.Dir(s.rel)}); err != nil {
 		return err
 	}
 	if mode, ok := u.seen[s.at.entryName(s.rel)]; ok && !mode.IsDir() {
@@ -252,17 +252,17 @@ func (u *unpacker) mkdir(s spot) error {
 	}
 	err := s.at.root.Mkdir(s.rel, 0o755) // its own mode it gets at the end
 	if errors.Is(err, fs.ErrExist) {
-		err = u.keepFolder(s)
+		err = u.reuseDir(s)
 	}
 	if err != nil {
 		return err
 	}
-	u.made[s] = true
+	u.createdDirs[s] = true
 	return nil
 }
 
 // keepFolder takes the folder that is there, or replaces a file.
-func (u *unpacker) keepFolder(s spot) error {
+func (u *unpacker) reuseDir(s destPath) error {
 	info, err := s.at.root.Stat(s.rel)
 	if err == nil && info.IsDir() {
 		if info.Mode()&0o300 != 0o300 { // as Go's module cache is
@@ -278,13 +278,13 @@ func (u *unpacker) keepFolder(s spot) error {
 
 // file writes a large file, or has a small one written.
 func (u *unpacker) file(ctx context.Context, e Entry) error {
-	j := &job{Entry: e, folder: u.folder}
-	if e.Size > small {
+	j := &writeJob{Entry: e, dir: u.dir}
+	if e.Size > smallFileSize {
 		return j.write(func(w io.Writer) error {
 			buf, _ := buffers.Get().(*[]byte)
 			defer buffers.Put(buf)
 			if _, err := io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{u.in.tar}, *buf); err != nil {
-				return u.in.broken(err)
+				return u.in.wrapError(err)
 			}
 			return nil
 		})
@@ -292,20 +292,20 @@ func (u *unpacker) file(ctx context.Context, e Entry) error {
 	j.data, _ = buffers.Get().(*[]byte)
 	if _, err := io.ReadFull(u.in.tar, (*j.data)[:e.Size]); err != nil {
 		buffers.Put(j.data)
-		return u.in.broken(err)
+		return u.in.wrapError(err)
 	}
-	j.folder.hold()
+	j.dir.acquire()
 	select {
 	case u.jobs <- j:
 		return nil
 	case <-ctx.Done():
 		buffers.Put(j.data)
-		return errors.Join(ctx.Err(), j.folder.release())
+		return errors.Join(ctx.Err(), j.dir.release())
 	}
 }
 
 // finish writes a small file, unless something has gone wrong elsewhere.
-func (u *unpacker) finish(ctx context.Context, j *job) error {
+func (u *unpacker) runJob(ctx context.Context, j *writeJob) error {
 	defer buffers.Put(j.data)
 	err := ctx.Err()
 	if err == nil {
@@ -314,7 +314,7 @@ func (u *unpacker) finish(ctx context.Context, j *job) error {
 			return err
 		})
 	}
-	if err = errors.Join(err, j.folder.release()); err != nil {
+	if err = errors.Join(err, j.dir.release()); err != nil {
 		return fmt.Errorf("%s: %w", j.Path, err)
 	}
 	return nil
@@ -322,8 +322,8 @@ func (u *unpacker) finish(ctx context.Context, j *job) error {
 
 // write makes the file anew: what is in its place, be it a link, is not touched
 // but taken away.
-func (j *job) write(fill func(io.Writer) error) error {
-	root, base := j.folder.root, path.Base(j.Path)
+func (j *writeJob) write(fill func(io.Writer) error) error {
+	root, base := j.dir.root, path.Base(j.Path)
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 	f, err := root.OpenFile(base, flags, j.Mode|0o200)
 	if errors.Is(err, fs.ErrExist) {
@@ -347,17 +347,17 @@ func (j *job) write(fill func(io.Writer) error) error {
 
 // settle makes the links and gives the folders their modes and times, innermost
 // first: a file that is made changes its folder's time.
-func (u *unpacker) settle() error {
-	for _, l := range u.late {
+func (u *unpacker) applyDeferred() error {
+	for _, l := range u.deferred {
 		if l.Link != "" {
 			if err := u.link(l); err != nil {
 				return fmt.Errorf("%s: %w", l.Path, err)
 			}
 		}
 	}
-	for _, l := range slices.Backward(u.late) {
+	for _, l := range slices.Backward(u.deferred) {
 		if l.Mode.IsDir() {
-			if err := l.folder(); err != nil {
+			if err := l.setDirAttrs(); err != nil {
 				return fmt.Errorf("%s: %w", l.Path, err)
 			}
 		}

@@ -26,7 +26,7 @@ type walker struct {
 func (p *packer) walk(ctx context.Context) error {
 	w := &walker{packer: p, seen: make(map[string]bool), entered: make(map[string]bool), linked: make(map[fileID]string)}
 	w.emit = func(it *item) error {
-		if it.Mode.IsRegular() && it.Link == "" && it.Size <= small {
+		if it.Mode.IsRegular() && it.Link == "" && it.Size <= smallFileSize {
 			it.ready = make(chan struct{})
 			select {
 			case p.reads <- it:
@@ -91,13 +91,13 @@ func (w *walker) match(m match) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.at.entryName(m.rel), err)
 	}
-	f := newFolder(parent)
+	f := newSharedDir(parent)
 	return errors.Join(w.visit(f, base, m.rel), f.release())
 }
 
 // visit takes the entry base of the folder f, and where it is a folder itself all
 // that is in it.
-func (w *walker) visit(f *folder, base, rel string) error {
+func (w *walker) visit(f *sharedDir, base, rel string) error {
 	name := w.at.entryName(rel)
 	if w.excluded(name) {
 		return nil
@@ -119,11 +119,11 @@ func (w *walker) visit(f *folder, base, rel string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	inner := newFolder(sub)
-	return errors.Join(w.folder(inner, rel), inner.release())
+	inner := newSharedDir(sub)
+	return errors.Join(w.visitDir(inner, rel), inner.release())
 }
 
-func (w *walker) folder(f *folder, rel string) error {
+func (w *walker) visitDir(f *sharedDir, rel string) error {
 	d, err := f.root.Open(".")
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.at.entryName(rel), err)
@@ -142,7 +142,7 @@ func (w *walker) folder(f *folder, rel string) error {
 }
 
 // entry hands one entry on, once.
-func (w *walker) entry(f *folder, base, name string, info fs.FileInfo) (err error) {
+func (w *walker) entry(f *sharedDir, base, name string, info fs.FileInfo) (err error) {
 	// A link that another path leads through is stored as a directory. It cannot be both.
 	if w.seen[name] || w.entered[name] && info.Mode()&fs.ModeSymlink != 0 {
 		return nil
@@ -156,8 +156,8 @@ func (w *walker) entry(f *folder, base, name string, info fs.FileInfo) (err erro
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	case info.Mode().IsRegular():
-		if it.Link = w.otherName(name, info); it.Link == "" {
-			it.Size, it.folder = info.Size(), f.hold()
+		if it.Link = w.hardLinkTarget(name, info); it.Link == "" {
+			it.Size, it.dir = info.Size(), f.acquire()
 		}
 	default:
 		it.skip = true
@@ -166,9 +166,9 @@ func (w *walker) entry(f *folder, base, name string, info fs.FileInfo) (err erro
 }
 
 // otherName is that of a hard link which is in the archive already.
-func (w *walker) otherName(name string, info fs.FileInfo) string {
-	id, several := identify(info)
-	if !w.opts.HardLinks || !several {
+func (w *walker) hardLinkTarget(name string, info fs.FileInfo) string {
+	id, multiple := identify(info)
+	if !w.opts.HardLinks || !multiple {
 		return ""
 	}
 	other := w.linked[id]

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var testModTime = time.Date(2024, 2, 29, 12, 0, 0, 0, time.UTC)
 
-// tree writes files: "dir/" is a folder, "a -> b" a link, "x*" executable.
+// tree creates files in dir. "dir/" is a directory, "a -> b" a symbolic link, and "x*" an executable.
 func tree(t testing.TB, dir string, files map[string]string) string {
 	t.Helper()
 	for name, text := range files {
@@ -56,7 +56,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// files tells what lies in dir: "mode text" or "-> target", by path.
+// files returns the contents of dir by path, each as "mode text" or "-> target".
 func files(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -133,7 +133,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("%s is of %v (%v), want %v", name, info.ModTime(), err, testModTime)
 		}
 	}
-	// Once more over itself: what is there is replaced, read-only or not.
+	// Unpack again into the same directory. Existing files are replaced, even if they are read-only.
 	must(t, os.WriteFile(filepath.Join(dst, "dist/app"), []byte("newer"), 0o600))
 	unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
 	if got := files(t, dst); !maps.Equal(got, want) {
@@ -213,7 +213,7 @@ func TestPatterns(t *testing.T) {
 	}
 }
 
-// A cache lies outside the workspace, and its home may be another one next time.
+// A cache can be outside the workspace, and the home directory can differ when it is restored.
 func TestOutsideTheWorkspace(t *testing.T) {
 	at := tree(t, t.TempDir(), map[string]string{"go/pkg/mod/m@v1/x.go": "x", "go/pkg/sum": "no", "h1/.m2/repo/a": "a", "h1/.rc": "rc", "src/node_modules/n": "n"})
 	src := archive.Places{Root: filepath.Join(at, "src"), Home: filepath.Join(at, "h1")}
@@ -231,7 +231,7 @@ func TestOutsideTheWorkspace(t *testing.T) {
 			t.Errorf("%s is %q", name, got[name])
 		}
 	}
-	// With fewer paths than it was packed from, it is refused.
+	// Unpacking fails if any of the packed paths is not allowed.
 	for i := range list {
 		_, err := archive.Unpack(context.Background(), bytes.NewReader(data), archive.UnpackOptions{Places: dst, Paths: slices.Delete(slices.Clone(list), i, i+1)})
 		if !errors.Is(err, archive.ErrUnsafe) {
@@ -351,7 +351,7 @@ func TestOpen(t *testing.T) {
 	}
 	r, _, err := archive.Open(context.Background(), bytes.NewReader(data), "a", archive.Limits{})
 	must(t, err)
-	must(t, r.Close()) // before it is read
+	must(t, r.Close()) // without reading it
 }
 
 func TestExclusionsOutsideTheWorkspace(t *testing.T) {

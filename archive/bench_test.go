@@ -19,8 +19,8 @@ const (
 	benchBytes = 500 << 20
 )
 
-// benchTree is 10,000 files of 500 MB, a third of it noise, as in folders of
-// packages: most small, some large.
+// benchTree creates 10,000 files that total 500 MB, a third of it random data. As in a package directory, most files
+// are small and some are large.
 func benchTree(b *testing.B) string {
 	b.Helper()
 	dir := b.TempDir()
@@ -58,7 +58,7 @@ func benchTree(b *testing.B) string {
 	return dir
 }
 
-// sh runs what an operator would write instead. Both sides use all processors.
+// sh runs and times the equivalent shell command. Both it and this package use all CPUs.
 func sh(b *testing.B, script string, args ...string) time.Duration {
 	b.Helper()
 	began := time.Now()
@@ -69,8 +69,8 @@ func sh(b *testing.B, script string, args ...string) time.Duration {
 	return time.Since(began)
 }
 
-// BenchmarkPack packs what `tar | zstd -3 -T0` packs, in turn with it; ratio is
-// the time that it takes to theirs, bytes_ratio its size to theirs.
+// BenchmarkPack alternates Pack with `tar | zstd -3 -T0`. ratio is Pack's time relative to that command, and
+// bytes_ratio its relative output size.
 func BenchmarkPack(b *testing.B) {
 	dir, out := benchTree(b), b.TempDir()
 	var ours, theirs time.Duration
@@ -101,7 +101,7 @@ func fileSize(b *testing.B, file string) int64 {
 	return info.Size()
 }
 
-// BenchmarkUnpack unpacks, in turn with `zstd -d | tar -x`, each its own archive.
+// BenchmarkUnpack alternates Unpack with `zstd -d | tar -x`. Each extracts the archive that its own packer created.
 func BenchmarkUnpack(b *testing.B) {
 	dir, out := benchTree(b), b.TempDir()
 	sh(b, `tar -C "$1" -cf - . | zstd -q -3 -T0 -f -o "$2"`, dir, filepath.Join(out, "theirs"))

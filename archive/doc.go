@@ -1,17 +1,14 @@
-// Package archive owns the form in which a job's files outlive it: a tar under
-// zstd, of a cache's paths or of artifacts. It packs (Pack), unpacks (Unpack) and
-// looks into archives (List, Open). Where archives are kept is not its business.
+// Package archive implements the format of caches and artifacts: a zstd-compressed tar file. It creates archives
+// (Pack), extracts them (Unpack) and reads them (List, Open). It does not store them.
 //
-// An entry's name says where it lies, as the file that asked for it does:
-// "dist/app" below the workspace, "/go/pkg/mod/x" from the root, "~/.m2/x" in the
-// home of whoever unpacks, which need not be the home of whoever packed. A file of
-// the workspace whose path begins with ~ has "./" before it.
+// Entry names use the same syntax as paths in the pipeline file: "dist/app" is relative to the workspace,
+// "/go/pkg/mod/x" is absolute, and "~/.m2/x" is in the home directory at extraction time, which may differ from the
+// one at packing time. A workspace path that starts with ~ is stored with the prefix "./".
 //
-// Invariants: packing follows only the links that a path leads through, and leaves the
-// workspace only with FollowLinks. The same files give the same bytes.
-// Unpacking writes nothing outside the places that its caller names, whatever the
-// archive says, and through no link that came with it. Owners are not kept, nor
-// are bits beyond 0777.
+// Invariants: packing follows only the symbolic links that a requested path passes through, and leaves the workspace
+// only with FollowLinks. The same files always produce the same bytes. Whatever the archive contains, unpacking
+// never writes outside the locations that the caller names, or through a link from the archive. Owners and mode bits
+// beyond 0777 are not preserved.
 //
-// Start reading at Pack and Unpack; place.go has the names.
+// Start reading at Pack and Unpack. place.go maps between paths and entry names.
 package archive

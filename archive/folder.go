@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// folder is an open folder that several goroutines use: files are opened and made
-// from it by their last name alone, so that no link above them can be swapped in.
+// sharedDir is a reference-counted open directory that several goroutines use. Files are opened and created relative
+// to it by base name, so that an attacker cannot swap a parent directory for a symbolic link.
 type sharedDir struct {
 	root *os.Root
 	refs atomic.Int32
@@ -23,7 +23,7 @@ func (f *sharedDir) acquire() *sharedDir {
 	return f
 }
 
-// release closes the folder after its last use.
+// release drops a reference, and closes the directory after the last one.
 func (f *sharedDir) release() error {
 	if f.refs.Add(-1) > 0 {
 		return nil

@@ -40,7 +40,7 @@ func hard(name, to string) stdtar.Header {
 	return stdtar.Header{Name: name, Linkname: to, Typeflag: stdtar.TypeLink}
 }
 
-// evil is a file that holds "evil".
+// evil returns the header of a file that contains "evil".
 func evil(name string) stdtar.Header {
 	return stdtar.Header{Name: name, Typeflag: stdtar.TypeReg, Mode: 0o644, Size: 4}
 }
@@ -64,12 +64,12 @@ func special(kind byte) stdtar.Header {
 	return stdtar.Header{Name: "dev", Typeflag: kind, Mode: 0o666, Devmajor: 1, Devminor: 3}
 }
 
-// Each is refused, and nothing changes beside the folder that it is unpacked to.
+// TestAttacks checks the result for each malicious archive, and that nothing outside the destination changes.
 func TestAttacks(t *testing.T) {
 	for name, c := range map[string]struct {
 		entries  []stdtar.Header
 		opts     archive.UnpackOptions
-		existing map[string]string // in the folder before
+		existing map[string]string // files already in the destination
 		want     error
 	}{
 		"parent":                  {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
@@ -182,7 +182,7 @@ func TestBombs(t *testing.T) {
 	check("by bytes", archive.Limits{Ratio: 1 << 40, Bytes: 299 << 20}, buf.Bytes(), archive.ErrTooLarge)
 	check("allowed", archive.Limits{Ratio: 1 << 40}, buf.Bytes(), nil)
 
-	// A size that no disk has, and a stream that never gives it.
+	// A header that claims a huge size, without the data.
 	huge := rawTar(t, evil("a"))
 	copy(huge[124:136], "77777777777\x00")
 	sum := 0
@@ -193,7 +193,7 @@ func TestBombs(t *testing.T) {
 	copy(huge[148:156], fmt.Sprintf("%06o\x00 ", sum))
 	check("a size that isn't there", archive.Limits{Bytes: 1 << 50}, compress(t, huge), archive.ErrCorrupt)
 	check("a size over the limit", archive.Limits{Bytes: 1 << 30}, compress(t, huge), archive.ErrTooLarge)
-	// A window that takes all memory.
+	// A zstd window large enough to exhaust memory.
 	check("a window of 2 GiB", archive.Limits{}, []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0xa8, 0, 0, 0, 0}, archive.ErrCorrupt)
 	check("more after its end", archive.Limits{}, compress(t, append(rawTar(t, evil("a")), make([]byte, 3<<20)...)), archive.ErrCorrupt)
 }
@@ -210,7 +210,7 @@ func TestBrokenStreams(t *testing.T) {
 	}
 	for n := range len(data) {
 		if n == 0 {
-			continue // below
+			continue // covered below
 		}
 		try(fmt.Sprintf("the first %d of %d bytes", n, len(data)), data[:n])
 	}
@@ -223,7 +223,7 @@ func TestBrokenStreams(t *testing.T) {
 		flipped := bytes.Clone(data)
 		flipped[i] ^= 0x10
 		if decompressed, err := z.DecodeAll(flipped, nil); err == nil && bytes.Equal(decompressed, original) {
-			continue // a bit that means nothing
+			continue // this bit does not affect the output
 		}
 		if _, err := archive.List(context.Background(), bytes.NewReader(flipped), archive.Limits{}); !errors.Is(err, archive.ErrCorrupt) {
 			t.Errorf("byte %d flipped: want ErrCorrupt, got %v", i, err)
@@ -253,7 +253,7 @@ func FuzzUnpack(f *testing.F) {
 		at := tree(t, t.TempDir(), map[string]string{"root/": "", "home/": ""})
 		before := files(t, at)
 		for _, paths := range [][]string{nil, {"~/x", "a", "d/*"}} {
-			_, _ = archive.Unpack(context.Background(), bytes.NewReader(packed), archive.UnpackOptions{ // most are no archives
+			_, _ = archive.Unpack(context.Background(), bytes.NewReader(packed), archive.UnpackOptions{ // most inputs are invalid
 				Places: archive.Places{Root: filepath.Join(at, "root"), Home: filepath.Join(at, "home")}, Paths: paths, Limits: archive.Limits{Bytes: 1 << 20, Entries: 100},
 			})
 		}
@@ -265,8 +265,8 @@ func FuzzUnpack(f *testing.F) {
 	})
 }
 
-// TestManyNames: what lists an archive remembers them, and there is a bound to it; what
-// counts them does not.
+// TestManyNames checks that List, which keeps names in memory, enforces Limits.Names, and that Count handles the
+// same archive.
 func TestManyNames(t *testing.T) {
 	var headers []stdtar.Header
 	for i := range 300 {

@@ -11,11 +11,11 @@ import (
 	"syscall"
 )
 
-// link makes a symbolic or a hard link, in the place of what is there.
+// link creates a symbolic or hard link, replacing any existing file.
 func (u *unpacker) link(l deferredEntry) error {
 	root := l.at.root
 	if _, err := root.Lstat(l.rel); err == nil {
-		if err := root.Remove(l.rel); err != nil { // a folder with something in it stays
+		if err := root.Remove(l.rel); err != nil { // fails for a non-empty directory
 			return err
 		}
 	}
@@ -31,8 +31,8 @@ func (u *unpacker) link(l deferredEntry) error {
 	if u.opts.OutsideLinks {
 		return nil
 	}
-	// With other links on its way it can still lead out: root tells, as it does
-	// not go there.
+	// The target can still escape through other links. Stat detects that, because os.Root refuses to leave its
+	// directory.
 	if _, err := root.Stat(l.rel); err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 		return nil
 	}
@@ -44,7 +44,7 @@ func escapes(rel, target string) bool {
 	return path.IsAbs(target) || joined == ".." || strings.HasPrefix(joined, "../")
 }
 
-// hardLink gives a second name to a file that came with this archive.
+// hardLink creates a hard link to a regular file from this archive.
 func (u *unpacker) hardLink(l deferredEntry) error {
 	from, err := u.locate(strings.TrimSuffix(l.Link, "/"))
 	if err != nil {
@@ -59,7 +59,7 @@ func (u *unpacker) hardLink(l deferredEntry) error {
 	return copyFile(from, l)
 }
 
-// copyFile stands in for a hard link between two folders, which may be on two disks.
+// copyFile replaces a hard link between two destinations, which may be on different file systems.
 func copyFile(from destPath, to deferredEntry) (err error) {
 	in, err := from.at.root.Open(from.rel)
 	if err != nil {
@@ -77,8 +77,8 @@ func copyFile(from destPath, to deferredEntry) (err error) {
 	return to.at.root.Chtimes(to.rel, to.ModTime, to.ModTime)
 }
 
-// folder gives a folder the mode and time that it was packed with. One that was
-// there before and is another's stays as it is.
+// setDirAttrs restores a directory's mode and modification time. An existing directory owned by another user is left
+// unchanged.
 func (l deferredEntry) setDirAttrs() error {
 	err := l.at.root.Chmod(l.rel, l.Mode&modeBits)
 	if errors.Is(err, fs.ErrPermission) {

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 )
 
-// List reads an archive to its end and says what is in it.
+// List reads a whole archive and returns its summary.
 func List(ctx context.Context, r io.Reader, limits Limits) (Summary, error) {
 	var sum Summary
 	err := each(ctx, r, limits, func(e Entry, _ io.Reader) error {
@@ -21,8 +21,7 @@ func List(ctx context.Context, r io.Reader, limits Limits) (Summary, error) {
 	return sum, nil
 }
 
-// Count is List without the entries, for an archive that may have very many: it
-// remembers none.
+// Count is like List but returns only the totals. It keeps no entries in memory, so it suits very large archives.
 func Count(ctx context.Context, r io.Reader, limits Limits) (files int, bytes int64, err error) {
 	err = each(ctx, r, limits, func(e Entry, _ io.Reader) error {
 		if !e.Mode.IsDir() {
@@ -37,8 +36,8 @@ func Count(ctx context.Context, r io.Reader, limits Limits) (files int, bytes in
 	return files, bytes, nil
 }
 
-// Each gives visit each entry of an archive with its bytes, which visit may leave
-// unread and may not keep.
+// Each calls visit for each entry with a reader for its contents. visit need not read the contents, and must not
+// retain the reader.
 func Each(ctx context.Context, r io.Reader, limits Limits, visit func(Entry, io.Reader) error) error {
 	if err := each(ctx, r, limits, visit); err != nil {
 		return fmt.Errorf("read archive: %w", err)
@@ -66,8 +65,8 @@ func each(ctx context.Context, r io.Reader, limits Limits, visit func(Entry, io.
 	}
 }
 
-// Open reads one file out of an archive, up to the limits on the way to it. It
-// follows no links: ErrNotFound names them. Close the file, then r.
+// Open opens one file in an archive. The limits apply to the entries read up to that file. Open does not follow
+// links; for a link it returns ErrNotFound with the target in the message. Close the returned file before closing r.
 func Open(ctx context.Context, r io.Reader, path string, limits Limits) (io.ReadCloser, Entry, error) {
 	in, err := newReader(ctx, r, limits)
 	if err != nil {
@@ -102,7 +101,7 @@ func (r *reader) seek(path string) (Entry, error) {
 	}
 }
 
-// content is an entry's bytes.
+// entryReader reads the current entry's contents.
 type entryReader struct{ in *reader }
 
 func (c entryReader) Read(p []byte) (int, error) {
@@ -113,7 +112,7 @@ func (c entryReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// file is content that ends its reader.
+// fileReader is an entryReader whose Close closes the archive reader.
 type fileReader struct{ entryReader }
 
 func (f *fileReader) Close() error {

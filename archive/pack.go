@@ -17,22 +17,21 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// PackOptions say what goes into an archive.
+// PackOptions selects the contents of an archive.
 type PackOptions struct {
 	Places
-	// Paths are files and folders, or patterns (** for folders of any depth):
-	// relative to Root, absolute, or below ~. A folder brings all that is in it.
-	// An entry that starts with "!" excludes its matches from the entries before it.
+	// Paths are files, directories or patterns (** matches any depth). Each is relative to Root, absolute, or under
+	// ~. A directory is included recursively. An entry that starts with "!" excludes its matches from the entries
+	// before it.
 	Paths []string
-	// Exclude are patterns of what to leave out, by the names of the entries. A
-	// folder that is left out takes all that is in it along.
+	// Exclude lists patterns of entry names to omit. Excluding a directory also excludes its contents.
 	Exclude []string
-	// Limit is how many bytes the files may have together; zero for any.
+	// Limit is the maximum total size of the files in bytes; zero means no limit.
 	Limit int64
-	// MaxFiles is how many entries there may be. Default: 1,000,000.
+	// MaxFiles is the maximum number of entries. Default: 1,000,000.
 	MaxFiles int
-	// HardLinks keeps files that are one file as one. An archive with hard links
-	// is for Unpack: Open can't read them.
+	// HardLinks preserves hard links instead of storing each file separately. Only Unpack supports such entries;
+	// Open cannot read them.
 	HardLinks bool
 	// FollowLinks lets a path lead out of Root through a symbolic link to a directory, as in
 	// "link/", "link/file" or "link/*.jar". Set it only inside a job's container. Without it,
@@ -44,20 +43,19 @@ type PackOptions struct {
 type Entry struct {
 	Path    string      `json:"path"`
 	Size    int64       `json:"size"` // bytes
-	Mode    fs.FileMode `json:"mode"` // with its type
+	Mode    fs.FileMode `json:"mode"` // includes the type bits
 	ModTime time.Time   `json:"mod_time"`
-	Link    string      `json:"link,omitempty"` // where a link leads, or the other name of a hard link
+	Link    string      `json:"link,omitempty"` // target of a symbolic or hard link
 }
 
-// Summary says what is in an archive.
+// Summary describes an archive's contents.
 type Summary struct {
 	Files   int     // regular files and links
-	Bytes   int64   // of the files
-	Entries []Entry // in the archive's order; folders too
-	// Missing are those of the paths that there is nothing at. (Pack)
+	Bytes   int64   // total size of the files
+	Entries []Entry // in archive order; includes directories
+	// Missing lists the paths that matched nothing. (Pack)
 	Missing []string
-	// Skipped are what an archive can't hold, such as sockets, and what went away
-	// while it was packed. (Pack)
+	// Skipped lists unsupported files, such as sockets, and files that were deleted during packing. (Pack)
 	Skipped []string
 	// Warnings describe paths whose symbolic links left files out of the archive. (Pack)
 	Warnings []string
@@ -72,23 +70,22 @@ func (s *Summary) add(e Entry) {
 }
 
 const (
-	// small is the size up to which files are read, or written, by many at a time.
+	// smallFileSize is the size up to which files are read or written in parallel.
 	smallFileSize = 256 << 10
-	// ahead is how many entries are on their way at a time: 16 MiB at most.
+	// queueDepth is the number of entries in flight. Their buffers total at most 16 MiB.
 	queueDepth = 64
-	// modeBits are those that an archive keeps.
+	// modeBits are the mode bits that an archive preserves.
 	modeBits = 0o777
 )
 
-// workers is how many files are opened at a time. Opening and closing waits for
-// the disk or for a lock more than it computes.
+// workers returns the number of files to open concurrently. It exceeds the CPU count because opening and closing
+// files mostly waits for the disk or for locks.
 func workers() int { return 2 * runtime.GOMAXPROCS(0) }
 
-// buffers are of small bytes each.
+// buffers holds buffers of smallFileSize bytes.
 var buffers = sync.Pool{New: func() any { b := make([]byte, smallFileSize); return &b }}
 
-// Pack writes an archive of files to w. Whatever the error, what it has written
-// is then to be thrown away.
+// Pack writes an archive to w. After any error, the caller must discard the output.
 func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
 	opts.MaxFiles = cmp.Or(opts.MaxFiles, 1_000_000)
 	p := &packer{opts: opts, ordered: make(chan *item, queueDepth), reads: make(chan *item, queueDepth)}
@@ -98,26 +95,26 @@ func Pack(ctx context.Context, w io.Writer, opts PackOptions) (Summary, error) {
 	return p.sum, nil
 }
 
-// packer is a Pack at work: one goroutine walks, some read the small files, and
-// one writes them in the order of the walk.
+// packer holds the state of one Pack call. One goroutine walks the files, several read the small ones, and one
+// writes the entries in walk order.
 type packer struct {
 	opts     PackOptions
 	ordered  chan *item
 	reads    chan *item
-	sum      Summary // Missing and Warnings are the walker's, the rest the writer's
+	sum      Summary // Missing and Warnings come from the walker, the rest from the writer
 	missing  []string
 	warnings []string
 }
 
-// item is an entry on its way from the walker to the writer.
+// item is an entry passed from the walker to the writer.
 type item struct {
 	Entry
-	base  string     // in folder
+	base  string     // name within dir
 	dir   *sharedDir // held until the file has been opened
 	ready chan struct{}
-	data  *[]byte // of buffers, where the file is small
-	n     int     // bytes of data
-	skip  bool    // it is nothing that an archive can hold
+	data  *[]byte // contents of a small file; from buffers
+	n     int     // bytes used in data
+	skip  bool    // unsupported file type
 	err   error
 }
 
@@ -144,14 +141,14 @@ func (p *packer) pack(ctx context.Context, w io.Writer) error {
 	}
 	g.Go(func() error { return p.write(ctx, tar.NewWriter(z)) })
 	err = g.Wait()
-	for it := range p.ordered { // those that an error has left
+	for it := range p.ordered { // left over after an error
 		it.release()
 	}
 	p.sum.Missing, p.sum.Warnings = p.missing, p.warnings
 	return errors.Join(err, z.Close())
 }
 
-// read brings a small file into memory.
+// read reads a small file into memory.
 func (it *item) read() {
 	f, err := it.open()
 	if err != nil {
@@ -161,12 +158,12 @@ func (it *item) read() {
 	it.data, _ = buffers.Get().(*[]byte)
 	it.n, err = io.ReadFull(f, (*it.data)[:it.Size])
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		err = nil // it has become shorter, and is taken as it is
+		err = nil // the file shrank; store what was read
 	}
 	it.err = errors.Join(err, f.Close())
 }
 
-// open opens the file that the walker saw, and gives the folder back.
+// open opens the file that the walker found, and releases its directory.
 func (it *item) open() (*os.File, error) {
 	f, err := it.dir.root.OpenFile(it.base, os.O_RDONLY|noFollow, 0)
 	err = errors.Join(err, it.dir.release())
@@ -185,7 +182,7 @@ var errNotFile = errors.New("it has become something else while it was packed")
 
 func (it *item) release() {
 	if it.dir != nil {
-		_ = it.dir.release() // nothing was written to it
+		_ = it.dir.release() // opened only for reading
 		it.dir = nil
 	}
 	if it.data != nil {
@@ -194,7 +191,7 @@ func (it *item) release() {
 	}
 }
 
-// write puts the entries into the archive, in order.
+// write writes the entries to the archive in order.
 func (p *packer) write(ctx context.Context, tw *tar.Writer) error {
 	for it := range p.ordered {
 		if err := ctx.Err(); err != nil {
@@ -216,7 +213,7 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 		select {
 		case <-it.ready:
 		case <-ctx.Done():
-			<-it.ready // a worker has it in its hands
+			<-it.ready // a worker is still using it
 			return ctx.Err()
 		}
 		it.Size, err = int64(it.n), it.err
@@ -252,7 +249,7 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 	return err
 }
 
-// copyAll copies size bytes: no more of a file that grows.
+// copyAll copies exactly size bytes, even if the file has grown.
 func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 	buf, _ := buffers.Get().(*[]byte)
 	defer buffers.Put(buf)

@@ -10,21 +10,20 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// Places are the folders that an archive's names are taken from, as absolute
-// paths of this machine.
+// Places are the absolute host directories against which entry names are resolved.
 type Places struct {
-	Root string // of relative names: the workspace
-	Home string // of ~; empty where there is none
+	Root string // base of relative names: the workspace
+	Home string // base of ~; empty if there is none
 }
 
-// place is a path or pattern, split where wildcards may begin.
+// place is a path or pattern, split into a literal directory and a part that may contain wildcards.
 type place struct {
-	prefix  string // of its entries' names: "", "~/.m2/" or "/go/pkg/"
-	dir     string // what prefix stands for on this machine; may be reached through links
-	pattern string // below dir, with slashes
+	prefix  string // prefix of its entry names: "", "~/.m2/" or "/go/pkg/"
+	dir     string // host directory for prefix; may pass through links
+	pattern string // relative to dir, slash-separated
 }
 
-// locate finds the place of a path as a file of ours has it.
+// locate parses a path from a pipeline file.
 func (p Places) locate(name string) (place, error) {
 	if name == "" || strings.ContainsRune(name, 0) {
 		return place{}, fmt.Errorf("%w: %q", ErrPath, name)
@@ -56,7 +55,8 @@ func (p Places) locate(name string) (place, error) {
 	return split("~/", p.Home, rest), nil
 }
 
-// split moves what has no wildcards into the place's folder, all but its last part.
+// split moves the leading wildcard-free elements of rest into the place's directory. The last element always stays
+// in the pattern.
 func split(prefix, dir, rest string) place {
 	base, pattern := doublestar.SplitPattern(rest)
 	if base == "." {
@@ -65,7 +65,7 @@ func split(prefix, dir, rest string) place {
 	return place{prefix: prefix + base + "/", dir: filepath.Join(dir, filepath.FromSlash(base)), pattern: pattern}
 }
 
-// entryName is the name in the archive of what lies at rel below the place.
+// entryName returns the archive entry name for rel, a path relative to the place.
 func (p place) entryName(rel string) string {
 	switch {
 	case rel == "." && p.prefix != "":
@@ -76,8 +76,7 @@ func (p place) entryName(rel string) string {
 	return p.prefix + rel
 }
 
-// find gives the path below the place of the entry name; ok is false where the
-// place has no such entry.
+// relPath returns an entry's path relative to the place. ok is false if the entry does not belong to the place.
 func (p place) relPath(name string) (rel string, ok bool) {
 	if p.prefix == "" {
 		name, ok = workspaceName(name)
@@ -91,7 +90,7 @@ func (p place) relPath(name string) (rel string, ok bool) {
 	return rel, p.matches(rel)
 }
 
-// workspaceName gives the path below the workspace of an entry that is there.
+// workspaceName returns an entry's path relative to the workspace. ok is false if the entry is not in the workspace.
 func workspaceName(name string) (rel string, ok bool) {
 	if name == "~" || strings.HasPrefix(name, "~/") {
 		return "", false
@@ -100,7 +99,7 @@ func workspaceName(name string) (rel string, ok bool) {
 	return rel, fs.ValidPath(rel) && !strings.ContainsRune(rel, 0)
 }
 
-// holds reports whether rel is what the pattern names, or lies in it.
+// matches reports whether rel or one of its parent directories matches the pattern.
 func (p place) matches(rel string) bool {
 	if p.pattern == "." {
 		return true

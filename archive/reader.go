@@ -15,13 +15,12 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Limits bound what an archive may bring. Zero is the default.
+// Limits bounds the contents of an archive. A zero field selects its default.
 type Limits struct {
-	Bytes   int64 // of the files; default: 64 GiB
+	Bytes   int64 // total size of the files; default: 64 GiB
 	Entries int   // default: 1,000,000
-	Names   int64 // bytes of all names, with where links lead; default: 256 MiB
-	// Ratio is how many bytes one byte of the archive may become, once there are
-	// 64 MiB. Default: 1,000.
+	Names   int64 // total bytes of names and link targets; default: 256 MiB
+	// Ratio is the maximum compression ratio. It applies once 64 MiB have been decompressed. Default: 1,000.
 	Ratio int64
 }
 
@@ -34,22 +33,22 @@ func (l Limits) withDefaults() Limits {
 }
 
 const (
-	maxWindow      = 64 << 20 // bytes that a decoder may be asked to remember
-	ratioThreshold = 64 << 20 // bytes that Ratio says nothing about
-	maxTrailer     = 1 << 20  // bytes after an archive's end
+	maxWindow      = 64 << 20 // largest zstd window, in bytes
+	ratioThreshold = 64 << 20 // decompressed bytes before Limits.Ratio applies
+	maxTrailer     = 1 << 20  // bytes allowed after the end of the tar
 	maxName        = 4 << 10
 )
 
-// reader goes through an archive's entries, within limits. Close it.
+// reader iterates over an archive's entries and enforces the limits. The caller must close it.
 type reader struct {
-	ctx        context.Context // of the call that it serves
+	ctx        context.Context // of the current call
 	tar        *tar.Reader
 	content    *decompressedReader
 	zstd       *zstd.Decoder
 	limits     Limits
-	compressed atomic.Int64 // bytes of the archive so far
-	bytes      int64        // of files so far
-	names      int64        // bytes of names so far
+	compressed atomic.Int64 // compressed bytes read
+	bytes      int64        // total file size so far
+	names      int64        // total name length so far
 	count      int
 }
 
@@ -66,7 +65,7 @@ func newReader(ctx context.Context, r io.Reader, limits Limits) (*reader, error)
 
 func (r *reader) close() { r.zstd.Close() }
 
-// counter counts what is read; a decoder may read from a goroutine of its own.
+// countingReader counts the bytes read. The count is atomic because the decoder may read in its own goroutine.
 type countingReader struct {
 	r io.Reader
 	n *atomic.Int64
@@ -78,7 +77,8 @@ func (c countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// unpacked is the tar within, all of it counted: headers too may be a bomb.
+// decompressedReader reads the tar stream and enforces Limits.Ratio. It counts headers too, since they can also form
+// a decompression bomb.
 type decompressedReader struct {
 	r     io.Reader
 	owner *reader
@@ -97,7 +97,7 @@ func (u *decompressedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next gives the next entry; io.EOF at the end of an archive that is whole.
+// next returns the next entry, or io.EOF at the end of a complete archive.
 func (r *reader) next() (Entry, error) {
 	h, err := r.tar.Next()
 	if errors.Is(err, io.EOF) {
@@ -124,11 +124,12 @@ func (r *reader) next() (Entry, error) {
 	return e, nil
 }
 
-// end reads what follows the archive's end: only there is its sum.
+// checkTrailer reads the data after the end of the tar, because the zstd checksum comes last. It returns io.EOF on
+// success.
 func (r *reader) checkTrailer() error {
 	n, err := io.Copy(io.Discard, io.LimitReader(r.content, maxTrailer+1))
 	if err == nil && r.content.n < 1024 {
-		err = io.ErrUnexpectedEOF // not even the two blocks at a tar's end
+		err = io.ErrUnexpectedEOF // shorter than tar's two end blocks
 	}
 	if err != nil {
 		return r.wrapError(err)
@@ -139,7 +140,7 @@ func (r *reader) checkTrailer() error {
 	return io.EOF
 }
 
-// broken says whose fault an error of the stream is.
+// wrapError classifies a stream error as a cancellation, an exceeded limit or corruption.
 func (r *reader) wrapError(err error) error {
 	if cause := r.ctx.Err(); cause != nil {
 		return cause
@@ -150,7 +151,7 @@ func (r *reader) wrapError(err error) error {
 	return fmt.Errorf("%w: after %d entries and %d bytes: %w", ErrCorrupt, r.count, r.compressed.Load(), err)
 }
 
-// entryOf takes only what Pack writes.
+// entryOf converts a tar header, and rejects any that Pack would not write.
 func entryOf(h *tar.Header) (Entry, error) {
 	e := Entry{Path: strings.TrimSuffix(h.Name, "/"), Mode: fs.FileMode(h.Mode) & modeBits, ModTime: h.ModTime}
 	switch h.Typeflag {

@@ -16,7 +16,7 @@ import (
 // match is a file or directory that one of the paths names.
 type match struct {
 	at  place
-	rel string // below the place
+	rel string // relative to the place
 	// follow is set if the path asks for the contents of a symbolic link to a directory.
 	follow  bool
 	exclude []string // the patterns that apply to the path

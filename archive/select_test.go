@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/archive"
 )
 
-// linkedWorkspace has links to a directory outside of it, as Bazel and Nix leave them.
+// linkedWorkspace returns a workspace with links to a directory outside it, as Bazel and Nix create.
 func linkedWorkspace(t *testing.T) archive.Places {
 	store := tree(t, t.TempDir(), map[string]string{"app": "built", "lib/a.jar": ""})
 	root := tree(t, t.TempDir(), map[string]string{"build/x": "", "rel -> build": ""})
@@ -27,7 +27,7 @@ func TestPathsThroughLinks(t *testing.T) {
 	const all = "out out/app out/lib out/lib/a.jar out/lib/etc"
 	for _, c := range []struct {
 		paths, want, warning string
-		outside              bool // it needs FollowLinks
+		outside              bool // requires FollowLinks
 	}{
 		{paths: "out/app", want: "out/app", outside: true},
 		{paths: "out/", want: all, outside: true},
@@ -55,7 +55,7 @@ func TestPathsThroughLinks(t *testing.T) {
 			if got != c.want || !strings.HasPrefix(warnings, c.warning) || c.warning == "" && warnings != "" {
 				t.Errorf("%s, FollowLinks %t: got %q with warnings %q", c.paths, follow, got, warnings)
 			}
-			// As a cache is restored.
+			// Unpack with the options used to restore a cache.
 			unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: t.TempDir()}, Paths: opts.Paths, OutsideLinks: true})
 		}
 	}

@@ -7,14 +7,13 @@ import (
 	"syscall"
 )
 
-// noFollow keeps a fifo or a link that came in a file's place from being waited
-// for or followed.
+// noFollow keeps open from following a link or blocking on a FIFO that has replaced a file.
 const noFollow = syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
-// fileID tells files of one machine apart.
+// fileID identifies a file on one host.
 type fileID struct{ dev, ino uint64 }
 
-// identify gives a file's identity, and whether it has several names.
+// identify returns a file's ID and whether it has more than one hard link.
 func identify(info fs.FileInfo) (fileID, bool) {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

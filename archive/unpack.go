@@ -14,22 +14,20 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// UnpackOptions say where an archive's files may go.
+// UnpackOptions restricts where an archive is extracted.
 type UnpackOptions struct {
 	Places
-	// Paths are those that the archive was packed from, and all that it may write
-	// to. Without any it may write anywhere below Root, and nowhere else.
+	// Paths are the paths that the archive was packed from. Unpack writes nowhere else. If Paths is empty, Unpack
+	// may write anywhere under Root, and only there.
 	Paths []string
-	// OutsideLinks lets symbolic links lead where they like. It is for a job's own
-	// container, where the job could make such links itself; elsewhere a link that
-	// leads out of its folder is ErrUnsafe.
+	// OutsideLinks allows symbolic links to point anywhere. Set it only inside a job's container, where the job
+	// could create such links itself. Without it, a link that leaves its destination is ErrUnsafe.
 	OutsideLinks bool
 	Limits
 }
 
-// Unpack writes an archive's files. Files that are there are replaced, folders
-// are kept. After an error the files that came before it are there: all of the
-// archive is known to be whole only at its end.
+// Unpack extracts an archive. It replaces existing files and keeps existing directories. After an error, the files
+// extracted so far remain, because an archive's integrity is known only at its end.
 func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, error) {
 	in, err := newReader(ctx, r, opts.Limits)
 	if err != nil {
@@ -43,40 +41,40 @@ func Unpack(ctx context.Context, r io.Reader, opts UnpackOptions) (Summary, erro
 	return u.sum, nil
 }
 
-// unpacker is an Unpack at work: one goroutine reads, many write small files.
+// unpacker holds the state of one Unpack call. One goroutine reads the archive, and several write the small files.
 type unpacker struct {
 	opts        UnpackOptions
 	in          *reader
 	anchors     []*anchor
-	seen        map[string]fs.FileMode // what came so far, by name
-	createdDirs map[destPath]bool      // folders that are there
+	seen        map[string]fs.FileMode // entries so far, by name
+	createdDirs map[destPath]bool      // directories known to exist
 	current     destPath
-	dir         *sharedDir // of current
+	dir         *sharedDir // current, opened
 	jobs        chan *writeJob
-	deferred    []deferredEntry // links, once all files are there: nothing is written through them
+	deferred    []deferredEntry // links come last, so that nothing is written through them
 	sum         Summary
 }
 
-// anchor is a folder below which entries go.
+// anchor is a destination directory for entries.
 type anchor struct {
 	place
-	anywhere bool // below it, and not only where the pattern says
+	anywhere bool // accepts any entry, not only those matching the pattern
 	root     *os.Root
 }
 
-// spot is a path below an anchor.
+// destPath is a path relative to an anchor.
 type destPath struct {
 	at  *anchor
 	rel string
 }
 
-// late is what has to wait until all files are written.
+// deferredEntry is a link or directory that is finished after all files are written.
 type deferredEntry struct {
 	Entry
 	destPath
 }
 
-// job is a small file to write.
+// writeJob is a small file to write.
 type writeJob struct {
 	Entry
 	dir  *sharedDir
@@ -114,7 +112,7 @@ func (u *unpacker) unpack(ctx context.Context) (err error) {
 		return err
 	})
 	err = g.Wait()
-	for j := range u.jobs { // those that an error has left
+	for j := range u.jobs { // left over after an error
 		err = errors.Join(err, j.dir.release())
 	}
 	if err != nil {
@@ -123,7 +121,7 @@ func (u *unpacker) unpack(ctx context.Context) (err error) {
 	return u.applyDeferred()
 }
 
-// anchor finds where entries may go.
+// initAnchors determines the allowed destinations.
 func (u *unpacker) initAnchors() error {
 	if len(u.opts.Paths) == 0 {
 		u.anchors = []*anchor{{place: place{dir: u.opts.Root, pattern: "."}, anywhere: true}}
@@ -142,7 +140,7 @@ func (u *unpacker) initAnchors() error {
 	return nil
 }
 
-// locate finds where an entry goes.
+// locate returns the destination of an entry.
 func (u *unpacker) locate(name string) (destPath, error) {
 	for _, a := range u.anchors {
 		rel, ok := a.relPath(name)
@@ -150,7 +148,7 @@ func (u *unpacker) locate(name string) (destPath, error) {
 			continue
 		}
 		if a.root == nil {
-			if err := os.MkdirAll(a.dir, 0o755); err != nil { // as a job's own commands would make it
+			if err := os.MkdirAll(a.dir, 0o755); err != nil { // the mode that the job's own commands would use
 				return destPath{}, err
 			}
 			root, err := os.OpenRoot(a.dir)
@@ -194,7 +192,7 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 	}
 	u.seen[key] = e.Mode
 	if e.Link != "" {
-		u.seen[key] |= fs.ModeSymlink // for a hard link too: neither is there before the end
+		u.seen[key] |= fs.ModeSymlink // also for hard links: neither exists until the end
 	}
 	switch {
 	case e.Mode.IsDir():
@@ -216,7 +214,7 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 	return u.file(ctx, e)
 }
 
-// enter makes a folder, with those above it, and opens it.
+// enter creates a directory and its parents, and opens it.
 func (u *unpacker) enter(s destPath) error {
 	if u.dir != nil && u.current == s {
 		return nil
@@ -235,8 +233,9 @@ func (u *unpacker) enter(s destPath) error {
 	return err
 }
 
-// mkdir leaves alone what is there, a link to a folder below the anchor too, but
-// for what came with the archive: that would be a trap.
+// mkdir creates a directory and its parents. It keeps an existing directory, or an existing link to a directory
+// under the anchor. It rejects a path that the archive has already used for a file or link, which could redirect
+// writes.
 func (u *unpacker) mkdir(s destPath) error {
 	if s.rel == "." {
 		return nil
@@ -250,7 +249,7 @@ func (u *unpacker) mkdir(s destPath) error {
 	if mode, ok := u.seen[s.at.entryName(s.rel)]; ok && !mode.IsDir() {
 		return fmt.Errorf("%w: %q is a folder, and a file before", ErrUnsafe, s.at.entryName(s.rel))
 	}
-	err := s.at.root.Mkdir(s.rel, 0o755) // its own mode it gets at the end
+	err := s.at.root.Mkdir(s.rel, 0o755) // its own mode is set at the end
 	if errors.Is(err, fs.ErrExist) {
 		err = u.reuseDir(s)
 	}
@@ -261,12 +260,12 @@ func (u *unpacker) mkdir(s destPath) error {
 	return nil
 }
 
-// keepFolder takes the folder that is there, or replaces a file.
+// reuseDir makes an existing directory writable, or replaces a file with a directory.
 func (u *unpacker) reuseDir(s destPath) error {
 	info, err := s.at.root.Stat(s.rel)
 	if err == nil && info.IsDir() {
-		if info.Mode()&0o300 != 0o300 { // as Go's module cache is
-			_ = s.at.root.Chmod(s.rel, info.Mode()|0o700) // where it isn't ours, root may write, and others hear of it below
+		if info.Mode()&0o300 != 0o300 { // read-only, like Go's module cache
+			_ = s.at.root.Chmod(s.rel, info.Mode()|0o700) // if this fails, root can still write, and other users get an error later
 		}
 		return nil
 	}
@@ -276,7 +275,7 @@ func (u *unpacker) reuseDir(s destPath) error {
 	return s.at.root.Mkdir(s.rel, 0o755)
 }
 
-// file writes a large file, or has a small one written.
+// file writes a large file directly, or queues a small file for the workers.
 func (u *unpacker) file(ctx context.Context, e Entry) error {
 	j := &writeJob{Entry: e, dir: u.dir}
 	if e.Size > smallFileSize {
@@ -304,7 +303,7 @@ func (u *unpacker) file(ctx context.Context, e Entry) error {
 	}
 }
 
-// finish writes a small file, unless something has gone wrong elsewhere.
+// runJob writes a small file, unless the operation has already failed.
 func (u *unpacker) runJob(ctx context.Context, j *writeJob) error {
 	defer buffers.Put(j.data)
 	err := ctx.Err()
@@ -320,8 +319,7 @@ func (u *unpacker) runJob(ctx context.Context, j *writeJob) error {
 	return nil
 }
 
-// write makes the file anew: what is in its place, be it a link, is not touched
-// but taken away.
+// write creates the file. An existing file or link is removed first, never written to.
 func (j *writeJob) write(fill func(io.Writer) error) error {
 	root, base := j.dir.root, path.Base(j.Path)
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
@@ -345,8 +343,8 @@ func (j *writeJob) write(fill func(io.Writer) error) error {
 	return root.Chtimes(base, j.ModTime, j.ModTime)
 }
 
-// settle makes the links and gives the folders their modes and times, innermost
-// first: a file that is made changes its folder's time.
+// applyDeferred creates the links, and then sets directory modes and times, innermost first. The times come last
+// because creating a file changes its directory's time.
 func (u *unpacker) applyDeferred() error {
 	for _, l := range u.deferred {
 		if l.Link != "" {

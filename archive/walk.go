@@ -11,18 +11,18 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 )
 
-// walker finds what is to be packed, in an order that only depends on the names.
+// walker finds the files to pack, in an order that depends only on their names.
 type walker struct {
 	*packer
 	exclude []string
 	at      place
-	seen    map[string]bool      // entries of the paths so far
+	seen    map[string]bool      // entries emitted so far
 	entered map[string]bool      // directories that the paths lead through, by entry name
-	linked  map[fileID]string    // the names of files that have several
-	emit    func(it *item) error // hands an entry on
+	linked  map[fileID]string    // first entry name of each file with hard links
+	emit    func(it *item) error // passes an entry to the readers and the writer
 }
 
-// walk sends what the paths name to the readers and the writer.
+// walk sends the entries matched by the paths to the readers and the writer.
 func (p *packer) walk(ctx context.Context) error {
 	w := &walker{packer: p, seen: make(map[string]bool), entered: make(map[string]bool), linked: make(map[fileID]string)}
 	w.emit = func(it *item) error {
@@ -95,8 +95,7 @@ func (w *walker) match(m match) error {
 	return errors.Join(w.visit(f, base, m.rel), f.release())
 }
 
-// visit takes the entry base of the folder f, and where it is a folder itself all
-// that is in it.
+// visit packs the entry base of directory f, recursively if it is a directory.
 func (w *walker) visit(f *sharedDir, base, rel string) error {
 	name := w.at.entryName(rel)
 	if w.excluded(name) {
@@ -104,7 +103,7 @@ func (w *walker) visit(f *sharedDir, base, rel string) error {
 	}
 	info, err := f.root.Lstat(base)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it has gone since the folder was read
+		return nil // deleted since the directory was read
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -141,7 +140,7 @@ func (w *walker) visitDir(f *sharedDir, rel string) error {
 	return nil
 }
 
-// entry hands one entry on, once.
+// entry emits one entry, unless it was already emitted.
 func (w *walker) entry(f *sharedDir, base, name string, info fs.FileInfo) (err error) {
 	// A link that another path leads through is stored as a directory. It cannot be both.
 	if w.seen[name] || w.entered[name] && info.Mode()&fs.ModeSymlink != 0 {
@@ -165,7 +164,7 @@ func (w *walker) entry(f *sharedDir, base, name string, info fs.FileInfo) (err e
 	return w.emit(it)
 }
 
-// otherName is that of a hard link which is in the archive already.
+// hardLinkTarget returns the name under which the same file is already in the archive, or "".
 func (w *walker) hardLinkTarget(name string, info fs.FileInfo) string {
 	id, multiple := identify(info)
 	if !w.opts.HardLinks || !multiple {

@@ -130,14 +130,14 @@ func TestRoundTrip(t *testing.T) {
 	}
 	for _, name := range []string{"dist/app", "dist/a/b/c.txt", "dist/empty"} {
 		if info, err := os.Stat(filepath.Join(dst, name)); err != nil || !info.ModTime().Equal(testModTime) {
-			t.Errorf("%s is of %v (%v), want %v", name, info.ModTime(), err, testModTime)
+			t.Errorf("%s has modification time %v (%v), want %v", name, info.ModTime(), err, testModTime)
 		}
 	}
 	// Unpack again into the same directory. Existing files are replaced, even if they are read-only.
 	must(t, os.WriteFile(filepath.Join(dst, "dist/app"), []byte("newer"), 0o600))
 	unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
 	if got := files(t, dst); !maps.Equal(got, want) {
-		t.Errorf("over itself: got  %.600v\nwant %.600v", got, want)
+		t.Errorf("second unpack: got  %.600v\nwant %.600v", got, want)
 	}
 	must(t, os.Chmod(filepath.Join(src, "dist/a/b"), 0o755))
 	must(t, os.Chmod(filepath.Join(dst, "dist/a/b"), 0o755))
@@ -153,7 +153,7 @@ func TestPackIsDeterministic(t *testing.T) {
 	first, sum := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"d3", ".", "d1/**"}})
 	second, _ := pack(t, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{"d3", ".", "d1/**"}})
 	if !bytes.Equal(first, second) {
-		t.Error("the same files gave other bytes")
+		t.Error("packing the same files twice gave different bytes")
 	}
 	if sum.Files != 300 {
 		t.Errorf("%d files, want each once", sum.Files)
@@ -208,7 +208,7 @@ func TestPatterns(t *testing.T) {
 		var buf bytes.Buffer
 		sum, err := archive.Pack(context.Background(), &buf, archive.PackOptions{Places: archive.Places{Root: src}, Paths: []string{through}})
 		if err == nil && sum.Files > 0 {
-			t.Errorf("%q took %v by a link that leads out", through, paths(sum))
+			t.Errorf("%q packed %v through a link that leaves the workspace", through, paths(sum))
 		}
 	}
 }
@@ -250,7 +250,7 @@ func TestPackLimits(t *testing.T) {
 		opts archive.PackOptions
 		want string
 	}{
-		{archive.PackOptions{Limit: 9}, "10 bytes in 2 files so far, and the limit is 9 bytes"},
+		{archive.PackOptions{Limit: 9}, "10 bytes in 2 files so far; the limit is 9 bytes"},
 		{archive.PackOptions{Limit: 20}, "limit is 20 bytes"},
 		{archive.PackOptions{MaxFiles: 2}, "more than 2 files"},
 	} {
@@ -288,7 +288,7 @@ func TestSpecialFiles(t *testing.T) {
 	dst := t.TempDir()
 	unpack(t, data, archive.UnpackOptions{Places: archive.Places{Root: dst}})
 	if info, err := os.Stat(filepath.Join(dst, "set")); err != nil || info.Mode() != 0o755 {
-		t.Errorf("set is %v, %v", info.Mode(), err)
+		t.Errorf("mode of the setuid file = %v, %v; want 0755", info.Mode(), err)
 	}
 }
 
@@ -314,7 +314,7 @@ func TestHardLinks(t *testing.T) {
 		b, err2 := os.Stat(filepath.Join(c.opts.Root, "d/b"))
 		must(t, errors.Join(err1, err2))
 		if got := files(t, c.opts.Root); os.SameFile(a, b) != c.same || got["a"] != got["d/b"] {
-			t.Errorf("a and d/b are the same: %v, and hold %v", os.SameFile(a, b), got)
+			t.Errorf("a and d/b: same file = %v, contents %v", os.SameFile(a, b), got)
 		}
 	}
 }

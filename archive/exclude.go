@@ -22,7 +22,7 @@ func (o PackOptions) exclusions(i int) ([]string, error) {
 	}
 	for i, pattern := range patterns {
 		if !doublestar.ValidatePattern(pattern) {
-			return nil, fmt.Errorf("exclude: %w: %q is no pattern: look at its brackets", ErrPath, pattern)
+			return nil, fmt.Errorf("exclude: %w: %q is not a valid pattern; check its brackets", ErrPath, pattern)
 		}
 		patterns[i] = path.Clean(pattern)
 	}

@@ -72,48 +72,48 @@ func TestAttacks(t *testing.T) {
 		existing map[string]string // files already in the destination
 		want     error
 	}{
-		"parent":                  {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
-		"parent further in":       {entries: []stdtar.Header{evil("a/../../outside/secret")}, want: archive.ErrUnsafe},
-		"parent of home":          {entries: []stdtar.Header{evil("~/../outside/secret")}, opts: archive.UnpackOptions{Paths: []string{"~"}}, want: archive.ErrUnsafe},
-		"absolute":                {entries: []stdtar.Header{evil("OUTSIDE/secret")}, want: archive.ErrUnsafe},
-		"absolute with paths":     {entries: []stdtar.Header{evil("OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a", "/go"}}, want: archive.ErrUnsafe},
-		"beside its path":         {entries: []stdtar.Header{evil("ab")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
-		"absolute, then parent":   {entries: []stdtar.Header{evil("OUTSIDE/in/../secret")}, opts: archive.UnpackOptions{Paths: []string{"OUTSIDE/in"}}, want: archive.ErrUnsafe},
-		"double slash":            {entries: []stdtar.Header{evil("/" + "OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
-		"backslash is a name":     {entries: []stdtar.Header{evil(`..\outside\secret`)}},
-		"link out":                {entries: []stdtar.Header{link("l", "../outside")}, want: archive.ErrUnsafe},
-		"link out, absolute":      {entries: []stdtar.Header{link("l", "OUTSIDE")}, want: archive.ErrUnsafe},
-		"link out by a folder":    {entries: []stdtar.Header{link("d/l", "../../outside")}, want: archive.ErrUnsafe},
-		"link out by links":       {entries: []stdtar.Header{link("d", "."), link("l", "d/d/d/../../../../outside")}, want: archive.ErrUnsafe},
-		"link out by links, late": {entries: []stdtar.Header{link("a", "d/.."), link("d", "x/.."), link("x", "."), link("z", "a/../outside")}, want: archive.ErrUnsafe},
-		"through a link":          {entries: []stdtar.Header{link("l", "../outside"), evil("l/secret")}, want: archive.ErrUnsafe},
-		"through a link, allowed": {entries: []stdtar.Header{link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"through a link as a folder": {entries: []stdtar.Header{link("l", "OUTSIDE"), dir("l"), evil("l/secret")},
+		"parent":                             {entries: []stdtar.Header{evil("../outside/secret")}, want: archive.ErrUnsafe},
+		"parent inside the path":             {entries: []stdtar.Header{evil("a/../../outside/secret")}, want: archive.ErrUnsafe},
+		"parent of home":                     {entries: []stdtar.Header{evil("~/../outside/secret")}, opts: archive.UnpackOptions{Paths: []string{"~"}}, want: archive.ErrUnsafe},
+		"absolute":                           {entries: []stdtar.Header{evil("OUTSIDE/secret")}, want: archive.ErrUnsafe},
+		"absolute with paths":                {entries: []stdtar.Header{evil("OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a", "/go"}}, want: archive.ErrUnsafe},
+		"sibling of an allowed path":         {entries: []stdtar.Header{evil("ab")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
+		"absolute, then parent":              {entries: []stdtar.Header{evil("OUTSIDE/in/../secret")}, opts: archive.UnpackOptions{Paths: []string{"OUTSIDE/in"}}, want: archive.ErrUnsafe},
+		"double slash":                       {entries: []stdtar.Header{evil("/" + "OUTSIDE/secret")}, opts: archive.UnpackOptions{Paths: []string{"a"}}, want: archive.ErrUnsafe},
+		"backslash is an ordinary character": {entries: []stdtar.Header{evil(`..\outside\secret`)}},
+		"escaping link":                      {entries: []stdtar.Header{link("l", "../outside")}, want: archive.ErrUnsafe},
+		"escaping link, absolute":            {entries: []stdtar.Header{link("l", "OUTSIDE")}, want: archive.ErrUnsafe},
+		"escaping link in a directory":       {entries: []stdtar.Header{link("d/l", "../../outside")}, want: archive.ErrUnsafe},
+		"escaping link through other links":  {entries: []stdtar.Header{link("d", "."), link("l", "d/d/d/../../../../outside")}, want: archive.ErrUnsafe},
+		"escaping link through later links":  {entries: []stdtar.Header{link("a", "d/.."), link("d", "x/.."), link("x", "."), link("z", "a/../outside")}, want: archive.ErrUnsafe},
+		"through a link":                     {entries: []stdtar.Header{link("l", "../outside"), evil("l/secret")}, want: archive.ErrUnsafe},
+		"through a link, allowed":            {entries: []stdtar.Header{link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"through a link redeclared as a directory": {entries: []stdtar.Header{link("l", "OUTSIDE"), dir("l"), evil("l/secret")},
 			opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"link after its folder":  {entries: []stdtar.Header{evil("l/x"), link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"onto a link":            {entries: []stdtar.Header{link("l", "OUTSIDE/secret"), evil("l")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"onto a link that is":    {entries: []stdtar.Header{evil("l")}, existing: map[string]string{"l -> OUTSIDE/secret": ""}},
-		"through a link that is": {entries: []stdtar.Header{evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
-		"folder on a link":       {entries: []stdtar.Header{dir("l"), evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
-		"hard link out":          {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
-		"hard link, absolute":    {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
-		"hard link by a link":    {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
-		"hard link to a folder":  {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
-		"hard link to what is":   {entries: []stdtar.Header{hard("l", "mine")}, existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
-		"hard link, then write":  {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
-		"twice":                  {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
-		"twice, spelled anew":    {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
-		"file, then folder":      {entries: []stdtar.Header{evil("a"), evil("a/b")}, want: archive.ErrUnsafe},
-		"folder, then file":      {entries: []stdtar.Header{evil("a/b"), evil("a")}, want: archive.ErrUnsafe},
-		"the folder itself":      {entries: []stdtar.Header{evil("./.")}, want: archive.ErrUnsafe},
-		"device":                 {entries: []stdtar.Header{special(stdtar.TypeChar)}, want: archive.ErrUnsafe},
-		"block device":           {entries: []stdtar.Header{special(stdtar.TypeBlock)}, want: archive.ErrUnsafe},
-		"fifo":                   {entries: []stdtar.Header{special(stdtar.TypeFifo)}, want: archive.ErrUnsafe},
-		"name without end":       {entries: []stdtar.Header{evil(strings.Repeat("a/", 5000) + "a")}, want: archive.ErrUnsafe},
-		"empty link":             {entries: []stdtar.Header{link("l", "")}, want: archive.ErrUnsafe},
-		"more than it may":       {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Bytes: 7}}, want: archive.ErrTooLarge},
-		"more entries":           {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Entries: 1}}, want: archive.ErrTooLarge},
-		"setuid":                 {entries: []stdtar.Header{{Name: "s", Typeflag: stdtar.TypeReg, Mode: 0o4755, Size: 4}}},
+		"link replaces a directory":       {entries: []stdtar.Header{evil("l/x"), link("l", "OUTSIDE"), evil("l/secret")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"onto a link":                     {entries: []stdtar.Header{link("l", "OUTSIDE/secret"), evil("l")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"onto an existing link":           {entries: []stdtar.Header{evil("l")}, existing: map[string]string{"l -> OUTSIDE/secret": ""}},
+		"through an existing link":        {entries: []stdtar.Header{evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
+		"directory onto an existing link": {entries: []stdtar.Header{dir("l"), evil("l/secret")}, existing: map[string]string{"l -> OUTSIDE": ""}},
+		"escaping hard link":              {entries: []stdtar.Header{hard("l", "../outside/secret")}, want: archive.ErrUnsafe},
+		"hard link, absolute":             {entries: []stdtar.Header{hard("l", "OUTSIDE/secret")}, want: archive.ErrUnsafe},
+		"hard link to a symbolic link":    {entries: []stdtar.Header{link("y", "OUTSIDE/secret"), hard("l", "y")}, opts: archive.UnpackOptions{OutsideLinks: true}, want: archive.ErrUnsafe},
+		"hard link to a directory":        {entries: []stdtar.Header{dir("d"), hard("l", "d")}, want: archive.ErrUnsafe},
+		"hard link to an existing file":   {entries: []stdtar.Header{hard("l", "mine")}, existing: map[string]string{"mine": "m"}, want: archive.ErrUnsafe},
+		"hard link, then write":           {entries: []stdtar.Header{evil("a"), hard("l", "a"), evil("l")}, want: archive.ErrUnsafe},
+		"twice":                           {entries: []stdtar.Header{evil("a"), evil("a")}, want: archive.ErrUnsafe},
+		"twice, spelled differently":      {entries: []stdtar.Header{evil("a"), evil("./a")}, want: archive.ErrUnsafe},
+		"file, then directory":            {entries: []stdtar.Header{evil("a"), evil("a/b")}, want: archive.ErrUnsafe},
+		"directory, then file":            {entries: []stdtar.Header{evil("a/b"), evil("a")}, want: archive.ErrUnsafe},
+		"the destination itself":          {entries: []stdtar.Header{evil("./.")}, want: archive.ErrUnsafe},
+		"device":                          {entries: []stdtar.Header{special(stdtar.TypeChar)}, want: archive.ErrUnsafe},
+		"block device":                    {entries: []stdtar.Header{special(stdtar.TypeBlock)}, want: archive.ErrUnsafe},
+		"fifo":                            {entries: []stdtar.Header{special(stdtar.TypeFifo)}, want: archive.ErrUnsafe},
+		"overlong name":                   {entries: []stdtar.Header{evil(strings.Repeat("a/", 5000) + "a")}, want: archive.ErrUnsafe},
+		"empty link":                      {entries: []stdtar.Header{link("l", "")}, want: archive.ErrUnsafe},
+		"too many bytes":                  {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Bytes: 7}}, want: archive.ErrTooLarge},
+		"too many entries":                {entries: []stdtar.Header{evil("a"), evil("b")}, opts: archive.UnpackOptions{Limits: archive.Limits{Entries: 1}}, want: archive.ErrTooLarge},
+		"setuid":                          {entries: []stdtar.Header{{Name: "s", Typeflag: stdtar.TypeReg, Mode: 0o4755, Size: 4}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -136,16 +136,16 @@ func TestAttacks(t *testing.T) {
 				t.Errorf("want %v, got %v", c.want, err)
 			}
 			if got := files(t, outside); !maps.Equal(got, map[string]string{"secret": "-rw-r----- secret"}) {
-				t.Errorf("outside lies %v", got)
+				t.Errorf("outside directory changed: %v", got)
 			}
 			all := slices.Sorted(maps.Keys(files(t, at)))
 			if slices.ContainsFunc(all, func(p string) bool {
 				return !strings.HasPrefix(p, "root/") && !strings.HasPrefix(p, "home/") && !strings.HasPrefix(p, "outside/")
 			}) {
-				t.Errorf("there lies %v", all)
+				t.Errorf("files outside the destination: %v", all)
 			}
 			if info, err := os.Lstat(filepath.Join(outside, "secret")); err != nil || !info.ModTime().Equal(testModTime) {
-				t.Errorf("the secret was touched: %v, %v", info.ModTime(), err)
+				t.Errorf("the outside file was modified: %v, %v", info.ModTime(), err)
 			}
 			if info, err := os.Lstat(filepath.Join(at, "root/s")); err == nil && info.Mode() != 0o755 {
 				t.Errorf("mode is %v", info.Mode())
@@ -191,11 +191,11 @@ func TestBombs(t *testing.T) {
 		sum += int(b)
 	}
 	copy(huge[148:156], fmt.Sprintf("%06o\x00 ", sum))
-	check("a size that isn't there", archive.Limits{Bytes: 1 << 50}, compress(t, huge), archive.ErrCorrupt)
+	check("size without data", archive.Limits{Bytes: 1 << 50}, compress(t, huge), archive.ErrCorrupt)
 	check("a size over the limit", archive.Limits{Bytes: 1 << 30}, compress(t, huge), archive.ErrTooLarge)
 	// A zstd window large enough to exhaust memory.
 	check("a window of 2 GiB", archive.Limits{}, []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0xa8, 0, 0, 0, 0}, archive.ErrCorrupt)
-	check("more after its end", archive.Limits{}, compress(t, append(rawTar(t, evil("a")), make([]byte, 3<<20)...)), archive.ErrCorrupt)
+	check("trailing data", archive.Limits{}, compress(t, append(rawTar(t, evil("a")), make([]byte, 3<<20)...)), archive.ErrCorrupt)
 }
 
 func TestBrokenStreams(t *testing.T) {
@@ -259,7 +259,7 @@ func FuzzUnpack(f *testing.F) {
 		}
 		for name := range files(t, at) {
 			if _, ok := before[name]; !ok && !strings.HasPrefix(name, "root/") && !strings.HasPrefix(name, "home/x") {
-				t.Errorf("it wrote %s", name)
+				t.Errorf("wrote %s outside the allowed paths", name)
 			}
 		}
 	})
@@ -275,13 +275,13 @@ func TestManyNames(t *testing.T) {
 	data := compress(t, rawTar(t, headers...))
 	small := archive.Limits{Names: 200_000}
 	if _, err := archive.List(t.Context(), bytes.NewReader(data), small); !errors.Is(err, archive.ErrTooLarge) || !strings.Contains(err.Error(), "names of") {
-		t.Errorf("listed: %v", err)
+		t.Errorf("List = %v, want ErrTooLarge for the names", err)
 	}
 	files, size, err := archive.Count(t.Context(), bytes.NewReader(data), archive.Limits{})
 	if err != nil || files != 300 || size != 1200 {
 		t.Errorf("counted %d files of %d bytes: %v", files, size, err)
 	}
 	if _, _, err := archive.Count(t.Context(), bytes.NewReader(data[:len(data)-8]), archive.Limits{}); err == nil {
-		t.Error("counted what is torn")
+		t.Error("Count accepted a truncated archive")
 	}
 }

@@ -23,7 +23,7 @@ func (u *unpacker) link(l deferredEntry) error {
 		return u.hardLink(l)
 	}
 	if !u.opts.OutsideLinks && escapes(l.rel, l.Link) {
-		return fmt.Errorf("%w: its link %q leads out", ErrUnsafe, l.Link)
+		return fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, l.Link)
 	}
 	if err := root.Symlink(l.Link, l.rel); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (u *unpacker) link(l deferredEntry) error {
 	if _, err := root.Stat(l.rel); err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 		return nil
 	}
-	return errors.Join(fmt.Errorf("%w: its link %q leads out", ErrUnsafe, l.Link), root.Remove(l.rel))
+	return errors.Join(fmt.Errorf("%w: link target %q is outside the destination", ErrUnsafe, l.Link), root.Remove(l.rel))
 }
 
 func escapes(rel, target string) bool {
@@ -51,7 +51,7 @@ func (u *unpacker) hardLink(l deferredEntry) error {
 		return err
 	}
 	if mode, ok := u.seen[from.at.entryName(from.rel)]; !ok || !mode.IsRegular() {
-		return fmt.Errorf("%w: it is a hard link to %q, which is no file of the archive before it", ErrUnsafe, l.Link)
+		return fmt.Errorf("%w: hard link target %q is not an earlier file in the archive", ErrUnsafe, l.Link)
 	}
 	if from.at == l.at {
 		return l.at.root.Link(from.rel, l.rel)

@@ -90,11 +90,11 @@ func (r *reader) seek(path string) (Entry, error) {
 			return Entry{}, err
 		case e.Path != path:
 		case e.Mode&fs.ModeSymlink != 0:
-			return Entry{}, fmt.Errorf("it is a link to %q: %w", e.Link, ErrNotFound)
+			return Entry{}, fmt.Errorf("entry is a symbolic link to %q: %w", e.Link, ErrNotFound)
 		case e.Link != "":
-			return Entry{}, fmt.Errorf("it is another name of %q: %w", e.Link, ErrNotFound)
+			return Entry{}, fmt.Errorf("entry is a hard link to %q: %w", e.Link, ErrNotFound)
 		case e.Mode.IsDir():
-			return Entry{}, fmt.Errorf("it is a folder: %w", ErrNotFound)
+			return Entry{}, fmt.Errorf("entry is a directory: %w", ErrNotFound)
 		default:
 			return e, nil
 		}

@@ -178,7 +178,7 @@ func (it *item) open() (*os.File, error) {
 	return nil, err
 }
 
-var errNotFile = errors.New("it has become something else while it was packed")
+var errNotFile = errors.New("file changed type during packing")
 
 func (it *item) release() {
 	if it.dir != nil {
@@ -231,10 +231,10 @@ func (p *packer) writeOne(ctx context.Context, tw *tar.Writer, it *item) (err er
 		defer func() { err = errors.Join(err, src.Close()) }()
 	}
 	if total := p.sum.Bytes + it.Size; p.opts.Limit > 0 && total > p.opts.Limit {
-		return fmt.Errorf("%w: %d bytes in %d files so far, and the limit is %d bytes", ErrTooLarge, total, p.sum.Files+1, p.opts.Limit)
+		return fmt.Errorf("%w: %d bytes in %d files so far; the limit is %d bytes", ErrTooLarge, total, p.sum.Files+1, p.opts.Limit)
 	}
 	if len(p.sum.Entries) >= p.opts.MaxFiles {
-		return fmt.Errorf("%w: more than %d files, which is the limit", ErrTooLarge, p.opts.MaxFiles)
+		return fmt.Errorf("%w: more than %d files, the maximum allowed", ErrTooLarge, p.opts.MaxFiles)
 	}
 	if err := tw.WriteHeader(it.header()); err != nil {
 		return err
@@ -259,7 +259,7 @@ func copyAll(ctx context.Context, w io.Writer, r io.Reader, size int64) error {
 		}
 		n, err := io.ReadFull(r, (*buf)[:min(left, smallFileSize)])
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return errors.New("it has become shorter while it was packed")
+			return errors.New("file shrank during packing")
 		}
 		if err != nil {
 			return err

@@ -29,7 +29,7 @@ func (p Places) locate(name string) (place, error) {
 		return place{}, fmt.Errorf("%w: %q", ErrPath, name)
 	}
 	if !doublestar.ValidatePattern(name) {
-		return place{}, fmt.Errorf("%w: %q is no pattern: look at its brackets", ErrPath, name)
+		return place{}, fmt.Errorf("%w: %q is not a valid pattern; check its brackets", ErrPath, name)
 	}
 	rest, inHome := strings.CutPrefix(name, "~/")
 	switch {
@@ -37,20 +37,20 @@ func (p Places) locate(name string) (place, error) {
 		rest, inHome = ".", true
 	case path.IsAbs(name):
 		if rest = strings.TrimPrefix(path.Clean(name), "/"); rest == "" {
-			return place{}, fmt.Errorf("%w: %q is everything there is", ErrPath, name)
+			return place{}, fmt.Errorf("%w: %q is the whole file system", ErrPath, name)
 		}
 		return split("/", "/", rest), nil
 	default:
 		rest = path.Clean(rest)
 	}
 	if rest == ".." || strings.HasPrefix(rest, "../") || path.IsAbs(rest) {
-		return place{}, fmt.Errorf("%w: %q leads out", ErrPath, name)
+		return place{}, fmt.Errorf("%w: %q is outside its base directory", ErrPath, name)
 	}
 	if !inHome {
 		return place{dir: p.Root, pattern: rest}, nil
 	}
 	if p.Home == "" {
-		return place{}, fmt.Errorf("%w: %q: there is no home directory here", ErrPath, name)
+		return place{}, fmt.Errorf("%w: %q: no home directory is set", ErrPath, name)
 	}
 	return split("~/", p.Home, rest), nil
 }

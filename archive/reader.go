@@ -92,7 +92,7 @@ func (u *decompressedReader) Read(p []byte) (int, error) {
 	n, err := u.r.Read(p)
 	u.n += int64(n)
 	if packed := u.owner.compressed.Load(); u.n > ratioThreshold && u.n/max(packed, 1) > u.owner.limits.Ratio {
-		return n, fmt.Errorf("%w: %d bytes became %d, and the limit is %d times", ErrTooLarge, packed, u.n, u.owner.limits.Ratio)
+		return n, fmt.Errorf("%w: %d bytes expanded to %d; the ratio limit is %d", ErrTooLarge, packed, u.n, u.owner.limits.Ratio)
 	}
 	return n, err
 }
@@ -107,17 +107,17 @@ func (r *reader) next() (Entry, error) {
 		return Entry{}, r.wrapError(err)
 	}
 	if r.count++; r.count > r.limits.Entries {
-		return Entry{}, fmt.Errorf("%w: more than %d entries, which is the limit", ErrTooLarge, r.limits.Entries)
+		return Entry{}, fmt.Errorf("%w: more than %d entries, the maximum allowed", ErrTooLarge, r.limits.Entries)
 	}
 	e, err := entryOf(h)
 	if err != nil {
 		return Entry{}, err
 	}
 	if r.names += int64(len(e.Path) + len(e.Link)); r.names > r.limits.Names {
-		return Entry{}, fmt.Errorf("%w: the names of %d entries have more than %d bytes, which is the limit", ErrTooLarge, r.count, r.limits.Names)
+		return Entry{}, fmt.Errorf("%w: the names of %d entries exceed the limit of %d bytes", ErrTooLarge, r.count, r.limits.Names)
 	}
 	if e.Size > r.limits.Bytes-r.bytes {
-		return Entry{}, fmt.Errorf("%w: %q has %d bytes after %d in %d entries, and the limit is %d bytes",
+		return Entry{}, fmt.Errorf("%w: %q has %d bytes, after %d bytes in %d entries; the limit is %d bytes",
 			ErrTooLarge, e.Path, e.Size, r.bytes, r.count-1, r.limits.Bytes)
 	}
 	r.bytes += e.Size
@@ -135,7 +135,7 @@ func (r *reader) checkTrailer() error {
 		return r.wrapError(err)
 	}
 	if n > maxTrailer {
-		return fmt.Errorf("%w: it goes on after its end", ErrCorrupt)
+		return fmt.Errorf("%w: unexpected data after the end", ErrCorrupt)
 	}
 	return io.EOF
 }
@@ -165,17 +165,17 @@ func entryOf(h *tar.Header) (Entry, error) {
 	case tar.TypeLink:
 		e.Link = h.Linkname
 	default:
-		return Entry{}, fmt.Errorf("%w: %q is no file, folder or link (type %q)", ErrUnsafe, h.Name, h.Typeflag)
+		return Entry{}, fmt.Errorf("%w: %q is not a file, directory or link (type %q)", ErrUnsafe, h.Name, h.Typeflag)
 	}
 	if len(h.Name) > maxName || len(h.Linkname) > maxName || strings.ContainsRune(h.Name+h.Linkname, 0) {
-		return Entry{}, fmt.Errorf("%w: %.80q is no name for a file", ErrUnsafe, h.Name)
+		return Entry{}, fmt.Errorf("%w: invalid file name %.80q", ErrUnsafe, h.Name)
 	}
 	if e.Link == "" && (h.Typeflag == tar.TypeSymlink || h.Typeflag == tar.TypeLink) || e.Size < 0 {
-		return Entry{}, fmt.Errorf("%w: %q leads nowhere", ErrUnsafe, h.Name)
+		return Entry{}, fmt.Errorf("%w: %q has an empty link target or a negative size", ErrUnsafe, h.Name)
 	}
 	if name := strings.TrimPrefix(strings.TrimPrefix(e.Path, "~/"), "/"); name != "~" {
 		if _, ok := workspaceName(name); !ok {
-			return Entry{}, fmt.Errorf("%w: %q is no name for a file", ErrUnsafe, h.Name)
+			return Entry{}, fmt.Errorf("%w: invalid file name %q", ErrUnsafe, h.Name)
 		}
 	}
 	return e, nil

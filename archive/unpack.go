@@ -160,9 +160,9 @@ func (u *unpacker) locate(name string) (destPath, error) {
 		return destPath{a, rel}, nil
 	}
 	if len(u.opts.Paths) > 0 {
-		return destPath{}, fmt.Errorf("%w: %q is in none of the paths %s", ErrUnsafe, name, strings.Join(u.opts.Paths, ", "))
+		return destPath{}, fmt.Errorf("%w: %q is not under any of the paths %s", ErrUnsafe, name, strings.Join(u.opts.Paths, ", "))
 	}
-	return destPath{}, fmt.Errorf("%w: %q leads out", ErrUnsafe, name)
+	return destPath{}, fmt.Errorf("%w: %q is outside the destination", ErrUnsafe, name)
 }
 
 func (u *unpacker) entries(ctx context.Context) error {
@@ -188,7 +188,7 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 	}
 	key := s.at.entryName(s.rel)
 	if _, duplicate := u.seen[key]; duplicate {
-		return fmt.Errorf("%w: it is there twice", ErrUnsafe)
+		return fmt.Errorf("%w: duplicate entry", ErrUnsafe)
 	}
 	u.seen[key] = e.Mode
 	if e.Link != "" {
@@ -202,7 +202,7 @@ func (u *unpacker) entry(ctx context.Context, e Entry) error {
 		u.deferred = append(u.deferred, deferredEntry{e, s})
 		return nil
 	case s.rel == "." || u.createdDirs[s]:
-		return fmt.Errorf("%w: it is no folder, and has files in it", ErrUnsafe)
+		return fmt.Errorf("%w: entry is not a directory but has entries under it", ErrUnsafe)
 	}
 	if err := u.enter(destPath{s.at, path.Dir(s.rel)}); err != nil {
 		return err
@@ -247,7 +247,7 @@ func (u *unpacker) mkdir(s destPath) error {
 		return err
 	}
 	if mode, ok := u.seen[s.at.entryName(s.rel)]; ok && !mode.IsDir() {
-		return fmt.Errorf("%w: %q is a folder, and a file before", ErrUnsafe, s.at.entryName(s.rel))
+		return fmt.Errorf("%w: %q is used as a directory after it appeared as a file", ErrUnsafe, s.at.entryName(s.rel))
 	}
 	err := s.at.root.Mkdir(s.rel, 0o755) // its own mode is set at the end
 	if errors.Is(err, fs.ErrExist) {

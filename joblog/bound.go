@@ -13,7 +13,7 @@ const Slack = 64 << 10
 // Bound cuts a log to its limit that has got longer than a Writer lets it, because the
 // job has written to the file itself. Nobody may write to it any more. A log that is
 // not there is no error.
-func Bound(path string, limit int64) (err error) {
+func Truncate(path string, limit int64) (err error) {
 	if limit <= 0 {
 		limit = DefaultLimit
 	}
@@ -33,7 +33,7 @@ func Bound(path string, limit int64) (err error) {
 	}
 	w := &Writer{file: file, limit: limit, size: limit - 1}
 	w.out = append(w.out, '\n') // what was cut need not end here
-	w.addFull()
-	w.send()
+	w.addLimitNotice()
+	w.flush()
 	return w.Close()
 }

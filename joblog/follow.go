@@ -19,16 +19,16 @@ import (
 func Follow(ctx context.Context, path string, offset int64, done <-chan struct{}) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		path = filepath.Clean(path)
-		wake, leave, err := changes.join(path)
+		wake, unsubscribe, err := sharedWatcher.subscribe(path)
 		if err != nil {
 			yield(Line{}, err)
 			return
 		}
-		defer leave()
+		defer unsubscribe()
 		f := follower{path: path, offset: offset}
 		defer f.close()
 		for {
-			ended := closed(done) // before reading: what was written by then is read
+			ended := isClosed(done) // before reading: what was written by then is read
 			if more, err := f.drain(ctx, yield); err != nil {
 				yield(Line{}, err)
 				return
@@ -86,7 +86,7 @@ func (f *follower) close() {
 	}
 }
 
-func closed(done <-chan struct{}) bool {
+func isClosed(done <-chan struct{}) bool {
 	select {
 	case <-done:
 		return true
@@ -98,14 +98,14 @@ func closed(done <-chan struct{}) bool {
 // changes is shared by all followers of this process, because the kernel gives a
 // user few inotify instances (128 where nobody raised it). It holds one while
 // somebody follows, and none otherwise.
-var changes hub
+var sharedWatcher watchHub
 
-type hub struct {
+type watchHub struct {
 	mu      sync.Mutex
-	current *instance // nil while nobody follows
+	current *watchInstance // nil while nobody follows
 }
 
-type instance struct {
+type watchInstance struct {
 	watcher *fsnotify.Watcher
 	loop    sync.WaitGroup
 	waiting map[string]map[string]map[chan struct{}]bool // by folder, by path
@@ -113,7 +113,7 @@ type instance struct {
 
 // join has wake signalled whenever the file at path, or its folder, changes.
 // leave ends that; the last one to leave waits for what join started.
-func (h *hub) join(path string) (wake chan struct{}, leave func(), err error) {
+func (h *watchHub) subscribe(path string) (wake chan struct{}, unsubscribe func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.current == nil {
@@ -121,7 +121,7 @@ func (h *hub) join(path string) (wake chan struct{}, leave func(), err error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		in := &instance{watcher: w, waiting: make(map[string]map[string]map[chan struct{}]bool)}
+		in := &watchInstance{watcher: w, waiting: make(map[string]map[string]map[chan struct{}]bool)}
 		in.loop.Go(func() { h.run(in) })
 		h.current = in
 	}
@@ -144,10 +144,10 @@ func (h *hub) join(path string) (wake chan struct{}, leave func(), err error) {
 	}
 	wake = make(chan struct{}, 1)
 	in.waiting[dir][path][wake] = true
-	return wake, func() { h.leave(in, dir, path, wake) }, nil
+	return wake, func() { h.unsubscribe(in, dir, path, wake) }, nil
 }
 
-func (h *hub) leave(in *instance, dir, path string, wake chan struct{}) {
+func (h *watchHub) unsubscribe(in *watchInstance, dir, path string, wake chan struct{}) {
 	h.mu.Lock()
 	delete(in.waiting[dir][path], wake)
 	if len(in.waiting[dir][path]) == 0 {
@@ -169,7 +169,7 @@ func (h *hub) leave(in *instance, dir, path string, wake chan struct{}) {
 }
 
 // run wakes followers until the watcher is closed.
-func (h *hub) run(in *instance) {
+func (h *watchHub) run(in *watchInstance) {
 	for {
 		select {
 		case event, ok := <-in.watcher.Events:
@@ -187,7 +187,7 @@ func (h *hub) run(in *instance) {
 }
 
 // wake signals the followers of path; of every path where it is empty.
-func (h *hub) wake(in *instance, path string) {
+func (h *watchHub) wake(in *watchInstance, path string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for dir, paths := range in.waiting {

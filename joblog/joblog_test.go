@@ -158,7 +158,7 @@ func size(lines []joblog.Line, i int) int64 {
 	return lines[i].Offset - lines[i-1].Offset
 }
 
-func TestLongLinesAreCut(t *testing.T) {
+func TestLongLinesAreSplit(t *testing.T) {
 	for _, chunk := range []int{1 << 20, 64 << 10, 1000} {
 		w, path := create(t, 0)
 		text := strings.Repeat("é", 100_000) // two bytes each: no cut falls into one
@@ -243,7 +243,7 @@ func TestHostileLogs(t *testing.T) {
 	}
 }
 
-func TestReaderGoesOnAfterTornRecord(t *testing.T) {
+func TestReaderResumesAfterIncompleteRecord(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	record := "2026-11-24T10:00:00.000Z\t0\thello\n"
 	file, err := os.Create(path)
@@ -436,7 +436,7 @@ func TestSecretsAreMasked(t *testing.T) {
 }
 
 // TestLogThatTheJobMadeLong is sparse: it costs the job nothing.
-func TestLogThatTheJobMadeLong(t *testing.T) {
+func TestOversizedSparseLog(t *testing.T) {
 	w, path := create(t, 1000)
 	w.Printf("first")
 	if err := errors.Join(w.Close(), os.Truncate(path, 10<<40)); err != nil {
@@ -454,7 +454,7 @@ func TestLogThatTheJobMadeLong(t *testing.T) {
 		}
 	}
 	for range 2 { // again changes nothing
-		if err := joblog.Bound(path, 1000); err != nil {
+		if err := joblog.Truncate(path, 1000); err != nil {
 			t.Fatal(err)
 		}
 		lines := read(t, path, 0)
@@ -467,7 +467,7 @@ func TestLogThatTheJobMadeLong(t *testing.T) {
 			t.Errorf("last offset %d, %v", last.Offset, err)
 		}
 	}
-	if err := joblog.Bound(filepath.Join(t.TempDir(), "none"), 0); err != nil {
+	if err := joblog.Truncate(filepath.Join(t.TempDir(), "none"), 0); err != nil {
 		t.Error(err)
 	}
 }

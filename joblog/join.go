@@ -54,7 +54,7 @@ func (j *joiner) add(record Line, yield func(Line, error) bool) bool {
 	if record.Partial && len(o.text) <= MaxLine {
 		return true
 	}
-	record.Time, record.Text = o.first.Time, valid(o.text)
+	record.Time, record.Text = o.first.Time, sanitize(o.text)
 	j.open = slices.Delete(j.open, i, i+1)
 	return yield(record, nil)
 }

@@ -35,7 +35,7 @@ const Narwhal = -1
 const (
 	timeLayout = "2006-01-02T15:04:05.000Z07:00"
 	maxRecord  = MaxLine + len(timeLayout) + 16
-	maxSeen    = 1 << 20 // where a reader ends a record that has no end
+	maxScan    = 1 << 20 // where a reader ends a record that has no end
 )
 
 // Prefixes of a record's step index.
@@ -65,15 +65,15 @@ func parse(record []byte) Line {
 	at, errTime := time.Parse(timeLayout, string(stamp))
 	step, errStep := strconv.Atoi(string(index))
 	if !ok || !ok2 || errTime != nil || errStep != nil || step < Narwhal {
-		return Line{Step: Narwhal, Text: valid(record)}
+		return Line{Step: Narwhal, Text: sanitize(record)}
 	}
 	if len(index) > 1 && index[0] == commandPrefix {
-		return Line{Time: at, Step: Narwhal, Text: valid(text), Command: true, CommandStep: step}
+		return Line{Time: at, Step: Narwhal, Text: sanitize(text), Command: true, CommandStep: step}
 	}
-	return Line{Time: at, Step: step, Text: valid(text), Partial: index[0] == partialPrefix}
+	return Line{Time: at, Step: step, Text: sanitize(text), Partial: index[0] == partialPrefix}
 }
 
-func valid(text []byte) string {
+func sanitize(text []byte) string {
 	if len(text) > MaxLine {
 		text = text[:runeStart(text, MaxLine)]
 	}

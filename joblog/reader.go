@@ -58,7 +58,7 @@ func (r *Reader) Next() (Line, error) {
 			r.record = append(r.record, piece[:min(room, len(piece))]...)
 		}
 		switch {
-		case errors.Is(err, bufio.ErrBufferFull) && r.seen < maxSeen:
+		case errors.Is(err, bufio.ErrBufferFull) && r.seen < maxScan:
 			continue
 		case errors.Is(err, bufio.ErrBufferFull): // no Writer has written that
 		case errors.Is(err, io.EOF):

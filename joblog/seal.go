@@ -51,7 +51,7 @@ func OpenSealed(path string, offset int64) (*Reader, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open sealed log: %w", err), file.Close())
 	}
-	return newReader(sealed{dec, file}, offset, func(start int64) error {
+	return newReader(sealedReader{dec, file}, offset, func(start int64) error {
 		if _, err := io.CopyN(io.Discard, dec, start); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -59,12 +59,12 @@ func OpenSealed(path string, offset int64) (*Reader, error) {
 	})
 }
 
-type sealed struct {
+type sealedReader struct {
 	*zstd.Decoder
 	file *os.File
 }
 
-func (s sealed) Close() error {
+func (s sealedReader) Close() error {
 	s.Decoder.Close()
 	return s.file.Close()
 }

@@ -63,7 +63,7 @@ func TestSealedLogReadsLikeTheLog(t *testing.T) {
 }
 
 // TestTornSealedLog is an error, not a shorter log.
-func TestTornSealedLog(t *testing.T) {
+func TestCorruptSealedLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	var text bytes.Buffer
 	for i := range 5000 {

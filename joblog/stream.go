@@ -41,10 +41,10 @@ func (s *Stream) Write(p []byte) {
 	if s.mask == nil {
 		s.lines(p)
 	} else {
-		s.w.clear = s.mask.Append(s.w.clear[:0], p)
-		s.lines(s.w.clear)
+		s.w.masked = s.mask.Append(s.w.masked[:0], p)
+		s.lines(s.w.masked)
 	}
-	s.w.send()
+	s.w.flush()
 }
 
 func (s *Stream) lines(p []byte) {
@@ -88,7 +88,7 @@ func (s *Stream) Flush() {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	s.endLine()
-	s.w.send()
+	s.w.flush()
 }
 
 // FlushPartial writes the unfinished line as a partial record, so that followers see it now. Later output continues
@@ -103,10 +103,10 @@ func (s *Stream) FlushPartial() {
 	if text = bytes.TrimRight(text, "\r"); len(text) == 0 {
 		return
 	}
-	s.w.emit(marked(s.w.prefix(s.step), partialPrefix), text)
+	s.w.emit(withMark(s.w.prefix(s.step), partialPrefix), text)
 	s.written += len(text)
 	s.partial = append(s.partial[:0], s.partial[len(text):]...)
-	s.w.send()
+	s.w.flush()
 }
 
 // Command ends the current line and echoes a command that the step is about to run, with secrets masked. The first
@@ -117,13 +117,13 @@ func (s *Stream) Command(text string) {
 	defer s.w.mu.Unlock()
 	s.endLine()
 	s.flushed = false
-	prefix, prompt := marked(s.w.prefix(s.step), commandPrefix), "$ "
+	prefix, prompt := withMark(s.w.prefix(s.step), commandPrefix), "$ "
 	for line := range strings.SplitSeq(text, "\n") {
 		record := []byte(prompt + line)
 		s.w.emit(prefix, record[:runeStart(record, min(len(record), MaxLine))])
 		prompt = "> "
 	}
-	s.w.send()
+	s.w.flush()
 }
 
 // Close ends the output, with what was held back of it.
@@ -131,11 +131,11 @@ func (s *Stream) Close() {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	if s.mask != nil {
-		s.w.clear = s.mask.Close(s.w.clear[:0])
-		s.lines(s.w.clear)
+		s.w.masked = s.mask.Close(s.w.masked[:0])
+		s.lines(s.w.masked)
 	}
 	s.endLine()
-	s.w.send()
+	s.w.flush()
 }
 
 func (s *Stream) endLine() {

@@ -20,22 +20,22 @@ import (
 const DefaultLimit = 64 << 20
 
 // flushAt bounds what is put together before it is written.
-const flushAt = 256 << 10
+const flushThreshold = 256 << 10
 
 // Writer appends to a log. Its methods, and those of its streams, may be called
 // from several goroutines.
 type Writer struct {
-	mu    sync.Mutex
-	file  *os.File
-	limit int64
-	size  int64     // of the file, with what is in out
-	out   []byte    // records that are not written yet; empty between calls
-	mask  *mask.Set // nil masks nothing
-	clear []byte    // of a stream, after masking; empty between calls
-	err   error     // the first failure but for a full disk; the log is drained from then on
+	mu     sync.Mutex
+	file   *os.File
+	limit  int64
+	size   int64     // of the file, with what is in out
+	out    []byte    // records that are not written yet; empty between calls
+	mask   *mask.Set // nil masks nothing
+	masked []byte    // of a stream, after masking; empty between calls
+	err    error     // the first failure but for a full disk; the log is drained from then on
 
-	missing int64 // bytes that a full disk had no room for, of which the log does not tell yet
-	cut     bool  // the last record in the file has no end
+	missing      int64 // bytes that a full disk had no room for, of which the log does not tell yet
+	unterminated bool  // the last record in the file has no end
 }
 
 // Create opens the log at path to append to it, and makes it where there is
@@ -72,7 +72,7 @@ func (w *Writer) Printf(format string, args ...any) {
 		record := []byte(line)
 		w.emit(prefix, record[:runeStart(record, min(len(record), MaxLine))])
 	}
-	w.send()
+	w.flush()
 }
 
 // Size is the length of the log in bytes, with what others have written to it.
@@ -92,7 +92,7 @@ func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.missing > 0 && w.err == nil {
-		if w.put(); w.missing > 0 {
+		if w.writeOut(); w.missing > 0 {
 			w.err = fmt.Errorf("write log: %w", syscall.ENOSPC)
 		}
 	}
@@ -112,7 +112,7 @@ func (w *Writer) full() bool { return w.err != nil || w.size >= w.limit }
 
 // After is a record of narwhal's own words, one line, to be put behind what there is of a log:
 // it has the time of the last record there.
-func After(log []byte, text string) []byte {
+func SystemRecord(log []byte, text string) []byte {
 	last := bytes.TrimSuffix(log, []byte{'\n'})
 	at := parse(last[bytes.LastIndexByte(last, '\n')+1:]).Time
 	if at.IsZero() {
@@ -131,7 +131,7 @@ func prefix(at time.Time, step int) []byte {
 }
 
 // marked returns a copy of a record's prefix with mark before the step index.
-func marked(prefix []byte, mark byte) []byte {
+func withMark(prefix []byte, mark byte) []byte {
 	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, mark)
 }
 
@@ -149,15 +149,15 @@ func (w *Writer) emit(prefix, line []byte) {
 		w.add(prefix, line[:min(int64(len(line)), room)])
 	}
 	if crossed {
-		w.addFull()
+		w.addLimitNotice()
 	}
-	if len(w.out) >= flushAt {
-		w.send()
+	if len(w.out) >= flushThreshold {
+		w.flush()
 	}
 }
 
 // addFull adds the last line.
-func (w *Writer) addFull() {
+func (w *Writer) addLimitNotice() {
 	w.add(w.prefix(Narwhal), fmt.Appendf(nil,
 		"the log has reached its limit of %s: what follows is not kept", sizeText(w.limit)))
 	w.size = max(w.size, w.limit)
@@ -170,18 +170,18 @@ func (w *Writer) add(prefix, line []byte) {
 	w.size += int64(len(prefix) + len(line) + 1)
 }
 
-func (w *Writer) send() {
+func (w *Writer) flush() {
 	if len(w.out) > 0 && w.err == nil {
-		w.put()
+		w.writeOut()
 	}
 	w.out = w.out[:0]
 }
 
 // put writes out. What a full disk does not take is lost, and the log says so once there is room
 // again: the job goes on meanwhile, and may do so for hours.
-func (w *Writer) put() {
+func (w *Writer) writeOut() {
 	var note []byte
-	if w.cut {
+	if w.unterminated {
 		note = append(note, '\n')
 	}
 	if w.missing > 0 {
@@ -195,10 +195,10 @@ func (w *Writer) put() {
 	w.size += int64(n - len(w.out))
 	switch {
 	case err == nil:
-		w.missing, w.cut = 0, false
+		w.missing, w.unterminated = 0, false
 	case errors.Is(err, syscall.ENOSPC):
 		if n > 0 {
-			w.cut = records[n-1] != '\n'
+			w.unterminated = records[n-1] != '\n'
 		}
 		if n < len(note) {
 			w.missing += int64(len(w.out))

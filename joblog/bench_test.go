@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/joblog"
 )
 
-// BenchmarkWrite compares the log with a plain file that takes the same output
-// in the same pieces.
+// BenchmarkWrite compares a log with a plain file that receives the same writes.
 func BenchmarkWrite(b *testing.B) {
 	piece := bytes.Repeat([]byte("ok  \tgithub.com/codepr/narwhal/joblog\t1.192s: a line as builds print them\n"), 800)
 	b.Run("file", func(b *testing.B) {
@@ -42,8 +41,8 @@ func BenchmarkWrite(b *testing.B) {
 	})
 }
 
-// TestOutputIsNotCopied: what a write allocates does not grow with what is printed. A copy of it
-// doubles the time that a job takes to print.
+// TestOutputIsNotCopied checks that a write's allocations do not grow with its size. An extra copy would double the
+// time that a job spends printing.
 func TestOutputIsNotCopied(t *testing.T) {
 	w, err := joblog.Create(filepath.Join(t.TempDir(), "log"), 0)
 	if err != nil {

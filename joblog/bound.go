@@ -6,13 +6,12 @@ import (
 	"os"
 )
 
-// Slack is how much longer than its limit a log may be, in bytes: for the record that
-// says so, and for narwhal's own words of several writers.
+// Slack is the number of bytes by which a log may exceed its limit. It leaves room for the truncation notice and for
+// system messages from several writers.
 const Slack = 64 << 10
 
-// Bound cuts a log to its limit that has got longer than a Writer lets it, because the
-// job has written to the file itself. Nobody may write to it any more. A log that is
-// not there is no error.
+// Truncate cuts a log back to its limit if the job exceeded the limit by writing to the file directly. The log must
+// have no more writers. A missing log is not an error.
 func Truncate(path string, limit int64) (err error) {
 	if limit <= 0 {
 		limit = DefaultLimit
@@ -32,7 +31,7 @@ func Truncate(path string, limit int64) (err error) {
 		return fmt.Errorf("bound log: %w", err)
 	}
 	w := &Writer{file: file, limit: limit, size: limit - 1}
-	w.out = append(w.out, '\n') // what was cut need not end here
+	w.out = append(w.out, '\n') // the cut may be in the middle of a record
 	w.addLimitNotice()
 	w.flush()
 	return w.Close()

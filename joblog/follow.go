@@ -12,10 +12,9 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// Follow yields the records of the log at path from offset on, those that come
-// later too, until done is closed and all that was written before has been
-// yielded. The log need not be there yet, its folder must be. The error that ends
-// it is ctx's or the file's.
+// Follow yields the records of the log at path, starting at offset, and waits for new ones. It stops once done is
+// closed and all earlier records have been yielded. The log need not exist yet, but its directory must. An error
+// from ctx or the file ends the sequence.
 func Follow(ctx context.Context, path string, offset int64, done <-chan struct{}) iter.Seq2[Line, error] {
 	return func(yield func(Line, error) bool) {
 		path = filepath.Clean(path)
@@ -28,7 +27,7 @@ func Follow(ctx context.Context, path string, offset int64, done <-chan struct{}
 		f := follower{path: path, offset: offset}
 		defer f.close()
 		for {
-			ended := isClosed(done) // before reading: what was written by then is read
+			ended := isClosed(done) // checked before reading, so that no final record is missed
 			if more, err := f.drain(ctx, yield); err != nil {
 				yield(Line{}, err)
 				return
@@ -49,10 +48,10 @@ func Follow(ctx context.Context, path string, offset int64, done <-chan struct{}
 type follower struct {
 	path   string
 	offset int64
-	reader *Reader // nil until the log is there
+	reader *Reader // nil until the log exists
 }
 
-// drain yields what is there; more is false when the consumer has had enough.
+// drain yields the available records. more is false if the consumer stopped.
 func (f *follower) drain(ctx context.Context, yield func(Line, error) bool) (more bool, err error) {
 	if f.reader == nil {
 		f.reader, err = Open(f.path, f.offset)
@@ -95,24 +94,23 @@ func isClosed(done <-chan struct{}) bool {
 	}
 }
 
-// changes is shared by all followers of this process, because the kernel gives a
-// user few inotify instances (128 where nobody raised it). It holds one while
-// somebody follows, and none otherwise.
+// sharedWatcher serves all followers in this process, because the kernel allows each user only a few inotify
+// instances (128 by default). It holds an instance only while there are followers.
 var sharedWatcher watchHub
 
 type watchHub struct {
 	mu      sync.Mutex
-	current *watchInstance // nil while nobody follows
+	current *watchInstance // nil while there are no followers
 }
 
 type watchInstance struct {
 	watcher *fsnotify.Watcher
 	loop    sync.WaitGroup
-	waiting map[string]map[string]map[chan struct{}]bool // by folder, by path
+	waiting map[string]map[string]map[chan struct{}]bool // by directory, then by path
 }
 
-// join has wake signalled whenever the file at path, or its folder, changes.
-// leave ends that; the last one to leave waits for what join started.
+// subscribe returns a channel that is signaled whenever the file at path or its directory changes. The last call of
+// unsubscribe closes the watcher and waits for its goroutine.
 func (h *watchHub) subscribe(path string) (wake chan struct{}, unsubscribe func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,7 +127,7 @@ func (h *watchHub) subscribe(path string) (wake chan struct{}, unsubscribe func(
 	if in.waiting[dir] == nil {
 		if err := in.watcher.Add(dir); err != nil {
 			if len(in.waiting) == 0 {
-				h.current = nil // nobody else can come to hold it
+				h.current = nil // so that no other follower can pick it up
 				h.mu.Unlock()
 				_ = in.watcher.Close()
 				in.loop.Wait()
@@ -155,7 +153,7 @@ func (h *watchHub) unsubscribe(in *watchInstance, dir, path string, wake chan st
 	}
 	if len(in.waiting[dir]) == 0 {
 		delete(in.waiting, dir)
-		_ = in.watcher.Remove(dir) // the folder may be gone, and its watch with it
+		_ = in.watcher.Remove(dir) // the directory and its watch may already be gone
 	}
 	last := len(in.waiting) == 0
 	if last {
@@ -186,7 +184,7 @@ func (h *watchHub) run(in *watchInstance) {
 	}
 }
 
-// wake signals the followers of path; of every path where it is empty.
+// wake signals the followers of path, or all followers if path is empty.
 func (h *watchHub) wake(in *watchInstance, path string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -201,7 +199,7 @@ func (h *watchHub) wake(in *watchInstance, path string) {
 			for wake := range wakes {
 				select {
 				case wake <- struct{}{}:
-				default: // it has not looked since the last one
+				default: // a signal is already pending
 				}
 			}
 		}

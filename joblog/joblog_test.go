@@ -21,8 +21,8 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// writerEnv makes this test binary write to the log that it names, as another
-// process would: one line for each line of its standard input.
+// If writerEnv is set, the test binary acts as a separate writer process. It copies its standard input to the log
+// that the variable names.
 const writerEnv = "JOBLOG_TEST_WRITER"
 
 func TestMain(m *testing.M) {
@@ -124,7 +124,7 @@ func TestFlushEndsALine(t *testing.T) {
 	}
 	out.Flush()
 	equal(t, "flushed", texts(read(t, path, 0)), []string{"Password: "})
-	out.Write([]byte("\n")) // ends it, and is no line of its own
+	out.Write([]byte("\n")) // ends the flushed line without adding a new one
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func size(lines []joblog.Line, i int) int64 {
 func TestLongLinesAreSplit(t *testing.T) {
 	for _, chunk := range []int{1 << 20, 64 << 10, 1000} {
 		w, path := create(t, 0)
-		text := strings.Repeat("é", 100_000) // two bytes each: no cut falls into one
+		text := strings.Repeat("é", 100_000) // two bytes each; a split must not fall inside one
 		in := []byte("a" + text + "\nnext\n")
 		out := w.Stream(0)
 		for len(in) > 0 {
@@ -295,7 +295,7 @@ func TestFollowAnotherProcess(t *testing.T) {
 		}
 	}
 	var starting sync.WaitGroup
-	starting.Go(func() { // the follower waits for a log that isn't there
+	starting.Go(func() { // the follower starts before the log exists
 		if err := child.Start(); err != nil {
 			t.Error(err)
 			return
@@ -308,7 +308,7 @@ func TestFollowAnotherProcess(t *testing.T) {
 		if text != strings.Repeat("x", i) {
 			t.Fatalf("line %d is %q", i, text)
 		}
-		if i < lines { // the next one is only sent when this one has arrived
+		if i < lines { // send the next line only after this one has arrived
 			_, err = io.WriteString(in, strings.Repeat("x", i+1)+"\n")
 		} else {
 			err = in.Close()
@@ -327,7 +327,7 @@ func TestFollowersShareOneInstance(t *testing.T) {
 	w, path := create(t, 0)
 	var followers sync.WaitGroup
 	done := make(chan struct{})
-	counts := make([]int, 200) // more than the kernel's inotify instances a user
+	counts := make([]int, 200) // more than the default limit of inotify instances per user
 	for i := range counts {
 		followers.Go(func() {
 			for _, err := range joblog.Follow(t.Context(), path, 0, done) {
@@ -412,7 +412,7 @@ func TestSecretsAreMasked(t *testing.T) {
 	w.Mask(mask.New([]string{"hunter2-hunter2", "ab\ncd\n"}))
 	w.Printf("narwhal says hunter2-hunter2\nab\ncd")
 	out, other := w.Stream(0), w.Stream(1)
-	for _, b := range []byte("it is hunter2-hunter2!\nab") { // as a program that doesn't buffer
+	for _, b := range []byte("it is hunter2-hunter2!\nab") { // like a program with unbuffered output
 		out.Write([]byte{b})
 		out.Flush()
 	}
@@ -435,7 +435,8 @@ func TestSecretsAreMasked(t *testing.T) {
 	equal(t, "ends", got[len(got)-3:], []string{"***", "***", "hunter2-hunter"})
 }
 
-// TestLogThatTheJobMadeLong is sparse: it costs the job nothing.
+// TestOversizedSparseLog covers a job that extends its log to terabytes. The file is sparse, so this costs the job
+// nothing.
 func TestOversizedSparseLog(t *testing.T) {
 	w, path := create(t, 1000)
 	w.Printf("first")
@@ -453,7 +454,7 @@ func TestOversizedSparseLog(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for range 2 { // again changes nothing
+	for range 2 { // Truncate is idempotent
 		if err := joblog.Truncate(path, 1000); err != nil {
 			t.Fatal(err)
 		}

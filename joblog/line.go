@@ -1,21 +1,18 @@
-// Package joblog owns the log of an attempt: a file of one record a line,
+// Package joblog reads and writes the log of a job attempt. The file has one record per line:
 //
 //	<RFC 3339 time with milliseconds>\t<step index>\t<text>\n
 //
-// that is only ever appended to, so an offset in bytes names a place in it for
-// ever and a follower resumes at one. It doesn't own where the file lies, how
-// long it is kept, or how it travels to another node.
+// It is append-only, so a byte offset identifies a position permanently, and a follower can resume from one. The
+// file's location, retention and replication belong to other packages.
 //
-// The step index may have a prefix. "+" marks a partial line, which the step's next
-// record continues. "0" marks the echo of a command. Older versions parse both as a
-// plain index, so they can still read the log.
+// The step index may have a prefix. "+" marks a partial line, which the step's next record continues. "0" marks the
+// echo of a command. Older versions parse both as a plain index, so they can still read the log.
 //
-// Invariant: a record is written whole by one write to a file opened for
-// appending, so several writers, in one process or several, never mix their
-// records. What a reader is given is valid UTF-8 and at most MaxLine bytes long,
-// whatever is in the file: a job may write to its own log.
+// Invariants: each record is written by a single write to a file opened for appending, so concurrent writers, in one
+// process or several, never interleave within a record. Readers always get valid UTF-8 of at most MaxLine bytes,
+// whatever the file contains, because a job can write to its own log.
 //
-// Start reading at Writer; Follow is the other end.
+// Start reading at Writer. Follow is the reading side.
 package joblog
 
 import (
@@ -25,17 +22,16 @@ import (
 	"time"
 )
 
-// MaxLine is where a line of output is cut, in bytes. What is left of it makes
-// the next record.
+// MaxLine is the maximum length of a line in bytes. The remainder of a longer line becomes the next record.
 const MaxLine = 64 << 10
 
-// Narwhal is the step index of narwhal's own words.
+// Narwhal is the step index of system messages, which narwhal itself writes.
 const Narwhal = -1
 
 const (
 	timeLayout = "2006-01-02T15:04:05.000Z07:00"
 	maxRecord  = MaxLine + len(timeLayout) + 16
-	maxScan    = 1 << 20 // where a reader ends a record that has no end
+	maxScan    = 1 << 20 // a reader splits a record that has no newline after this many bytes
 )
 
 // Prefixes of a record's step index.
@@ -46,10 +42,10 @@ const (
 
 // Line is a record of the log.
 type Line struct {
-	Time   time.Time `json:"time"`   // zero where the record has none
-	Step   int       `json:"step"`   // from 0; Narwhal for narwhal's own words
+	Time   time.Time `json:"time"`   // zero if the record has no time
+	Step   int       `json:"step"`   // zero-based; Narwhal for system messages
 	Text   string    `json:"text"`   // valid UTF-8 without a line feed
-	Offset int64     `json:"offset"` // the byte after this record: where to resume
+	Offset int64     `json:"offset"` // offset after this record, at which to resume
 	// Partial is set if the step paused in the middle of a line. The step's next record continues the line.
 	Partial bool `json:"partial,omitempty"`
 	// Command is set if Text is the echo of a command that step CommandStep is about to run. Step is Narwhal then.
@@ -57,8 +53,8 @@ type Line struct {
 	CommandStep int  `json:"command_step,omitempty"`
 }
 
-// parse reads a record without its line feed. What is none, because the job
-// wrote to its log behind our back, is shown as it stands.
+// parse parses a record without its line feed. A malformed record, which a job can produce by writing to the file
+// directly, is returned verbatim as a system message.
 func parse(record []byte) Line {
 	stamp, rest, ok := bytes.Cut(record, []byte{'\t'})
 	index, text, ok2 := bytes.Cut(rest, []byte{'\t'})

@@ -8,17 +8,17 @@ import (
 	"os"
 )
 
-// Reader reads a log record by record, also while it is being written.
+// Reader reads a log record by record. The log may still be growing.
 type Reader struct {
 	file   io.ReadCloser
 	buf    *bufio.Reader
-	offset int64  // of the record that comes next
-	record []byte // what has been read of it
-	seen   int64  // how long that is in the file; more than len(record) where it was cut
+	offset int64  // start of the next record
+	record []byte // the part of that record read so far
+	seen   int64  // its length in the file; exceeds len(record) if it was truncated
 }
 
-// Open starts at offset, which is a Line's Offset or 0. At an offset in the
-// middle of a record it starts with the next one.
+// Open opens a log for reading at offset, which should be 0 or a Line's Offset. If offset is in the middle of a
+// record, reading starts at the next record.
 func Open(path string, offset int64) (*Reader, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -30,13 +30,13 @@ func Open(path string, offset int64) (*Reader, error) {
 	})
 }
 
-// newReader reads from offset on what file gives, once skip has brought it to one byte
-// before.
+// newReader returns a Reader that starts at offset. skip must advance file to the position that it is given, which
+// is one byte before offset.
 func newReader(file io.ReadCloser, offset int64, skip func(start int64) error) (*Reader, error) {
 	r := &Reader{file: file, buf: bufio.NewReaderSize(file, 64<<10), offset: max(offset-1, 0)}
 	err := skip(r.offset)
 	if err == nil && offset > 0 {
-		if _, err = r.Next(); errors.Is(err, io.EOF) { // nothing but a line feed where offset follows on a record
+		if _, err = r.Next(); errors.Is(err, io.EOF) { // reads only a line feed if offset is a record boundary
 			err = nil
 		}
 	}
@@ -47,9 +47,9 @@ func newReader(file io.ReadCloser, offset int64, skip func(start int64) error) (
 	return r, nil
 }
 
-// Next gives the next record. It is io.EOF where no whole one is there yet;
-// calling it again later goes on. What has no line feed for long is given in parts, so
-// that a file of nothing else, however long, keeps nobody from looking at a context.
+// Next returns the next record. It returns io.EOF if no complete record is available yet, and can be called again
+// later. Very long data without a line feed is returned in parts, so that the caller can check its context in
+// between.
 func (r *Reader) Next() (Line, error) {
 	for {
 		piece, err := r.buf.ReadSlice('\n')
@@ -60,7 +60,7 @@ func (r *Reader) Next() (Line, error) {
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull) && r.seen < maxScan:
 			continue
-		case errors.Is(err, bufio.ErrBufferFull): // no Writer has written that
+		case errors.Is(err, bufio.ErrBufferFull): // not written by a Writer
 		case errors.Is(err, io.EOF):
 			return Line{}, io.EOF
 		case err != nil:

@@ -9,13 +9,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// window bounds the memory of who seals and of who reads, in bytes.
+// window is the zstd window size in bytes. It bounds the memory used for sealing and for reading.
 const window = 1 << 20
 
-// Sealer compresses logs that have ended, one at a time.
+// Sealer compresses finished logs, one at a time.
 type Sealer struct{ enc *zstd.Encoder }
 
-// NewSealer makes one. What it holds for good is some MiB.
+// NewSealer returns a Sealer. It permanently holds a few MiB of memory.
 func NewSealer() (*Sealer, error) {
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window), zstd.WithLowerEncoderMem(true))
 	if err != nil {
@@ -24,8 +24,7 @@ func NewSealer() (*Sealer, error) {
 	return &Sealer{enc}, nil
 }
 
-// Seal writes the log at path to w, as a zstd frame with a checksum, and gives the
-// bytes of the log.
+// Seal writes the log at path to w as a zstd frame with a checksum, and returns the uncompressed size.
 func (s *Sealer) Seal(w io.Writer, path string) (bytes int64, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -40,8 +39,8 @@ func (s *Sealer) Seal(w io.Writer, path string) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// OpenSealed is Open for a log that was sealed. Offsets are those of the log as it was
-// written; to come to one, what is before it is read.
+// OpenSealed is like Open for a sealed log. Offsets refer to the uncompressed log, so everything before offset must
+// be decompressed.
 func OpenSealed(path string, offset int64) (*Reader, error) {
 	file, err := os.Open(path)
 	if err != nil {

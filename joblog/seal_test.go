@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestSealedLogReadsLikeTheLog: from every offset there is, and beyond its end.
+// TestSealedLogReadsLikeTheLog compares reads from offsets throughout the log and beyond its end.
 func TestSealedLogReadsLikeTheLog(t *testing.T) {
 	path, sealedPath := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "sealed")
 	w, err := Create(path, 0)
@@ -29,7 +29,7 @@ func TestSealedLogReadsLikeTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	var first []byte
-	for range 2 { // one seals many
+	for range 2 { // a Sealer is reusable
 		var buf bytes.Buffer
 		n, err := sealer.Seal(&buf, path)
 		if err != nil || n != w.Size() {
@@ -62,7 +62,7 @@ func TestSealedLogReadsLikeTheLog(t *testing.T) {
 	}
 }
 
-// TestTornSealedLog is an error, not a shorter log.
+// TestCorruptSealedLog checks that corruption gives an error, not a shorter log.
 func TestCorruptSealedLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	var text bytes.Buffer

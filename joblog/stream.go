@@ -8,18 +8,18 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// Stream is what one step prints. Several may be written to at a time: their
-// lines mix, and are never cut for each other's sake.
+// Stream is the output of one step. Several streams may be written concurrently. Their lines interleave, but one
+// stream never splits another's line.
 type Stream struct {
 	w       *Writer
 	step    int
-	partial []byte       // the line that has not ended, without its prefix
+	partial []byte       // the unfinished line, without its prefix
 	written int          // bytes of the current line that FlushPartial has written
-	flushed bool         // what came before partial was taken for a line by Flush
-	mask    *mask.Stream // nil masks nothing
+	flushed bool         // Flush ended the previous line
+	mask    *mask.Stream // nil if there are no secrets
 }
 
-// Stream begins the output of a step.
+// Stream returns a new stream for a step's output.
 func (w *Writer) Stream(step int) *Stream {
 	s := &Stream{w: w, step: step}
 	if w.mask != nil {
@@ -28,9 +28,8 @@ func (w *Writer) Stream(step int) *Stream {
 	return s
 }
 
-// Write appends what the step printed. A line that has not ended waits for its
-// end or for Flush. When the log has reached its limit, or can't be written, p is
-// taken and dropped: a step never waits for its log.
+// Write appends a step's output. An unfinished line is buffered until it ends or Flush is called. If the log is at
+// its limit or cannot be written, p is discarded, so that a step never blocks on its log.
 func (s *Stream) Write(p []byte) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -68,22 +67,22 @@ func (s *Stream) lines(p []byte) {
 			s.partial = append(s.partial[:0], line...)
 			continue
 		}
-		if len(line) > 0 || s.written > 0 || !s.flushed { // else it only ends what was flushed
+		if len(line) > 0 || s.written > 0 || !s.flushed { // otherwise the newline only ends a flushed line
 			s.w.emit(prefix, line)
 		}
 		s.partial, s.written, s.flushed = s.partial[:0], 0, false
 	}
 }
 
-// Pending reports whether a line waits for its end. What may be the beginning of
-// a secret doesn't count: it waits for whatever comes.
+// Pending reports whether an unfinished line is buffered. The possible start of a secret does not count, because
+// only further output can release it.
 func (s *Stream) Pending() bool {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	return len(s.partial) > 0
 }
 
-// Flush writes the line that has not ended as if it had.
+// Flush writes the unfinished line as a complete line.
 func (s *Stream) Flush() {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -126,7 +125,7 @@ func (s *Stream) Command(text string) {
 	s.w.flush()
 }
 
-// Close ends the output, with what was held back of it.
+// Close ends the stream and writes all buffered output.
 func (s *Stream) Close() {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()

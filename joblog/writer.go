@@ -16,32 +16,30 @@ import (
 	"github.com/codepr/narwhal/joblog/mask"
 )
 
-// DefaultLimit is how large a log may grow, in bytes, where nothing else is said.
+// DefaultLimit is the default size limit of a log in bytes.
 const DefaultLimit = 64 << 20
 
-// flushAt bounds what is put together before it is written.
+// flushThreshold limits the bytes buffered before a write.
 const flushThreshold = 256 << 10
 
-// Writer appends to a log. Its methods, and those of its streams, may be called
-// from several goroutines.
+// Writer appends to a log. It and its streams are safe for concurrent use.
 type Writer struct {
 	mu     sync.Mutex
 	file   *os.File
 	limit  int64
-	size   int64     // of the file, with what is in out
-	out    []byte    // records that are not written yet; empty between calls
-	mask   *mask.Set // nil masks nothing
-	masked []byte    // of a stream, after masking; empty between calls
-	err    error     // the first failure but for a full disk; the log is drained from then on
+	size   int64     // file size, including out
+	out    []byte    // buffered records; empty between calls
+	mask   *mask.Set // nil if there are no secrets
+	masked []byte    // scratch buffer for a stream's masked output
+	err    error     // first error other than a full disk; later output is discarded
 
-	missing      int64 // bytes that a full disk had no room for, of which the log does not tell yet
-	unterminated bool  // the last record in the file has no end
+	missing      int64 // bytes lost to a full disk and not yet reported in the log
+	unterminated bool  // the file's last record lacks its newline
 }
 
-// Create opens the log at path to append to it, and makes it where there is
-// none, readable and writable by all: the folder around it says who may, and a
-// container's user is not ours. Beyond limit bytes (DefaultLimit where it is 0)
-// output is dropped, and the last line says so.
+// Create opens the log at path for appending, and creates it if necessary. A new file is readable and writable by
+// all, because a container runs as another user; the parent directory controls access. Output beyond limit bytes
+// (DefaultLimit if 0) is discarded, and the last line says so.
 func Create(path string, limit int64) (*Writer, error) {
 	if limit <= 0 {
 		limit = DefaultLimit
@@ -58,11 +56,10 @@ func Create(path string, limit int64) (*Writer, error) {
 	return &Writer{file: file, limit: limit, size: info.Size()}, nil
 }
 
-// Mask hides the values of secrets in what is appended from then on. It goes
-// before the first Stream.
+// Mask hides secrets in all later output. Call it before creating the first Stream.
 func (w *Writer) Mask(set *mask.Set) { w.mask = set }
 
-// Printf appends narwhal's own words. They may be several lines.
+// Printf appends a system message, which may have several lines.
 func (w *Writer) Printf(format string, args ...any) {
 	text := w.mask.String(fmt.Sprintf(format, args...))
 	w.mu.Lock()
@@ -75,19 +72,18 @@ func (w *Writer) Printf(format string, args ...any) {
 	w.flush()
 }
 
-// Size is the length of the log in bytes, with what others have written to it.
+// Size returns the length of the log in bytes, including data from other writers.
 func (w *Writer) Size() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if info, err := w.file.Stat(); err == nil {
 		return info.Size()
 	}
-	return w.size // as it was when it was closed
+	return w.size // the size at Close
 }
 
-// Close closes, after the streams have been. What is in the log then, whoever wrote it,
-// outlives a loss of power: the attempt's result is told next, and its log is whole from
-// then on. Its error is the first that writing met.
+// Close syncs and closes the log. Close the streams first. The attempt's result is reported next, so everything in
+// the file, from any writer, must survive a power loss from here on. Close returns the first write error.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -110,8 +106,7 @@ func (w *Writer) Close() error {
 
 func (w *Writer) full() bool { return w.err != nil || w.size >= w.limit }
 
-// After is a record of narwhal's own words, one line, to be put behind what there is of a log:
-// it has the time of the last record there.
+// SystemRecord returns a one-line system message to append to log. It has the time of log's last record.
 func SystemRecord(log []byte, text string) []byte {
 	last := bytes.TrimSuffix(log, []byte{'\n'})
 	at := parse(last[bytes.LastIndexByte(last, '\n')+1:]).Time
@@ -130,14 +125,13 @@ func prefix(at time.Time, step int) []byte {
 	return append(b, '\t')
 }
 
-// marked returns a copy of a record's prefix with mark before the step index.
+// withMark returns a copy of a record's prefix with mark before the step index.
 func withMark(prefix []byte, mark byte) []byte {
 	return slices.Insert(slices.Clone(prefix), bytes.IndexByte(prefix, '\t')+1, mark)
 }
 
-// emit adds a record to out. The one that crosses the limit is cut to end right
-// at it, and the last line goes beyond: so the size alone tells the next one who
-// opens the log that it is full.
+// emit adds a record to out. The record that crosses the limit is truncated to end exactly at it, and the limit
+// notice follows. The next writer can therefore tell from the size alone that the log is full.
 func (w *Writer) emit(prefix, line []byte) {
 	if w.full() {
 		return
@@ -156,7 +150,7 @@ func (w *Writer) emit(prefix, line []byte) {
 	}
 }
 
-// addFull adds the last line.
+// addLimitNotice adds the final line of a full log.
 func (w *Writer) addLimitNotice() {
 	w.add(w.prefix(Narwhal), fmt.Appendf(nil,
 		"the log has reached its limit of %s: what follows is not kept", sizeText(w.limit)))
@@ -177,8 +171,8 @@ func (w *Writer) flush() {
 	w.out = w.out[:0]
 }
 
-// put writes out. What a full disk does not take is lost, and the log says so once there is room
-// again: the job goes on meanwhile, and may do so for hours.
+// writeOut writes the buffered records. If the disk is full they are lost, and a note is added once there is space
+// again. The job keeps running meanwhile, possibly for hours.
 func (w *Writer) writeOut() {
 	var note []byte
 	if w.unterminated {
@@ -187,7 +181,7 @@ func (w *Writer) writeOut() {
 	if w.missing > 0 {
 		note = fmt.Appendf(append(note, w.prefix(Narwhal)...), "%d bytes are missing here: the disk was full\n", w.missing)
 	}
-	records := w.out // as they are, as a rule: a copy costs as much as the write
+	records := w.out // avoid a copy in the common case; it costs as much as the write
 	if len(note) > 0 {
 		records = append(note, w.out...)
 	}
@@ -210,7 +204,7 @@ func (w *Writer) writeOut() {
 	}
 }
 
-// runeStart is the largest cut at or before n that doesn't part a rune.
+// runeStart returns the largest index at or before n that does not split a rune.
 func runeStart(b []byte, n int) int {
 	for back := range utf8.UTFMax {
 		if n-back <= 0 || n >= len(b) {

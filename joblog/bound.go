@@ -24,11 +24,11 @@ func Truncate(path string, limit int64) (err error) {
 		err = os.Truncate(path, limit-1)
 	}
 	if err != nil {
-		return fmt.Errorf("bound log: %w", err)
+		return fmt.Errorf("truncate log: %w", err)
 	}
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
-		return fmt.Errorf("bound log: %w", err)
+		return fmt.Errorf("truncate log: %w", err)
 	}
 	w := &Writer{file: file, limit: limit, size: limit - 1}
 	w.out = append(w.out, '\n') // the cut may be in the middle of a record

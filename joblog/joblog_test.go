@@ -92,7 +92,7 @@ func TestWriteAndRead(t *testing.T) {
 	zero, one := w.Stream(0), w.Stream(1)
 	zero.Write([]byte("a\nb\r\nhalf a "))
 	if !zero.Pending() || one.Pending() {
-		t.Error("what is pending after half a line?")
+		t.Error("only the stream with an unfinished line should be pending")
 	}
 	one.Write([]byte("between\n"))
 	zero.Write([]byte("line\ncut off"))
@@ -107,7 +107,7 @@ func TestWriteAndRead(t *testing.T) {
 	equal(t, "texts", texts(lines), []string{"two", "lines of narwhal", "a", "b", "between", "half a line", "cut off", "\ttabs\tstay", "", "at the end"})
 	for i, want := range []int{-1, -1, 0, 0, 1, 0, 0, 1, 1, 1} {
 		if lines[i].Step != want || lines[i].Time.IsZero() {
-			t.Errorf("line %d is of step %d at %v, want step %d", i, lines[i].Step, lines[i].Time, want)
+			t.Errorf("line %d has step %d and time %v, want step %d", i, lines[i].Step, lines[i].Time, want)
 		}
 	}
 	if info, _ := os.Stat(path); info.Size() != lines[9].Offset {
@@ -120,7 +120,7 @@ func TestFlushEndsALine(t *testing.T) {
 	out := w.Stream(0)
 	out.Write([]byte("Password: "))
 	if got := read(t, path, 0); len(got) != 0 {
-		t.Fatalf("half a line is there before it is flushed: %+v", got)
+		t.Fatalf("an unfinished line was written before Flush: %+v", got)
 	}
 	out.Flush()
 	equal(t, "flushed", texts(read(t, path, 0)), []string{"Password: "})
@@ -179,9 +179,9 @@ func TestLongLinesAreSplit(t *testing.T) {
 			}
 		}
 		if got := strings.Join(texts(lines[:len(lines)-1]), ""); got != "a"+text {
-			t.Errorf("chunks of %d: the pieces make %d bytes, want %d", chunk, len(got), len(text)+1)
+			t.Errorf("chunks of %d: the parts total %d bytes, want %d", chunk, len(got), len(text)+1)
 		}
-		equal(t, "after it", texts(lines[len(lines)-1:]), []string{"next"})
+		equal(t, "next line", texts(lines[len(lines)-1:]), []string{"next"})
 	}
 }
 
@@ -370,7 +370,7 @@ func TestFollowEndsWithItsContext(t *testing.T) {
 	}
 	for _, err := range joblog.Follow(t.Context(), filepath.Join(filepath.Dir(path), "no", "log"), 0, nil) {
 		if !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("a folder that isn't there: %v", err)
+			t.Errorf("missing directory: %v, want ErrNotExist", err)
 		}
 	}
 }
@@ -429,9 +429,9 @@ func TestSecretsAreMasked(t *testing.T) {
 	}
 	got := texts(read(t, path, 0))
 	if text := strings.Join(got, "\n"); strings.Contains(text, "hunter2-hunter2") || strings.Contains(text, "ab\ncd") {
-		t.Errorf("the log holds a secret: %q", got)
+		t.Errorf("the log contains a secret: %q", got)
 	}
-	equal(t, "of narwhal", got[:2], []string{"narwhal says ***", "***"})
+	equal(t, "system messages", got[:2], []string{"narwhal says ***", "***"})
 	equal(t, "ends", got[len(got)-3:], []string{"***", "***", "hunter2-hunter"})
 }
 
@@ -461,7 +461,7 @@ func TestOversizedSparseLog(t *testing.T) {
 		lines := read(t, path, 0)
 		last := lines[len(lines)-1]
 		if len(lines) != 3 || lines[0].Text != "first" || last.Step != joblog.Narwhal ||
-			last.Text != "the log has reached its limit of 1000 bytes: what follows is not kept" {
+			last.Text != "the log has reached its limit of 1000 bytes; further output is discarded" {
 			t.Errorf("lines %q", texts(lines))
 		}
 		if info, err := os.Stat(path); err != nil || info.Size() > 1000+joblog.Slack || last.Offset != info.Size() {

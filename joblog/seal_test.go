@@ -36,7 +36,7 @@ func TestSealedLogReadsLikeTheLog(t *testing.T) {
 			t.Fatalf("sealed %d bytes of %d: %v", n, w.Size(), err)
 		}
 		if first != nil && !bytes.Equal(first, buf.Bytes()) {
-			t.Error("the same log is sealed to other bytes")
+			t.Error("sealing the same log twice gave different bytes")
 		}
 		first = buf.Bytes()
 	}

@@ -153,7 +153,7 @@ func (w *Writer) emit(prefix, line []byte) {
 // addLimitNotice adds the final line of a full log.
 func (w *Writer) addLimitNotice() {
 	w.add(w.prefix(Narwhal), fmt.Appendf(nil,
-		"the log has reached its limit of %s: what follows is not kept", sizeText(w.limit)))
+		"the log has reached its limit of %s; further output is discarded", sizeText(w.limit)))
 	w.size = max(w.size, w.limit)
 }
 

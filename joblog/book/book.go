@@ -44,7 +44,7 @@ type Group struct {
 }
 
 // Book is a log, or its beginning.
-type Book struct {
+type Index struct {
 	leaves     []leaf
 	open       leaf // the one that lines are added to, not packed yet
 	groups     []Group
@@ -82,7 +82,7 @@ type Line struct {
 }
 
 // Add adds the next record. If it continues a partial line, it extends that line.
-func (b *Book) Add(l joblog.Line) {
+func (b *Index) Add(l joblog.Line) {
 	if b.extend(l) {
 		return
 	}
@@ -91,7 +91,7 @@ func (b *Book) Add(l joblog.Line) {
 		l.Step, kind = l.CommandStep, int64(l.CommandStep)<<1|1
 	}
 	if b.lines-b.open.first+1 >= leafLines || len(b.open.data) >= leafBytes || b.lines == 0 {
-		b.turn()
+		b.startLeaf()
 	}
 	b.lines++
 	b.offset = l.Offset
@@ -113,7 +113,7 @@ func (b *Book) Add(l joblog.Line) {
 }
 
 // extend appends a record to its step's unfinished line, and reports whether there was one.
-func (b *Book) extend(l joblog.Line) bool {
+func (b *Index) extend(l joblog.Line) bool {
 	open, ok := b.unfinished[l.Step]
 	if !ok {
 		return false
@@ -136,7 +136,7 @@ func (b *Book) extend(l joblog.Line) bool {
 }
 
 // turn packs the leaf that is full, and begins another.
-func (b *Book) turn() {
+func (b *Index) startLeaf() {
 	if b.lines > 0 {
 		b.open.data = bytes.Clone(s2.Encode(nil, b.open.data)) // Encode makes room for what does not pack
 		b.packed += len(b.open.data)
@@ -145,7 +145,7 @@ func (b *Book) turn() {
 	b.open = leaf{first: b.lines + 1, colour: b.colour}
 }
 
-func (b *Book) group(step int) {
+func (b *Index) group(step int) {
 	n := len(b.groups)
 	if n == 0 || step != joblog.Narwhal && step != b.groups[n-1].Step && b.groups[n-1].Step != Mixed {
 		if n == maxGroups {
@@ -161,27 +161,27 @@ func (b *Book) group(step int) {
 }
 
 // Now is the book as it is, to read in while more is added.
-func (b *Book) Now() *Book {
-	now := *b
-	now.groups, now.last = slices.Clone(b.groups), slices.Clone(b.last) // these change in place
-	now.unfinished = maps.Clone(b.unfinished)
-	return &now
+func (b *Index) Snapshot() *Index {
+	snap := *b
+	snap.groups, snap.last = slices.Clone(b.groups), slices.Clone(b.last) // these change in place
+	snap.unfinished = maps.Clone(b.unfinished)
+	return &snap
 }
 
 // Lines is how many there are.
-func (b *Book) Lines() int { return b.lines }
+func (b *Index) Lines() int { return b.lines }
 
 // Offset is where in the log the next line begins.
-func (b *Book) Offset() int64 { return b.offset }
+func (b *Index) Offset() int64 { return b.offset }
 
 // Size is how many bytes the book takes, about.
-func (b *Book) Size() int { return b.packed + cap(b.open.data) }
+func (b *Index) Size() int { return b.packed + cap(b.open.data) }
 
 // Groups are who has printed what, in order.
-func (b *Book) Groups() []Group { return b.groups }
+func (b *Index) Groups() []Group { return b.groups }
 
 // Last is the number of the last line that a step has printed; 0 where it has none.
-func (b *Book) Last(step int) int {
+func (b *Index) Last(step int) int {
 	if step < 0 || step >= len(b.last) {
 		return 0
 	}
@@ -189,10 +189,10 @@ func (b *Book) Last(step int) int {
 }
 
 // Seen is the highest step that has printed; joblog.Narwhal where none has.
-func (b *Book) Seen() int { return len(b.last) - 1 }
+func (b *Index) HighestStep() int { return len(b.last) - 1 }
 
 // Read yields the lines from one number to another, both included.
-func (b *Book) Read(from, to int) iter.Seq[Line] {
+func (b *Index) Read(from, to int) iter.Seq[Line] {
 	return func(yield func(Line) bool) {
 		i, _ := slices.BinarySearchFunc(b.leaves, from+1, func(l leaf, n int) int { return l.first - n })
 		if i--; b.open.first <= from {
@@ -214,7 +214,7 @@ func (b *Book) Read(from, to int) iter.Seq[Line] {
 	}
 }
 
-func (b *Book) line(n int, r record, colour *ansi.Colours) Line {
+func (b *Index) line(n int, r record, colour *ansi.Colours) Line {
 	line := Line{N: n, Step: r.step}
 	if b.unfinished[r.step].n == n {
 		line.HTML = colour.Partial(r.text)
@@ -228,7 +228,7 @@ func (b *Book) line(n int, r record, colour *ansi.Colours) Line {
 }
 
 // Unfinished returns the number of each step's partial line.
-func (b *Book) Unfinished() map[int]int {
+func (b *Index) Unfinished() map[int]int {
 	numbers := make(map[int]int, len(b.unfinished))
 	for step, open := range b.unfinished {
 		numbers[step] = open.n
@@ -238,7 +238,7 @@ func (b *Book) Unfinished() map[int]int {
 
 // Find gives the numbers of the lines in which people read a text, in whatever case: the
 // first of them, and how many there are. The error is ctx's.
-func (b *Book) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
+func (b *Index) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
 	text = strings.ToLower(text)
 	for i := range len(b.leaves) + 1 {
 		if ctx.Err() != nil {
@@ -257,7 +257,7 @@ func (b *Book) Find(ctx context.Context, text string, limit int) (numbers []int,
 }
 
 // leaf gives the one of that index, unpacked; the last one is still open.
-func (b *Book) leaf(i int) leaf {
+func (b *Index) leaf(i int) leaf {
 	if i == len(b.leaves) {
 		return b.open
 	}

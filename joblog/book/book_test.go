@@ -15,22 +15,22 @@ import (
 func TestBook(t *testing.T) {
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		var b Book
+		var b Index
 		var lines []Line
 		var colour ansi.Colours
-		check := func(now *Book) {
+		check := func(snap *Index) {
 			t.Helper()
 			want := slices.Clone(lines)
-			if now.Lines() != len(want) || now.Offset() != int64(7*len(want)) {
-				t.Fatalf("seed %d: %d lines up to %d, want %d", seed, now.Lines(), now.Offset(), len(want))
+			if snap.Lines() != len(want) || snap.Offset() != int64(7*len(want)) {
+				t.Fatalf("seed %d: %d lines up to %d, want %d", seed, snap.Lines(), snap.Offset(), len(want))
 			}
 			from := random.IntN(len(want)) + 1
 			to := min(len(want), from+random.IntN(1500))
-			if got := slices.Collect(now.Read(from, to)); !slices.Equal(got, want[from-1:to]) {
+			if got := slices.Collect(snap.Read(from, to)); !slices.Equal(got, want[from-1:to]) {
 				t.Fatalf("seed %d: lines %d to %d of %d are %d others", seed, from, to, len(want), len(got))
 			}
 			next := 1
-			for _, g := range now.Groups() {
+			for _, g := range snap.Groups() {
 				if g.From != next || g.To < g.From {
 					t.Fatalf("seed %d: after line %d comes %+v", seed, next-1, g)
 				}
@@ -41,12 +41,12 @@ func TestBook(t *testing.T) {
 					}
 				}
 			}
-			if next != len(want)+1 || len(now.Groups()) > maxGroups+1 {
-				t.Fatalf("seed %d: %d groups end before line %d of %d", seed, len(now.Groups()), next, len(want))
+			if next != len(want)+1 || len(snap.Groups()) > maxGroups+1 {
+				t.Fatalf("seed %d: %d groups end before line %d of %d", seed, len(snap.Groups()), next, len(want))
 			}
 		}
-		turns := 1 + random.IntN(600) // lines until another step has its turn
-		var before *Book
+		linesPerStep := 1 + random.IntN(600) // lines until another step has its turn
+		var before *Index
 		n := 1 + random.IntN(4000)
 		for i := range n {
 			text := fmt.Sprint("Line ", i)
@@ -56,24 +56,24 @@ func TestBook(t *testing.T) {
 			case 1:
 				text += "\x1b[0m" + strings.Repeat("x", random.IntN(joblog.MaxLine/2))
 			}
-			step := i / turns % 3
+			step := i / linesPerStep % 3
 			if random.IntN(100) == 0 {
 				step = joblog.Narwhal
 			}
 			b.Add(joblog.Line{Step: step, Text: text, Offset: int64(7 * (i + 1))})
 			lines = append(lines, Line{i + 1, step, colour.Line(text)})
 			if i == n/2 {
-				before = b.Now()
+				before = b.Snapshot()
 			}
 		}
-		check(b.Now())
+		check(b.Snapshot())
 		lines = lines[:n/2+1]
 		check(before) // it has not changed
 	}
 }
 
 func TestFind(t *testing.T) {
-	var b Book
+	var b Index
 	for i := range 3000 {
 		b.Add(joblog.Line{Text: fmt.Sprintf("\x1b[32mPart\x1b[0m %d.", i+1)})
 	}
@@ -83,22 +83,22 @@ func TestFind(t *testing.T) {
 	if lines, total, _ := b.Find(t.Context(), "[32m", 5); len(lines) > 0 || total != 0 {
 		t.Errorf("what nobody reads is found in %d", lines)
 	}
-	if lines, total, _ := new(Book).Find(t.Context(), "x", 5); len(lines) > 0 || total != 0 {
+	if lines, total, _ := new(Index).Find(t.Context(), "x", 5); len(lines) > 0 || total != 0 {
 		t.Errorf("an empty book has %d", lines)
 	}
 }
 
 // BenchmarkBook is what the first look at a log of 100,000 lines takes beside reading it, and
 // what looking for a word in it does.
-func BenchmarkBook(b *testing.B) {
+func BenchmarkIndex(b *testing.B) {
 	var lines []joblog.Line
 	for i := range 100_000 {
 		lines = append(lines, joblog.Line{Text: fmt.Sprintf("src/part%d.c:%d: warning: variable v%d is set and not used", i%37, i*7919%1000, i*104729%65521)})
 	}
-	var log Book
+	var log Index
 	b.Run("add", func(b *testing.B) {
 		for b.Loop() {
-			log = Book{}
+			log = Index{}
 			for _, l := range lines {
 				log.Add(l)
 			}
@@ -119,16 +119,16 @@ func BenchmarkBook(b *testing.B) {
 }
 
 // TestSizeIsWhatItTakes: a node keeps books by their size.
-func TestSizeIsWhatItTakes(t *testing.T) {
-	var b Book
+func TestSizeMatchesMemoryUse(t *testing.T) {
+	var b Index
 	for i := range 20 * leafLines {
 		b.Add(joblog.Line{Offset: int64(i + 1), Text: strings.Repeat("the same again ", 20)})
 	}
-	takes := cap(b.open.data)
+	allocated := cap(b.open.data)
 	for _, l := range b.leaves {
-		takes += cap(l.data)
+		allocated += cap(l.data)
 	}
-	if size := b.Size(); takes > size+size/4 {
-		t.Errorf("it takes %d bytes, and says %d", takes, size)
+	if size := b.Size(); allocated > size+size/4 {
+		t.Errorf("it takes %d bytes, and says %d", allocated, size)
 	}
 }

@@ -9,12 +9,12 @@ import (
 
 func TestPartialLineIsExtendedInPlace(t *testing.T) {
 	for _, between := range []int{0, 2 * leafLines} {
-		var b Book
+		var b Index
 		b.Add(joblog.Line{Text: "\x1b[32mtest ... ", Partial: true})
 		for range between {
 			b.Add(joblog.Line{Step: 1, Text: "other"})
 		}
-		before := b.Now()
+		before := b.Snapshot()
 		b.Add(joblog.Line{Text: "ok", Offset: 7})
 		if got := slices.Collect(before.Read(1, 1))[0].HTML; got != `<span class="term-fg32">test ... </span>` || before.Unfinished()[0] != 1 {
 			t.Errorf("the earlier snapshot has %q, and unfinished lines %v", got, before.Unfinished())
@@ -27,7 +27,7 @@ func TestPartialLineIsExtendedInPlace(t *testing.T) {
 }
 
 func TestCommandBelongsToItsStep(t *testing.T) {
-	var b Book
+	var b Index
 	b.Add(joblog.Line{Step: joblog.Narwhal, Command: true, CommandStep: 1, Text: "$ a <b"})
 	want := Line{N: 1, Step: 1, HTML: `<span class="command">$ a &lt;b</span>`}
 	if got := slices.Collect(b.Read(1, 1))[0]; got != want || b.Last(1) != 1 {

@@ -1,9 +1,8 @@
-// Package book holds a log so that any of its lines can be had by their number, and words
-// be found in it, without reading all that comes before. It doesn't own where a log
-// comes from, nor how many books a node keeps.
+// Package book is an in-memory line index of a job log. It retrieves any line by number without reading the
+// preceding lines, and searches for text. The caller supplies the log and decides how many indexes to cache.
 //
-// Invariant: lines are only ever added or extended, and have the numbers that they came in, from 1. A
-// Book that Now has given never changes, so it needs no lock.
+// Invariant: lines are only added or extended, and are numbered from 1 in order of arrival. An Index returned by
+// Snapshot never changes, so it needs no lock.
 //
 // Start reading at Add.
 package book
@@ -26,31 +25,30 @@ import (
 const (
 	leafLines = 500
 	leafBytes = 256 << 10
-	// maxGroups bounds how often a page says which step prints: steps that run side by side
-	// may take turns at each line.
+	// maxGroups limits the step headings on a page. Parallel steps can alternate on every line.
 	maxGroups        = 200
 	continuationSize = 24   // bytes of memory, without the text
-	maxSteps         = 1000 // of which the last line is known: a job may write any number into its log
+	maxSteps         = 1000 // steps whose last line is tracked; a job can write any step index to its log
 )
 
-// Mixed is the step of a group that has lines of several.
+// Mixed is the step of a group that contains lines of several steps.
 const Mixed = -2
 
-// Group is what a step has printed in one go.
+// Group is a run of consecutive lines from one step.
 type Group struct {
-	Step     int // joblog.Narwhal for what is before the first step
-	From, To int // the numbers of its lines
-	Last     int // that the step itself has printed; 0 where it has none
+	Step     int // joblog.Narwhal for the lines before the first step
+	From, To int // first and last line number
+	Last     int // last line from the step itself; 0 if none
 }
 
-// Book is a log, or its beginning.
+// Index holds a log, or the part of it added so far.
 type Index struct {
 	leaves     []leaf
-	open       leaf // the one that lines are added to, not packed yet
+	open       leaf // receives new lines; not yet compressed
 	groups     []Group
-	last       []int // by step, the last line that it has printed
+	last       []int // last line number of each step
 	lines      int
-	offset     int64 // in the log, behind the last line
+	offset     int64 // log offset after the last line
 	packed     int
 	colour     ansi.Colours
 	unfinished map[int]openLine // by step
@@ -69,16 +67,16 @@ type continuation struct {
 
 // leaf holds consecutive lines. Each has its step (shifted left, with the command flag in bit 0), length and text.
 type leaf struct {
-	first  int // its first line's number
+	first  int // number of the first line
 	data   []byte
-	colour ansi.Colours   // as it is before the first line
+	colour ansi.Colours   // style in effect before the first line
 	more   []continuation // append-only
 }
 
-// Line is one as people see it.
+// Line is a rendered line.
 type Line struct {
 	N, Step int
-	HTML    string // text, and spans with the classes of terminal-to-html
+	HTML    string // text and spans with terminal-to-html's classes
 }
 
 // Add adds the next record. If it continues a partial line, it extends that line.
@@ -135,10 +133,10 @@ func (b *Index) extend(l joblog.Line) bool {
 	return true
 }
 
-// turn packs the leaf that is full, and begins another.
+// startLeaf compresses the full leaf and starts a new one.
 func (b *Index) startLeaf() {
 	if b.lines > 0 {
-		b.open.data = bytes.Clone(s2.Encode(nil, b.open.data)) // Encode makes room for what does not pack
+		b.open.data = bytes.Clone(s2.Encode(nil, b.open.data)) // Encode allocates for the worst case
 		b.packed += len(b.open.data)
 		b.leaves = append(b.leaves, b.open)
 	}
@@ -160,27 +158,27 @@ func (b *Index) group(step int) {
 	}
 }
 
-// Now is the book as it is, to read in while more is added.
+// Snapshot returns an immutable copy that can be read while lines are added to b.
 func (b *Index) Snapshot() *Index {
 	snap := *b
-	snap.groups, snap.last = slices.Clone(b.groups), slices.Clone(b.last) // these change in place
+	snap.groups, snap.last = slices.Clone(b.groups), slices.Clone(b.last) // these are modified in place
 	snap.unfinished = maps.Clone(b.unfinished)
 	return &snap
 }
 
-// Lines is how many there are.
+// Lines returns the number of lines.
 func (b *Index) Lines() int { return b.lines }
 
-// Offset is where in the log the next line begins.
+// Offset returns the log offset at which the next line starts.
 func (b *Index) Offset() int64 { return b.offset }
 
-// Size is how many bytes the book takes, about.
+// Size returns the index's approximate memory use in bytes.
 func (b *Index) Size() int { return b.packed + cap(b.open.data) }
 
-// Groups are who has printed what, in order.
+// Groups returns the groups of lines in order.
 func (b *Index) Groups() []Group { return b.groups }
 
-// Last is the number of the last line that a step has printed; 0 where it has none.
+// Last returns the number of a step's last line, or 0 if it has none.
 func (b *Index) Last(step int) int {
 	if step < 0 || step >= len(b.last) {
 		return 0
@@ -188,10 +186,10 @@ func (b *Index) Last(step int) int {
 	return b.last[step]
 }
 
-// Seen is the highest step that has printed; joblog.Narwhal where none has.
+// HighestStep returns the highest step that has output, or joblog.Narwhal if none has.
 func (b *Index) HighestStep() int { return len(b.last) - 1 }
 
-// Read yields the lines from one number to another, both included.
+// Read yields the lines numbered from through to, inclusive.
 func (b *Index) Read(from, to int) iter.Seq[Line] {
 	return func(yield func(Line) bool) {
 		i, _ := slices.BinarySearchFunc(b.leaves, from+1, func(l leaf, n int) int { return l.first - n })
@@ -236,8 +234,8 @@ func (b *Index) Unfinished() map[int]int {
 	return numbers
 }
 
-// Find gives the numbers of the lines in which people read a text, in whatever case: the
-// first of them, and how many there are. The error is ctx's.
+// Find searches the visible text, ignoring case. It returns the numbers of the first limit matching lines and the
+// total number of matches. It fails only if ctx is done.
 func (b *Index) Find(ctx context.Context, text string, limit int) (numbers []int, total int, err error) {
 	text = strings.ToLower(text)
 	for i := range len(b.leaves) + 1 {
@@ -256,7 +254,7 @@ func (b *Index) Find(ctx context.Context, text string, limit int) (numbers []int
 	return numbers, total, nil
 }
 
-// leaf gives the one of that index, unpacked; the last one is still open.
+// leaf returns leaf i, decompressed. The last leaf is the open one.
 func (b *Index) leaf(i int) leaf {
 	if i == len(b.leaves) {
 		return b.open
@@ -264,7 +262,7 @@ func (b *Index) leaf(i int) leaf {
 	l := b.leaves[i]
 	data, err := s2.Decode(nil, l.data)
 	if err != nil {
-		panic(err) // turn has packed it, in this process
+		panic(err) // startLeaf compressed it in this process
 	}
 	l.data = data
 	return l
@@ -276,10 +274,10 @@ type record struct {
 	text    string
 }
 
-// all yields a leaf's lines by their numbers.
+// all yields a leaf's lines with their numbers.
 func (l leaf) all() iter.Seq2[int, record] {
 	return func(yield func(int, record) bool) {
-		data := string(l.data) // once for all lines
+		data := string(l.data) // one conversion for all lines
 		more := make(map[int][]byte)
 		for _, c := range l.more {
 			more[c.n] = append(more[c.n], c.text...)

@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/joblog/ansi"
 )
 
-// TestBook compares books with what reading from the first line on gives, while they grow.
+// TestBook compares snapshots of a growing index with a sequential rendering of the same lines.
 func TestBook(t *testing.T) {
 	for seed := range uint64(40) {
 		random := rand.New(rand.NewPCG(seed, 1))
@@ -45,7 +45,7 @@ func TestBook(t *testing.T) {
 				t.Fatalf("seed %d: %d groups end before line %d of %d", seed, len(snap.Groups()), next, len(want))
 			}
 		}
-		linesPerStep := 1 + random.IntN(600) // lines until another step has its turn
+		linesPerStep := 1 + random.IntN(600) // lines before the step changes
 		var before *Index
 		n := 1 + random.IntN(4000)
 		for i := range n {
@@ -68,7 +68,7 @@ func TestBook(t *testing.T) {
 		}
 		check(b.Snapshot())
 		lines = lines[:n/2+1]
-		check(before) // it has not changed
+		check(before) // the earlier snapshot must be unchanged
 	}
 }
 
@@ -88,8 +88,7 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// BenchmarkBook is what the first look at a log of 100,000 lines takes beside reading it, and
-// what looking for a word in it does.
+// BenchmarkIndex measures building, searching and reading an index of 100,000 lines.
 func BenchmarkIndex(b *testing.B) {
 	var lines []joblog.Line
 	for i := range 100_000 {
@@ -118,7 +117,7 @@ func BenchmarkIndex(b *testing.B) {
 	})
 }
 
-// TestSizeIsWhatItTakes: a node keeps books by their size.
+// TestSizeMatchesMemoryUse matters because a node limits its cache of indexes by their Size.
 func TestSizeMatchesMemoryUse(t *testing.T) {
 	var b Index
 	for i := range 20 * leafLines {

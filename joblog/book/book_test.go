@@ -27,12 +27,12 @@ func TestBook(t *testing.T) {
 			from := random.IntN(len(want)) + 1
 			to := min(len(want), from+random.IntN(1500))
 			if got := slices.Collect(snap.Read(from, to)); !slices.Equal(got, want[from-1:to]) {
-				t.Fatalf("seed %d: lines %d to %d of %d are %d others", seed, from, to, len(want), len(got))
+				t.Fatalf("seed %d: wrong lines for range %d to %d of %d (got %d lines)", seed, from, to, len(want), len(got))
 			}
 			next := 1
 			for _, g := range snap.Groups() {
 				if g.From != next || g.To < g.From {
-					t.Fatalf("seed %d: after line %d comes %+v", seed, next-1, g)
+					t.Fatalf("seed %d: line %d is followed by the wrong group %+v", seed, next-1, g)
 				}
 				next = g.To + 1
 				for _, l := range want[g.From-1 : g.To] {
@@ -81,10 +81,10 @@ func TestFind(t *testing.T) {
 		t.Errorf("found %d of %d", lines, total)
 	}
 	if lines, total, _ := b.Find(t.Context(), "[32m", 5); len(lines) > 0 || total != 0 {
-		t.Errorf("what nobody reads is found in %d", lines)
+		t.Errorf("an escape sequence matched in lines %d", lines)
 	}
 	if lines, total, _ := new(Index).Find(t.Context(), "x", 5); len(lines) > 0 || total != 0 {
-		t.Errorf("an empty book has %d", lines)
+		t.Errorf("an empty index matched lines %d", lines)
 	}
 }
 
@@ -128,6 +128,6 @@ func TestSizeMatchesMemoryUse(t *testing.T) {
 		allocated += cap(l.data)
 	}
 	if size := b.Size(); allocated > size+size/4 {
-		t.Errorf("it takes %d bytes, and says %d", allocated, size)
+		t.Errorf("the index uses %d bytes but reports %d", allocated, size)
 	}
 }

@@ -27,12 +27,12 @@ const maxStyle = 256
 
 // Line is a line as HTML: text, and spans with the classes of terminal-to-html.
 func (c *Colours) Line(text string) string {
-	plain := !strings.ContainsFunc(text, control)
+	plain := !strings.ContainsFunc(text, isControl)
 	if plain && c.open == "" {
 		return html.EscapeString(text)
 	}
 	begin := c.open
-	kept := c.keep(text)
+	kept := c.filter(text)
 	screen, err := terminal.NewScreen()
 	if err != nil {
 		return html.EscapeString(kept) // its only options, which we don't give, can be wrong
@@ -58,41 +58,41 @@ func (c *Colours) Partial(text string) string {
 // Skip takes a line whose HTML nobody wants: the lines after it have its colour.
 func (c *Colours) Skip(text string) {
 	if strings.IndexByte(text, 0x1b) >= 0 {
-		c.keep(text)
+		c.filter(text)
 	}
 }
 
 // Text is what there is to read in a line: Line's without markup.
 func Text(text string) string {
-	if !strings.ContainsFunc(text, control) {
+	if !strings.ContainsFunc(text, isControl) {
 		return text
 	}
 	var c Colours
-	out := strings.TrimRight(c.keep(text), "\r")
-	if over.MatchString(out) {
+	out := strings.TrimRight(c.filter(text), "\r")
+	if overwrites.MatchString(out) {
 		return html.UnescapeString(tags.ReplaceAllString(new(Colours).Line(text), ""))
 	}
 	return colours.ReplaceAllString(out, "")
 }
 
 var (
-	tags    = regexp.MustCompile(`<[^>]*>`)
-	colours = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-	over    = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // some of it is written over or erased
+	tags       = regexp.MustCompile(`<[^>]*>`)
+	colours    = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+	overwrites = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // some of it is written over or erased
 )
 
-func control(r rune) bool { return r != '\t' && (r < ' ' || r >= 0x7f && r < 0xa0) }
+func isControl(r rune) bool { return r != '\t' && (r < ' ' || r >= 0x7f && r < 0xa0) }
 
 // keep leaves the escapes out that are not followed, and remembers the style.
-func (c *Colours) keep(text string) string {
+func (c *Colours) filter(text string) string {
 	var out strings.Builder
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
 		switch {
 		case r == 0x1b:
-			n := escape(text[i:])
-			if seq := text[i : i+n]; followed(seq) {
-				seq = ours(seq)
+			n := escapeLen(text[i:])
+			if seq := text[i : i+n]; isSupported(seq) {
+				seq = toBasicColours(seq)
 				out.WriteString(seq)
 				c.remember(seq)
 			}
@@ -107,7 +107,7 @@ func (c *Colours) keep(text string) string {
 }
 
 // escape is how long the escape is that a text begins with (ECMA-48, section 5).
-func escape(text string) int {
+func escapeLen(text string) int {
 	if len(text) < 2 {
 		return len(text)
 	}
@@ -139,7 +139,7 @@ func escape(text string) int {
 }
 
 // followed reports whether an escape is a colour, or erases (part of) the line.
-func followed(seq string) bool {
+func isSupported(seq string) bool {
 	if len(seq) < 3 || seq[1] != '[' {
 		return false
 	}
@@ -166,7 +166,7 @@ func (c *Colours) remember(seq string) {
 
 // ours has the colours of an escape be among the 16 that the style sheet gives a light
 // and a dark form, both of which can be read on the page.
-func ours(seq string) string {
+func toBasicColours(seq string) string {
 	if seq[len(seq)-1] != 'm' || !strings.Contains(seq, "8;") {
 		return seq
 	}
@@ -176,7 +176,7 @@ func ours(seq string) string {
 		code, rest := args[0], args[1:]
 		if code == "38" || code == "48" {
 			var n int
-			n, rest = colour(rest)
+			n, rest = parseColour(rest)
 			switch {
 			case n < 0:
 				args = rest
@@ -201,7 +201,7 @@ func ours(seq string) string {
 
 // colour reads what follows 38 or 48: 5 and one of 256, or 2 and red, green and blue. It
 // gives the likest of 16, or -1, and what is left.
-func colour(args []string) (int, []string) {
+func parseColour(args []string) (int, []string) {
 	var v [4]int
 	for i := range min(len(args), len(v)) {
 		v[i], _ = strconv.Atoi(args[i]) // 0, as terminals take what is left out
@@ -214,19 +214,19 @@ func colour(args []string) (int, []string) {
 			return n, args[2:]
 		case n < 232: // a cube of 6 by 6 by 6
 			n -= 16
-			return likest(n/36*51, n/6%6*51, n%6*51), args[2:]
+			return nearestColour(n/36*51, n/6%6*51, n%6*51), args[2:]
 		default:
 			grey := (n - 232) * 11
-			return likest(grey, grey, grey), args[2:]
+			return nearestColour(grey, grey, grey), args[2:]
 		}
 	case v[0] == 2 && len(args) >= 4:
-		return likest(v[1], v[2], v[3]), args[4:]
+		return nearestColour(v[1], v[2], v[3]), args[4:]
 	}
 	return -1, nil // nobody can tell where it ends
 }
 
 // likest is the colour of 16 that has those of red, green and blue which are strong.
-func likest(r, g, b int) int {
+func nearestColour(r, g, b int) int {
 	top, low := max(r, g, b), min(r, g, b)
 	if top-low < 40 { // a grey
 		switch {

@@ -49,7 +49,7 @@ func TestColours(t *testing.T) {
 }
 
 // TestColoursGoOn has a colour span lines.
-func TestColoursGoOn(t *testing.T) {
+func TestColoursSpanLines(t *testing.T) {
 	var c Colours
 	for i, tt := range []struct{ in, want string }{
 		{"\x1b[31mbegins", `<span class="term-fg31">begins</span>`},

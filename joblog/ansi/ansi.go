@@ -1,4 +1,4 @@
-// Package ansi makes HTML of a log's lines, colours included.
+// Package ansi renders log lines as HTML, including their ANSI colours.
 package ansi
 
 import (
@@ -11,21 +11,19 @@ import (
 	terminal "github.com/buildkite/terminal-to-html/v3"
 )
 
-// Colours make HTML of a log's lines, one after the other: a colour goes on over the
-// lines after it until it is ended, as it does in a terminal. What has been begun
-// before the first line that it is given is not known to it.
+// Colours renders consecutive log lines as HTML. As in a terminal, a colour continues on the following lines until
+// it is reset. Styles set before the first line passed in are unknown.
 //
-// Of the escapes of a terminal, colours and "erase the line" are followed. All others
-// are left out: among them are links and images, with which a log could send its
-// reader elsewhere, and movements that write over other lines.
+// Only the colour and erase-line escape sequences are supported. All others are removed, including links and images,
+// with which a log could send its reader to another site, and cursor movements that overwrite other lines.
 type Colours struct {
-	open string // the escapes of the style that the last line ended in
+	open string // escape sequences of the style at the end of the last line
 }
 
-// maxStyle bounds, in bytes, what is remembered of a style that is only ever added to.
+// maxStyle limits the bytes stored for a style that is extended but never reset.
 const maxStyle = 256
 
-// Line is a line as HTML: text, and spans with the classes of terminal-to-html.
+// Line renders a line as HTML text and spans with terminal-to-html's classes.
 func (c *Colours) Line(text string) string {
 	plain := !strings.ContainsFunc(text, isControl)
 	if plain && c.open == "" {
@@ -35,9 +33,9 @@ func (c *Colours) Line(text string) string {
 	kept := c.filter(text)
 	screen, err := terminal.NewScreen()
 	if err != nil {
-		return html.EscapeString(kept) // its only options, which we don't give, can be wrong
+		return html.EscapeString(kept) // unreachable: only options can be invalid, and none are passed
 	}
-	_, _ = screen.Write([]byte(begin + kept)) // it never fails
+	_, _ = screen.Write([]byte(begin + kept)) // never fails
 	out := strings.TrimSuffix(screen.AsHTML(), "\n")
 	if out == "&nbsp;" {
 		return ""
@@ -55,14 +53,14 @@ func (c *Colours) Partial(text string) string {
 	return out
 }
 
-// Skip takes a line whose HTML nobody wants: the lines after it have its colour.
+// Skip updates the current style from a line without rendering it.
 func (c *Colours) Skip(text string) {
 	if strings.IndexByte(text, 0x1b) >= 0 {
 		c.filter(text)
 	}
 }
 
-// Text is what there is to read in a line: Line's without markup.
+// Text returns a line's visible text: the result of Line without markup.
 func Text(text string) string {
 	if !strings.ContainsFunc(text, isControl) {
 		return text
@@ -78,12 +76,12 @@ func Text(text string) string {
 var (
 	tags       = regexp.MustCompile(`<[^>]*>`)
 	colours    = regexp.MustCompile(`\x1b\[[0-9;]*m`)
-	overwrites = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // some of it is written over or erased
+	overwrites = regexp.MustCompile(`[\r\x08]|\x1b\[[0-9;]*K`) // sequences that overwrite or erase text
 )
 
 func isControl(r rune) bool { return r != '\t' && (r < ' ' || r >= 0x7f && r < 0xa0) }
 
-// keep leaves the escapes out that are not followed, and remembers the style.
+// filter removes unsupported escape sequences and control characters, and records the style.
 func (c *Colours) filter(text string) string {
 	var out strings.Builder
 	for i := 0; i < len(text); {
@@ -106,19 +104,19 @@ func (c *Colours) filter(text string) string {
 	return out.String()
 }
 
-// escape is how long the escape is that a text begins with (ECMA-48, section 5).
+// escapeLen returns the length of the escape sequence at the start of text (ECMA-48, section 5).
 func escapeLen(text string) int {
 	if len(text) < 2 {
 		return len(text)
 	}
 	i := 2
 	switch text[1] {
-	case '[': // a control sequence: parameters, then one byte that says what it is
+	case '[': // a control sequence: parameters, then a final byte
 		for i < len(text) && text[i] >= 0x20 && text[i] < 0x40 {
 			i++
 		}
 		return min(i+1, len(text))
-	case ']', 'P', 'X', '^', '_': // a string, up to BEL or ESC \
+	case ']', 'P', 'X', '^', '_': // a control string, terminated by BEL or ESC \
 		for ; i < len(text); i++ {
 			if text[i] == 0x07 {
 				return i + 1
@@ -138,7 +136,7 @@ func escapeLen(text string) int {
 	return i + 1
 }
 
-// followed reports whether an escape is a colour, or erases (part of) the line.
+// isSupported reports whether an escape sequence sets a style or erases all or part of the line.
 func isSupported(seq string) bool {
 	if len(seq) < 3 || seq[1] != '[' {
 		return false
@@ -164,8 +162,8 @@ func (c *Colours) remember(seq string) {
 	}
 }
 
-// ours has the colours of an escape be among the 16 that the style sheet gives a light
-// and a dark form, both of which can be read on the page.
+// toBasicColours maps the colours in an escape sequence to the 16 basic ones. The style sheet defines a readable
+// light and dark variant of each.
 func toBasicColours(seq string) string {
 	if seq[len(seq)-1] != 'm' || !strings.Contains(seq, "8;") {
 		return seq
@@ -199,12 +197,12 @@ func toBasicColours(seq string) string {
 	return "\x1b[" + strings.Join(out, ";") + "m"
 }
 
-// colour reads what follows 38 or 48: 5 and one of 256, or 2 and red, green and blue. It
-// gives the likest of 16, or -1, and what is left.
+// parseColour parses the arguments after 38 or 48: either 5 and a 256-colour index, or 2 and red, green and blue. It
+// returns the nearest of the 16 basic colours, or -1, and the remaining arguments.
 func parseColour(args []string) (int, []string) {
 	var v [4]int
 	for i := range min(len(args), len(v)) {
-		v[i], _ = strconv.Atoi(args[i]) // 0, as terminals take what is left out
+		v[i], _ = strconv.Atoi(args[i]) // an omitted argument is 0, as in terminals
 	}
 	switch {
 	case v[0] == 5 && len(args) >= 2:
@@ -212,7 +210,7 @@ func parseColour(args []string) (int, []string) {
 		switch {
 		case n < 16:
 			return n, args[2:]
-		case n < 232: // a cube of 6 by 6 by 6
+		case n < 232: // the 6×6×6 colour cube
 			n -= 16
 			return nearestColour(n/36*51, n/6%6*51, n%6*51), args[2:]
 		default:
@@ -222,13 +220,13 @@ func parseColour(args []string) (int, []string) {
 	case v[0] == 2 && len(args) >= 4:
 		return nearestColour(v[1], v[2], v[3]), args[4:]
 	}
-	return -1, nil // nobody can tell where it ends
+	return -1, nil // the end of the arguments is unknown
 }
 
-// likest is the colour of 16 that has those of red, green and blue which are strong.
+// nearestColour returns the basic colour that has the same dominant components as r, g and b.
 func nearestColour(r, g, b int) int {
 	top, low := max(r, g, b), min(r, g, b)
-	if top-low < 40 { // a grey
+	if top-low < 40 { // grey
 		switch {
 		case top < 128:
 			return 8

@@ -48,7 +48,6 @@ func TestColours(t *testing.T) {
 	}
 }
 
-// TestColoursGoOn has a colour span lines.
 func TestColoursSpanLines(t *testing.T) {
 	var c Colours
 	for i, tt := range []struct{ in, want string }{
@@ -80,7 +79,7 @@ func FuzzColours(f *testing.F) {
 	f.Fuzz(func(t *testing.T, first, second string) {
 		var c Colours
 		for _, text := range []string{first, second} {
-			text = strings.ToValidUTF8(strings.ReplaceAll(text, "\n", ""), "\ufffd") // as a log's lines are
+			text = strings.ToValidUTF8(strings.ReplaceAll(text, "\n", ""), "\ufffd") // as joblog guarantees
 			if got := c.Line(text); !onlySpans.MatchString(got) || strings.Contains(got, "\n") {
 				t.Errorf("%q becomes %q", text, got)
 			}

@@ -12,26 +12,26 @@ func TestColours(t *testing.T) {
 		{"text", "a < b & c", "a &lt; b &amp; c"},
 		{"colour", "\x1b[31mred\x1b[0m plain", `<span class="term-fg31">red</span> plain`},
 		{"bold and bright", "\x1b[1;92mok\x1b[m", `<span class="term-fgi92 term-fg1">ok</span>`},
-		{"a line written over", "10 %\r100 %", "100 %"},
+		{"overwritten line", "10 %\r100 %", "100 %"},
 		{"erased", "long text\r\x1b[Kok", "ok"},
 		{"empty", "", ""},
 		{"only an escape", "\x1b[0m", ""},
-		{"cut escape", "text\x1b[3", "text"},
-		{"cut escape of two bytes", "text\x1b[", "text"},
-		{"one of 256 colours", "\x1b[38;5;196mred\x1b[0m", `<span class="term-fgi91">red</span>`},
-		{"one of 256 as background", "\x1b[1;48;5;22mgreen", `<span class="term-bg42 term-fg1">green</span>`},
-		{"red, green and blue", "\x1b[38;2;1;4;9;4mtext", `<span class="term-fgi90 term-fg4">text</span>`},
-		{"nothing but a cut colour", "\x1b[38;2;1mtext", "text"},
-		{"colour cut short", "\x1b[1;38;2;1mtext", `<span class="term-fg1">text</span>`},
-		{"cut escape of one byte", "text\x1b", "text"},
+		{"truncated escape", "text\x1b[3", "text"},
+		{"escape truncated after two bytes", "text\x1b[", "text"},
+		{"256-colour foreground", "\x1b[38;5;196mred\x1b[0m", `<span class="term-fgi91">red</span>`},
+		{"256-colour background", "\x1b[1;48;5;22mgreen", `<span class="term-bg42 term-fg1">green</span>`},
+		{"RGB colour", "\x1b[38;2;1;4;9;4mtext", `<span class="term-fgi90 term-fg4">text</span>`},
+		{"only a truncated colour", "\x1b[38;2;1mtext", "text"},
+		{"truncated colour after a style", "\x1b[1;38;2;1mtext", `<span class="term-fg1">text</span>`},
+		{"escape truncated after one byte", "text\x1b", "text"},
 		{"link", "\x1b]8;;javascript:alert(1)\x1b\\here\x1b]8;;\x1b\\", "here"},
 		{"link ended by BEL", "\x1b]8;;https://evil.example\x07here\x1b]8;;\x07", "here"},
 		{"image", "\x1b]1338;url=https://evil.example/x.png\x07ok", "ok"},
 		{"inline image", "\x1b]1337;File=name=YS5wbmc=;inline=1:AAAA\x07ok", "ok"},
-		{"string without end", "a\x1b]8;;https://evil.example b", "a"},
+		{"unterminated string", "a\x1b]8;;https://evil.example b", "a"},
 		{"cursor up", "\x1b[2Aover", "over"},
 		{"character set", "\x1b(Btext", "text"},
-		{"escape before a letter of two bytes", "\x1bé", "é"},
+		{"escape before a two-byte character", "\x1bé", "é"},
 		{"markup in an escape", "\x1b[<script>m", "cript&gt;m"},
 		{"C1 control", "a\u009b31mb", "a31mb"},
 		{"private mode", "\x1b[?25lhidden cursor", "hidden cursor"},
@@ -39,10 +39,10 @@ func TestColours(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := new(Colours).Line(tt.in); got != tt.want {
-				t.Errorf("%q is %q, want %q", tt.in, got, tt.want)
+				t.Errorf("Line(%q) = %q, want %q", tt.in, got, tt.want)
 			}
 			if got, want := Text(tt.in), html.UnescapeString(regexp.MustCompile(`</?span[^>]*>`).ReplaceAllString(tt.want, "")); got != want {
-				t.Errorf("%q reads %q, want %q", tt.in, got, want)
+				t.Errorf("Text(%q) = %q, want %q", tt.in, got, want)
 			}
 		})
 	}
@@ -62,13 +62,13 @@ func TestColoursSpanLines(t *testing.T) {
 	}
 	c.Skip("\x1b[32mnobody looks\x1b]0;title\x07")
 	if got, want := c.Line("green"), `<span class="term-fg32">green</span>`; got != want {
-		t.Errorf("after a line that was skipped: %q, want %q", got, want)
+		t.Errorf("after a skipped line: %q, want %q", got, want)
 	}
 	for range 1000 {
 		c.Line("\x1b[31m")
 	}
 	if len(c.open) > maxStyle {
-		t.Errorf("%d bytes of style are remembered", len(c.open))
+		t.Errorf("stored style has %d bytes, want at most maxStyle", len(c.open))
 	}
 }
 

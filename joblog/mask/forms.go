@@ -44,7 +44,7 @@ func escaped(v string) []string {
 	loose := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">", `\u0026`, "&").Replace(full)
 	return []string{
 		query, path, strings.ReplaceAll(query, "+", "%20"), lowerHex(query), lowerHex(path),
-		full, loose, ascii(loose), strings.ReplaceAll(loose, "/", `\/`),
+		full, loose, escapeNonASCII(loose), strings.ReplaceAll(loose, "/", `\/`),
 		strings.ReplaceAll(v, "'", `'\''`),
 	}
 }
@@ -58,7 +58,7 @@ func jsonText(v string) string {
 }
 
 // ascii writes all that isn't ASCII as \uXXXX.
-func ascii(v string) string {
+func escapeNonASCII(v string) string {
 	const hex = "0123456789abcdef"
 	var b strings.Builder
 	for _, r := range v {
@@ -88,26 +88,26 @@ func lowerHex(v string) string {
 }
 
 // wraps are the lengths at which programs wrap base64.
-var wraps = []int{76, 64}
+var wrapWidths = []int{76, 64}
 
 // Of a value within a larger text nobody knows where its base64 is wrapped. So each piece of
 // it counts that is long enough to be no accident; a form's worth of them costs memory, and
 // that of long values less where they lie side by side.
 const (
-	piece  = 12 // characters, of 9 bytes
-	nearer = 4
-	long   = 8 << 10
+	fragmentLen  = 12 // characters, of 9 bytes
+	fragmentStep = 4
+	longText     = 8 << 10
 )
 
 // pieces are those of the base64 of a value. They overlap: of a line no more than what is
 // nearer than the next one is left at its ends.
-func pieces(text string) (list []string) {
-	step := nearer
-	if len(text) > long {
-		step = piece
+func fragments(text string) (list []string) {
+	step := fragmentStep
+	if len(text) > longText {
+		step = fragmentLen
 	}
-	for from := 0; from+piece <= len(text); from += step {
-		list = append(list, text[from:from+piece])
+	for from := 0; from+fragmentLen <= len(text); from += step {
+		list = append(list, text[from:from+fragmentLen])
 	}
 	return list
 }
@@ -116,12 +116,12 @@ func pieces(text string) (list []string) {
 func encoded(v string) []string {
 	var list []string
 	for _, enc := range []*base64.Encoding{base64.StdEncoding, base64.URLEncoding} {
-		whole := enc.EncodeToString([]byte(v))
-		list = append(list, whole, strings.TrimRight(whole, "="))
-		for _, width := range wraps {
-			for rest := whole; len(whole) > width && rest != ""; {
+		full := enc.EncodeToString([]byte(v))
+		list = append(list, full, strings.TrimRight(full, "="))
+		for _, width := range wrapWidths {
+			for rest := full; len(full) > width && rest != ""; {
 				n := min(width, len(rest))
-				if n >= 2*Shortest {
+				if n >= 2*MinLength {
 					list = append(list, rest[:n])
 				}
 				rest = rest[n:]
@@ -134,7 +134,7 @@ func encoded(v string) []string {
 			first := (8*before + 5) / 6
 			last := 8 * (before + len(v)) / 6
 			list = append(list, text[first:last])
-			list = append(list, pieces(text[first:last])...)
+			list = append(list, fragments(text[first:last])...)
 		}
 	}
 	return list

@@ -16,7 +16,7 @@ const Stars = "***"
 
 // Shortest is the length in bytes below which a value is not masked: it would
 // hide half the log, and be guessed from the other half.
-const Shortest = 4
+const MinLength = 4
 
 // Set is a set of forms as an Aho-Corasick automaton. It doesn't change. A nil
 // Set masks nothing.
@@ -44,7 +44,7 @@ type node struct {
 	fail        int32 // the longest proper suffix that is a prefix too
 	depth       int32
 	match       int32 // length of the longest form that ends here; 0 where none does
-	by          byte
+	label       byte
 }
 
 // New makes the set of the values' forms. It is nil where there are none.
@@ -72,7 +72,7 @@ func (s *Set) add(form string) {
 		to := s.child(at, form[i])
 		if to == 0 {
 			to = int32(len(s.nodes))
-			n := node{by: form[i], depth: int32(i) + 1}
+			n := node{label: form[i], depth: int32(i) + 1}
 			if at == 0 {
 				s.roots[form[i]] = to
 			} else {
@@ -85,12 +85,12 @@ func (s *Set) add(form string) {
 	s.nodes[at].match = s.nodes[at].depth
 }
 
-func (s *Set) child(at int32, by byte) int32 {
+func (s *Set) child(at int32, label byte) int32 {
 	if at == 0 {
-		return s.roots[by]
+		return s.roots[label]
 	}
 	to := s.nodes[at].child
-	for to != 0 && s.nodes[to].by != by {
+	for to != 0 && s.nodes[to].label != label {
 		to = s.nodes[to].next
 	}
 	return to
@@ -108,7 +108,7 @@ func (s *Set) link() {
 	for i := 0; i < len(queue); i++ {
 		at := queue[i]
 		for to := s.nodes[at].child; to != 0; to = s.nodes[to].next {
-			fail := s.step(s.nodes[at].fail, s.nodes[to].by)
+			fail := s.step(s.nodes[at].fail, s.nodes[to].label)
 			s.nodes[to].fail = fail
 			s.nodes[to].match = max(s.nodes[to].match, s.nodes[fail].match)
 			queue = append(queue, to)
@@ -116,9 +116,9 @@ func (s *Set) link() {
 	}
 }
 
-func (s *Set) step(at int32, by byte) int32 {
+func (s *Set) step(at int32, label byte) int32 {
 	for {
-		if to := s.child(at, by); to != 0 || at == 0 {
+		if to := s.child(at, label); to != 0 || at == 0 {
 			return to
 		}
 		at = s.nodes[at].fail
@@ -136,92 +136,92 @@ func (s *Set) String(text string) string {
 
 // Stream masks what comes in pieces. Its methods are called by one at a time.
 type Stream struct {
-	set  *Set
-	at   int32
-	held []byte // the end of the input that has not been given
-	from int64  // where held begins in the input
+	set   *Set
+	state int32
+	held  []byte // the end of the input that has not been given
+	from  int64  // where held begins in the input
 	// spans are the parts of held that are secret, in order and apart.
 	spans []span
 }
 
 type span struct {
 	start, end int64
-	said       bool // its stars were given: it began before held does
+	emitted    bool // its stars were given: it began before held does
 }
 
 // Stream begins a stream; one of a nil Set gives all as it is.
 func (s *Set) Stream() *Stream { return &Stream{set: s} }
 
 // Append adds to out what is certain after the next piece of input.
-func (t *Stream) Append(out, piece []byte) []byte {
+func (t *Stream) Append(out, chunk []byte) []byte {
 	if t.set == nil {
-		return append(out, piece...)
+		return append(out, chunk...)
 	}
-	for len(piece) > 0 {
-		if t.at == 0 { // and so nothing is held
-			n := t.set.plain(piece)
-			out = append(out, piece[:n]...)
+	for len(chunk) > 0 {
+		if t.state == 0 { // and so nothing is held
+			n := t.set.safePrefixLen(chunk)
+			out = append(out, chunk[:n]...)
 			t.from += int64(n)
-			if piece = piece[n:]; len(piece) == 0 {
+			if chunk = chunk[n:]; len(chunk) == 0 {
 				break
 			}
 		}
-		t.at = t.set.step(t.at, piece[0])
-		t.held = append(t.held, piece[0])
-		piece = piece[1:]
-		if n := t.set.nodes[t.at].match; n > 0 {
-			t.cover(t.from+int64(len(t.held)), int64(n))
+		t.state = t.set.step(t.state, chunk[0])
+		t.held = append(t.held, chunk[0])
+		chunk = chunk[1:]
+		if n := t.set.nodes[t.state].match; n > 0 {
+			t.addSpan(t.from+int64(len(t.held)), int64(n))
 		}
-		if t.at == 0 {
-			out = t.give(out, len(t.held))
+		if t.state == 0 {
+			out = t.emit(out, len(t.held))
 		}
 	}
-	return t.give(out, len(t.held)-int(t.set.nodes[t.at].depth))
+	return t.emit(out, len(t.held)-int(t.set.nodes[t.state].depth))
 }
 
 // Close adds what was held back: the input has ended.
 func (t *Stream) Close(out []byte) []byte {
-	out = t.give(out, len(t.held))
-	t.at = 0
+	out = t.emit(out, len(t.held))
+	t.state = 0
 	return out
 }
 
 // plain is the length of what no form begins in.
-func (s *Set) plain(piece []byte) int {
-	for i := 1; i < len(piece); i++ {
-		pair := uint(piece[i-1])<<8 | uint(piece[i])
+func (s *Set) safePrefixLen(chunk []byte) int {
+	for i := 1; i < len(chunk); i++ {
+		pair := uint(chunk[i-1])<<8 | uint(chunk[i])
 		if s.pairs[pair/64]&(1<<(pair%64)) == 0 {
 			continue
 		}
-		if i+2 < len(piece) {
-			if four := hash(piece[i-1], piece[i], piece[i+1], piece[i+2]); s.fours[four/64]&(1<<(four%64)) == 0 {
+		if i+2 < len(chunk) {
+			if four := hash(chunk[i-1], chunk[i], chunk[i+1], chunk[i+2]); s.fours[four/64]&(1<<(four%64)) == 0 {
 				continue
 			}
 		}
 		return i - 1
 	}
-	if s.roots[piece[len(piece)-1]] != 0 {
-		return len(piece) - 1
+	if s.roots[chunk[len(chunk)-1]] != 0 {
+		return len(chunk) - 1
 	}
-	return len(piece)
+	return len(chunk)
 }
 
 // cover marks the n bytes before end. One that overlaps those before joins them.
-func (t *Stream) cover(end, n int64) {
+func (t *Stream) addSpan(end, n int64) {
 	fresh := span{start: end - n, end: end}
 	for len(t.spans) > 0 {
 		last := t.spans[len(t.spans)-1]
 		if last.end <= fresh.start {
 			break
 		}
-		fresh.start, fresh.said = min(fresh.start, last.start), last.said
+		fresh.start, fresh.emitted = min(fresh.start, last.start), last.emitted
 		t.spans = t.spans[:len(t.spans)-1]
 	}
 	t.spans = append(t.spans, fresh)
 }
 
 // give moves the first n bytes that are held to out, with stars for the spans.
-func (t *Stream) give(out []byte, n int) []byte {
+func (t *Stream) emit(out []byte, n int) []byte {
 	to, at := t.from+int64(n), t.from
 	done := 0
 	for i := range t.spans {
@@ -230,11 +230,11 @@ func (t *Stream) give(out []byte, n int) []byte {
 			break
 		}
 		out = append(out, t.held[at-t.from:s.start-t.from]...)
-		if !s.said {
+		if !s.emitted {
 			out = append(out, Stars...)
 		}
 		if at = s.end; at > to {
-			s.start, s.said, at = to, true, to
+			s.start, s.emitted, at = to, true, to
 			break
 		}
 		done++
@@ -247,5 +247,5 @@ func (t *Stream) give(out []byte, n int) []byte {
 }
 
 func longEnough(form string) bool {
-	return len(form) >= Shortest && strings.Trim(form, " \t\r\n") != ""
+	return len(form) >= MinLength && strings.Trim(form, " \t\r\n") != ""
 }

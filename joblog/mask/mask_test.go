@@ -14,7 +14,7 @@ import (
 
 // plainly masks without an automaton: every place of every form is looked for,
 // and places that overlap are one.
-func plainly(values []string, text string) string {
+func maskNaively(values []string, text string) string {
 	var spans []span
 	for _, v := range values {
 		for _, form := range forms(v) {
@@ -48,7 +48,7 @@ func pick(r *rand.Rand, alphabet []string, n int) string {
 }
 
 // said are the ways in which a program may print a value.
-func said(r *rand.Rand, v string) string {
+func randomForm(r *rand.Rand, v string) string {
 	quoted, _ := json.Marshal(v)
 	switch r.IntN(9) {
 	case 0:
@@ -88,9 +88,9 @@ func TestNoSecretComesThrough(t *testing.T) {
 		var text strings.Builder
 		for range r.IntN(12) {
 			text.WriteString(pick(r, alphabet, r.IntN(8)))
-			text.WriteString(said(r, values[r.IntN(len(values))]))
+			text.WriteString(randomForm(r, values[r.IntN(len(values))]))
 		}
-		in, want := text.String(), plainly(values, text.String())
+		in, want := text.String(), maskNaively(values, text.String())
 		set := New(values)
 		if set == nil {
 			if in != want {
@@ -191,25 +191,25 @@ func TestWrappedWithinText(t *testing.T) {
 		for before := range 9 {
 			text := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("u", before) + string(secret) + ":x"))
 			for _, width := range []int{76, 64} {
-				var left int
+				var unmasked int
 				for from := 0; from < len(text); from += width {
 					line := set.String(text[from:min(from+width, len(text))])
 					rest := strings.ReplaceAll(line, Stars, "")
-					left = max(left, len(rest))
+					unmasked = max(unmasked, len(rest))
 				}
-				most := 12 + 2 + 2*nearer // what is beside the secret, and the ends of a line
-				if size > long*3/4 {
-					most += 2 * (piece - nearer)
+				limit := 12 + 2 + 2*fragmentStep // what is beside the secret, and the ends of a line
+				if size > longText*3/4 {
+					limit += 2 * (fragmentLen - fragmentStep)
 				}
-				if left > most {
-					t.Errorf("%d bytes after %d others, wrapped at %d: %d characters of a line are left", size, before, width, left)
+				if unmasked > limit {
+					t.Errorf("%d bytes after %d others, wrapped at %d: %d characters of a line are left", size, before, width, unmasked)
 				}
 			}
 		}
 	}
 }
 
-func TestWhatIsNoSecret(t *testing.T) {
+func TestNothingToMask(t *testing.T) {
 	if New(nil) != nil || New([]string{"", "abc", "      ", "\n\n\n\n\n"}) != nil {
 		t.Error("there is nothing to mask")
 	}

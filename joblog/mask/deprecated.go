@@ -1,0 +1,6 @@
+package mask
+
+// Deprecated: Use [MinLength].
+//
+//go:fix inline
+const Shortest = MinLength

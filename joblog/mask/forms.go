@@ -9,10 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// forms are the ways in which programs print a value, of Shortest bytes or more.
+// forms returns the representations in which programs may print a value. Each has at least MinLength bytes.
 func forms(value string) []string {
-	// Without its last line ends, as $(cat file) gives it: what follows a secret
-	// shouldn't be drawn up to it.
+	// Strip trailing newlines, as $(cat file) does. Masking them would join the next line to the secret's line.
 	bare := strings.TrimRight(value, "\r\n")
 	if !longEnough(bare) {
 		return nil
@@ -36,8 +35,7 @@ func forms(value string) []string {
 	return kept
 }
 
-// escaped are the forms in which the value is written for a URL, in JSON and by a
-// shell that traces.
+// escaped returns the value as escaped in URLs, in JSON and in shell traces.
 func escaped(v string) []string {
 	query, path := url.QueryEscape(v), url.PathEscape(v)
 	full := jsonText(v)
@@ -51,13 +49,13 @@ func escaped(v string) []string {
 
 func jsonText(v string) string {
 	text, err := json.Marshal(v)
-	if err != nil { // a string always can be
+	if err != nil { // unreachable: every string can be marshaled
 		return v
 	}
 	return string(text[1 : len(text)-1])
 }
 
-// ascii writes all that isn't ASCII as \uXXXX.
+// escapeNonASCII replaces each non-ASCII character with \uXXXX.
 func escapeNonASCII(v string) string {
 	const hex = "0123456789abcdef"
 	var b strings.Builder
@@ -87,20 +85,20 @@ func lowerHex(v string) string {
 	return string(b)
 }
 
-// wraps are the lengths at which programs wrap base64.
+// wrapWidths are the common line widths of base64 output.
 var wrapWidths = []int{76, 64}
 
-// Of a value within a larger text nobody knows where its base64 is wrapped. So each piece of
-// it counts that is long enough to be no accident; a form's worth of them costs memory, and
-// that of long values less where they lie side by side.
+// If a value is base64-encoded as part of a larger text, the line breaks can fall anywhere. So fragments of its
+// encoding are masked too, each long enough not to match by accident. Fragments cost memory, so those of a long
+// value are adjacent instead of overlapping.
 const (
-	fragmentLen  = 12 // characters, of 9 bytes
+	fragmentLen  = 12 // base64 characters, encoding 9 bytes
 	fragmentStep = 4
 	longText     = 8 << 10
 )
 
-// pieces are those of the base64 of a value. They overlap: of a line no more than what is
-// nearer than the next one is left at its ends.
+// fragments returns the fragments of a value's base64 encoding. Less than one step of it stays unmasked at each end
+// of a wrapped line.
 func fragments(text string) (list []string) {
 	step := fragmentStep
 	if len(text) > longText {
@@ -112,7 +110,7 @@ func fragments(text string) (list []string) {
 	return list
 }
 
-// encoded are the base64 of the value, alone and within a larger text.
+// encoded returns the base64 encodings of a value, both alone and as part of a larger text.
 func encoded(v string) []string {
 	var list []string
 	for _, enc := range []*base64.Encoding{base64.StdEncoding, base64.URLEncoding} {
@@ -127,8 +125,8 @@ func encoded(v string) []string {
 				rest = rest[n:]
 			}
 		}
-		// A character stands for 6 bits. What comes before the value decides on the
-		// first ones, what comes after it on the last: they are not the value's.
+		// A character encodes 6 bits, so the first and last characters also depend on the surrounding bytes. Leave
+		// those characters out.
 		for before := range 3 {
 			text := enc.WithPadding(base64.NoPadding).EncodeToString(append(make([]byte, before), v...))
 			first := (8*before + 5) / 6

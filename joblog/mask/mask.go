@@ -1,53 +1,49 @@
-// Package mask hides secret values in what passes through it: each, and each of
-// the forms in which programs print it, becomes Stars. It owns which forms these
-// are (see forms) and how they are found in a stream that comes in pieces. It
-// doesn't own which values are secret.
+// Package mask replaces secret values in text with Stars. It also masks the encodings in which programs commonly
+// print a value (see forms), and finds matches that span several writes. The caller decides which values are secret.
 //
-// Invariant: what a Stream has given holds none of the forms, however the input
-// was cut into pieces; what may still become one is held back.
+// Invariant: a Stream's output never contains any form of a secret, however the input is split. Input that may be
+// the start of a secret is held back.
 //
 // Start reading at Stream.
 package mask
 
 import "strings"
 
-// Stars stand for a secret.
+// Stars replaces a secret.
 const Stars = "***"
 
-// Shortest is the length in bytes below which a value is not masked: it would
-// hide half the log, and be guessed from the other half.
+// MinLength is the minimum length in bytes of a masked value. Masking a shorter value would hide much of the log,
+// and the value could be guessed from the rest.
 const MinLength = 4
 
-// Set is a set of forms as an Aho-Corasick automaton. It doesn't change. A nil
-// Set masks nothing.
+// Set is an immutable Aho-Corasick automaton that matches all forms of the secrets. A nil Set masks nothing.
 type Set struct {
 	nodes []node
 	roots [256]int32
-	// pairs has a bit for each two bytes that a form begins with: a look at it
-	// passes over nearly all of a log.
+	// pairs is a bitmap of the first two bytes of every form. It lets the scan skip almost all of a log.
 	pairs [1 << 16 / 64]uint64
-	// fours has one for each hash of the four bytes that a form begins with, all of the shortest.
-	// It spares the automaton most of what pairs lets through.
+	// fours is a bitmap of the hashes of the first four bytes of every form; no form is shorter. It filters out most
+	// false positives of pairs before the automaton runs.
 	fours [1 << hashBits / 64]uint64
 }
 
 const hashBits = 18
 
-// hash is Knuth's multiplicative one (The Art of Computer Programming, 6.4).
+// hash is Knuth's multiplicative hash (The Art of Computer Programming, 6.4).
 func hash(a, b, c, d byte) uint32 {
 	return (uint32(a) | uint32(b)<<8 | uint32(c)<<16 | uint32(d)<<24) * 2654435761 >> (32 - hashBits)
 }
 
-// node is a prefix of a form. Its children are a list, since nearly all have one.
+// node is a prefix of a form. Its children form a linked list, because almost all nodes have only one.
 type node struct {
-	child, next int32 // 0 is none, as the root is nobody's
-	fail        int32 // the longest proper suffix that is a prefix too
+	child, next int32 // 0 means none; the root is never a child
+	fail        int32 // the longest proper suffix that is also a prefix
 	depth       int32
-	match       int32 // length of the longest form that ends here; 0 where none does
+	match       int32 // length of the longest form that ends here; 0 if none
 	label       byte
 }
 
-// New makes the set of the values' forms. It is nil where there are none.
+// New returns a Set for all forms of the values, or nil if there is nothing to mask.
 func New(values []string) *Set {
 	s := &Set{nodes: make([]node, 1, 256)}
 	for _, value := range values {
@@ -96,8 +92,7 @@ func (s *Set) child(at int32, label byte) int32 {
 	return to
 }
 
-// link sets where each node fails to, and what ends there too, nodes nearer to
-// the root first.
+// link computes the failure links and propagates matches along them, in breadth-first order.
 func (s *Set) link() {
 	queue := make([]int32, 0, len(s.nodes))
 	for _, root := range s.roots {
@@ -125,7 +120,7 @@ func (s *Set) step(at int32, label byte) int32 {
 	}
 }
 
-// String masks a text that is whole.
+// String masks a complete text.
 func (s *Set) String(text string) string {
 	if s == nil {
 		return text
@@ -134,31 +129,31 @@ func (s *Set) String(text string) string {
 	return string(in.Close(in.Append(nil, []byte(text))))
 }
 
-// Stream masks what comes in pieces. Its methods are called by one at a time.
+// Stream masks input that arrives in chunks. It is not safe for concurrent use.
 type Stream struct {
 	set   *Set
 	state int32
-	held  []byte // the end of the input that has not been given
-	from  int64  // where held begins in the input
-	// spans are the parts of held that are secret, in order and apart.
+	held  []byte // input that has not been emitted yet
+	from  int64  // input offset of held
+	// spans are the secret ranges of held, sorted and disjoint.
 	spans []span
 }
 
 type span struct {
 	start, end int64
-	emitted    bool // its stars were given: it began before held does
+	emitted    bool // it started before held, so its stars are already emitted
 }
 
-// Stream begins a stream; one of a nil Set gives all as it is.
+// Stream returns a new Stream. If s is nil, the stream passes its input through unchanged.
 func (s *Set) Stream() *Stream { return &Stream{set: s} }
 
-// Append adds to out what is certain after the next piece of input.
+// Append consumes the next chunk of input, and appends to out the output that later input cannot change.
 func (t *Stream) Append(out, chunk []byte) []byte {
 	if t.set == nil {
 		return append(out, chunk...)
 	}
 	for len(chunk) > 0 {
-		if t.state == 0 { // and so nothing is held
+		if t.state == 0 { // at the root, nothing is held
 			n := t.set.safePrefixLen(chunk)
 			out = append(out, chunk[:n]...)
 			t.from += int64(n)
@@ -179,14 +174,14 @@ func (t *Stream) Append(out, chunk []byte) []byte {
 	return t.emit(out, len(t.held)-int(t.set.nodes[t.state].depth))
 }
 
-// Close adds what was held back: the input has ended.
+// Close ends the input and appends the held-back output to out.
 func (t *Stream) Close(out []byte) []byte {
 	out = t.emit(out, len(t.held))
 	t.state = 0
 	return out
 }
 
-// plain is the length of what no form begins in.
+// safePrefixLen returns the length of a prefix of chunk in which no form can start.
 func (s *Set) safePrefixLen(chunk []byte) int {
 	for i := 1; i < len(chunk); i++ {
 		pair := uint(chunk[i-1])<<8 | uint(chunk[i])
@@ -206,7 +201,7 @@ func (s *Set) safePrefixLen(chunk []byte) int {
 	return len(chunk)
 }
 
-// cover marks the n bytes before end. One that overlaps those before joins them.
+// addSpan marks the n bytes before end as secret, and merges overlapping spans.
 func (t *Stream) addSpan(end, n int64) {
 	fresh := span{start: end - n, end: end}
 	for len(t.spans) > 0 {
@@ -220,7 +215,7 @@ func (t *Stream) addSpan(end, n int64) {
 	t.spans = append(t.spans, fresh)
 }
 
-// give moves the first n bytes that are held to out, with stars for the spans.
+// emit moves the first n held bytes to out, replacing the spans with Stars.
 func (t *Stream) emit(out []byte, n int) []byte {
 	to, at := t.from+int64(n), t.from
 	done := 0

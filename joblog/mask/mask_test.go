@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// plainly masks without an automaton: every place of every form is looked for,
-// and places that overlap are one.
+// maskNaively is the reference implementation. It searches for every form at every offset, and merges overlapping
+// matches.
 func maskNaively(values []string, text string) string {
 	var spans []span
 	for _, v := range values {
@@ -47,7 +47,7 @@ func pick(r *rand.Rand, alphabet []string, n int) string {
 	return b.String()
 }
 
-// said are the ways in which a program may print a value.
+// randomForm returns one of the ways in which a program may print a value.
 func randomForm(r *rand.Rand, v string) string {
 	quoted, _ := json.Marshal(v)
 	switch r.IntN(9) {
@@ -66,7 +66,7 @@ func randomForm(r *rand.Rand, v string) string {
 	case 6:
 		return strings.ReplaceAll(v, "\n", "\r\n")
 	case 7:
-		return v[:r.IntN(len(v))] // a beginning alone
+		return v[:r.IntN(len(v))] // only a prefix
 	default:
 		return v
 	}
@@ -149,7 +149,7 @@ func TestForms(t *testing.T) {
 			t.Errorf("%q is masked as %q", text, got)
 		}
 	}
-	// Within a larger text base64 mixes the value's edges with what is beside it.
+	// In a larger text, base64 mixes the value's first and last bits with its neighbours.
 	for before := range 7 {
 		text := base64.StdEncoding.EncodeToString([]byte(strings.Repeat("u", before) + secret + ":x"))
 		if got := New([]string{secret}).String(text); len(got) > len(text)-len(secret)*4/3+len(Stars)+2 {
@@ -179,7 +179,8 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestWrappedWithinText has base64 of more than the secret be wrapped anywhere in it.
+// TestWrappedWithinText embeds a secret in a larger base64 text, so that line breaks fall at arbitrary positions in
+// it.
 func TestWrappedWithinText(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for _, size := range []int{24, 64, 400, 9000} {
@@ -197,7 +198,7 @@ func TestWrappedWithinText(t *testing.T) {
 					rest := strings.ReplaceAll(line, Stars, "")
 					unmasked = max(unmasked, len(rest))
 				}
-				limit := 12 + 2 + 2*fragmentStep // what is beside the secret, and the ends of a line
+				limit := 12 + 2 + 2*fragmentStep // the surrounding text, and both ends of a line
 				if size > longText*3/4 {
 					limit += 2 * (fragmentLen - fragmentStep)
 				}
@@ -224,7 +225,7 @@ func TestNothingToMask(t *testing.T) {
 	}
 }
 
-// TestHeldBackIsBounded runs on what never stops to look like a secret.
+// TestHeldBackIsBounded uses endless input that always matches a secret.
 func TestHeldBackIsBounded(t *testing.T) {
 	stream := New([]string{"aaaaaaaa"}).Stream()
 	piece, out := bytes.Repeat([]byte("a"), 64<<10), []byte(nil)

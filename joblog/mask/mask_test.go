@@ -94,7 +94,7 @@ func TestNoSecretComesThrough(t *testing.T) {
 		set := New(values)
 		if set == nil {
 			if in != want {
-				t.Fatalf("seed %d: there is something to mask in %q", seed, values)
+				t.Fatalf("seed %d: New returned nil, but %q needs masking", seed, values)
 			}
 			continue
 		}
@@ -109,7 +109,7 @@ func TestNoSecretComesThrough(t *testing.T) {
 			for _, v := range values {
 				for _, form := range forms(v) {
 					if bytes.Contains(out, []byte(form)) {
-						t.Fatalf("seed %d: %q came through in %q", seed, form, out)
+						t.Fatalf("seed %d: %q leaked in %q", seed, form, out)
 					}
 				}
 			}
@@ -118,7 +118,7 @@ func TestNoSecretComesThrough(t *testing.T) {
 			t.Fatalf("seed %d: secrets %q\n  in %q\n got %q\nwant %q", seed, values, in, out, want)
 		}
 		if got := set.String(in); got != want {
-			t.Fatalf("seed %d: String gives %q, want %q", seed, got, want)
+			t.Fatalf("seed %d: String = %q, want %q", seed, got, want)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func TestWrappedWithinText(t *testing.T) {
 					limit += 2 * (fragmentLen - fragmentStep)
 				}
 				if unmasked > limit {
-					t.Errorf("%d bytes after %d others, wrapped at %d: %d characters of a line are left", size, before, width, unmasked)
+					t.Errorf("%d-byte secret after %d bytes, wrapped at %d: %d characters of a line are unmasked", size, before, width, unmasked)
 				}
 			}
 		}
@@ -212,13 +212,13 @@ func TestWrappedWithinText(t *testing.T) {
 
 func TestNothingToMask(t *testing.T) {
 	if New(nil) != nil || New([]string{"", "abc", "      ", "\n\n\n\n\n"}) != nil {
-		t.Error("there is nothing to mask")
+		t.Error("New should return nil if there is nothing to mask")
 	}
 	if got := (*Set)(nil).String("as it is"); got != "as it is" {
 		t.Errorf("got %q", got)
 	}
 	if s := (*Set)(nil).Stream(); string(s.Close(s.Append([]byte("as "), []byte("it is")))) != "as it is" {
-		t.Error("a stream of no set changes what passes through")
+		t.Error("the stream of a nil Set changed its input")
 	}
 	if got := New([]string{"hunter2"}).String("hunter hunter1 unter2"); got != "hunter hunter1 unter2" {
 		t.Errorf("got %q", got)
@@ -233,7 +233,7 @@ func TestHeldBackIsBounded(t *testing.T) {
 		out = stream.Append(out[:0], piece)
 	}
 	if len(stream.held) > 16 || len(stream.spans) > 1 || len(out) != 0 {
-		t.Errorf("%d bytes are held, %d spans, %d given", len(stream.held), len(stream.spans), len(out))
+		t.Errorf("%d bytes held, %d spans, %d bytes emitted", len(stream.held), len(stream.spans), len(out))
 	}
 }
 

@@ -6,8 +6,8 @@ import "io/fs"
 
 const noFollow = 0
 
-// fileID tells files of one machine apart.
+// fileID identifies a file on one host.
 type fileID struct{}
 
-// identify knows of no hard links here.
+// identify never reports hard links on this platform.
 func identify(fs.FileInfo) (fileID, bool) { return fileID{}, false }

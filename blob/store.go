@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // Errors returned by Store.
@@ -140,7 +141,7 @@ func (s *Store) put(ctx context.Context, r io.Reader, limit int64, expected stri
 	if err != nil {
 		return "", 0, errors.Join(err, os.Remove(f.Name()))
 	}
-	if err := syncDir(s.cfg.Dir); err != nil {
+	if err := atomicfile.SyncDir(s.cfg.Dir); err != nil {
 		return "", 0, err
 	}
 	s.evict(digest, size)
@@ -278,12 +279,4 @@ func (s *Store) touchInterval() time.Duration { return s.cfg.Floor / 2 }
 func (s *Store) digestOf(name string) (string, bool) {
 	digest, ok := strings.CutSuffix(name, s.cfg.Suffix)
 	return digest, ok && digestPattern.MatchString(digest)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // waitPrefix starts the names of the empty marker files for blobs that are waiting for upload.
@@ -28,7 +30,7 @@ func (s *Store) Wait(digest string) error {
 	}
 	f, err := os.OpenFile(s.waitPath(digest), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
-		err = errors.Join(f.Close(), syncDir(s.cfg.Dir))
+		err = errors.Join(f.Close(), atomicfile.SyncDir(s.cfg.Dir))
 	}
 	if err != nil {
 		return fmt.Errorf("mark blob as waiting for upload: %w", err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // Health is the bucket's status. Err is nil while the bucket is available.
@@ -71,11 +73,7 @@ func (b *Bucket) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		timer := time.NewTimer(time.Until(until))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !backoff.Sleep(ctx, time.Until(until)) {
 			return nil
 		}
 		b.reprobe(ctx)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // addressChecks is the number of consecutive checks that must find a changed address. A link can be down briefly.
@@ -15,7 +17,7 @@ const addressChecks = 3
 func (c *Cluster) watchAddress(ctx context.Context) error {
 	announced := netip.MustParseAddrPort(c.addr)
 	for mismatches := 0; mismatches < addressChecks; {
-		if !wait(ctx, c.cfg.LookAround) {
+		if !backoff.Sleep(ctx, c.cfg.LookAround) {
 			return nil
 		}
 		if c.addressValid(announced.Addr()) {

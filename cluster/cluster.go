@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // Cluster is this node's membership in the cluster. Call Open, then Join, then Run.
@@ -155,7 +157,7 @@ func (c *Cluster) deleteIdentity() error {
 			return fmt.Errorf("delete the old identity: %w", err)
 		}
 	}
-	return syncDir(c.cfg.DataDir)
+	return atomicfile.SyncDir(c.cfg.DataDir)
 }
 
 func (c *Cluster) setIdentity(id *Identity) error {

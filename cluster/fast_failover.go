@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -94,10 +96,11 @@ func (c *Cluster) campaign(ctx context.Context, leader raft.ServerID) error {
 	if _, current := r.LeaderWithID(); rank < 0 || current != leader || !c.processGone(ctx, leader) {
 		return nil
 	}
-	if !wait(ctx, detectionDelay+time.Duration(rank)*candidateStagger) {
+	if !backoff.Sleep(ctx, detectionDelay+time.Duration(rank)*candidateStagger) {
 		return nil
 	}
-	if _, current := r.LeaderWithID(); current != leader && !wait(ctx, candidateStagger) { // another node has campaigned; Raft may still be persisting this node's vote
+	// If another node has campaigned, Raft may still be persisting this node's vote.
+	if _, current := r.LeaderWithID(); current != leader && !backoff.Sleep(ctx, candidateStagger) {
 		return nil
 	}
 	if !c.noSuccessor(leader, term) {
@@ -163,7 +166,7 @@ func (c *Cluster) Probe(ctx context.Context, id string) (reachable, refused bool
 		}
 		reachable = true
 		_ = conn.Close()
-		if !wait(ctx, probeDelay) {
+		if !backoff.Sleep(ctx, probeDelay) {
 			return reachable, false
 		}
 	}

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -187,7 +190,7 @@ func (g *gossip) joinLoop(ctx context.Context) error {
 				g.log.Warn("no other member is reachable; retrying", "peers", addrs)
 			}
 		}
-		if !wait(ctx, interval) {
+		if !backoff.Sleep(ctx, interval) {
 			return nil
 		}
 	}
@@ -234,7 +237,7 @@ func (g *gossip) saveLoop(ctx context.Context) error {
 		}
 		select {
 		case <-changed:
-			if !wait(ctx, time.Second) {
+			if !backoff.Sleep(ctx, time.Second) {
 				return nil
 			}
 		case <-ctx.Done():
@@ -248,7 +251,7 @@ func savePeers(dir string, known map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("marshal peers: %w", err)
 	}
-	if err := writeFile(filepath.Join(dir, peersFile), text); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, peersFile), text); err != nil {
 		return fmt.Errorf("write peers: %w", err)
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 const (
@@ -136,44 +138,10 @@ func (id *Identity) save(dir string) error {
 	if err != nil {
 		return fmt.Errorf("marshal identity: %w", err)
 	}
-	if err := writeFile(filepath.Join(dir, identityFile), append(text, '\n')); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, identityFile), append(text, '\n')); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	return nil
-}
-
-// writeFile replaces a file so that after a power cut there is the old one or
-// the new one, whole.
-func writeFile(path string, data []byte) error {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if errClose := f.Close(); err == nil {
-		err = errClose
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
 
 // lockDir locks the data directory against other processes until the returned file is closed.

@@ -11,6 +11,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // joinRequest is sent by a joining node after it has verified the cluster's CA.
@@ -82,7 +84,8 @@ func newJoiner(cfg Config, port string, log *slog.Logger) (*joiner, error) {
 // run joins and returns the peer addresses from the response. It retries until ctx is done, except after a permanent
 // error: a rejected token, the wrong cluster, an incompatible version, or no host other than this node.
 func (j *joiner) run(ctx context.Context) ([]string, error) {
-	delay, lastWarning := 100*time.Millisecond, time.Time{}
+	retry := backoff.Exponential{First: 100 * time.Millisecond, Max: 5 * time.Second}
+	var lastWarning time.Time
 	for {
 		var lastErr error
 		others := len(j.cfg.Join)
@@ -106,10 +109,9 @@ func (j *joiner) run(ctx context.Context) ([]string, error) {
 			lastWarning = time.Now()
 			j.log.Warn("cannot join the cluster yet; retrying", "join", strings.Join(j.cfg.Join, ","), "err", lastErr)
 		}
-		if !wait(ctx, delay) {
+		if !retry.Wait(ctx) {
 			return nil, fmt.Errorf("join %s: %w", strings.Join(j.cfg.Join, ","), ctx.Err())
 		}
-		delay = min(2*delay, 5*time.Second)
 	}
 }
 

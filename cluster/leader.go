@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 const (
@@ -108,7 +110,7 @@ func (c *Cluster) watchLeadership(ctx context.Context) error {
 // fn fails, leadership is transferred to another node; if there is none, fn is retried with back-off. WhileLeader
 // returns ctx's error when ctx is done.
 func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, term uint64) error) error {
-	delay := minRetry
+	retry := backoff.Exponential{First: minRetry, Max: maxRetry}
 	for {
 		t, err := c.leadership.await(ctx)
 		if err != nil {
@@ -120,19 +122,18 @@ func (c *Cluster) WhileLeader(ctx context.Context, fn func(ctx context.Context, 
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case t.ctx.Err() != nil: // no back-off before the next term
-			delay = minRetry
+			retry.Reset()
 			continue
 		case time.Since(started) > maxRetry:
-			delay = minRetry
+			retry.Reset()
 		}
 		c.log.Error("leader task failed; transferring leadership", "err", err)
 		if err := c.transferLeadership(); err != nil {
 			c.log.Warn("leadership transfer failed", "err", err)
 		}
-		if !wait(ctx, delay) {
+		if !retry.Wait(ctx) {
 			return ctx.Err()
 		}
-		delay = min(2*delay, maxRetry)
 	}
 }
 

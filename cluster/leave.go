@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // Leave permanently removes this node from the cluster. The leader removes it from the Raft configuration after
@@ -45,7 +47,7 @@ func (c *Cluster) awaitRemoval(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !wait(ctx, leavePollInterval) {
+		if !backoff.Sleep(ctx, leavePollInterval) {
 			return fmt.Errorf("wait for removal from the Raft configuration: %w", ctx.Err())
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // This package's protocols on the cluster port. Callers register others with Cluster.Listener.
@@ -102,19 +104,19 @@ func (m *mux) run(ctx context.Context) error {
 	defer stop()
 	slots := make(chan struct{}, maxHandshakes)
 	var err error
-	for delay := time.Duration(0); ; {
+	retry := backoff.Exponential{First: 5 * time.Millisecond, Max: time.Second}
+	for {
 		var raw net.Conn
 		raw, err = m.ln.Accept()
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			break
 		}
 		if err != nil { // temporary, such as running out of file descriptors
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 			m.log.Warn("cannot accept a connection", "err", err)
-			wait(ctx, delay)
+			retry.Wait(ctx)
 			continue
 		}
-		delay = 0
+		retry.Reset()
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/codepr/narwhal/internal/atomicfile"
 )
 
 // Keys are the secrets shared by all nodes of a cluster. Anyone who has them can impersonate any node.
@@ -176,7 +178,7 @@ func commitRestore(dir, next string, id *Identity) error {
 	if err := os.Rename(next, filepath.Join(dir, restoredDir)); err != nil {
 		return err
 	}
-	if err := syncDir(dir); err != nil {
+	if err := atomicfile.SyncDir(dir); err != nil {
 		return err
 	}
 	return finishRestore(dir)
@@ -209,7 +211,7 @@ var restoreSteps = []func(dir string) error{
 		if err != nil {
 			return err
 		}
-		return writeFile(filepath.Join(dir, identityFile), text)
+		return atomicfile.Write(filepath.Join(dir, identityFile), text)
 	},
 	func(dir string) error { return removeIfExists(filepath.Join(dir, peersFile)) },
 	func(dir string) error {
@@ -225,7 +227,7 @@ var restoreSteps = []func(dir string) error{
 		if err := os.Rename(filepath.Join(dir, restoredDir), filepath.Join(dir, raftDir)); err != nil {
 			return err
 		}
-		return syncDir(dir)
+		return atomicfile.SyncDir(dir)
 	},
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // transport implements memberlist.Transport. Packets use UDP and are encrypted by memberlist. Streams use TLS on the
@@ -41,7 +43,7 @@ func (t *transport) readPackets() error {
 			return nil
 		}
 		if err != nil || n == 0 {
-			if !wait(t.ctx, 10*time.Millisecond) { // for example, an ICMP error for an earlier packet
+			if !backoff.Sleep(t.ctx, 10*time.Millisecond) { // for example, an ICMP error for an earlier packet
 				return nil
 			}
 			continue

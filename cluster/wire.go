@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -47,16 +45,4 @@ func readBounded(r io.Reader, v any, limit uint32) error {
 		return fmt.Errorf("unmarshal message: %w", err)
 	}
 	return nil
-}
-
-// wait returns after d, or earlier with false when ctx has ended.
-func wait(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/codepr/narwhal/internal/ratelimit"
 )
 
 const (
@@ -17,58 +19,22 @@ const (
 	maxPeers         = 64   // addresses sent to a joining node; it learns the rest by gossip
 )
 
-// doorman bounds how often an address may try a wrong token.
-type doorman struct {
-	mu    sync.Mutex
-	wrong map[string]tries
-}
-
-type tries struct {
-	n     int
-	until time.Time
-}
-
-// blocked reports whether the address has had its tries.
-func (d *doorman) blocked(ip string, now time.Time) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	t := d.wrong[ip]
-	return t.n >= maxWrongTokens && now.Before(t.until)
-}
-
-func (d *doorman) note(ip string, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.wrong) >= maxTrackedAddrs {
-		for k, t := range d.wrong {
-			if now.After(t.until) {
-				delete(d.wrong, k)
-			}
-		}
-		if len(d.wrong) >= maxTrackedAddrs {
-			return // the secret has 128 bits: this only keeps the log short
-		}
-	}
-	t := d.wrong[ip]
-	if now.After(t.until) {
-		t = tries{until: now.Add(wrongTokenPeriod)}
-	}
-	t.n++
-	d.wrong[ip] = t
-}
-
 // serveJoins handles join requests until the listener is closed.
 func (c *Cluster) serveJoins(ctx context.Context) error {
-	d := &doorman{wrong: map[string]tries{}}
+	// The limit only keeps the log short, since the secret has 128 bits. A flood of addresses therefore must not lock
+	// out a legitimate node.
+	wrongTokens := ratelimit.New(ratelimit.Config{
+		Events: maxWrongTokens, Period: wrongTokenPeriod, MaxKeys: maxTrackedAddrs, AllowOverflow: true, Now: time.Now,
+	})
 	return serve(ctx, c.joinListener, func(conn net.Conn) {
 		ip := hostOf(conn.RemoteAddr())
-		if d.blocked(ip, time.Now()) {
+		if wrongTokens.Delay(ip) > 0 {
 			_ = writeMessage(conn, joinResponse{Refused: refusedRateLimit})
 			return
 		}
 		response, err := c.handleJoin(conn)
 		if errors.Is(err, ErrTokenRefused) {
-			d.note(ip, time.Now())
+			wrongTokens.Take(ip)
 			response = joinResponse{Refused: refusedToken}
 		} else if errors.Is(err, ErrProtocol) {
 			c.log.Warn("join rejected: incompatible version", "from", ip, "err", err)

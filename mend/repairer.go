@@ -67,7 +67,7 @@ func (m *Repairer) Run(ctx context.Context) error {
 		members := m.membership()
 		s := m.cfg.State()
 		m.trackAbsent(absent(s, members.Alive), members.left, time.Now())
-		view := members.Sight
+		view := members.ClusterView
 		view.Away, view.Lacking, view.Failed = m.downSince, m.evicted, m.failed
 		tasks := Plan(s, view, m.cfg.Patience, time.Now())
 		if lacking := len(m.evicted); m.runTasks(ctx, tasks) && len(m.evicted) > lacking {
@@ -80,7 +80,7 @@ func (m *Repairer) Run(ctx context.Context) error {
 
 // membership is the part of the gossip state that affects repair.
 type membership struct {
-	Sight
+	ClusterView
 	left    []fsm.NodeID
 	changed <-chan struct{}
 }

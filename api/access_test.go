@@ -40,7 +40,7 @@ func token(w *apitest.World, name string, role fsm.Role, repos ...string) []stri
 	w.T.Helper()
 	text, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
 	w.Must(fsm.Command{
-		AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: name, Role: role, Repos: repos, By: "admin"}},
+		AddGrant: &fsm.AddAPIToken{Grant: fsm.APIToken{Digest: digest, Name: name, Role: role, Repos: repos, By: "admin"}},
 	})
 	return []string{"Authorization", "Bearer " + text}
 }
@@ -73,7 +73,7 @@ func TestRoles(t *testing.T) {
 				continue // streams never end, and the other two stop the node
 			}
 			for role, auth := range roles {
-				a := n.Bare(strings.ToUpper(method), fillPath(path), "", auth...)
+				a := n.CallWithoutToken(strings.ToUpper(method), fillPath(path), "", auth...)
 				allowed := strings.Contains(op.Role, string(role)) || op.Role == "no token"
 				if denied := a.Status == 403 || a.Status == 401; denied == allowed {
 					t.Errorf("%s %s as %s: status %d, but x-role is %s", method, path, role, a.Status, op.Role)
@@ -85,7 +85,7 @@ func TestRoles(t *testing.T) {
 		}
 	}
 	for role, auth := range roles {
-		if a := n.Bare("GET", "/debug/pprof/heap", "", auth...); a.Status == 200 != (role == fsm.RoleAdmin) {
+		if a := n.CallWithoutToken("GET", "/debug/pprof/heap", "", auth...); a.Status == 200 != (role == fsm.RoleAdmin) {
 			t.Errorf("heap profile as %s: status %d", role, a.Status)
 		}
 	}
@@ -107,7 +107,7 @@ func TestScope(t *testing.T) {
 		for _, path := range []string{
 			"/api/v1/builds", "/api/v1/jobs", "/api/v1/secrets", "/api/v1/schedules", "/", "/cc.xml",
 		} {
-			if a := n.Bare("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") ||
+			if a := n.CallWithoutToken("GET", path, "", auth...).Want(200); strings.Contains(a.Body, "other") ||
 				strings.Contains(a.Body, "HIDDEN") {
 				t.Errorf("%s leaks another repository: %s", path, a.Body)
 			}
@@ -116,32 +116,32 @@ func TestScope(t *testing.T) {
 			"/api/v1/builds/@", "/api/v1/builds/@/timeline", "/api/v1/builds/@/tests", "/api/v1/builds/@/events",
 			"/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/api/v1/jobs/@.1/why", "/builds/@", "/jobs/@.1/log",
 		} {
-			n.Bare("GET", strings.Replace(path, "@", itoa(theirs), 1), "", auth...).Want(404)
+			n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(theirs), 1), "", auth...).Want(404)
 			if strings.Contains(path, "/builds/@") && !strings.HasSuffix(path, "events") {
-				n.Bare("GET", strings.Replace(path, "@", itoa(mine), 1), "", auth...).Want(200)
+				n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(mine), 1), "", auth...).Want(200)
 			}
 		}
 	}
 	n := w.Nodes["a"]
-	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/cancel", "", auth...).Want(404)
-	n.Bare("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", auth...).Want(404)
+	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(theirs)+"/cancel", "", auth...).Want(404)
+	n.CallWithoutToken("POST", "/api/v1/builds/"+itoa(theirs)+"/retry", "", auth...).Want(404)
 	body := `{"repo": "other/secret", "clone_url": "https://example.org/x", "sha": "` + sha + `"}`
-	n.Bare("POST", "/api/v1/builds", body, auth...).WantProblem(403, api.CodeForbidden)
+	n.CallWithoutToken("POST", "/api/v1/builds", body, auth...).WantProblem(403, api.CodeForbidden)
 	for url, status := range map[string]int{
 		"https://example.org/other/secret.git": 403, "https://example.org/x/acme/api": 403,
 		"https://example.org/acme/api.git": 201, "https://example.org/Acme/api": 201,
 	} {
-		n.Bare("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, auth...).
+		n.CallWithoutToken("POST", "/api/v1/builds", `{"repo": "acme/api", "clone_url": "`+url+`", "sha": "`+sha+`"}`, auth...).
 			Want(status)
 	}
-	n.Bare("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, auth...).WantProblem(403, api.CodeForbidden)
+	n.CallWithoutToken("POST", "/api/v1/push?repo=other/secret&sha="+sha, bundle, auth...).WantProblem(403, api.CodeForbidden)
 	for _, repo := range []string{"", "other/secret"} {
-		n.Bare("PUT", "/api/v1/secrets/TOKEN?repo="+repo, `{"value": "x"}`, auth...).WantProblem(403, api.CodeForbidden)
-		n.Bare("DELETE", "/api/v1/secrets/HIDDEN_NAME?repo="+repo, "", auth...).WantProblem(403, api.CodeForbidden)
+		n.CallWithoutToken("PUT", "/api/v1/secrets/TOKEN?repo="+repo, `{"value": "x"}`, auth...).WantProblem(403, api.CodeForbidden)
+		n.CallWithoutToken("DELETE", "/api/v1/secrets/HIDDEN_NAME?repo="+repo, "", auth...).WantProblem(403, api.CodeForbidden)
 	}
-	n.Bare("PUT", "/api/v1/secrets/TOKEN?repo=acme/api", `{"value": "x"}`, auth...).Want(204)
-	n.Bare("GET", "/api/v1/nodes", "", auth...).WantProblem(403, api.CodeForbidden)
-	n.Bare("POST", "/api/v1/tokens", `{"name": "more", "role": "admin"}`, auth...).WantProblem(403, api.CodeForbidden)
+	n.CallWithoutToken("PUT", "/api/v1/secrets/TOKEN?repo=acme/api", `{"value": "x"}`, auth...).Want(204)
+	n.CallWithoutToken("GET", "/api/v1/nodes", "", auth...).WantProblem(403, api.CodeForbidden)
+	n.CallWithoutToken("POST", "/api/v1/tokens", `{"name": "more", "role": "admin"}`, auth...).WantProblem(403, api.CodeForbidden)
 }
 
 // With PublicRead, anonymous callers can read the builds and logs of public repositories and nothing else. Responses
@@ -158,7 +158,7 @@ func TestPublicRead(t *testing.T) {
 		"/", "/builds/@", "/jobs/@.1/log", "/api/v1/builds", "/api/v1/builds/@", "/api/v1/builds/@/timeline",
 		"/api/v1/jobs", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs", "/badges/oss/tool.svg", "/cc.xml",
 	} {
-		a := n.Bare("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
+		a := n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(public), 1), "", "Accept", "text/html").Want(200)
 		for _, secret := range []string{"acme", "127.0.0.1", "api_addr"} {
 			if strings.Contains(a.Body, secret) {
 				t.Errorf("%s leaks %s to anonymous callers: %s", path, secret, a.Body)
@@ -166,20 +166,20 @@ func TestPublicRead(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"/builds/@", "/api/v1/builds/@", "/api/v1/jobs/@.1", "/api/v1/jobs/@.1/logs"} {
-		n.Bare("GET", strings.Replace(path, "@", itoa(hidden), 1), "").Want(404)
+		n.CallWithoutToken("GET", strings.Replace(path, "@", itoa(hidden), 1), "").Want(404)
 	}
 	for _, path := range []string{
 		"/api/v1/nodes", "/nodes", "/api/v1/status", "/api/v1/leader", "/api/v1/secrets", "/api/v1/hooks",
 		"/api/v1/schedules", "/api/v1/audit", "/api/v1/tokens",
 		"/api/v1/jobs/" + itoa(public) + ".1/artifacts/archive", "/metrics", "/api/v1/snapshot",
 	} {
-		n.Bare("GET", path, "").Want(401)
+		n.CallWithoutToken("GET", path, "").Want(401)
 	}
 	for _, path := range []string{"/api/v1/builds/@/cancel", "/builds/@/cancel", "/api/v1/builds/@/retry"} {
-		n.Bare("POST", strings.Replace(path, "@", itoa(public), 1), "").Want(401)
+		n.CallWithoutToken("POST", strings.Replace(path, "@", itoa(public), 1), "").Want(401)
 	}
 	// An invalid token is an error, not anonymous access.
-	n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized)
+	n.CallWithoutToken("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_wrong").WantProblem(401, api.CodeUnauthorized)
 }
 
 // A token for other repositories can still read public ones, but cannot write to them.
@@ -190,11 +190,11 @@ func TestPublicReadWithAToken(t *testing.T) {
 	auth := token(w, "ci", fsm.RoleDeveloper, "acme/*")
 	for _, n := range []*apitest.Node{w.Nodes["a"], w.Nodes["b"]} {
 		for id, want := range map[fsm.BuildID]int{public: 200, own: 200, hidden: 404} {
-			n.Bare("GET", "/api/v1/builds/"+itoa(id), "", auth...).Want(want)
+			n.CallWithoutToken("GET", "/api/v1/builds/"+itoa(id), "", auth...).Want(want)
 		}
 	}
-	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(public)+"/cancel", "", auth...).Want(404)
-	w.Nodes["a"].Bare("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", auth...).Want(200)
+	w.Nodes["a"].CallWithoutToken("POST", "/api/v1/builds/"+itoa(public)+"/cancel", "", auth...).Want(404)
+	w.Nodes["a"].CallWithoutToken("POST", "/api/v1/builds/"+itoa(own)+"/cancel", "", auth...).Want(200)
 }
 
 // A browser whose session belongs to a revoked token is treated as anonymous, and can still read public
@@ -204,13 +204,13 @@ func TestPublicReadWithARevokedSession(t *testing.T) {
 	n := w.Nodes["a"]
 	public, hidden := addPlannedBuild(w, "oss/tool"), addPlannedBuild(w, "acme/api")
 	_, secret, _ := strings.Cut(token(w, "ci", fsm.RoleReader)[1], " ")
-	in := n.Post("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
+	in := n.PostForm("", "/login", url.Values{"token": {secret}}, "Sec-Fetch-Site", "same-origin").Want(303)
 	cookie, _, _ := strings.Cut(in.Header.Get("Set-Cookie"), ";")
-	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(200)
+	n.CallWithoutToken("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(200)
 	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
-	n.Bare("GET", "/builds/"+itoa(public), "", "Cookie", cookie).Want(200)
-	n.Bare("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(404)
-	n.Bare("GET", "/nodes", "", "Cookie", cookie).Want(401)
+	n.CallWithoutToken("GET", "/builds/"+itoa(public), "", "Cookie", cookie).Want(200)
+	n.CallWithoutToken("GET", "/builds/"+itoa(hidden), "", "Cookie", cookie).Want(404)
+	n.CallWithoutToken("GET", "/nodes", "", "Cookie", cookie).Want(401)
 }
 
 // TestTokenLifecycle creates a token, repeats the request, and revokes the token. Other nodes must accept the new
@@ -221,8 +221,8 @@ func TestTokenLifecycle(t *testing.T) {
 	n := w.Nodes["a"]
 	body := `{"name": "ci", "role": "reader", "repos": ["acme/*"], "expires_in": "1h"}`
 	var created, again api.CreatedToken
-	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&created)
-	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Into(&again)
+	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Decode(&created)
+	n.Call("POST", "/api/v1/tokens", body, "Idempotency-Key", "k").Want(201).Decode(&again)
 	if created.Secret != again.Secret || created.ID != again.ID ||
 		!strings.HasPrefix(created.Secret, access.TokenPrefix) || created.By != "admin" || created.Expires.IsZero() {
 		t.Errorf("created %+v, repeated request returned %+v", created, again)
@@ -242,12 +242,12 @@ func TestTokenLifecycle(t *testing.T) {
 	}
 	auth := []string{"Authorization", "Bearer " + created.Secret}
 	for _, id := range []fsm.NodeID{"a", "b", "c"} {
-		w.Nodes[id].Bare("GET", "/api/v1/builds", "", auth...).Want(200)
+		w.Nodes[id].CallWithoutToken("GET", "/api/v1/builds", "", auth...).Want(200)
 	}
 	n.Call("DELETE", "/api/v1/tokens/ci", "").Want(204)
 	n.Call("DELETE", "/api/v1/tokens/ci", "").WantProblem(404, api.CodeNotFound)
 	for _, id := range []fsm.NodeID{"a", "b"} {
-		w.Nodes[id].Bare("GET", "/api/v1/builds", "", auth...).WantProblem(401, api.CodeUnauthorized)
+		w.Nodes[id].CallWithoutToken("GET", "/api/v1/builds", "", auth...).WantProblem(401, api.CodeUnauthorized)
 	}
 }
 
@@ -260,9 +260,9 @@ func frozenClock(c *api.Config) {
 // Failed sign-ins block further attempts from the address, but not existing sessions.
 func TestSignInIsRateLimited(t *testing.T) {
 	n := newWorld(t, frozenClock, "a").Nodes["a"]
-	cookie := n.Browser()
-	guess := func(token string) *apitest.Answer {
-		return n.Post("", "/login", url.Values{"token": {token}}, "Sec-Fetch-Site", "same-origin")
+	cookie := n.SignIn()
+	guess := func(token string) *apitest.Response {
+		return n.PostForm("", "/login", url.Values{"token": {token}}, "Sec-Fetch-Site", "same-origin")
 	}
 	for range 10 {
 		guess("nwa_guess").Want(403)
@@ -270,7 +270,7 @@ func TestSignInIsRateLimited(t *testing.T) {
 	if a := guess(n.Auth.Token()); a.Status != 429 || a.Header.Get("Retry-After") == "" {
 		t.Errorf("after ten failures: status %d, header %v; want 429 with Retry-After", a.Status, a.Header)
 	}
-	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
+	n.CallWithoutToken("GET", "/", "", "Cookie", cookie).Want(200)
 }
 
 // The rate limit of one token does not affect other tokens.
@@ -280,7 +280,7 @@ func TestRateLimit(t *testing.T) {
 	one, other := token(w, "one", fsm.RoleReader), token(w, "other", fsm.RoleReader)
 	denied := 0
 	for range 50 {
-		if a := n.Bare("GET", "/api/v1/leader", "", one...); a.Status == 429 {
+		if a := n.CallWithoutToken("GET", "/api/v1/leader", "", one...); a.Status == 429 {
 			denied++
 			a.WantProblem(429, api.CodeTooMany)
 			if a.Header.Get("Retry-After") != "1" {
@@ -291,6 +291,6 @@ func TestRateLimit(t *testing.T) {
 	if denied != 45 {
 		t.Errorf("%d of 50 requests were denied, want 45", denied)
 	}
-	n.Bare("GET", "/api/v1/leader", "", other...).Want(200)
-	n.Bare("GET", "/healthz", "").Want(200)
+	n.CallWithoutToken("GET", "/api/v1/leader", "", other...).Want(200)
+	n.CallWithoutToken("GET", "/healthz", "").Want(200)
 }

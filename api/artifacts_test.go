@@ -59,7 +59,7 @@ func TestArtifacts(t *testing.T) {
 	finishWithArtifacts(w, job(id, 2), "b", time.Now().Add(-time.Hour), map[string]string{"x": "y"})
 
 	var list api.ArtifactList
-	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
+	n.Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Decode(&list)
 	if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || list.Files[0].Size != 7 || list.Attempt != 1 ||
 		list.Artifacts.Files != 2 {
 		t.Errorf("artifact list %+v", list)
@@ -89,7 +89,7 @@ func TestArtifacts(t *testing.T) {
 	n.Call("GET", "/api/v1/jobs/1.3/artifacts", "").WantProblem(404, api.CodeNotFound)
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive?attempt=2", "").WantProblem(404, api.CodeNotFound)
 	n.Call("GET", "/api/v1/jobs/1.1/artifacts/archive?attempt=x", "").WantProblem(422, api.CodeInvalid)
-	if n.Bare("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Status != 401 {
+	if n.CallWithoutToken("GET", "/api/v1/jobs/1.1/artifacts/archive", "").Status != 401 {
 		t.Error("download succeeded without a token")
 	}
 	w.Nodes["b"].Down = true
@@ -105,7 +105,7 @@ func TestManyArtifacts(t *testing.T) {
 	}
 	finishWithArtifacts(w, job(w.Build("many"), 1), "a", time.Time{}, files)
 	var list api.ArtifactList
-	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Into(&list)
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/1.1/artifacts", "").Want(200).Decode(&list)
 	if len(list.Files) != 10_000 || !list.More || list.Artifacts.Files != 10_003 {
 		t.Errorf("%d files listed, more %v, of %d", len(list.Files), list.More, list.Artifacts.Files)
 	}

@@ -46,8 +46,8 @@ func readDocument(t *testing.T, n *apitest.Node) document {
 	t.Helper()
 	a := n.Call("GET", "/api/v1/openapi.json", "").Want(200)
 	var d document
-	a.Into(&d)
-	a.Into(&d.raw)
+	a.Decode(&d)
+	a.Decode(&d.raw)
 	return d
 }
 
@@ -79,7 +79,7 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 		for method, op := range ops {
 			seen++
 			if open[path] {
-				n.Bare(strings.ToUpper(method), path, "").Want(200)
+				n.CallWithoutToken(strings.ToUpper(method), path, "").Want(200)
 				if len(op.Security) != 1 || len(op.Security[0]) != 0 {
 					t.Errorf("%s is documented as requiring a token", path)
 				}
@@ -139,8 +139,8 @@ func TestEveryRouteRequiresAuth(t *testing.T) {
 func TestSignInByToken(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	form := func(token string, headers ...string) *apitest.Answer {
-		return n.Bare("POST", "/login", url.Values{"token": {token}}.Encode(),
+	form := func(token string, headers ...string) *apitest.Response {
+		return n.CallWithoutToken("POST", "/login", url.Values{"token": {token}}.Encode(),
 			append([]string{"Content-Type", "application/x-www-form-urlencoded"}, headers...)...)
 	}
 	for _, wrong := range []string{"", "nwa_", n.Auth.Token() + "x", strings.Repeat("x", 8<<10)} {
@@ -152,7 +152,7 @@ func TestSignInByToken(t *testing.T) {
 		t.Error("a cross-site form signed in")
 	}
 	cookie, _, _ := strings.Cut(form(n.Auth.Token(), "Sec-Fetch-Site", "same-origin").Want(303).Header.Get("Set-Cookie"), ";")
-	n.Bare("GET", "/", "", "Cookie", cookie).Want(200)
+	n.CallWithoutToken("GET", "/", "", "Cookie", cookie).Want(200)
 }
 
 // After sign-in the browser returns to the requested page, but never to another site.
@@ -165,7 +165,7 @@ func TestSignInRedirectsBack(t *testing.T) {
 		"https:evil.example": "/", "/" + strings.Repeat("x", 4<<10): "/",
 	} {
 		form := url.Values{"token": {n.Auth.Token()}, "back": {back}}.Encode()
-		a := n.Bare("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
+		a := n.CallWithoutToken("POST", "/login", form, "Content-Type", "application/x-www-form-urlencoded").Want(303)
 		if got := a.Header.Get("Location"); got != want {
 			t.Errorf("back=%q redirects to %q, want %q", back, got, want)
 		}
@@ -181,8 +181,8 @@ func TestSignInBehindAProxy(t *testing.T) {
 			}
 		}, "a")
 		n := w.Nodes["a"]
-		from := func(hops, token string) *apitest.Answer {
-			return n.Bare("POST", "/login", url.Values{"token": {token}}.Encode(),
+		from := func(hops, token string) *apitest.Response {
+			return n.CallWithoutToken("POST", "/login", url.Values{"token": {token}}.Encode(),
 				"Content-Type", "application/x-www-form-urlencoded", "X-Forwarded-For", hops, "X-Forwarded-Proto", "https")
 		}
 		for i := range 10 { // the client can forge only the entries before those of the proxies
@@ -206,9 +206,9 @@ func TestSignIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Nodes["b"].Bare("GET", link.RequestURI(), "").Want(403) // a code is valid on one node only
-	first := n.Bare("GET", link.RequestURI(), "").Want(303)
-	n.Bare("GET", link.RequestURI(), "").Want(403) // a code works only once
+	w.Nodes["b"].CallWithoutToken("GET", link.RequestURI(), "").Want(403) // a code is valid on one node only
+	first := n.CallWithoutToken("GET", link.RequestURI(), "").Want(303)
+	n.CallWithoutToken("GET", link.RequestURI(), "").Want(403) // a code works only once
 	raw := first.Header.Get("Set-Cookie")
 	for _, attr := range []string{"HttpOnly", "SameSite=Lax", "Path=/"} {
 		if !strings.Contains(raw, attr) {
@@ -217,12 +217,12 @@ func TestSignIn(t *testing.T) {
 	}
 	cookie, _, _ := strings.Cut(raw, ";")
 	for _, id := range []string{"a", "b"} { // a session is valid on every node
-		if body := w.Nodes[fsmID(id)].Bare("GET", "/", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body,
+		if body := w.Nodes[fsmID(id)].CallWithoutToken("GET", "/", "", "Cookie", cookie).Want(200).Body; !strings.Contains(body,
 			"narwhal push") {
 			t.Errorf("node %s: %s", id, body)
 		}
 	}
-	w.Nodes["b"].Bare("GET", "/nodes", "", "Cookie", cookie).Want(200)
+	w.Nodes["b"].CallWithoutToken("GET", "/nodes", "", "Cookie", cookie).Want(200)
 	for i := range cookie[len("narwhal_session="):] { // changing any byte must invalidate the cookie
 		at := len("narwhal_session=") + i
 		c := byte('A')
@@ -230,7 +230,7 @@ func TestSignIn(t *testing.T) {
 			c = 'Q'
 		}
 		forged := cookie[:at] + string(c) + cookie[at+1:]
-		if a := n.Bare("GET", "/", "", "Cookie", forged); a.Status == 200 {
+		if a := n.CallWithoutToken("GET", "/", "", "Cookie", forged); a.Status == 200 {
 			// The last base64 character has unused bits.
 			if at != len(cookie)-1 {
 				t.Fatalf("cookie with byte %d changed was accepted", i)
@@ -278,16 +278,16 @@ func TestCrossSiteWrites(t *testing.T) {
 		id := w.Build("test")
 		n := w.Nodes["a"]
 		link := strings.TrimPrefix(n.Server.LoginURL(), "http://a")
-		cookie, _, _ := strings.Cut(n.Bare("GET", link, "").Want(303).Header.Get("Set-Cookie"), ";")
+		cookie, _, _ := strings.Cut(n.CallWithoutToken("GET", link, "").Want(303).Header.Get("Set-Cookie"), ";")
 		path := "/api/v1/builds/" + itoa(id) + "/cancel"
 		for _, headers := range [][]string{
 			{}, {"Origin", "https://evil.example"}, {"Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-site"},
 			{"Origin", "null"}, {"Sec-Fetch-Site", "cross-site", "Origin", n.Public.URL},
 		} {
-			n.Bare("POST", path, "", append(headers, "Cookie", cookie)...).WantProblem(403, api.CodeCrossOrigin)
+			n.CallWithoutToken("POST", path, "", append(headers, "Cookie", cookie)...).WantProblem(403, api.CodeCrossOrigin)
 		}
 		// A same-origin request succeeds, even on a follower, where a redirect would lose the cookie.
-		n.Bare("POST", path, "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin", "Origin", n.Public.URL).Want(200)
+		n.CallWithoutToken("POST", path, "", "Cookie", cookie, "Sec-Fetch-Site", "same-origin", "Origin", n.Public.URL).Want(200)
 	}
 }
 
@@ -295,7 +295,7 @@ func TestCrossSiteWrites(t *testing.T) {
 // cross-origin check stops another site from acting as the user.
 func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	n := newWorld(t, nil, "a").Nodes["a"]
-	cookie := n.Browser()
+	cookie := n.SignIn()
 	writes := [][2]string{
 		{"POST", "/logout"}, {"POST", "/builds/1/cancel"}, {"POST", "/builds/1/retry"}, {"POST", "/jobs/1.1/approve"},
 		{"POST", "/jobs/1.1/reject"}, {"POST", "/nodes/a/drain"}, {"POST", "/nodes/a/resume"},
@@ -313,7 +313,7 @@ func TestEveryWriteRejectsCrossSiteRequests(t *testing.T) {
 	}
 	for _, write := range writes {
 		for _, headers := range [][]string{{}, {"Sec-Fetch-Site", "cross-site"}, {"Origin", "https://evil.example"}} {
-			n.Bare(write[0], write[1], "", append(headers, "Cookie", cookie)...).WantProblem(403, api.CodeCrossOrigin)
+			n.CallWithoutToken(write[0], write[1], "", append(headers, "Cookie", cookie)...).WantProblem(403, api.CodeCrossOrigin)
 		}
 	}
 }

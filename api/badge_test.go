@@ -107,7 +107,7 @@ func TestFeeds(t *testing.T) {
 	if got := fmt.Sprint(feed.Project); got != want {
 		t.Errorf("feed %s, want %s", got, want)
 	}
-	if a := n.Bare("GET", "/cc.xml", "").Want(401); !strings.HasPrefix(a.Header.Get("WWW-Authenticate"), "Basic ") {
+	if a := n.CallWithoutToken("GET", "/cc.xml", "").Want(401); !strings.HasPrefix(a.Header.Get("WWW-Authenticate"), "Basic ") {
 		t.Errorf("no Basic challenge in the response: %v", a.Header)
 	}
 }

@@ -47,7 +47,7 @@ func TestFollowerWaitsForTheLeadersIndex(t *testing.T) {
 		}
 	})
 	var s api.Status
-	b.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
+	b.Call("GET", "/api/v1/status", "").Want(200).Decode(&s)
 	if s.Node != "b" || s.Index != w.Index {
 		t.Errorf("node %s responded at index %d, want b at %d", s.Node, s.Index, w.Index)
 	}
@@ -88,7 +88,7 @@ func TestLaggingFollowerForwardsReads(t *testing.T) {
 
 	b.Resume()
 	var s api.Status
-	b.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
+	b.Call("GET", "/api/v1/status", "").Want(200).Decode(&s)
 	if s.Node != "b" {
 		t.Errorf("node %s responded after b had caught up", s.Node)
 	}
@@ -125,7 +125,7 @@ func TestOneProbePerRequest(t *testing.T) {
 	reader := token(w, "reader", fsm.RoleReader)
 	for node, want := range map[fsm.NodeID]int64{"a": 0, "b": 1} {
 		before := w.Requests.Load()
-		w.Nodes[node].Bare("GET", "/builds/1", "", reader...).Want(200) // reads the token, the build and its timeline
+		w.Nodes[node].CallWithoutToken("GET", "/builds/1", "", reader...).Want(200) // reads the token, the build and its timeline
 		if got := w.Requests.Load() - before; got != want {
 			t.Errorf("a page at %s took %d requests to other nodes, want %d", node, got, want)
 		}
@@ -135,25 +135,25 @@ func TestOneProbePerRequest(t *testing.T) {
 func TestReadsWithoutALeader(t *testing.T) {
 	for name, fail := range map[string]func(*apitest.World){
 		"no leader elected":  func(w *apitest.World) { w.Elect("") },
-		"leader unreachable": func(w *apitest.World) { w.Nodes["a"].Cut() },
+		"leader unreachable": func(w *apitest.World) { w.Nodes["a"].Disconnect() },
 		"leader deposed":     func(w *apitest.World) { w.Elect(""); w.Nodes["b"].Believes = "a" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
 			b, c := w.Nodes["b"], w.Nodes["c"]
-			c.Unfollow()
+			c.StopReplicating()
 			w.Build("test")
 			known, applied := token(w, "known", fsm.RoleReader), fmt.Sprint(w.Index)
-			w.Nodes["a"].Unfollow() // b is the only voter that c can choose
+			w.Nodes["a"].StopReplicating() // b is the only voter that c can choose
 			fail(w)
 			for _, n := range []*apitest.Node{b, c} {
 				for _, path := range stateReads {
 					wantNewest(t, n, path)
 				}
-				n.Bare("GET", "/api/v1/builds?index="+applied, "", known...).Want(200)
+				n.CallWithoutToken("GET", "/api/v1/builds?index="+applied, "", known...).Want(200)
 				n.Call("GET", fmt.Sprintf("/api/v1/builds?index=%d", w.Index+1), "").WantProblem(503, api.CodeIndexTimeout)
 				// The token may exist at the leader.
-				n.Bare("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_new").WantProblem(503, api.CodeNoLeader)
+				n.CallWithoutToken("GET", "/api/v1/builds", "", "Authorization", "Bearer nwa_new").WantProblem(503, api.CodeNoLeader)
 			}
 		})
 	}
@@ -162,12 +162,12 @@ func TestReadsWithoutALeader(t *testing.T) {
 func TestNodeWithoutLogSkipsUnreachableVoters(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c", "d")
 	d := w.Nodes["d"]
-	d.Unfollow()
+	d.StopReplicating()
 	w.Build()
-	w.Nodes["a"].Cut()
-	w.Nodes["b"].Cut()
+	w.Nodes["a"].Disconnect()
+	w.Nodes["b"].Disconnect()
 	var s api.Status
-	d.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
+	d.Call("GET", "/api/v1/status", "").Want(200).Decode(&s)
 	if s.Node != "c" || s.Index != w.Index {
 		t.Errorf("node %s responded at index %d, want c at %d", s.Node, s.Index, w.Index)
 	}
@@ -200,10 +200,10 @@ func TestTokensAreReadBehindTheBarrier(t *testing.T) {
 	a.Call("DELETE", "/api/v1/tokens/revoked", "").Want(204)
 	created := token(w, "created", fsm.RoleDeveloper)
 	for _, path := range []string{"/api/v1/builds", "/api/v1/leader"} { // b serves the second itself
-		b.Bare("GET", path, "", created...).Want(200)
-		b.Bare("GET", path, "", revoked...).WantProblem(401, api.CodeUnauthorized)
+		b.CallWithoutToken("GET", path, "", created...).Want(200)
+		b.CallWithoutToken("GET", path, "", revoked...).WantProblem(401, api.CodeUnauthorized)
 	}
-	b.Bare("POST", "/api/v1/builds", newBuild, created...).Want(307)
+	b.CallWithoutToken("POST", "/api/v1/builds", newBuild, created...).Want(307)
 }
 
 // A stream that began without a leader must not keep the result of its barrier. Otherwise the revocation of its
@@ -215,7 +215,7 @@ func TestStreamFromAnOutageEndsWithItsToken(t *testing.T) {
 	stream := w.Nodes["b"].Stream("/api/v1/builds/events", reader...)
 	w.Elect("a")
 	w.Nodes["a"].Call("DELETE", "/api/v1/tokens/reader", "").Want(204)
-	if events := stream.Tale(); len(events) > 0 {
+	if events := stream.ReadAll(); len(events) > 0 {
 		t.Errorf("events %q, want the end of the stream", events)
 	}
 }

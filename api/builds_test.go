@@ -54,7 +54,7 @@ func TestListBuilds(t *testing.T) {
 		"cursor=1":                   nil,
 	} {
 		var page buildPage
-		n.Call("GET", "/api/v1/builds?"+query, "").Want(200).Into(&page)
+		n.Call("GET", "/api/v1/builds?"+query, "").Want(200).Decode(&page)
 		if !slices.Equal(page.ids(), want) {
 			t.Errorf("?%s lists %v, want %v", query, page.ids(), want)
 		}
@@ -62,7 +62,7 @@ func TestListBuilds(t *testing.T) {
 	var seen []fsm.BuildID
 	for next := fsm.BuildID(0); ; {
 		var page buildPage
-		n.Call("GET", fmt.Sprintf("/api/v1/builds?limit=2&cursor=%d", next), "").Want(200).Into(&page)
+		n.Call("GET", fmt.Sprintf("/api/v1/builds?limit=2&cursor=%d", next), "").Want(200).Decode(&page)
 		seen = append(seen, page.ids()...)
 		if next = page.Next; next == 0 {
 			break
@@ -87,13 +87,13 @@ func TestShowBuildAndJobs(t *testing.T) {
 	w.Assign(job(id, 2), "a")
 	n := w.Nodes["b"]
 	var b api.Build
-	n.Call("GET", "/api/v1/builds/1", "").Want(200).Into(&b)
+	n.Call("GET", "/api/v1/builds/1", "").Want(200).Decode(&b)
 	if b.ID != id || b.Repo != "acme/api" || b.SHA != sha || b.Branch != "main" || b.Status != fsm.Running ||
 		b.JobsTotal != 3 || b.JobsOpen != 1 || len(b.Jobs) != 3 {
 		t.Errorf("build %+v", b)
 	}
 	var j api.Job
-	n.Call("GET", "/api/v1/jobs/1.1", "").Want(200).Into(&j)
+	n.Call("GET", "/api/v1/jobs/1.1", "").Want(200).Decode(&j)
 	if j.Name != "test" || j.Status != fsm.Failed || j.Image != "alpine" || j.Resources == nil ||
 		j.Resources.CPU != 100 || len(j.Attempts) != 1 {
 		t.Fatalf("job %+v", j)
@@ -104,7 +104,7 @@ func TestShowBuildAndJobs(t *testing.T) {
 	}
 	list := func(query string) (names []string) {
 		var page struct{ Jobs []api.Job }
-		n.Call("GET", "/api/v1/jobs?"+query, "").Want(200).Into(&page)
+		n.Call("GET", "/api/v1/jobs?"+query, "").Want(200).Decode(&page)
 		for i := range page.Jobs {
 			names = append(names, page.Jobs[i].Name)
 		}
@@ -135,7 +135,7 @@ func TestCreateBuild(t *testing.T) {
 	n := w.Nodes["a"]
 	a := n.Call("POST", "/api/v1/builds", newBuild).Want(201)
 	var b api.Build
-	a.Into(&b)
+	a.Decode(&b)
 	if b.ID != 1 || b.Status != fsm.Queued || b.Event != fsm.EventManual || b.Ref != "refs/heads/main" ||
 		b.Message != "by hand" || len(b.Jobs) != 1 {
 		t.Errorf("build %+v", b)
@@ -143,7 +143,7 @@ func TestCreateBuild(t *testing.T) {
 	if got, want := a.Header.Get(api.HeaderIndex), fmt.Sprint(w.Index); got != want {
 		t.Errorf("index %q, want %q, the index of the write", got, want)
 	}
-	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Into(&b)
+	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Decode(&b)
 	if b.ID != 2 {
 		t.Errorf("repeating the request without a key returned build %d, want 2", b.ID)
 	}
@@ -173,10 +173,10 @@ func TestCreateBuild(t *testing.T) {
 func TestIdempotency(t *testing.T) {
 	w := newWorld(t, nil, "a")
 	n := w.Nodes["a"]
-	id := func(a *apitest.Answer) fsm.BuildID {
+	id := func(a *apitest.Response) fsm.BuildID {
 		t.Helper()
 		var b api.Build
-		a.Want(201).Into(&b)
+		a.Want(201).Decode(&b)
 		return b.ID
 	}
 	const key = "Idempotency-Key"
@@ -222,7 +222,7 @@ func TestManualBuildOfAPullRequestRef(t *testing.T) {
 	} {
 		var b api.Build
 		w.Nodes["a"].Call("POST", "/api/v1/builds", strings.Replace(newBuild, `"message"`, `"ref":"`+ref+`","message"`, 1)).
-			Want(201).Into(&b)
+			Want(201).Decode(&b)
 		created, _ := w.Nodes["a"].State().Build(b.ID)
 		if c := created.Commit; c.Event != want.Event || c.Fork != want.Fork || c.PullRequest != want.PullRequest {
 			t.Errorf("%s is built as %+v", ref, c)
@@ -238,23 +238,23 @@ func TestCancelAndRetry(t *testing.T) {
 	w.Start(job(id, 1))
 	var b api.Build
 	a := n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200)
-	a.Into(&b)
+	a.Decode(&b)
 	if b.CanceledBy == "" || b.Status.Terminal() || b.Jobs[1].CanceledBy == "" {
 		t.Errorf("canceled running build is %+v; it must stay unfinished until its node stops it", b)
 	}
 	n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200) // canceling is idempotent
 	w.Finish(job(id, 1), fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled})
-	if n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200).Into(&b); b.Status != fsm.Canceled { // even after the build has finished
+	if n.Call("POST", "/api/v1/builds/1/cancel", "").Want(200).Decode(&b); b.Status != fsm.Canceled { // even after the build has finished
 		t.Errorf("canceled build has status %s", b.Status)
 	}
 	n.Call("POST", "/api/v1/builds/8/cancel", "").WantProblem(404, api.CodeNotFound)
 
-	n.Call("POST", "/api/v1/builds/1/retry", "").Want(201).Into(&b)
+	n.Call("POST", "/api/v1/builds/1/retry", "").Want(201).Decode(&b)
 	if b.ID != 2 || b.RetryOf != 1 || b.SHA != sha || b.Status != fsm.Queued || b.Event != fsm.EventPush {
 		t.Errorf("retry %+v", b)
 	}
 	n.Call("POST", "/api/v1/builds/8/retry", "").WantProblem(404, api.CodeNotFound)
-	n.Call("POST", "/api/v1/builds/2/cancel", "").Want(200).Into(&b)
+	n.Call("POST", "/api/v1/builds/2/cancel", "").Want(200).Decode(&b)
 	if b.Status != fsm.Canceled {
 		t.Errorf("canceled queued build has status %s", b.Status)
 	}
@@ -280,8 +280,8 @@ func TestRetryFailed(t *testing.T) {
 
 	var b api.Build
 	const key = "Idempotency-Key"
-	n.Call("POST", path, failed, key, "k").Want(201).Into(&b)
-	n.Call("POST", path, failed, key, "k").Want(201).Into(&b)
+	n.Call("POST", path, failed, key, "k").Want(201).Decode(&b)
+	n.Call("POST", path, failed, key, "k").Want(201).Decode(&b)
 	n.Call("POST", path, "", key, "k").WantProblem(409, api.CodeConflict)
 	if b.ID != 2 || b.RetryOf != 1 || b.JobsTotal != 3 || b.JobsOpen != 1 || len(b.Jobs) != 3 {
 		t.Fatalf("build %+v", b)
@@ -305,12 +305,12 @@ func TestInputs(t *testing.T) {
 	n := w.Nodes["a"]
 	with := func(inputs string) string { return strings.TrimSuffix(newBuild, "}") + `,"inputs":` + inputs + `}` }
 	var b api.Build
-	n.Call("POST", "/api/v1/builds", with(`{"level":"debug"}`)).Want(201).Into(&b)
+	n.Call("POST", "/api/v1/builds", with(`{"level":"debug"}`)).Want(201).Decode(&b)
 	if b.Inputs["level"] != "debug" {
 		t.Errorf("build is %+v", b)
 	}
 	var again api.Build
-	n.Call("POST", "/api/v1/builds/1/retry", "").Want(201).Into(&again)
+	n.Call("POST", "/api/v1/builds/1/retry", "").Want(201).Decode(&again)
 	if again.Inputs["level"] != "debug" {
 		t.Errorf("retry is %+v", again)
 	}

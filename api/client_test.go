@@ -149,7 +149,7 @@ func TestRetryWithoutInputs(t *testing.T) {
 	id := fsm.BuildID(1)
 	for i, want := range []string{"map[target:prod]", "map[target:prod]", "map[]"} {
 		retry := api.Retry{Inputs: []map[string]string{{"target": "prod"}, nil, {}}[i]}
-		b, err := c.RetryOtherwise(t.Context(), id, retry, client.NewKey())
+		b, err := c.RetryBuildWith(t.Context(), id, retry, client.NewKey())
 		if err != nil || fmt.Sprint(b.Inputs) != want {
 			t.Errorf("retry with inputs %#v has %v, want %s; error %v", retry.Inputs, b.Inputs, want, err)
 		}

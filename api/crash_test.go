@@ -32,7 +32,7 @@ func TestCrash(t *testing.T) {
 			}
 		})
 	}
-	w.Nodes["a"].Bare(http.MethodPost, "/api/v1/nodes/a/crash", "").WantProblem(http.StatusUnauthorized, api.CodeUnauthorized)
+	w.Nodes["a"].CallWithoutToken(http.MethodPost, "/api/v1/nodes/a/crash", "").WantProblem(http.StatusUnauthorized, api.CodeUnauthorized)
 	for id, want := range map[string][]time.Duration{"a": {0}, "b": {20 * time.Second}, "shy": nil} {
 		if got := w.Nodes[fsmID(id)].Crashed; !slices.Equal(got, want) {
 			t.Errorf("node %s crashed with downtimes %v, want %v", id, got, want)

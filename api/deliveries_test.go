@@ -34,7 +34,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 	}
 	list := func(n *apitest.Node, query string) (ids []string, l api.DeliveryList) {
 		t.Helper()
-		n.Call("GET", "/api/v1/hooks"+query, "").Want(200).Into(&l)
+		n.Call("GET", "/api/v1/hooks"+query, "").Want(200).Decode(&l)
 		for _, d := range l.Deliveries {
 			ids = append(ids, d.ID)
 		}
@@ -58,7 +58,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 			t.Errorf("at %s: limit=1 returned %v", n.ID, ids)
 		}
 		var d api.DeliveryBody
-		n.Call("GET", "/api/v1/hooks/"+second, "").Want(200).Into(&d)
+		n.Call("GET", "/api/v1/hooks/"+second, "").Want(200).Decode(&d)
 		if d.Node != "b" || d.Body != `{"of": "acme/web"}` || d.Status != inbox.Ignored {
 			t.Errorf("at %s: %+v", n.ID, d)
 		}
@@ -67,7 +67,7 @@ func TestDeliveriesOfAllNodes(t *testing.T) {
 	}
 	a.Call("GET", "/api/v1/hooks?outcome=lost", "").WantProblem(422, api.CodeInvalid)
 	for _, path := range []string{"/api/v1/hooks", "/api/v1/hooks/" + first} {
-		a.Bare("GET", path, "").WantProblem(401, api.CodeUnauthorized)
+		a.CallWithoutToken("GET", path, "").WantProblem(401, api.CodeUnauthorized)
 	}
 
 	b.Deaf = true
@@ -87,12 +87,12 @@ func TestReplayAtAnyNode(t *testing.T) {
 	id := storeDelivery(b, "acme/api", inbox.Outcome{Status: inbox.Accepted, Build: 7})
 	for _, n := range w.Nodes {
 		var d api.Delivery
-		n.Call("POST", "/api/v1/hooks/"+id+"/replay", "").Want(200).Into(&d)
+		n.Call("POST", "/api/v1/hooks/"+id+"/replay", "").Want(200).Decode(&d)
 		if d.Status != inbox.Known || d.Build != 7 || d.Node != "b" {
 			t.Errorf("at %s: %+v", n.ID, d)
 		}
 		for range 2 { // the second request is a retry
-			n.Call("POST", "/api/v1/hooks/"+id+"/replay?force=true", "", "Idempotency-Key", string(n.ID)).Want(200).Into(&d)
+			n.Call("POST", "/api/v1/hooks/"+id+"/replay?force=true", "", "Idempotency-Key", string(n.ID)).Want(200).Decode(&d)
 			if d.Status != inbox.Accepted || d.Build != 8 {
 				t.Errorf("at %s, with force: %+v", n.ID, d)
 			}
@@ -107,7 +107,7 @@ func TestReplayAtAnyNode(t *testing.T) {
 	}
 	for _, n := range w.Nodes {
 		n.Call("POST", "/api/v1/hooks/"+unsigned.ID+"/replay?force=true", "").WantProblem(409, api.CodeConflict)
-		n.Bare("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(401, api.CodeUnauthorized)
+		n.CallWithoutToken("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(401, api.CodeUnauthorized)
 	}
 	b.Deaf = true
 	a.Call("POST", "/api/v1/hooks/"+id+"/replay", "").WantProblem(503, api.CodeNodeUnreachable)
@@ -121,7 +121,7 @@ func TestLargestDeliveryReachesAnotherNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got api.DeliveryBody
-	w.Nodes["a"].Call("GET", "/api/v1/hooks/"+d.ID, "").Want(200).Into(&got)
+	w.Nodes["a"].Call("GET", "/api/v1/hooks/"+d.ID, "").Want(200).Decode(&got)
 	if got.Size != 25<<20 {
 		t.Errorf("size %d", got.Size)
 	}

@@ -26,7 +26,7 @@ func TestEstimates(t *testing.T) {
 	want := func(seq uint32, want api.Estimate) {
 		t.Helper()
 		var e api.Explanation
-		w.Nodes["a"].Call("GET", "/api/v1/jobs/"+job(id, seq).String()+"/why", "").Want(200).Into(&e)
+		w.Nodes["a"].Call("GET", "/api/v1/jobs/"+job(id, seq).String()+"/why", "").Want(200).Decode(&e)
 		if e.Estimate != want {
 			t.Errorf("job %d, %s: %+v, want %+v", seq, e.Status, e.Estimate, want)
 		}
@@ -61,7 +61,7 @@ func TestEstimatesOfADeepGraph(t *testing.T) {
 		w.Finish(id, fsm.Outcome{Status: fsm.Passed})
 	}
 	var e api.Explanation
-	w.Nodes["a"].Call("GET", "/api/v1/jobs/"+job(w.Build(jobs...), uint32(len(jobs))).String()+"/why", "").Want(200).Into(&e)
+	w.Nodes["a"].Call("GET", "/api/v1/jobs/"+job(w.Build(jobs...), uint32(len(jobs))).String()+"/why", "").Want(200).Decode(&e)
 	if want := (api.Estimate{Usual: time.Minute, BeginsIn: 39 * time.Minute}); e.Estimate != want {
 		t.Errorf("%+v, want %+v", e.Estimate, want)
 	}

@@ -21,7 +21,7 @@ func TestETags(t *testing.T) {
 		if auth == nil {
 			auth = []string{"Authorization", "Bearer " + n.Auth.Token()}
 		}
-		a := w.Nodes[at].Bare("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
+		a := w.Nodes[at].CallWithoutToken("GET", path, "", append(auth, "If-None-Match", tag)...).Want(want)
 		if want == 304 && (a.Body != "" || !strings.HasSuffix(tag, a.Header.Get("ETag"))) {
 			t.Errorf("%s: ETag %s, sent %s, body %q", path, a.Header.Get("ETag"), tag, a.Body)
 		}

@@ -16,16 +16,16 @@ import (
 
 // DeliveryStats is the delivery state of a forge or an outgoing webhook.
 type DeliveryStats struct {
-	By        string      `json:"by"`
-	At        time.Time   `json:"at"`
-	Waiting   int         `json:"waiting" doc:"Number of notifications that are pending or were rejected"`
-	Dropped   uint64      `json:"dropped" doc:"Number of notifications dropped because there were too many or they were too old"`
-	Fails     int         `json:"fails" doc:"Number of consecutive failures since the last response"`
-	RestUntil *time.Time  `json:"rest_until,omitempty" doc:"Time of the next retry"`
-	Last      *fsm.Answer `json:"last,omitempty" doc:"Result of the last delivery"`
+	By        string              `json:"by"`
+	At        time.Time           `json:"at"`
+	Waiting   int                 `json:"waiting" doc:"Number of notifications that are pending or were rejected"`
+	Dropped   uint64              `json:"dropped" doc:"Number of notifications dropped because there were too many or they were too old"`
+	Fails     int                 `json:"fails" doc:"Number of consecutive failures since the last response"`
+	RestUntil *time.Time          `json:"rest_until,omitempty" doc:"Time of the next retry"`
+	Last      *fsm.DeliveryResult `json:"last,omitempty" doc:"Result of the last delivery"`
 }
 
-func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
+func deliveryStatsOf(l *fsm.NotificationTarget) DeliveryStats {
 	t := DeliveryStats{By: l.By, At: l.At, Waiting: l.Waiting, Dropped: l.Dropped, Fails: l.Fails, Last: l.Last}
 	if !l.RestUntil.IsZero() {
 		t.RestUntil = &l.RestUntil
@@ -35,24 +35,24 @@ func deliveryStatsOf(l *fsm.Listener) DeliveryStats {
 
 // Forge is a git host that receives commit statuses.
 type Forge struct {
-	Address string           `json:"address" doc:"Repositories under this address report to the forge, such as github.com or git.example.com/acme"`
-	Kind    fsm.ListenerKind `json:"kind"`
-	URL     string           `json:"url" doc:"Base URL of the forge API"`
+	Address string         `json:"address" doc:"Repositories under this address report to the forge, such as github.com or git.example.com/acme"`
+	Kind    fsm.TargetKind `json:"kind"`
+	URL     string         `json:"url" doc:"Base URL of the forge API"`
 	Told
 }
 
 // NewForge is a request to configure a forge.
 type NewForge struct {
-	Kind  fsm.ListenerKind `json:"kind,omitempty" enum:"github,gitlab,gitea" doc:"Required except for github.com, gitlab.com and codeberg.org. Use gitea for Forgejo"`
-	URL   string           `json:"url,omitempty" maxLength:"2048" doc:"Base URL of the forge API; defaults to the standard HTTPS location for the kind on that host"`
-	Token string           `json:"token" minLength:"1" doc:"Access token with permission to set commit statuses"`
+	Kind  fsm.TargetKind `json:"kind,omitempty" enum:"github,gitlab,gitea" doc:"Required except for github.com, gitlab.com and codeberg.org. Use gitea for Forgejo"`
+	URL   string         `json:"url,omitempty" maxLength:"2048" doc:"Base URL of the forge API; defaults to the standard HTTPS location for the kind on that host"`
+	Token string         `json:"token" minLength:"1" doc:"Access token with permission to set commit statuses"`
 }
 
 // notificationHandler manages notification targets: forges and outgoing webhooks.
 type notificationHandler struct {
 	sealer   Sealer
 	proposer *proposer
-	sendTest func(ctx context.Context, l *fsm.Listener) fsm.Answer
+	sendTest func(ctx context.Context, l *fsm.NotificationTarget) fsm.DeliveryResult
 	now      func() time.Time
 }
 
@@ -89,7 +89,7 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 },
 ) (out *forgeList, err error) {
 	var all []Forge
-	for l := range stateOf(ctx).Listeners() {
+	for l := range stateOf(ctx).NotificationTargets() {
 		if l.Kind != fsm.KindWebhook {
 			all = append(all, Forge{Address: l.Short(), Kind: l.Kind, URL: l.URL, Told: deliveryStatsOf(l)})
 		}
@@ -100,12 +100,12 @@ func (h *notificationHandler) listForges(ctx context.Context, in *struct {
 }
 
 // knownForges gives the kind of well-known hosts.
-var knownForges = map[string]fsm.ListenerKind{
+var knownForges = map[string]fsm.TargetKind{
 	"github.com": fsm.KindGitHub, "gitlab.com": fsm.KindGitLab, "codeberg.org": fsm.KindGitea,
 }
 
 // forgePaths gives the API path of each kind of self-hosted forge.
-var forgePaths = map[fsm.ListenerKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
+var forgePaths = map[fsm.TargetKind]string{fsm.KindGitHub: "/api/v3", fsm.KindGitLab: "/api/v4", fsm.KindGitea: "/api/v1"}
 
 // forgeAddress matches a host, optionally followed by a prefix of repository paths.
 var forgeAddress = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?(/[a-z0-9_.][a-z0-9_.-]*)*$`)
@@ -122,7 +122,7 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 				"git.example.com/acme", in.Address)
 	}
 	host, _, _ := strings.Cut(address, "/")
-	l := fsm.Listener{Name: fsm.ForgeListener(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
+	l := fsm.NotificationTarget{Name: fsm.ForgeTargetName(address), Kind: cmp.Or(in.Body.Kind, knownForges[host]), By: callerOf(ctx).Name}
 	if l.Kind == "" {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid,
 			"kind: required for %s: use github, gitlab or gitea", host)
@@ -138,7 +138,7 @@ func (h *notificationHandler) setForge(ctx context.Context, in *struct {
 }
 
 // setTarget stores a notification target with its secret. The encrypted secret is bound to the target's URL.
-func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, secret string) (*indexOutput, error) {
+func (h *notificationHandler) setTarget(ctx context.Context, l fsm.NotificationTarget, secret string) (*indexOutput, error) {
 	if err := checkTargetURL(l.URL); err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (h *notificationHandler) setTarget(ctx context.Context, l fsm.Listener, sec
 	if l.Sealed, err = h.sealer.Seal("", l.SealedFor(), secret); err != nil {
 		return nil, problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err)
 	}
-	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetListener{Listener: l}})
+	return h.proposer.change(ctx, fsm.Command{SetListener: &fsm.SetNotificationTarget{Listener: l}})
 }
 
 func checkTargetURL(text string) error {
@@ -166,13 +166,13 @@ func (h *notificationHandler) removeForge(ctx context.Context, in *struct {
 	Address string `path:"address" maxLength:"255"`
 },
 ) (*indexOutput, error) {
-	name := fsm.ForgeListener(strings.TrimSuffix(in.Address, "/**"))
+	name := fsm.ForgeTargetName(strings.TrimSuffix(in.Address, "/**"))
 	return h.removeTarget(ctx, name, "forge "+in.Address+" not found: see `narwhal forge list`")
 }
 
 func (h *notificationHandler) removeTarget(ctx context.Context, name, notFoundDetail string) (*indexOutput, error) {
-	if _, ok := stateOf(ctx).Listener(name); !ok {
+	if _, ok := stateOf(ctx).NotificationTarget(name); !ok {
 		return nil, problem(http.StatusNotFound, CodeNotFound, "%s", notFoundDetail)
 	}
-	return h.proposer.change(ctx, fsm.Command{RemoveListener: &fsm.RemoveListener{Name: name, By: callerOf(ctx).Name}})
+	return h.proposer.change(ctx, fsm.Command{RemoveListener: &fsm.RemoveNotificationTarget{Name: name, By: callerOf(ctx).Name}})
 }

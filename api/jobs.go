@@ -206,9 +206,9 @@ type decisionInput struct {
 func (h *jobHandler) decisionProblem(err error, j *fsm.Job, step string) error {
 	switch {
 	case errors.Is(err, fsm.ErrNotHeld):
-		if a, ok := j.Current(); ok && len(a.Asks()) > 0 {
+		if a, ok := j.Current(); ok && len(a.PendingApprovals()) > 0 {
 			return problem(http.StatusConflict, CodeConflict,
-				"job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.Asks()[0])
+				"job %s is %s, and its step %s is awaiting approval: specify the step", j.ID, j.Status, a.PendingApprovals()[0])
 		}
 		return problem(http.StatusConflict, CodeConflict, "job %s is not awaiting approval: it is %s", j.ID, j.Status)
 	case errors.Is(err, fsm.ErrNoStep):

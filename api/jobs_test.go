@@ -24,17 +24,17 @@ func TestApproveAndReject(t *testing.T) {
 	w.Finish(plan, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: []pipeline.Job{held("one"), held("two")}}})
 
 	var j api.Job
-	n.Call("GET", "/api/v1/jobs/1.1", "").Want(200).Into(&j)
+	n.Call("GET", "/api/v1/jobs/1.1", "").Want(200).Decode(&j)
 	if j.Status != fsm.Held {
 		t.Fatalf("job is %+v", j)
 	}
-	n.Call("POST", "/api/v1/jobs/1.1/approve", "").Want(200).Into(&j)
+	n.Call("POST", "/api/v1/jobs/1.1/approve", "").Want(200).Decode(&j)
 	if j.Status != fsm.Queued || j.ApprovedBy == "" {
 		t.Errorf("approved job is %+v", j)
 	}
 	n.Call("POST", "/api/v1/jobs/1.1/approve", "").Want(200) // approving is idempotent
 	n.Call("POST", "/api/v1/jobs/1.1/reject", "").WantProblem(409, api.CodeConflict)
-	n.Call("POST", "/api/v1/jobs/1.2/reject", "").Want(200).Into(&j)
+	n.Call("POST", "/api/v1/jobs/1.2/reject", "").Want(200).Decode(&j)
 	if j.Status != fsm.Canceled || j.Cause != fsm.CauseRejected || !strings.Contains(j.Reason, "rejected") {
 		t.Errorf("rejected job is %+v", j)
 	}
@@ -64,7 +64,7 @@ func TestDecideStep(t *testing.T) {
 		t.Errorf("decision for another attempt: %s", late.Body)
 	}
 	var j api.Job
-	n.Call("POST", deploy+"&attempt=1", "").Want(200).Into(&j)
+	n.Call("POST", deploy+"&attempt=1", "").Want(200).Decode(&j)
 	if d := j.Attempts[0].Decisions; len(d) != 1 || d[0].Step != "de ploy" || !d[0].Approve || d[0].By == "" {
 		t.Errorf("decisions are %+v", d)
 	}
@@ -120,19 +120,19 @@ func TestWhy(t *testing.T) {
 	id := w.Build("test")
 	for _, n := range w.Nodes { // both return the leader's explanation
 		var e api.Explanation
-		n.Call("GET", "/api/v1/jobs/"+job(id, 1).String()+"/why", "").Want(200).Into(&e)
+		n.Call("GET", "/api/v1/jobs/"+job(id, 1).String()+"/why", "").Want(200).Decode(&e)
 		if e.Job != job(id, 1) || e.Status != fsm.Queued || len(e.Reasons) != 1 || e.Reasons[0].Node != "a" {
 			t.Errorf("node %s explains %+v", n.ID, e)
 		}
 	}
 	w.Nodes["b"].Call("GET", "/api/v1/jobs/1.9/why", "").WantProblem(404, api.CodeNotFound)
 	var all struct{ Jobs []api.Explanation }
-	w.Nodes["b"].Call("GET", "/api/v1/jobs/why?jobs=1.1,1.9", "").Want(200).Into(&all)
+	w.Nodes["b"].Call("GET", "/api/v1/jobs/why?jobs=1.1,1.9", "").Want(200).Decode(&all)
 	if len(all.Jobs) != 1 || all.Jobs[0].Job != job(id, 1) || len(all.Jobs[0].Reasons) != 1 {
 		t.Errorf("explanations of one known and one unknown job: %+v", all.Jobs)
 	}
 	scoped := token(w, "narrow", fsm.RoleReader, "other/*")
-	if a := w.Nodes["a"].Bare("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body,
+	if a := w.Nodes["a"].CallWithoutToken("GET", "/api/v1/jobs/why?jobs=1.1", "", scoped...).Want(200); strings.Contains(a.Body,
 		"too little") {
 		t.Errorf("a token without access to the repository got %s", a.Body)
 	}

@@ -120,9 +120,9 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	s := w.Nodes["a"].Stream("/api/v1/jobs/1.1/logs/stream")
 	s.WantNext("status 1 running")
 	s.WantNext("line 1 one")
-	w.Nodes["b"].Cut()
+	w.Nodes["b"].Disconnect()
 	w.Nodes["c"].Logs.Write(t, id, 1, "one", "two")
-	if e := s.Next().Short(t); e != "line 1 two" {
+	if e := s.Next().Summary(t); e != "line 1 two" {
 		if e != "problem "+api.CodeNodeUnreachable { // the stream looked before the replica existed
 			t.Fatalf("event %q", e)
 		}
@@ -137,7 +137,7 @@ func TestFollowFailsOverToAReplica(t *testing.T) {
 	w.Start(id)
 	w.Nodes["a"].Logs.Write(t, id, 2, "again")
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 9})
-	got := s.Tale()
+	got := s.ReadAll()
 	if got[len(got)-1] != "end 2 passed" || !slices.Contains(got, "line 2 again") {
 		t.Errorf("remaining events %q", got)
 	}

@@ -12,22 +12,22 @@ func TestNodes(t *testing.T) {
 	w.Nodes["b"].Down = true
 	n := w.Nodes["a"]
 	var list struct{ Nodes []api.Node }
-	n.Call("GET", "/api/v1/nodes", "").Want(200).Into(&list)
+	n.Call("GET", "/api/v1/nodes", "").Want(200).Decode(&list)
 	if len(list.Nodes) != 2 || !list.Nodes[0].Leader || list.Nodes[1].Alive || list.Nodes[1].Capacity.CPU != 8000 {
 		t.Errorf("nodes %+v", list.Nodes)
 	}
 	var one api.Node
 	for _, text := range []string{"b", "host-b"} {
-		n.Call("POST", "/api/v1/nodes/"+text+"/drain", "").Want(200).Into(&one)
+		n.Call("POST", "/api/v1/nodes/"+text+"/drain", "").Want(200).Decode(&one)
 		if one.ID != "b" || !one.Drained {
 			t.Errorf("drained %+v", one)
 		}
-		n.Call("POST", "/api/v1/nodes/"+text+"/resume", "").Want(200).Into(&one)
+		n.Call("POST", "/api/v1/nodes/"+text+"/resume", "").Want(200).Decode(&one)
 		if one.ID != "b" || one.Drained {
 			t.Errorf("resumed %+v", one)
 		}
 	}
-	n.Call("GET", "/api/v1/nodes/host-a", "").Want(200).Into(&one)
+	n.Call("GET", "/api/v1/nodes/host-a", "").Want(200).Decode(&one)
 	if one.ID != "a" {
 		t.Errorf("node %+v", one)
 	}

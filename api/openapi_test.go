@@ -155,7 +155,7 @@ func TestDocumentAsYAML(t *testing.T) {
 // The pipeline schema needs no token, because editors do not send one.
 func TestSchemaIsServed(t *testing.T) {
 	w := newWorld(t, nil, "a")
-	a := w.Nodes["a"].Bare(http.MethodGet, api.SchemaPath, "").Want(http.StatusOK)
+	a := w.Nodes["a"].CallWithoutToken(http.MethodGet, api.SchemaPath, "").Want(http.StatusOK)
 	if a.Body != string(pipeline.Schema()) || a.Header.Get("Content-Type") != "application/schema+json" {
 		t.Errorf("%s: %.100s", a.Header.Get("Content-Type"), a.Body)
 	}

@@ -22,7 +22,7 @@ func TestPagination(t *testing.T) {
 		})
 		_, digest := w.Nodes["a"].Auth.NewToken(access.Caller{}, "")
 		w.Must(fsm.Command{
-			AddGrant: &fsm.AddGrant{Grant: fsm.Grant{Digest: digest, Name: fmt.Sprint("t", i), Role: fsm.RoleReader}},
+			AddGrant: &fsm.AddAPIToken{Grant: fsm.APIToken{Digest: digest, Name: fmt.Sprint("t", i), Role: fsm.RoleReader}},
 		})
 	}
 	addNotificationTargets(w)
@@ -45,12 +45,12 @@ func addNotificationTargets(w *apitest.World) {
 	w.Must(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	for i := range 3 {
 		host := fmt.Sprintf("git%d.example.com", i)
-		for name, kind := range map[string]fsm.ListenerKind{
-			fsm.ForgeListener(host): fsm.KindGitea, fsm.WebhookListener(fmt.Sprint("w", i)): fsm.KindWebhook,
+		for name, kind := range map[string]fsm.TargetKind{
+			fsm.ForgeTargetName(host): fsm.KindGitea, fsm.WebhookTargetName(fmt.Sprint("w", i)): fsm.KindWebhook,
 		} {
 			w.Must(fsm.Command{
-				SetListener: &fsm.SetListener{
-					Listener: fsm.Listener{Name: name, Kind: kind, URL: "https://" + host, Sealed: []byte("x")},
+				SetListener: &fsm.SetNotificationTarget{
+					Listener: fsm.NotificationTarget{Name: name, Kind: kind, URL: "https://" + host, Sealed: []byte("x")},
 				},
 			})
 		}
@@ -62,7 +62,7 @@ func listKeys(n *apitest.Node, list, key string, limit int) (keys []string) {
 	cursor := ""
 	for range 100 {
 		var page map[string]any
-		n.Call("GET", fmt.Sprintf("/api/v1/%s?limit=%d%s", list, limit, cursor), "").Want(200).Into(&page)
+		n.Call("GET", fmt.Sprintf("/api/v1/%s?limit=%d%s", list, limit, cursor), "").Want(200).Decode(&page)
 		items, _ := page[map[string]string{"audit": "deeds"}[list]].([]any)
 		if items == nil {
 			items, _ = page[list].([]any)

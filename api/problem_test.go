@@ -44,7 +44,7 @@ func TestProblems(t *testing.T) {
 	}
 	a := n.Call("POST", "/api/v1/builds", `{"repo":7}`).Want(422)
 	var p api.Problem
-	a.Into(&p)
+	a.Decode(&p)
 	locations := map[string]bool{}
 	for _, e := range p.Errors {
 		locations[e.Location] = true
@@ -52,7 +52,7 @@ func TestProblems(t *testing.T) {
 	if !locations["body.repo"] || !locations["body"] && !locations["body.sha"] {
 		t.Errorf("the error does not name the invalid fields: %s", a.Body)
 	}
-	if got := n.Bare("GET", "/api/v1/builds", "").WantProblem(401,
+	if got := n.CallWithoutToken("GET", "/api/v1/builds", "").WantProblem(401,
 		api.CodeUnauthorized).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
 		t.Errorf("WWW-Authenticate %q", got)
 	}

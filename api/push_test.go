@@ -20,7 +20,7 @@ func pushQuery() url.Values {
 	return url.Values{"repo": {"acme/api"}, "sha": {sha}, "message": {"try it"}, "author": {"otter"}}
 }
 
-func push(n *apitest.Node, q url.Values, body string, headers ...string) *apitest.Answer {
+func push(n *apitest.Node, q url.Values, body string, headers ...string) *apitest.Response {
 	n.World.T.Helper()
 	return n.Call("POST", "/api/v1/push?"+q.Encode(), body, append(headers, "Content-Type", "application/octet-stream")...)
 }
@@ -33,7 +33,7 @@ func TestPush(t *testing.T) {
 			w := newWorld(t, nil, "a", "b", "c")
 			a := push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201)
 			var p api.PushResult
-			a.Into(&p)
+			a.Decode(&p)
 			if p.Bundle != digest || p.Size != int64(len(bundle)) || p.Copies != 2 || len(p.Nodes) != 2 ||
 				p.Nodes[0] != "a" || p.Nodes[1] == "a" {
 				t.Fatalf("pushed %+v", p)
@@ -52,7 +52,7 @@ func TestPush(t *testing.T) {
 				t.Error("the response has no index header")
 			}
 			var again api.PushResult
-			push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Into(&again)
+			push(w.Nodes[fsm.NodeID(node)], pushQuery(), bundle, "Idempotency-Key", "k").Want(201).Decode(&again)
 			if again.Build.ID != p.Build.ID {
 				t.Errorf("repeating the push with the same key returned build %d, want %d", again.Build.ID, p.Build.ID)
 			}
@@ -93,7 +93,7 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 		w := newWorld(t, nil, "a", "b", "c")
 		w.Nodes["b"].Deaf = true // gossip has not noticed yet
 		var p api.PushResult
-		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
+		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Decode(&p)
 		if !slices.Equal(p.Nodes, []fsm.NodeID{"a", "c"}) {
 			t.Errorf("the bundle is on %v, want a and c", p.Nodes)
 		}
@@ -109,7 +109,7 @@ func TestPushReplicatesTheBundle(t *testing.T) {
 	t.Run("single-node cluster keeps one copy", func(t *testing.T) {
 		w := newWorld(t, nil, "a")
 		var p api.PushResult
-		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Into(&p)
+		push(w.Nodes["a"], pushQuery(), bundle).Want(201).Decode(&p)
 		if p.Copies != 1 || !slices.Equal(p.Nodes, []fsm.NodeID{"a"}) {
 			t.Errorf("pushed %+v", p)
 		}
@@ -152,10 +152,10 @@ func TestRequestsAcceptAnyCommitMessage(t *testing.T) {
 	q := pushQuery()
 	q.Set("message", "fix:\t"+strings.Repeat("x", 500)+"\n\nbody")
 	var pushed api.PushResult
-	push(n, q, bundle).Want(201).Into(&pushed)
+	push(n, q, bundle).Want(201).Decode(&pushed)
 	var built api.Build
 	n.Call("POST", "/api/v1/builds", `{"repo":"acme/api","clone_url":"https://example.org/acme/api.git","sha":"`+sha+
-		`","message":"subject\n\nbody"}`).Want(201).Into(&built)
+		`","message":"subject\n\nbody"}`).Want(201).Decode(&built)
 	for id, want := range map[fsm.BuildID]string{
 		pushed.Build.ID: "fix: " + strings.Repeat("x", 192) + "…", built.ID: "subject",
 	} {

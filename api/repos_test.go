@@ -36,7 +36,7 @@ func TestRepos(t *testing.T) {
 
 	var repo api.Repo
 	a := n.Call("GET", "/api/v1/repos/oss/a", "").Want(200)
-	a.Into(&repo)
+	a.Decode(&repo)
 	if repo.Name != "oss/a" || repo.Newest.ID != 7 || repo.Builds != 4 || len(repo.Trend) != 3 ||
 		repo.Trend[2].Status != fsm.Failed || repo.Passed != 66 || repo.Usual != 3*time.Minute {
 		t.Errorf("repository %+v", repo)
@@ -51,14 +51,14 @@ func TestRepos(t *testing.T) {
 	n.Call("GET", "/api/v1/repos/oss/a", "", "If-None-Match", a.Header.Get("ETag")).Want(304)
 	n.Call("GET", "/api/v1/repos/oss/none", "").WantProblem(404, api.CodeNotFound)
 
-	n.Bare("GET", "/api/v1/repos/oss/a", "").Want(200)
-	n.Bare("GET", "/api/v1/repos/acme/c", "").WantProblem(404, api.CodeNotFound)
-	if body := n.Bare("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") ||
+	n.CallWithoutToken("GET", "/api/v1/repos/oss/a", "").Want(200)
+	n.CallWithoutToken("GET", "/api/v1/repos/acme/c", "").WantProblem(404, api.CodeNotFound)
+	if body := n.CallWithoutToken("GET", "/api/v1/repos", "").Want(200).Body; strings.Contains(body, "acme/c") ||
 		!strings.Contains(body, "oss/b") {
 		t.Errorf("anonymous caller got %s", body)
 	}
 	for name, scope := range map[string]string{"told": "acme/*", "untold": "acme/d"} { // both also see the public repositories
-		body := n.Bare("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, scope)...).Want(200).Body
+		body := n.CallWithoutToken("GET", "/api/v1/repos", "", token(w, name, fsm.RoleReader, scope)...).Want(200).Body
 		if strings.Contains(body, "acme/c") != (name == "told") || !strings.Contains(body, "oss/b") {
 			t.Errorf("token for %s got %s", scope, body)
 		}

@@ -67,7 +67,7 @@ func TestWebhooksAreServedByAnyNode(t *testing.T) {
 		w.Elect(leader)
 		for _, path := range []string{"/hooks/github", "/commit"} {
 			for _, n := range w.Nodes {
-				if got, want := n.Bare("POST", path, "text").Want(200).Body, string(n.ID)+" "+path+" text"; got != want {
+				if got, want := n.CallWithoutToken("POST", path, "text").Want(200).Body, string(n.ID)+" "+path+" text"; got != want {
 					t.Errorf("at %s: got %q, want %q", n.ID, got, want)
 				}
 			}
@@ -153,7 +153,7 @@ func TestReadYourWrite(t *testing.T) {
 		w.Build()
 	})
 	var b api.Build
-	n.Call("GET", fmt.Sprintf("/api/v1/builds/1?index=%d", index), "").Want(200).Into(&b)
+	n.Call("GET", fmt.Sprintf("/api/v1/builds/1?index=%d", index), "").Want(200).Decode(&b)
 	adding.Wait()
 	if b.ID != 1 {
 		t.Errorf("build %+v", b)
@@ -213,7 +213,7 @@ func TestNodeWithoutLog(t *testing.T) {
 	w.Build("test")
 	var b api.Build
 	a := n.Call("GET", "/api/v1/builds/1", "").Want(200)
-	a.Into(&b)
+	a.Decode(&b)
 	if b.ID != 1 || a.Header.Get(api.HeaderIndex) != fmt.Sprint(w.Index) {
 		t.Errorf("build %+v at index %s", b, a.Header.Get(api.HeaderIndex))
 	}
@@ -237,26 +237,26 @@ func TestStatusAndHealth(t *testing.T) {
 	n := w.Nodes["b"]
 	w.Build("test")
 	var s api.Status
-	n.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
+	n.Call("GET", "/api/v1/status", "").Want(200).Decode(&s)
 	if s.ClusterID != "c1" || s.Node != "b" || s.Leader == nil || s.Leader.ID != "a" || s.Leader.Self ||
 		len(s.Members) != 2 ||
 		s.Builds.Kept != 1 || s.Builds.Live != 1 || s.Jobs.Queued != 1 || s.Index != w.Index || s.Version != "test" {
 		t.Errorf("status %+v", s)
 	}
 	var l api.LeaderView
-	w.Nodes["a"].Call("GET", "/api/v1/leader", "").Want(200).Into(&l)
+	w.Nodes["a"].Call("GET", "/api/v1/leader", "").Want(200).Decode(&l)
 	if l.ID != "a" || l.Name != "host-a" || !l.Self || "http://"+l.APIAddr != w.Nodes["a"].Public.URL ||
 		len(l.Others) != 1 || "http://"+l.Others[0] != n.Public.URL {
 		t.Errorf("leader %+v", l)
 	}
-	n.Bare("GET", "/readyz", "").Want(200)
+	n.CallWithoutToken("GET", "/readyz", "").Want(200)
 	w.Elect("")
 	for _, path := range []string{"/readyz", "/api/v1/health"} {
-		n.Bare("GET", path, "").WantProblem(503, api.CodeNoLeader)
+		n.CallWithoutToken("GET", path, "").WantProblem(503, api.CodeNoLeader)
 	}
-	n.Bare("GET", "/healthz", "").Want(200) // the process is alive, and a restart would not help
+	n.CallWithoutToken("GET", "/healthz", "").Want(200) // the process is alive, and a restart would not help
 	n.Call("GET", "/api/v1/leader", "").WantProblem(503, api.CodeNoLeader)
-	n.Call("GET", "/api/v1/status", "").Want(200).Into(&s)
+	n.Call("GET", "/api/v1/status", "").Want(200).Decode(&s)
 }
 
 // A new leader serves reads only after it has applied all earlier commits.

@@ -45,7 +45,7 @@ func TestSchedules(t *testing.T) {
 	n := w.Nodes["b"]
 	list := func(query string) []api.Schedule {
 		var page schedulePage
-		n.Call("GET", "/api/v1/schedules"+query, "").Want(200).Into(&page)
+		n.Call("GET", "/api/v1/schedules"+query, "").Want(200).Decode(&page)
 		return page.Schedules
 	}
 	if got := list(""); len(got) != 2 {
@@ -76,7 +76,7 @@ func TestSchedules(t *testing.T) {
 		t.Errorf("after build %d: %+v", started, got[0])
 	}
 	var again api.Build
-	w.Nodes["a"].Call("POST", "/api/v1/builds/"+itoa(from)+"/retry", "").Want(201).Into(&again)
+	w.Nodes["a"].Call("POST", "/api/v1/builds/"+itoa(from)+"/retry", "").Want(201).Decode(&again)
 	for id, fromWebhook := range map[fsm.BuildID]bool{from: true, started: false, again.ID: false} {
 		if b, ok := n.State().Build(id); !ok || b.Commit.ReceivedAt.IsZero() == fromWebhook {
 			t.Errorf("build %d has the wrong ReceivedAt: %v", id, b)

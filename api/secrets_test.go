@@ -22,12 +22,12 @@ func TestSecrets(t *testing.T) {
 	// Read from a follower.
 	var page secretPage
 	listed := w.Nodes["b"].Call("GET", "/api/v1/secrets", "").Want(200)
-	listed.Into(&page)
+	listed.Decode(&page)
 	if strings.Contains(listed.Body, value) || len(page.Secrets) != 3 {
 		t.Fatalf("secret list %s", listed.Body)
 	}
 	page = secretPage{}
-	n.Call("GET", "/api/v1/secrets?repo=acme/web", "").Want(200).Into(&page)
+	n.Call("GET", "/api/v1/secrets?repo=acme/web", "").Want(200).Decode(&page)
 	if len(page.Secrets) != 2 || page.Secrets[0].Name+page.Secrets[1].Name != "TOKEN" ||
 		page.Secrets[1].Registry != "r.example.org:5000" {
 		t.Errorf("secrets for acme/web: %+v", page.Secrets)
@@ -46,7 +46,7 @@ func TestSecrets(t *testing.T) {
 	n.Call("DELETE", "/api/v1/registries/r.example.org:5000", "").WantProblem(404, api.CodeNotFound)
 	n.Call("DELETE", "/api/v1/registries/r.example.org:5000?repo=acme/web", "").Want(204)
 	page = secretPage{}
-	n.Call("GET", "/api/v1/secrets", "").Want(200).Into(&page)
+	n.Call("GET", "/api/v1/secrets", "").Want(200).Decode(&page)
 	if len(page.Secrets) != 1 || page.Secrets[0].Repo != "" {
 		t.Errorf("remaining secrets %+v", page.Secrets)
 	}
@@ -71,7 +71,7 @@ func TestInvalidSecretsAreRejected(t *testing.T) {
 			t.Errorf("%s %.40s: status %d", path, body, a.Status)
 		}
 	}
-	if n.Bare("PUT", "/api/v1/secrets/TOKEN", `{"value":"x"}`).Status != 401 {
+	if n.CallWithoutToken("PUT", "/api/v1/secrets/TOKEN", `{"value":"x"}`).Status != 401 {
 		t.Error("setting a secret succeeded without a token")
 	}
 	for range n.State().Secrets() {

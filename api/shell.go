@@ -79,8 +79,8 @@ func (h *shellHandler) enterJob(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a, _ := j.Current()
-	session := fsm.NoteVisit{ID: rand.Text(), Job: j.ID, N: a.N, By: callerOf(r.Context()).Name}
-	if !a.Enterable() || j.TakenFrom != nil {
+	session := fsm.RecordShellSession{ID: rand.Text(), Job: j.ID, N: a.N, By: callerOf(r.Context()).Name}
+	if !a.AllowsShell() || j.TakenFrom != nil {
 		h.writeError(w, shellUnavailable(j.ID, j.Status))
 		return
 	}

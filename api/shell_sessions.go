@@ -23,7 +23,7 @@ const ShellSessionsPath = nodePrefix + "/visits"
 const recordTimeout = 15 * time.Second
 
 // recordSession records the start or end of a shell session through the leader, and retries if the leader changes.
-func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error {
+func (h *shellHandler) recordSession(ctx context.Context, v fsm.RecordShellSession) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	for {
@@ -46,7 +46,7 @@ func (h *shellHandler) recordSession(ctx context.Context, v fsm.NoteVisit) error
 	}
 }
 
-func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm.NoteVisit) error {
+func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm.RecordShellSession) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (h *shellHandler) sendSession(ctx context.Context, leader fsm.NodeID, v fsm
 
 // serveRecordSession serves ShellSessionsPath.
 func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request) {
-	var v fsm.NoteVisit
+	var v fsm.RecordShellSession
 	if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&v); err != nil {
 		problem(http.StatusUnprocessableEntity, CodeInvalid, "%s", err).write(w)
 		return
@@ -91,9 +91,9 @@ func (h *shellHandler) serveRecordSession(w http.ResponseWriter, r *http.Request
 
 // withShellSessions merges the shell sessions of a build into its timeline.
 func withShellSessions(s *fsm.State, b *fsm.Build, events []TimelineEvent) []TimelineEvent {
-	for _, d := range s.Visits(b) {
+	for _, d := range s.ShellSessions(b) {
 		v := TimelineEvent{Index: d.Index, Term: d.Term, At: d.At, What: "entered", Attempt: d.N, By: d.By}
-		if d.Did == fsm.DidLeave {
+		if d.Did == fsm.AuditShellClosed {
 			v.What, v.Reason = "left", "after "+d.Stayed.String()
 		}
 		if id, err := fsm.ParseJobID(d.On); err == nil {

@@ -34,7 +34,7 @@ func TestFollowLog(t *testing.T) {
 			s.WantNext("line 1 three")
 			runner.Logs.Write(t, id, 1, "the last")
 			w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 99})
-			if got := s.Tale(); !slices.Equal(got, []string{"line 1 the last", "status 1 passed", "end 1 passed"}) &&
+			if got := s.ReadAll(); !slices.Equal(got, []string{"line 1 the last", "status 1 passed", "end 1 passed"}) &&
 				!slices.Equal(got, []string{"status 1 passed", "line 1 the last", "end 1 passed"}) {
 				t.Errorf("final events %q", got)
 			}
@@ -53,25 +53,25 @@ func TestFollowLogOverAttempts(t *testing.T) {
 	s.WantNext("status 1 running")
 	s.WantNext("line 1 one")
 	pinned := w.Nodes["a"].Stream("/api/v1/jobs/1.1/logs/stream?attempt=1")
-	w.Nodes["b"].Cut()
+	w.Nodes["b"].Disconnect()
 	s.WantNext("problem " + api.CodeNodeUnreachable)
 	w.Must(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: w.Ref(id), Message: "gone"}})
 	var got []string
-	for got = append(got, s.Next().Short(t)); !strings.HasPrefix(got[len(got)-1], "status 0"); got = append(got,
-		s.Next().Short(t)) {
+	for got = append(got, s.Next().Summary(t)); !strings.HasPrefix(got[len(got)-1], "status 0"); got = append(got,
+		s.Next().Summary(t)) {
 	}
 	if want := []string{"status 1 errored", "problem " + api.CodeNodeUnreachable, "status 0 queued"}; !slices.Equal(got,
 		want) {
 		t.Errorf("events after the node was lost: %q, want %q", got, want)
 	}
-	if got := pinned.Tale(); got[len(got)-1] != "end 1 errored" {
+	if got := pinned.ReadAll(); got[len(got)-1] != "end 1 errored" {
 		t.Errorf("the stream of attempt 1 ends with %q", got)
 	}
 	w.Assign(id, "a")
 	w.Start(id)
 	w.Nodes["a"].Logs.Write(t, id, 2, "again")
 	w.Finish(id, fsm.Outcome{Status: fsm.Passed, LogBytes: 9})
-	if got := s.Tale(); got[len(got)-1] != "end 2 passed" || !slices.Contains(got, "line 2 again") {
+	if got := s.ReadAll(); got[len(got)-1] != "end 2 passed" || !slices.Contains(got, "line 2 again") {
 		t.Errorf("remaining events %q", got)
 	}
 }
@@ -110,7 +110,7 @@ func TestFollowLogResumes(t *testing.T) {
 	_, offset, _ := strings.Cut(first.ID, "/")
 	want := []string{"line 1 two", "line 1 three"}
 	lines := func(s *apitest.Events) (out []string) {
-		for _, text := range s.Tale() {
+		for _, text := range s.ReadAll() {
 			if strings.HasPrefix(text, "line") {
 				out = append(out, text)
 			}
@@ -152,7 +152,7 @@ func TestFollowBuild(t *testing.T) {
 	w.Start(job(1, 1))
 	s.WantNext("build 0 running")
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
-	if got := s.Tale(); !slices.Equal(got, []string{"end 0 passed"}) {
+	if got := s.ReadAll(); !slices.Equal(got, []string{"end 0 passed"}) {
 		t.Errorf("final events %q", got)
 	}
 	w.Nodes["b"].Stream("/api/v1/builds/1/events").WantNext("end 0 passed")
@@ -164,7 +164,7 @@ func TestIdleStreamsSendPings(t *testing.T) {
 	w.Build()
 	s := w.Nodes["a"].Stream("/api/v1/builds/1/events")
 	for range 3 {
-		s.Ping()
+		s.WaitPing()
 	}
 }
 
@@ -182,10 +182,10 @@ func TestStreamsEndWhenReplicationStops(t *testing.T) {
 	build.WantNext("build 0 running")
 	log.WantNext("status 1 running")
 	log.WantNext("line 1 one")
-	b.Unfollow()
+	b.StopReplicating()
 	w.Finish(job(1, 1), fsm.Outcome{Status: fsm.Passed})
 	for name, s := range map[string]*apitest.Events{"a build": build, "all builds": builds, "a log": log} {
-		if got := s.Tale(); len(got) > 0 {
+		if got := s.ReadAll(); len(got) > 0 {
 			t.Errorf("the stream of %s continued with %q", name, got)
 		}
 	}

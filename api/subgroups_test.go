@@ -23,7 +23,7 @@ func TestSecretsOfGroups(t *testing.T) {
 		}
 	}
 	var page secretPage
-	n.Call("GET", "/api/v1/secrets?repo=acme/backend/api", "").Want(200).Into(&page)
+	n.Call("GET", "/api/v1/secrets?repo=acme/backend/api", "").Want(200).Decode(&page)
 	if len(page.Secrets) != 2 || page.Secrets[1].Repo != "acme/**" {
 		t.Errorf("listed %+v", page.Secrets)
 	}
@@ -37,7 +37,7 @@ func TestSecretsOfGroups(t *testing.T) {
 func TestTokensForgesAndWebhooksOfGroups(t *testing.T) {
 	w, n := listening(t)
 	n.Call("POST", "/api/v1/tokens", `{"name":"ci","role":"reader","repos":["acme/**"]}`).Want(201)
-	if g, _ := n.State().GrantNamed("ci"); !g.Covers("acme/backend/api") || g.Covers("acme-labs/api") {
+	if g, _ := n.State().APITokenByName("ci"); !g.Covers("acme/backend/api") || g.Covers("acme-labs/api") {
 		t.Errorf("the token is for the wrong repositories: %+v", g)
 	}
 
@@ -52,7 +52,7 @@ func TestTokensForgesAndWebhooksOfGroups(t *testing.T) {
 	}
 	w.Must(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
 	var notified []string
-	for l := range n.State().Listeners() {
+	for l := range n.State().NotificationTargets() {
 		if l.Waiting > 0 {
 			notified = append(notified, l.Short())
 		}

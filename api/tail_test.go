@@ -37,7 +37,7 @@ func TestConcurrentLogStreams(t *testing.T) {
 			if e.Name != "line" {
 				continue
 			}
-			if text := e.Short(t); !strings.HasPrefix(text, fmt.Sprintf("line 1 %d x", next)) {
+			if text := e.Summary(t); !strings.HasPrefix(text, fmt.Sprintf("line 1 %d x", next)) {
 				t.Fatalf("stream %d: line %d is %.20q", i, next, text)
 			}
 			next++

@@ -36,7 +36,7 @@ func TestBuildTests(t *testing.T) {
 
 	for _, id := range []string{"1", "2"} {
 		var got api.BuildTests
-		n.Call("GET", "/api/v1/builds/"+id+"/tests", "").Want(200).Into(&got)
+		n.Call("GET", "/api/v1/builds/"+id+"/tests", "").Want(200).Decode(&got)
 		if len(got.Jobs) != 1 || got.Jobs[0].Name != "unit" || got.Passed+got.Failed != 4 {
 			t.Fatalf("build %s: %+v", id, got)
 		}

@@ -77,8 +77,8 @@ func buildTimeline(ctx context.Context, in *buildInput) (*struct{ Body Timeline 
 
 // AuditLog is a page of audit events.
 type AuditLog struct {
-	Deeds []fsm.Deed `json:"deeds"`
-	Next  uint64     `json:"next,omitempty,string" doc:"The cursor of the next page; absent on the last one"`
+	Deeds []fsm.AuditEvent `json:"deeds"`
+	Next  uint64           `json:"next,omitempty,string" doc:"The cursor of the next page; absent on the last one"`
 }
 
 func listAudit(ctx context.Context, in *struct {
@@ -90,8 +90,8 @@ func listAudit(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := AuditLog{Deeds: []fsm.Deed{}}
-	for d := range stateOf(ctx).Deeds(before) {
+	out := AuditLog{Deeds: []fsm.AuditEvent{}}
+	for d := range stateOf(ctx).AuditEvents(before) {
 		if n := len(out.Deeds); n == in.Limit {
 			out.Next = out.Deeds[n-1].Seq
 			break

@@ -17,7 +17,7 @@ func TestAuditPages(t *testing.T) {
 	}
 	read := func(query string) (out api.AuditLog) {
 		t.Helper()
-		n.Call("GET", "/api/v1/audit"+query, "").Want(200).Into(&out)
+		n.Call("GET", "/api/v1/audit"+query, "").Want(200).Decode(&out)
 		return out
 	}
 	all := read("")

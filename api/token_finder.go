@@ -32,7 +32,7 @@ type tokenFinder struct {
 // address, because each can cost a request to the leader.
 func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 	from := f.proxies.clientAddr(r)
-	return func(ctx context.Context, digest []byte) (*fsm.Grant, error) {
+	return func(ctx context.Context, digest []byte) (*fsm.APIToken, error) {
 		g, err := f.find(ctx, digest, func() *Problem { return tooManyRequests(f.badTokenLimiter.Wait(from)) })
 		var p *Problem // 503 from a peer: it does not know the token either, and has no leader
 		if g == nil && err == nil || errors.As(err, &p) && p.Status == http.StatusServiceUnavailable {
@@ -44,8 +44,8 @@ func (f *tokenFinder) lookupFor(r *http.Request) access.Grants {
 
 // find reads a token like any other state: behind the read barrier, or from another node. It returns nil if the
 // token does not exist.
-func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.Grant, error) {
-	g, known := f.state.State().Grant(digest)
+func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func() *Problem) (*fsm.APIToken, error) {
+	g, known := f.state.State().APIToken(digest)
 	known = known && f.cluster.HasLog()
 	isRead := sharedBarrier(ctx) != nil
 	if known && !isRead {
@@ -64,12 +64,12 @@ func (f *tokenFinder) find(ctx context.Context, digest []byte, checkLimit func()
 		}
 	}
 	lookup := tokenLookup{digest: hex.EncodeToString(digest), anyVoter: isRead}
-	return f.cache.get(lookup, f.now(), func() (*fsm.Grant, error) { return f.findRemote(ctx, lookup) })
+	return f.cache.get(lookup, f.now(), func() (*fsm.APIToken, error) { return f.findRemote(ctx, lookup) })
 }
 
 // findLocal reads the local state. Only an up-to-date state proves that a token does not exist.
-func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, error) {
-	if g, ok := f.state.State().Grant(digest); ok {
+func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.APIToken, error) {
+	if g, ok := f.state.State().APIToken(digest); ok {
 		return g, nil
 	}
 	if fresh != upToDate {
@@ -79,7 +79,7 @@ func (f *tokenFinder) findLocal(digest []byte, fresh freshness) (*fsm.Grant, err
 }
 
 // findRemote requests a token from the leader or a voter.
-func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.Grant, error) {
+func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.APIToken, error) {
 	fresh := f.barrier.wait(ctx)
 	leader, _ := f.cluster.Leader()
 	from := leader.ID
@@ -94,7 +94,7 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.peerTimeout)
 	defer cancel()
-	g := &fsm.Grant{}
+	g := &fsm.APIToken{}
 	err := f.peers.call(ctx, from, http.MethodGet, tokenPath(lookup.digest), g)
 	var p *Problem
 	if errors.As(err, &p) && p.Status == http.StatusNotFound {
@@ -105,7 +105,7 @@ func (f *tokenFinder) findRemote(ctx context.Context, lookup tokenLookup) (*fsm.
 
 // serveLookup serves tokenPath.
 func (f *tokenFinder) serveLookup(w http.ResponseWriter, r *http.Request) {
-	var g *fsm.Grant
+	var g *fsm.APIToken
 	if digest, err := hex.DecodeString(r.PathValue("digest")); err == nil {
 		if g, err = f.findLocal(digest, f.barrier.wait(r.Context())); err != nil {
 			problem(http.StatusServiceUnavailable, CodeNoLeader, "cannot verify the token (%s): try again", err).write(w)
@@ -138,7 +138,7 @@ type tokenCache struct {
 }
 
 type cachedToken struct {
-	token   *fsm.Grant // nil if the token does not exist
+	token   *fsm.APIToken // nil if the token does not exist
 	expires time.Time
 }
 
@@ -148,7 +148,7 @@ const (
 	maxCachedTokens = 1000
 )
 
-func (c *tokenCache) get(key tokenLookup, now time.Time, fetch func() (*fsm.Grant, error)) (*fsm.Grant, error) {
+func (c *tokenCache) get(key tokenLookup, now time.Time, fetch func() (*fsm.APIToken, error)) (*fsm.APIToken, error) {
 	c.mu.Lock()
 	cached, ok := c.entries[key]
 	c.mu.Unlock()

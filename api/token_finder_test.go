@@ -13,8 +13,8 @@ import (
 
 // cutOff returns a node without the log that reaches one voter, b, but no leader.
 func cutOff(w *apitest.World) *apitest.Node {
-	w.Nodes["a"].Unfollow()
-	w.Nodes["c"].Unfollow()
+	w.Nodes["a"].StopReplicating()
+	w.Nodes["c"].StopReplicating()
 	w.Elect("")
 	return w.Nodes["c"]
 }
@@ -24,7 +24,7 @@ func TestNodeWithoutLogTrustsAVotersTokenForReadsOnly(t *testing.T) {
 	w := newWorld(t, nil, "a", "b", "c")
 	admin := token(w, "operator", fsm.RoleAdmin)
 	c := cutOff(w)
-	c.Bare("GET", "/api/v1/builds", "", admin...).Want(200) // also fills the token cache
+	c.CallWithoutToken("GET", "/api/v1/builds", "", admin...).Want(200) // also fills the token cache
 	push, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "/commit", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +45,8 @@ func TestUnknownTokensAreLimitedWithoutALeader(t *testing.T) {
 	}, "a", "b", "c")
 	c := cutOff(w)
 	const limit = 600
-	try := func(i int) *apitest.Answer {
-		return c.Bare("GET", "/api/v1/builds", "", "Authorization", fmt.Sprint("Bearer nwa_", i))
+	try := func(i int) *apitest.Response {
+		return c.CallWithoutToken("GET", "/api/v1/builds", "", "Authorization", fmt.Sprint("Bearer nwa_", i))
 	}
 	for i := range limit {
 		try(i).Want(503)
@@ -57,7 +57,7 @@ func TestUnknownTokensAreLimitedWithoutALeader(t *testing.T) {
 func TestStaleReadWithANamedTokenAsksNoOtherNode(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	reader := token(w, "reader", fsm.RoleReader)
-	w.Nodes["b"].Bare("GET", "/api/v1/builds?stale", "", reader...).Want(200)
+	w.Nodes["b"].CallWithoutToken("GET", "/api/v1/builds?stale", "", reader...).Want(200)
 	if got := w.Requests.Load(); got != 0 {
 		t.Errorf("%d requests to other nodes", got)
 	}
@@ -67,5 +67,5 @@ func TestLeaderWithABacklogAcceptsAKnownToken(t *testing.T) {
 	w := newWorld(t, nil, "a", "b")
 	reader := token(w, "reader", fsm.RoleReader)
 	w.Nodes["a"].Backlog.Store(true)
-	w.Nodes["a"].Bare("GET", "/api/v1/leader", "", reader...).Want(200)
+	w.Nodes["a"].CallWithoutToken("GET", "/api/v1/leader", "", reader...).Want(200)
 }

@@ -25,7 +25,7 @@ type Token struct {
 	Expires time.Time `json:"expires,omitzero" doc:"Expiry time; absent if the token never expires"`
 }
 
-func tokenView(g *fsm.Grant) Token {
+func tokenView(g *fsm.APIToken) Token {
 	return Token{ID: g.ID(), Name: g.Name, Role: g.Role, Repos: g.Repos, By: g.By, At: g.At, Expires: g.Expires}
 }
 
@@ -74,7 +74,7 @@ func (h *tokenHandler) listTokens(ctx context.Context, in *struct {
 },
 ) (out *tokenList, err error) {
 	var all []Token
-	for g := range stateOf(ctx).Grants() {
+	for g := range stateOf(ctx).APITokens() {
 		all = append(all, tokenView(g))
 	}
 	out = &tokenList{}
@@ -108,7 +108,7 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 ) (*createdTokenOutput, error) {
 	caller := callerOf(ctx)
 	text, digest := h.auth.NewToken(caller, in.Key)
-	grant := fsm.Grant{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
+	grant := fsm.APIToken{Digest: digest, Name: in.Body.Name, Role: in.Body.Role, Repos: in.Body.Repos, By: caller.Name}
 	if in.Body.ExpiresIn != "" {
 		d, err := time.ParseDuration(in.Body.ExpiresIn)
 		if err != nil || d <= 0 {
@@ -117,14 +117,14 @@ func (h *tokenHandler) createToken(ctx context.Context, in *struct {
 		}
 		grant.Expires = h.now().Add(d).UTC()
 	}
-	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddGrant{Grant: grant}})
+	result, err := h.proposer.Propose(ctx, fsm.Command{AddGrant: &fsm.AddAPIToken{Grant: grant}})
 	switch {
-	case errors.Is(err, fsm.ErrTaken):
+	case errors.Is(err, fsm.ErrTokenConflict):
 		return nil, problem(http.StatusConflict, CodeConflict, "%s", err)
 	case err != nil:
 		return nil, h.asProblem(err)
 	}
-	g, ok := h.state.State().Grant(digest)
+	g, ok := h.state.State().APIToken(digest)
 	if !ok {
 		return nil, problem(http.StatusConflict, CodeConflict, "token %.63q was revoked after it was created", grant.Name)
 	}
@@ -139,12 +139,12 @@ func (h *tokenHandler) revokeToken(ctx context.Context, in *struct {
 	Name string `path:"name" maxLength:"63" doc:"Token name or ID"`
 },
 ) (*indexOutput, error) {
-	g, ok := stateOf(ctx).GrantNamed(in.Name)
+	g, ok := stateOf(ctx).APITokenByName(in.Name)
 	if id, err := hex.DecodeString(in.Name); !ok && err == nil {
-		g, ok = stateOf(ctx).Grant(id)
+		g, ok = stateOf(ctx).APIToken(id)
 	}
 	if ok {
-		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveGrant{ID: g.ID(), By: callerOf(ctx).Name}})
+		return h.proposer.change(ctx, fsm.Command{RemoveGrant: &fsm.RemoveAPIToken{ID: g.ID(), By: callerOf(ctx).Name}})
 	}
 	return nil, problem(http.StatusNotFound, CodeNotFound, "token %.63q not found: see `narwhal token list`", in.Name)
 }

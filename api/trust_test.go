@@ -17,7 +17,7 @@ func TestRequestedRefsAreUnverified(t *testing.T) {
 	n := w.Nodes["a"]
 	pushed := w.Build()
 	var requested api.Build
-	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Into(&requested)
+	n.Call("POST", "/api/v1/builds", newBuild).Want(201).Decode(&requested)
 	n.Call("POST", "/api/v1/builds/"+itoa(pushed)+"/retry", "").Want(201)
 	n.Call("POST", "/api/v1/builds/"+itoa(requested.ID)+"/retry", "").Want(201)
 	n.Call("POST", "/api/v1/push?repo=acme/api&sha="+sha, bundle).Want(201)
@@ -36,9 +36,9 @@ func TestCreateBuildRejectsAnotherLocation(t *testing.T) {
 	for _, cloneURL := range []string{"https://elsewhere.example/acme/api.git", "https://example.org/other/private.git"} {
 		body := strings.Replace(newBuild, "https://example.org/acme/api.git", cloneURL, 1)
 		n.Call("POST", "/api/v1/builds", body).WantProblem(422, api.CodeInvalid)
-		n.Bare("POST", "/api/v1/builds", body, scoped...).WantProblem(403, api.CodeForbidden)
+		n.CallWithoutToken("POST", "/api/v1/builds", body, scoped...).WantProblem(403, api.CodeForbidden)
 	}
-	n.Bare("POST", "/api/v1/builds", strings.Replace(newBuild, "https://", "ssh://git@", 1), scoped...).Want(201)
+	n.CallWithoutToken("POST", "/api/v1/builds", strings.Replace(newBuild, "https://", "ssh://git@", 1), scoped...).Want(201)
 	for _, claim := range []string{
 		`"fork":false`, `"event":"push"`, `"forge":"github"`, `"bundle":"x"`, `"unverified":false`,
 	} {
@@ -58,7 +58,7 @@ func TestIdempotencyKeysArePerToken(t *testing.T) {
 	} {
 		before := n.State().BuildCount()
 		for _, auth := range slices.Concat(tokens, tokens) {
-			n.Bare("POST", path, body, slices.Concat(auth, []string{"Idempotency-Key", path})...).Want(201)
+			n.CallWithoutToken("POST", path, body, slices.Concat(auth, []string{"Idempotency-Key", path})...).Want(201)
 		}
 		if got := n.State().BuildCount() - before; got != len(tokens) {
 			t.Errorf("POST %s created %d builds, want one for each of %d tokens", path, got, len(tokens))
@@ -78,7 +78,7 @@ func TestIdempotencyKeySurvivesAnUpgrade(t *testing.T) {
 	for _, name := range []string{"one", "two"} {
 		var b api.Build
 		headers := append(token(w, name, fsm.RoleDeveloper), "Idempotency-Key", "release-7")
-		n.Bare("POST", "/api/v1/builds", newBuild, headers...).Want(201).Into(&b)
+		n.CallWithoutToken("POST", "/api/v1/builds", newBuild, headers...).Want(201).Decode(&b)
 		if (b.ID == old) != (name == "one") {
 			t.Errorf("token %s got build %d; token one created build %d", name, b.ID, old)
 		}

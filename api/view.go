@@ -187,7 +187,7 @@ func jobView(s *fsm.State, j *fsm.Job) Job {
 		if n, ok := s.Node(a.Node); ok {
 			x.NodeName = n.Name
 		}
-		v.Node, v.Waiting = a.Node, a.Asks()
+		v.Node, v.Waiting = a.Node, a.PendingApprovals()
 		v.Attempts = append(v.Attempts, x)
 	}
 	return v

@@ -149,6 +149,6 @@ func run(ctx context.Context, config Config, r *Report) error {
 	if err := load.finish(drainCtx); err != nil {
 		return err
 	}
-	config.Logf("judging")
+	config.Logf("checking the results")
 	return newChecker(config, load, injector.timeline, r).checkAll(ctx) // no timeout: reading thousands of logs is slow
 }

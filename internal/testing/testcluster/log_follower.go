@@ -58,7 +58,7 @@ type LogFollower struct {
 
 var (
 	errEnd        = errors.New("end of log")
-	errDisconnect = errors.New("cut")
+	errDisconnect = errors.New("deliberate disconnect")
 )
 
 // Follow reads the log until the job ends. It returns an error if a line is missing, repeated or out of order.

@@ -9,18 +9,18 @@ import (
 
 // FailoverResult describes how a set of builds was affected when the leader was killed.
 type FailoverResult struct {
-	Next    time.Duration // time from the kill to the next assignment; an hour if there was none
-	Lost    []api.Build   // builds that did not pass
-	Doubled int           // builds returned for two requests, plus extra passed attempts
+	NextDispatch time.Duration // time from the kill to the next assignment; an hour if there was none
+	Lost         []api.Build   // builds that did not pass
+	Duplicated   int           // builds returned for two requests, plus extra passed attempts
 }
 
 // CheckFailover checks finished builds, one for each request, against the time at which the leader was killed.
 func CheckFailover(builds []api.Build, killed time.Time) FailoverResult {
-	result := FailoverResult{Next: time.Hour}
+	result := FailoverResult{NextDispatch: time.Hour}
 	seen := make(map[fsm.BuildID]bool)
 	for _, b := range builds {
 		if seen[b.ID] {
-			result.Doubled++
+			result.Duplicated++
 		}
 		seen[b.ID] = true
 		if b.Status != fsm.Passed {
@@ -33,10 +33,10 @@ func CheckFailover(builds []api.Build, killed time.Time) FailoverResult {
 					passed++
 				}
 				if after := a.AssignedAt.Sub(killed); after > 0 {
-					result.Next = min(result.Next, after)
+					result.NextDispatch = min(result.NextDispatch, after)
 				}
 			}
-			result.Doubled += max(0, passed-1)
+			result.Duplicated += max(0, passed-1)
 		}
 	}
 	return result

@@ -100,7 +100,7 @@ func (b *bench) killLeader(ctx context.Context, sha string, round, jobs int) (af
 	for _, l := range v.Lost {
 		logf("build %d %s: %s", l.ID, l.Status, l.Reason)
 	}
-	return v.Next, len(v.Lost), v.Doubled + repeated, nil
+	return v.NextDispatch, len(v.Lost), v.Duplicated + repeated, nil
 }
 
 // waitAssignedAfter waits until a job has been assigned after the kill.

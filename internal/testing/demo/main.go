@@ -232,10 +232,10 @@ func (d *demo) printResults(builds []api.Build, killed, start time.Time) error {
 	for _, b := range result.Lost {
 		logf("build %d %s: %s", b.ID, b.Status, b.Reason)
 	}
-	logf("scheduling resumed %s after the kill", result.Next.Round(time.Millisecond))
+	logf("scheduling resumed %s after the kill", result.NextDispatch.Round(time.Millisecond))
 	logf("builds %d, lost %d, duplicated %d, total time %s",
-		len(builds), len(result.Lost), result.Doubled, time.Since(start).Round(time.Second))
-	if len(result.Lost) > 0 || result.Doubled > 0 {
+		len(builds), len(result.Lost), result.Duplicated, time.Since(start).Round(time.Second))
+	if len(result.Lost) > 0 || result.Duplicated > 0 {
 		return errors.New("a build was lost or duplicated")
 	}
 	return nil

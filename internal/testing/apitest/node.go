@@ -295,7 +295,7 @@ func (n *Node) Why(_ context.Context, jobs ...fsm.JobID) ([][]fsm.Reason, error)
 	n.World.mu.Lock()
 	defer n.World.mu.Unlock()
 	if n.World.leader != n.ID {
-		return nil, errors.New("asked at " + string(n.ID) + ", which does not lead")
+		return nil, fmt.Errorf("node %s is not the leader", n.ID)
 	}
 	var out [][]fsm.Reason
 	for _, job := range jobs {

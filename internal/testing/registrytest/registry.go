@@ -40,7 +40,7 @@ type Server struct {
 }
 
 // New serves a unique image with a static shell until the test ends, and then removes the image from the Docker
-// daemon. If password is empty, anonymous pulls are allowed. Downloads of the layer block until Open is called.
+// daemon. If password is empty, anonymous pulls are allowed. Downloads of the layer block until Release is called.
 func New(t testing.TB, password string) *Server {
 	t.Helper()
 	s := &Server{
@@ -116,7 +116,7 @@ func (s *Server) serveLayer(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(resp.Body.Bytes())
 }
 
-// Trickle sends the layer slowly until Open is called, so that Docker reports progress.
+// Trickle sends the layer slowly until Release is called, so that Docker reports progress.
 func (s *Server) Trickle() { s.trickle.Store(true) }
 
 // Release lets current and future downloads of the layer complete.

@@ -8,26 +8,26 @@ import (
 
 // askMachines tells, until the term ends, narwhals that have ended from machines that have:
 // what runs in containers outlives the one, and not the other.
-func (d *Dispatcher) askMachines(ctx context.Context, t *term) {
+func (d *Dispatcher) probeHosts(ctx context.Context, t *term) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	tick := time.NewTicker(max(d.cfg.Lost/8, time.Millisecond)) // a new leader may have a quarter of a lease left
 	defer tick.Stop()
 	for {
 		t.mu.Lock()
-		absent := t.leases.Absent(d.cfg.Now())
+		absent := t.leases.ToProbe(d.cfg.Now())
 		t.mu.Unlock()
-		var asking sync.WaitGroup
+		var probes sync.WaitGroup
 		for _, id := range absent {
-			asking.Go(func() {
-				if answers, refuses := d.cfg.Knock(ctx, id); answers {
+			probes.Go(func() {
+				if reachable, refused := d.cfg.Knock(ctx, id); reachable {
 					t.mu.Lock()
 					defer t.mu.Unlock()
-					t.leases.Answered(id, refuses, d.cfg.Now())
+					t.leases.ObserveProbe(id, refused, d.cfg.Now())
 				}
 			})
 		}
-		asking.Wait()
+		probes.Wait()
 		select {
 		case <-tick.C:
 		case <-t.done:

@@ -18,18 +18,18 @@ const missedAfter = time.Hour
 // out and changes no answer: a new one says the same. It is not for concurrent
 // use.
 type Calendar struct {
-	zones  map[string]*time.Location
-	lines  map[line]cron.Schedule // nil for one that can't be read
-	next   map[*fsm.Schedule]time.Time
-	latest map[*fsm.Schedule]time.Time // next, of the round that is going on
+	zones    map[string]*time.Location
+	parsed   map[cronKey]cron.Schedule // nil for one that can't be read
+	next     map[*fsm.Schedule]time.Time
+	building map[*fsm.Schedule]time.Time // next, of the round that is going on
 }
 
 // line is what a schedule's times depend on.
-type line struct{ cron, zone string }
+type cronKey struct{ cron, zone string }
 
 // NewCalendar makes a calendar that remembers nothing.
 func NewCalendar() *Calendar {
-	return &Calendar{zones: make(map[string]*time.Location), lines: make(map[line]cron.Schedule)}
+	return &Calendar{zones: make(map[string]*time.Location), parsed: make(map[cronKey]cron.Schedule)}
 }
 
 // Due lists what has come due by now, oldest first within each schedule, and
@@ -39,7 +39,7 @@ func (c *Calendar) Due(s *fsm.State, now time.Time) (fire []fsm.FireSchedule, ne
 		c.next = nil
 		return nil, time.Time{}
 	}
-	c.latest = make(map[*fsm.Schedule]time.Time, s.ScheduleCount())
+	c.building = make(map[*fsm.Schedule]time.Time, s.ScheduleCount())
 	for sc := range s.Schedules() {
 		at := c.nextOf(sc)
 		switch {
@@ -52,7 +52,7 @@ func (c *Calendar) Due(s *fsm.State, now time.Time) (fire []fsm.FireSchedule, ne
 			next = at
 		}
 	}
-	c.next = c.latest
+	c.next = c.building
 	return fire, next
 }
 
@@ -63,7 +63,7 @@ func (c *Calendar) nextOf(sc *fsm.Schedule) time.Time {
 	if !ok {
 		at = c.after(&sc.Spec, sc.Last)
 	}
-	c.latest[sc] = at
+	c.building[sc] = at
 	return at
 }
 
@@ -82,14 +82,14 @@ func (c *Calendar) missed(sc *fsm.Schedule, first, now time.Time) []time.Time {
 }
 
 // spanMax is before a duration runs over.
-const spanMax = 200 * 365 * 24 * time.Hour
+const maxSearchSpan = 200 * 365 * 24 * time.Hour
 
 // newestBefore is the last time before end, from first on. It looks back over ever
 // longer spans, so that a month of minutes is not gone through one by one.
 func (c *Calendar) newestBefore(spec *pipeline.Schedule, first, end time.Time) time.Time {
 	for span := time.Hour; ; span *= 2 {
 		at := first
-		if from := end.Add(-span); span < spanMax && from.After(first) {
+		if from := end.Add(-span); span < maxSearchSpan && from.After(first) {
 			at = c.after(spec, from)
 		}
 		if at.IsZero() || !at.Before(end) {
@@ -113,11 +113,11 @@ func (c *Calendar) after(spec *pipeline.Schedule, t time.Time) time.Time {
 		zone, _ = time.LoadLocation(spec.Timezone) // nil where it is unknown
 		c.zones[spec.Timezone] = zone
 	}
-	key := line{spec.Cron, spec.Timezone}
-	times, ok := c.lines[key]
+	key := cronKey{spec.Cron, spec.Timezone}
+	times, ok := c.parsed[key]
 	if !ok {
 		times, _ = pipeline.ParseCron(spec.Cron) // nil where it makes no sense
-		c.lines[key] = times
+		c.parsed[key] = times
 	}
 	if zone == nil || times == nil {
 		return time.Time{}

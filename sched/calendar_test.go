@@ -11,7 +11,7 @@ import (
 )
 
 // night is a cluster that has schedules, and a log of what was fired.
-type night struct {
+type scheduleFixture struct {
 	t     *testing.T
 	state *fsm.State
 	index uint64
@@ -20,8 +20,8 @@ type night struct {
 }
 
 // newNight plans a commit with these schedules at at.
-func newNight(t *testing.T, at time.Time, schedules ...pipeline.Schedule) *night {
-	n := &night{t: t, state: fsm.New(), fired: make(map[string]int)}
+func newScheduleFixture(t *testing.T, at time.Time, schedules ...pipeline.Schedule) *scheduleFixture {
+	n := &scheduleFixture{t: t, state: fsm.New(), fired: make(map[string]int)}
 	c := fsm.Commit{Repo: "acme/api", SHA: "aaaa", Ref: "refs/heads/main", Event: fsm.EventPush}
 	n.apply(at, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
 	n.apply(at, fsm.Command{AddBuild: &fsm.AddBuild{Key: "k", Commit: c}})
@@ -33,7 +33,7 @@ func newNight(t *testing.T, at time.Time, schedules ...pipeline.Schedule) *night
 	return n
 }
 
-func (n *night) apply(at time.Time, commands ...fsm.Command) {
+func (n *scheduleFixture) apply(at time.Time, commands ...fsm.Command) {
 	n.index++
 	for i := range commands {
 		commands[i].At = at
@@ -44,14 +44,14 @@ func (n *night) apply(at time.Time, commands ...fsm.Command) {
 			n.t.Fatalf("%+v refused: %v", commands[i], r.Err)
 		}
 		if f := commands[i].FireSchedule; f != nil && r.Build != 0 {
-			n.fired[shown(f.Spec.Cron, f.Due)]++
+			n.fired[runName(f.Spec.Cron, f.Due)]++
 		}
 	}
 	n.state = next
 	n.past = append(n.past, next)
 }
 
-func shown(cron string, at time.Time) string {
+func runName(cron string, at time.Time) string {
 	return fmt.Sprintf("%s at %s", cron, at.UTC().Format(time.DateTime))
 }
 
@@ -65,7 +65,7 @@ func at(text string) time.Time {
 
 // The promise: over 100 changes of leader, whose terms overlap and whose
 // states are behind, no run is missed and none is doubled.
-func TestSchedulesOverLeaders(t *testing.T) {
+func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 14))
 	specs := []pipeline.Schedule{
 		{Cron: "*/7 * * * *", Timezone: "UTC", Branch: "main"},
@@ -73,7 +73,7 @@ func TestSchedulesOverLeaders(t *testing.T) {
 		{Cron: "0 9 * * 1-5", Timezone: "America/New_York", Branch: "main"},
 	}
 	began := at("2026-05-04 10:00:00")
-	n := newNight(t, began, specs...)
+	n := newScheduleFixture(t, began, specs...)
 	now := began
 	old := NewCalendar() // of the leader that does not know yet that it is none
 	for range 100 {
@@ -82,13 +82,13 @@ func TestSchedulesOverLeaders(t *testing.T) {
 			now = now.Add(time.Duration(rng.IntN(20*60)) * time.Second)
 			for _, c := range []*Calendar{old, calendar} {
 				seen := n.past[len(n.past)-1-rng.IntN(min(len(n.past), 5))]
-				commands, _ := Decide(seen, Sight{}, c, now.Add(-time.Duration(rng.IntN(3))*time.Second))
+				commands, _ := Decide(seen, Observations{}, c, now.Add(-time.Duration(rng.IntN(3))*time.Second))
 				n.apply(now, commands...)
 			}
 		}
 		old = calendar
 	}
-	commands, next := Decide(n.state, Sight{}, old, now)
+	commands, next := Decide(n.state, Observations{}, old, now)
 	n.apply(now, commands...)
 	if next.IsZero() && len(commands) == 0 {
 		t.Error("nothing comes due any more")
@@ -96,8 +96,8 @@ func TestSchedulesOverLeaders(t *testing.T) {
 	want := make(map[string]bool)
 	for minute := began.Add(time.Minute); !minute.After(now); minute = minute.Add(time.Minute) {
 		for _, s := range specs {
-			if dumbly(t, &s, minute) {
-				want[shown(s.Cron, minute)] = true
+			if isDueNaive(t, &s, minute) {
+				want[runName(s.Cron, minute)] = true
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func TestSchedulesOverLeaders(t *testing.T) {
 
 // dumbly reports whether the minute is one of the test's schedules, with no cron
 // at all.
-func dumbly(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
+func isDueNaive(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 	zone, err := time.LoadLocation(s.Timezone)
 	if err != nil {
 		t.Fatal(err)
@@ -138,26 +138,26 @@ func dumbly(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 
 // What a cluster missed that stood still makes one build of all that is older
 // than an hour; it does not take going through every minute of a year.
-func TestMissedForLong(t *testing.T) {
+func TestSchedulesAfterLongOutage(t *testing.T) {
 	began := at("2025-03-01 00:00:00")
-	n := newNight(t, began,
+	n := newScheduleFixture(t, began,
 		pipeline.Schedule{Cron: "* * * * *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "0 0 1 5 *", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "no cron", Timezone: "UTC", Branch: "main"},
 		pipeline.Schedule{Cron: "1 * * * *", Timezone: "Nowhere/Atall", Branch: "main"})
 	now := at("2026-06-01 12:00:30")
-	commands, _ := Decide(n.state, Sight{}, NewCalendar(), now)
+	commands, _ := Decide(n.state, Observations{}, NewCalendar(), now)
 	n.apply(now, commands...)
-	if n.fired[shown("0 0 1 5 *", at("2026-05-01 00:00:00"))] != 1 {
+	if n.fired[runName("0 0 1 5 *", at("2026-05-01 00:00:00"))] != 1 {
 		t.Error("the newest of two years was not started")
 	}
-	if n.fired[shown("* * * * *", at("2026-06-01 11:00:00"))] != 1 || n.fired[shown("* * * * *", at("2026-06-01 12:00:00"))] != 1 {
+	if n.fired[runName("* * * * *", at("2026-06-01 11:00:00"))] != 1 || n.fired[runName("* * * * *", at("2026-06-01 12:00:00"))] != 1 {
 		t.Error("the edges of the last hour were not started")
 	}
 	if len(n.fired) != 62 {
 		t.Errorf("%d builds were started", len(n.fired))
 	}
-	if commands, next := Decide(n.state, Sight{}, NewCalendar(), now); len(commands) > 0 || !next.Equal(at("2026-06-01 12:01:00")) {
+	if commands, next := Decide(n.state, Observations{}, NewCalendar(), now); len(commands) > 0 || !next.Equal(at("2026-06-01 12:01:00")) {
 		t.Errorf("then %d more, and the next at %s", len(commands), next)
 	}
 }

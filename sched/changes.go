@@ -13,7 +13,7 @@ const maxUntested = 100
 // countedFrom is the SHA that what a push has changed is counted from: the last one before
 // it whose build has had its say, or will have. What the builds in between were to test is
 // for this one to test.
-func countedFrom(s *fsm.State, build *fsm.Build) string {
+func diffBase(s *fsm.State, build *fsm.Build) string {
 	c := build.Commit
 	if c.Event != fsm.EventPush {
 		return c.Before
@@ -23,7 +23,7 @@ func countedFrom(s *fsm.State, build *fsm.Build) string {
 		last := c
 		last.SHA = c.Before
 		b, ok := s.BuildByKey(last.Key())
-		if !ok || !cutShort(s, b) {
+		if !ok || !incomplete(s, b) {
 			return c.Before
 		}
 		c.Before = beforeGap(s, b)
@@ -44,7 +44,7 @@ func beforeGap(s *fsm.State, b *fsm.Build) string {
 
 // cutShort reports whether a build was stopped before all of its jobs had their say, or gives
 // way to a newer one. Jobs that wait for a person don't count: that may be for ever.
-func cutShort(s *fsm.State, b *fsm.Build) bool {
+func incomplete(s *fsm.State, b *fsm.Build) bool {
 	jobs := make([]*fsm.Job, b.Jobs)
 	for seq := range b.Jobs {
 		var ok bool
@@ -55,22 +55,22 @@ func cutShort(s *fsm.State, b *fsm.Build) bool {
 	if jobs[0].Status != fsm.Passed { // nobody knows yet, or ever, what there was to test
 		return true
 	}
-	known := make(map[uint32]bool, len(jobs))
-	var waits func(seq uint32) bool
-	waits = func(seq uint32) bool {
-		w, ok := known[seq]
+	memo := make(map[uint32]bool, len(jobs))
+	var awaitsApproval func(seq uint32) bool
+	awaitsApproval = func(seq uint32) bool {
+		w, ok := memo[seq]
 		if !ok {
 			j := jobs[seq]
-			w = j.Spec.When.Manual && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, waits)
-			known[seq] = w
+			w = j.Spec.When.Manual && j.ApprovedBy == "" || slices.ContainsFunc(j.Needs, awaitsApproval)
+			memo[seq] = w
 		}
 		return w
 	}
 	for seq, j := range jobs[1:] {
 		group, grouped := j.Group()
 		stopped := j.CanceledBy != "" && (j.Status == fsm.Canceled || !j.Status.Terminal())
-		givesWay := grouped && group.CancelInProgress && !j.Status.Terminal()
-		if (stopped || givesWay) && !waits(uint32(seq+1)) {
+		replaceable := grouped && group.CancelInProgress && !j.Status.Terminal()
+		if (stopped || replaceable) && !awaitsApproval(uint32(seq+1)) {
 			return true
 		}
 	}

@@ -8,12 +8,12 @@ import (
 )
 
 // pushes are those to one branch, with what becomes of their builds.
-type pushes struct {
+type branchFixture struct {
 	t *testing.T
 	s *fsm.State
 }
 
-func (p *pushes) apply(c fsm.Command) uint64 {
+func (p *branchFixture) apply(c fsm.Command) uint64 {
 	p.t.Helper()
 	next, results := fsm.Apply(p.s, p.s.Index()+1, 1, []fsm.Command{c})
 	if results[0].Err != nil {
@@ -23,7 +23,7 @@ func (p *pushes) apply(c fsm.Command) uint64 {
 	return next.Index()
 }
 
-func (p *pushes) push(before, sha string) fsm.BuildID {
+func (p *branchFixture) push(before, sha string) fsm.BuildID {
 	c := fsm.Commit{
 		Repo: "acme/api", CloneURL: "https://example.org/acme/api", SHA: sha, Before: before, Event: fsm.EventPush, Ref: "refs/heads/main",
 	}
@@ -33,48 +33,51 @@ func (p *pushes) push(before, sha string) fsm.BuildID {
 }
 
 // end runs a job to this end.
-func (p *pushes) end(b fsm.BuildID, seq uint32, o fsm.Outcome) {
+func (p *branchFixture) end(b fsm.BuildID, seq uint32, o fsm.Outcome) {
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: b, Seq: seq}, N: 1}
 	ref.Token.Index = p.apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: ref.Job, N: 1, Node: "n1"}})
 	p.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: o}})
 }
 
-func (p *pushes) plan(b fsm.BuildID, jobs ...pipeline.Job) {
+func (p *branchFixture) plan(b fsm.BuildID, jobs ...pipeline.Job) {
 	p.end(b, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}})
 }
 
 // TestWhatAPushChanged has a branch pushed to again, with the build of the push before in
 // some state: where that has not tested its commit, and never may, this one does.
-func TestWhatAPushChanged(t *testing.T) {
+func TestDiffBase(t *testing.T) {
 	passed := fsm.Outcome{Status: fsm.Passed}
 	web := pipeline.Job{Name: "web"}
-	alone := &pipeline.Concurrency{Group: "main", Limit: 1, CancelInProgress: true, PerBuild: true}
-	only := web
-	only.Concurrency = alone
-	ship := pipeline.Job{Name: "ship", Needs: []string{"web"}, When: pipeline.When{Manual: true}, Concurrency: alone}
-	tell := pipeline.Job{Name: "tell", Needs: []string{"ship"}, Concurrency: alone}
+	group := &pipeline.Concurrency{Group: "main", Limit: 1, CancelInProgress: true, PerBuild: true}
+	grouped := web
+	grouped.Concurrency = group
+	ship := pipeline.Job{Name: "ship", Needs: []string{"web"}, When: pipeline.When{Manual: true}, Concurrency: group}
+	notify := pipeline.Job{Name: "tell", Needs: []string{"ship"}, Concurrency: group}
 	for _, tt := range []struct {
 		name string
-		play func(p *pushes, b fsm.BuildID)
+		play func(p *branchFixture, b fsm.BuildID)
 		want string
 	}{
-		{"not planned", func(*pushes, fsm.BuildID) {}, "a"},
-		{"without a plan", func(p *pushes, b fsm.BuildID) { p.end(b, 0, fsm.Outcome{Status: fsm.Failed}) }, "a"},
-		{"running", func(p *pushes, b fsm.BuildID) { p.plan(b, web) }, "b"},
-		{"running, until a newer one does", func(p *pushes, b fsm.BuildID) { p.plan(b, only) }, "a"},
-		{"passed", func(p *pushes, b fsm.BuildID) { p.plan(b, only); p.end(b, 1, passed) }, "b"},
-		{"failed", func(p *pushes, b fsm.BuildID) { p.plan(b, only); p.end(b, 1, fsm.Outcome{Status: fsm.Failed}) }, "b"},
-		{"waiting for a person", func(p *pushes, b fsm.BuildID) { p.plan(b, only, ship, tell); p.end(b, 1, passed) }, "b"},
-		{"canceled", func(p *pushes, b fsm.BuildID) {
+		{"not planned", func(*branchFixture, fsm.BuildID) {}, "a"},
+		{"without a plan", func(p *branchFixture, b fsm.BuildID) { p.end(b, 0, fsm.Outcome{Status: fsm.Failed}) }, "a"},
+		{"running", func(p *branchFixture, b fsm.BuildID) { p.plan(b, web) }, "b"},
+		{"running, until a newer one does", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped) }, "a"},
+		{"passed", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped); p.end(b, 1, passed) }, "b"},
+		{"failed", func(p *branchFixture, b fsm.BuildID) {
+			p.plan(b, grouped)
+			p.end(b, 1, fsm.Outcome{Status: fsm.Failed})
+		}, "b"},
+		{"waiting for a person", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped, ship, notify); p.end(b, 1, passed) }, "b"},
+		{"canceled", func(p *branchFixture, b fsm.BuildID) {
 			p.plan(b, web)
 			p.apply(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: b, By: "otter"}})
 		}, "a"},
-		{"replaced", func(p *pushes, b fsm.BuildID) {
-			p.plan(b, only)
-			p.plan(p.push("b", "x"), only)
+		{"replaced", func(p *branchFixture, b fsm.BuildID) {
+			p.plan(b, grouped)
+			p.plan(p.push("b", "x"), grouped)
 		}, "a"},
 	} {
-		p := &pushes{t, fsm.New()}
+		p := &branchFixture{t, fsm.New()}
 		p.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
 		tt.play(p, p.push("a", "b"))
 		next := p.push("b", "c")
@@ -83,7 +86,7 @@ func TestWhatAPushChanged(t *testing.T) {
 		}
 	}
 
-	p := &pushes{t, fsm.New()}
+	p := &branchFixture{t, fsm.New()}
 	before := "0"
 	for _, sha := range []string{"1", "2", "3"} { // none is planned
 		p.push(before, sha)
@@ -97,7 +100,7 @@ func TestWhatAPushChanged(t *testing.T) {
 
 // The pushes in a gap are never built, so the push after the gap covers their changes.
 func TestChangesAreCountedAcrossAGap(t *testing.T) {
-	p := &pushes{t, fsm.New()}
+	p := &branchFixture{t, fsm.New()}
 	p.apply(fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: fsm.StateVersion}})
 	p.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1"}}})
 	p.plan(p.push("a", "b"), pipeline.Job{Name: "web"})
@@ -111,7 +114,7 @@ func TestChangesAreCountedAcrossAGap(t *testing.T) {
 }
 
 func TestWorkNamesTheNewestBuild(t *testing.T) {
-	p := &pushes{t, fsm.New()}
+	p := &branchFixture{t, fsm.New()}
 	first, second := p.push("a", "b"), p.push("b", "c")
 	if got := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: first}}).NewestBuild; got != second {
 		t.Errorf("got build %d, want %d", got, second)

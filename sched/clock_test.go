@@ -10,7 +10,7 @@ import (
 // The clock of Berlin goes from 02:00 to 03:00 on 2026-03-29, and from 03:00 back to
 // 02:00 on 2026-10-25; that of Lord Howe by half an hour, and that of Cairo at
 // midnight.
-func TestChangesOfTheClock(t *testing.T) {
+func TestDaylightSavingTime(t *testing.T) {
 	for _, c := range []struct {
 		cron, zone, from string
 		want             []string // in UTC

@@ -44,7 +44,7 @@ type Config struct {
 	// its narwhal has ended and its machine has not. Knock says whether a machine answers, and
 	// whether it refuses connections; nil never does.
 	Restart time.Duration
-	Knock   func(ctx context.Context, id fsm.NodeID) (answers, refuses bool)
+	Knock   func(ctx context.Context, id fsm.NodeID) (reachable, refused bool)
 }
 
 // Dispatcher is the leader's side of every node's stream and the loop that
@@ -52,9 +52,9 @@ type Config struct {
 type Dispatcher struct {
 	cfg Config
 
-	mu   sync.Mutex
-	term *term // nil while this node does not lead
-	told Hearsay
+	mu          sync.Mutex
+	term        *term // nil while this node does not lead
+	lastSilence SilenceReport
 }
 
 // NewDispatcher makes a dispatcher. It starts nothing.
@@ -74,31 +74,31 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	s, _ := d.cfg.States.Watch()
 	now := d.cfg.Now()
 	leases := NewLeases(s, d.cfg.Suspect, d.cfg.Lost, now)
-	leases.Wait(d.cfg.Restart)
+	leases.SetRestartGrace(d.cfg.Restart)
 	d.mu.Lock()
-	leases.Recall(d.told, now)
+	leases.Inherit(d.lastSilence, now)
 	d.mu.Unlock()
 	t := newTerm(leases, now)
-	t.streams.Go(func() { t.feel(d.cfg.Now) })
+	t.streams.Go(func() { t.runPauseDetector(d.cfg.Now) })
 	if d.cfg.Knock != nil {
-		t.streams.Go(func() { d.askMachines(ctx, t) })
+		t.streams.Go(func() { d.probeHosts(ctx, t) })
 	}
-	d.open(t)
+	d.setTerm(t)
 	err := d.loop(ctx, t)
-	d.open(nil)
+	d.setTerm(nil)
 	t.close()
 	return err
 }
 
 // Told notes what the leader says of the nodes that it does not hear, each time that it
 // answers this one.
-func (d *Dispatcher) Told(silent map[fsm.NodeID]time.Duration) {
+func (d *Dispatcher) ObserveSilence(silent map[fsm.NodeID]time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.told = Hearsay{At: d.cfg.Now(), Silent: silent}
+	d.lastSilence = SilenceReport{At: d.cfg.Now(), Silent: silent}
 }
 
-func (d *Dispatcher) open(t *term) {
+func (d *Dispatcher) setTerm(t *term) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.term = t
@@ -106,36 +106,36 @@ func (d *Dispatcher) open(t *term) {
 
 // nap is how long the loop waits at most: what is due by the clock is so at once when
 // somebody sets that.
-const nap = time.Minute
+const maxIdleWait = time.Minute
 
 // Now and then something comes in between, such as a cancel, and a round is refused. What is
 // refused again and again would fill the log, as fast as the disk takes it: the loop rests.
 const (
-	stubborn = 3
-	relent   = time.Second
+	maxRejectedRounds = 3
+	rejectBackoff     = time.Second
 )
 
 // loop is woken by a new state, by a change of who is there, and by time.
 func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	refused := 0 // rounds in a row of which nothing was taken
+	rejected := 0 // rounds in a row of which nothing was taken
 	for ctx.Err() == nil {
-		state, newer := d.cfg.States.Watch()
-		departed, moved := d.cfg.Membership.Departed()
-		woken := t.woken() // before it is looked: what comes in between counts
+		state, stateChanged := d.cfg.States.Watch()
+		departed, membersChanged := d.cfg.Membership.Departed()
+		fleetChanged := t.fleetChanged() // before it is looked: what comes in between counts
 		now := d.cfg.Now()
 		commands, due := t.decide(state, departed, now)
 		if len(commands) > 0 {
-			taken, err := d.propose(ctx, commands)
+			accepted, err := d.propose(ctx, commands)
 			if err != nil {
 				return err
 			}
-			if refused++; taken {
-				refused = 0
+			if rejected++; accepted {
+				rejected = 0
 			}
-			if refused >= stubborn {
-				timer.Reset(relent)
+			if rejected >= maxRejectedRounds {
+				timer.Reset(rejectBackoff)
 				select {
 				case <-timer.C:
 				case <-ctx.Done():
@@ -143,15 +143,15 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 			}
 			continue
 		}
-		wait := nap
+		wait := maxIdleWait
 		if !due.IsZero() {
 			wait = min(wait, due.Sub(now))
 		}
 		timer.Reset(wait)
 		select {
-		case <-newer:
-		case <-moved:
-		case <-woken:
+		case <-stateChanged:
+		case <-membersChanged:
+		case <-fleetChanged:
 		case <-timer.C:
 		case <-ctx.Done():
 		}
@@ -161,7 +161,7 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 
 // propose carries one round's decisions to the log, as one entry where they fit, and reports
 // whether any was taken.
-func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (taken bool, err error) {
+func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (accepted bool, err error) {
 	results, err := d.cfg.Proposer.ProposeAll(ctx, commands)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -170,23 +170,23 @@ func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (taken
 		return false, fmt.Errorf("dispatch: %w", err)
 	}
 	for i, r := range results {
-		taken = taken || r.Err == nil
+		accepted = accepted || r.Err == nil
 		if r.Err != nil {
 			// Something came in between, such as a cancel; the next round sees it.
 			d.cfg.Log.Debug("placement refused", "command", commands[i], "reason", r.Err)
 		}
 	}
-	return taken, nil
+	return accepted, nil
 }
 
 func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (commands []fsm.Command, due time.Time) {
 	t.mu.Lock()
 	fleet, lost, due := t.leases.Fleet(now), t.leases.Lost(s, now), t.leases.Next(now)
 	t.mu.Unlock()
-	overdue, over := t.stopwatch.Overdue(s, now)
-	move, empty := t.evictions.Due(s, now, now)
-	commands, waits := Decide(s, Sight{Fleet: fleet, Lost: lost, Overdue: overdue, Move: move, Departed: departed}, t.calendar, now)
-	return commands, earliest(due, over, empty, waits)
+	overdue, nextTimeout := t.timeouts.Overdue(s, now)
+	move, nextDrain := t.evictions.Due(s, now, now)
+	commands, nextDue := Decide(s, Observations{Fleet: fleet, Lost: lost, Overdue: overdue, Move: move, Departed: departed}, t.calendar, now)
+	return commands, earliest(due, nextTimeout, nextDrain, nextDue)
 }
 
 // earliest is the first of times; zero ones are none.
@@ -201,7 +201,7 @@ func earliest(times ...time.Time) time.Time {
 }
 
 // Sight is what the leader knows beside the state, and has measured.
-type Sight struct {
+type Observations struct {
 	Fleet    Fleet
 	Lost     []fsm.LoseAttempt // of Leases
 	Overdue  []fsm.Command     // of Stopwatch
@@ -212,37 +212,37 @@ type Sight struct {
 // Decide is one round of the leader, pure: what has been lost, whose time is up,
 // who has left, what has to go from a drained node, what the clock starts, what starts where. It returns what to
 // propose, and when something that waits for its time comes due.
-func Decide(s *fsm.State, see Sight, calendar *Calendar, now time.Time) (commands []fsm.Command, due time.Time) {
-	for i := range see.Lost {
-		commands = append(commands, fsm.Command{LoseAttempt: &see.Lost[i]})
+func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (commands []fsm.Command, due time.Time) {
+	for i := range obs.Lost {
+		commands = append(commands, fsm.Command{LoseAttempt: &obs.Lost[i]})
 	}
-	for _, id := range see.Departed {
-		commands = append(commands, farewell(s, id)...)
+	for _, id := range obs.Departed {
+		commands = append(commands, removeNode(s, id)...)
 	}
 	if len(commands) > 0 {
 		return commands, time.Time{} // what follows goes by the state after these
 	}
-	for i := range see.Move {
-		commands = append(commands, fsm.Command{MoveAttempt: &see.Move[i]})
+	for i := range obs.Move {
+		commands = append(commands, fsm.Command{MoveAttempt: &obs.Move[i]})
 	}
-	commands = append(commands, see.Overdue...)
-	fire, fires := calendar.Due(s, now)
+	commands = append(commands, obs.Overdue...)
+	fire, nextFire := calendar.Due(s, now)
 	for i := range fire {
 		commands = append(commands, fsm.Command{FireSchedule: &fire[i]})
 	}
 	if len(commands) > 0 {
 		return commands, time.Time{}
 	}
-	place, due := Plan(s, see.Fleet, now)
+	place, due := Plan(s, obs.Fleet, now)
 	for i := range place {
 		commands = append(commands, fsm.Command{AssignJob: &place[i]})
 	}
-	return commands, earliest(due, fires)
+	return commands, earliest(due, nextFire)
 }
 
 // farewell takes a node that has left out of the state: first its attempts, then
 // itself.
-func farewell(s *fsm.State, id fsm.NodeID) []fsm.Command {
+func removeNode(s *fsm.State, id fsm.NodeID) []fsm.Command {
 	if _, ok := s.Node(id); !ok {
 		return nil
 	}

@@ -16,19 +16,19 @@ import (
 )
 
 // The plain road: a hello, the plan, the job, their acknowledgements.
-func TestStreamCarriesABuild(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestBuildOverStream(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
-		plan := n.wish(1)[0]
+		plan := n.waitAssignments(1)[0]
 		if plan.Work == nil || plan.Work.Kind != fsm.KindPlan || plan.Work.Commit.SHA != "aaaa" {
 			t.Fatalf("the plan's work: %+v", plan.Work)
 		}
-		if ack := n.report(ended(plan.Ref, onePlan)); ack.Stale {
+		if ack := n.report(finishReport(plan.Ref, onePlan)); ack.Stale {
 			t.Fatal("the plan was refused")
 		}
-		job := n.wish(1)[0]
+		job := n.waitAssignments(1)[0]
 		if job.Ref.Job.String() != "1.1" || job.Work == nil || job.Work.Spec.Name != "test" {
 			t.Fatalf("the job: %+v", job)
 		}
@@ -38,7 +38,7 @@ func TestStreamCarriesABuild(t *testing.T) {
 		if j := s.job("1.1"); j.Status != fsm.Running {
 			t.Fatalf("the job is %s", j.Status)
 		}
-		if ack := n.report(ended(job.Ref, fsm.Outcome{Status: fsm.Passed})); ack.Stale {
+		if ack := n.report(finishReport(job.Ref, fsm.Outcome{Status: fsm.Passed})); ack.Stale {
 			t.Fatal("the result was refused")
 		}
 		if j := s.job("1.1"); j.Status != fsm.Passed {
@@ -46,28 +46,28 @@ func TestStreamCarriesABuild(t *testing.T) {
 		}
 		stale := job.Ref
 		stale.N++
-		if ack := n.report(ended(stale, fsm.Outcome{Status: fsm.Failed})); !ack.Stale {
+		if ack := n.report(finishReport(stale, fsm.Outcome{Status: fsm.Failed})); !ack.Stale {
 			t.Fatal("a result with another number counted")
 		}
 	})
 }
 
 // What a node is to run comes in as many messages as it takes: files may be large.
-func TestMuchToRunAtATime(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestLargeAssignmentsAreSplit(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		const builds = 6
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		for i := range builds {
 			s.push(strconv.Itoa(i))
 		}
 		large := strings.Repeat("x", 7<<20)
-		for _, plan := range n.wish(builds) {
+		for _, plan := range n.waitAssignments(builds) {
 			p := &pipeline.Pipeline{Jobs: []pipeline.Job{{Name: "test", Env: map[string]string{"LARGE": large}, Resources: pipeline.Resources{CPU: 100}}}}
-			n.report(ended(plan.Ref, fsm.Outcome{Status: fsm.Passed, Plan: p}))
+			n.report(finishReport(plan.Ref, fsm.Outcome{Status: fsm.Passed, Plan: p}))
 		}
 		for len(n.works) < 2*builds {
-			n.hear()
+			n.receive()
 		}
 		for ref, w := range n.works {
 			if w.Spec != nil && w.Spec.Env["LARGE"] != large {
@@ -80,11 +80,11 @@ func TestMuchToRunAtATime(t *testing.T) {
 // A silent node gets no new jobs after 6 s, and its attempts are lost after 15 s:
 // by time alone, since its stream is still open.
 func TestSilentNodeIsLost(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		silent := s.dial(hello("n1", 1))
-		silent.wish(0)
+		silent.waitAssignments(0)
 		s.push("aaaa")
-		silent.wish(1)
+		silent.waitAssignments(1)
 		began := time.Now()
 		time.Sleep(7 * time.Second)
 		s.push("bbbb")
@@ -92,7 +92,7 @@ func TestSilentNodeIsLost(t *testing.T) {
 			t.Errorf("a suspect node was given a job: %s", j.Status)
 		}
 		n2 := s.dial(hello("n2", 1))
-		n2.wish(1)
+		n2.waitAssignments(1)
 		for s.job("1.0").Losses() == 0 {
 			time.Sleep(100 * time.Millisecond)
 			n2.beat()
@@ -107,11 +107,11 @@ func TestSilentNodeIsLost(t *testing.T) {
 }
 
 // A leader that is cut off gives up, also while it has something to say.
-func TestCutOffLeaderEnds(t *testing.T) {
-	onStage(t, func(_ *testing.T, s *stage) {
+func TestPartitionedLeaderStops(t *testing.T) {
+	withFixture(t, func(_ *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
-		s.log.cutOff()
+		n.waitAssignments(0)
+		s.log.partition()
 		s.push("aaaa")
 		synctest.Wait() // it places the build's plan
 	})
@@ -119,19 +119,19 @@ func TestCutOffLeaderEnds(t *testing.T) {
 
 // A node that dies 12 s before its leader is not waited for from the start: the nodes hear
 // from the one leader who is silent, and the next goes on from there.
-func TestNextLeaderGoesOnCounting(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestNextLeaderContinuesLeaseTimeout(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		dead := s.dial(hello("n1", 1))
-		dead.wish(0)
+		dead.waitAssignments(0)
 		s.push("aaaa")
-		dead.wish(1)
+		dead.waitAssignments(1)
 		died := time.Now()
 		dead.Close()
 		next := newDispatcher(s.log) // of n2
 		n2 := s.dial(hello("n2", 1))
 		for time.Since(died) < 12*time.Second {
 			time.Sleep(2 * time.Second)
-			next.Told(n2.beat())
+			next.ObserveSilence(n2.beat())
 		}
 		s.end()
 		ctx, resign := context.WithCancel(t.Context())
@@ -153,24 +153,24 @@ func TestNextLeaderGoesOnCounting(t *testing.T) {
 // What an earlier start never began is queued again at once, and no loss counts;
 // what it kept is kept.
 func TestRestartedNode(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
 		s.push("bbbb")
-		set := n.wish(2)
+		set := n.waitAssignments(2)
 		n.Close()
-		if err := n.over(); !errors.Is(err, io.EOF) {
+		if err := n.waitEnd(); !errors.Is(err, io.EOF) {
 			t.Fatalf("the stream ended with %v", err)
 		}
 		again := s.dial(hello("n1", 2, set[0].Ref))
-		next := again.wish(2)
-		kept, anew := next[0], next[1]
+		next := again.waitAssignments(2)
+		kept, reassigned := next[0], next[1]
 		if kept.Ref != set[0].Ref {
 			t.Errorf("%s is not kept", set[0].Ref)
 		}
-		if anew.Ref.Job != set[1].Ref.Job || anew.Ref.N != 2 {
-			t.Errorf("%s was not placed anew: %s", set[1].Ref, anew.Ref)
+		if reassigned.Ref.Job != set[1].Ref.Job || reassigned.Ref.N != 2 {
+			t.Errorf("%s was not placed anew: %s", set[1].Ref, reassigned.Ref)
 		}
 		if s.job("2.0").Losses() != 0 {
 			t.Error("a loss was counted")
@@ -180,32 +180,32 @@ func TestRestartedNode(t *testing.T) {
 
 // A node that dials again takes the place of its old stream.
 func TestSecondStreamReplacesFirst(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		old := s.dial(hello("n1", 1))
-		old.wish(0)
+		old.waitAssignments(0)
 		fresh := s.dial(hello("n1", 1))
-		fresh.wish(0)
-		if err := old.over(); !errors.Is(err, errReplaced) {
+		fresh.waitAssignments(0)
+		if err := old.waitEnd(); !errors.Is(err, errReplaced) {
 			t.Fatalf("the old stream ended with %v", err)
 		}
 		s.push("aaaa")
-		fresh.wish(1)
+		fresh.waitAssignments(1)
 	})
 }
 
 // A node that has left gives its jobs back and is forgotten.
 func TestDepartedNode(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
-		n.wish(1)
+		n.waitAssignments(1)
 		n.Close()
-		if err := n.over(); !errors.Is(err, io.EOF) {
+		if err := n.waitEnd(); !errors.Is(err, io.EOF) {
 			t.Fatalf("the stream ended with %v", err)
 		}
 		s.log.mu.Lock()
-		s.log.left = []fsm.NodeID{"n1"}
+		s.log.departed = []fsm.NodeID{"n1"}
 		close(s.log.changed)
 		s.log.changed = make(chan struct{})
 		s.log.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 
 // With the leadership every stream ends, and new ones are refused.
 func TestStreamsEndWithLeadership(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.end()
 		if err := <-n.ended; !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
@@ -23,8 +23,8 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 		if _, err := s.d.Why(fsm.JobID{Build: 1}); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("why answered %v", err)
 		}
-		refused := s.open("n2")
-		if err := <-refused.ended; !errors.Is(err, link.ErrNotLeader) {
+		rejected := s.open("n2")
+		if err := <-rejected.ended; !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("a stream was taken: %v", err)
 		}
 	})
@@ -32,7 +32,7 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 
 // stuck is a node that has been sent more than its stream holds and reads none
 // of it.
-func (s *stage) stuck(id string) *dialled {
+func (s *fixture) stuck(id string) *fakeNode {
 	s.t.Helper()
 	n := s.dial(hello(id, 1))
 	for _, sha := range []string{"aaaa", "bbbb", "cccc"} {
@@ -46,10 +46,10 @@ func (s *stage) stuck(id string) *dialled {
 // A node that does not read holds nobody up: not the end of the leadership, or
 // this node could never lead again,
 func TestLeadershipEndsWhileSending(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.stuck("n1")
 		s.end()
-		if err := n.over(); !errors.Is(err, link.ErrNotLeader) {
+		if err := n.waitEnd(); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
 	})
@@ -57,11 +57,11 @@ func TestLeadershipEndsWhileSending(t *testing.T) {
 
 // nor its own next stream,
 func TestStuckStreamIsReplaced(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		old := s.stuck("n1")
 		fresh := s.dial(hello("n1", 1))
-		fresh.wish(3)
-		if err := old.over(); !errors.Is(err, errReplaced) {
+		fresh.waitAssignments(3)
+		if err := old.waitEnd(); !errors.Is(err, errReplaced) {
 			t.Errorf("the old stream ended with %v", err)
 		}
 	})
@@ -69,10 +69,10 @@ func TestStuckStreamIsReplaced(t *testing.T) {
 
 // nor the end of its stream when it breaks.
 func TestStuckStreamBreaks(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.stuck("n1")
 		n.Close()
-		if err := n.over(); !errors.Is(err, io.EOF) {
+		if err := n.waitEnd(); !errors.Is(err, io.EOF) {
 			t.Errorf("the stream ended with %v", err)
 		}
 	})
@@ -80,11 +80,11 @@ func TestStuckStreamBreaks(t *testing.T) {
 
 // Neither does one that never says who it is.
 func TestLeadershipEndsBeforeHello(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.open("n1")
 		synctest.Wait()
 		s.end()
-		if err := n.over(); !errors.Is(err, link.ErrNotLeader) {
+		if err := n.waitEnd(); !errors.Is(err, link.ErrNotLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
 	})
@@ -92,11 +92,11 @@ func TestLeadershipEndsBeforeHello(t *testing.T) {
 
 // slow is a stream that goes on for as long as the test wants, whether or not its
 // handler has returned.
-type slow struct{ up chan *link.Up }
+type detachedStream struct{ up chan *link.Up }
 
-func (s slow) Send(*link.Down) error { return nil }
+func (s detachedStream) Send(*link.Down) error { return nil }
 
-func (s slow) Recv() (*link.Up, error) {
+func (s detachedStream) Recv() (*link.Up, error) {
 	up, ok := <-s.up
 	if !ok {
 		return nil, io.EOF
@@ -106,11 +106,11 @@ func (s slow) Recv() (*link.Up, error) {
 
 // What arrives when the leadership has ended changes nothing: another node may
 // lead by then.
-func TestNothingIsProposedAfterTheEnd(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		var serving sync.WaitGroup
-		serve := func() slow {
-			stream := slow{up: make(chan *link.Up)}
+		serve := func() detachedStream {
+			stream := detachedStream{up: make(chan *link.Up)}
 			serving.Go(func() {
 				if err := s.d.Serve(t.Context(), "", stream); !errors.Is(err, link.ErrNotLeader) {
 					t.Errorf("a stream ended with %v", err)
@@ -131,7 +131,7 @@ func TestNothingIsProposedAfterTheEnd(t *testing.T) {
 		synctest.Wait()
 		serving.Wait() // though neither stream has ended
 		before, _ := s.log.Watch()
-		known.up <- &link.Up{Reports: []link.Report{ended(plan.Ref(a), onePlan)}}
+		known.up <- &link.Up{Reports: []link.Report{finishReport(plan.Ref(a), onePlan)}}
 		late.up <- &link.Up{Hello: &second}
 		synctest.Wait()
 		if after, _ := s.log.Watch(); after.Index() != before.Index() {
@@ -144,14 +144,14 @@ func TestNothingIsProposedAfterTheEnd(t *testing.T) {
 
 // A report that can't be carried to the log ends the stream at once, so that it
 // is sent again on the next one; not only when the node says something more.
-func TestStreamEndsWhenAReportIsNotTaken(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestStreamEndsWhenProposalFails(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		noLeader := errors.New("no leader")
-		s.log.refuse(noLeader)
-		n.say(&link.Up{Reports: []link.Report{{ID: 1, Started: true}}})
-		if err := n.over(); !errors.Is(err, noLeader) {
+		s.log.failWith(noLeader)
+		n.send(&link.Up{Reports: []link.Report{{ID: 1, Started: true}}})
+		if err := n.waitEnd(); !errors.Is(err, noLeader) {
 			t.Errorf("the stream ended with %v", err)
 		}
 	})

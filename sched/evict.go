@@ -13,11 +13,11 @@ import (
 //
 // It is pure: the times are arguments. It is not for concurrent use.
 type Evictions struct {
-	notices map[fsm.NodeID]notice
+	deadlines map[fsm.NodeID]drainDeadline
 }
 
-type notice struct {
-	said time.Time // what the state says, by the calendar
+type drainDeadline struct {
+	wall time.Time // what the state says, by the calendar
 	due  time.Time // the same, by this leader's monotonic clock
 }
 
@@ -27,29 +27,29 @@ func NewEvictions() *Evictions { return &Evictions{} }
 // Due lists the attempts that still lie on a node that was to be empty by now, and when
 // the next node is to be; zero where none is. wall is what the calendar says now.
 func (e *Evictions) Due(s *fsm.State, wall, now time.Time) (move []fsm.MoveAttempt, next time.Time) {
-	notices := make(map[fsm.NodeID]notice)
+	deadlines := make(map[fsm.NodeID]drainDeadline)
 	for n := range s.Nodes() {
 		if !n.Drained || n.DrainUntil.IsZero() {
 			continue
 		}
-		known, ok := e.notices[n.ID]
-		if !ok || !known.said.Equal(n.DrainUntil) {
-			known = notice{said: n.DrainUntil, due: now.Add(n.DrainUntil.Sub(wall))}
+		known, ok := e.deadlines[n.ID]
+		if !ok || !known.wall.Equal(n.DrainUntil) {
+			known = drainDeadline{wall: n.DrainUntil, due: now.Add(n.DrainUntil.Sub(wall))}
 		}
-		notices[n.ID] = known
+		deadlines[n.ID] = known
 		switch {
 		case n.Placed == 0:
 		case known.due.After(now):
 			next = earliest(next, known.due)
 		default:
-			move = append(move, overstayed(s, n.ID)...)
+			move = append(move, attemptsToMove(s, n.ID)...)
 		}
 	}
-	e.notices = notices
+	e.deadlines = deadlines
 	return move, next
 }
 
-func overstayed(s *fsm.State, id fsm.NodeID) (move []fsm.MoveAttempt) {
+func attemptsToMove(s *fsm.State, id fsm.NodeID) (move []fsm.MoveAttempt) {
 	for j := range s.Placed(id) {
 		if a, _ := j.Current(); a.Moved == "" && j.CanceledBy == "" {
 			move = append(move, fsm.MoveAttempt{Ref: j.Ref(a)})

@@ -17,30 +17,30 @@ import (
 )
 
 // bare passes for a connection under TLS: who is there is not what is tested.
-type bare struct{ net.Conn }
+type fakeTLSConn struct{ net.Conn }
 
-func (bare) Handshake() error { return nil }
+func (fakeTLSConn) Handshake() error { return nil }
 
-func (bare) ConnectionState() tls.ConnectionState { return tls.ConnectionState{} }
+func (fakeTLSConn) ConnectionState() tls.ConnectionState { return tls.ConnectionState{} }
 
-type bareListener struct{ *bufconn.Listener }
+type fakeTLSListener struct{ *bufconn.Listener }
 
-func (l bareListener) Accept() (net.Conn, error) {
+func (l fakeTLSListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return bare{c}, err
+	return fakeTLSConn{c}, err
 }
 
 // freezer is the connection of a process that is stopped at some moment: it stays
 // open, and nobody reads it.
-type freezer struct {
-	bare
+type freezableConn struct {
+	fakeTLSConn
 	frozen <-chan struct{}
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (f *freezer) Read(p []byte) (int, error) {
-	n, err := f.bare.Read(p)
+func (f *freezableConn) Read(p []byte) (int, error) {
+	n, err := f.fakeTLSConn.Read(p)
 	select {
 	case <-f.frozen:
 		<-f.closed
@@ -50,34 +50,34 @@ func (f *freezer) Read(p []byte) (int, error) {
 	}
 }
 
-func (f *freezer) Close() error {
+func (f *freezableConn) Close() error {
 	f.once.Do(func() { close(f.closed) })
-	return f.bare.Close()
+	return f.fakeTLSConn.Close()
 }
 
 // always is a cluster that the same node leads for good.
-type always struct{}
+type fixedLeader struct{}
 
-func (always) Leader() (fsm.NodeID, bool) { return "leader", true }
+func (fixedLeader) Leader() (fsm.NodeID, bool) { return "leader", true }
 
-func (always) Changed() <-chan struct{} { return nil }
+func (fixedLeader) Changed() <-chan struct{} { return nil }
 
 // counter tells of each Send before it is done.
-type counter struct {
+type sendNotifier struct {
 	link.Handler
 	sends chan struct{}
 }
 
-func (c counter) Serve(ctx context.Context, id fsm.NodeID, s link.Stream) error {
-	return c.Handler.Serve(ctx, id, countedStream{s, c.sends})
+func (c sendNotifier) Serve(ctx context.Context, id fsm.NodeID, s link.Stream) error {
+	return c.Handler.Serve(ctx, id, notifyingStream{s, c.sends})
 }
 
-type countedStream struct {
+type notifyingStream struct {
 	link.Stream
 	sends chan<- struct{}
 }
 
-func (s countedStream) Send(d *link.Down) error {
+func (s notifyingStream) Send(d *link.Down) error {
 	s.sends <- struct{}{}
 	return s.Stream.Send(d)
 }
@@ -85,20 +85,20 @@ func (s countedStream) Send(d *link.Down) error {
 // A frozen node's connection is given up after 15 s, and the leadership does not
 // wait for that: over gRPC too, Serve's return frees what is blocked.
 func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
-	l := newOnlyLog()
+	l := newFakeLog()
 	d := newDispatcher(l)
 	wire := bufconn.Listen(4 << 10)
 	sends := make(chan struct{}, 16)
-	server, err := link.NewServer(counter{d, sends}, func(net.Conn) string { return "n1" })
+	server, err := link.NewServer(sendNotifier{d, sends}, func(net.Conn) string { return "n1" })
 	if err != nil {
 		t.Fatal(err)
 	}
 	frozen := make(chan struct{})
 	client, err := link.NewClient(link.ClientConfig{
-		Leaders: always{}, Log: slog.New(slog.DiscardHandler),
+		Leaders: fixedLeader{}, Log: slog.New(slog.DiscardHandler),
 		Dial: func(ctx context.Context, _ fsm.NodeID) (net.Conn, error) {
 			c, err := wire.DialContext(ctx)
-			return &freezer{bare: bare{c}, frozen: frozen, closed: make(chan struct{})}, err
+			return &freezableConn{fakeTLSConn: fakeTLSConn{c}, frozen: frozen, closed: make(chan struct{})}, err
 		},
 	})
 	if err != nil {
@@ -109,18 +109,18 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 	defer all.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	tenure, resign := context.WithCancel(ctx)
+	leaderCtx, resign := context.WithCancel(ctx)
 	led := make(chan error, 1)
-	all.Go(func() { led <- d.Lead(tenure) })
+	all.Go(func() { led <- d.Lead(leaderCtx) })
 	all.Go(func() {
-		if err := server.Run(ctx, bareListener{wire}); err != nil {
+		if err := server.Run(ctx, fakeTLSListener{wire}); err != nil {
 			t.Error(err)
 		}
 	})
 	all.Go(func() {
 		_ = client.Run(ctx, func(ctx context.Context, s link.NodeStream) error {
-			who := hello("n1", 1)
-			if err := s.Send(&link.Up{Hello: &who}); err != nil {
+			h := hello("n1", 1)
+			if err := s.Send(&link.Up{Hello: &h}); err != nil {
 				return err
 			}
 			<-ctx.Done()

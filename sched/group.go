@@ -10,13 +10,13 @@ import (
 
 // queues are the concurrency groups in one round, with who holds a place and who
 // is to get one.
-type queues map[string]*fsm.Slots
+type groupSlots map[string]*fsm.Slots
 
 // admit reports whether it is a job's turn in its group. It is asked about the
 // oldest job first: one that has no room yet keeps its turn. Only a job that no node can
 // ever take holds nobody up, and one that is not queued yet, or waits to be tried again: so
 // an older commit whose tests took longer comes after a younger one.
-func (q queues) admit(s *fsm.State, j *fsm.Job) bool {
+func (q groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	c, ok := j.Group()
 	if !ok {
 		return true
@@ -27,7 +27,7 @@ func (q queues) admit(s *fsm.State, j *fsm.Job) bool {
 		slots = &taken
 		q[c.Group] = slots
 	}
-	if !slots.Admits(j) || !possible(s, j) {
+	if !slots.Admits(j) || !fitsSomeNode(s, j) {
 		return false
 	}
 	slots.Add(j)
@@ -35,10 +35,10 @@ func (q queues) admit(s *fsm.State, j *fsm.Job) bool {
 }
 
 // possible reports whether some node could take the job when empty.
-func possible(s *fsm.State, j *fsm.Job) bool {
+func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 	sel := newSelector(s)
 	for n := range s.Nodes() {
-		if sel.selects(j.Spec.Labels, n) && within(j.Request(), n.Capacity) {
+		if sel.selects(j.Spec.Labels, n) && fits(j.Request(), n.Capacity) {
 			return true
 		}
 	}
@@ -49,19 +49,19 @@ func possible(s *fsm.State, j *fsm.Job) bool {
 // come.
 func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	c, ok := j.Group()
-	if !ok || !possible(s, j) {
+	if !ok || !fitsSomeNode(s, j) {
 		return fsm.Reason{}, false
 	}
-	lines := make(queues)
+	groups := make(groupSlots)
 	for o := range s.Queued() {
-		if waits(o, now) {
+		if inBackoff(o, now) {
 			continue
 		}
 		oc, grouped := o.Group()
 		if !grouped || oc.Group != c.Group {
 			continue
 		}
-		if admitted := lines.admit(s, o); o.ID == j.ID {
+		if admitted := groups.admit(s, o); o.ID == j.ID {
 			if admitted {
 				return fsm.Reason{}, false
 			}
@@ -69,15 +69,15 @@ func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		}
 	}
 	taken := s.Slots(c.Group)
-	message := fmt.Sprintf("it waits for its turn in group %s: %d of %d run, %s", c.Group, len(taken.Holders), c.Limit, some3(taken.Holders))
-	if older := lines[c.Group].Holders[len(taken.Holders):]; len(older) > 0 {
-		message = fmt.Sprintf("it waits for its turn in group %s: %d of %d run, before it comes %s", c.Group, len(taken.Holders), c.Limit, some3(older))
+	message := fmt.Sprintf("it waits for its turn in group %s: %d of %d run, %s", c.Group, len(taken.Holders), c.Limit, firstJobIDs(taken.Holders))
+	if older := groups[c.Group].Holders[len(taken.Holders):]; len(older) > 0 {
+		message = fmt.Sprintf("it waits for its turn in group %s: %d of %d run, before it comes %s", c.Group, len(taken.Holders), c.Limit, firstJobIDs(older))
 	}
 	return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
 }
 
 // some3 names the first three jobs.
-func some3(ids []fsm.JobID) string {
+func firstJobIDs(ids []fsm.JobID) string {
 	var names []string
 	for i, id := range ids {
 		if i == 3 {

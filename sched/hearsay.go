@@ -9,18 +9,18 @@ import (
 // Hearsay is what a node was told last of the nodes that its leader does not hear. It is
 // kept in memory for the case that this node leads next: a node that died shortly before
 // its leader is then not waited for from the start.
-type Hearsay struct {
+type SilenceReport struct {
 	At     time.Time // when it came, by this node's clock
 	Silent map[fsm.NodeID]time.Duration
 }
 
 // since is how long a node has not been heard, as far as is known at now. What is old says
 // nothing: whoever was silent then may have been heard by others since.
-func (h Hearsay) since(id fsm.NodeID, now time.Time, old time.Duration) time.Duration {
+func (h SilenceReport) silentFor(id fsm.NodeID, now time.Time, maxAge time.Duration) time.Duration {
 	age := now.Sub(h.At)
-	was, ok := h.Silent[id]
-	if !ok || age > old {
+	silent, ok := h.Silent[id]
+	if !ok || age > maxAge {
 		return 0
 	}
-	return was + age
+	return silent + age
 }

@@ -24,14 +24,14 @@ type Leases struct {
 }
 
 type lease struct {
-	heard time.Time // when its last hello or beat came, as far as this leader knows
+	lastSeen time.Time // when its last hello or beat came, as far as this leader knows
 	// answered is when a leader last may have renewed the node's own lease, on which
 	// jobs with on_node_loss: fail run there. Another leader may have, until this one began.
-	answered time.Time
+	renewed time.Time
 	// there is when its machine said last that it is there, since it has said that nothing listens:
 	// narwhal had ended, and the machine had not. A port that takes connections after that is
 	// narwhal's next start.
-	there       time.Time
+	hostSeen    time.Time
 	incarnation uint64
 	connected   bool
 	have        map[string]bool
@@ -44,33 +44,33 @@ type lease struct {
 func NewLeases(s *fsm.State, suspect, lost time.Duration, now time.Time) *Leases {
 	l := &Leases{suspect: suspect, lost: lost, nodes: make(map[fsm.NodeID]*lease)}
 	for n := range s.Nodes() {
-		l.nodes[n.ID] = &lease{heard: now, answered: now, incarnation: n.Incarnation}
+		l.nodes[n.ID] = &lease{lastSeen: now, renewed: now, incarnation: n.Incarnation}
 	}
 	return l
 }
 
 // Wait has Lost give jobs that go on without their node's narwhal this long for its restart,
 // counted like the lease. Others are not waited for.
-func (l *Leases) Wait(restart time.Duration) { l.restart = restart }
+func (l *Leases) SetRestartGrace(restart time.Duration) { l.restart = restart }
 
 // Answered notes that a node's machine is there, and whether it refuses connections since
 // narwhal is not.
-func (l *Leases) Answered(id fsm.NodeID, refuses bool, now time.Time) {
-	if n, ok := l.nodes[id]; ok && (refuses || n.there.After(n.heard)) {
-		n.there = now
+func (l *Leases) ObserveProbe(id fsm.NodeID, refused bool, now time.Time) {
+	if n, ok := l.nodes[id]; ok && (refused || n.hostSeen.After(n.lastSeen)) {
+		n.hostSeen = now
 	}
 }
 
 // thereUntil is when a machine that says nothing any more counts as gone: it has been asked
 // several times by then.
-func (l *Leases) thereUntil(n *lease) time.Time { return n.there.Add(l.lost / 2) }
+func (l *Leases) hostDeadline(n *lease) time.Time { return n.hostSeen.Add(l.lost / 2) }
 
 // Absent lists the nodes that are silent without being lost for good: whether their machines
 // are there is worth a question.
-func (l *Leases) Absent(now time.Time) (out []fsm.NodeID) {
+func (l *Leases) ToProbe(now time.Time) (out []fsm.NodeID) {
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
 		n := l.nodes[id]
-		if silent := now.Sub(n.heard); !n.connected && silent > l.lost/2 && silent < l.restart {
+		if silent := now.Sub(n.lastSeen); !n.connected && silent > l.lost/2 && silent < l.restart {
 			out = append(out, id)
 		}
 	}
@@ -79,17 +79,17 @@ func (l *Leases) Absent(now time.Time) (out []fsm.NodeID) {
 
 // Recall has a new leader go on counting from what the one before told: a node that was
 // silent has what is left of its lease, and in any case the time that it takes to dial.
-func (l *Leases) Recall(told Hearsay, now time.Time) {
+func (l *Leases) Inherit(report SilenceReport, now time.Time) {
 	dial := l.lost / 4
 	for id, n := range l.nodes {
-		n.heard = now.Add(-min(told.since(id, now, l.suspect), l.lost-dial))
+		n.lastSeen = now.Add(-min(report.silentFor(id, now, l.suspect), l.lost-dial))
 	}
 }
 
 // Hello starts a node's lease: it has a stream.
 func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
-		heard: now, answered: now, incarnation: h.Node.Incarnation, connected: true,
+		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
 		have: set(h.Have), images: imageSet(h.Images), full: h.DiskFull,
 	}
 }
@@ -100,7 +100,7 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 	if !ok {
 		return
 	}
-	n.heard, n.answered = now, now
+	n.lastSeen, n.renewed = now, now
 	n.full = b.Load.DiskFull
 	if b.Have != nil {
 		n.have = set(b.Have)
@@ -112,7 +112,7 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 
 // Gone notes that a node's stream has ended. Its lease runs on: it may dial
 // again.
-func (l *Leases) Gone(id fsm.NodeID) {
+func (l *Leases) Disconnected(id fsm.NodeID) {
 	if n, ok := l.nodes[id]; ok {
 		n.connected = false
 	}
@@ -124,7 +124,7 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	for id, n := range l.nodes {
 		f[id] = Presence{
 			Incarnation: n.incarnation, Have: n.have, Images: n.images, Full: n.full,
-			Connected: n.connected && now.Sub(n.heard) < l.suspect,
+			Connected: n.connected && now.Sub(n.lastSeen) < l.suspect,
 		}
 	}
 	return f
@@ -136,11 +136,11 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 	var out map[fsm.NodeID]time.Duration
 	for id, n := range l.nodes {
-		silent, usual := now.Sub(n.heard), l.suspect/2
+		silent, threshold := now.Sub(n.lastSeen), l.suspect/2
 		if !n.connected {
-			usual = l.suspect / 6 // a node that lives dials again at once
+			threshold = l.suspect / 6 // a node that lives dials again at once
 		}
-		if silent < usual || silent > max(2*l.lost, l.restart) {
+		if silent < threshold || silent > max(2*l.lost, l.restart) {
 			continue
 		}
 		if out == nil {
@@ -157,14 +157,14 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	var out []fsm.LoseAttempt
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
 		n := l.nodes[id]
-		silent, unanswered := now.Sub(n.heard), now.Sub(n.answered)
+		silent, sinceRenewal := now.Sub(n.lastSeen), now.Sub(n.renewed)
 		if silent < l.lost {
 			continue
 		}
-		there := silent < l.restart && n.there.After(n.heard) && now.Before(l.thereUntil(n))
+		restarting := silent < l.restart && n.hostSeen.After(n.lastSeen) && now.Before(l.hostDeadline(n))
 		for j := range s.Placed(id) {
 			a, _ := j.Current()
-			if exclusive(j) && unanswered < l.lost || !exclusive(j) && there && outlives(s, j, a) {
+			if exclusive(j) && sinceRenewal < l.lost || !exclusive(j) && restarting && survivesRestart(s, j, a) {
 				continue
 			}
 			out = append(out, fsm.LoseAttempt{
@@ -177,7 +177,7 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 
 // outlives reports whether an attempt goes on while narwhal's process on its node is away, and
 // is to.
-func outlives(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
+func survivesRestart(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
 	n, ok := s.Node(a.Node)
 	return ok && n.Executor == "docker" && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && j.CanceledBy == "" && a.Moved == ""
 }
@@ -192,7 +192,7 @@ func exclusive(j *fsm.Job) bool {
 func (l *Leases) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, n := range l.nodes {
-		for _, at := range []time.Time{n.heard.Add(l.suspect), n.heard.Add(l.lost), n.answered.Add(l.lost), n.heard.Add(l.restart), l.thereUntil(n)} {
+		for _, at := range []time.Time{n.lastSeen.Add(l.suspect), n.lastSeen.Add(l.lost), n.renewed.Add(l.lost), n.lastSeen.Add(l.restart), l.hostDeadline(n)} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at
 			}

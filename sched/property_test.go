@@ -40,13 +40,13 @@ func TestPlanAgainstOracle(t *testing.T) {
 				t.Fatalf("node %s is booked over: %+v of %+v", n.ID, n.Reserved, n.Capacity)
 			}
 		}
-		left(t, after, fleet)
+		checkNothingFits(t, after, fleet)
 	})
 }
 
 // left is the oracle: a job that stayed queued fits no node that is there.
 // (No job here has waited long enough for a node to be kept free.)
-func left(t *rapid.T, s *fsm.State, fleet Fleet) {
+func checkNothingFits(t *rapid.T, s *fsm.State, fleet Fleet) {
 	for j := range s.Queued() {
 		for n := range s.Nodes() {
 			if p := fleet[n.ID]; !p.Connected || p.Full || n.Drained || p.Incarnation != n.Incarnation {
@@ -54,7 +54,7 @@ func left(t *rapid.T, s *fsm.State, fleet Fleet) {
 			}
 			fits := j.Kind == fsm.KindPlan && plansOn(s, n.ID) < plansPerNode
 			if j.Kind == fsm.KindRun {
-				fits = n.Matches(j.Spec.Labels) && n.Fits(j.Request()) && hasTurn(s, j)
+				fits = n.Matches(j.Spec.Labels) && n.Fits(j.Request()) && hasGroupSlot(s, j)
 			}
 			if fits {
 				t.Fatalf("%s was left queued, though node %s has room", j.ID, n.ID)
@@ -70,7 +70,7 @@ func left(t *rapid.T, s *fsm.State, fleet Fleet) {
 
 // hasTurn counts, the dumb way, who is before j in its group: each that holds a
 // place, and each older one that waits and that some node could take.
-func hasTurn(s *fsm.State, j *fsm.Job) bool {
+func hasGroupSlot(s *fsm.State, j *fsm.Job) bool {
 	c := j.Spec.Concurrency
 	if c == nil {
 		return true
@@ -162,20 +162,20 @@ func drawLabels(t *rapid.T) map[string]string {
 func BenchmarkPlan(b *testing.B) {
 	for _, size := range []struct{ nodes, builds int }{{3, 500}, {100, 1000}, {1000, 10_000}} {
 		b.Run(fmt.Sprintf("nodes=%d/queued=%d", size.nodes, size.builds), func(b *testing.B) {
-			y := &yard{t: &testing.T{}, state: fsm.New()}
-			y.leases = NewLeases(y.state, time.Hour, time.Hour, y.now)
+			env := &scriptEnv{t: &testing.T{}, state: fsm.New()}
+			env.leases = NewLeases(env.state, time.Hour, time.Hour, env.now)
 			for i := range size.nodes {
-				y.line([]string{"node", fmt.Sprintf("n%04d", i), "cpu=2000", "mem=4096"})
+				env.line([]string{"node", fmt.Sprintf("n%04d", i), "cpu=2000", "mem=4096"})
 			}
 			for i := range size.builds {
-				y.index++
+				env.index++
 				c := fsm.Commit{Repo: fmt.Sprint(i % 20), SHA: fmt.Sprint(i)}
-				y.state, _ = fsm.Apply(y.state, y.index, 1, []fsm.Command{{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}})
+				env.state, _ = fsm.Apply(env.state, env.index, 1, []fsm.Command{{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}})
 			}
-			fleet := y.leases.Fleet(y.now)
+			fleet := env.leases.Fleet(env.now)
 			b.ResetTimer()
 			for b.Loop() {
-				Plan(y.state, fleet, y.now)
+				Plan(env.state, fleet, env.now)
 			}
 		})
 	}

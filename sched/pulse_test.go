@@ -10,18 +10,18 @@ import (
 
 // A leader that was frozen does not know whether it still is one: the beat that waited for it is
 // not answered, which would renew the node's lease.
-func TestFrozenLeaderAnswersNoBeat(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
 		n.beat()
-		s.frozen.Store(int64(5 * time.Second))
+		s.clock.Store(int64(5 * time.Second))
 		n.beats++
-		n.say(&link.Up{Beat: &link.Beat{Seq: n.beats}})
-		time.Sleep(unsure + PulseEvery) // virtual
+		n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
+		time.Sleep(pauseHoldoff + PauseTickInterval) // virtual
 		n.beats++
-		n.say(&link.Up{Beat: &link.Beat{Seq: n.beats}})
+		n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
 		for {
-			d := n.hear()
+			d := n.receive()
 			if d.Beat == n.beats {
 				return
 			}
@@ -33,6 +33,6 @@ func TestFrozenLeaderAnswersNoBeat(t *testing.T) {
 }
 
 // late is a clock that goes on by what the process was frozen for.
-type late struct{ atomic.Int64 }
+type offsetClock struct{ atomic.Int64 }
 
-func (l *late) now() time.Time { return time.Now().Add(time.Duration(l.Load())) }
+func (l *offsetClock) now() time.Time { return time.Now().Add(time.Duration(l.Load())) }

@@ -12,22 +12,22 @@ import (
 // A result that the log can't take ends its attempt all the same, and those that
 // came with it count: its node would send them all again forever.
 func TestReportTooLargeForTheLog(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
-		s.log.most = 256 << 10
+	withFixture(t, func(t *testing.T, s *fixture) {
+		s.log.maxCommand = 256 << 10
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
 		s.push("bbbb")
-		set := n.wish(2)
+		set := n.waitAssignments(2)
 		large := fsm.Outcome{Status: fsm.Failed, Cause: fsm.CauseFailure, ExitCode: 3, LogBytes: 70, Message: strings.Repeat("x", 300<<10)}
-		reports := []link.Report{ended(set[0].Ref, large), ended(set[1].Ref, onePlan), {Ref: set[0].Ref, Outcome: &large}}
+		reports := []link.Report{finishReport(set[0].Ref, large), finishReport(set[1].Ref, onePlan), {Ref: set[0].Ref, Outcome: &large}}
 		for i := range reports {
 			reports[i].ID = uint64(i + 1)
 		}
-		n.say(&link.Up{Reports: reports})
-		for heard := 0; heard < len(reports); {
-			for _, ack := range n.hear().Acks {
-				if heard++; ack.Stale {
+		n.send(&link.Up{Reports: reports})
+		for acks := 0; acks < len(reports); {
+			for _, ack := range n.receive().Acks {
+				if acks++; ack.Stale {
 					t.Errorf("report %d was refused", ack.ID)
 				}
 			}
@@ -45,35 +45,35 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 
 // A result that an older node could not read ends its attempt too, and says which node
 // is to be upgraded.
-func TestReportThatIsHeldBack(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
-		s.log.old = true
+func TestReportTooNewForOlderNode(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
+		s.log.rejectPlans = true
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
-		set := n.wish(1)
-		report := ended(set[0].Ref, onePlan)
+		set := n.waitAssignments(1)
+		report := finishReport(set[0].Ref, onePlan)
 		report.ID = 1
-		n.say(&link.Up{Reports: []link.Report{report}})
-		for heard := 0; heard < 1; {
-			for _, ack := range n.hear().Acks {
-				if heard++; ack.Stale {
+		n.send(&link.Up{Reports: []link.Report{report}})
+		for acks := 0; acks < 1; {
+			for _, ack := range n.receive().Acks {
+				if acks++; ack.Stale {
 					t.Errorf("report %d was refused", ack.ID)
 				}
 			}
 		}
-		s.log.old, s.log.short = false, true
+		s.log.rejectPlans, s.log.rejectCommitText = false, true
 		s.push("bbbb")
 		for len(set) != 1 || set[0].Ref.Job.Build != 2 {
-			set = n.wish(1)
+			set = n.waitAssignments(1)
 		}
 		plan := onePlan
 		plan.Text = &fsm.CommitText{Message: "what it says"}
-		report = ended(set[0].Ref, plan)
+		report = finishReport(set[0].Ref, plan)
 		report.ID = 2
-		n.say(&link.Up{Reports: []link.Report{report}})
-		for heard := 0; heard < 1; {
-			heard += len(n.hear().Acks)
+		n.send(&link.Up{Reports: []link.Report{report}})
+		for acks := 0; acks < 1; {
+			acks += len(n.receive().Acks)
 		}
 		if j := s.job("2.0"); j.Status != fsm.Passed {
 			t.Errorf("without what its commit says the plan is %s (%s): %s", j.Status, j.Cause, j.Message)
@@ -86,15 +86,15 @@ func TestReportThatIsHeldBack(t *testing.T) {
 
 // A plan has no timeout of its own: one whose node never tells how it ended does
 // not hold its build up for good.
-func TestPlanThatNeverEnds(t *testing.T) {
-	onStage(t, func(t *testing.T, s *stage) {
+func TestPlanJobTimesOut(t *testing.T) {
+	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
-		n.wish(0)
+		n.waitAssignments(0)
 		s.push("aaaa")
-		ref := n.wish(1)[0].Ref
+		ref := n.waitAssignments(1)[0].Ref
 		n.report(link.Report{Ref: ref, Started: true})
 		state, _ := s.log.Watch()
-		w, began := NewStopwatch(), state.Now()
+		w, began := NewTimeoutTracker(), state.Now()
 		if expire, next := w.Overdue(state, began); len(expire) > 0 || !next.Equal(began.Add(2*time.Hour)) {
 			t.Errorf("at once: %v, next %v", expire, next)
 		}

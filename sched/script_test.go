@@ -29,7 +29,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			y := newYard(t)
+			env := newScriptEnv(t)
 			var got strings.Builder
 			for i, block := range strings.Split(strings.TrimSpace(string(data)), "\n\n") {
 				input, _, _ := strings.Cut(block, "\n----")
@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 				got.WriteString(input + "\n----\n")
 				for _, line := range strings.Split(input, "\n") {
 					if line != "" && !strings.HasPrefix(line, "#") {
-						got.WriteString(y.line(strings.Fields(line)))
+						got.WriteString(env.line(strings.Fields(line)))
 					}
 				}
 			}
@@ -55,160 +55,160 @@ func TestScripts(t *testing.T) {
 }
 
 // yard is a state, who is there, and a clock.
-type yard struct {
-	t         *testing.T
-	state     *fsm.State
-	leases    *Leases
-	calendar  *Calendar
-	stopwatch *Stopwatch
-	evictions *Evictions
-	wrong     time.Duration // how far the calendar is ahead of the monotonic clock
-	now       time.Time
-	index     uint64
+type scriptEnv struct {
+	t          *testing.T
+	state      *fsm.State
+	leases     *Leases
+	calendar   *Calendar
+	timeouts   *TimeoutTracker
+	evictions  *Evictions
+	wallOffset time.Duration // how far the calendar is ahead of the monotonic clock
+	now        time.Time
+	index      uint64
 }
 
-func newYard(t *testing.T) *yard {
-	y := &yard{t: t, state: fsm.New(), calendar: NewCalendar(), stopwatch: NewStopwatch(), evictions: NewEvictions(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
-	y.leases = NewLeases(y.state, 6*time.Second, 15*time.Second, y.now)
-	return y
+func newScriptEnv(t *testing.T) *scriptEnv {
+	env := &scriptEnv{t: t, state: fsm.New(), calendar: NewCalendar(), timeouts: NewTimeoutTracker(), evictions: NewEvictions(), now: time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)}
+	env.leases = NewLeases(env.state, 6*time.Second, 15*time.Second, env.now)
+	return env
 }
 
 // apply takes one entry; the lines of scripts are ones that are not refused.
-func (y *yard) apply(commands ...fsm.Command) {
-	y.t.Helper()
-	y.index++
+func (env *scriptEnv) apply(commands ...fsm.Command) {
+	env.t.Helper()
+	env.index++
 	for i := range commands {
-		commands[i].At = y.wall()
+		commands[i].At = env.wall()
 	}
 	var results []fsm.Result
-	y.state, results = fsm.Apply(y.state, y.index, 1, commands)
+	env.state, results = fsm.Apply(env.state, env.index, 1, commands)
 	for i, r := range results {
 		if r.Err != nil {
-			y.t.Fatalf("%+v refused: %v", commands[i], r.Err)
+			env.t.Fatalf("%+v refused: %v", commands[i], r.Err)
 		}
 	}
-	if err := y.state.Verify(); err != nil {
-		y.t.Fatal(err)
+	if err := env.state.Verify(); err != nil {
+		env.t.Fatal(err)
 	}
 }
 
 // line runs one line; what it means stands beside each case.
-func (y *yard) line(f []string) string {
+func (env *scriptEnv) line(f []string) string {
 	opt := make(map[string]string)
-	for _, word := range f {
-		if k, v, ok := strings.Cut(word, "="); ok {
+	for _, field := range f {
+		if k, v, ok := strings.Cut(field, "="); ok {
 			opt[k] = v
 		}
 	}
 	switch f[0] {
 	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1] [executor=docker]: it says hello
 		n := fsm.Node{ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"], Labels: labels(opt["labels"]), Capacity: resources(opt)}
-		y.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
-		y.leases.Hello(&link.Hello{Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","), DiskFull: opt["full"] != ""}, y.now)
+		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
+		env.leases.Hello(&link.Hello{Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","), DiskFull: opt["full"] != ""}, env.now)
 	case "beat", "gone": // beat ID [images=I,…] [full=1]
 		if f[0] == "beat" {
 			b := &link.Beat{Load: link.Load{DiskFull: opt["full"] != ""}}
 			if opt["images"] != "" {
 				b.Images = strings.Split(opt["images"], ",")
 			}
-			y.leases.Beat(fsm.NodeID(f[1]), b, y.now)
+			env.leases.Beat(fsm.NodeID(f[1]), b, env.now)
 		} else {
-			y.leases.Gone(fsm.NodeID(f[1]))
+			env.leases.Disconnected(fsm.NodeID(f[1]))
 		}
 	case "refuses", "takes": // refuses ID: its machine says that no narwhal is there; takes ID: or that one is again
-		y.leases.Answered(fsm.NodeID(f[1]), f[0] == "refuses", y.now)
+		env.leases.ObserveProbe(fsm.NodeID(f[1]), f[0] == "refuses", env.now)
 	case "restart": // restart D: how long a narwhal may take to come back
 		d, err := time.ParseDuration(f[1])
-		y.check(err)
-		y.leases.Wait(d)
+		env.check(err)
+		env.leases.SetRestartGrace(d)
 	case "drain": // drain NODE [for=D]
-		y.drain(fsm.NodeID(f[1]), opt["for"])
+		env.drain(fsm.NodeID(f[1]), opt["for"])
 	case "push": // push REPO [event=E]: a commit that waits to be planned
-		y.push(f[1], fsm.Event(opt["event"]))
+		env.push(f[1], fsm.Event(opt["event"]))
 	case "jobs": // jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I] [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: a build whose plan is done
-		y.jobs(f[1], strings.Split(f[2], ","), opt)
+		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
-		y.end(f[0], f[1])
+		env.end(f[0], f[1])
 	case "pass":
 		d, err := time.ParseDuration(f[1])
-		y.check(err)
-		y.now = y.now.Add(d)
+		env.check(err)
+		env.now = env.now.Add(d)
 	case "clock": // clock D: the leader's wall clock is put forward, or back
 		d, err := time.ParseDuration(f[1])
-		y.check(err)
-		y.wrong += d
+		env.check(err)
+		env.wallOffset += d
 	case "decide": // one round of all that a leader decides, but what was lost and who has left
-		return y.decide()
+		return env.decide()
 	case "plan": // one round: its placements are applied, none may be refused
-		return y.plan()
+		return env.plan()
 	case "lost":
 		var out strings.Builder
-		for _, l := range y.leases.Lost(y.state, y.now) {
+		for _, l := range env.leases.Lost(env.state, env.now) {
 			fmt.Fprintf(&out, "%s lost: %s\n", l.Ref, l.Message)
-			y.apply(fsm.Command{LoseAttempt: &l})
+			env.apply(fsm.Command{LoseAttempt: &l})
 		}
 		return out.String()
 	case "next":
-		return fmt.Sprintf("next in %s\n", y.leases.Next(y.now).Sub(y.now))
+		return fmt.Sprintf("next in %s\n", env.leases.Next(env.now).Sub(env.now))
 	case "leader": // leader [told=D]: another node leads; the one before it told who is silent, so long ago
-		var told Hearsay
+		var report SilenceReport
 		if opt["told"] != "" {
 			ago, err := time.ParseDuration(opt["told"])
-			y.check(err)
-			told = Hearsay{At: y.now.Add(-ago), Silent: y.leases.Silent(y.now.Add(-ago))}
+			env.check(err)
+			report = SilenceReport{At: env.now.Add(-ago), Silent: env.leases.Silent(env.now.Add(-ago))}
 		}
-		y.leases = NewLeases(y.state, 6*time.Second, 15*time.Second, y.now)
-		y.leases.Recall(told, y.now)
-		y.calendar, y.stopwatch, y.evictions = NewCalendar(), NewStopwatch(), NewEvictions()
+		env.leases = NewLeases(env.state, 6*time.Second, 15*time.Second, env.now)
+		env.leases.Inherit(report, env.now)
+		env.calendar, env.timeouts, env.evictions = NewCalendar(), NewTimeoutTracker(), NewEvictions()
 	case "why":
-		return y.why(f[1])
+		return env.why(f[1])
 	default:
-		y.t.Fatalf("unknown line %q", f)
+		env.t.Fatalf("unknown line %q", f)
 	}
 	return ""
 }
 
 // wall is what the leader's calendar says.
-func (y *yard) wall() time.Time { return y.now.Add(y.wrong) }
+func (env *scriptEnv) wall() time.Time { return env.now.Add(env.wallOffset) }
 
 // drain keeps new jobs off a node; within is empty where it has no deadline.
-func (y *yard) drain(id fsm.NodeID, within string) {
+func (env *scriptEnv) drain(id fsm.NodeID, duration string) {
 	c := fsm.DrainNode{Node: id, Drain: true, By: "somebody"}
-	if within != "" {
-		d, err := time.ParseDuration(within)
-		y.check(err)
-		c.Until = y.wall().Add(d)
+	if duration != "" {
+		d, err := time.ParseDuration(duration)
+		env.check(err)
+		c.Until = env.wall().Add(d)
 	}
-	y.apply(fsm.Command{DrainNode: &c})
+	env.apply(fsm.Command{DrainNode: &c})
 }
 
-func (y *yard) plan() string {
+func (env *scriptEnv) plan() string {
 	var out strings.Builder
-	place, due := Plan(y.state, y.leases.Fleet(y.now), y.wall())
+	place, due := Plan(env.state, env.leases.Fleet(env.now), env.wall())
 	commands := make([]fsm.Command, len(place))
 	for i := range place {
-		j, _ := y.state.Job(place[i].Job)
+		j, _ := env.state.Job(place[i].Job)
 		fmt.Fprintf(&out, "%s %s %s on %s\n", place[i].Job, j.Repo, j.Name, place[i].Node)
 		commands[i].AssignJob = &place[i]
 	}
-	y.apply(commands...)
-	fmt.Fprintf(&out, "%d queued", y.state.QueuedCount())
+	env.apply(commands...)
+	fmt.Fprintf(&out, "%d queued", env.state.QueuedCount())
 	if !due.IsZero() {
-		fmt.Fprintf(&out, ", one comes due in %s", due.Sub(y.wall()))
+		fmt.Fprintf(&out, ", one comes due in %s", due.Sub(env.wall()))
 	}
 	return out.String() + "\n"
 }
 
-func (y *yard) decide() string {
+func (env *scriptEnv) decide() string {
 	var out strings.Builder
-	overdue, over := y.stopwatch.Overdue(y.state, y.now)
-	move, empty := y.evictions.Due(y.state, y.wall(), y.now)
-	commands, due := Decide(y.state, Sight{Fleet: y.leases.Fleet(y.now), Overdue: overdue, Move: move}, y.calendar, y.wall())
+	overdue, nextTimeout := env.timeouts.Overdue(env.state, env.now)
+	move, nextDrain := env.evictions.Due(env.state, env.wall(), env.now)
+	commands, due := Decide(env.state, Observations{Fleet: env.leases.Fleet(env.now), Overdue: overdue, Move: move}, env.calendar, env.wall())
 	if !due.IsZero() {
-		due = due.Add(-y.wrong)
+		due = due.Add(-env.wallOffset)
 	}
 	if len(commands) == 0 {
-		due = earliest(due, over, empty)
+		due = earliest(due, nextTimeout, nextDrain)
 	}
 	for _, c := range commands {
 		switch {
@@ -224,22 +224,22 @@ func (y *yard) decide() string {
 			fmt.Fprintf(&out, "%s %s of %s\n", c.FireSchedule.Repo, c.FireSchedule.Spec.Cron, c.FireSchedule.Due.Format(time.DateTime))
 		}
 	}
-	y.apply(commands...)
+	env.apply(commands...)
 	if !due.IsZero() {
-		fmt.Fprintf(&out, "next in %s\n", due.Sub(y.now))
+		fmt.Fprintf(&out, "next in %s\n", due.Sub(env.now))
 	}
 	return out.String()
 }
 
-func (y *yard) why(job string) string {
+func (env *scriptEnv) why(job string) string {
 	id, err := fsm.ParseJobID(job)
-	y.check(err)
-	j, ok := y.state.Job(id)
+	env.check(err)
+	j, ok := env.state.Job(id)
 	if !ok {
-		y.t.Fatalf("no job %s", job)
+		env.t.Fatalf("no job %s", job)
 	}
 	var out strings.Builder
-	for _, r := range Why(y.state, y.leases.Fleet(y.now), y.wall(), j)[0] {
+	for _, r := range Why(env.state, env.leases.Fleet(env.now), env.wall(), j)[0] {
 		never := ""
 		if r.Never {
 			never = " (never)"
@@ -249,22 +249,22 @@ func (y *yard) why(job string) string {
 	return out.String()
 }
 
-func (y *yard) push(repo string, event fsm.Event) fsm.BuildID {
+func (env *scriptEnv) push(repo string, event fsm.Event) fsm.BuildID {
 	if event == "" {
 		event = fsm.EventPush
 	}
-	c := fsm.Commit{Repo: repo, SHA: strconv.FormatUint(y.index, 16), Event: event, Ref: "refs/heads/main"}
-	y.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
-	b, _ := y.state.BuildByKey(c.Key())
+	c := fsm.Commit{Repo: repo, SHA: strconv.FormatUint(env.index, 16), Event: event, Ref: "refs/heads/main"}
+	env.apply(fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}})
+	b, _ := env.state.BuildByKey(c.Key())
 	return b.ID
 }
 
-func (y *yard) jobs(repo string, names []string, opt map[string]string) {
-	if _, ok := y.state.Node("planner"); !ok { // never in the fleet: it gets no job from Plan
-		y.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "planner", Name: "planner"}}})
+func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
+	if _, ok := env.state.Node("planner"); !ok { // never in the fleet: it gets no job from Plan
+		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "planner", Name: "planner"}}})
 	}
-	id := fsm.JobID{Build: y.push(repo, fsm.Event(opt["event"]))}
-	y.apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "planner"}})
+	id := fsm.JobID{Build: env.push(repo, fsm.Event(opt["event"]))}
+	env.apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: id, N: 1, Node: "planner"}})
 	p := &pipeline.Pipeline{}
 	for _, name := range names {
 		timeout, _ := time.ParseDuration(opt["timeout"])
@@ -279,34 +279,34 @@ func (y *yard) jobs(repo string, names []string, opt map[string]string) {
 	if opt["cron"] != "" {
 		p.Schedules = []pipeline.Schedule{{Cron: opt["cron"] + " * * * *", Timezone: "UTC", Branch: "main"}}
 	}
-	ref := fsm.AttemptRef{Job: id, N: 1, Token: fsm.Token{Index: y.index}}
-	y.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Plan: p}}})
+	ref := fsm.AttemptRef{Job: id, N: 1, Token: fsm.Token{Index: env.index}}
+	env.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: ref, Outcome: fsm.Outcome{Status: fsm.Passed, Plan: p}}})
 }
 
-func (y *yard) end(how, job string) {
+func (env *scriptEnv) end(how, job string) {
 	id, err := fsm.ParseJobID(job)
-	y.check(err)
-	j, _ := y.state.Job(id)
+	env.check(err)
+	j, _ := env.state.Job(id)
 	a, _ := j.Current()
 	switch how {
 	case "lose":
-		y.apply(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: j.Ref(a)}})
+		env.apply(fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: j.Ref(a)}})
 		return
 	case "start":
-		y.apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
+		env.apply(fsm.Command{StartAttempt: &fsm.StartAttempt{Ref: j.Ref(a)}})
 		return
 	case "fail":
 		o := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull}
-		y.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: o}})
+		env.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: o}})
 		return
 	}
-	y.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: fsm.Outcome{Status: fsm.Passed}}})
+	env.apply(fsm.Command{FinishAttempt: &fsm.FinishAttempt{Ref: j.Ref(a), Outcome: fsm.Outcome{Status: fsm.Passed}}})
 }
 
-func (y *yard) check(err error) {
-	y.t.Helper()
+func (env *scriptEnv) check(err error) {
+	env.t.Helper()
 	if err != nil {
-		y.t.Fatal(err)
+		env.t.Fatal(err)
 	}
 }
 
@@ -330,18 +330,18 @@ func concurrency(text string) *pipeline.Concurrency {
 	return &pipeline.Concurrency{Group: parts[0], Limit: limit, PerBuild: len(parts) > 2}
 }
 
-func num(opt map[string]string, key string, or int64) int64 {
+func num(opt map[string]string, key string, fallback int64) int64 {
 	n, err := strconv.ParseInt(opt[key], 10, 64)
 	if err != nil {
-		return or
+		return fallback
 	}
 	return n
 }
 
 func labels(text string) map[string]string {
 	m := make(map[string]string)
-	for _, word := range strings.Split(text, ",") {
-		if k, v, ok := strings.Cut(word, ":"); ok {
+	for _, field := range strings.Split(text, ",") {
+		if k, v, ok := strings.Cut(field, ":"); ok {
 			m[k] = v
 		}
 	}

@@ -43,7 +43,7 @@ func (d *Dispatcher) Serve(ctx context.Context, _ fsm.NodeID, stream link.Stream
 	if err != nil {
 		return err
 	}
-	if !t.enter() {
+	if !t.acquire() {
 		return link.ErrNotLeader
 	}
 	defer t.streams.Done()
@@ -69,31 +69,31 @@ func (s *session) run(ctx context.Context) error {
 		return fmt.Errorf("receive hello: %w", err)
 	}
 	s.hello, s.node = up.Hello, &up.Hello.Node
-	if err := s.welcome(ctx); err != nil {
+	if err := s.register(ctx); err != nil {
 		return err
 	}
 	log := s.d.cfg.Log.With("node", s.node.Name, "id", s.node.ID)
-	if !s.term.arrive(ctx, s, s.d.cfg.Now()) {
+	if !s.term.addSession(ctx, s, s.d.cfg.Now()) {
 		return context.Cause(ctx)
 	}
-	defer s.term.depart(s)
+	defer s.term.removeSession(s)
 	log.Info("node connected", "incarnation", s.node.Incarnation, "runs", len(s.hello.Runs))
-	var both sync.WaitGroup
-	both.Go(func() { s.end(s.send(ctx)) })
-	both.Go(func() { s.end(s.receive(ctx)) })
-	both.Wait()
+	var wg sync.WaitGroup
+	wg.Go(func() { s.end(s.send(ctx)) })
+	wg.Go(func() { s.end(s.receive(ctx)) })
+	wg.Wait()
 	log.Info("node disconnected", "reason", context.Cause(ctx))
 	return context.Cause(ctx)
 }
 
 // welcome brings the state up to what the node says of itself.
-func (s *session) welcome(ctx context.Context) error {
+func (s *session) register(ctx context.Context) error {
 	state, _ := s.d.cfg.States.Watch()
-	if err := s.propose(ctx, Announce(state, s.hello)); err != nil {
+	if err := s.propose(ctx, RegisterNode(state, s.hello)); err != nil {
 		return fmt.Errorf("announce node %s: %w", s.node.ID, err)
 	}
 	state, _ = s.d.cfg.States.Watch()
-	if err := s.propose(ctx, Forgotten(state, s.hello)); err != nil {
+	if err := s.propose(ctx, UnstartedAttempts(state, s.hello)); err != nil {
 		return fmt.Errorf("requeue what node %s has not begun: %w", s.node.ID, err)
 	}
 	return nil
@@ -136,13 +136,13 @@ func (s *session) receive(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if up.Beat != nil {
-			if silent, answer := s.term.beat(s.node.ID, up.Beat, s.d.cfg.Now()); answer {
+			if silent, respond := s.term.beat(s.node.ID, up.Beat, s.d.cfg.Now()); respond {
 				s.queue(ctx, &link.Down{Beat: up.Beat.Seq, Silent: silent})
 			}
 		}
 		if batch := up.Reports; len(batch) > 0 {
 			reports.Go(func() error {
-				err := s.take(ctx, batch)
+				err := s.handleReports(ctx, batch)
 				if err != nil {
 					s.end(err)
 				}
@@ -153,7 +153,7 @@ func (s *session) receive(ctx context.Context) error {
 }
 
 // take carries reports to the log and acknowledges them once they are applied.
-func (s *session) take(ctx context.Context, reports []link.Report) error {
+func (s *session) handleReports(ctx context.Context, reports []link.Report) error {
 	commands := make([]fsm.Command, len(reports))
 	for i, r := range reports {
 		if r.Outcome != nil {
@@ -164,7 +164,7 @@ func (s *session) take(ctx context.Context, reports []link.Report) error {
 	}
 	results, err := s.proposeAll(ctx, commands)
 	if err == nil {
-		err = s.shrink(ctx, commands, results)
+		err = s.retryRejected(ctx, commands, results)
 	}
 	if err != nil {
 		return fmt.Errorf("propose reports of node %s: %w", s.node.ID, err)
@@ -183,30 +183,30 @@ func (s *session) take(ctx context.Context, reports []link.Report) error {
 // shrink proposes again, without what the log can't take of them, the outcomes that are
 // too large for it, or that an older node could not read: their node would report them
 // forever.
-func (s *session) shrink(ctx context.Context, commands []fsm.Command, results []fsm.Result) error {
+func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, results []fsm.Result) error {
 	for i := range results {
 		f := commands[i].FinishAttempt
 		if f == nil {
 			continue
 		}
-		var why string
-		var instead []fsm.Outcome
+		var reason string
+		var fallbacks []fsm.Outcome
 		switch err := results[i].Err; {
 		case errors.Is(err, fsm.ErrTooLarge):
-			why = "its result is larger than the cluster's log takes at a time (256 KiB), with its messages, steps and test reports, " +
+			reason = "its result is larger than the cluster's log takes at a time (256 KiB), with its messages, steps and test reports, " +
 				"and could not be recorded: it should report less"
 		case errors.Is(err, fsm.ErrHeldBack):
-			why = err.Error() + "; then retry it"
+			reason = err.Error() + "; then retry it"
 			if f.Outcome.Text != nil { // the build can do without
 				plain := f.Outcome
 				plain.Text = nil
-				instead = append(instead, plain)
+				fallbacks = append(fallbacks, plain)
 			}
 		default:
 			continue
 		}
 		s.d.cfg.Log.Warn("result can't go into the log", "attempt", f.Ref, "node", s.node.ID, "reason", results[i].Err)
-		for _, o := range append(instead, unrecorded(f.Outcome, why)) {
+		for _, o := range append(fallbacks, fallbackOutcome(f.Outcome, reason)) {
 			again, err := s.proposeAll(ctx, []fsm.Command{{FinishAttempt: &fsm.FinishAttempt{Ref: f.Ref, Outcome: o}}})
 			if err != nil {
 				return err
@@ -220,18 +220,18 @@ func (s *session) shrink(ctx context.Context, commands []fsm.Command, results []
 }
 
 // unrecorded stands for an outcome that can't go into the log.
-func unrecorded(o fsm.Outcome, why string) fsm.Outcome {
-	const most = 1000 // bytes of the message that there was
-	how := string(o.Status)
+func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
+	const maxMessage = 1000 // bytes of the message that there was
+	original := string(o.Status)
 	if o.Cause != "" {
-		how += " (" + string(o.Cause) + ")"
+		original += " (" + string(o.Cause) + ")"
 	}
 	if o.Message != "" {
-		how += ": " + strings.ToValidUTF8(o.Message[:min(most, len(o.Message))], "")
+		original += ": " + strings.ToValidUTF8(o.Message[:min(maxMessage, len(o.Message))], "")
 	}
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
-		Message: why + ". It ended as " + how,
+		Message: reason + ". It ended as " + original,
 	}
 }
 
@@ -245,11 +245,11 @@ func (s *session) queue(ctx context.Context, d *link.Down) {
 // send tells the node what it should be running whenever that changes, and what
 // receive has to answer.
 func (s *session) send(ctx context.Context) error {
-	wishes := NewWishes(s.hello)
+	tracker := NewAssignmentTracker(s.hello)
 	for {
 		state, newer := s.d.cfg.States.Watch()
-		news, more := wishes.News(state)
-		d := &link.Down{Desired: news}
+		next, more := tracker.Next(state)
+		d := &link.Down{Desired: next}
 		s.gather(d)
 		if d.Desired != nil || d.Beat != 0 || len(d.Acks) > 0 {
 			if err := s.stream.Send(d); err != nil {

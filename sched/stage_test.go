@@ -20,38 +20,38 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // onlyLog is a log of one: what is proposed is applied at once.
-type onlyLog struct {
-	mu      sync.Mutex
-	state   *fsm.State
-	changed chan struct{}
-	left    []fsm.NodeID
-	refusal error // what every proposal is answered with, where set
-	cut     bool  // nothing is answered but what brings builds
-	most    int   // bytes of a command
-	old     bool  // some node can't read plans
-	short   bool  // some node can't read what a commit says of itself
+type fakeLog struct {
+	mu               sync.Mutex
+	state            *fsm.State
+	changed          chan struct{}
+	departed         []fsm.NodeID
+	err              error // what every proposal is answered with, where set
+	partitioned      bool  // nothing is answered but what brings builds
+	maxCommand       int   // bytes of a command
+	rejectPlans      bool  // some node can't read plans
+	rejectCommitText bool  // some node can't read what a commit says of itself
 }
 
-func newOnlyLog() *onlyLog {
-	return &onlyLog{state: fsm.New(), changed: make(chan struct{}), most: 1 << 30}
+func newFakeLog() *fakeLog {
+	return &fakeLog{state: fsm.New(), changed: make(chan struct{}), maxCommand: 1 << 30}
 }
 
-func (l *onlyLog) Watch() (*fsm.State, <-chan struct{}) {
+func (l *fakeLog) Watch() (*fsm.State, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state, l.changed
 }
 
-func (l *onlyLog) Departed() ([]fsm.NodeID, <-chan struct{}) {
+func (l *fakeLog) Departed() ([]fsm.NodeID, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.left, l.changed
+	return l.departed, l.changed
 }
 
-func (l *onlyLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
+func (l *fakeLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cut && commands[0].AddBuild == nil {
+	if l.partitioned && commands[0].AddBuild == nil {
 		l.mu.Unlock()
 		defer l.mu.Lock()
 		if ctx.Err() != nil {
@@ -60,24 +60,24 @@ func (l *onlyLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	if l.refusal != nil {
-		return nil, l.refusal
+	if l.err != nil {
+		return nil, l.err
 	}
 	results := make([]fsm.Result, len(commands))
 	next := l.state
 	for i := range commands {
 		commands[i].At = time.Now()
-		if data, err := fsm.EncodeCommand(commands[i]); err != nil || len(data) > l.most {
+		if data, err := fsm.EncodeCommand(commands[i]); err != nil || len(data) > l.maxCommand {
 			results[i].Err = errors.Join(err, fsm.ErrTooLarge)
 			continue
 		}
-		if f := commands[i].FinishAttempt; f != nil && (l.old && f.Outcome.Plan != nil || l.short && f.Outcome.Text != nil) {
+		if f := commands[i].FinishAttempt; f != nil && (l.rejectPlans && f.Outcome.Plan != nil || l.rejectCommitText && f.Outcome.Text != nil) {
 			results[i].Err = fmt.Errorf("%w: upgrade node n3", fsm.ErrHeldBack)
 			continue
 		}
-		var answered []fsm.Result
-		next, answered = fsm.Apply(next, next.Index()+1, 1, commands[i:i+1])
-		results[i] = answered[0]
+		var applied []fsm.Result
+		next, applied = fsm.Apply(next, next.Index()+1, 1, commands[i:i+1])
+		results[i] = applied[0]
 	}
 	l.state = next
 	close(l.changed)
@@ -85,36 +85,36 @@ func (l *onlyLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 	return results, next.Verify()
 }
 
-func (l *onlyLog) cutOff() {
+func (l *fakeLog) partition() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut = true
+	l.partitioned = true
 }
 
-func (l *onlyLog) refuse(err error) {
+func (l *fakeLog) failWith(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusal = err
+	l.err = err
 }
 
 // stage is a dispatcher that leads, in virtual time. The nodes' streams have a
 // life of their own, as they do over a network: they don't break when the
 // leadership ends.
-type stage struct {
+type fixture struct {
 	t       *testing.T
-	log     *onlyLog
+	log     *fakeLog
 	d       *Dispatcher
-	frozen  late               // how long the process has been, in nanoseconds
+	clock   offsetClock        // how long the process has been, in nanoseconds
 	resign  context.CancelFunc // ends the leadership
 	leading sync.WaitGroup
 }
 
-func onStage(t *testing.T, test func(t *testing.T, s *stage)) {
+func withFixture(t *testing.T, test func(t *testing.T, s *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := newOnlyLog()
-		s := &stage{t: t, log: l, d: newDispatcher(l)}
-		s.d.cfg.Now = s.frozen.now
+		l := newFakeLog()
+		s := &fixture{t: t, log: l, d: newDispatcher(l)}
+		s.d.cfg.Now = s.clock.now
 		var ctx context.Context
 		ctx, s.resign = context.WithCancel(t.Context())
 		s.leading.Go(func() {
@@ -128,12 +128,12 @@ func onStage(t *testing.T, test func(t *testing.T, s *stage)) {
 	})
 }
 
-func newDispatcher(l *onlyLog) *Dispatcher {
+func newDispatcher(l *fakeLog) *Dispatcher {
 	return NewDispatcher(Config{States: l, Proposer: l, Membership: l, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 }
 
 // end ends the leadership, which nobody may hold up.
-func (s *stage) end() {
+func (s *fixture) end() {
 	s.t.Helper()
 	began := time.Now()
 	s.resign()
@@ -143,14 +143,14 @@ func (s *stage) end() {
 	}
 }
 
-func (s *stage) push(sha string) {
+func (s *fixture) push(sha string) {
 	s.t.Helper()
 	if err := s.log.push(s.t.Context(), fsm.Commit{Repo: "acme/api", SHA: sha}); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (l *onlyLog) push(ctx context.Context, c fsm.Commit) error {
+func (l *fakeLog) push(ctx context.Context, c fsm.Commit) error {
 	results, err := l.ProposeAll(ctx, []fsm.Command{{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}}})
 	if err != nil {
 		return err
@@ -158,7 +158,7 @@ func (l *onlyLog) push(ctx context.Context, c fsm.Commit) error {
 	return results[0].Err
 }
 
-func (s *stage) job(id string) *fsm.Job {
+func (s *fixture) job(id string) *fsm.Job {
 	s.t.Helper()
 	synctest.Wait()
 	key, err := fsm.ParseJobID(id)
@@ -175,10 +175,10 @@ func (s *stage) job(id string) *fsm.Job {
 
 // patience is how long a stream lasts in virtual time: a test that waits for what
 // never comes fails, instead of going on forever.
-const patience = time.Hour
+const streamTimeout = time.Hour
 
 // dialled is a node's end of a stream, driven by hand.
-type dialled struct {
+type fakeNode struct {
 	link.NodeStream
 	t       *testing.T
 	ended   chan error                    // what Serve returned
@@ -188,22 +188,22 @@ type dialled struct {
 	reports uint64
 }
 
-func (s *stage) dial(hello link.Hello) *dialled {
+func (s *fixture) dial(hello link.Hello) *fakeNode {
 	s.t.Helper()
 	n := s.open(hello.Node.ID)
-	n.say(&link.Up{Hello: &hello})
+	n.send(&link.Up{Hello: &hello})
 	return n
 }
 
 // open is a stream of which nothing has been said yet.
-func (s *stage) open(id fsm.NodeID) *dialled {
+func (s *fixture) open(id fsm.NodeID) *fakeNode {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), streamTimeout)
 	node, leader, err := link.Pipe(ctx)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	n := &dialled{NodeStream: node, t: s.t, ended: make(chan error, 1), works: make(map[fsm.AttemptRef]*link.Work)}
+	n := &fakeNode{NodeStream: node, t: s.t, ended: make(chan error, 1), works: make(map[fsm.AttemptRef]*link.Work)}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer cancel() // as gRPC does when a handler has returned
@@ -212,7 +212,7 @@ func (s *stage) open(id fsm.NodeID) *dialled {
 	return n
 }
 
-func (n *dialled) say(up *link.Up) {
+func (n *fakeNode) send(up *link.Up) {
 	n.t.Helper()
 	if err := n.Send(up); err != nil {
 		n.t.Fatal(err)
@@ -220,18 +220,18 @@ func (n *dialled) say(up *link.Up) {
 }
 
 // beat returns which nodes the leader says are silent.
-func (n *dialled) beat() map[fsm.NodeID]time.Duration {
+func (n *fakeNode) beat() map[fsm.NodeID]time.Duration {
 	n.t.Helper()
 	n.beats++
-	n.say(&link.Up{Beat: &link.Beat{Seq: n.beats}})
+	n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
 	for {
-		if d := n.hear(); d.Beat == n.beats {
+		if d := n.receive(); d.Beat == n.beats {
 			return d.Silent
 		}
 	}
 }
 
-func (n *dialled) hear() *link.Down {
+func (n *fakeNode) receive() *link.Down {
 	n.t.Helper()
 	d, err := n.Recv()
 	if err != nil {
@@ -250,10 +250,10 @@ func (n *dialled) hear() *link.Down {
 
 // wish waits for a set of attempts of this size. One that came with an answer
 // counts too.
-func (n *dialled) wish(size int) []link.Assignment {
+func (n *fakeNode) waitAssignments(size int) []link.Assignment {
 	n.t.Helper()
 	for n.set == nil || len(n.set.Attempts) != size {
-		n.hear()
+		n.receive()
 	}
 	set := n.set.Attempts
 	n.set = nil
@@ -261,13 +261,13 @@ func (n *dialled) wish(size int) []link.Assignment {
 }
 
 // report sends one report and waits for its answer.
-func (n *dialled) report(r link.Report) link.Ack {
+func (n *fakeNode) report(r link.Report) link.Ack {
 	n.t.Helper()
 	n.reports++
 	r.ID = n.reports
-	n.say(&link.Up{Reports: []link.Report{r}})
+	n.send(&link.Up{Reports: []link.Report{r}})
 	for {
-		for _, ack := range n.hear().Acks {
+		for _, ack := range n.receive().Acks {
 			if ack.ID == r.ID {
 				return ack
 			}
@@ -276,7 +276,7 @@ func (n *dialled) report(r link.Report) link.Ack {
 }
 
 // over waits for the stream's end, which the node has no part in.
-func (n *dialled) over() error {
+func (n *fakeNode) waitEnd() error {
 	n.t.Helper()
 	began := time.Now()
 	err := <-n.ended
@@ -286,7 +286,9 @@ func (n *dialled) over() error {
 	return err
 }
 
-func ended(ref fsm.AttemptRef, o fsm.Outcome) link.Report { return link.Report{Ref: ref, Outcome: &o} }
+func finishReport(ref fsm.AttemptRef, o fsm.Outcome) link.Report {
+	return link.Report{Ref: ref, Outcome: &o}
+}
 
 func hello(id string, start uint64, runs ...fsm.AttemptRef) link.Hello {
 	return link.Hello{Runs: runs, Node: fsm.Node{ID: fsm.NodeID(id), Name: id, Incarnation: start,

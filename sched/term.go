@@ -17,9 +17,9 @@ type term struct {
 
 	mu        sync.Mutex
 	leases    *Leases
-	pulse     *Pulse
+	pause     *PauseDetector
 	calendar  *Calendar // this and the next two are the loop's alone
-	stopwatch *Stopwatch
+	timeouts  *TimeoutTracker
 	evictions *Evictions
 	sessions  map[fsm.NodeID]*session // the newest of each node
 	load      map[fsm.NodeID]link.Load
@@ -29,7 +29,7 @@ type term struct {
 
 func newTerm(l *Leases, now time.Time) *term {
 	return &term{
-		done: make(chan struct{}), leases: l, pulse: NewPulse(now), calendar: NewCalendar(), stopwatch: NewStopwatch(), evictions: NewEvictions(), changed: make(chan struct{}),
+		done: make(chan struct{}), leases: l, pause: NewPauseDetector(now), calendar: NewCalendar(), timeouts: NewTimeoutTracker(), evictions: NewEvictions(), changed: make(chan struct{}),
 		sessions: make(map[fsm.NodeID]*session), load: make(map[fsm.NodeID]link.Load),
 	}
 }
@@ -46,7 +46,7 @@ func (t *term) close() {
 }
 
 // enter counts a session in, unless the term has ended.
-func (t *term) enter() bool {
+func (t *term) acquire() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -58,7 +58,7 @@ func (t *term) enter() bool {
 
 // arrive makes s its node's session, unless ctx, which is the session's, has
 // ended meanwhile. One that the node had before is ended: it has dialled anew.
-func (t *term) arrive(ctx context.Context, s *session, now time.Time) bool {
+func (t *term) addSession(ctx context.Context, s *session, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if ctx.Err() != nil {
@@ -74,7 +74,7 @@ func (t *term) arrive(ctx context.Context, s *session, now time.Time) bool {
 }
 
 // depart notes the end of a session, unless a newer one has taken its place.
-func (t *term) depart(s *session) {
+func (t *term) removeSession(s *session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sessions[s.node.ID] != s {
@@ -82,19 +82,19 @@ func (t *term) depart(s *session) {
 	}
 	delete(t.sessions, s.node.ID)
 	delete(t.load, s.node.ID)
-	t.leases.Gone(s.node.ID)
+	t.leases.Disconnected(s.node.ID)
 	t.wake()
 }
 
 // feel keeps the pulse until the term ends.
-func (t *term) feel(now func() time.Time) {
-	tick := time.NewTicker(PulseEvery)
+func (t *term) runPauseDetector(now func() time.Time) {
+	tick := time.NewTicker(PauseTickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
 			t.mu.Lock()
-			t.pulse.Feel(now())
+			t.pause.Tick(now())
 			t.mu.Unlock()
 		case <-t.done:
 			return
@@ -104,13 +104,13 @@ func (t *term) feel(now func() time.Time) {
 
 // beat keeps a node's lease, and returns who is silent, and whether the node may be
 // answered.
-func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (silent map[fsm.NodeID]time.Duration, answer bool) {
+func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (silent map[fsm.NodeID]time.Duration, respond bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases.Beat(id, b, now)
 	t.load[id] = b.Load
 	t.wake() // a suspect node may be back
-	return t.leases.Silent(now), t.pulse.Feel(now)
+	return t.leases.Silent(now), t.pause.Tick(now)
 }
 
 func (t *term) loads() map[fsm.NodeID]link.Load {
@@ -120,7 +120,7 @@ func (t *term) loads() map[fsm.NodeID]link.Load {
 }
 
 // woken is closed at the next change of who is there.
-func (t *term) woken() <-chan struct{} {
+func (t *term) fleetChanged() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.changed

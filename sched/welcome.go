@@ -7,7 +7,7 @@ import (
 
 // Announce is what a hello has to say to the log: nothing where the state knows
 // the node as it is.
-func Announce(s *fsm.State, hello *link.Hello) []fsm.Command {
+func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 	old, ok := s.Node(hello.Node.ID)
 	if ok && old.SameOffer(&hello.Node) {
 		return nil
@@ -19,13 +19,13 @@ func Announce(s *fsm.State, hello *link.Hello) []fsm.Command {
 // that this one knows nothing of. A node writes an attempt to its disk before it
 // begins it, so what is not there never began. It is asked once the hello has
 // been announced: from then on nothing is given to the earlier start.
-func Forgotten(s *fsm.State, hello *link.Hello) []fsm.Command {
-	knows := refs(hello)
+func UnstartedAttempts(s *fsm.State, hello *link.Hello) []fsm.Command {
+	running := runningRefs(hello)
 	var out []fsm.Command
 	for j := range s.Placed(hello.Node.ID) {
 		a, _ := j.Current()
 		ref := j.Ref(a)
-		if a.Incarnation == hello.Node.Incarnation || knows[ref] {
+		if a.Incarnation == hello.Node.Incarnation || running[ref] {
 			continue
 		}
 		out = append(out, fsm.Command{LoseAttempt: &fsm.LoseAttempt{
@@ -35,7 +35,7 @@ func Forgotten(s *fsm.State, hello *link.Hello) []fsm.Command {
 	return out
 }
 
-func refs(hello *link.Hello) map[fsm.AttemptRef]bool {
+func runningRefs(hello *link.Hello) map[fsm.AttemptRef]bool {
 	m := make(map[fsm.AttemptRef]bool, len(hello.Runs))
 	for _, r := range hello.Runs {
 		m[r] = true

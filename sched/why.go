@@ -12,26 +12,26 @@ import (
 // Why says of each job, for itself and per node, what keeps it from starting. It goes by
 // the same rules as Plan, whose round it replays once for all of them.
 func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Reason {
-	held := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return kept(s, fleet, now) })
+	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(s, fleet, now) })
 	out := make([][]fsm.Reason, len(jobs))
 	for i, j := range jobs {
-		out[i] = why(s, fleet, now, j, held)
+		out[i] = jobReasons(s, fleet, now, j, reserved)
 	}
 	return out
 }
 
 // why is for one job; held gives the nodes that are kept free, and for whom.
-func why(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, held func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
+func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
 	if r, done := ownReason(s, now, j); done {
 		return []fsm.Reason{r}
 	}
-	if r, waits := groupReason(s, now, j); waits {
+	if r, waiting := groupReason(s, now, j); waiting {
 		return []fsm.Reason{r}
 	}
 	var out []fsm.Reason
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
-		if k := held()[n.ID]; k != nil && k.ID != j.ID && r.Code == fsm.ReasonFits {
+		if k := reserved()[n.ID]; k != nil && k.ID != j.ID && r.Code == fsm.ReasonFits {
 			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("room is kept for job %s, which has waited longer", k.ID)
 		}
 		r.Node, r.Name = n.ID, n.Name
@@ -50,7 +50,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("it has ended: %s", j.Status)}, true
 	case j.Status.Placed():
 		a, _ := j.Current()
-		r := fsm.Reason{Node: a.Node, Code: fsm.ReasonPlaced, Message: placedWhy(j.ID, a)}
+		r := fsm.Reason{Node: a.Node, Code: fsm.ReasonPlaced, Message: placedMessage(j.ID, a)}
 		if n, ok := s.Node(a.Node); ok {
 			r.Name = n.Name
 		}
@@ -59,7 +59,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "it needs " + strings.Join(openNeeds(s, j), ", ")}, true
 	case j.Status == fsm.Held:
 		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("it waits for a person: narwhal approve %s", j.ID)}, true
-	case waits(j, now):
+	case inBackoff(j, now):
 		return fsm.Reason{Code: fsm.ReasonBackoff, Message: fmt.Sprintf("it is tried again in %s",
 			j.NotBefore.Sub(now).Round(time.Second))}, true
 	}
@@ -67,7 +67,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 }
 
 // placedWhy says how an attempt stands, and how those of its steps go on that wait.
-func placedWhy(job fsm.JobID, a fsm.Attempt) string {
+func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 	text := fmt.Sprintf("attempt %d is %s", a.N, a.Status)
 	for _, step := range a.Asks() {
 		text += fmt.Sprintf("; step %s waits for a person: %s", step, fsm.Approval(job.String(), step))
@@ -102,11 +102,11 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:
 		return fsm.Reason{Code: fsm.ReasonBusy, Message: fmt.Sprintf("it makes %d plans already", plansPerNode)}
 	case want.CPU > free.CPU:
-		return fsm.Reason{Code: fsm.ReasonCPU, Message: lacks("CPU", want.CPU, free.CPU, cpu)}
+		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, cpu)}
 	case want.Memory > free.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Message: lacks("memory", want.Memory, free.Memory, size)}
+		return fsm.Reason{Code: fsm.ReasonMemory, Message: notEnoughFree("memory", want.Memory, free.Memory, size)}
 	case want.Disk > free.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Message: lacks("disk", want.Disk, free.Disk, size)}
+		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, size)}
 	}
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "it fits: it is placed as soon as its turn comes"}
 }
@@ -130,11 +130,11 @@ func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	}
 	switch want, all := j.Request(), n.Capacity; {
 	case want.CPU > all.CPU:
-		return fsm.Reason{Code: fsm.ReasonCPU, Never: true, Message: tooBig("CPU", want.CPU, all.CPU, cpu)}, true
+		return fsm.Reason{Code: fsm.ReasonCPU, Never: true, Message: exceedsCapacity("CPU", want.CPU, all.CPU, cpu)}, true
 	case want.Memory > all.Memory:
-		return fsm.Reason{Code: fsm.ReasonMemory, Never: true, Message: tooBig("memory", want.Memory, all.Memory, size)}, true
+		return fsm.Reason{Code: fsm.ReasonMemory, Never: true, Message: exceedsCapacity("memory", want.Memory, all.Memory, size)}, true
 	case want.Disk > all.Disk:
-		return fsm.Reason{Code: fsm.ReasonDisk, Never: true, Message: tooBig("disk", want.Disk, all.Disk, size)}, true
+		return fsm.Reason{Code: fsm.ReasonDisk, Never: true, Message: exceedsCapacity("disk", want.Disk, all.Disk, size)}, true
 	}
 	return fsm.Reason{}, false
 }
@@ -151,25 +151,25 @@ func impossible(nodes []fsm.Reason) []fsm.Reason {
 }
 
 // kept replays Plan's round to find the nodes that it keeps free, and for whom.
-func kept(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
-	hs := hosts(s, fleet)
-	jobs, _ := turns(s, now)
-	fill(hs, jobs, now, func(*fsm.Job, *host) {})
+func reservedNodes(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
+	hs := candidates(s, fleet)
+	jobs, _ := placementOrder(s, now)
+	placeJobs(hs, jobs, now, func(*fsm.Job, *candidate) {})
 	out := make(map[fsm.NodeID]*fsm.Job)
 	for _, h := range hs {
-		if h.kept != nil {
-			out[h.node.ID] = h.kept
+		if h.reservedFor != nil {
+			out[h.node.ID] = h.reservedFor
 		}
 	}
 	return out
 }
 
-func lacks(what string, want, free int64, show func(int64) string) string {
-	return fmt.Sprintf("wants %s %s, %s is free", show(want), what, show(free))
+func notEnoughFree(resource string, want, free int64, format func(int64) string) string {
+	return fmt.Sprintf("wants %s %s, %s is free", format(want), resource, format(free))
 }
 
-func tooBig(what string, want, all int64, show func(int64) string) string {
-	return fmt.Sprintf("wants %s %s, the whole node has %s", show(want), what, show(all))
+func exceedsCapacity(resource string, want, all int64, format func(int64) string) string {
+	return fmt.Sprintf("wants %s %s, the whole node has %s", format(want), resource, format(all))
 }
 
 func cpu(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }

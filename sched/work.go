@@ -24,7 +24,7 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 		break
 	}
 	if j.Spec == nil {
-		w.Inputs, w.Commit.Before = b.Inputs, countedFrom(s, b)
+		w.Inputs, w.Commit.Before = b.Inputs, diffBase(s, b)
 		w.CheckRef = b.RefState == fsm.RefUnchecked
 		return w
 	}
@@ -48,7 +48,7 @@ func artifacts(s *fsm.State, j *fsm.Job) map[string]fsm.Artifacts {
 			out[need.Name] = *a.Artifacts
 		}
 	}
-	return some(out)
+	return nilIfEmpty(out)
 }
 
 // secrets are those that the job and its steps name.
@@ -62,7 +62,7 @@ func secrets(s *fsm.State, j *fsm.Job) map[string][]byte {
 			out[name] = v.Sealed
 		}
 	}
-	return some(out)
+	return nilIfEmpty(out)
 }
 
 // registries are the credentials for the images that the job runs.
@@ -73,15 +73,15 @@ func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
 			out[host] = v.Sealed
 		}
 	}
-	return some(out)
+	return nilIfEmpty(out)
 }
 
 // Registries are the hosts that the job's images come from.
-func Registries(spec *pipeline.Job) (hosts []string) {
+func Registries(spec *pipeline.Job) (nodes []string) {
 	for _, image := range images(spec) {
-		hosts = append(hosts, registryOf(image))
+		nodes = append(nodes, registryOf(image))
 	}
-	return hosts
+	return nodes
 }
 
 // images are all that the job runs: its own, its steps' and its services'.
@@ -119,7 +119,7 @@ func registryOf(image string) string {
 const dockerHub = "docker.io"
 
 // some is m, or nil where it is empty.
-func some[T any](m map[string]T) map[string]T {
+func nilIfEmpty[T any](m map[string]T) map[string]T {
 	if len(m) == 0 {
 		return nil
 	}

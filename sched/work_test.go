@@ -9,7 +9,7 @@ import (
 )
 
 // workOn plans a build of c and gives the work of its second job.
-func workOn(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.State) {
+func setUpWork(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.State) {
 	t.Helper()
 	s = fsm.New()
 	apply := func(c fsm.Command) uint64 {
@@ -54,7 +54,7 @@ func workOn(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.State)
 
 // A node is given what the job names, and nothing else.
 func TestWork(t *testing.T) {
-	plan, job, s := workOn(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/main"})
+	plan, job, s := setUpWork(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/main"})
 	if w := Work(s, plan); !reflect.DeepEqual(w.Inputs, map[string]string{"level": "debug"}) || w.Secrets != nil || w.Kind != fsm.KindPlan {
 		t.Errorf("the plan's work: %+v", w)
 	}
@@ -77,7 +77,7 @@ func TestWork(t *testing.T) {
 // A fork's file was written by anybody: no secret goes with it, of registries
 // neither. It writes its own caches.
 func TestWorkOfAFork(t *testing.T) {
-	_, job, s := workOn(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPullRequest, Ref: "refs/pull/7/head", Fork: true})
+	_, job, s := setUpWork(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPullRequest, Ref: "refs/pull/7/head", Fork: true})
 	w := Work(s, job)
 	if w.Secrets != nil || w.Registries != nil {
 		t.Errorf("secrets %v, registries %v", w.Secrets, w.Registries)

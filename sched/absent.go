@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// askMachines tells, until the term ends, narwhals that have ended from machines that have:
-// what runs in containers outlives the one, and not the other.
+// probeHosts probes the hosts of silent nodes until the term ends. This distinguishes a stopped narwhal process,
+// whose containers keep running, from a host that is down.
 func (d *Dispatcher) probeHosts(ctx context.Context, t *term) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	tick := time.NewTicker(max(d.cfg.Lost/8, time.Millisecond)) // a new leader may have a quarter of a lease left
+	tick := time.NewTicker(max(d.cfg.Lost/8, time.Millisecond)) // a new leader may have only a quarter of a lease left
 	defer tick.Stop()
 	for {
 		t.mu.Lock()

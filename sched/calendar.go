@@ -2,7 +2,7 @@ package sched
 
 import (
 	"time"
-	_ "time/tzdata" // a schedule's zone must be known on every machine
+	_ "time/tzdata" // schedules need their time zone on every host
 
 	"github.com/robfig/cron/v3"
 
@@ -10,30 +10,29 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// missedAfter is how long after its time a schedule's build is still one of its
-// own. Those that are older, since nobody led, make one.
+// missedAfter is the age up to which each missed due time gets its own build. All older due times, for example from
+// a period without a leader, share one build.
 const missedAfter = time.Hour
 
-// Calendar knows when schedules come due. It is a memory of what has been worked
-// out and changes no answer: a new one says the same. It is not for concurrent
-// use.
+// Calendar computes when schedules are due. Its fields are only caches, so a new Calendar returns the same results.
+// It is not safe for concurrent use.
 type Calendar struct {
 	zones    map[string]*time.Location
-	parsed   map[cronKey]cron.Schedule // nil for one that can't be read
+	parsed   map[cronKey]cron.Schedule // nil if the expression is invalid
 	next     map[*fsm.Schedule]time.Time
-	building map[*fsm.Schedule]time.Time // next, of the round that is going on
+	building map[*fsm.Schedule]time.Time // becomes next at the end of the current call of Due
 }
 
-// line is what a schedule's times depend on.
+// cronKey holds the fields that determine a schedule's due times.
 type cronKey struct{ cron, zone string }
 
-// NewCalendar makes a calendar that remembers nothing.
+// NewCalendar returns a Calendar with empty caches.
 func NewCalendar() *Calendar {
 	return &Calendar{zones: make(map[string]*time.Location), parsed: make(map[cronKey]cron.Schedule)}
 }
 
-// Due lists what has come due by now, oldest first within each schedule, and
-// when the next one does; zero where none will.
+// Due returns the schedules that are due at now, oldest time first within each schedule. next is the next due time,
+// or zero if there is none.
 func (c *Calendar) Due(s *fsm.State, now time.Time) (fire []fsm.FireSchedule, next time.Time) {
 	if s.ScheduleCount() == 0 {
 		c.next = nil
@@ -56,8 +55,8 @@ func (c *Calendar) Due(s *fsm.State, now time.Time) (fire []fsm.FireSchedule, ne
 	return fire, next
 }
 
-// nextOf is the first time after the schedule's last. A state's schedules never
-// change, so the answer is kept by which one it is.
+// nextOf returns the first due time after sc.Last. Values in a State are immutable, so the result is cached by
+// pointer.
 func (c *Calendar) nextOf(sc *fsm.Schedule) time.Time {
 	at, ok := c.next[sc]
 	if !ok {
@@ -67,8 +66,8 @@ func (c *Calendar) nextOf(sc *fsm.Schedule) time.Time {
 	return at
 }
 
-// missed lists a schedule's times from first up to now. Of those that are older
-// than missedAfter only the newest is left.
+// missed returns a schedule's due times from first up to now. Of those older than missedAfter, it returns only the
+// newest.
 func (c *Calendar) missed(sc *fsm.Schedule, first, now time.Time) []time.Time {
 	var out []time.Time
 	old := now.Add(-missedAfter)
@@ -81,11 +80,11 @@ func (c *Calendar) missed(sc *fsm.Schedule, first, now time.Time) []time.Time {
 	return out
 }
 
-// spanMax is before a duration runs over.
+// maxSearchSpan keeps the doubling in newestBefore from overflowing a time.Duration.
 const maxSearchSpan = 200 * 365 * 24 * time.Hour
 
-// newestBefore is the last time before end, from first on. It looks back over ever
-// longer spans, so that a month of minutes is not gone through one by one.
+// newestBefore returns the last due time in [first, end). It searches backwards over doubling spans, to avoid
+// iterating over every minute of a long outage.
 func (c *Calendar) newestBefore(spec *pipeline.Schedule, first, end time.Time) time.Time {
 	for span := time.Hour; ; span *= 2 {
 		at := first
@@ -93,7 +92,7 @@ func (c *Calendar) newestBefore(spec *pipeline.Schedule, first, end time.Time) t
 			at = c.after(spec, from)
 		}
 		if at.IsZero() || !at.Before(end) {
-			continue // first is before end: a longer span finds it
+			continue // first is before end, so a longer span finds a time
 		}
 		for {
 			later := c.after(spec, at)
@@ -105,18 +104,18 @@ func (c *Calendar) newestBefore(spec *pipeline.Schedule, first, end time.Time) t
 	}
 }
 
-// after is the schedule's first time after t, in UTC; zero where there is none,
-// or where this version can't read it.
+// after returns the schedule's first due time after t, in UTC. It returns zero if there is none or if this version
+// cannot parse the schedule.
 func (c *Calendar) after(spec *pipeline.Schedule, t time.Time) time.Time {
 	zone, ok := c.zones[spec.Timezone]
 	if !ok {
-		zone, _ = time.LoadLocation(spec.Timezone) // nil where it is unknown
+		zone, _ = time.LoadLocation(spec.Timezone) // nil if the zone is unknown
 		c.zones[spec.Timezone] = zone
 	}
 	key := cronKey{spec.Cron, spec.Timezone}
 	times, ok := c.parsed[key]
 	if !ok {
-		times, _ = pipeline.ParseCron(spec.Cron) // nil where it makes no sense
+		times, _ = pipeline.ParseCron(spec.Cron) // nil if the expression is invalid
 		c.parsed[key] = times
 	}
 	if zone == nil || times == nil {

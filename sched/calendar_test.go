@@ -10,16 +10,16 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// night is a cluster that has schedules, and a log of what was fired.
+// scheduleFixture is a state with schedules, and a count of the runs that were started.
 type scheduleFixture struct {
 	t     *testing.T
 	state *fsm.State
 	index uint64
-	past  []*fsm.State // all states there were: deciders may be behind
+	past  []*fsm.State // all earlier states, for leaders that lag
 	fired map[string]int
 }
 
-// newNight plans a commit with these schedules at at.
+// newScheduleFixture plans a commit with the given schedules at the time at.
 func newScheduleFixture(t *testing.T, at time.Time, schedules ...pipeline.Schedule) *scheduleFixture {
 	n := &scheduleFixture{t: t, state: fsm.New(), fired: make(map[string]int)}
 	c := fsm.Commit{Repo: "acme/api", SHA: "aaaa", Ref: "refs/heads/main", Event: fsm.EventPush}
@@ -63,8 +63,7 @@ func at(text string) time.Time {
 	return t
 }
 
-// The promise: over 100 changes of leader, whose terms overlap and whose
-// states are behind, no run is missed and none is doubled.
+// Across 100 leader changes, with overlapping terms and stale states, no run is missed and none starts twice.
 func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 14))
 	specs := []pipeline.Schedule{
@@ -75,7 +74,7 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	began := at("2026-05-04 10:00:00")
 	n := newScheduleFixture(t, began, specs...)
 	now := began
-	old := NewCalendar() // of the leader that does not know yet that it is none
+	old := NewCalendar() // belongs to a deposed leader that has not noticed yet
 	for range 100 {
 		calendar := NewCalendar()
 		for range 1 + rng.IntN(6) {
@@ -119,8 +118,7 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	}
 }
 
-// dumbly reports whether the minute is one of the test's schedules, with no cron
-// at all.
+// isDueNaive reports whether one of the test's schedules is due at the given minute, without using a cron parser.
 func isDueNaive(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 	zone, err := time.LoadLocation(s.Timezone)
 	if err != nil {
@@ -136,8 +134,8 @@ func isDueNaive(t *testing.T, s *pipeline.Schedule, minute time.Time) bool {
 	return m.Minute() == 0 && m.Hour() == 9 && m.Weekday() != time.Saturday && m.Weekday() != time.Sunday
 }
 
-// What a cluster missed that stood still makes one build of all that is older
-// than an hour; it does not take going through every minute of a year.
+// After a long outage, all due times older than an hour share one build, without iterating over every minute of a
+// year.
 func TestSchedulesAfterLongOutage(t *testing.T) {
 	began := at("2025-03-01 00:00:00")
 	n := newScheduleFixture(t, began,

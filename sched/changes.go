@@ -6,13 +6,11 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxUntested is how many pushes the changes of one may reach back over. All files count as
-// changed beyond.
+// maxUntested limits how many untested pushes diffBase skips. Beyond that, all files count as changed.
 const maxUntested = 100
 
-// countedFrom is the SHA that what a push has changed is counted from: the last one before
-// it whose build has had its say, or will have. What the builds in between were to test is
-// for this one to test.
+// diffBase returns the SHA against which a push's changed files are computed: the latest earlier commit whose build
+// has completed or will complete. The push thereby also tests the changes of the incomplete builds in between.
 func diffBase(s *fsm.State, build *fsm.Build) string {
 	c := build.Commit
 	if c.Event != fsm.EventPush {
@@ -42,8 +40,8 @@ func beforeGap(s *fsm.State, b *fsm.Build) string {
 	return b.Commit.Before
 }
 
-// cutShort reports whether a build was stopped before all of its jobs had their say, or gives
-// way to a newer one. Jobs that wait for a person don't count: that may be for ever.
+// incomplete reports whether a build was canceled before all its jobs ran, or may still be replaced by a newer
+// build. Jobs that await approval are ignored, because they may never run.
 func incomplete(s *fsm.State, b *fsm.Build) bool {
 	jobs := make([]*fsm.Job, b.Jobs)
 	for seq := range b.Jobs {
@@ -52,7 +50,7 @@ func incomplete(s *fsm.State, b *fsm.Build) bool {
 			return false
 		}
 	}
-	if jobs[0].Status != fsm.Passed { // nobody knows yet, or ever, what there was to test
+	if jobs[0].Status != fsm.Passed { // the build's jobs are unknown and may stay so
 		return true
 	}
 	memo := make(map[uint32]bool, len(jobs))

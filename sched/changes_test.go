@@ -7,7 +7,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// pushes are those to one branch, with what becomes of their builds.
+// branchFixture drives the pushes to one branch and their builds.
 type branchFixture struct {
 	t *testing.T
 	s *fsm.State
@@ -32,7 +32,7 @@ func (p *branchFixture) push(before, sha string) fsm.BuildID {
 	return b.ID
 }
 
-// end runs a job to this end.
+// end assigns a job and finishes it with the outcome o.
 func (p *branchFixture) end(b fsm.BuildID, seq uint32, o fsm.Outcome) {
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: b, Seq: seq}, N: 1}
 	ref.Token.Index = p.apply(fsm.Command{AssignJob: &fsm.AssignJob{Job: ref.Job, N: 1, Node: "n1"}})
@@ -43,8 +43,8 @@ func (p *branchFixture) plan(b fsm.BuildID, jobs ...pipeline.Job) {
 	p.end(b, 0, fsm.Outcome{Status: fsm.Passed, Plan: &pipeline.Pipeline{Jobs: jobs}})
 }
 
-// TestWhatAPushChanged has a branch pushed to again, with the build of the push before in
-// some state: where that has not tested its commit, and never may, this one does.
+// TestDiffBase pushes to a branch while the previous build is in various states. If that build has not tested its
+// commit and may never do so, the new build must cover its changes.
 func TestDiffBase(t *testing.T) {
 	passed := fsm.Outcome{Status: fsm.Passed}
 	web := pipeline.Job{Name: "web"}
@@ -88,7 +88,7 @@ func TestDiffBase(t *testing.T) {
 
 	p := &branchFixture{t, fsm.New()}
 	before := "0"
-	for _, sha := range []string{"1", "2", "3"} { // none is planned
+	for _, sha := range []string{"1", "2", "3"} { // none of them is planned
 		p.push(before, sha)
 		before = sha
 	}

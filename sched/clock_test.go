@@ -7,9 +7,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The clock of Berlin goes from 02:00 to 03:00 on 2026-03-29, and from 03:00 back to
-// 02:00 on 2026-10-25; that of Lord Howe by half an hour, and that of Cairo at
-// midnight.
+// In Berlin, clocks jump from 02:00 to 03:00 on 2026-03-29, and from 03:00 back to 02:00 on 2026-10-25. Lord Howe
+// shifts by half an hour, and Cairo shifts at midnight.
 func TestDaylightSavingTime(t *testing.T) {
 	for _, c := range []struct {
 		cron, zone, from string
@@ -33,7 +32,7 @@ func TestDaylightSavingTime(t *testing.T) {
 		calendar := NewCalendar()
 		now := at(c.from)
 		for _, want := range c.want {
-			// From any instant on the way it is the same one.
+			// Every earlier instant must yield the same next time.
 			next := calendar.after(&pipeline.Schedule{Cron: c.cron, Timezone: c.zone}, now)
 			for step := now; step.Before(next); step = step.Add(7 * time.Minute) {
 				if again := calendar.after(&pipeline.Schedule{Cron: c.cron, Timezone: c.zone}, step); !again.Equal(next) {

@@ -11,53 +11,52 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// States is where the newest state is had from.
+// States provides the latest replicated state.
 type States interface {
-	// Watch gives the newest state and a channel that is closed when there is a
-	// newer one.
+	// Watch returns the latest state and a channel that is closed when a newer one is published.
 	Watch() (*fsm.State, <-chan struct{})
 }
 
-// Proposer carries commands to the log and waits until they are applied. Each
-// command's refusal stands in its Result, the error is the log's.
+// Proposer appends commands to the Raft log and waits until they are applied. A rejected command has its error in
+// its Result. The returned error is a failure of the Raft log.
 type Proposer interface {
 	ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error)
 }
 
-// Membership says which nodes have left for good.
+// Membership reports which nodes have permanently left the cluster.
 type Membership interface {
-	// Departed lists nodes that said that they leave, and a channel that is
-	// closed with the next change.
+	// Departed returns the nodes that have announced their departure, and a channel that is closed on the next
+	// change.
 	Departed() ([]fsm.NodeID, <-chan struct{})
 }
 
-// Config is what a Dispatcher needs; all of it but the times.
+// Config configures a Dispatcher. All fields except the durations and Knock are required.
 type Config struct {
 	States     States
 	Proposer   Proposer
 	Membership Membership
-	Now        func() time.Time // wall clock, with its monotonic part
+	Now        func() time.Time // wall clock with a monotonic reading
 	Log        *slog.Logger
-	Suspect    time.Duration // without a beat, no new jobs; 0 is link.DefaultSuspect
-	Lost       time.Duration // without a beat, its attempts run elsewhere; 0 is link.DefaultLost
-	// Restart is how long attempts are left on a node without a beat that run on there, since
-	// its narwhal has ended and its machine has not. Knock says whether a machine answers, and
-	// whether it refuses connections; nil never does.
+	Suspect    time.Duration // silence after which a node gets no new jobs; 0 means link.DefaultSuspect
+	Lost       time.Duration // silence after which its attempts are lost; 0 means link.DefaultLost
+	// Restart is how long container attempts stay on a silent node whose narwhal process has stopped but whose host
+	// is still up. Knock probes a node's host and reports whether it responds and whether it refuses connections. If
+	// Knock is nil, no host is probed.
 	Restart time.Duration
 	Knock   func(ctx context.Context, id fsm.NodeID) (reachable, refused bool)
 }
 
-// Dispatcher is the leader's side of every node's stream and the loop that
-// places jobs. On a node that does not lead it refuses streams.
+// Dispatcher is the leader's side of every node's stream, and the loop that places jobs. It rejects streams while
+// this node is not the leader.
 type Dispatcher struct {
 	cfg Config
 
 	mu          sync.Mutex
-	term        *term // nil while this node does not lead
+	term        *term // nil unless this node is the leader
 	lastSilence SilenceReport
 }
 
-// NewDispatcher makes a dispatcher. It starts nothing.
+// NewDispatcher returns a Dispatcher. It starts no goroutines.
 func NewDispatcher(cfg Config) *Dispatcher {
 	if cfg.Suspect == 0 {
 		cfg.Suspect = link.DefaultSuspect
@@ -68,8 +67,8 @@ func NewDispatcher(cfg Config) *Dispatcher {
 	return &Dispatcher{cfg: cfg}
 }
 
-// Lead dispatches until ctx, which is the leadership's, ends: all that it
-// started has ended when it returns. It must not be called again before.
+// Lead dispatches jobs until ctx is done, which must happen when leadership is lost. It returns after all its
+// goroutines have ended. Calls must not overlap.
 func (d *Dispatcher) Lead(ctx context.Context) error {
 	s, _ := d.cfg.States.Watch()
 	now := d.cfg.Now()
@@ -90,8 +89,8 @@ func (d *Dispatcher) Lead(ctx context.Context) error {
 	return err
 }
 
-// Told notes what the leader says of the nodes that it does not hear, each time that it
-// answers this one.
+// ObserveSilence records the leader's list of silent nodes. Call it for each heartbeat response that this node
+// receives.
 func (d *Dispatcher) ObserveSilence(silent map[fsm.NodeID]time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,26 +103,25 @@ func (d *Dispatcher) setTerm(t *term) {
 	d.term = t
 }
 
-// nap is how long the loop waits at most: what is due by the clock is so at once when
-// somebody sets that.
+// maxIdleWait limits how long the loop sleeps, so that it notices a step of the wall clock that makes something due.
 const maxIdleWait = time.Minute
 
-// Now and then something comes in between, such as a cancel, and a round is refused. What is
-// refused again and again would fill the log, as fast as the disk takes it: the loop rests.
+// A round is occasionally rejected because of a concurrent change, such as a cancellation. Retrying a round that is
+// always rejected would fill the Raft log at disk speed, so the loop backs off after maxRejectedRounds.
 const (
 	maxRejectedRounds = 3
 	rejectBackoff     = time.Second
 )
 
-// loop is woken by a new state, by a change of who is there, and by time.
+// loop runs a scheduling round whenever the state or the set of live nodes changes, or a deadline passes.
 func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	rejected := 0 // rounds in a row of which nothing was taken
+	rejected := 0 // consecutive rounds in which every command was rejected
 	for ctx.Err() == nil {
 		state, stateChanged := d.cfg.States.Watch()
 		departed, membersChanged := d.cfg.Membership.Departed()
-		fleetChanged := t.fleetChanged() // before it is looked: what comes in between counts
+		fleetChanged := t.fleetChanged() // before deciding, so that no change is missed
 		now := d.cfg.Now()
 		commands, due := t.decide(state, departed, now)
 		if len(commands) > 0 {
@@ -159,8 +157,7 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 	return nil
 }
 
-// propose carries one round's decisions to the log, as one entry where they fit, and reports
-// whether any was taken.
+// propose submits one round's commands, in one Raft log entry if they fit, and reports whether any was accepted.
 func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (accepted bool, err error) {
 	results, err := d.cfg.Proposer.ProposeAll(ctx, commands)
 	if err != nil {
@@ -172,7 +169,7 @@ func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (accep
 	for i, r := range results {
 		accepted = accepted || r.Err == nil
 		if r.Err != nil {
-			// Something came in between, such as a cancel; the next round sees it.
+			// A concurrent change, such as a cancellation, came first. The next round sees it.
 			d.cfg.Log.Debug("placement refused", "command", commands[i], "reason", r.Err)
 		}
 	}
@@ -189,7 +186,7 @@ func (t *term) decide(s *fsm.State, departed []fsm.NodeID, now time.Time) (comma
 	return commands, earliest(due, nextTimeout, nextDrain, nextDue)
 }
 
-// earliest is the first of times; zero ones are none.
+// earliest returns the earliest non-zero time, or zero if there is none.
 func earliest(times ...time.Time) time.Time {
 	var first time.Time
 	for _, t := range times {
@@ -200,18 +197,22 @@ func earliest(times ...time.Time) time.Time {
 	return first
 }
 
-// Sight is what the leader knows beside the state, and has measured.
+// Observations holds what the leader has observed outside the replicated state.
 type Observations struct {
 	Fleet    Fleet
-	Lost     []fsm.LoseAttempt // of Leases
-	Overdue  []fsm.Command     // of Stopwatch
-	Move     []fsm.MoveAttempt // of Evictions
+	Lost     []fsm.LoseAttempt // from Leases
+	Overdue  []fsm.Command     // from TimeoutTracker
+	Move     []fsm.MoveAttempt // from Evictions
 	Departed []fsm.NodeID
 }
 
-// Decide is one round of the leader, pure: what has been lost, whose time is up,
-// who has left, what has to go from a drained node, what the clock starts, what starts where. It returns what to
-// propose, and when something that waits for its time comes due.
+// Decide computes one scheduling round. It is a pure function. It returns the commands of the first of these phases
+// that has any:
+//   - lost attempts and departed nodes;
+//   - moves off drained nodes, timeouts and due schedules;
+//   - job placements.
+//
+// due is the next time at which a retry or a schedule becomes due.
 func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (commands []fsm.Command, due time.Time) {
 	for i := range obs.Lost {
 		commands = append(commands, fsm.Command{LoseAttempt: &obs.Lost[i]})
@@ -220,7 +221,7 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 		commands = append(commands, removeNode(s, id)...)
 	}
 	if len(commands) > 0 {
-		return commands, time.Time{} // what follows goes by the state after these
+		return commands, time.Time{} // later phases need the state after these commands
 	}
 	for i := range obs.Move {
 		commands = append(commands, fsm.Command{MoveAttempt: &obs.Move[i]})
@@ -240,8 +241,8 @@ func Decide(s *fsm.State, obs Observations, calendar *Calendar, now time.Time) (
 	return commands, earliest(due, nextFire)
 }
 
-// farewell takes a node that has left out of the state: first its attempts, then
-// itself.
+// removeNode returns the commands that remove a departed node: first they declare its attempts lost, then they
+// delete the node.
 func removeNode(s *fsm.State, id fsm.NodeID) []fsm.Command {
 	if _, ok := s.Node(id); !ok {
 		return nil
@@ -254,8 +255,8 @@ func removeNode(s *fsm.State, id fsm.NodeID) []fsm.Command {
 	return append(out, fsm.Command{RemoveNode: &fsm.RemoveNode{Node: id}})
 }
 
-// Why says of each job what keeps it from starting. It is link.ErrNotLeader where this
-// node does not lead, since only the leader knows who is there.
+// Why returns, for each job, the reasons why it is not starting. It returns link.ErrNotLeader on other nodes,
+// because only the leader knows which nodes are live.
 func (d *Dispatcher) Why(ids ...fsm.JobID) ([][]fsm.Reason, error) {
 	t, err := d.current()
 	if err != nil {
@@ -277,7 +278,7 @@ func (d *Dispatcher) Why(ids ...fsm.JobID) ([][]fsm.Reason, error) {
 	return Why(s, fleet, now, jobs...), nil
 }
 
-// Loads is how busy the nodes that have a stream said to be with their last beat.
+// Loads returns the load that each connected node reported in its last heartbeat.
 func (d *Dispatcher) Loads() (map[fsm.NodeID]link.Load, error) {
 	t, err := d.current()
 	if err != nil {

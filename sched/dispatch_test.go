@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The plain road: a hello, the plan, the job, their acknowledgements.
+// The normal path: a hello, the plan job, one job, and their acknowledgements.
 func TestBuildOverStream(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
@@ -52,7 +52,7 @@ func TestBuildOverStream(t *testing.T) {
 	})
 }
 
-// What a node is to run comes in as many messages as it takes: files may be large.
+// Assignments are split across messages, because pipeline files can be large.
 func TestLargeAssignmentsAreSplit(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		const builds = 6
@@ -77,8 +77,8 @@ func TestLargeAssignmentsAreSplit(t *testing.T) {
 	})
 }
 
-// A silent node gets no new jobs after 6 s, and its attempts are lost after 15 s:
-// by time alone, since its stream is still open.
+// A silent node gets no new jobs after 6 s, and its attempts are lost after 15 s, even though its stream is still
+// open.
 func TestSilentNodeIsLost(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		silent := s.dial(hello("n1", 1))
@@ -106,19 +106,18 @@ func TestSilentNodeIsLost(t *testing.T) {
 	})
 }
 
-// A leader that is cut off gives up, also while it has something to say.
+// A partitioned leader stops when its leadership ends, even while a proposal is blocked.
 func TestPartitionedLeaderStops(t *testing.T) {
 	withFixture(t, func(_ *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
 		n.waitAssignments(0)
 		s.log.partition()
 		s.push("aaaa")
-		synctest.Wait() // it places the build's plan
+		synctest.Wait() // until the leader proposes the plan's placement
 	})
 }
 
-// A node that dies 12 s before its leader is not waited for from the start: the nodes hear
-// from the one leader who is silent, and the next goes on from there.
+// If a node dies 12 s before its leader, the next leader continues the node's timeout from the old leader's report.
 func TestNextLeaderContinuesLeaseTimeout(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		dead := s.dial(hello("n1", 1))
@@ -127,7 +126,7 @@ func TestNextLeaderContinuesLeaseTimeout(t *testing.T) {
 		dead.waitAssignments(1)
 		died := time.Now()
 		dead.Close()
-		next := newDispatcher(s.log) // of n2
+		next := newDispatcher(s.log) // n2's dispatcher
 		n2 := s.dial(hello("n2", 1))
 		for time.Since(died) < 12*time.Second {
 			time.Sleep(2 * time.Second)
@@ -150,8 +149,8 @@ func TestNextLeaderContinuesLeaseTimeout(t *testing.T) {
 	})
 }
 
-// What an earlier start never began is queued again at once, and no loss counts;
-// what it kept is kept.
+// After a node restarts, attempts that it never started are requeued immediately without counting a loss. Attempts
+// that it kept continue.
 func TestRestartedNode(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
@@ -178,7 +177,7 @@ func TestRestartedNode(t *testing.T) {
 	})
 }
 
-// A node that dials again takes the place of its old stream.
+// A node's new stream replaces its old one.
 func TestSecondStreamReplacesFirst(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		old := s.dial(hello("n1", 1))
@@ -193,7 +192,7 @@ func TestSecondStreamReplacesFirst(t *testing.T) {
 	})
 }
 
-// A node that has left gives its jobs back and is forgotten.
+// A departed node is removed, and its jobs are requeued.
 func TestDepartedNode(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))

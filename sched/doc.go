@@ -1,14 +1,17 @@
-// Package sched decides which job runs where. It owns Plan, the pure placement
-// of queued jobs on nodes; the leases, by which the leader knows which nodes are
-// there, and the Pulse, by which it knows that it was there itself; the Stopwatch and the
-// Calendar, by which it knows whose time is up and what the clock starts; Evictions, which
-// empties drained nodes in time; Work, which is what a node is given to run an attempt; and the
-// Dispatcher, the leader's loop around them. It does not own the log nor the transport, and
-// it does no slow I/O: it waits, decides and proposes.
+// Package sched decides which job runs on which node. Its parts are:
+//   - Plan, a pure function that places queued jobs on nodes;
+//   - Leases, which tracks node liveness from heartbeats;
+//   - PauseDetector, which detects that the leader's own process was paused;
+//   - TimeoutTracker, which ends attempts that exceed their timeout;
+//   - Calendar, which computes when schedules are due;
+//   - Evictions, which moves jobs off drained nodes at their deadline;
+//   - Work, which describes an attempt to the node that runs it;
+//   - Dispatcher, the leader's loop around all of these.
 //
-// Invariant: for the state that it was given, Plan proposes nothing that Apply
-// would refuse.
+// The package implements neither the Raft log nor the transport, and does no slow I/O. It waits for changes, decides
+// and proposes commands.
 //
-// Start reading at Plan (plan.go), then Decide and Dispatcher (dispatch.go), and
-// Leases (lease.go).
+// Invariant: Apply accepts every command that Plan proposes, if it is applied to the state that Plan was given.
+//
+// Start reading at Plan (plan.go), then Decide and Dispatcher (dispatch.go), and Leases (lease.go).
 package sched

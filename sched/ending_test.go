@@ -11,7 +11,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// With the leadership every stream ends, and new ones are refused.
+// When leadership ends, all streams end and new ones are rejected.
 func TestStreamsEndWithLeadership(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
@@ -30,21 +30,19 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 	})
 }
 
-// stuck is a node that has been sent more than its stream holds and reads none
-// of it.
+// stuck returns a node that reads nothing, so that the leader's Send to it blocks.
 func (s *fixture) stuck(id string) *fakeNode {
 	s.t.Helper()
 	n := s.dial(hello(id, 1))
 	for _, sha := range []string{"aaaa", "bbbb", "cccc"} {
-		synctest.Wait() // what has been sent so far does not take this one along
+		synctest.Wait() // so that each push causes a separate message
 		s.push(sha)
 	}
 	synctest.Wait()
 	return n
 }
 
-// A node that does not read holds nobody up: not the end of the leadership, or
-// this node could never lead again,
+// A node that does not read must not delay the end of leadership. Otherwise this node could never lead again.
 func TestLeadershipEndsWhileSending(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.stuck("n1")
@@ -55,7 +53,7 @@ func TestLeadershipEndsWhileSending(t *testing.T) {
 	})
 }
 
-// nor its own next stream,
+// A node's blocked stream does not delay its next stream.
 func TestStuckStreamIsReplaced(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		old := s.stuck("n1")
@@ -67,7 +65,7 @@ func TestStuckStreamIsReplaced(t *testing.T) {
 	})
 }
 
-// nor the end of its stream when it breaks.
+// A blocked stream ends as soon as it breaks.
 func TestStuckStreamBreaks(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.stuck("n1")
@@ -78,7 +76,7 @@ func TestStuckStreamBreaks(t *testing.T) {
 	})
 }
 
-// Neither does one that never says who it is.
+// A node that never sends a hello does not delay the end of leadership.
 func TestLeadershipEndsBeforeHello(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.open("n1")
@@ -90,8 +88,7 @@ func TestLeadershipEndsBeforeHello(t *testing.T) {
 	})
 }
 
-// slow is a stream that goes on for as long as the test wants, whether or not its
-// handler has returned.
+// detachedStream stays open until the test closes it, even after its handler has returned.
 type detachedStream struct{ up chan *link.Up }
 
 func (s detachedStream) Send(*link.Down) error { return nil }
@@ -104,8 +101,7 @@ func (s detachedStream) Recv() (*link.Up, error) {
 	return up, nil
 }
 
-// What arrives when the leadership has ended changes nothing: another node may
-// lead by then.
+// Messages that arrive after leadership has ended are ignored, because another node may be the leader by then.
 func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		var serving sync.WaitGroup
@@ -129,7 +125,7 @@ func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
 		}
 		s.resign()
 		synctest.Wait()
-		serving.Wait() // though neither stream has ended
+		serving.Wait() // returns although both streams are still open
 		before, _ := s.log.Watch()
 		known.up <- &link.Up{Reports: []link.Report{finishReport(plan.Ref(a), onePlan)}}
 		late.up <- &link.Up{Hello: &second}
@@ -142,8 +138,8 @@ func TestNothingIsProposedAfterLeadershipEnds(t *testing.T) {
 	})
 }
 
-// A report that can't be carried to the log ends the stream at once, so that it
-// is sent again on the next one; not only when the node says something more.
+// If a report cannot be proposed, the stream ends immediately, without waiting for the node's next message. The node
+// then resends the report on a new stream.
 func TestStreamEndsWhenProposalFails(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))

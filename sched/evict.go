@@ -6,26 +6,26 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Evictions empties drained nodes in time. A drain's deadline stands in the state, by the
-// calendar, so that it outlives leaders; what is left of it when this leader first sees it
-// is measured on its monotonic clock. So a clock that steps while a node leads moves nothing,
-// and one that was wrong before moves jobs early or late by as much.
+// Evictions moves jobs off drained nodes at their deadline. The deadline is stored in the state as a wall-clock
+// time, so that it survives a change of leader. Each leader converts it to its monotonic clock when it first sees
+// it. A later step of the wall clock therefore has no effect, but a clock that was already wrong shifts the deadline
+// by its error.
 //
-// It is pure: the times are arguments. It is not for concurrent use.
+// Evictions takes the time as an argument. It is not safe for concurrent use.
 type Evictions struct {
 	deadlines map[fsm.NodeID]drainDeadline
 }
 
 type drainDeadline struct {
-	wall time.Time // what the state says, by the calendar
-	due  time.Time // the same, by this leader's monotonic clock
+	wall time.Time // the deadline in the state
+	due  time.Time // the same deadline on this leader's monotonic clock
 }
 
-// NewEvictions has seen nothing yet.
+// NewEvictions returns an Evictions that knows no deadlines yet.
 func NewEvictions() *Evictions { return &Evictions{} }
 
-// Due lists the attempts that still lie on a node that was to be empty by now, and when
-// the next node is to be; zero where none is. wall is what the calendar says now.
+// Due returns the attempts that are still on a node whose deadline has passed, and the next deadline, or zero if
+// there is none. wall is the current wall-clock time and now the monotonic time.
 func (e *Evictions) Due(s *fsm.State, wall, now time.Time) (move []fsm.MoveAttempt, next time.Time) {
 	deadlines := make(map[fsm.NodeID]drainDeadline)
 	for n := range s.Nodes() {

@@ -7,23 +7,22 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// How much longer than its timeout a job may take before the leader says that it is
-// over: its node, which ends it, is given the time to, and to keep what it leaves.
+// Grace periods between a job's timeout and the leader ending the attempt. They let the node stop the job itself
+// and, with uploadSlack, save its caches and artifacts.
 const (
 	timeoutSlack = time.Minute
 	uploadSlack  = 15 * time.Minute
 )
 
-// planTime is how long a plan may take, which has no timeout of its own: its node
-// bounds each of the few fetches that it is made of to minutes.
+// planTimeout limits a plan job, which has no timeout of its own. It is a backstop: the node limits each of the
+// plan's few fetches to minutes.
 const planTimeout = 2 * time.Hour
 
-// startTime is how long an attempt may take to begin: to check out, to pull images and to
-// have its services ready. Its node bounds each of these, and the calls to its engine, and
-// is the first to say so.
+// startTimeout limits the time that an attempt may take to check out, pull images and start its services. It is a
+// backstop: the node limits each of these steps and each engine call, and normally reports first.
 const startTimeout = 3 * time.Hour
 
-// timeout is how long an attempt of the job may run; 0 is any time.
+// timeout returns how long an attempt of the job may run. 0 means no limit.
 func timeout(j *fsm.Job) time.Duration {
 	if j.Spec == nil {
 		return planTimeout
@@ -41,13 +40,13 @@ func slack(j *fsm.Job) time.Duration {
 	return timeoutSlack
 }
 
-// lap is what is measured of an attempt: how long it takes to begin, then how long it runs.
+// phase is a timed part of an attempt: either its preparation or, once started, its run.
 type phase struct {
 	ref     fsm.AttemptRef
 	started bool
 }
 
-// limit is how long the lap may take; 0 is any time.
+// limit returns how long the phase may take. 0 means no limit.
 func (p phase) limit(j *fsm.Job) time.Duration {
 	switch t := timeout(j); {
 	case !p.started:
@@ -59,8 +58,8 @@ func (p phase) limit(j *fsm.Job) time.Duration {
 	}
 }
 
-// over is what ends an attempt whose lap has taken too long. One that has not begun is its
-// node's failure, and is tried elsewhere.
+// timeoutCommand returns the command that ends an attempt whose phase took too long. An attempt that never started
+// counts as a node failure and is retried elsewhere.
 func (p phase) timeoutCommand(j *fsm.Job) fsm.Command {
 	if !p.started {
 		return fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: p.ref,
@@ -70,20 +69,19 @@ func (p phase) timeoutCommand(j *fsm.Job) fsm.Command {
 		Message: fmt.Sprintf("its time of %s was up, and its node has not ended it", timeout(j))}}
 }
 
-// Stopwatch measures how long attempts take. Like leases it is the leader's memory
-// and starts afresh with every leader: a clock that steps, or a machine that slept,
-// must not end every job of the cluster.
+// TimeoutTracker measures how long attempts take. Like Leases, it lives in the leader's memory and restarts with
+// each leader, so that a clock step or a suspended host cannot time out every job in the cluster.
 //
-// It is pure: the time is an argument. It is not for concurrent use.
+// It takes the time as an argument. It is not safe for concurrent use.
 type TimeoutTracker struct {
-	since map[phase]time.Time // when this leader first saw it
+	since map[phase]time.Time // when this leader first saw each phase
 }
 
-// NewStopwatch has seen nothing yet.
+// NewTimeoutTracker returns a TimeoutTracker that has seen no attempts.
 func NewTimeoutTracker() *TimeoutTracker { return &TimeoutTracker{} }
 
-// Overdue ends the attempts that take too long though their node has not ended them,
-// and says when the next one will; zero where none will.
+// Overdue returns the commands that end the attempts that have exceeded their limit. next is the earliest remaining
+// deadline, or zero if there is none.
 func (w *TimeoutTracker) Overdue(s *fsm.State, now time.Time) (end []fsm.Command, next time.Time) {
 	since := make(map[phase]time.Time, len(w.since))
 	for j := range s.AllPlaced() {

@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// bare passes for a connection under TLS: who is there is not what is tested.
+// fakeTLSConn makes a plain connection look like a TLS one. The test is not about authentication.
 type fakeTLSConn struct{ net.Conn }
 
 func (fakeTLSConn) Handshake() error { return nil }
@@ -30,8 +30,7 @@ func (l fakeTLSListener) Accept() (net.Conn, error) {
 	return fakeTLSConn{c}, err
 }
 
-// freezer is the connection of a process that is stopped at some moment: it stays
-// open, and nobody reads it.
+// freezableConn simulates the connection of a process that gets suspended: it stays open but is no longer read.
 type freezableConn struct {
 	fakeTLSConn
 	frozen <-chan struct{}
@@ -55,14 +54,14 @@ func (f *freezableConn) Close() error {
 	return f.fakeTLSConn.Close()
 }
 
-// always is a cluster that the same node leads for good.
+// fixedLeader is a cluster whose leader never changes.
 type fixedLeader struct{}
 
 func (fixedLeader) Leader() (fsm.NodeID, bool) { return "leader", true }
 
 func (fixedLeader) Changed() <-chan struct{} { return nil }
 
-// counter tells of each Send before it is done.
+// sendNotifier signals each Send before performing it.
 type sendNotifier struct {
 	link.Handler
 	sends chan struct{}
@@ -82,8 +81,8 @@ func (s notifyingStream) Send(d *link.Down) error {
 	return s.Stream.Send(d)
 }
 
-// A frozen node's connection is given up after 15 s, and the leadership does not
-// wait for that: over gRPC too, Serve's return frees what is blocked.
+// gRPC closes a frozen node's connection only after 15 s. The end of leadership must not wait for that: returning
+// from Serve also unblocks a gRPC Send.
 func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 	l := newFakeLog()
 	d := newDispatcher(l)
@@ -130,7 +129,7 @@ func TestLeadershipEndsWhileNodeIsFrozen(t *testing.T) {
 
 	<-sends
 	close(frozen)
-	// More than gRPC and the wire hold between them, so that the Send after it waits.
+	// Send more than gRPC and the connection can buffer, so that the next Send blocks.
 	for _, sha := range []string{"aaaa", "bbbb"} {
 		if err := l.push(ctx, fsm.Commit{Repo: "acme/api", SHA: sha, Message: strings.Repeat("x", 1<<20)}); err != nil {
 			t.Fatal(err)

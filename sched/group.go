@@ -8,14 +8,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// queues are the concurrency groups in one round, with who holds a place and who
-// is to get one.
+// groupSlots holds each concurrency group's slots during one round: those that are occupied, and those reserved for
+// queued jobs.
 type groupSlots map[string]*fsm.Slots
 
-// admit reports whether it is a job's turn in its group. It is asked about the
-// oldest job first: one that has no room yet keeps its turn. Only a job that no node can
-// ever take holds nobody up, and one that is not queued yet, or waits to be tried again: so
-// an older commit whose tests took longer comes after a younger one.
+// admit reports whether a job gets a slot in its concurrency group, and reserves the slot if so. Call it for the
+// oldest job first. A job keeps its slot even if no node has room for it yet.
+//
+// A job reserves no slot if no node can ever run it, if it is not queued yet, or if it is waiting for a retry. An
+// older commit whose earlier jobs took longer can therefore run after a newer one.
 func (q groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	c, ok := j.Group()
 	if !ok {
@@ -34,7 +35,7 @@ func (q groupSlots) admit(s *fsm.State, j *fsm.Job) bool {
 	return true
 }
 
-// possible reports whether some node could take the job when empty.
+// fitsSomeNode reports whether any node could run the job when idle.
 func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 	sel := newSelector(s)
 	for n := range s.Nodes() {
@@ -45,8 +46,8 @@ func fitsSomeNode(s *fsm.State, j *fsm.Job) bool {
 	return false
 }
 
-// groupReason says what a queued job waits for whose turn in its group has not
-// come.
+// groupReason returns the reason for a queued job that is waiting for a slot in its concurrency group. It returns
+// false if the job is not waiting for one.
 func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	c, ok := j.Group()
 	if !ok || !fitsSomeNode(s, j) {
@@ -76,7 +77,7 @@ func groupReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	return fsm.Reason{Code: fsm.ReasonGroup, Message: message}, true
 }
 
-// some3 names the first three jobs.
+// firstJobIDs formats up to three job IDs, followed by an ellipsis if there are more.
 func firstJobIDs(ids []fsm.JobID) string {
 	var names []string
 	for i, id := range ids {

@@ -6,16 +6,16 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Hearsay is what a node was told last of the nodes that its leader does not hear. It is
-// kept in memory for the case that this node leads next: a node that died shortly before
-// its leader is then not waited for from the start.
+// SilenceReport is the leader's latest list of nodes that have missed heartbeats. Each node keeps it in memory in
+// case it becomes the next leader. It can then continue the timeout of a node that died shortly before the old
+// leader, instead of restarting it.
 type SilenceReport struct {
-	At     time.Time // when it came, by this node's clock
+	At     time.Time // when the report arrived, on this node's clock
 	Silent map[fsm.NodeID]time.Duration
 }
 
-// since is how long a node has not been heard, as far as is known at now. What is old says
-// nothing: whoever was silent then may have been heard by others since.
+// silentFor returns how long a node has been silent at now, according to the report. It ignores a report older than
+// maxAge, because the node may have reached another leader since.
 func (h SilenceReport) silentFor(id fsm.NodeID, now time.Time, maxAge time.Duration) time.Duration {
 	age := now.Sub(h.At)
 	silent, ok := h.Silent[id]

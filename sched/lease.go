@@ -10,13 +10,12 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Leases is the leader's knowledge of which nodes are there. A node's heartbeats
-// keep its lease; without them it is suspect, and gets no new job, then lost,
-// and its attempts run elsewhere. Leases live in the leader's memory and are never
-// in the log: a new leader starts them afresh, but for what it was told by the one
-// before it.
+// Leases tracks which nodes are live. Heartbeats renew a node's lease. A silent node first becomes suspect and gets
+// no new jobs. It then becomes lost, and its attempts run elsewhere. Leases exist only in the leader's memory and
+// are never written to the Raft log. A new leader restarts them, except for the silence that the previous leader
+// reported.
 //
-// It is pure: the time is an argument. It is not for concurrent use.
+// Leases takes the time as an argument. It is not safe for concurrent use.
 type Leases struct {
 	suspect, lost time.Duration
 	restart       time.Duration
@@ -24,13 +23,13 @@ type Leases struct {
 }
 
 type lease struct {
-	lastSeen time.Time // when its last hello or beat came, as far as this leader knows
-	// answered is when a leader last may have renewed the node's own lease, on which
-	// jobs with on_node_loss: fail run there. Another leader may have, until this one began.
+	lastSeen time.Time // time of the last hello or heartbeat known to this leader
+	// renewed is the latest time at which any leader may have renewed the node's own lease, which lets it run jobs
+	// with on_node_loss: fail. The previous leader may have done so until this term began.
 	renewed time.Time
-	// there is when its machine said last that it is there, since it has said that nothing listens:
-	// narwhal had ended, and the machine had not. A port that takes connections after that is
-	// narwhal's next start.
+	// hostSeen is when the host last responded to a probe, provided that it has refused a connection since the last
+	// heartbeat. A refusal means that narwhal has stopped but the host is up. If the port accepts connections after
+	// that, narwhal is restarting.
 	hostSeen    time.Time
 	incarnation uint64
 	connected   bool
@@ -39,8 +38,8 @@ type lease struct {
 	full        bool
 }
 
-// NewLeases starts a lease for every node that the state places jobs on, counted
-// from now: a new leader gives each the whole time to say hello.
+// NewLeases starts a lease at now for every node in the state, so that a new leader gives each node the full time to
+// connect.
 func NewLeases(s *fsm.State, suspect, lost time.Duration, now time.Time) *Leases {
 	l := &Leases{suspect: suspect, lost: lost, nodes: make(map[fsm.NodeID]*lease)}
 	for n := range s.Nodes() {
@@ -49,24 +48,24 @@ func NewLeases(s *fsm.State, suspect, lost time.Duration, now time.Time) *Leases
 	return l
 }
 
-// Wait has Lost give jobs that go on without their node's narwhal this long for its restart,
-// counted like the lease. Others are not waited for.
+// SetRestartGrace sets how long, from a node's last heartbeat, Lost waits for narwhal to restart on a host that is
+// still up. It applies only to attempts that survive a restart.
 func (l *Leases) SetRestartGrace(restart time.Duration) { l.restart = restart }
 
-// Answered notes that a node's machine is there, and whether it refuses connections since
-// narwhal is not.
+// ObserveProbe records that a node's host responded to a probe. refused is true if it refused the connection, which
+// means that narwhal is not running.
 func (l *Leases) ObserveProbe(id fsm.NodeID, refused bool, now time.Time) {
 	if n, ok := l.nodes[id]; ok && (refused || n.hostSeen.After(n.lastSeen)) {
 		n.hostSeen = now
 	}
 }
 
-// thereUntil is when a machine that says nothing any more counts as gone: it has been asked
-// several times by then.
+// hostDeadline returns when a host that has stopped responding counts as down. It has been probed several times by
+// then.
 func (l *Leases) hostDeadline(n *lease) time.Time { return n.hostSeen.Add(l.lost / 2) }
 
-// Absent lists the nodes that are silent without being lost for good: whether their machines
-// are there is worth a question.
+// ToProbe returns the silent, disconnected nodes that are still within the restart grace period. Their hosts should
+// be probed.
 func (l *Leases) ToProbe(now time.Time) (out []fsm.NodeID) {
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
 		n := l.nodes[id]
@@ -77,8 +76,8 @@ func (l *Leases) ToProbe(now time.Time) (out []fsm.NodeID) {
 	return out
 }
 
-// Recall has a new leader go on counting from what the one before told: a node that was
-// silent has what is left of its lease, and in any case the time that it takes to dial.
+// Inherit continues the timeouts in the previous leader's report. A node that was already silent keeps only the rest
+// of its lease, but always enough time to connect.
 func (l *Leases) Inherit(report SilenceReport, now time.Time) {
 	dial := l.lost / 4
 	for id, n := range l.nodes {
@@ -86,7 +85,7 @@ func (l *Leases) Inherit(report SilenceReport, now time.Time) {
 	}
 }
 
-// Hello starts a node's lease: it has a stream.
+// Hello starts the lease of a node that has opened a stream.
 func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	l.nodes[h.Node.ID] = &lease{
 		lastSeen: now, renewed: now, incarnation: h.Node.Incarnation, connected: true,
@@ -94,7 +93,7 @@ func (l *Leases) Hello(h *link.Hello, now time.Time) {
 	}
 }
 
-// Beat keeps a node's lease.
+// Beat renews a node's lease.
 func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 	n, ok := l.nodes[id]
 	if !ok {
@@ -110,15 +109,14 @@ func (l *Leases) Beat(id fsm.NodeID, b *link.Beat, now time.Time) {
 	}
 }
 
-// Gone notes that a node's stream has ended. Its lease runs on: it may dial
-// again.
+// Disconnected records that a node's stream has ended. Its lease continues, because it may reconnect.
 func (l *Leases) Disconnected(id fsm.NodeID) {
 	if n, ok := l.nodes[id]; ok {
 		n.connected = false
 	}
 }
 
-// Fleet is who may get jobs now. What it returns is the caller's.
+// Fleet returns the current presence of each node. The caller may modify the returned map.
 func (l *Leases) Fleet(now time.Time) Fleet {
 	f := make(Fleet, len(l.nodes))
 	for id, n := range l.nodes {
@@ -130,15 +128,15 @@ func (l *Leases) Fleet(now time.Time) Fleet {
 	return f
 }
 
-// Silent is what other nodes are told, for when one of them leads: who should have been
-// heard by now, and for how long it has not. One that was lost long ago is left out: what it
-// ran is elsewhere.
+// Silent returns the nodes that have missed a heartbeat, and how long each has been silent. It is sent to the other
+// nodes in case one of them becomes the leader. Nodes that were lost long ago are omitted, because their jobs have
+// already been rescheduled.
 func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 	var out map[fsm.NodeID]time.Duration
 	for id, n := range l.nodes {
 		silent, threshold := now.Sub(n.lastSeen), l.suspect/2
 		if !n.connected {
-			threshold = l.suspect / 6 // a node that lives dials again at once
+			threshold = l.suspect / 6 // a live node reconnects immediately
 		}
 		if silent < threshold || silent > max(2*l.lost, l.restart) {
 			continue
@@ -151,8 +149,8 @@ func (l *Leases) Silent(now time.Time) map[fsm.NodeID]time.Duration {
 	return out
 }
 
-// Lost lists the attempts whose node's lease has run out. A job that must not run twice at
-// a time is lost only when its node has ended it by itself, whichever leader that heard last.
+// Lost returns the attempts whose node's lease has expired. A job that must not run twice at once is lost only after
+// its node must have stopped it, no matter which leader last renewed the node's lease.
 func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	var out []fsm.LoseAttempt
 	for _, id := range slices.Sorted(maps.Keys(l.nodes)) {
@@ -175,20 +173,19 @@ func (l *Leases) Lost(s *fsm.State, now time.Time) []fsm.LoseAttempt {
 	return out
 }
 
-// outlives reports whether an attempt goes on while narwhal's process on its node is away, and
-// is to.
+// survivesRestart reports whether an attempt keeps running, and is still wanted, while the narwhal process on its
+// node is down.
 func survivesRestart(s *fsm.State, j *fsm.Job, a fsm.Attempt) bool {
 	n, ok := s.Node(a.Node)
 	return ok && n.Executor == "docker" && j.Kind == fsm.KindRun && !a.StartedAt.IsZero() && j.CanceledBy == "" && a.Moved == ""
 }
 
-// exclusive reports whether the job must never run twice at a time.
+// exclusive reports whether the job must never run twice at once.
 func exclusive(j *fsm.Job) bool {
 	return j.Spec != nil && j.Spec.OnNodeLoss == pipeline.NodeLossFail
 }
 
-// Next is the earliest time at which a node turns suspect or lost; zero where
-// none will.
+// Next returns the earliest time at which a node becomes suspect or lost, or zero if there is none.
 func (l *Leases) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, n := range l.nodes {

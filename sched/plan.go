@@ -9,36 +9,34 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Presence is what the leader knows of a node beyond the replicated state.
+// Presence is what the leader knows about a node in addition to the replicated state.
 type Presence struct {
 	Incarnation uint64
-	Connected   bool            // it has a stream, and its last beat is recent
-	Have        map[string]bool // repositories whose mirror it holds
-	Images      map[string]bool // images that it holds, by pipeline.ImageName
-	Full        bool            // its disk is full: it takes no jobs
+	Connected   bool            // it has a stream and a recent heartbeat
+	Have        map[string]bool // repositories of which it has a mirror
+	Images      map[string]bool // images that it has, by pipeline.ImageName
+	Full        bool            // its disk is full, so it accepts no jobs
 }
 
-// Fleet is who is there. It is the leader's memory, never replicated.
+// Fleet holds the presence of each node. It exists only in the leader's memory.
 type Fleet map[fsm.NodeID]Presence
 
 const (
-	// plansPerNode bounds the plans that lie on a node at a time: they reserve
-	// nothing, but each may fetch.
+	// plansPerNode limits the concurrent plan jobs on a node. They reserve no resources, but each may run a fetch.
 	plansPerNode = 8
-	// starveAfter is how long a job that fits some empty node waits for room
-	// before a node is kept free for it. Until then smaller jobs pass it by.
+	// starveAfter is how long a job that fits an idle node waits before a node is reserved for it. Until then,
+	// smaller jobs can overtake it.
 	starveAfter = 30 * time.Second
-	// holdsRepo, holdsImage and spoiled weigh against the node's load, which is
-	// between 0 and 1: a warm mirror and all images are worth a quarter of a node
-	// each, a node that the job came to nothing on is only taken when there is hardly another.
+	// These weights adjust a node's load, which is between 0 and 1. Having the repository's mirror and having all
+	// images are each worth a quarter of a node. A node on which the job had an infrastructure failure is chosen
+	// only as a last resort.
 	repoBonus         = 0.25
 	imageBonus        = 0.25
 	failedHerePenalty = 0.9
 )
 
-// Plan places queued jobs on nodes of fleet: all that fit now, in the order of
-// their turns. It returns what to propose, and when a job that waits for its
-// time comes due (zero where none does).
+// Plan places all queued jobs that fit on the nodes of fleet, in placementOrder. It returns the assignments to
+// propose, and the time at which the next retry becomes due, or zero if there is none.
 func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due time.Time) {
 	if s.QueuedCount() == 0 {
 		return nil, time.Time{}
@@ -52,9 +50,9 @@ func Plan(s *fsm.State, fleet Fleet, now time.Time) (place []fsm.AssignJob, due 
 	return place, due
 }
 
-// fill gives the hosts' room to jobs in the order of their turns. The one that has waited longest
-// has its node kept free before: while its repository runs something, others' have their turns first,
-// and there may always be some.
+// placeJobs assigns jobs to nodes in order and calls placed for each assignment. It first reserves a node for the
+// job that has waited longest. Otherwise that job could starve: while its repository has running jobs, the jobs of
+// other repositories always come first.
 func placeJobs(nodes []*candidate, jobs []*fsm.Job, now time.Time, placed func(j *fsm.Job, on *candidate)) {
 	if len(nodes) == 0 {
 		return
@@ -73,8 +71,7 @@ func placeJobs(nodes []*candidate, jobs []*fsm.Job, now time.Time, placed func(j
 	}
 }
 
-// longest is, of the jobs of the highest priority that some host could take when empty, the one
-// that has waited longest.
+// longestWaiting returns the job that has waited longest among the highest-priority jobs that fit some idle node.
 func longestWaiting(nodes []*candidate, jobs []*fsm.Job) (first *fsm.Job) {
 	for _, j := range jobs {
 		switch {
@@ -92,14 +89,14 @@ func longestWaiting(nodes []*candidate, jobs []*fsm.Job) (first *fsm.Job) {
 	return first
 }
 
-// host is a node that may get jobs in this round, with what is left of it.
+// candidate is a node that can receive jobs in this round, with its remaining resources.
 type candidate struct {
 	node        *fsm.Node
 	presence    Presence
 	sel         selector
 	free        pipeline.Resources
 	plans       int
-	reservedFor *fsm.Job // room is kept for this job
+	reservedFor *fsm.Job // the starving job for which the node is reserved
 }
 
 func candidates(s *fsm.State, fleet Fleet) []*candidate {
@@ -112,7 +109,7 @@ func candidates(s *fsm.State, fleet Fleet) []*candidate {
 		}
 		h := &candidate{node: n, presence: p, sel: sel, free: n.Free(), plans: plansOn(s, n.ID)}
 		if s.Version() < 5 && !fits(pipeline.Resources{}, h.free) {
-			h.plans = plansPerNode // what takes nothing is refused, too
+			h.plans = plansPerNode // before state version 5, Apply rejects plans on an overcommitted node
 		}
 		out = append(out, h)
 	}
@@ -129,9 +126,9 @@ func plansOn(s *fsm.State, node fsm.NodeID) int {
 	return n
 }
 
-// turns orders the jobs that may start now: by priority, then round-robin over
-// the repositories, where what a repository already runs counts as turns it has
-// had, then by age. Within a concurrency group age alone says whose turn it is.
+// placementOrder returns the jobs that may start now. They are sorted by priority, then round-robin across
+// repositories, then by age. The jobs that a repository already runs count against it in the round-robin. Within a
+// concurrency group, only age decides.
 func placementOrder(s *fsm.State, now time.Time) (jobs []*fsm.Job, due time.Time) {
 	perRepo := make(map[string]int)
 	for j := range s.AllPlaced() {
@@ -164,11 +161,11 @@ func placementOrder(s *fsm.State, now time.Time) (jobs []*fsm.Job, due time.Time
 	return jobs, due
 }
 
-// choose picks the best host that has room, or nil.
+// choose returns the best node that has room for the job, or nil.
 func choose(nodes []*candidate, j *fsm.Job) *candidate {
 	var best *candidate
 	var bestScore float64
-	var images []string // once a host has room
+	var images []string // computed only once a node has room
 	for _, h := range nodes {
 		if !h.accepts(j) {
 			continue
@@ -197,8 +194,8 @@ func fits(r, free pipeline.Resources) bool {
 	return r.CPU <= free.CPU && r.Memory <= free.Memory && r.Disk <= free.Disk
 }
 
-// score is lower the better the host suits: how full it would be, corrected by
-// what it holds, of the job's images too, and what of the job came to nothing there.
+// score rates a node for a job; lower is better. It is the node's load after placement, adjusted for a local mirror,
+// local images and earlier failures of the job on that node.
 func (h *candidate) score(j *fsm.Job, images []string) float64 {
 	var load float64
 	if j.Kind == fsm.KindPlan {
@@ -223,8 +220,8 @@ func (h *candidate) score(j *fsm.Job, images []string) float64 {
 	return load
 }
 
-// ownFault reports whether an attempt that ended so may do better on another node: this one
-// was lost, or its disk or its network would not have the commit or the image.
+// nodeSpecific reports whether an attempt that ended with this cause may succeed on another node: the node was lost,
+// or its disk, network or container engine failed.
 func nodeSpecific(c fsm.Cause) bool {
 	return c == fsm.CauseNodeLost || c == fsm.CauseCheckout || c == fsm.CauseImagePull || c == fsm.CauseEngine
 }
@@ -250,9 +247,8 @@ func (h *candidate) assign(j *fsm.Job) {
 	}
 }
 
-// keepRoom keeps a host for a job that has waited long: the one that is nearest
-// to having room for it. Jobs that come after it in this round don't get it, so
-// that a big job is not starved by small ones.
+// reserveNode reserves a node for a job that has waited longer than starveAfter. It picks the node that is closest
+// to having room. Later jobs in this round cannot use that node, so small jobs cannot starve a large one.
 func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
 	if waited := now.Sub(waitingSince(j)); j.Kind == fsm.KindPlan || waited < starveAfter && waited > -maxClockSkew {
 		return
@@ -275,12 +271,12 @@ func reserveNode(nodes []*candidate, j *fsm.Job, now time.Time) {
 	}
 }
 
-// could reports whether the host could take a job when empty.
+// fitsWhenIdle reports whether the node could run the job if it had no other jobs.
 func (h *candidate) fitsWhenIdle(j *fsm.Job) bool {
 	return h.sel.selects(j.Spec.Labels, h.node) && fits(j.Request(), h.node.Capacity)
 }
 
-// lack is how much of the node would have to become free, as the largest share.
+// shortfall returns the largest fraction of any of the node's resources that must be freed before r fits.
 func (h *candidate) shortfall(r pipeline.Resources) float64 {
 	all := h.node.Capacity
 	most := max(fraction(r.CPU-h.free.CPU, all.CPU), fraction(r.Memory-h.free.Memory, all.Memory))
@@ -290,19 +286,18 @@ func (h *candidate) shortfall(r pipeline.Resources) float64 {
 	return most
 }
 
-// putBack is how far a leader's clock is behind the state's time before it counts as one that
-// was put back, and not as one that merely differs from the last leader's. What the state
-// says of times is not waited for then: it would be until the clock has caught up.
+// maxClockSkew is how far the leader's clock may be behind the state's time because of normal skew between leaders.
+// A larger difference means that a clock was set back. Delays stored in the state are then ignored, because they
+// would last until the clock has caught up.
 const maxClockSkew = time.Minute
 
-// waits reports whether the time for another try has not come.
+// inBackoff reports whether the job is still waiting for its retry delay.
 func inBackoff(j *fsm.Job, now time.Time) bool {
-	last, _ := j.Current() // the wait was counted from its end
+	last, _ := j.Current() // the delay counts from the end of this attempt
 	return j.NotBefore.After(now) && last.EndedAt.Sub(now) < maxClockSkew
 }
 
-// waitingSince is when the job began to wait for the place that it waits for
-// now.
+// waitingSince returns when the job began to wait for its next attempt.
 func waitingSince(j *fsm.Job) time.Time {
 	since := j.QueuedAt
 	if a, ok := j.Current(); ok && a.EndedAt.After(since) {

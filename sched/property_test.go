@@ -11,9 +11,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// TestPlanAgainstOracle lets Plan and a dumb judge look at the same random
-// states: nothing that Plan proposes is refused, nothing is placed on a node
-// that is not there, and nothing that could run was left lying.
+// TestPlanAgainstOracle checks Plan against a naive oracle on random states. Apply must accept every placement, no
+// job may be placed on a disconnected node, and no job that could run may stay queued.
 func TestPlanAgainstOracle(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, fleet := drawState(t)
@@ -44,8 +43,8 @@ func TestPlanAgainstOracle(t *testing.T) {
 	})
 }
 
-// left is the oracle: a job that stayed queued fits no node that is there.
-// (No job here has waited long enough for a node to be kept free.)
+// checkNothingFits is the oracle: no job that is still queued may fit a connected node. No job in this test has
+// waited long enough to have a node reserved.
 func checkNothingFits(t *rapid.T, s *fsm.State, fleet Fleet) {
 	for j := range s.Queued() {
 		for n := range s.Nodes() {
@@ -68,8 +67,8 @@ func checkNothingFits(t *rapid.T, s *fsm.State, fleet Fleet) {
 	}
 }
 
-// hasTurn counts, the dumb way, who is before j in its group: each that holds a
-// place, and each older one that waits and that some node could take.
+// hasGroupSlot naively counts the jobs ahead of j in its concurrency group: those that hold a slot, and older queued
+// jobs that some node could run.
 func hasGroupSlot(s *fsm.State, j *fsm.Job) bool {
 	c := j.Spec.Concurrency
 	if c == nil {
@@ -158,7 +157,7 @@ func drawLabels(t *rapid.T) map[string]string {
 	return nil
 }
 
-// BenchmarkPlan places what fits of a long queue on a large, busy fleet.
+// BenchmarkPlan measures placing a long queue on fleets of several sizes.
 func BenchmarkPlan(b *testing.B) {
 	for _, size := range []struct{ nodes, builds int }{{3, 500}, {100, 1000}, {1000, 10_000}} {
 		b.Run(fmt.Sprintf("nodes=%d/queued=%d", size.nodes, size.builds), func(b *testing.B) {

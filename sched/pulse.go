@@ -2,29 +2,27 @@ package sched
 
 import "time"
 
-// PulseEvery is how often a leader's Pulse is to be felt.
+// PauseTickInterval is how often a leader must call PauseDetector.Tick.
 const PauseTickInterval = 250 * time.Millisecond
 
-// Of a leader that was away.
 const (
-	pauseThreshold = 3 * PauseTickInterval // without a pulse: it was frozen, or the machine was
-	// unsure is how long it may go on without noticing that another was elected: more than
-	// the log's own timeouts.
+	pauseThreshold = 3 * PauseTickInterval // a longer gap between ticks means the process or host was paused
+	// pauseHoldoff is how long a resumed leader may take to notice that it was replaced. It exceeds the Raft
+	// timeouts.
 	pauseHoldoff = time.Second
 )
 
-// Pulse tells a leader whether it has been there all the time. A process that is frozen, and
-// goes on, takes itself to lead still, and answers nodes whose beats have waited. With that it
-// would renew their leases, while the next leader counts from its own election when they have
-// ended what must not run twice.
+// PauseDetector detects that the leader's process was paused. A resumed process still believes that it is the
+// leader. If it responded to queued heartbeats, it would renew the nodes' leases. That is unsafe, because the next
+// leader assumes that those leases expire, and exclusive jobs stop, a fixed time after its own election.
 //
-// It is pure: the time is an argument. It is not for concurrent use.
+// PauseDetector takes the time as an argument. It is not safe for concurrent use.
 type PauseDetector struct{ last, holdUntil time.Time }
 
-// NewPulse is that of a leader which was elected just now.
+// NewPauseDetector returns a PauseDetector for a leader that was elected at now.
 func NewPauseDetector(now time.Time) *PauseDetector { return &PauseDetector{last: now} }
 
-// Feel notes that the leader is there, and reports whether it may answer nodes.
+// Tick records that the process is running, and reports whether it may respond to heartbeats.
 func (p *PauseDetector) Tick(now time.Time) bool {
 	if now.Sub(p.last) > pauseThreshold {
 		p.holdUntil = now.Add(pauseHoldoff)

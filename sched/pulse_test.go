@@ -8,8 +8,8 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// A leader that was frozen does not know whether it still is one: the beat that waited for it is
-// not answered, which would renew the node's lease.
+// A leader that was paused may have been replaced. It must not respond to a queued heartbeat, because that would
+// renew the node's lease.
 func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))
@@ -17,7 +17,7 @@ func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
 		s.clock.Store(int64(5 * time.Second))
 		n.beats++
 		n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
-		time.Sleep(pauseHoldoff + PauseTickInterval) // virtual
+		time.Sleep(pauseHoldoff + PauseTickInterval) // virtual time
 		n.beats++
 		n.send(&link.Up{Beat: &link.Beat{Seq: n.beats}})
 		for {
@@ -32,7 +32,7 @@ func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
 	})
 }
 
-// late is a clock that goes on by what the process was frozen for.
+// offsetClock runs ahead of time.Now by the length of a simulated pause.
 type offsetClock struct{ atomic.Int64 }
 
 func (l *offsetClock) now() time.Time { return time.Now().Add(time.Duration(l.Load())) }

@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// A result that the log can't take ends its attempt all the same, and those that
-// came with it count: its node would send them all again forever.
+// A result that is too large for the Raft log still ends its attempt, and the other reports in its batch are
+// applied. Otherwise the node would resend them forever.
 func TestReportTooLargeForTheLog(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		s.log.maxCommand = 256 << 10
@@ -43,8 +43,7 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 	})
 }
 
-// A result that an older node could not read ends its attempt too, and says which node
-// is to be upgraded.
+// A result that an older node cannot read also ends its attempt, with a message that names the node to upgrade.
 func TestReportTooNewForOlderNode(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		s.log.rejectPlans = true
@@ -84,8 +83,7 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 	})
 }
 
-// A plan has no timeout of its own: one whose node never tells how it ended does
-// not hold its build up for good.
+// A plan job has no timeout of its own, but must not block its build forever if its node never reports.
 func TestPlanJobTimesOut(t *testing.T) {
 	withFixture(t, func(t *testing.T, s *fixture) {
 		n := s.dial(hello("n1", 1))

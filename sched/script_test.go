@@ -17,7 +17,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
 
-// TestScripts runs testdata/*.txt: blocks of lines, "----", and what they print.
+// TestScripts runs the scripts in testdata/*.txt. A script consists of blocks: commands, "----", and the expected
+// output.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -54,7 +55,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// yard is a state, who is there, and a clock.
+// scriptEnv holds a state, the leader's trackers and a clock.
 type scriptEnv struct {
 	t          *testing.T
 	state      *fsm.State
@@ -62,7 +63,7 @@ type scriptEnv struct {
 	calendar   *Calendar
 	timeouts   *TimeoutTracker
 	evictions  *Evictions
-	wallOffset time.Duration // how far the calendar is ahead of the monotonic clock
+	wallOffset time.Duration // how far the wall clock is ahead of the monotonic clock
 	now        time.Time
 	index      uint64
 }
@@ -73,7 +74,7 @@ func newScriptEnv(t *testing.T) *scriptEnv {
 	return env
 }
 
-// apply takes one entry; the lines of scripts are ones that are not refused.
+// apply applies one entry, and fails the test if a command is rejected.
 func (env *scriptEnv) apply(commands ...fsm.Command) {
 	env.t.Helper()
 	env.index++
@@ -92,7 +93,7 @@ func (env *scriptEnv) apply(commands ...fsm.Command) {
 	}
 }
 
-// line runs one line; what it means stands beside each case.
+// line runs one script line. The comment on each case gives its syntax.
 func (env *scriptEnv) line(f []string) string {
 	opt := make(map[string]string)
 	for _, field := range f {
@@ -101,7 +102,7 @@ func (env *scriptEnv) line(f []string) string {
 		}
 	}
 	switch f[0] {
-	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1] [executor=docker]: it says hello
+	case "node": // node ID cpu=MILLI mem=MIB [disk=MIB] [labels=k:v,…] [start=N] [have=REPO] [images=I,…] [full=1] [executor=docker]: the node connects
 		n := fsm.Node{ID: fsm.NodeID(f[1]), Name: f[1], Incarnation: uint64(num(opt, "start", 1)), Executor: opt["executor"], Labels: labels(opt["labels"]), Capacity: resources(opt)}
 		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: n}})
 		env.leases.Hello(&link.Hello{Node: n, Have: strings.Split(opt["have"], ","), Images: strings.Split(opt["images"], ","), DiskFull: opt["full"] != ""}, env.now)
@@ -115,17 +116,17 @@ func (env *scriptEnv) line(f []string) string {
 		} else {
 			env.leases.Disconnected(fsm.NodeID(f[1]))
 		}
-	case "refuses", "takes": // refuses ID: its machine says that no narwhal is there; takes ID: or that one is again
+	case "refuses", "takes": // refuses ID, takes ID: a probe's connection is refused or accepted
 		env.leases.ObserveProbe(fsm.NodeID(f[1]), f[0] == "refuses", env.now)
-	case "restart": // restart D: how long a narwhal may take to come back
+	case "restart": // restart D: sets the restart grace period
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		env.leases.SetRestartGrace(d)
 	case "drain": // drain NODE [for=D]
 		env.drain(fsm.NodeID(f[1]), opt["for"])
-	case "push": // push REPO [event=E]: a commit that waits to be planned
+	case "push": // push REPO [event=E]: adds an unplanned build
 		env.push(f[1], fsm.Event(opt["event"]))
-	case "jobs": // jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I] [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: a build whose plan is done
+	case "jobs": // jobs REPO NAME,… [cpu=MILLI] [mem=MIB] [disk=MIB] [labels=k:v] [priority=N] [event=E] [image=I] [services=I,…] [manual=1] [group=NAME/LIMIT[/build]] [timeout=D] [cron=MINUTES] [once=1]: adds a planned build
 		env.jobs(f[1], strings.Split(f[2], ","), opt)
 	case "finish", "lose", "start", "fail":
 		env.end(f[0], f[1])
@@ -133,13 +134,13 @@ func (env *scriptEnv) line(f []string) string {
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		env.now = env.now.Add(d)
-	case "clock": // clock D: the leader's wall clock is put forward, or back
+	case "clock": // clock D: steps the leader's wall clock
 		d, err := time.ParseDuration(f[1])
 		env.check(err)
 		env.wallOffset += d
-	case "decide": // one round of all that a leader decides, but what was lost and who has left
+	case "decide": // runs one round of Decide, without lost attempts and departed nodes
 		return env.decide()
-	case "plan": // one round: its placements are applied, none may be refused
+	case "plan": // runs one round of Plan and applies its placements
 		return env.plan()
 	case "lost":
 		var out strings.Builder
@@ -150,7 +151,7 @@ func (env *scriptEnv) line(f []string) string {
 		return out.String()
 	case "next":
 		return fmt.Sprintf("next in %s\n", env.leases.Next(env.now).Sub(env.now))
-	case "leader": // leader [told=D]: another node leads; the one before it told who is silent, so long ago
+	case "leader": // leader [told=D]: elects a new leader, whose last SilenceReport is D old
 		var report SilenceReport
 		if opt["told"] != "" {
 			ago, err := time.ParseDuration(opt["told"])
@@ -168,10 +169,10 @@ func (env *scriptEnv) line(f []string) string {
 	return ""
 }
 
-// wall is what the leader's calendar says.
+// wall returns the leader's wall-clock time.
 func (env *scriptEnv) wall() time.Time { return env.now.Add(env.wallOffset) }
 
-// drain keeps new jobs off a node; within is empty where it has no deadline.
+// drain drains a node. duration is empty for a drain without a deadline.
 func (env *scriptEnv) drain(id fsm.NodeID, duration string) {
 	c := fsm.DrainNode{Node: id, Drain: true, By: "somebody"}
 	if duration != "" {
@@ -260,7 +261,7 @@ func (env *scriptEnv) push(repo string, event fsm.Event) fsm.BuildID {
 }
 
 func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
-	if _, ok := env.state.Node("planner"); !ok { // never in the fleet: it gets no job from Plan
+	if _, ok := env.state.Node("planner"); !ok { // never in the fleet, so Plan assigns it no jobs
 		env.apply(fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "planner", Name: "planner"}}})
 	}
 	id := fsm.JobID{Build: env.push(repo, fsm.Event(opt["event"]))}
@@ -271,7 +272,7 @@ func (env *scriptEnv) jobs(repo string, names []string, opt map[string]string) {
 		p.Jobs = append(p.Jobs, pipeline.Job{Name: name, Resources: resources(opt), Labels: labels(opt["labels"]), Priority: int(num(opt, "priority", 0)),
 			Image: opt["image"], Services: services(opt["services"]), When: pipeline.When{Manual: opt["manual"] != ""}, Concurrency: concurrency(opt["group"]), Timeout: timeout})
 	}
-	if opt["once"] != "" { // never twice at a time
+	if opt["once"] != "" { // on_node_loss: fail
 		for i := range p.Jobs {
 			p.Jobs[i].OnNodeLoss = pipeline.NodeLossFail
 		}

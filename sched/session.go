@@ -13,31 +13,30 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// reportsInFlight bounds the batches of one node's reports that are on their way
-// to the log at a time.
+// reportsInFlight limits how many batches of one node's reports are being proposed at a time.
 const reportsInFlight = 32
 
-// errReplaced is returned when the node has dialled anew.
+// errReplaced ends a stream when its node opens a new one.
 var errReplaced = errors.New("the node has another stream")
 
-// session is one node's stream, at the leader.
+// session is the leader's side of one node's stream.
 type session struct {
 	d      *Dispatcher
 	term   *term
 	stream link.Stream
-	end    context.CancelCauseFunc // only the first reason counts
-	down   chan *link.Down         // beats and acks, to be sent
+	end    context.CancelCauseFunc // only the first cause is kept
+	down   chan *link.Down         // heartbeat responses and acks to send
 
-	// Of the hello.
+	// Set from the hello message.
 	node  *fsm.Node
 	hello *link.Hello
 }
 
-// Serve is link.Handler: it keeps one node's stream while this node leads.
+// Serve implements link.Handler. It serves one node's stream while this node is the leader.
 //
-// It never waits for the node itself: Send and Recv may take as long as the node
-// likes, and nothing but the end of the stream frees them, which is when Serve
-// returns. So they run beside it, and it returns with the first reason to end.
+// Serve never waits for the node. Send and Recv can block indefinitely and are only released when the stream ends,
+// which happens when Serve returns. They therefore run in separate goroutines, and Serve returns as soon as there is
+// a reason to end the session.
 func (d *Dispatcher) Serve(ctx context.Context, _ fsm.NodeID, stream link.Stream) error {
 	t, err := d.current()
 	if err != nil {
@@ -61,8 +60,7 @@ func (d *Dispatcher) Serve(ctx context.Context, _ fsm.NodeID, stream link.Stream
 	return context.Cause(ctx)
 }
 
-// run returns once both directions have ended; what is left of it when ctx has
-// ended changes nothing any more.
+// run returns once both directions of the stream have ended. After ctx is done, it no longer changes any state.
 func (s *session) run(ctx context.Context) error {
 	up, err := s.stream.Recv()
 	if err != nil {
@@ -86,7 +84,7 @@ func (s *session) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// welcome brings the state up to what the node says of itself.
+// register updates the state from the node's hello.
 func (s *session) register(ctx context.Context) error {
 	state, _ := s.d.cfg.States.Watch()
 	if err := s.propose(ctx, RegisterNode(state, s.hello)); err != nil {
@@ -112,8 +110,8 @@ func (s *session) propose(ctx context.Context, commands []fsm.Command) error {
 	return err
 }
 
-// proposeAll refuses once the session is over. A Proposer may carry commands for
-// a context that has ended.
+// proposeAll fails once the session has ended. The check is necessary because a Proposer may still submit commands
+// after its context is done.
 func (s *session) proposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -121,12 +119,12 @@ func (s *session) proposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 	return s.d.cfg.Proposer.ProposeAll(ctx, commands)
 }
 
-// receive takes beats and reports until the stream or the session ends. A report
-// that can't be taken ends the session: the node sends it again on the next.
+// receive handles heartbeats and reports until the stream or the session ends. If a report cannot be proposed, the
+// session ends, and the node resends the report on its next stream.
 func (s *session) receive(ctx context.Context) error {
 	var reports errgroup.Group
 	reports.SetLimit(reportsInFlight)
-	defer func() { _ = reports.Wait() }() // each has told s.end
+	defer func() { _ = reports.Wait() }() // each error was already passed to s.end
 	for {
 		up, err := s.stream.Recv()
 		if err != nil {
@@ -152,7 +150,7 @@ func (s *session) receive(ctx context.Context) error {
 	}
 }
 
-// take carries reports to the log and acknowledges them once they are applied.
+// handleReports proposes reports and acknowledges them once they are applied.
 func (s *session) handleReports(ctx context.Context, reports []link.Report) error {
 	commands := make([]fsm.Command, len(reports))
 	for i, r := range reports {
@@ -180,9 +178,8 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 	return nil
 }
 
-// shrink proposes again, without what the log can't take of them, the outcomes that are
-// too large for it, or that an older node could not read: their node would report them
-// forever.
+// retryRejected proposes a reduced outcome for each one that was too large for the Raft log or too new for an older
+// node. Otherwise the node would resend the report forever.
 func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, results []fsm.Result) error {
 	for i := range results {
 		f := commands[i].FinishAttempt
@@ -197,7 +194,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 				"and could not be recorded: it should report less"
 		case errors.Is(err, fsm.ErrHeldBack):
 			reason = err.Error() + "; then retry it"
-			if f.Outcome.Text != nil { // the build can do without
+			if f.Outcome.Text != nil { // the commit's message and author are not essential
 				plain := f.Outcome
 				plain.Text = nil
 				fallbacks = append(fallbacks, plain)
@@ -219,9 +216,9 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 	return nil
 }
 
-// unrecorded stands for an outcome that can't go into the log.
+// fallbackOutcome returns the outcome to record in place of one that cannot be written to the Raft log.
 func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
-	const maxMessage = 1000 // bytes of the message that there was
+	const maxMessage = 1000 // bytes of the original message to keep
 	original := string(o.Status)
 	if o.Cause != "" {
 		original += " (" + string(o.Cause) + ")"
@@ -242,8 +239,7 @@ func (s *session) queue(ctx context.Context, d *link.Down) {
 	}
 }
 
-// send tells the node what it should be running whenever that changes, and what
-// receive has to answer.
+// send sends the node its assignments whenever they change, along with the responses that receive has queued.
 func (s *session) send(ctx context.Context) error {
 	tracker := NewAssignmentTracker(s.hello)
 	for {
@@ -271,7 +267,7 @@ func (s *session) send(ctx context.Context) error {
 	}
 }
 
-// gather adds what else waits to be sent.
+// gather merges all queued responses into d.
 func (s *session) gather(d *link.Down) {
 	for {
 		select {

@@ -19,17 +19,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// onlyLog is a log of one: what is proposed is applied at once.
+// fakeLog is a single-node Raft log that applies each proposal immediately.
 type fakeLog struct {
 	mu               sync.Mutex
 	state            *fsm.State
 	changed          chan struct{}
 	departed         []fsm.NodeID
-	err              error // what every proposal is answered with, where set
-	partitioned      bool  // nothing is answered but what brings builds
-	maxCommand       int   // bytes of a command
-	rejectPlans      bool  // some node can't read plans
-	rejectCommitText bool  // some node can't read what a commit says of itself
+	err              error // if set, every proposal fails with it
+	partitioned      bool  // all proposals except AddBuild block
+	maxCommand       int   // maximum size of a command, in bytes
+	rejectPlans      bool  // simulates a node too old to read plans
+	rejectCommitText bool  // simulates a node too old to read Outcome.Text
 }
 
 func newFakeLog() *fakeLog {
@@ -55,7 +55,7 @@ func (l *fakeLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 		l.mu.Unlock()
 		defer l.mu.Lock()
 		if ctx.Err() != nil {
-			select {} // it would ask for ever
+			select {} // the caller would otherwise retry forever
 		}
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -97,14 +97,13 @@ func (l *fakeLog) failWith(err error) {
 	l.err = err
 }
 
-// stage is a dispatcher that leads, in virtual time. The nodes' streams have a
-// life of their own, as they do over a network: they don't break when the
-// leadership ends.
+// fixture is a leading Dispatcher in virtual time. As on a real network, the nodes' streams do not break by
+// themselves when leadership ends.
 type fixture struct {
 	t       *testing.T
 	log     *fakeLog
 	d       *Dispatcher
-	clock   offsetClock        // how long the process has been, in nanoseconds
+	clock   offsetClock        // offset by a simulated pause, in nanoseconds
 	resign  context.CancelFunc // ends the leadership
 	leading sync.WaitGroup
 }
@@ -132,7 +131,7 @@ func newDispatcher(l *fakeLog) *Dispatcher {
 	return NewDispatcher(Config{States: l, Proposer: l, Membership: l, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 }
 
-// end ends the leadership, which nobody may hold up.
+// end ends the leadership and checks that nothing delays it.
 func (s *fixture) end() {
 	s.t.Helper()
 	began := time.Now()
@@ -173,17 +172,17 @@ func (s *fixture) job(id string) *fsm.Job {
 	return j
 }
 
-// patience is how long a stream lasts in virtual time: a test that waits for what
-// never comes fails, instead of going on forever.
+// streamTimeout limits a stream's life in virtual time, so that a test that waits for a missing message fails
+// instead of hanging.
 const streamTimeout = time.Hour
 
-// dialled is a node's end of a stream, driven by hand.
+// fakeNode is the node's end of a stream, driven by the test.
 type fakeNode struct {
 	link.NodeStream
 	t       *testing.T
-	ended   chan error                    // what Serve returned
-	set     *link.Wanted                  // the newest that was heard and not yet asked for with wish
-	works   map[fsm.AttemptRef]*link.Work // all that it was told to run
+	ended   chan error                    // the result of Serve
+	set     *link.Wanted                  // the newest set that waitAssignments has not returned yet
+	works   map[fsm.AttemptRef]*link.Work // all Work received so far
 	beats   uint64
 	reports uint64
 }
@@ -195,7 +194,7 @@ func (s *fixture) dial(hello link.Hello) *fakeNode {
 	return n
 }
 
-// open is a stream of which nothing has been said yet.
+// open opens a stream without sending a hello.
 func (s *fixture) open(id fsm.NodeID) *fakeNode {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), streamTimeout)
@@ -219,7 +218,7 @@ func (n *fakeNode) send(up *link.Up) {
 	}
 }
 
-// beat returns which nodes the leader says are silent.
+// beat sends a heartbeat and returns the silent nodes from the leader's response.
 func (n *fakeNode) beat() map[fsm.NodeID]time.Duration {
 	n.t.Helper()
 	n.beats++
@@ -248,8 +247,8 @@ func (n *fakeNode) receive() *link.Down {
 	return d
 }
 
-// wish waits for a set of attempts of this size. One that came with an answer
-// counts too.
+// waitAssignments waits for a set of assignments of the given size. The set may have arrived earlier, with another
+// response.
 func (n *fakeNode) waitAssignments(size int) []link.Assignment {
 	n.t.Helper()
 	for n.set == nil || len(n.set.Attempts) != size {
@@ -260,7 +259,7 @@ func (n *fakeNode) waitAssignments(size int) []link.Assignment {
 	return set
 }
 
-// report sends one report and waits for its answer.
+// report sends one report and waits for its acknowledgement.
 func (n *fakeNode) report(r link.Report) link.Ack {
 	n.t.Helper()
 	n.reports++
@@ -275,7 +274,7 @@ func (n *fakeNode) report(r link.Report) link.Ack {
 	}
 }
 
-// over waits for the stream's end, which the node has no part in.
+// waitEnd waits for the stream to end, and checks that it does so immediately.
 func (n *fakeNode) waitEnd() error {
 	n.t.Helper()
 	began := time.Now()

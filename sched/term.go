@@ -10,20 +10,20 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// term is one leadership's memory: the leases, and the stream of each node.
+// term holds the in-memory state of one period of leadership: the leases and each node's stream.
 type term struct {
-	done    chan struct{}  // closed when the leadership has ended
-	streams sync.WaitGroup // of every Serve and what it has started
+	done    chan struct{}  // closed when leadership ends
+	streams sync.WaitGroup // counts each Serve and the goroutines it starts
 
 	mu        sync.Mutex
 	leases    *Leases
 	pause     *PauseDetector
-	calendar  *Calendar // this and the next two are the loop's alone
+	calendar  *Calendar // only the loop uses this and the next two fields
 	timeouts  *TimeoutTracker
 	evictions *Evictions
-	sessions  map[fsm.NodeID]*session // the newest of each node
+	sessions  map[fsm.NodeID]*session // the newest session of each node
 	load      map[fsm.NodeID]link.Load
-	changed   chan struct{} // closed and replaced when Plan may answer otherwise
+	changed   chan struct{} // closed and replaced when Plan's result may change
 	closed    bool
 }
 
@@ -34,9 +34,8 @@ func newTerm(l *Leases, now time.Time) *term {
 	}
 }
 
-// close ends the term: every session is told, and has ended when it returns. It
-// does not wait for any node: each Serve returns at once, and its return frees
-// what is blocked on its stream.
+// close ends the term and returns once all sessions have ended. It does not wait for any node: each Serve returns
+// immediately, which unblocks the goroutines on its stream.
 func (t *term) close() {
 	t.mu.Lock()
 	t.closed = true
@@ -45,7 +44,7 @@ func (t *term) close() {
 	t.streams.Wait()
 }
 
-// enter counts a session in, unless the term has ended.
+// acquire adds a session to t.streams. It returns false if the term has ended.
 func (t *term) acquire() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,8 +55,8 @@ func (t *term) acquire() bool {
 	return true
 }
 
-// arrive makes s its node's session, unless ctx, which is the session's, has
-// ended meanwhile. One that the node had before is ended: it has dialled anew.
+// addSession makes s the current session of its node and ends the previous one. It returns false if ctx, the
+// session's context, is already done.
 func (t *term) addSession(ctx context.Context, s *session, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -73,7 +72,7 @@ func (t *term) addSession(ctx context.Context, s *session, now time.Time) bool {
 	return true
 }
 
-// depart notes the end of a session, unless a newer one has taken its place.
+// removeSession records the end of a session, unless a newer one has replaced it.
 func (t *term) removeSession(s *session) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,7 +85,7 @@ func (t *term) removeSession(s *session) {
 	t.wake()
 }
 
-// feel keeps the pulse until the term ends.
+// runPauseDetector ticks the PauseDetector until the term ends.
 func (t *term) runPauseDetector(now func() time.Time) {
 	tick := time.NewTicker(PauseTickInterval)
 	defer tick.Stop()
@@ -102,14 +101,13 @@ func (t *term) runPauseDetector(now func() time.Time) {
 	}
 }
 
-// beat keeps a node's lease, and returns who is silent, and whether the node may be
-// answered.
+// beat renews a node's lease. It returns the silent nodes and whether the leader may respond to the heartbeat.
 func (t *term) beat(id fsm.NodeID, b *link.Beat, now time.Time) (silent map[fsm.NodeID]time.Duration, respond bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases.Beat(id, b, now)
 	t.load[id] = b.Load
-	t.wake() // a suspect node may be back
+	t.wake() // a suspect node may be live again
 	return t.leases.Silent(now), t.pause.Tick(now)
 }
 
@@ -119,14 +117,14 @@ func (t *term) loads() map[fsm.NodeID]link.Load {
 	return maps.Clone(t.load)
 }
 
-// woken is closed at the next change of who is there.
+// fleetChanged returns a channel that is closed on the next change of node presence.
 func (t *term) fleetChanged() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.changed
 }
 
-// wake is called with mu held.
+// wake wakes the loop. The caller must hold t.mu.
 func (t *term) wake() {
 	close(t.changed)
 	t.changed = make(chan struct{})

@@ -5,8 +5,8 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// Announce is what a hello has to say to the log: nothing where the state knows
-// the node as it is.
+// RegisterNode returns the commands that record a node's hello in the state. It returns none if the state is already
+// up to date.
 func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 	old, ok := s.Node(hello.Node.ID)
 	if ok && old.SameOffer(&hello.Node) {
@@ -15,10 +15,10 @@ func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 	return []fsm.Command{{UpsertNode: &fsm.UpsertNode{Node: hello.Node}}}
 }
 
-// Forgotten lists the attempts that an earlier start of the node was given and
-// that this one knows nothing of. A node writes an attempt to its disk before it
-// begins it, so what is not there never began. It is asked once the hello has
-// been announced: from then on nothing is given to the earlier start.
+// UnstartedAttempts returns commands that requeue the attempts that were assigned to an earlier incarnation of the
+// node and are missing from its hello. A node persists an attempt before it starts it, so a missing attempt never
+// started. Call it only after the commands of RegisterNode have been applied, because until then the earlier
+// incarnation can still get new attempts.
 func UnstartedAttempts(s *fsm.State, hello *link.Hello) []fsm.Command {
 	running := runningRefs(hello)
 	var out []fsm.Command

@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Why says of each job, for itself and per node, what keeps it from starting. It goes by
-// the same rules as Plan, whose round it replays once for all of them.
+// Why returns, for each job, the reasons why it is not starting, both for the job itself and for each node. It uses
+// the same rules as Plan, and replays Plan's round once for all jobs.
 func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Reason {
 	reserved := sync.OnceValue(func() map[fsm.NodeID]*fsm.Job { return reservedNodes(s, fleet, now) })
 	out := make([][]fsm.Reason, len(jobs))
@@ -20,7 +20,7 @@ func Why(s *fsm.State, fleet Fleet, now time.Time, jobs ...*fsm.Job) [][]fsm.Rea
 	return out
 }
 
-// why is for one job; held gives the nodes that are kept free, and for whom.
+// jobReasons returns the reasons for one job. reserved returns the nodes that are reserved, and for which job.
 func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved func() map[fsm.NodeID]*fsm.Job) []fsm.Reason {
 	if r, done := ownReason(s, now, j); done {
 		return []fsm.Reason{r}
@@ -43,7 +43,7 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	return append(out, impossible(out)...)
 }
 
-// ownReason answers for jobs that do not wait for a node.
+// ownReason returns the reason for a job that is not waiting for a node.
 func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	switch {
 	case j.Status.Terminal():
@@ -66,7 +66,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	return fsm.Reason{}, false
 }
 
-// placedWhy says how an attempt stands, and how those of its steps go on that wait.
+// placedMessage describes an attempt's status, and how to approve each step that awaits approval.
 func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 	text := fmt.Sprintf("attempt %d is %s", a.N, a.Status)
 	for _, step := range a.Asks() {
@@ -111,8 +111,7 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	return fsm.Reason{Code: fsm.ReasonFits, Message: "it fits: it is placed as soon as its turn comes"}
 }
 
-// neverReason finds what no waiting mends: a label the node lacks, more than it
-// has when empty.
+// neverReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too small.
 func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
@@ -139,7 +138,7 @@ func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	return fsm.Reason{}, false
 }
 
-// impossible sums up when no node can ever take the job.
+// impossible returns a summary reason if no node can ever run the job.
 func impossible(nodes []fsm.Reason) []fsm.Reason {
 	for _, r := range nodes {
 		if !r.Never {
@@ -150,7 +149,7 @@ func impossible(nodes []fsm.Reason) []fsm.Reason {
 		Message: "no node of this cluster can run it, even when idle: change its labels or resources, or add a node"}}
 }
 
-// kept replays Plan's round to find the nodes that it keeps free, and for whom.
+// reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.
 func reservedNodes(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm.Job {
 	hs := candidates(s, fleet)
 	jobs, _ := placementOrder(s, now)

@@ -6,7 +6,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestWhyAStepWaits: the reason is a line to type, whatever the step is called.
+// The reason contains a command that can be pasted into a shell, for any step name.
 func TestPlacedMessageQuotesStepNames(t *testing.T) {
 	job := fsm.JobID{Build: 4, Seq: 2}
 	for want, waiting := range map[string][]string{

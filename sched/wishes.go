@@ -7,25 +7,23 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// Wishes is what one stream's node is told to run: the full set of attempts when the
-// stream begins, and again with each change. It remembers what the node knows by now. It
-// is not for concurrent use.
+// AssignmentTracker computes the assignments to send on one node's stream: the full set of attempts when the stream
+// starts, and again after each change. It remembers what it has already sent. It is not safe for concurrent use.
 type AssignmentTracker struct {
 	hello     *link.Hello
-	runs      map[fsm.AttemptRef]bool // what the node said that it runs; it never needs the Work of these
+	runs      map[fsm.AttemptRef]bool // attempts listed in the hello; the node needs no Work for them
 	sentFirst bool
-	sent      []link.Assignment       // the set that the node was sent last
-	workSent  map[fsm.AttemptRef]bool // attempts of that set: it has their Work
+	sent      []link.Assignment       // the set that was sent last
+	workSent  map[fsm.AttemptRef]bool // attempts in that set; the node has their Work
 }
 
-// NewWishes are those for a node that said hello, and has been told nothing yet.
+// NewAssignmentTracker returns the tracker for a new stream that began with hello.
 func NewAssignmentTracker(hello *link.Hello) *AssignmentTracker {
 	return &AssignmentTracker{hello: hello, runs: runningRefs(hello)}
 }
 
-// News is the set where it is another than the node was sent last, and nil where it is not; the
-// stream's first one is sent in any case. more says that the set is not whole: News is to
-// be asked again at once.
+// Next returns the node's assignments if they differ from the last set sent, and nil otherwise. The first call
+// always returns a set. If more is true, the set is incomplete and the caller must call Next again immediately.
 func (w *AssignmentTracker) Next(s *fsm.State) (next *link.Wanted, more bool) {
 	set := w.wanted(s)
 	if w.sentFirst && slices.EqualFunc(set, w.sent, sameAssignment) {
@@ -34,14 +32,14 @@ func (w *AssignmentTracker) Next(s *fsm.State) (next *link.Wanted, more bool) {
 	set, more = w.attachWork(s, set)
 	w.sentFirst, w.sent, w.workSent = true, slices.Clone(set), make(map[fsm.AttemptRef]bool, len(set))
 	for i := range w.sent {
-		w.sent[i].Work = nil // it may be large
+		w.sent[i].Work = nil // Work can be large
 		w.workSent[w.sent[i].Ref] = true
 	}
 	return &link.Wanted{Epoch: s.Epoch(), Index: s.Index(), Attempts: set}, more
 }
 
-// wanted is the full set of attempts that the node should be running: those that
-// were given to this start of it, and those of earlier starts that it kept.
+// wanted returns all attempts that the node should be running: those assigned to its current incarnation, and those
+// that it kept from earlier ones.
 func (w *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
 	var out []link.Assignment
 	for j := range s.Placed(w.hello.Node.ID) {
@@ -55,13 +53,13 @@ func (w *AssignmentTracker) wanted(s *fsm.State) []link.Assignment {
 	return out
 }
 
-// worksAtATime bounds a message: the jobs of a file come to 8 MiB at most (pipeline.MaxWritten),
-// a message to link.MaxMessage.
+// maxWorkPerMessage keeps a message below link.MaxMessage. The jobs of one pipeline file take at most 8 MiB
+// (pipeline.MaxWritten).
 const maxWorkPerMessage = 3
 
-// describe says what each attempt of a set is that the node does not know yet, a few at a time.
-// Of those that are left out the node has begun nothing, or it would end them; more says that
-// they are to follow.
+// attachWork adds Work to the attempts that are new to the node, at most maxWorkPerMessage at a time. It omits
+// further new attempts and sets more. Only attempts that the node has not started may be omitted, because the node
+// stops any attempt that is missing from the set.
 func (w *AssignmentTracker) attachWork(s *fsm.State, set []link.Assignment) (batch []link.Assignment, more bool) {
 	works := 0
 	for _, a := range set {
@@ -78,7 +76,8 @@ func (w *AssignmentTracker) attachWork(s *fsm.State, set []link.Assignment) (bat
 	return batch, more
 }
 
-// sameWish compares what is wanted of two attempts. Decisions are only ever added.
+// sameAssignment reports whether two assignments are equal, ignoring Work. Decisions are append-only, so comparing
+// their number is enough.
 func sameAssignment(a, b link.Assignment) bool {
 	return a.Ref == b.Ref && a.Cancel == b.Cancel && len(a.Decisions) == len(b.Decisions)
 }

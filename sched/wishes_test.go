@@ -8,8 +8,8 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// given is a node that was given an attempt of each of n builds; before is the state that only
-// knows the node.
+// nodeWithAttempts returns a log in which one node has an attempt of each of n builds. before is the state with only
+// the node.
 func nodeWithAttempts(t *testing.T, n int) (l *fakeLog, h link.Hello, before *fsm.State) {
 	t.Helper()
 	l, h = newFakeLog(), hello("n1", 1)
@@ -24,7 +24,7 @@ func nodeWithAttempts(t *testing.T, n int) (l *fakeLog, h link.Hello, before *fs
 	return l, h, before
 }
 
-// enter has the log take commands, none of which may be refused.
+// mustPropose applies commands and fails the test if the first is rejected.
 func (l *fakeLog) mustPropose(t *testing.T, commands ...fsm.Command) {
 	t.Helper()
 	results, err := l.ProposeAll(t.Context(), commands)
@@ -33,8 +33,7 @@ func (l *fakeLog) mustPropose(t *testing.T, commands ...fsm.Command) {
 	}
 }
 
-// What was to follow, and is gone before it did, is not waited for: the session would ask
-// for it on and on.
+// If a deferred attempt ends before it is sent, Next must stop reporting more. Otherwise the session would spin.
 func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 	l, h, _ := nodeWithAttempts(t, maxWorkPerMessage+1)
 	w := NewAssignmentTracker(&h)
@@ -49,8 +48,8 @@ func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 	}
 }
 
-// A leader whose state is behind, as after it was frozen, does not know yet what the node has
-// begun under another. Once it does, nothing of that may be missing in a set: the node would end it.
+// A leader with a stale state, for example after a pause, does not know the attempts that the node started under
+// another leader. Once it does, a set must include all of them, or the node would stop those that are missing.
 func TestRunningAttemptsAreNeverOmitted(t *testing.T) {
 	const runs = maxWorkPerMessage + 2
 	l, h, behind := nodeWithAttempts(t, runs)

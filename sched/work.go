@@ -10,8 +10,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Work is what a node needs to know to run an attempt; nil where it is no longer
-// known.
+// Work returns everything that a node needs to run an attempt, or nil if the job no longer exists.
 func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	j, ok := s.Job(ref.Job)
 	if !ok {
@@ -30,13 +29,13 @@ func Work(s *fsm.State, ref fsm.AttemptRef) *link.Work {
 	}
 	w.Scopes = s.BuildCacheScopes(b)
 	w.Artifacts = artifacts(s, j)
-	if !b.Commit.Fork { // who wrote its file is anybody
+	if !b.Commit.Fork { // anyone can write a fork's pipeline file
 		w.Secrets, w.Registries = secrets(s, j), registries(s, j)
 	}
 	return w
 }
 
-// artifacts are what the jobs that j needs have left, whatever became of them.
+// artifacts returns the artifacts of j's dependencies, whether or not they passed.
 func artifacts(s *fsm.State, j *fsm.Job) map[string]fsm.Artifacts {
 	out := make(map[string]fsm.Artifacts)
 	for _, seq := range j.Needs {
@@ -51,12 +50,12 @@ func artifacts(s *fsm.State, j *fsm.Job) map[string]fsm.Artifacts {
 	return nilIfEmpty(out)
 }
 
-// secrets are those that the job and its steps name.
+// secrets returns the encrypted secrets that the job and its steps reference.
 func secrets(s *fsm.State, j *fsm.Job) map[string][]byte {
 	out := make(map[string][]byte)
 	for _, name := range j.Spec.SecretNames() {
 		if strings.HasPrefix(name, fsm.RegistrySecret("")) {
-			continue // the engine's, never a step's
+			continue // only for the container engine, never for a step
 		}
 		if v, ok := s.Secret(j.Repo, name); ok {
 			out[name] = v.Sealed
@@ -65,7 +64,7 @@ func secrets(s *fsm.State, j *fsm.Job) map[string][]byte {
 	return nilIfEmpty(out)
 }
 
-// registries are the credentials for the images that the job runs.
+// registries returns the encrypted credentials for the registries of the job's images.
 func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
 	out := make(map[string][]byte)
 	for _, host := range Registries(j.Spec) {
@@ -76,7 +75,7 @@ func registries(s *fsm.State, j *fsm.Job) map[string][]byte {
 	return nilIfEmpty(out)
 }
 
-// Registries are the hosts that the job's images come from.
+// Registries returns the registry hosts of the job's images.
 func Registries(spec *pipeline.Job) (nodes []string) {
 	for _, image := range images(spec) {
 		nodes = append(nodes, registryOf(image))
@@ -84,7 +83,7 @@ func Registries(spec *pipeline.Job) (nodes []string) {
 	return nodes
 }
 
-// images are all that the job runs: its own, its steps' and its services'.
+// images returns the images of the job, its steps and its services.
 func images(spec *pipeline.Job) []string {
 	out := []string{spec.Image}
 	for i := range spec.Steps {
@@ -96,7 +95,7 @@ func images(spec *pipeline.Job) []string {
 	return slices.DeleteFunc(out, func(image string) bool { return image == "" })
 }
 
-// imagesOf names the images that the job runs, each once, by pipeline.ImageName.
+// imagesOf returns the job's distinct images, normalized by pipeline.ImageName.
 func imagesOf(spec *pipeline.Job) []string {
 	names := images(spec)
 	for i, written := range names {
@@ -106,8 +105,8 @@ func imagesOf(spec *pipeline.Job) []string {
 	return slices.Compact(names)
 }
 
-// registryOf is the host that an image comes from, by Docker's rule: what stands
-// before the first slash is one only if it looks like one.
+// registryOf returns an image's registry host. As in Docker, the part before the first slash is a host only if it
+// contains a dot or colon, or is "localhost".
 func registryOf(image string) string {
 	host, _, found := strings.Cut(image, "/")
 	if found && (strings.ContainsAny(host, ".:") || host == "localhost") {
@@ -118,7 +117,7 @@ func registryOf(image string) string {
 
 const dockerHub = "docker.io"
 
-// some is m, or nil where it is empty.
+// nilIfEmpty returns m, or nil if m is empty.
 func nilIfEmpty[T any](m map[string]T) map[string]T {
 	if len(m) == 0 {
 		return nil

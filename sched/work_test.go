@@ -8,7 +8,8 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// workOn plans a build of c and gives the work of its second job.
+// setUpWork plans a build of c and runs it up to its last job. It returns the attempts of the plan job and of that
+// job.
 func setUpWork(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.State) {
 	t.Helper()
 	s = fsm.New()
@@ -52,7 +53,7 @@ func setUpWork(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.Sta
 	return plan, run(3, fsm.Outcome{}), s
 }
 
-// A node is given what the job names, and nothing else.
+// A node receives only the secrets and artifacts that the job references.
 func TestWork(t *testing.T) {
 	plan, job, s := setUpWork(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/main"})
 	if w := Work(s, plan); !reflect.DeepEqual(w.Inputs, map[string]string{"level": "debug"}) || w.Secrets != nil || w.Kind != fsm.KindPlan {
@@ -74,8 +75,8 @@ func TestWork(t *testing.T) {
 	}
 }
 
-// A fork's file was written by anybody: no secret goes with it, of registries
-// neither. It writes its own caches.
+// Anyone can write a fork's pipeline file, so it gets no secrets or registry credentials. It writes to its own cache
+// scope.
 func TestWorkOfAFork(t *testing.T) {
 	_, job, s := setUpWork(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPullRequest, Ref: "refs/pull/7/head", Fork: true})
 	w := Work(s, job)

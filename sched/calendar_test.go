@@ -41,7 +41,7 @@ func (n *scheduleFixture) apply(at time.Time, commands ...fsm.Command) {
 	next, results := fsm.Apply(n.state, n.index, 1, commands)
 	for i, r := range results {
 		if r.Err != nil {
-			n.t.Fatalf("%+v refused: %v", commands[i], r.Err)
+			n.t.Fatalf("%+v rejected: %v", commands[i], r.Err)
 		}
 		if f := commands[i].FireSchedule; f != nil && r.Build != 0 {
 			n.fired[runName(f.Spec.Cron, f.Due)]++
@@ -90,7 +90,7 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	commands, next := Decide(n.state, Observations{}, old, now)
 	n.apply(now, commands...)
 	if next.IsZero() && len(commands) == 0 {
-		t.Error("nothing comes due any more")
+		t.Error("no further due time")
 	}
 	want := make(map[string]bool)
 	for minute := began.Add(time.Minute); !minute.After(now); minute = minute.Add(time.Minute) {
@@ -110,11 +110,11 @@ func TestSchedulesAcrossLeaderChanges(t *testing.T) {
 	}
 	for run := range n.fired {
 		if !want[run] {
-			t.Errorf("%s was started, and is none", run)
+			t.Errorf("%s was started but was not due", run)
 		}
 	}
 	if builds := n.state.BuildCount() - 1; builds != len(want) {
-		t.Errorf("%d builds of %d runs", builds, len(want))
+		t.Errorf("got %d builds for %d runs", builds, len(want))
 	}
 }
 
@@ -147,15 +147,15 @@ func TestSchedulesAfterLongOutage(t *testing.T) {
 	commands, _ := Decide(n.state, Observations{}, NewCalendar(), now)
 	n.apply(now, commands...)
 	if n.fired[runName("0 0 1 5 *", at("2026-05-01 00:00:00"))] != 1 {
-		t.Error("the newest of two years was not started")
+		t.Error("the newer of two missed yearly runs was not started")
 	}
 	if n.fired[runName("* * * * *", at("2026-06-01 11:00:00"))] != 1 || n.fired[runName("* * * * *", at("2026-06-01 12:00:00"))] != 1 {
-		t.Error("the edges of the last hour were not started")
+		t.Error("the runs at both ends of the last hour were not started")
 	}
 	if len(n.fired) != 62 {
-		t.Errorf("%d builds were started", len(n.fired))
+		t.Errorf("%d builds were started, want 62", len(n.fired))
 	}
 	if commands, next := Decide(n.state, Observations{}, NewCalendar(), now); len(commands) > 0 || !next.Equal(at("2026-06-01 12:01:00")) {
-		t.Errorf("then %d more, and the next at %s", len(commands), next)
+		t.Errorf("a second round returned %d commands and the next due time %s", len(commands), next)
 	}
 }

@@ -59,15 +59,15 @@ func TestDiffBase(t *testing.T) {
 		want string
 	}{
 		{"not planned", func(*branchFixture, fsm.BuildID) {}, "a"},
-		{"without a plan", func(p *branchFixture, b fsm.BuildID) { p.end(b, 0, fsm.Outcome{Status: fsm.Failed}) }, "a"},
+		{"without a valid plan", func(p *branchFixture, b fsm.BuildID) { p.end(b, 0, fsm.Outcome{Status: fsm.Failed}) }, "a"},
 		{"running", func(p *branchFixture, b fsm.BuildID) { p.plan(b, web) }, "b"},
-		{"running, until a newer one does", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped) }, "a"},
+		{"running with cancel_in_progress", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped) }, "a"},
 		{"passed", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped); p.end(b, 1, passed) }, "b"},
 		{"failed", func(p *branchFixture, b fsm.BuildID) {
 			p.plan(b, grouped)
 			p.end(b, 1, fsm.Outcome{Status: fsm.Failed})
 		}, "b"},
-		{"waiting for a person", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped, ship, notify); p.end(b, 1, passed) }, "b"},
+		{"awaiting approval", func(p *branchFixture, b fsm.BuildID) { p.plan(b, grouped, ship, notify); p.end(b, 1, passed) }, "b"},
 		{"canceled", func(p *branchFixture, b fsm.BuildID) {
 			p.plan(b, web)
 			p.apply(fsm.Command{CancelBuild: &fsm.CancelBuild{Build: b, By: "otter"}})
@@ -82,7 +82,7 @@ func TestDiffBase(t *testing.T) {
 		tt.play(p, p.push("a", "b"))
 		next := p.push("b", "c")
 		if got := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: next}}).Commit.Before; got != tt.want {
-			t.Errorf("after a build that is %s changes are counted from %q, want %q", tt.name, got, tt.want)
+			t.Errorf("previous build %s: the diff base is %q, want %q", tt.name, got, tt.want)
 		}
 	}
 
@@ -94,7 +94,7 @@ func TestDiffBase(t *testing.T) {
 	}
 	last := p.push(before, "4")
 	if got := Work(p.s, fsm.AttemptRef{Job: fsm.JobID{Build: last}}).Commit.Before; got != "0" {
-		t.Errorf("after three builds that tested nothing changes are counted from %q", got)
+		t.Errorf("after three unplanned builds the diff base is %q, want 0", got)
 	}
 }
 

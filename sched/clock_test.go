@@ -36,14 +36,14 @@ func TestDaylightSavingTime(t *testing.T) {
 			next := calendar.after(&pipeline.Schedule{Cron: c.cron, Timezone: c.zone}, now)
 			for step := now; step.Before(next); step = step.Add(7 * time.Minute) {
 				if again := calendar.after(&pipeline.Schedule{Cron: c.cron, Timezone: c.zone}, step); !again.Equal(next) {
-					t.Fatalf("%s in %s: after %s comes %s, not %s", c.cron, c.zone, step, again, next)
+					t.Fatalf("%s in %s: the next time after %s is %s, want %s", c.cron, c.zone, step, again, next)
 				}
 				if next.Sub(now) > 40*24*time.Hour {
 					break
 				}
 			}
 			if !next.Equal(at(want)) {
-				t.Errorf("%s in %s: after %s comes %s, want %s", c.cron, c.zone, now.Format(time.DateTime), next.Format(time.DateTime), want)
+				t.Errorf("%s in %s: the next time after %s is %s, want %s", c.cron, c.zone, now.Format(time.DateTime), next.Format(time.DateTime), want)
 			}
 			now = at(want)
 		}

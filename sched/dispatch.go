@@ -170,7 +170,7 @@ func (d *Dispatcher) propose(ctx context.Context, commands []fsm.Command) (accep
 		accepted = accepted || r.Err == nil
 		if r.Err != nil {
 			// A concurrent change, such as a cancellation, came first. The next round sees it.
-			d.cfg.Log.Debug("placement refused", "command", commands[i], "reason", r.Err)
+			d.cfg.Log.Debug("scheduler command rejected", "command", commands[i], "reason", r.Err)
 		}
 	}
 	return accepted, nil

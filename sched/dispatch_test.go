@@ -23,23 +23,23 @@ func TestBuildOverStream(t *testing.T) {
 		s.push("aaaa")
 		plan := n.waitAssignments(1)[0]
 		if plan.Work == nil || plan.Work.Kind != fsm.KindPlan || plan.Work.Commit.SHA != "aaaa" {
-			t.Fatalf("the plan's work: %+v", plan.Work)
+			t.Fatalf("unexpected work for the plan job: %+v", plan.Work)
 		}
 		if ack := n.report(finishReport(plan.Ref, onePlan)); ack.Stale {
-			t.Fatal("the plan was refused")
+			t.Fatal("the plan was rejected")
 		}
 		job := n.waitAssignments(1)[0]
 		if job.Ref.Job.String() != "1.1" || job.Work == nil || job.Work.Spec.Name != "test" {
-			t.Fatalf("the job: %+v", job)
+			t.Fatalf("unexpected assignment: %+v", job)
 		}
 		if ack := n.report(link.Report{Ref: job.Ref, Started: true}); ack.Stale {
-			t.Fatal("the start was refused")
+			t.Fatal("the start report was rejected")
 		}
 		if j := s.job("1.1"); j.Status != fsm.Running {
 			t.Fatalf("the job is %s", j.Status)
 		}
 		if ack := n.report(finishReport(job.Ref, fsm.Outcome{Status: fsm.Passed})); ack.Stale {
-			t.Fatal("the result was refused")
+			t.Fatal("the result was rejected")
 		}
 		if j := s.job("1.1"); j.Status != fsm.Passed {
 			t.Fatalf("the job is %s", j.Status)
@@ -47,7 +47,7 @@ func TestBuildOverStream(t *testing.T) {
 		stale := job.Ref
 		stale.N++
 		if ack := n.report(finishReport(stale, fsm.Outcome{Status: fsm.Failed})); !ack.Stale {
-			t.Fatal("a result with another number counted")
+			t.Fatal("a result with the wrong attempt number was accepted")
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestLargeAssignmentsAreSplit(t *testing.T) {
 		}
 		for ref, w := range n.works {
 			if w.Spec != nil && w.Spec.Env["LARGE"] != large {
-				t.Errorf("%s came without what it is to run", ref)
+				t.Errorf("%s arrived with an incomplete spec", ref)
 			}
 		}
 	})
@@ -101,7 +101,7 @@ func TestSilentNodeIsLost(t *testing.T) {
 			t.Errorf("lost after %s", after)
 		}
 		if a, _ := s.job("1.0").Current(); a.Node != "n2" {
-			t.Errorf("it runs on %s now", a.Node)
+			t.Errorf("the job runs on %s, want n2", a.Node)
 		}
 	})
 }
@@ -166,10 +166,10 @@ func TestRestartedNode(t *testing.T) {
 		next := again.waitAssignments(2)
 		kept, reassigned := next[0], next[1]
 		if kept.Ref != set[0].Ref {
-			t.Errorf("%s is not kept", set[0].Ref)
+			t.Errorf("%s was not kept", set[0].Ref)
 		}
 		if reassigned.Ref.Job != set[1].Ref.Job || reassigned.Ref.N != 2 {
-			t.Errorf("%s was not placed anew: %s", set[1].Ref, reassigned.Ref)
+			t.Errorf("%s was not reassigned: %s", set[1].Ref, reassigned.Ref)
 		}
 		if s.job("2.0").Losses() != 0 {
 			t.Error("a loss was counted")
@@ -213,7 +213,7 @@ func TestDepartedNode(t *testing.T) {
 		}
 		state, _ := s.log.Watch()
 		if _, ok := state.Node("n1"); ok {
-			t.Error("the node is still known")
+			t.Error("the node was not removed")
 		}
 	})
 }

@@ -21,11 +21,11 @@ func TestStreamsEndWithLeadership(t *testing.T) {
 			t.Errorf("the stream ended with %v", err)
 		}
 		if _, err := s.d.Why(fsm.JobID{Build: 1}); !errors.Is(err, link.ErrNotLeader) {
-			t.Errorf("why answered %v", err)
+			t.Errorf("Why returned %v, want ErrNotLeader", err)
 		}
 		rejected := s.open("n2")
 		if err := <-rejected.ended; !errors.Is(err, link.ErrNotLeader) {
-			t.Errorf("a stream was taken: %v", err)
+			t.Errorf("a new stream ended with %v, want ErrNotLeader", err)
 		}
 	})
 }

@@ -63,10 +63,10 @@ func (p phase) limit(j *fsm.Job) time.Duration {
 func (p phase) timeoutCommand(j *fsm.Job) fsm.Command {
 	if !p.started {
 		return fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: p.ref,
-			Message: fmt.Sprintf("its node has not begun it within %s", startTimeout)}}
+			Message: fmt.Sprintf("its node did not start it within %s", startTimeout)}}
 	}
 	return fsm.Command{ExpireAttempt: &fsm.ExpireAttempt{Ref: p.ref,
-		Message: fmt.Sprintf("its time of %s was up, and its node has not ended it", timeout(j))}}
+		Message: fmt.Sprintf("timed out after %s, and its node did not stop it", timeout(j))}}
 }
 
 // TimeoutTracker measures how long attempts take. Like Leases, it lives in the leader's memory and restarts with

@@ -22,7 +22,7 @@ func TestPlanAgainstOracle(t *testing.T) {
 		for i := range place {
 			commands[i] = fsm.Command{At: now, AssignJob: &place[i]}
 			if !fleet[place[i].Node].Connected {
-				t.Fatalf("%s placed on %s, which is not there", place[i].Job, place[i].Node)
+				t.Fatalf("%s was placed on the disconnected node %s", place[i].Job, place[i].Node)
 			}
 		}
 		after, results := fsm.Apply(s, s.Index()+1, 1, commands)
@@ -36,7 +36,7 @@ func TestPlanAgainstOracle(t *testing.T) {
 		}
 		for n := range after.Nodes() {
 			if n.Reserved.CPU > n.Capacity.CPU || n.Reserved.Memory > n.Capacity.Memory {
-				t.Fatalf("node %s is booked over: %+v of %+v", n.ID, n.Reserved, n.Capacity)
+				t.Fatalf("node %s is overcommitted: %+v of %+v", n.ID, n.Reserved, n.Capacity)
 			}
 		}
 		checkNothingFits(t, after, fleet)
@@ -56,11 +56,11 @@ func checkNothingFits(t *rapid.T, s *fsm.State, fleet Fleet) {
 				fits = n.Matches(j.Spec.Labels) && n.Fits(j.Request()) && hasGroupSlot(s, j)
 			}
 			if fits {
-				t.Fatalf("%s was left queued, though node %s has room", j.ID, n.ID)
+				t.Fatalf("%s is still queued although node %s has room", j.ID, n.ID)
 			}
 			for _, r := range Why(s, fleet, s.Now(), j)[0] {
 				if r.Node == n.ID && r.Code == fsm.ReasonFits {
-					t.Fatalf("why %s says that it fits %s", j.ID, n.ID)
+					t.Fatalf("Why reports that %s fits on %s", j.ID, n.ID)
 				}
 			}
 		}

@@ -26,7 +26,7 @@ func TestPausedLeaderIgnoresHeartbeat(t *testing.T) {
 				return
 			}
 			if d.Beat != 0 {
-				t.Fatal("it has answered at once")
+				t.Fatal("the leader responded immediately after a pause")
 			}
 		}
 	})

@@ -28,17 +28,17 @@ func TestReportTooLargeForTheLog(t *testing.T) {
 		for acks := 0; acks < len(reports); {
 			for _, ack := range n.receive().Acks {
 				if acks++; ack.Stale {
-					t.Errorf("report %d was refused", ack.ID)
+					t.Errorf("report %d was rejected", ack.ID)
 				}
 			}
 		}
 		j := s.job("1.0")
 		if a, _ := j.Current(); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || a.ExitCode != 3 || a.LogBytes != 70 ||
 			!strings.Contains(j.Message, "failed (failure)") || !strings.Contains(j.Message, "256 KiB") || len(j.Message) > 2000 {
-			t.Errorf("the attempt whose result is too large is %s (%s): %.2000s", j.Status, j.Cause, j.Message)
+			t.Errorf("the job with the oversized result is %s (%s): %.2000s", j.Status, j.Cause, j.Message)
 		}
 		if j := s.job("2.0"); j.Status != fsm.Passed {
-			t.Errorf("the other one is %s: %s", j.Status, j.Message)
+			t.Errorf("the other job is %s: %s", j.Status, j.Message)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 		for acks := 0; acks < 1; {
 			for _, ack := range n.receive().Acks {
 				if acks++; ack.Stale {
-					t.Errorf("report %d was refused", ack.ID)
+					t.Errorf("report %d was rejected", ack.ID)
 				}
 			}
 		}
@@ -67,7 +67,7 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 			set = n.waitAssignments(1)
 		}
 		plan := onePlan
-		plan.Text = &fsm.CommitText{Message: "what it says"}
+		plan.Text = &fsm.CommitText{Message: "commit message"}
 		report = finishReport(set[0].Ref, plan)
 		report.ID = 2
 		n.send(&link.Up{Reports: []link.Report{report}})
@@ -75,9 +75,9 @@ func TestReportTooNewForOlderNode(t *testing.T) {
 			acks += len(n.receive().Acks)
 		}
 		if j := s.job("2.0"); j.Status != fsm.Passed {
-			t.Errorf("without what its commit says the plan is %s (%s): %s", j.Status, j.Cause, j.Message)
+			t.Errorf("after dropping the commit text, the plan job is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
-		if j := s.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || !strings.Contains(j.Message, "not every node knows this yet: upgrade node n3; then retry it. It ended as passed") {
+		if j := s.job("1.0"); j.Status != fsm.Errored || j.Cause != fsm.CauseConfig || !strings.Contains(j.Message, "not all nodes support this feature yet: upgrade node n3; then retry the job. Original result: passed") {
 			t.Errorf("the plan is %s (%s): %s", j.Status, j.Cause, j.Message)
 		}
 	})
@@ -94,11 +94,11 @@ func TestPlanJobTimesOut(t *testing.T) {
 		state, _ := s.log.Watch()
 		w, began := NewTimeoutTracker(), state.Now()
 		if expire, next := w.Overdue(state, began); len(expire) > 0 || !next.Equal(began.Add(2*time.Hour)) {
-			t.Errorf("at once: %v, next %v", expire, next)
+			t.Errorf("at the start: got %v, next %v", expire, next)
 		}
 		expire, _ := w.Overdue(state, began.Add(2*time.Hour))
 		if len(expire) != 1 || expire[0].ExpireAttempt.Ref != ref || !strings.Contains(expire[0].ExpireAttempt.Message, "2h") {
-			t.Errorf("in the end: %+v", expire)
+			t.Errorf("after two hours: got %+v", expire)
 		}
 	})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
+var rewrite = flag.Bool("rewrite", false, "update the expected output in testdata")
 
 // TestScripts runs the scripts in testdata/*.txt. A script consists of blocks: commands, "----", and the expected
 // output.
@@ -85,7 +85,7 @@ func (env *scriptEnv) apply(commands ...fsm.Command) {
 	env.state, results = fsm.Apply(env.state, env.index, 1, commands)
 	for i, r := range results {
 		if r.Err != nil {
-			env.t.Fatalf("%+v refused: %v", commands[i], r.Err)
+			env.t.Fatalf("%+v rejected: %v", commands[i], r.Err)
 		}
 	}
 	if err := env.state.Verify(); err != nil {
@@ -195,7 +195,7 @@ func (env *scriptEnv) plan() string {
 	env.apply(commands...)
 	fmt.Fprintf(&out, "%d queued", env.state.QueuedCount())
 	if !due.IsZero() {
-		fmt.Fprintf(&out, ", one comes due in %s", due.Sub(env.wall()))
+		fmt.Fprintf(&out, ", next retry in %s", due.Sub(env.wall()))
 	}
 	return out.String() + "\n"
 }

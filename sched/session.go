@@ -17,7 +17,7 @@ import (
 const reportsInFlight = 32
 
 // errReplaced ends a stream when its node opens a new one.
-var errReplaced = errors.New("the node has another stream")
+var errReplaced = errors.New("the node opened a new stream")
 
 // session is the leader's side of one node's stream.
 type session struct {
@@ -88,11 +88,11 @@ func (s *session) run(ctx context.Context) error {
 func (s *session) register(ctx context.Context) error {
 	state, _ := s.d.cfg.States.Watch()
 	if err := s.propose(ctx, RegisterNode(state, s.hello)); err != nil {
-		return fmt.Errorf("announce node %s: %w", s.node.ID, err)
+		return fmt.Errorf("register node %s: %w", s.node.ID, err)
 	}
 	state, _ = s.d.cfg.States.Watch()
 	if err := s.propose(ctx, UnstartedAttempts(state, s.hello)); err != nil {
-		return fmt.Errorf("requeue what node %s has not begun: %w", s.node.ID, err)
+		return fmt.Errorf("requeue the unstarted attempts of node %s: %w", s.node.ID, err)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (s *session) handleReports(ctx context.Context, reports []link.Report) erro
 	for i, r := range results {
 		acks[i] = link.Ack{ID: reports[i].ID, Stale: r.Err != nil}
 		if r.Err != nil {
-			s.d.cfg.Log.Warn("report refused", "attempt", reports[i].Ref, "node", s.node.ID, "reason", r.Err)
+			s.d.cfg.Log.Warn("attempt report rejected", "attempt", reports[i].Ref, "node", s.node.ID, "reason", r.Err)
 		}
 	}
 	s.queue(ctx, &link.Down{Acks: acks})
@@ -190,10 +190,10 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 		var fallbacks []fsm.Outcome
 		switch err := results[i].Err; {
 		case errors.Is(err, fsm.ErrTooLarge):
-			reason = "its result is larger than the cluster's log takes at a time (256 KiB), with its messages, steps and test reports, " +
-				"and could not be recorded: it should report less"
+			reason = "its result could not be recorded: the messages, steps and test reports exceed the limit of 256 KiB; " +
+				"reduce their size"
 		case errors.Is(err, fsm.ErrHeldBack):
-			reason = err.Error() + "; then retry it"
+			reason = err.Error() + "; then retry the job"
 			if f.Outcome.Text != nil { // the commit's message and author are not essential
 				plain := f.Outcome
 				plain.Text = nil
@@ -202,7 +202,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 		default:
 			continue
 		}
-		s.d.cfg.Log.Warn("result can't go into the log", "attempt", f.Ref, "node", s.node.ID, "reason", results[i].Err)
+		s.d.cfg.Log.Warn("attempt result cannot be written to the Raft log", "attempt", f.Ref, "node", s.node.ID, "reason", results[i].Err)
 		for _, o := range append(fallbacks, fallbackOutcome(f.Outcome, reason)) {
 			again, err := s.proposeAll(ctx, []fsm.Command{{FinishAttempt: &fsm.FinishAttempt{Ref: f.Ref, Outcome: o}}})
 			if err != nil {
@@ -228,7 +228,7 @@ func fallbackOutcome(o fsm.Outcome, reason string) fsm.Outcome {
 	}
 	return fsm.Outcome{
 		Status: fsm.Errored, Cause: fsm.CauseConfig, ExitCode: o.ExitCode, LogBytes: o.LogBytes, PeakMemory: o.PeakMemory, CPUTime: o.CPUTime,
-		Message: reason + ". It ended as " + original,
+		Message: reason + ". Original result: " + original,
 	}
 }
 

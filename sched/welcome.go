@@ -29,7 +29,7 @@ func UnstartedAttempts(s *fsm.State, hello *link.Hello) []fsm.Command {
 			continue
 		}
 		out = append(out, fsm.Command{LoseAttempt: &fsm.LoseAttempt{
-			Ref: ref, NeverStarted: true, Message: "its node was restarted before it began",
+			Ref: ref, NeverStarted: true, Message: "its node restarted before it started",
 		}})
 	}
 	return out

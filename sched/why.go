@@ -32,13 +32,13 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 	for n := range s.Nodes() {
 		r := nodeReason(s, fleet[n.ID], n, j)
 		if k := reserved()[n.ID]; k != nil && k.ID != j.ID && r.Code == fsm.ReasonFits {
-			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("room is kept for job %s, which has waited longer", k.ID)
+			r.Code, r.Message = fsm.ReasonReserved, fmt.Sprintf("reserved for job %s, which has waited longer", k.ID)
 		}
 		r.Node, r.Name = n.ID, n.Name
 		out = append(out, r)
 	}
 	if len(out) == 0 {
-		return []fsm.Reason{{Code: fsm.ReasonNoNodes, Message: "no node has joined that runs jobs: start one with `narwhal node`"}}
+		return []fsm.Reason{{Code: fsm.ReasonNoNodes, Message: "the cluster has no nodes that run jobs: start one with `narwhal node`"}}
 	}
 	return append(out, impossible(out)...)
 }
@@ -47,7 +47,7 @@ func jobReasons(s *fsm.State, fleet Fleet, now time.Time, j *fsm.Job, reserved f
 func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 	switch {
 	case j.Status.Terminal():
-		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("it has ended: %s", j.Status)}, true
+		return fsm.Reason{Code: fsm.ReasonEnded, Message: fmt.Sprintf("already ended: %s", j.Status)}, true
 	case j.Status.Placed():
 		a, _ := j.Current()
 		r := fsm.Reason{Node: a.Node, Code: fsm.ReasonPlaced, Message: placedMessage(j.ID, a)}
@@ -56,11 +56,11 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 		}
 		return r, true
 	case j.Status == fsm.Blocked:
-		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "it needs " + strings.Join(openNeeds(s, j), ", ")}, true
+		return fsm.Reason{Code: fsm.ReasonBlocked, Message: "waiting for " + strings.Join(openNeeds(s, j), ", ")}, true
 	case j.Status == fsm.Held:
-		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("it waits for a person: narwhal approve %s", j.ID)}, true
+		return fsm.Reason{Code: fsm.ReasonHeld, Message: fmt.Sprintf("awaiting approval: narwhal approve %s", j.ID)}, true
 	case inBackoff(j, now):
-		return fsm.Reason{Code: fsm.ReasonBackoff, Message: fmt.Sprintf("it is tried again in %s",
+		return fsm.Reason{Code: fsm.ReasonBackoff, Message: fmt.Sprintf("retrying in %s",
 			j.NotBefore.Sub(now).Round(time.Second))}, true
 	}
 	return fsm.Reason{}, false
@@ -70,7 +70,7 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 	text := fmt.Sprintf("attempt %d is %s", a.N, a.Status)
 	for _, step := range a.Asks() {
-		text += fmt.Sprintf("; step %s waits for a person: %s", step, fsm.Approval(job.String(), step))
+		text += fmt.Sprintf("; step %s is awaiting approval: %s", step, fsm.Approval(job.String(), step))
 	}
 	return text
 }
@@ -100,7 +100,7 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	case p.Full:
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: "its disk is full"}
 	case j.Kind == fsm.KindPlan && plansOn(s, n.ID) >= plansPerNode:
-		return fsm.Reason{Code: fsm.ReasonBusy, Message: fmt.Sprintf("it makes %d plans already", plansPerNode)}
+		return fsm.Reason{Code: fsm.ReasonBusy, Message: fmt.Sprintf("already running %d plan jobs", plansPerNode)}
 	case want.CPU > free.CPU:
 		return fsm.Reason{Code: fsm.ReasonCPU, Message: notEnoughFree("CPU", want.CPU, free.CPU, cpu)}
 	case want.Memory > free.Memory:
@@ -108,23 +108,23 @@ func nodeReason(s *fsm.State, p Presence, n *fsm.Node, j *fsm.Job) fsm.Reason {
 	case want.Disk > free.Disk:
 		return fsm.Reason{Code: fsm.ReasonDisk, Message: notEnoughFree("disk", want.Disk, free.Disk, size)}
 	}
-	return fsm.Reason{Code: fsm.ReasonFits, Message: "it fits: it is placed as soon as its turn comes"}
+	return fsm.Reason{Code: fsm.ReasonFits, Message: "fits; waiting to be scheduled"}
 }
 
 // neverReason returns a reason that waiting cannot fix: the node lacks a label, or its total capacity is too small.
 func neverReason(s *fsm.State, n *fsm.Node, j *fsm.Job) (fsm.Reason, bool) {
 	for _, k := range sortedKeys(j.Spec.Labels) {
 		if want := j.Spec.Labels[k]; n.Labels[k] != want {
-			has := "it has no such label"
+			has := "the node does not have this label"
 			if v, ok := n.Labels[k]; ok {
-				has = "it has " + v
+				has = "the node has " + v
 			}
-			return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf("wants label %s=%s, %s", k, want, has)}, true
+			return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf("requires label %s=%s; %s", k, want, has)}, true
 		}
 	}
 	if n.Executor == "process" && !newSelector(s).selects(j.Spec.Labels, n) {
 		return fsm.Reason{Code: fsm.ReasonLabels, Never: true, Message: fmt.Sprintf(
-			"runs jobs without a container, so it takes only jobs that select it with a label that no Docker node has, "+
+			"runs jobs without a container, so it accepts only jobs that select it with a label that no Docker node has, "+
 				"such as node=%s", n.Name)}, true
 	}
 	switch want, all := j.Request(), n.Capacity; {
@@ -146,7 +146,7 @@ func impossible(nodes []fsm.Reason) []fsm.Reason {
 		}
 	}
 	return []fsm.Reason{{Code: fsm.ReasonNoNodes, Never: true,
-		Message: "no node of this cluster can run it, even when idle: change its labels or resources, or add a node"}}
+		Message: "no node in this cluster can run the job, even when idle: change its labels or resources, or add a node"}}
 }
 
 // reservedNodes replays Plan's round and returns the nodes that it reserves, and for which job.
@@ -164,11 +164,11 @@ func reservedNodes(s *fsm.State, fleet Fleet, now time.Time) map[fsm.NodeID]*fsm
 }
 
 func notEnoughFree(resource string, want, free int64, format func(int64) string) string {
-	return fmt.Sprintf("wants %s %s, %s is free", format(want), resource, format(free))
+	return fmt.Sprintf("requires %s %s; only %s is free", format(want), resource, format(free))
 }
 
 func exceedsCapacity(resource string, want, all int64, format func(int64) string) string {
-	return fmt.Sprintf("wants %s %s, the whole node has %s", format(want), resource, format(all))
+	return fmt.Sprintf("requires %s %s; the node has only %s in total", format(want), resource, format(all))
 }
 
 func cpu(milli int64) string { return fmt.Sprintf("%g", float64(milli)/1000) }

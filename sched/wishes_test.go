@@ -38,13 +38,13 @@ func TestMoreIsClearedWhenDeferredAttemptEnds(t *testing.T) {
 	l, h, _ := nodeWithAttempts(t, maxWorkPerMessage+1)
 	w := NewAssignmentTracker(&h)
 	if next, more := w.Next(l.state); next == nil || len(next.Attempts) != maxWorkPerMessage || !more {
-		t.Fatalf("it is told %+v, more to follow: %v", next, more)
+		t.Fatalf("got %+v, more = %v", next, more)
 	}
 	last, _ := l.state.Job(fsm.JobID{Build: maxWorkPerMessage + 1})
 	a, _ := last.Current()
 	l.mustPropose(t, fsm.Command{LoseAttempt: &fsm.LoseAttempt{Ref: last.Ref(a), NeverStarted: true}})
 	if next, more := w.Next(l.state); next != nil || more {
-		t.Errorf("it is told %+v, more to follow: %v", next, more)
+		t.Errorf("got %+v, more = %v", next, more)
 	}
 }
 
@@ -59,9 +59,9 @@ func TestRunningAttemptsAreNeverOmitted(t *testing.T) {
 	}
 	w := NewAssignmentTracker(&h)
 	if next, _ := w.Next(behind); next == nil || len(next.Attempts) != 0 {
-		t.Fatalf("by the old state it is told %+v", next)
+		t.Fatalf("with the stale state: got %+v", next)
 	}
 	if next, more := w.Next(l.state); next == nil || len(next.Attempts) != runs || more {
-		t.Errorf("it runs %d attempts, and is told %+v, more to follow: %v", runs, next, more)
+		t.Errorf("the node runs %d attempts: got %+v, more = %v", runs, next, more)
 	}
 }

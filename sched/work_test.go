@@ -57,7 +57,7 @@ func setUpWork(t *testing.T, c fsm.Commit) (plan, job fsm.AttemptRef, s *fsm.Sta
 func TestWork(t *testing.T) {
 	plan, job, s := setUpWork(t, fsm.Commit{Repo: "acme/api", SHA: "aaaa", Event: fsm.EventPush, Ref: "refs/heads/main"})
 	if w := Work(s, plan); !reflect.DeepEqual(w.Inputs, map[string]string{"level": "debug"}) || w.Secrets != nil || w.Kind != fsm.KindPlan {
-		t.Errorf("the plan's work: %+v", w)
+		t.Errorf("unexpected work for the plan job: %+v", w)
 	}
 	w := Work(s, job)
 	for what, pair := range map[string][2]any{
@@ -71,7 +71,7 @@ func TestWork(t *testing.T) {
 		}
 	}
 	if Work(s, fsm.AttemptRef{Job: fsm.JobID{Build: 9}}) != nil {
-		t.Error("there is work of a build that is gone")
+		t.Error("Work returned a value for an unknown build")
 	}
 }
 
@@ -94,7 +94,7 @@ func TestRegistryOf(t *testing.T) {
 		"ghcr.example/acme/x@sha256:00": "ghcr.example", "localhost/x": "localhost", "localhost:5000/x": "localhost:5000", "host:5000/x": "host:5000",
 	} {
 		if got := registryOf(image); got != want {
-			t.Errorf("%s comes from %s, want %s", image, got, want)
+			t.Errorf("registryOf(%s) = %s, want %s", image, got, want)
 		}
 	}
 }

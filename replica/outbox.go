@@ -7,7 +7,7 @@ import (
 )
 
 // maxTold bounds what Wait hands out at a time.
-const maxTold = 1000
+const maxOutboxBatch = 1000
 
 // Outbox is the replicated list of what has to be told outside.
 type Outbox struct{ Replica *Replica }
@@ -19,7 +19,7 @@ func (o Outbox) Wait(ctx context.Context, after uint64) ([]fsm.Transition, error
 		s, newer := o.Replica.Watch()
 		var out []fsm.Transition
 		for t := range s.Outbox(after) {
-			if out = append(out, t); len(out) == maxTold {
+			if out = append(out, t); len(out) == maxOutboxBatch {
 				break
 			}
 		}

@@ -10,7 +10,7 @@ import (
 const (
 	// stint is how long a snapshot is written at a time while the cluster is busy, and how long
 	// it gives way then: a node that is always busy ends it, too.
-	stint = time.Millisecond
+	throttleSlice = time.Millisecond
 	// busyFor is how long after an entry more are expected: a build takes several.
 	busyFor = 250 * time.Millisecond
 )
@@ -19,29 +19,29 @@ const (
 //
 // A thread of lower priority would not do: while the kernel has it wait, it keeps one of the Go
 // runtime's processors, and the garbage collector waits for it with all the others.
-type paced struct {
-	to    io.Writer
+type throttledWriter struct {
+	w     io.Writer
 	state func() *fsm.State
 
-	seen  *fsm.State
-	busy  time.Time // until when
-	began time.Time // this stint
+	seen       *fsm.State
+	busyUntil  time.Time // until when
+	sliceStart time.Time // this stint
 }
 
-func pace(to io.Writer, state func() *fsm.State) *paced {
-	return &paced{to: to, state: state, seen: state(), began: time.Now()}
+func throttle(w io.Writer, state func() *fsm.State) *throttledWriter {
+	return &throttledWriter{w: w, state: state, seen: state(), sliceStart: time.Now()}
 }
 
 // Write implements io.Writer.
-func (p *paced) Write(b []byte) (int, error) {
-	if time.Since(p.began) >= stint {
+func (p *throttledWriter) Write(b []byte) (int, error) {
+	if time.Since(p.sliceStart) >= throttleSlice {
 		if s := p.state(); s != p.seen {
-			p.seen, p.busy = s, time.Now().Add(busyFor)
+			p.seen, p.busyUntil = s, time.Now().Add(busyFor)
 		}
-		if time.Now().Before(p.busy) {
-			time.Sleep(stint)
+		if time.Now().Before(p.busyUntil) {
+			time.Sleep(throttleSlice)
 		}
-		p.began = time.Now()
+		p.sliceStart = time.Now()
 	}
-	return p.to.Write(b)
+	return p.w.Write(b)
 }

@@ -17,11 +17,11 @@ func (slowWriter) Write(b []byte) (int, error) {
 }
 
 // TestPace writes for a second of virtual time, while entries are applied beside the first writes.
-func TestPace(t *testing.T) {
+func TestThrottle(t *testing.T) {
 	for entries, want := range map[int]time.Duration{0: time.Second, 1: time.Second + busyFor/2, 1000: 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			state, began := fsm.New(), time.Now()
-			w := pace(slowWriter{}, func() *fsm.State { return state })
+			w := throttle(slowWriter{}, func() *fsm.State { return state })
 			for i := range 1000 {
 				if i < entries {
 					state = fsm.New()
@@ -30,7 +30,7 @@ func TestPace(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if took := time.Since(began); (took - want).Abs() > stint {
+			if took := time.Since(began); (took - want).Abs() > throttleSlice {
 				t.Errorf("beside %d entries it took %s, want %s", entries, took, want)
 			}
 		})

@@ -33,20 +33,20 @@ var ErrStopped = errors.New("the node is shutting down")
 // Proposer carries commands to the log: those that wait together travel in one
 // entry.
 type Proposer struct {
-	log     Log
-	now     func() time.Time
-	limit   Limit
-	needs   func(fsm.Command) uint
-	queue   chan proposal
-	stopped chan struct{} // closed when Run has ended
+	log        Log
+	now        func() time.Time
+	limit      Limit
+	minVersion func(fsm.Command) uint
+	queue      chan proposal
+	stopped    chan struct{} // closed when Run has ended
 }
 
 type proposal struct {
 	command []byte // encoded
-	done    chan answer
+	done    chan proposalResult
 }
 
-type answer struct {
+type proposalResult struct {
 	result fsm.Result
 	err    error
 }
@@ -58,7 +58,7 @@ type Limit func() (version uint, who string)
 // NewProposer makes a proposer for log; now is the clock that stamps commands. Without a
 // limit everything is proposed.
 func NewProposer(log Log, now func() time.Time, limit Limit) *Proposer {
-	return &Proposer{log: log, now: now, limit: limit, needs: fsm.Needs, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
+	return &Proposer{log: log, now: now, limit: limit, minVersion: fsm.Needs, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
 }
 
 // Propose stamps a command, carries it to the log and waits until it has been
@@ -86,7 +86,7 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 		if err != nil {
 			return nil, err
 		}
-		waiting[i] = proposal{command: data, done: make(chan answer, 1)}
+		waiting[i] = proposal{command: data, done: make(chan proposalResult, 1)}
 	}
 	for i := range waiting {
 		if waiting[i].command == nil {
@@ -116,18 +116,18 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 // compatible returns c in a form that every node can apply, without optional fields if necessary.
 // It returns fsm.ErrHeldBack if there is no such form.
 func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
-	needs := p.needs(c)
-	if needs <= 1 || p.limit == nil {
+	required := p.minVersion(c)
+	if required <= 1 || p.limit == nil {
 		return c, nil
 	}
-	version, who := p.limit()
-	if version >= needs {
+	version, node := p.limit()
+	if version >= required {
 		return c, nil
 	}
 	c = fsm.Downgrade(c, version)
-	if needs = p.needs(c); version < needs {
+	if required = p.minVersion(c); version < required {
 		return c, fmt.Errorf("%w: it takes a narwhal of state version %d, and %s has %d: upgrade that node",
-			fsm.ErrHeldBack, needs, who, version)
+			fsm.ErrHeldBack, required, node, version)
 	}
 	return c, nil
 }
@@ -191,10 +191,10 @@ func (p *Proposer) commit(ctx context.Context, batch []proposal) {
 	results, err := p.apply(ctx, batch)
 	for i := range batch {
 		if err != nil {
-			batch[i].done <- answer{err: err}
+			batch[i].done <- proposalResult{err: err}
 			continue
 		}
-		batch[i].done <- answer{result: results[i]}
+		batch[i].done <- proposalResult{result: results[i]}
 	}
 }
 
@@ -207,13 +207,13 @@ func (p *Proposer) apply(ctx context.Context, batch []proposal) ([]fsm.Result, e
 	if err != nil {
 		return nil, err
 	}
-	_, answered, err := p.log.Apply(ctx, data)
+	_, response, err := p.log.Apply(ctx, data)
 	if err != nil {
 		return nil, fmt.Errorf("propose %d commands: %w", len(commands), err)
 	}
-	results, ok := answered.([]fsm.Result)
+	results, ok := response.([]fsm.Result)
 	if !ok || len(results) != len(batch) {
-		return nil, fmt.Errorf("propose %d commands: the log answered with %T", len(commands), answered)
+		return nil, fmt.Errorf("propose %d commands: the log answered with %T", len(commands), response)
 	}
 	return results, nil
 }

@@ -127,7 +127,7 @@ func TestEntriesAreBounded(t *testing.T) {
 	})
 }
 
-func TestErrorsReachWhoProposed(t *testing.T) {
+func TestProposeReturnsErrors(t *testing.T) {
 	l := &memoryLog{}
 	run(t, l, func(ctx context.Context, p *Proposer) {
 		if _, err := p.Propose(ctx, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 7}}); !errors.Is(err, fsm.ErrUnknownBuild) {
@@ -143,12 +143,12 @@ func TestErrorsReachWhoProposed(t *testing.T) {
 }
 
 // What some node that holds the log could not read is not proposed; what comes with it is.
-func TestNewCommandsAreHeldBack(t *testing.T) {
+func TestTooNewCommandsAreRejected(t *testing.T) {
 	l := &memoryLog{}
 	run(t, l, func(ctx context.Context, p *Proposer) {
-		all := uint(1)
-		p.limit = func() (uint, string) { return all, "node n3 (narwhal v1)" }
-		p.needs = func(c fsm.Command) uint {
+		version := uint(1)
+		p.limit = func() (uint, string) { return version, "node n3 (narwhal v1)" }
+		p.minVersion = func(c fsm.Command) uint {
 			if c.AddBuild.Commit.Repo == "new" {
 				return 2
 			}
@@ -164,7 +164,7 @@ func TestNewCommandsAreHeldBack(t *testing.T) {
 		if err := results[1].Err; !errors.Is(err, fsm.ErrHeldBack) || !strings.Contains(err.Error(), "state version 2, and node n3 (narwhal v1) has 1: upgrade that node") {
 			t.Errorf("what one does not know got %v", err)
 		}
-		all = 2
+		version = 2
 		if _, err := p.Propose(ctx, addBuild(2, "new")); err != nil {
 			t.Errorf("once all know it: %v", err)
 		}
@@ -194,9 +194,9 @@ func TestWaitAndOutbox(t *testing.T) {
 			}
 		})
 		waiting.Go(func() {
-			told, err := Outbox{l.r}.Wait(ctx, 0)
-			if err != nil || len(told) != 2 || told[0].Seq != 1 {
-				t.Errorf("outbox: %v %v", told, err)
+			transitions, err := Outbox{l.r}.Wait(ctx, 0)
+			if err != nil || len(transitions) != 2 || transitions[0].Seq != 1 {
+				t.Errorf("outbox: %v %v", transitions, err)
 			}
 		})
 		if _, err := p.Propose(ctx, fsm.Command{SetSinks: &fsm.SetSinks{Events: true}}); err != nil {

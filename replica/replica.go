@@ -20,8 +20,8 @@ import (
 
 // Replica holds the newest state. Its methods may be called from any goroutine.
 type Replica struct {
-	state atomic.Pointer[fsm.State]
-	seen  func(*fsm.State)
+	state   atomic.Pointer[fsm.State]
+	onApply func(*fsm.State)
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced when a state is published
@@ -36,7 +36,7 @@ func New() *Replica {
 
 // Tell has seen called with each state that a log entry makes, in their order and before
 // it is published. It must not block, and comes before the first entry.
-func (r *Replica) Tell(seen func(*fsm.State)) { r.seen = seen }
+func (r *Replica) OnApply(fn func(*fsm.State)) { r.onApply = fn }
 
 // State is the newest state.
 func (r *Replica) State() *fsm.State { return r.state.Load() }
@@ -72,8 +72,8 @@ func (r *Replica) Apply(index, term uint64, entry []byte) (any, error) {
 		return nil, fmt.Errorf("log entry %d: %w", index, err)
 	}
 	next, results := fsm.Apply(r.State(), index, term, commands)
-	if r.seen != nil {
-		r.seen(next)
+	if r.onApply != nil {
+		r.onApply(next)
 	}
 	r.publish(next)
 	return results, nil

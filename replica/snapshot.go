@@ -14,10 +14,10 @@ import (
 
 // packs is the state version from which every node that holds the log can read a packed
 // snapshot.
-const packs = 5
+const sinceCompressedSnapshots = 5
 
 // frame is how zstd's begin (RFC 8878, 3.1.1); no plain one does.
-var frame = []byte{0x28, 0xb5, 0x2f, 0xfd}
+var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
 // Snapshot takes the state as it is now; the function it returns writes it for the log's
 // folder and for nodes that are far behind. It is packed: the log waits for the disk, too,
@@ -25,35 +25,35 @@ var frame = []byte{0x28, 0xb5, 0x2f, 0xfd}
 func (r *Replica) Snapshot() func(io.Writer) error {
 	s := r.State()
 	return func(w io.Writer) error {
-		if s.Version() < packs {
-			_, err := s.WriteTo(pace(w, r.State))
+		if s.Version() < sinceCompressedSnapshots {
+			_, err := s.WriteTo(throttle(w, r.State))
 			return err
 		}
 		// One goroutine does it all, so that all of it gives way.
-		packed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
+		compressed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 		if err != nil {
 			return fmt.Errorf("pack snapshot: %w", err)
 		}
-		_, err = s.WriteTo(pace(packed, r.State))
-		return errors.Join(err, packed.Close())
+		_, err = s.WriteTo(throttle(compressed, r.State))
+		return errors.Join(err, compressed.Close())
 	}
 }
 
 // Restore replaces the state by a snapshot's, packed or plain.
 func (r *Replica) Restore(from io.Reader) error {
 	buffered := bufio.NewReader(from)
-	first, err := buffered.Peek(len(frame))
+	first, err := buffered.Peek(len(zstdMagic))
 	if err != nil {
 		return fmt.Errorf("read snapshot: %w", err)
 	}
 	from = buffered
-	if bytes.Equal(first, frame) {
-		plain, err := zstd.NewReader(buffered)
+	if bytes.Equal(first, zstdMagic) {
+		decoder, err := zstd.NewReader(buffered)
 		if err != nil {
 			return fmt.Errorf("unpack snapshot: %w", err)
 		}
-		defer plain.Close()
-		from = plain
+		defer decoder.Close()
+		from = decoder
 	}
 	s, err := fsm.Restore(from)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 
 // TestSnapshotIsPackedWhereAllCanRead goes through both forms: nodes of before version 5
 // read the plain one only.
-func TestSnapshotIsPackedWhereAllCanRead(t *testing.T) {
-	for version, packed := range map[uint]bool{4: false, fsm.StateVersion: true} {
+func TestSnapshotCompressionByVersion(t *testing.T) {
+	for version, compressed := range map[uint]bool{4: false, fsm.StateVersion: true} {
 		from := New()
 		apply(t, from, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: version}})
 		apply(t, from, fsm.Command{UpsertNode: &fsm.UpsertNode{Node: fsm.Node{ID: "n1", Name: "one"}}})
@@ -18,7 +18,7 @@ func TestSnapshotIsPackedWhereAllCanRead(t *testing.T) {
 		if err := from.Snapshot()(&file); err != nil {
 			t.Fatal(err)
 		}
-		if got := bytes.HasPrefix(file.Bytes(), frame); got != packed {
+		if got := bytes.HasPrefix(file.Bytes(), zstdMagic); got != compressed {
 			t.Errorf("version %d: packed is %v", version, got)
 		}
 		to := New()

@@ -7,10 +7,10 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// ProposeBatch writes a prefix of commands to the log as one entry, and returns a result for each
-// command of that prefix. Unlike ProposeAll, it guarantees that they are applied in their order.
-// The prefix ends when the entry is full, or before a command that cannot be proposed. If that is
-// the first command, its result holds the reason. The error is the log's.
+// ProposeBatch writes a prefix of commands to the Raft log as one entry, and returns a result for each command of
+// that prefix. Unlike ProposeAll, it guarantees that they are applied in order. The prefix ends when the entry is
+// full, or before a command that cannot be proposed. If that is the first command, its result holds the reason. The
+// returned error is a failure of the Raft log.
 func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	select {
 	case <-p.stopped:
@@ -35,7 +35,7 @@ func (p *Proposer) ProposeBatch(ctx context.Context, commands []fsm.Command) ([]
 	return p.apply(ctx, batch)
 }
 
-// encode stamps a command and encodes it in a form that every node can apply.
+// encode timestamps a command and encodes it in a form that every node can apply.
 func (p *Proposer) encode(c fsm.Command) ([]byte, error) {
 	c, err := p.compatible(c)
 	if err != nil {

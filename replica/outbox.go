@@ -6,14 +6,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// maxTold bounds what Wait hands out at a time.
+// maxOutboxBatch limits the transitions that one call of Wait returns.
 const maxOutboxBatch = 1000
 
-// Outbox is the replicated list of what has to be told outside.
+// Outbox reads the replicated queue of transitions that must be published to external consumers.
 type Outbox struct{ Replica *Replica }
 
-// Wait returns the transitions after seq, in order, as soon as there are any, or
-// ctx's error.
+// Wait blocks until there are transitions with a Seq greater than after, and returns them in order. It returns ctx's
+// error if ctx is done first.
 func (o Outbox) Wait(ctx context.Context, after uint64) ([]fsm.Transition, error) {
 	for {
 		s, newer := o.Replica.Watch()

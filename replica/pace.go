@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// stint is how long a snapshot is written at a time while the cluster is busy, and how long
-	// it gives way then: a node that is always busy ends it, too.
+	// throttleSlice is how long a snapshot is written at a time while the cluster is busy, and how long the writer
+	// then sleeps. A snapshot therefore completes even on a node that is always busy.
 	throttleSlice = time.Millisecond
-	// busyFor is how long after an entry more are expected: a build takes several.
+	// busyFor is how long the cluster counts as busy after an entry. A build causes several entries in a row.
 	busyFor = 250 * time.Millisecond
 )
 
-// paced has who writes a snapshot give way while entries are applied, since those are waited for.
+// throttledWriter slows down snapshot writes while Raft log entries are being applied, because clients are waiting
+// for those.
 //
-// A thread of lower priority would not do: while the kernel has it wait, it keeps one of the Go
-// runtime's processors, and the garbage collector waits for it with all the others.
+// A low-priority thread would not work. While the kernel delays it, it holds one of the Go runtime's processors, and
+// a garbage collection makes all other goroutines wait for it.
 type throttledWriter struct {
 	w     io.Writer
 	state func() *fsm.State
 
 	seen       *fsm.State
-	busyUntil  time.Time // until when
-	sliceStart time.Time // this stint
+	busyUntil  time.Time
+	sliceStart time.Time
 }
 
 func throttle(w io.Writer, state func() *fsm.State) *throttledWriter {

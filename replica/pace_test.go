@@ -16,7 +16,7 @@ func (slowWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestPace writes for a second of virtual time, while entries are applied beside the first writes.
+// TestThrottle does one second of writes in virtual time, while entries are applied during the first writes.
 func TestThrottle(t *testing.T) {
 	for entries, want := range map[int]time.Duration{0: time.Second, 1: time.Second + busyFor/2, 1000: 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,34 +11,33 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Log is the ordered log that commands go to. Apply returns once the entry is
-// committed and applied on this node, with what Replica.Apply answered.
+// Log is the Raft log. Apply returns once the entry is committed and applied on this node, with the result of
+// Replica.Apply.
 type Log interface {
 	Apply(ctx context.Context, entry []byte) (index uint64, result any, err error)
 }
 
 const (
-	// maxBatch bounds the commands of one entry, maxEntry its bytes: large
-	// entries hold up raft's heartbeats, which share their connection.
+	// maxBatch limits the commands in one entry, and maxEntry its size in bytes. Large entries delay Raft's
+	// heartbeats, which use the same connection.
 	maxBatch = 512
 	maxEntry = 256 << 10
-	// inFlight is how many entries may be on their way at a time. While they are,
-	// new commands gather into the next entry: the busier, the larger the batch.
+	// inFlight limits the entries that are being committed at a time. Meanwhile, new commands accumulate for the
+	// next entry, so batches grow with the load.
 	inFlight = 2
 )
 
-// ErrStopped is returned when the node is going down.
+// ErrStopped is returned when the node is shutting down.
 var ErrStopped = errors.New("the node is shutting down")
 
-// Proposer carries commands to the log: those that wait together travel in one
-// entry.
+// Proposer appends commands to the Raft log. It batches concurrent commands into one entry.
 type Proposer struct {
 	log        Log
 	now        func() time.Time
 	limit      Limit
 	minVersion func(fsm.Command) uint
 	queue      chan proposal
-	stopped    chan struct{} // closed when Run has ended
+	stopped    chan struct{} // closed when Run has returned
 }
 
 type proposal struct {
@@ -51,19 +50,19 @@ type proposalResult struct {
 	err    error
 }
 
-// Limit is the state version that all nodes which hold the log can apply, and who has no
-// more, for people.
+// Limit returns the highest state version that all nodes with a copy of the Raft log support. who describes a node
+// that supports no higher version, for error messages.
 type Limit func() (version uint, who string)
 
-// NewProposer makes a proposer for log; now is the clock that stamps commands. Without a
-// limit everything is proposed.
+// NewProposer returns a Proposer for log. now provides the timestamps of commands. If limit is nil, state versions
+// are not checked.
 func NewProposer(log Log, now func() time.Time, limit Limit) *Proposer {
 	return &Proposer{log: log, now: now, limit: limit, minVersion: fsm.Needs, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
 }
 
-// Propose stamps a command, carries it to the log and waits until it has been
-// applied here. The error is the log's (no leader, leadership lost: the command
-// may still be committed) or, wrapped, the sentinel that Apply refused with.
+// Propose timestamps a command, appends it to the Raft log and waits until this node has applied it. The error
+// either wraps the fsm sentinel with which the command was rejected, or is a failure of the Raft log, such as a
+// missing leader. After lost leadership, the command may still be committed.
 func (p *Proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	results, err := p.ProposeAll(ctx, []fsm.Command{c})
 	if err != nil {
@@ -72,11 +71,11 @@ func (p *Proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, erro
 	return results[0], results[0].Err
 }
 
-// ProposeAll carries several commands, each on its own merit: what Apply refused
-// stands in the results, as do fsm.ErrTooLarge and fsm.ErrHeldBack. The error is the log's.
+// ProposeAll proposes several independent commands. Each rejection is reported in that command's result, including
+// fsm.ErrTooLarge and fsm.ErrVersionTooNew. The returned error is a failure of the Raft log.
 func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm.Result, error) {
 	results := make([]fsm.Result, len(commands))
-	waiting := make([]proposal, len(commands)) // without a command where the result is known
+	waiting := make([]proposal, len(commands)) // empty for commands that were already rejected
 	for i, c := range commands {
 		data, err := p.encode(c)
 		if errors.Is(err, fsm.ErrHeldBack) || errors.Is(err, fsm.ErrTooLarge) {
@@ -113,8 +112,8 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 	return results, nil
 }
 
-// compatible returns c in a form that every node can apply, without optional fields if necessary.
-// It returns fsm.ErrHeldBack if there is no such form.
+// compatible returns c in a form that every node can apply, without optional fields if necessary. It returns
+// fsm.ErrVersionTooNew if there is no such form.
 func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	required := p.minVersion(c)
 	if required <= 1 || p.limit == nil {
@@ -137,7 +136,7 @@ func (p *Proposer) await(ctx context.Context, w proposal) (fsm.Result, error) {
 	case a := <-w.done:
 		return a.result, a.err
 	case <-p.stopped:
-		select { // Run has waited for what was under way: it may be known by now
+		select { // Run waits for in-flight entries, so the result may be ready
 		case a := <-w.done:
 			return a.result, a.err
 		default:
@@ -148,7 +147,7 @@ func (p *Proposer) await(ctx context.Context, w proposal) (fsm.Result, error) {
 	}
 }
 
-// Run batches and proposes until ctx ends.
+// Run batches and proposes commands until ctx is done.
 func (p *Proposer) Run(ctx context.Context) error {
 	defer close(p.stopped)
 	group, ctx := errgroup.WithContext(ctx)
@@ -169,8 +168,8 @@ func (p *Proposer) Run(ctx context.Context) error {
 	}
 }
 
-// gather takes what waits, up to the bounds of an entry. What does not fit any
-// more opens the next batch.
+// gather collects queued proposals up to the limits of one entry. If a proposal does not fit, it is returned as rest
+// and starts the next batch.
 func (p *Proposer) gather(first proposal) (batch []proposal, rest *proposal) {
 	batch, size := []proposal{first}, len(first.command)
 	for len(batch) < maxBatch {

@@ -24,12 +24,12 @@ type memoryLog struct {
 	fail  error
 
 	mu      sync.Mutex
-	entries []int // commands in each
+	entries []int // number of commands in each entry
 	bytes   []int
 }
 
 func (l *memoryLog) Apply(_ context.Context, entry []byte) (uint64, any, error) {
-	time.Sleep(l.delay) // virtual
+	time.Sleep(l.delay) // virtual time
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.fail != nil {
@@ -48,7 +48,7 @@ func addBuild(i int, repo string) fsm.Command {
 	return fsm.Command{AddBuild: &fsm.AddBuild{Key: fmt.Sprint(i), Commit: fsm.Commit{Repo: repo, SHA: "a"}}}
 }
 
-// run calls test in virtual time with a proposer that runs.
+// run calls test in virtual time with a running Proposer.
 func run(t *testing.T, l *memoryLog, test func(ctx context.Context, p *Proposer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func run(t *testing.T, l *memoryLog, test func(ctx context.Context, p *Proposer)
 	})
 }
 
-// Commands that wait together travel in one entry: the busier, the larger.
+// Concurrent commands are batched into few entries.
 func TestProposalsShareEntries(t *testing.T) {
 	l := &memoryLog{delay: time.Second}
 	run(t, l, func(ctx context.Context, p *Proposer) {
@@ -97,7 +97,7 @@ func TestProposalsShareEntries(t *testing.T) {
 	})
 }
 
-// An entry stays below its bound, however large the commands are.
+// An entry stays within its size limit, however large the commands are.
 func TestEntriesAreBounded(t *testing.T) {
 	l := &memoryLog{delay: time.Second}
 	run(t, l, func(ctx context.Context, p *Proposer) {
@@ -116,12 +116,12 @@ func TestEntriesAreBounded(t *testing.T) {
 		if _, err := p.Propose(ctx, addBuild(99, string(make([]byte, maxEntry)))); !errors.Is(err, fsm.ErrTooLarge) {
 			t.Errorf("a command beyond the bound: %v", err)
 		}
-		// It keeps those that it is proposed with from nothing.
+		// An oversized command does not affect the others in the same call.
 		results, err := p.ProposeAll(ctx, []fsm.Command{addBuild(100, "r"), addBuild(99, string(make([]byte, maxEntry))), addBuild(101, "r")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may travel apart
+		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
 			t.Errorf("a command beyond the bound among others: %+v", results)
 		}
 	})
@@ -142,7 +142,7 @@ func TestProposeReturnsErrors(t *testing.T) {
 	})
 }
 
-// What some node that holds the log could not read is not proposed; what comes with it is.
+// A command that some node cannot read is not proposed. The other commands in the same call are.
 func TestTooNewCommandsAreRejected(t *testing.T) {
 	l := &memoryLog{}
 	run(t, l, func(ctx context.Context, p *Proposer) {
@@ -158,7 +158,7 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may travel apart
+		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
 			t.Errorf("what all know got %v, %v", results[0].Err, results[2].Err)
 		}
 		if err := results[1].Err; !errors.Is(err, fsm.ErrHeldBack) || !strings.Contains(err.Error(), "state version 2, and node n3 (narwhal v1) has 1: upgrade that node") {
@@ -171,7 +171,7 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 	})
 }
 
-// Nobody waits for a proposer that has ended.
+// Propose fails immediately once the Proposer has stopped.
 func TestStoppedProposer(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -1,10 +1,9 @@
-// Package replica is this node's copy of the replicated state: it feeds the log
-// to fsm.Apply, publishes each new state, wakes who waits for one, and carries
-// commands to the log. It does not own the log (cluster does) nor what a command
-// means (fsm does).
+// Package replica holds this node's copy of the replicated state. It applies Raft log entries with fsm.Apply,
+// publishes each new state, wakes the goroutines that wait for one, and proposes commands. The Raft log belongs to
+// package cluster, and the meaning of commands to package fsm.
 //
-// Invariant: a published state never changes, and the states that State returns
-// never go back in index, but for a restored snapshot.
+// Invariant: a published state never changes, and the index of the state that State returns never decreases, except
+// when a snapshot is restored.
 //
 // Start reading at Replica.
 package replica
@@ -18,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Replica holds the newest state. Its methods may be called from any goroutine.
+// Replica holds the latest state. It is safe for concurrent use.
 type Replica struct {
 	state   atomic.Pointer[fsm.State]
 	onApply func(*fsm.State)
@@ -27,29 +26,28 @@ type Replica struct {
 	changed chan struct{} // closed and replaced when a state is published
 }
 
-// New is a replica before the first entry.
+// New returns a Replica with an empty state.
 func New() *Replica {
 	r := &Replica{changed: make(chan struct{})}
 	r.state.Store(fsm.New())
 	return r
 }
 
-// Tell has seen called with each state that a log entry makes, in their order and before
-// it is published. It must not block, and comes before the first entry.
+// OnApply registers fn to be called with the state after each Raft log entry, in order and before that state is
+// published. fn must not block. Call OnApply before the first entry is applied.
 func (r *Replica) OnApply(fn func(*fsm.State)) { r.onApply = fn }
 
-// State is the newest state.
+// State returns the latest state.
 func (r *Replica) State() *fsm.State { return r.state.Load() }
 
-// Watch gives the newest state and a channel that is closed when there is a
-// newer one.
+// Watch returns the latest state and a channel that is closed when a newer one is published.
 func (r *Replica) Watch() (*fsm.State, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.state.Load(), r.changed
 }
 
-// Wait gives the newest state as soon as it holds the entry at index.
+// Wait blocks until the entry at index has been applied, and returns the latest state.
 func (r *Replica) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
 	for {
 		s, changed := r.Watch()
@@ -64,8 +62,8 @@ func (r *Replica) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
 	}
 }
 
-// Apply applies one log entry and answers with its []fsm.Result. An error means
-// that this version can't read the entry: the node must stop.
+// Apply applies one Raft log entry and returns its []fsm.Result. An error means that this version cannot read the
+// entry, and the node must stop.
 func (r *Replica) Apply(index, term uint64, entry []byte) (any, error) {
 	commands, err := fsm.DecodeEntry(entry)
 	if err != nil {

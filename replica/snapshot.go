@@ -12,16 +12,15 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// packs is the state version from which every node that holds the log can read a packed
-// snapshot.
+// sinceCompressedSnapshots is the state version from which every node can read a compressed snapshot.
 const sinceCompressedSnapshots = 5
 
-// frame is how zstd's begin (RFC 8878, 3.1.1); no plain one does.
+// zstdMagic starts every zstd frame (RFC 8878, 3.1.1). No uncompressed snapshot starts with it.
 var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
-// Snapshot takes the state as it is now; the function it returns writes it for the log's
-// folder and for nodes that are far behind. It is packed: the log waits for the disk, too,
-// and a seventh of the bytes is less in its way.
+// Snapshot captures the current state and returns a function that writes it, for the Raft directory or for a node
+// that is far behind. The snapshot is compressed to about a seventh of its size, because it competes with the Raft
+// log for the disk.
 func (r *Replica) Snapshot() func(io.Writer) error {
 	s := r.State()
 	return func(w io.Writer) error {
@@ -29,7 +28,7 @@ func (r *Replica) Snapshot() func(io.Writer) error {
 			_, err := s.WriteTo(throttle(w, r.State))
 			return err
 		}
-		// One goroutine does it all, so that all of it gives way.
+		// Compress in this goroutine, so that the throttle covers compression too.
 		compressed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 		if err != nil {
 			return fmt.Errorf("pack snapshot: %w", err)
@@ -39,7 +38,7 @@ func (r *Replica) Snapshot() func(io.Writer) error {
 	}
 }
 
-// Restore replaces the state by a snapshot's, packed or plain.
+// Restore replaces the state with that of a snapshot, compressed or not.
 func (r *Replica) Restore(from io.Reader) error {
 	buffered := bufio.NewReader(from)
 	first, err := buffered.Peek(len(zstdMagic))

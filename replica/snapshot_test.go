@@ -7,8 +7,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestSnapshotIsPackedWhereAllCanRead goes through both forms: nodes of before version 5
-// read the plain one only.
+// Snapshots are compressed only from state version 5, because older nodes cannot read them.
 func TestSnapshotCompressionByVersion(t *testing.T) {
 	for version, compressed := range map[uint]bool{4: false, fsm.StateVersion: true} {
 		from := New()

@@ -31,7 +31,7 @@ func TestThrottle(t *testing.T) {
 				}
 			}
 			if took := time.Since(began); (took - want).Abs() > throttleSlice {
-				t.Errorf("beside %d entries it took %s, want %s", entries, took, want)
+				t.Errorf("with %d concurrent entries, writing took %s, want %s", entries, took, want)
 			}
 		})
 	}

@@ -125,7 +125,7 @@ func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	}
 	c = fsm.Downgrade(c, version)
 	if required = p.minVersion(c); version < required {
-		return c, fmt.Errorf("%w: it takes a narwhal of state version %d, and %s has %d: upgrade that node",
+		return c, fmt.Errorf("%w: it requires state version %d, but %s supports only %d: upgrade that node",
 			fsm.ErrHeldBack, required, node, version)
 	}
 	return c, nil
@@ -212,7 +212,7 @@ func (p *Proposer) apply(ctx context.Context, batch []proposal) ([]fsm.Result, e
 	}
 	results, ok := response.([]fsm.Result)
 	if !ok || len(results) != len(batch) {
-		return nil, fmt.Errorf("propose %d commands: the log answered with %T", len(commands), response)
+		return nil, fmt.Errorf("propose %d commands: unexpected Raft log response of type %T", len(commands), response)
 	}
 	return results, nil
 }

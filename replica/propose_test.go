@@ -90,7 +90,7 @@ func TestProposalsShareEntries(t *testing.T) {
 		seen := make(map[fsm.BuildID]bool)
 		for i, id := range got {
 			if b, ok := l.r.State().Build(id); !ok || b.Key != fmt.Sprint(i) || seen[id] {
-				t.Fatalf("command %d was answered with build %d", i, id)
+				t.Fatalf("command %d got the result of build %d", i, id)
 			}
 			seen[id] = true
 		}
@@ -114,7 +114,7 @@ func TestEntriesAreBounded(t *testing.T) {
 			}
 		}
 		if _, err := p.Propose(ctx, addBuild(99, string(make([]byte, maxEntry)))); !errors.Is(err, fsm.ErrTooLarge) {
-			t.Errorf("a command beyond the bound: %v", err)
+			t.Errorf("oversized command: got %v, want ErrTooLarge", err)
 		}
 		// An oversized command does not affect the others in the same call.
 		results, err := p.ProposeAll(ctx, []fsm.Command{addBuild(100, "r"), addBuild(99, string(make([]byte, maxEntry))), addBuild(101, "r")})
@@ -122,7 +122,7 @@ func TestEntriesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if results[0].Err != nil || !errors.Is(results[1].Err, fsm.ErrTooLarge) || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
-			t.Errorf("a command beyond the bound among others: %+v", results)
+			t.Errorf("oversized command among others: %+v", results)
 		}
 	})
 }
@@ -131,13 +131,13 @@ func TestProposeReturnsErrors(t *testing.T) {
 	l := &memoryLog{}
 	run(t, l, func(ctx context.Context, p *Proposer) {
 		if _, err := p.Propose(ctx, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: 7}}); !errors.Is(err, fsm.ErrUnknownBuild) {
-			t.Errorf("refused command: %v", err)
+			t.Errorf("rejected command: got %v, want ErrUnknownBuild", err)
 		}
 		l.mu.Lock()
 		l.fail = errors.New("no leader")
 		l.mu.Unlock()
 		if _, err := p.Propose(ctx, addBuild(1, "r")); !errors.Is(err, l.fail) {
-			t.Errorf("failed log: %v", err)
+			t.Errorf("failing log: got %v, want its error", err)
 		}
 	})
 }
@@ -159,14 +159,14 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
-			t.Errorf("what all know got %v, %v", results[0].Err, results[2].Err)
+			t.Errorf("compatible commands failed: %v, %v", results[0].Err, results[2].Err)
 		}
-		if err := results[1].Err; !errors.Is(err, fsm.ErrHeldBack) || !strings.Contains(err.Error(), "state version 2, and node n3 (narwhal v1) has 1: upgrade that node") {
-			t.Errorf("what one does not know got %v", err)
+		if err := results[1].Err; !errors.Is(err, fsm.ErrHeldBack) || !strings.Contains(err.Error(), "state version 2, but node n3 (narwhal v1) supports only 1: upgrade that node") {
+			t.Errorf("command that is too new: got %v", err)
 		}
 		version = 2
 		if _, err := p.Propose(ctx, addBuild(2, "new")); err != nil {
-			t.Errorf("once all know it: %v", err)
+			t.Errorf("after all nodes were upgraded: %v", err)
 		}
 	})
 }
@@ -180,7 +180,7 @@ func TestStoppedProposer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := p.Propose(t.Context(), addBuild(1, "r")); !errors.Is(err, ErrStopped) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrStopped", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestWaitAndOutbox(t *testing.T) {
 		ended, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if _, err := l.r.Wait(ended, 99); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("wait for what never comes: %v", err)
+			t.Errorf("waiting for an unreachable index: got %v, want DeadlineExceeded", err)
 		}
 	})
 }

@@ -67,7 +67,7 @@ func (r *Replica) Wait(ctx context.Context, index uint64) (*fsm.State, error) {
 func (r *Replica) Apply(index, term uint64, entry []byte) (any, error) {
 	commands, err := fsm.DecodeEntry(entry)
 	if err != nil {
-		return nil, fmt.Errorf("log entry %d: %w", index, err)
+		return nil, fmt.Errorf("Raft log entry %d: %w", index, err)
 	}
 	next, results := fsm.Apply(r.State(), index, term, commands)
 	if r.onApply != nil {

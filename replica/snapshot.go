@@ -31,7 +31,7 @@ func (r *Replica) Snapshot() func(io.Writer) error {
 		// Compress in this goroutine, so that the throttle covers compression too.
 		compressed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 		if err != nil {
-			return fmt.Errorf("pack snapshot: %w", err)
+			return fmt.Errorf("compress snapshot: %w", err)
 		}
 		_, err = s.WriteTo(throttle(compressed, r.State))
 		return errors.Join(err, compressed.Close())
@@ -49,7 +49,7 @@ func (r *Replica) Restore(from io.Reader) error {
 	if bytes.Equal(first, zstdMagic) {
 		decoder, err := zstd.NewReader(buffered)
 		if err != nil {
-			return fmt.Errorf("unpack snapshot: %w", err)
+			return fmt.Errorf("decompress snapshot: %w", err)
 		}
 		defer decoder.Close()
 		from = decoder

@@ -18,14 +18,14 @@ func TestSnapshotCompressionByVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := bytes.HasPrefix(file.Bytes(), zstdMagic); got != compressed {
-			t.Errorf("version %d: packed is %v", version, got)
+			t.Errorf("version %d: compressed is %v", version, got)
 		}
 		to := New()
 		if err := to.Restore(bytes.NewReader(file.Bytes()[:file.Len()-3])); err == nil {
-			t.Errorf("version %d: a snapshot without its end was taken", version)
+			t.Errorf("version %d: a truncated snapshot was accepted", version)
 		}
 		if got := to.State().Index(); got != 0 {
-			t.Errorf("version %d: one that failed has left index %d", version, got)
+			t.Errorf("version %d: a failed restore changed the index to %d", version, got)
 		}
 		if err := to.Restore(&file); err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func TestSnapshotCompressionByVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := to.State().Hash(); err != nil || got != want {
-			t.Errorf("version %d: %s was restored, want %s (%v)", version, got, want, err)
+			t.Errorf("version %d: the restored hash is %s, want %s (%v)", version, got, want, err)
 		}
 	}
 }

@@ -68,19 +68,19 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 			waitChange(ctx, changed, 0)
 			continue
 		}
-		heard, err := c.withLeader(ctx, leader, session)
+		responded, err := c.withLeader(ctx, leader, session)
 		if ctx.Err() != nil {
 			break
 		}
-		if heard {
+		if responded {
 			delay = firstDelay
 		}
 		level := slog.LevelInfo
-		if errors.Is(err, ErrNotLeader) || now(c.cfg.Leaders) != leader {
+		if errors.Is(err, ErrNotLeader) || currentLeader(c.cfg.Leaders) != leader {
 			level = slog.LevelDebug // an election is going on
 		}
 		c.cfg.Log.Log(ctx, level, "stream to the leader ended", "leader", leader, "error", err)
-		if now(c.cfg.Leaders) == leader {
+		if currentLeader(c.cfg.Leaders) == leader {
 			waitChange(ctx, changed, delay/2+rand.N(delay/2)) // jitter
 		}
 		delay = min(delay*2, maxDelay)
@@ -88,7 +88,7 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 	return nil
 }
 
-func now(l Leaders) fsm.NodeID {
+func currentLeader(l Leaders) fsm.NodeID {
 	id, _ := l.Leader()
 	return id
 }
@@ -111,7 +111,7 @@ func waitChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 
 // withLeader runs one session, and ends it when another node leads. heard says
 // that the leader has answered.
-func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Session) (heard bool, err error) {
+func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Session) (responded bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -137,14 +137,14 @@ func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Sess
 	if err != nil {
 		return false, fmt.Errorf("open stream to %s: %w", leader, fromStatus(err))
 	}
-	s := &nodeStream{grpc: grpcStream, close: cancel, heard: make(chan struct{})}
+	s := &nodeStream{grpc: grpcStream, close: cancel, responded: make(chan struct{})}
 	err = session(ctx, s)
 	select {
-	case <-s.heard:
-		heard = true
+	case <-s.responded:
+		responded = true
 	default:
 	}
-	return heard, err
+	return responded, err
 }
 
 // connect dials first and hands the connection to gRPC, so that a failure is
@@ -164,7 +164,7 @@ func (c *Client) connect(ctx context.Context, leader fsm.NodeID) (conn *grpc.Cli
 	}
 	conn, err = grpc.NewClient("passthrough:///leader",
 		grpc.WithContextDialer(dialOnce),
-		grpc.WithTransportCredentials(given{}),
+		grpc.WithTransportCredentials(passthroughCreds{}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodec(c.codec),
 			grpc.MaxCallRecvMsgSize(MaxMessage), grpc.MaxCallSendMsgSize(MaxMessage)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),

@@ -13,15 +13,17 @@ import (
 )
 
 // fixed is a cluster whose leader the test changes.
-type fixed struct {
+type fakeLeaders struct {
 	mu      sync.Mutex
 	leader  fsm.NodeID
 	changed chan struct{}
 }
 
-func newFixed(id fsm.NodeID) *fixed { return &fixed{leader: id, changed: make(chan struct{})} }
+func newFakeLeaders(id fsm.NodeID) *fakeLeaders {
+	return &fakeLeaders{leader: id, changed: make(chan struct{})}
+}
 
-func (f *fixed) set(id fsm.NodeID) {
+func (f *fakeLeaders) set(id fsm.NodeID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.leader = id
@@ -29,13 +31,13 @@ func (f *fixed) set(id fsm.NodeID) {
 	f.changed = make(chan struct{})
 }
 
-func (f *fixed) Leader() (fsm.NodeID, bool) {
+func (f *fakeLeaders) Leader() (fsm.NodeID, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.leader, f.leader != ""
 }
 
-func (f *fixed) Changed() <-chan struct{} {
+func (f *fakeLeaders) Changed() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.changed
@@ -43,18 +45,18 @@ func (f *fixed) Changed() <-chan struct{} {
 
 func TestFollowsTheLeader(t *testing.T) {
 	tn := newTLSNet(t, "a", "b", "n1")
-	greeted := make(chan string, 16)
+	hellos := make(chan string, 16)
 	serve := func(name string) string {
 		return tn.serve(t, name, handlerFunc(func(_ context.Context, _ fsm.NodeID, s Stream) error {
 			if _, err := s.Recv(); err != nil {
 				return err
 			}
-			greeted <- name
+			hellos <- name
 			return drain(s)
 		}))
 	}
 	addrs := map[fsm.NodeID]string{"a": serve("a"), "b": serve("b")}
-	leaders := newFixed("")
+	leaders := newFakeLeaders("")
 	c := tn.client(t, "n1", addrs, leaders)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -70,7 +72,7 @@ func TestFollowsTheLeader(t *testing.T) {
 	for _, leader := range []string{"a", "b", "a"} {
 		leaders.set(fsm.NodeID(leader))
 		select {
-		case got := <-greeted:
+		case got := <-hellos:
 			if got != leader {
 				t.Errorf("%s was greeted, %s leads", got, leader)
 			}
@@ -81,8 +83,8 @@ func TestFollowsTheLeader(t *testing.T) {
 	leaders.set("") // nobody known: the stream stays
 	cancel()
 	wg.Wait()
-	if len(greeted) != 0 {
-		t.Errorf("%s was greeted once too often", <-greeted)
+	if len(hellos) != 0 {
+		t.Errorf("%s was greeted once too often", <-hellos)
 	}
 }
 
@@ -90,7 +92,7 @@ func TestBacksOffAndResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex // guards dials
 		var dials []time.Time
-		leaders := newFixed("a")
+		leaders := newFakeLeaders("a")
 		c := must(NewClient(ClientConfig{Leaders: leaders, Log: slog.New(slog.DiscardHandler),
 			Dial: func(context.Context, fsm.NodeID) (net.Conn, error) {
 				mu.Lock()

@@ -47,7 +47,7 @@ func overPipe(t *testing.T, node string, h Handler, session Session) error {
 	wg.Go(func() {
 		defer close(ended)
 		defer ns.Close()
-		served = fromStatus(toStatus(Greet(ctx, h, fsm.NodeID(node), ls)))
+		served = fromStatus(toStatus(ServeChecked(ctx, h, fsm.NodeID(node), ls)))
 	})
 	err = session(ctx, ns)
 	if err != nil {
@@ -63,7 +63,7 @@ func overPipe(t *testing.T, node string, h Handler, session Session) error {
 func overTLS(t *testing.T, node string, h Handler, session Session) error {
 	net := newTLSNet(t, "leader", node)
 	addr := net.serve(t, "leader", h)
-	c := net.client(t, node, map[fsm.NodeID]string{"leader": addr}, newFixed("leader"))
+	c := net.client(t, node, map[fsm.NodeID]string{"leader": addr}, newFakeLeaders("leader"))
 	_, err := c.withLeader(t.Context(), "leader", session)
 	return err
 }
@@ -79,17 +79,17 @@ func hello(id string) *Up { return &Up{Hello: &Hello{Node: fsm.Node{ID: fsm.Node
 func TestConformance(t *testing.T) {
 	for name, open := range transports() {
 		t.Run(name, func(t *testing.T) {
-			t.Run("carries everything", func(t *testing.T) { carriesEverything(t, open) })
-			t.Run("keeps order", func(t *testing.T) { keepsOrder(t, open) })
-			t.Run("refuses", func(t *testing.T) { refuses(t, open) })
-			t.Run("not leader", func(t *testing.T) { notLeader(t, open) })
-			t.Run("close unblocks", func(t *testing.T) { closeUnblocks(t, open) })
-			t.Run("size limit", func(t *testing.T) { sizeLimit(t, open) })
+			t.Run("carries everything", func(t *testing.T) { testRoundTrip(t, open) })
+			t.Run("keeps order", func(t *testing.T) { testOrder(t, open) })
+			t.Run("refuses", func(t *testing.T) { testRejectsBadHello(t, open) })
+			t.Run("not leader", func(t *testing.T) { testNotLeader(t, open) })
+			t.Run("close unblocks", func(t *testing.T) { testCloseUnblocks(t, open) })
+			t.Run("size limit", func(t *testing.T) { testSizeLimit(t, open) })
 		})
 	}
 }
 
-func carriesEverything(t *testing.T, open transport) {
+func testRoundTrip(t *testing.T, open transport) {
 	at := time.Date(2026, 11, 24, 8, 0, 0, 123456789, time.UTC)
 	ref := fsm.AttemptRef{Job: fsm.JobID{Build: 42, Seq: 1}, N: 2, Token: fsm.Token{Epoch: 1, Index: 77}}
 	job := &pipeline.Job{Name: "test", Env: map[string]string{"A": "b"}, Timeout: time.Hour, OnNodeLoss: pipeline.NodeLossFail,
@@ -142,7 +142,7 @@ func drain(s Stream) error {
 	}
 }
 
-func keepsOrder(t *testing.T, open transport) {
+func testOrder(t *testing.T, open transport) {
 	const n = 200
 	err := open(t, "n1", handlerFunc(func(_ context.Context, _ fsm.NodeID, s Stream) error {
 		for want := uint64(0); want < n; want++ {
@@ -189,7 +189,7 @@ func keepsOrder(t *testing.T, open transport) {
 	}
 }
 
-func refuses(t *testing.T, open transport) {
+func testRejectsBadHello(t *testing.T, open transport) {
 	for name, ups := range map[string][]*Up{
 		"another node's name": {hello("n2")},
 		"no hello":            {{Beat: &Beat{Seq: 1}}},
@@ -228,7 +228,7 @@ func refuses(t *testing.T, open transport) {
 	}
 }
 
-func notLeader(t *testing.T, open transport) {
+func testNotLeader(t *testing.T, open transport) {
 	err := open(t, "n1", handlerFunc(func(context.Context, fsm.NodeID, Stream) error { return ErrNotLeader }),
 		func(_ context.Context, s NodeStream) error {
 			_, err := s.Recv()
@@ -239,7 +239,7 @@ func notLeader(t *testing.T, open transport) {
 	}
 }
 
-func closeUnblocks(t *testing.T, open transport) {
+func testCloseUnblocks(t *testing.T, open transport) {
 	err := open(t, "n1", handlerFunc(func(_ context.Context, _ fsm.NodeID, s Stream) error { return drain(s) }),
 		func(_ context.Context, s NodeStream) error {
 			var wg sync.WaitGroup
@@ -254,7 +254,7 @@ func closeUnblocks(t *testing.T, open transport) {
 	}
 }
 
-func sizeLimit(t *testing.T, open transport) {
+func testSizeLimit(t *testing.T, open transport) {
 	err := open(t, "n1", handlerFunc(func(_ context.Context, _ fsm.NodeID, s Stream) error { return drain(s) }),
 		func(_ context.Context, s NodeStream) error {
 			up := hello("n1")

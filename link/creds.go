@@ -25,24 +25,24 @@ var errNotTLS = errors.New("connection is not TLS")
 // given are credentials for connections that are TLS already: they add no layer
 // and pass on whose certificate it is. The node's end needs no peer: its dialler
 // has checked whom it reached.
-type given struct{ peer func(net.Conn) string }
+type passthroughCreds struct{ peer func(net.Conn) string }
 
 // proved is what a connection has proved.
-type proved struct {
+type peerAuthInfo struct {
 	credentials.TLSInfo
 	peer fsm.NodeID
 }
 
-func (g given) ClientHandshake(_ context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return g.shake(raw)
+func (g passthroughCreds) ClientHandshake(_ context.Context, _ string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return g.handshake(raw)
 }
 
-func (g given) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return g.shake(raw)
+func (g passthroughCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return g.handshake(raw)
 }
 
 // shake runs under the deadline that gRPC, or dialOnce, has set on raw.
-func (g given) shake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (g passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, ok := raw.(tlsConn)
 	if !ok {
 		return nil, nil, errNotTLS
@@ -50,7 +50,7 @@ func (g given) shake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if err := conn.Handshake(); err != nil {
 		return nil, nil, fmt.Errorf("shake hands with %s: %w", raw.RemoteAddr(), err)
 	}
-	info := proved{TLSInfo: credentials.TLSInfo{
+	info := peerAuthInfo{TLSInfo: credentials.TLSInfo{
 		State:          conn.ConnectionState(),
 		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
 	}}
@@ -60,10 +60,10 @@ func (g given) shake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return conn, info, nil
 }
 
-func (given) Info() credentials.ProtocolInfo {
+func (passthroughCreds) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-func (g given) Clone() credentials.TransportCredentials { return g }
+func (g passthroughCreds) Clone() credentials.TransportCredentials { return g }
 
-func (given) OverrideServerName(string) error { return nil }
+func (passthroughCreds) OverrideServerName(string) error { return nil }

@@ -37,7 +37,7 @@ func NewServer(h Handler, peer func(net.Conn) string) (*Server, error) {
 		return nil, err
 	}
 	s := grpc.NewServer(
-		grpc.Creds(given{peer: peer}),
+		grpc.Creds(passthroughCreds{peer: peer}),
 		grpc.ForceServerCodec(c),
 		grpc.MaxRecvMsgSize(MaxMessage),
 		grpc.MaxSendMsgSize(MaxMessage),
@@ -78,15 +78,15 @@ func serveStream(srv any, grpcStream grpc.ServerStream) error {
 	if p == nil {
 		return status.Error(codes.Internal, "stream without a peer")
 	}
-	info, _ := p.AuthInfo.(proved)
-	return toStatus(Greet(ctx, srv.(Handler), info.peer, wireStream{grpcStream}))
+	info, _ := p.AuthInfo.(peerAuthInfo)
+	return toStatus(ServeChecked(ctx, srv.(Handler), info.peer, wireStream{grpcStream}))
 }
 
 // Greet hands a stream to h, guarded as a Server guards it: the peer has a name
 // and the first message is its Hello. It is for transports other than gRPC.
-func Greet(ctx context.Context, h Handler, peer fsm.NodeID, s Stream) error {
+func ServeChecked(ctx context.Context, h Handler, peer fsm.NodeID, s Stream) error {
 	if peer == "" {
 		return fmt.Errorf("%w: it has shown no node's certificate", ErrRefused)
 	}
-	return h.Serve(ctx, peer, &greeted{inner: s, peer: peer})
+	return h.Serve(ctx, peer, &checkedStream{inner: s, peer: peer})
 }

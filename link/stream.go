@@ -48,20 +48,20 @@ var streamDesc = grpc.StreamDesc{StreamName: streamName, ServerStreams: true, Cl
 
 // greeted lets a node's stream through to the leader once its Hello has shown
 // that it is whom its certificate says.
-type greeted struct {
-	inner Stream
-	peer  fsm.NodeID
-	done  bool // only Recv reads and writes it
+type checkedStream struct {
+	inner    Stream
+	peer     fsm.NodeID
+	gotHello bool // only Recv reads and writes it
 }
 
-func (g *greeted) Send(d *Down) error { return g.inner.Send(d) }
+func (g *checkedStream) Send(d *Down) error { return g.inner.Send(d) }
 
-func (g *greeted) Recv() (*Up, error) {
+func (g *checkedStream) Recv() (*Up, error) {
 	up, err := g.inner.Recv()
 	if err != nil {
 		return nil, err
 	}
-	switch first := !g.done; {
+	switch first := !g.gotHello; {
 	case first && up.Hello == nil:
 		return nil, fmt.Errorf("%w: %s did not begin with a hello", ErrRefused, g.peer)
 	case first && up.Hello.Node.ID != g.peer:
@@ -69,7 +69,7 @@ func (g *greeted) Recv() (*Up, error) {
 	case !first && up.Hello != nil:
 		return nil, fmt.Errorf("%w: %s said hello twice", ErrRefused, g.peer)
 	}
-	g.done = true
+	g.gotHello = true
 	return up, nil
 }
 
@@ -103,10 +103,10 @@ func fromStatus(err error) error {
 
 // nodeStream is the node's end over gRPC.
 type nodeStream struct {
-	grpc  grpc.ClientStream
-	close func()
-	once  sync.Once
-	heard chan struct{} // closed with the first message
+	grpc      grpc.ClientStream
+	close     func()
+	once      sync.Once
+	responded chan struct{} // closed with the first message
 }
 
 func (s *nodeStream) Send(up *Up) error { return s.grpc.SendMsg(up) }
@@ -116,7 +116,7 @@ func (s *nodeStream) Recv() (*Down, error) {
 	if err := s.grpc.RecvMsg(down); err != nil {
 		return nil, fromStatus(err)
 	}
-	s.once.Do(func() { close(s.heard) })
+	s.once.Do(func() { close(s.responded) })
 	return down, nil
 }
 

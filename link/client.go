@@ -16,33 +16,33 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Leaders says who leads, as far as this node knows.
+// Leaders reports the current leader, as far as this node knows.
 type Leaders interface {
-	// Leader is not ok while no leader is known.
+	// Leader returns the leader's ID. ok is false if no leader is known.
 	Leader() (id fsm.NodeID, ok bool)
-	// Changed is closed with the next change of what Leader answers.
+	// Changed returns a channel that is closed when the result of Leader next changes.
 	Changed() <-chan struct{}
 }
 
-// Session is the node's side of one stream. The stream ends when it returns,
-// and ctx with the stream's leader.
+// Session runs the node's side of one stream. The stream ends when it returns. ctx is canceled when another node
+// becomes the leader.
 type Session func(ctx context.Context, s NodeStream) error
 
-// ClientConfig is what a Client needs; all of it.
+// ClientConfig configures a Client. All fields are required.
 type ClientConfig struct {
 	Leaders Leaders
-	// Dial connects with a node under mutual TLS and checks that it is id.
+	// Dial connects to a node with mutual TLS and verifies that its identity is id.
 	Dial func(ctx context.Context, id fsm.NodeID) (net.Conn, error)
 	Log  *slog.Logger
 }
 
-// Client keeps a stream to whoever leads.
+// Client maintains a stream to the current leader.
 type Client struct {
 	cfg   ClientConfig
 	codec codec
 }
 
-// NewClient makes a client. It starts nothing.
+// NewClient returns a Client. It starts no goroutines.
 func NewClient(cfg ClientConfig) (*Client, error) {
 	c, err := newCodec()
 	if err != nil {
@@ -56,13 +56,12 @@ const (
 	maxDelay   = 2 * time.Second
 )
 
-// Run keeps one session at a time with the leader, until ctx ends. It dials
-// again at once when another node leads, and after a growing, jittered delay
-// when a stream broke.
+// Run runs one session at a time with the leader, until ctx is done. It reconnects immediately when the leader
+// changes, and with jittered exponential backoff after a stream breaks.
 func (c *Client) Run(ctx context.Context, session Session) error {
 	delay := firstDelay
 	for ctx.Err() == nil {
-		changed := c.cfg.Leaders.Changed() // before Leader, so that no change slips through
+		changed := c.cfg.Leaders.Changed() // before Leader, so that no change is missed
 		leader, ok := c.cfg.Leaders.Leader()
 		if !ok {
 			waitChange(ctx, changed, 0)
@@ -77,7 +76,7 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 		}
 		level := slog.LevelInfo
 		if errors.Is(err, ErrNotLeader) || currentLeader(c.cfg.Leaders) != leader {
-			level = slog.LevelDebug // an election is going on
+			level = slog.LevelDebug // an election is in progress
 		}
 		c.cfg.Log.Log(ctx, level, "stream to the leader ended", "leader", leader, "error", err)
 		if currentLeader(c.cfg.Leaders) == leader {
@@ -93,8 +92,7 @@ func currentLeader(l Leaders) fsm.NodeID {
 	return id
 }
 
-// waitChange waits for another leader, for d at most; without a limit where d
-// is zero.
+// waitChange waits for a change of leader, for at most d. If d is zero, there is no time limit.
 func waitChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	var limit <-chan time.Time
 	if d > 0 {
@@ -109,8 +107,8 @@ func waitChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
-// withLeader runs one session, and ends it when another node leads. heard says
-// that the leader has answered.
+// withLeader runs one session and ends it when another node becomes the leader. responded is true if the leader sent
+// at least one message.
 func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Session) (responded bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -120,8 +118,7 @@ func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Sess
 		defer cancel()
 		for ctx.Err() == nil {
 			changed := c.cfg.Leaders.Changed()
-			// No leader known is no reason to leave: the one we have ends the
-			// stream itself when it no longer leads.
+			// Keep the stream if no leader is known. The old leader closes it when it loses leadership.
 			if id, ok := c.cfg.Leaders.Leader(); ok && id != leader {
 				return
 			}
@@ -147,8 +144,8 @@ func (c *Client) withLeader(ctx context.Context, leader fsm.NodeID, session Sess
 	return responded, err
 }
 
-// connect dials first and hands the connection to gRPC, so that a failure is
-// told as it is and at once. gRPC gets no second one: the loop dials again.
+// connect dials the leader itself and then passes the connection to gRPC, so that a dial error is reported
+// immediately and unchanged. gRPC cannot redial; Run does that.
 func (c *Client) connect(ctx context.Context, leader fsm.NodeID) (conn *grpc.ClientConn, closeAll func(), err error) {
 	dialCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -177,6 +174,6 @@ func (c *Client) connect(ctx context.Context, leader fsm.NodeID) (conn *grpc.Cli
 	}
 	return conn, func() {
 		_ = conn.Close()
-		_ = raw.Close() // gRPC may never have asked for it
+		_ = raw.Close() // gRPC may never have taken ownership of it
 	}, nil
 }

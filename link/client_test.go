@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// fixed is a cluster whose leader the test changes.
+// fakeLeaders implements Leaders with a leader that the test sets.
 type fakeLeaders struct {
 	mu      sync.Mutex
 	leader  fsm.NodeID
@@ -80,7 +80,7 @@ func TestFollowsTheLeader(t *testing.T) {
 			t.Fatalf("no hello to %s", leader)
 		}
 	}
-	leaders.set("") // nobody known: the stream stays
+	leaders.set("") // the stream must stay open while no leader is known
 	cancel()
 	wg.Wait()
 	if len(hellos) != 0 {
@@ -116,7 +116,7 @@ func TestBacksOffAndResets(t *testing.T) {
 		}
 		before := len(dials)
 		mu.Unlock()
-		leaders.set("b") // no waiting for a new leader
+		leaders.set("b") // a new leader is dialed without delay
 		synctest.Wait()
 		mu.Lock()
 		defer mu.Unlock()

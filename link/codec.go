@@ -7,13 +7,12 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// MaxMessage bounds one message, in bytes. Whoever fills messages from a queue
-// stops well before it. What a node is to run comes in one, scripts included, and a
-// file of 1 MiB may be a single job.
+// MaxMessage is the maximum size of a message, in bytes. Senders that fill messages from a queue must stay well
+// below it. It is large because a job's Work, including its scripts, must fit in one message, and a 1 MiB pipeline
+// file can be a single job.
 const MaxMessage = 32 << 20
 
-// codec carries messages as CBOR. It goes by the messages' JSON tags, so that a
-// field's name is written once.
+// codec encodes messages as CBOR. It uses their JSON tags, so each field name is declared only once.
 type codec struct {
 	enc cbor.EncMode
 	dec cbor.DecMode
@@ -24,8 +23,8 @@ func newCodec() (codec, error) {
 	if err != nil {
 		return codec{}, fmt.Errorf("set up cbor: %w", err)
 	}
-	// What arrives comes from a peer with a certificate of the cluster, but a
-	// broken one must not take the other down: depth and counts are bounded.
+	// Peers have a cluster certificate, but a faulty peer must not be able to crash this node, so nesting and
+	// element counts are limited.
 	dec, err := cbor.DecOptions{
 		MaxNestedLevels:  32,
 		MaxArrayElements: 1 << 17,
@@ -37,7 +36,7 @@ func newCodec() (codec, error) {
 	return codec{enc: enc, dec: dec}, nil
 }
 
-// Name is the content subtype on the wire.
+// Name returns the gRPC content subtype.
 func (codec) Name() string { return "cbor" }
 
 // Marshal encodes a message.
@@ -46,8 +45,8 @@ func (c codec) Marshal(v any) ([]byte, error) { return c.enc.Marshal(v) }
 // Unmarshal decodes a message.
 func (c codec) Unmarshal(data []byte, v any) error { return c.dec.Unmarshal(data, v) }
 
-// The connection's own health, below the lease: a peer that is gone without a
-// word is noticed after keepaliveTime + keepaliveTimeout.
+// Transport-level health checks, independent of the lease. A peer that disappears without closing the connection is
+// detected after keepaliveTime + keepaliveTimeout.
 const (
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 5 * time.Second

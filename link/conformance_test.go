@@ -52,7 +52,7 @@ func overPipe(t *testing.T, node string, h Handler, session Session) error {
 	err = session(ctx, ns)
 	if err != nil {
 		ns.Close()
-		<-ended // a refusal reaches the node over gRPC; here it is asked for
+		<-ended // gRPC delivers the handler's error to the node; a pipe does not
 		if served != nil {
 			return served
 		}
@@ -266,7 +266,7 @@ func testSizeLimit(t *testing.T, open transport) {
 	}
 }
 
-// tlsNet is a little cluster's certificates and loopback listeners.
+// tlsNet provides certificates and loopback listeners for a small test cluster.
 type tlsNet struct {
 	pool  *x509.CertPool
 	certs map[string]tls.Certificate
@@ -296,7 +296,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// serve runs a server until the test ends and gives its address.
+// serve runs a server until the test ends and returns its address.
 func (n *tlsNet) serve(t *testing.T, name string, h Handler) string {
 	t.Helper()
 	s := must(NewServer(h, func(c net.Conn) string {

@@ -12,8 +12,7 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// tlsConn is what a connection must be: one that was dialled or accepted under
-// mutual TLS, shaken hands or about to.
+// tlsConn is the required type of every connection: a mutual TLS connection, before or after its handshake.
 type tlsConn interface {
 	net.Conn
 	Handshake() error
@@ -22,12 +21,11 @@ type tlsConn interface {
 
 var errNotTLS = errors.New("connection is not TLS")
 
-// given are credentials for connections that are TLS already: they add no layer
-// and pass on whose certificate it is. The node's end needs no peer: its dialler
-// has checked whom it reached.
+// passthroughCreds are gRPC credentials for connections that already use TLS. They add no layer and only expose the
+// peer's identity. A client leaves peer nil, because its dialer has already verified the server.
 type passthroughCreds struct{ peer func(net.Conn) string }
 
-// proved is what a connection has proved.
+// peerAuthInfo holds the authenticated identity of a connection's peer.
 type peerAuthInfo struct {
 	credentials.TLSInfo
 	peer fsm.NodeID
@@ -41,7 +39,7 @@ func (g passthroughCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.A
 	return g.handshake(raw)
 }
 
-// shake runs under the deadline that gRPC, or dialOnce, has set on raw.
+// handshake runs under the deadline that gRPC or dialOnce has set on raw.
 func (g passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, ok := raw.(tlsConn)
 	if !ok {

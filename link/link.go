@@ -1,16 +1,14 @@
-// Package link is the stream between a node and its leader: what travels on it,
-// the node's end (Client) and the leader's end (Server). It owns the wire format
-// and nothing else: what a node should run is decided in sched, what it runs is
-// kept in runner.
+// Package link implements the RPC stream between a node and its leader: the messages, the node's end (Client) and
+// the leader's end (Server). It defines only the wire format. Package sched decides what a node should run, and
+// package runner runs it.
 //
-// The stream is level-triggered, like a kubelet's. Down comes the full set of
-// attempts that the node should be running; up go what it does run, its
-// capacity, and reports until each has been acknowledged. A stream that broke
-// is dialled again and starts with a Hello that says everything anew: nothing
-// has to be remembered about the old one.
+// The stream is level-triggered, like a kubelet's. The leader sends the full set of attempts that the node should be
+// running. The node sends its capacity, the attempts that it is running, and reports, which it repeats until they
+// are acknowledged. After a stream breaks, the node reconnects and starts with a Hello that contains its full state,
+// so neither side needs to remember the old stream.
 //
-// Start reading at Up and Down, then at Handler and Session, which are what the
-// two ends do with a stream.
+// Start reading at the messages, Up and Down, and then at Handler and Session, which implement the two ends of a
+// stream.
 package link
 
 import (
@@ -20,61 +18,58 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Up is what a node sends. Hello is set on the first message of a stream and
-// never after.
+// Up is a message from a node to the leader. Hello is set only in the first message of a stream.
 type Up struct {
 	Hello   *Hello   `json:"hello,omitempty"`
 	Beat    *Beat    `json:"beat,omitempty"`
 	Reports []Report `json:"reports,omitempty"`
 }
 
-// Hello says who dials and all that it runs.
+// Hello identifies the node and lists its attempts.
 type Hello struct {
 	Node fsm.Node         `json:"node"` // ID, name, incarnation, capacity, labels, executor, version
-	Runs []fsm.AttemptRef `json:"runs"` // every attempt on its disk that is not finished and acknowledged
-	Have []string         `json:"have"` // repositories whose mirror it holds
+	Runs []fsm.AttemptRef `json:"runs"` // all attempts in its ledger whose end has not been acknowledged
+	Have []string         `json:"have"` // repositories of which it has a mirror
 
-	Images   []string `json:"images,omitempty"` // images that it holds, as its engine names them
+	Images   []string `json:"images,omitempty"` // its local images, as its container engine names them
 	DiskFull bool     `json:"disk_full,omitempty"`
 }
 
-// Beat is the lease's heartbeat: one every two seconds. The leader answers with
-// the same Seq, so that the node can tell from its own clock when it was last
-// heard.
+// Beat is the heartbeat that renews a node's lease, sent every two seconds by default. The leader responds with the
+// same Seq, so that the node can compute the start of its lease on its own clock.
 type Beat struct {
 	Seq  uint64   `json:"seq"`
 	Load Load     `json:"load"`
-	Have []string `json:"have,omitempty"` // set when it changed since the last message
+	Have []string `json:"have,omitempty"` // set only if it changed since the last message
 
-	Images []string `json:"images,omitempty"` // likewise
+	Images []string `json:"images,omitempty"` // set only if it changed since the last message
 }
 
-// Load is how busy a node is, for people and metrics; placement goes by what is
-// reserved.
+// Load is a node's measured usage, for display and metrics. Placement uses reservations instead.
 type Load struct {
 	CPU     float64 `json:"cpu"`    // used cores
 	Memory  int64   `json:"memory"` // used bytes
-	Disk    int64   `json:"disk"`   // free bytes below the data directory
+	Disk    int64   `json:"disk"`   // free bytes in the data directory
 	Running int     `json:"running"`
-	// DiskFull says that the node can take no job until it has made room.
+	// DiskFull is true if the node cannot accept jobs until it has freed disk space.
 	DiskFull bool `json:"disk_full,omitempty"`
 }
 
-// Report is the node's word on one attempt. ID orders the reports of one node's
-// start; it is sent again on every new stream until the leader acknowledges it.
+// Report is a status update for one attempt. ID orders the reports of one incarnation of a node. A report is resent
+// on each new stream until the leader acknowledges it.
 type Report struct {
 	ID      uint64         `json:"id"`
 	Ref     fsm.AttemptRef `json:"ref"`
 	Started bool           `json:"started,omitempty"`
-	Waiting []string       `json:"waiting,omitempty"` // with Started: steps that wait for a person by now
-	Outcome *fsm.Outcome   `json:"outcome,omitempty"` // set when it has ended
+	Waiting []string       `json:"waiting,omitempty"` // with Started: the steps that await approval
+	Outcome *fsm.Outcome   `json:"outcome,omitempty"` // set when the attempt has ended
 }
 
-// Down is what the leader sends.
+// Down is a message from the leader to a node.
 type Down struct {
-	Beat uint64 `json:"beat,omitempty"` // the Seq of the last Beat that arrived
-	// Silent comes with Beat: the nodes that the leader should have heard, and how long it
-	// has not. Whoever leads next goes on counting from there.
+	Beat uint64 `json:"beat,omitempty"` // Seq of the last Beat received
+	// Silent accompanies Beat. It lists the nodes that have missed heartbeats and how long each has been silent, so
+	// that the next leader can continue their timeouts.
 	Silent map[fsm.NodeID]time.Duration `json:"silent,omitempty"`
 
 	Acks    []Ack   `json:"acks,omitempty"`
@@ -83,59 +78,58 @@ type Down struct {
 	Refused string `json:"refused,omitempty"`
 }
 
-// Ack answers a Report. Stale says that the attempt has been superseded: its
-// containers are to be stopped and its result thrown away.
+// Ack acknowledges a Report. Stale is true if the attempt has been superseded. The node must then stop its
+// containers and discard its result.
 type Ack struct {
 	ID    uint64 `json:"id"`
 	Stale bool   `json:"stale,omitempty"`
 }
 
-// Wanted is the full set of attempts that the node should be running, as of the
-// state's Index. What runs and is not in it has been superseded.
+// Wanted is the full set of attempts that the node should be running, as of the state at Index. A running attempt
+// that is not in the set has been superseded.
 type Wanted struct {
-	Epoch    uint64       `json:"epoch,omitempty"` // 0 of a leader that doesn't tell it
+	Epoch    uint64       `json:"epoch,omitempty"` // 0 if the leader is too old to send it
 	Index    uint64       `json:"index"`
 	Attempts []Assignment `json:"attempts"`
 }
 
-// Assignment is one attempt that a node should be running. Work is set the
-// first time that the attempt is sent on a stream.
+// Assignment is one attempt that a node should be running. Work is set only the first time the attempt is sent on a
+// stream.
 type Assignment struct {
 	Ref    fsm.AttemptRef `json:"ref"`
 	Cancel bool           `json:"cancel,omitempty"` // stop it and report Canceled
-	// Decisions are all that people have said of its manual steps.
+	// Decisions lists all approvals and rejections of the attempt's manual steps.
 	Decisions []fsm.StepDecision `json:"decisions,omitempty"`
 	Work      *Work              `json:"work,omitempty"`
 }
 
-// Work is all that a node needs to know to run an attempt.
+// Work is everything that a node needs to run an attempt.
 type Work struct {
 	Kind   fsm.JobKind   `json:"kind"`
 	Name   string        `json:"name"`
 	Commit fsm.Commit    `json:"commit"`
-	Spec   *pipeline.Job `json:"spec,omitempty"` // nil for a plan
+	Spec   *pipeline.Job `json:"spec,omitempty"` // nil for a plan job
 
-	Inputs map[string]string `json:"inputs,omitempty"` // the build's, for a plan
-	// CheckRef asks a plan for the head of Commit.Ref on the remote.
+	Inputs map[string]string `json:"inputs,omitempty"` // the build's inputs, for a plan job
+	// CheckRef asks a plan job to look up the head of Commit.Ref on the remote.
 	CheckRef bool `json:"check_ref,omitempty"`
 	// NewestBuild is the highest build ID at the time of the assignment. A fetch that starts later
 	// serves all builds up to it, so a backlog does not fetch once for each build.
 	NewestBuild fsm.BuildID `json:"newest_build,omitempty"`
-	// Secrets are those that Spec names, sealed with the cluster's key. One that is
-	// not in the store is not here.
+	// Secrets holds the secrets that Spec references, encrypted with the cluster key. Secrets that do not exist are
+	// omitted.
 	Secrets map[string][]byte `json:"secrets,omitempty"`
-	// Registries are sealed credentials for the images of Spec, by registry.
+	// Registries holds the encrypted credentials for the images of Spec, by registry host.
 	Registries map[string][]byte `json:"registries,omitempty"`
-	// Artifacts are those of the jobs that this one needs, by their names.
+	// Artifacts holds the artifacts of the job's dependencies, by job name.
 	Artifacts map[string]fsm.Artifacts `json:"artifacts,omitempty"`
-	// Scopes are the caches that the job may read, the one that it writes first.
+	// Scopes lists the cache scopes that the job may read. It writes to the first.
 	Scopes []string `json:"scopes,omitempty"`
 }
 
-// Beats and leases. They are settings; these are the
-// defaults.
+// Defaults for the heartbeat interval and the lease timeouts.
 const (
 	DefaultBeat    = 2 * time.Second
-	DefaultSuspect = 6 * time.Second  // no new jobs
-	DefaultLost    = 15 * time.Second // its attempts run elsewhere
+	DefaultSuspect = 6 * time.Second  // silence after which a node gets no new jobs
+	DefaultLost    = 15 * time.Second // silence after which its attempts run elsewhere
 )

@@ -7,9 +7,8 @@ import (
 	"sync"
 )
 
-// Pipe is a stream without a network: for a leader and a node in one process,
-// such as a simulation. Messages cross it encoded, so that the ends share no
-// memory. It breaks when ctx ends or the node's end is closed.
+// Pipe returns both ends of an in-memory stream, for a leader and a node in one process. Messages are encoded, so
+// that the ends share no memory. The stream breaks when ctx is done or the node's end is closed.
 func Pipe(ctx context.Context) (NodeStream, Stream, error) {
 	c, err := newCodec()
 	if err != nil {
@@ -20,7 +19,7 @@ func Pipe(ctx context.Context) (NodeStream, Stream, error) {
 }
 
 type pipe struct {
-	ctx    context.Context // it is the pipe's life, as a gRPC stream's context is
+	ctx    context.Context // the pipe's lifetime, like the context of a gRPC stream
 	codec  codec
 	up     chan []byte
 	down   chan []byte

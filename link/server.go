@@ -15,22 +15,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// Handler is the leader's side of a stream. Serve is called once a stream, and
-// the stream ends when it returns: with ErrNotLeader where this node does not
-// lead. ctx ends with the stream. The first message is a Hello, and its node is
-// peer: another one is refused before Serve sees it.
+// Handler is the leader's side of a stream. Serve is called once per stream, and the stream ends when it returns. It
+// must return ErrNotLeader if this node is not the leader. ctx is canceled when the stream ends. The first message
+// that Serve receives is always a Hello from the node peer; anything else is rejected.
 type Handler interface {
 	Serve(ctx context.Context, peer fsm.NodeID, s Stream) error
 }
 
-// Server is the leader's end. Every node runs one: the handler refuses while
-// another leads.
+// Server is the leader's end of the streams. Every node runs one, and its handler rejects streams while another node
+// is the leader.
 type Server struct {
 	grpc *grpc.Server
 }
 
-// NewServer makes a server. peer tells whose certificate a connection has
-// shown; empty is refused. It starts nothing.
+// NewServer returns a Server. peer returns the node ID in a connection's client certificate; if it returns "", the
+// stream is rejected. NewServer starts no goroutines.
 func NewServer(h Handler, peer func(net.Conn) string) (*Server, error) {
 	c, err := newCodec()
 	if err != nil {
@@ -56,13 +55,12 @@ func NewServer(h Handler, peer func(net.Conn) string) (*Server, error) {
 	return &Server{grpc: s}, nil
 }
 
-// Run accepts streams from ln until ctx ends. When it returns, every handler
-// has, and ln is closed.
+// Run accepts streams from ln until ctx is done. It returns after all handlers have returned and ln is closed.
 func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 	stop := context.AfterFunc(ctx, s.grpc.Stop)
 	defer stop()
 	err := s.grpc.Serve(ln)
-	s.grpc.Stop() // waits for the handlers, also when it has been called before
+	s.grpc.Stop() // waits for the handlers, even if Stop was already called
 	if ctx.Err() != nil || errors.Is(err, grpc.ErrServerStopped) {
 		return nil
 	}
@@ -82,8 +80,8 @@ func serveStream(srv any, grpcStream grpc.ServerStream) error {
 	return toStatus(ServeChecked(ctx, srv.(Handler), info.peer, wireStream{grpcStream}))
 }
 
-// Greet hands a stream to h, guarded as a Server guards it: the peer has a name
-// and the first message is its Hello. It is for transports other than gRPC.
+// ServeChecked passes a stream to h with the same checks as a Server: the peer must be identified, and the first
+// message must be its Hello. It is for transports other than gRPC.
 func ServeChecked(ctx context.Context, h Handler, peer fsm.NodeID, s Stream) error {
 	if peer == "" {
 		return fmt.Errorf("%w: it has shown no node's certificate", ErrRefused)

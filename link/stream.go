@@ -13,11 +13,10 @@ import (
 )
 
 var (
-	// ErrNotLeader is returned when the node that was dialled does not lead; by
-	// a Handler to say so.
+	// ErrNotLeader is returned when the dialed node is not the leader. A Handler returns it to signal that.
 	ErrNotLeader = errors.New("this node is not the leader")
-	// ErrRefused is returned when a peer is not who it says it is, or speaks out
-	// of turn.
+	// ErrRefused is returned when a peer's identity does not match its certificate, or when it violates the
+	// protocol.
 	ErrRefused = errors.New("peer refused")
 )
 
@@ -33,8 +32,7 @@ type Stream interface {
 type NodeStream interface {
 	Send(*Up) error
 	Recv() (*Down, error)
-	// Close breaks the stream: a Send or Recv that waits returns. It may be
-	// called at any time and more than once.
+	// Close breaks the stream and unblocks any Send or Recv. It may be called at any time and more than once.
 	Close()
 }
 
@@ -46,12 +44,12 @@ const (
 
 var streamDesc = grpc.StreamDesc{StreamName: streamName, ServerStreams: true, ClientStreams: true}
 
-// greeted lets a node's stream through to the leader once its Hello has shown
-// that it is whom its certificate says.
+// checkedStream verifies that a stream starts with exactly one Hello, and that the Hello matches the peer's
+// certificate.
 type checkedStream struct {
 	inner    Stream
 	peer     fsm.NodeID
-	gotHello bool // only Recv reads and writes it
+	gotHello bool // used only by Recv
 }
 
 func (g *checkedStream) Send(d *Down) error { return g.inner.Send(d) }
@@ -73,7 +71,7 @@ func (g *checkedStream) Recv() (*Up, error) {
 	return up, nil
 }
 
-// toStatus gives an error the code that crosses the wire.
+// toStatus converts an error to a gRPC status.
 func toStatus(err error) error {
 	switch {
 	case err == nil:
@@ -89,7 +87,7 @@ func toStatus(err error) error {
 	return status.Error(codes.Unknown, err.Error())
 }
 
-// fromStatus gives the code back its sentinel.
+// fromStatus converts a gRPC status back to an error that wraps the matching sentinel.
 func fromStatus(err error) error {
 	switch status.Code(err) {
 	case codes.FailedPrecondition:
@@ -106,7 +104,7 @@ type nodeStream struct {
 	grpc      grpc.ClientStream
 	close     func()
 	once      sync.Once
-	responded chan struct{} // closed with the first message
+	responded chan struct{} // closed when the first message arrives
 }
 
 func (s *nodeStream) Send(up *Up) error { return s.grpc.SendMsg(up) }

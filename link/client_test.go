@@ -74,7 +74,7 @@ func TestFollowsTheLeader(t *testing.T) {
 		select {
 		case got := <-hellos:
 			if got != leader {
-				t.Errorf("%s was greeted, %s leads", got, leader)
+				t.Errorf("%s received the hello, but the leader is %s", got, leader)
 			}
 		case <-time.After(time.Minute):
 			t.Fatalf("no hello to %s", leader)
@@ -84,7 +84,7 @@ func TestFollowsTheLeader(t *testing.T) {
 	cancel()
 	wg.Wait()
 	if len(hellos) != 0 {
-		t.Errorf("%s was greeted once too often", <-hellos)
+		t.Errorf("%s received an extra hello", <-hellos)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestBacksOffAndResets(t *testing.T) {
 		synctest.Wait()
 		mu.Lock()
 		if n := len(dials); n < 30 || n > 70 {
-			t.Errorf("%d dials in a minute", n)
+			t.Errorf("%d dials in a minute, want 30 to 70", n)
 		}
 		if first := dials[1].Sub(dials[0]); first > firstDelay {
 			t.Errorf("second dial after %v", first)
@@ -121,7 +121,7 @@ func TestBacksOffAndResets(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if len(dials) != before+1 {
-			t.Errorf("%d dials at a change of leader", len(dials)-before)
+			t.Errorf("%d dials after a change of leader, want 1", len(dials)-before)
 		}
 	})
 }

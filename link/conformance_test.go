@@ -79,9 +79,9 @@ func hello(id string) *Up { return &Up{Hello: &Hello{Node: fsm.Node{ID: fsm.Node
 func TestConformance(t *testing.T) {
 	for name, open := range transports() {
 		t.Run(name, func(t *testing.T) {
-			t.Run("carries everything", func(t *testing.T) { testRoundTrip(t, open) })
+			t.Run("round trip", func(t *testing.T) { testRoundTrip(t, open) })
 			t.Run("keeps order", func(t *testing.T) { testOrder(t, open) })
-			t.Run("refuses", func(t *testing.T) { testRejectsBadHello(t, open) })
+			t.Run("rejects bad hello", func(t *testing.T) { testRejectsBadHello(t, open) })
 			t.Run("not leader", func(t *testing.T) { testNotLeader(t, open) })
 			t.Run("close unblocks", func(t *testing.T) { testCloseUnblocks(t, open) })
 			t.Run("size limit", func(t *testing.T) { testSizeLimit(t, open) })
@@ -179,7 +179,7 @@ func testOrder(t *testing.T, open transport) {
 				return err
 			}
 			if down.Beat != want {
-				t.Errorf("answer %d arrived as %d", want, down.Beat)
+				t.Errorf("response %d arrived as %d", want, down.Beat)
 			}
 		}
 		return nil
@@ -191,9 +191,9 @@ func testOrder(t *testing.T, open transport) {
 
 func testRejectsBadHello(t *testing.T, open transport) {
 	for name, ups := range map[string][]*Up{
-		"another node's name": {hello("n2")},
-		"no hello":            {{Beat: &Beat{Seq: 1}}},
-		"hello twice":         {hello("n1"), hello("n1")},
+		"another node's ID": {hello("n2")},
+		"no hello":          {{Beat: &Beat{Seq: 1}}},
+		"hello twice":       {hello("n1"), hello("n1")},
 	} {
 		err := open(t, "n1", handlerFunc(func(_ context.Context, _ fsm.NodeID, s Stream) error {
 			for {
@@ -211,7 +211,7 @@ func testRejectsBadHello(t *testing.T, open transport) {
 			return err
 		})
 		if !errors.Is(err, ErrRefused) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrRefused", name, err)
 		}
 	}
 	called := false
@@ -224,7 +224,7 @@ func testRejectsBadHello(t *testing.T, open transport) {
 		return err
 	})
 	if !errors.Is(err, ErrRefused) || called {
-		t.Errorf("a peer without a name: %v, handler called: %v", err, called)
+		t.Errorf("unidentified peer: got %v, handler called: %v", err, called)
 	}
 }
 
@@ -235,7 +235,7 @@ func testNotLeader(t *testing.T, open transport) {
 			return err
 		})
 	if !errors.Is(err, ErrNotLeader) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrNotLeader", err)
 	}
 }
 
@@ -250,7 +250,7 @@ func testCloseUnblocks(t *testing.T, open transport) {
 			return err
 		})
 	if err == nil {
-		t.Error("Recv went on after Close")
+		t.Error("Recv succeeded after Close")
 	}
 }
 

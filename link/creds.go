@@ -46,7 +46,7 @@ func (g passthroughCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInf
 		return nil, nil, errNotTLS
 	}
 	if err := conn.Handshake(); err != nil {
-		return nil, nil, fmt.Errorf("shake hands with %s: %w", raw.RemoteAddr(), err)
+		return nil, nil, fmt.Errorf("TLS handshake with %s: %w", raw.RemoteAddr(), err)
 	}
 	info := peerAuthInfo{TLSInfo: credentials.TLSInfo{
 		State:          conn.ConnectionState(),

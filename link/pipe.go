@@ -54,7 +54,7 @@ func (p *pipe) send(to chan<- []byte, v any) error {
 		return fmt.Errorf("encode message: %w", err)
 	}
 	if len(data) > MaxMessage {
-		return fmt.Errorf("send message: %d bytes are more than %d", len(data), MaxMessage)
+		return fmt.Errorf("send message: %d bytes exceed the limit of %d", len(data), MaxMessage)
 	}
 	select {
 	case <-p.ctx.Done():

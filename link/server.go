@@ -84,7 +84,7 @@ func serveStream(srv any, grpcStream grpc.ServerStream) error {
 // message must be its Hello. It is for transports other than gRPC.
 func ServeChecked(ctx context.Context, h Handler, peer fsm.NodeID, s Stream) error {
 	if peer == "" {
-		return fmt.Errorf("%w: it has shown no node's certificate", ErrRefused)
+		return fmt.Errorf("%w: the peer presented no node certificate", ErrRefused)
 	}
 	return h.Serve(ctx, peer, &checkedStream{inner: s, peer: peer})
 }

@@ -17,7 +17,7 @@ var (
 	ErrNotLeader = errors.New("this node is not the leader")
 	// ErrRefused is returned when a peer's identity does not match its certificate, or when it violates the
 	// protocol.
-	ErrRefused = errors.New("peer refused")
+	ErrRefused = errors.New("peer rejected")
 )
 
 // Stream is the leader's end of a node's stream. One goroutine may send while
@@ -61,11 +61,11 @@ func (g *checkedStream) Recv() (*Up, error) {
 	}
 	switch first := !g.gotHello; {
 	case first && up.Hello == nil:
-		return nil, fmt.Errorf("%w: %s did not begin with a hello", ErrRefused, g.peer)
+		return nil, fmt.Errorf("%w: the first message from %s is not a hello", ErrRefused, g.peer)
 	case first && up.Hello.Node.ID != g.peer:
-		return nil, fmt.Errorf("%w: the certificate is node %s's, the hello node %q's", ErrRefused, g.peer, up.Hello.Node.ID)
+		return nil, fmt.Errorf("%w: the certificate belongs to node %s, but the hello is from node %q", ErrRefused, g.peer, up.Hello.Node.ID)
 	case !first && up.Hello != nil:
-		return nil, fmt.Errorf("%w: %s said hello twice", ErrRefused, g.peer)
+		return nil, fmt.Errorf("%w: %s sent a second hello", ErrRefused, g.peer)
 	}
 	g.gotHello = true
 	return up, nil

@@ -57,7 +57,7 @@ type Limit func() (version uint, who string)
 // NewProposer returns a Proposer for log. now provides the timestamps of commands. If limit is nil, state versions
 // are not checked.
 func NewProposer(log Log, now func() time.Time, limit Limit) *Proposer {
-	return &Proposer{log: log, now: now, limit: limit, minVersion: fsm.Needs, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
+	return &Proposer{log: log, now: now, limit: limit, minVersion: fsm.MinStateVersion, queue: make(chan proposal, maxBatch), stopped: make(chan struct{})}
 }
 
 // Propose timestamps a command, appends it to the Raft log and waits until this node has applied it. The error
@@ -78,7 +78,7 @@ func (p *Proposer) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fs
 	waiting := make([]proposal, len(commands)) // empty for commands that were already rejected
 	for i, c := range commands {
 		data, err := p.encode(c)
-		if errors.Is(err, fsm.ErrHeldBack) || errors.Is(err, fsm.ErrTooLarge) {
+		if errors.Is(err, fsm.ErrVersionTooNew) || errors.Is(err, fsm.ErrTooLarge) {
 			results[i].Err = err
 			continue
 		}
@@ -126,7 +126,7 @@ func (p *Proposer) compatible(c fsm.Command) (fsm.Command, error) {
 	c = fsm.Downgrade(c, version)
 	if required = p.minVersion(c); version < required {
 		return c, fmt.Errorf("%w: it requires state version %d, but %s supports only %d: upgrade that node",
-			fsm.ErrHeldBack, required, node, version)
+			fsm.ErrVersionTooNew, required, node, version)
 	}
 	return c, nil
 }

@@ -161,7 +161,7 @@ func TestTooNewCommandsAreRejected(t *testing.T) {
 		if results[0].Err != nil || results[2].Err != nil || results[0].Build == 0 || results[2].Build == 0 || results[0].Build == results[2].Build { // they may be in separate entries, in either order
 			t.Errorf("compatible commands failed: %v, %v", results[0].Err, results[2].Err)
 		}
-		if err := results[1].Err; !errors.Is(err, fsm.ErrHeldBack) || !strings.Contains(err.Error(), "state version 2, but node n3 (narwhal v1) supports only 1: upgrade that node") {
+		if err := results[1].Err; !errors.Is(err, fsm.ErrVersionTooNew) || !strings.Contains(err.Error(), "state version 2, but node n3 (narwhal v1) supports only 1: upgrade that node") {
 			t.Errorf("command that is too new: got %v", err)
 		}
 		version = 2

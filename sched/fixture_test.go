@@ -72,7 +72,7 @@ func (l *fakeLog) ProposeAll(ctx context.Context, commands []fsm.Command) ([]fsm
 			continue
 		}
 		if f := commands[i].FinishAttempt; f != nil && (l.rejectPlans && f.Outcome.Plan != nil || l.rejectCommitText && f.Outcome.Text != nil) {
-			results[i].Err = fmt.Errorf("%w: upgrade node n3", fsm.ErrHeldBack)
+			results[i].Err = fmt.Errorf("%w: upgrade node n3", fsm.ErrVersionTooNew)
 			continue
 		}
 		var applied []fsm.Result
@@ -206,7 +206,7 @@ func (s *fixture) open(id fsm.NodeID) *fakeNode {
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		defer cancel() // as gRPC does when a handler has returned
-		n.ended <- link.Greet(ctx, s.d, id, leader)
+		n.ended <- link.ServeChecked(ctx, s.d, id, leader)
 	})
 	return n
 }

@@ -9,7 +9,7 @@ import (
 // up to date.
 func RegisterNode(s *fsm.State, hello *link.Hello) []fsm.Command {
 	old, ok := s.Node(hello.Node.ID)
-	if ok && old.SameOffer(&hello.Node) {
+	if ok && old.SameRegistration(&hello.Node) {
 		return nil
 	}
 	return []fsm.Command{{UpsertNode: &fsm.UpsertNode{Node: hello.Node}}}

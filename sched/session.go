@@ -192,7 +192,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 		case errors.Is(err, fsm.ErrTooLarge):
 			reason = "its result could not be recorded: the messages, steps and test reports exceed the limit of 256 KiB; " +
 				"reduce their size"
-		case errors.Is(err, fsm.ErrHeldBack):
+		case errors.Is(err, fsm.ErrVersionTooNew):
 			reason = err.Error() + "; then retry the job"
 			if f.Outcome.Text != nil { // the commit's message and author are not essential
 				plain := f.Outcome
@@ -208,7 +208,7 @@ func (s *session) retryRejected(ctx context.Context, commands []fsm.Command, res
 			if err != nil {
 				return err
 			}
-			if results[i] = again[0]; !errors.Is(results[i].Err, fsm.ErrHeldBack) {
+			if results[i] = again[0]; !errors.Is(results[i].Err, fsm.ErrVersionTooNew) {
 				break
 			}
 		}

@@ -69,8 +69,8 @@ func ownReason(s *fsm.State, now time.Time, j *fsm.Job) (fsm.Reason, bool) {
 // placedMessage describes an attempt's status, and how to approve each step that awaits approval.
 func placedMessage(job fsm.JobID, a fsm.Attempt) string {
 	text := fmt.Sprintf("attempt %d is %s", a.N, a.Status)
-	for _, step := range a.Asks() {
-		text += fmt.Sprintf("; step %s is awaiting approval: %s", step, fsm.Approval(job.String(), step))
+	for _, step := range a.PendingApprovals() {
+		text += fmt.Sprintf("; step %s is awaiting approval: %s", step, fsm.ApproveCommand(job.String(), step))
 	}
 	return text
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
 // Leaders reports the current leader, as far as this node knows.
@@ -59,7 +60,7 @@ const (
 // Run runs one session at a time with the leader, until ctx is done. It reconnects immediately when the leader
 // changes, and with jittered exponential backoff after a stream breaks.
 func (c *Client) Run(ctx context.Context, session Session) error {
-	delay := firstDelay
+	retry := backoff.Exponential{First: firstDelay, Max: maxDelay}
 	for ctx.Err() == nil {
 		changed := c.cfg.Leaders.Changed() // before Leader, so that no change is missed
 		leader, ok := c.cfg.Leaders.Leader()
@@ -72,8 +73,9 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 			break
 		}
 		if responded {
-			delay = firstDelay
+			retry.Reset()
 		}
+		delay := retry.Next()
 		level := slog.LevelInfo
 		if errors.Is(err, ErrNotLeader) || currentLeader(c.cfg.Leaders) != leader {
 			level = slog.LevelDebug // an election is in progress
@@ -82,7 +84,6 @@ func (c *Client) Run(ctx context.Context, session Session) error {
 		if currentLeader(c.cfg.Leaders) == leader {
 			waitChange(ctx, changed, delay/2+rand.N(delay/2)) // jitter
 		}
-		delay = min(delay*2, maxDelay)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 )
 
@@ -133,11 +134,7 @@ func (d *Dispatcher) loop(ctx context.Context, t *term) error {
 				rejected = 0
 			}
 			if rejected >= maxRejectedRounds {
-				timer.Reset(rejectBackoff)
-				select {
-				case <-timer.C:
-				case <-ctx.Done():
-				}
+				backoff.Sleep(ctx, rejectBackoff)
 			}
 			continue
 		}

@@ -36,7 +36,7 @@ func (r *nodeRunner) prepared(a *nodeAttempt) {
 	switch {
 	case a.state != runner.Alive: // stopped before its steps ran
 		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost})
-	case a.exclusive() && r.until.IsZero():
+	case a.exclusive() && r.leaseUntil.IsZero():
 		r.m.after(50*time.Millisecond, func() { r.prepared(a) })
 	case w.chance(0.03):
 		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout, Message: "no such host"})
@@ -91,7 +91,7 @@ func (m *member) startContainer(ref fsm.AttemptRef) *container {
 	if w.chance(0.4) {
 		d = w.between(5*time.Second, 50*time.Second)
 	}
-	if w.patient && w.chance(0.7) {
+	if w.longJobs && w.chance(0.7) {
 		d = w.between(20*time.Second, 90*time.Second)
 	}
 	w.after(d, func() {
@@ -121,7 +121,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 		return
 	}
 	if r.m.w.opt.Bugs.ReportBeforeDisk {
-		r.m.w.check.truth[a.ref] = result
+		r.m.w.check.nodeOutcomes[a.ref] = result
 		r.m.disk.remove(r.m.disk.container(a.ref))
 		r.report(link.Report{Ref: a.ref, Outcome: &result})
 		a.state = runner.Ended
@@ -140,7 +140,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 		}
 		r.m.disk.end(a.ref, result)
 		r.m.disk.synced()
-		r.m.w.check.truth[a.ref] = result
+		r.m.w.check.nodeOutcomes[a.ref] = result
 		if !r.m.w.opt.Bugs.NothingAdopted {
 			r.m.disk.remove(r.m.disk.container(a.ref))
 		}
@@ -158,7 +158,7 @@ func (r *nodeRunner) drop(a *nodeAttempt) {
 	r.out = slices.DeleteFunc(r.out, func(p link.Report) bool { return p.Ref == a.ref })
 	r.m.disk.remove(r.m.disk.container(a.ref))
 	a.state = runner.Dropped
-	r.bury(a, runner.Dropped)
+	r.addTombstone(a, runner.Dropped)
 	r.step()
 }
 
@@ -184,7 +184,7 @@ func (r *nodeRunner) adopt(a *nodeAttempt) {
 	switch {
 	case bugs.NothingAdopted:
 		r.finish(a, gone)
-	case !r.m.disk.find(a.ref).begun:
+	case !r.m.disk.find(a.ref).started:
 		r.run(a)
 	case bugs.StartedAgainAfterRestart && (c == nil || c.exited):
 		r.run(a)

@@ -18,8 +18,8 @@ type broker struct {
 }
 
 type message struct {
-	d    *delivery
-	with *term // who has it, and has not acknowledged it
+	d        *delivery
+	consumer *term // who has it, and has not acknowledged it
 }
 
 // publish confirms a commit. From then on it must be built.
@@ -39,7 +39,7 @@ func (b *broker) serve() {
 	}
 	if b.active != nil && !b.active.consumes() {
 		for _, m := range b.queue {
-			m.with = nil
+			m.consumer = nil
 		}
 		b.active = nil
 	}
@@ -49,9 +49,9 @@ func (b *broker) serve() {
 		}
 	}
 	for _, m := range b.queue {
-		if t := b.active; t != nil && m.with == nil {
-			m.with = t
-			t.m.after(b.w.between(100*time.Microsecond, 5*time.Millisecond), func() { b.take(t, m) })
+		if t := b.active; t != nil && m.consumer == nil {
+			m.consumer = t
+			t.m.after(b.w.between(100*time.Microsecond, 5*time.Millisecond), func() { b.consume(t, m) })
 		}
 	}
 	b.w.after(b.w.between(50*time.Millisecond, 500*time.Millisecond), b.serve)
@@ -60,7 +60,7 @@ func (b *broker) serve() {
 func (t *term) consumes() bool { return !t.closed && t.m.lead == t }
 
 // take is the leader's consumer: it acknowledges what the log holds.
-func (b *broker) take(t *term, m *message) {
+func (b *broker) consume(t *term, m *message) {
 	if !t.consumes() {
 		return
 	}
@@ -69,12 +69,12 @@ func (b *broker) take(t *term, m *message) {
 	}
 	t.m.propose([]fsm.Command{{AddBuild: &fsm.AddBuild{Key: m.d.key, Commit: m.d.commit}}}, func(results []fsm.Result, err error) {
 		switch {
-		case !t.consumes() || m.with != t:
+		case !t.consumes() || m.consumer != t:
 		case err != nil:
-			m.with = nil
+			m.consumer = nil
 		case t.m.point("a commit is applied, before the broker hears of it"):
 		default:
-			b.w.clients.answered(m.d, results[0])
+			b.w.clients.accepted(m.d, results[0])
 			b.acknowledged(m)
 		}
 	})

@@ -23,7 +23,7 @@ type Bugs struct {
 
 	// Of push order.
 	OrderedByArrival    bool // the previous SHA of a push is ignored
-	RemoteNotAsked      bool // a push after a gap is taken for the head
+	RemoteNotChecked    bool // a push after a gap is taken for the head
 	RollbackIsDuplicate bool // a commit that has a build on the ref is not built again
 
 	// Of Apply and snapshots.
@@ -37,44 +37,44 @@ type Bugs struct {
 
 	// Of what a file asks for.
 	GroupsUnbounded     bool // a concurrency group's limit is not kept
-	ReplacesNobody      bool // cancel_in_progress is not kept
-	HeldForNobody       bool // a manual job is not held
-	AllowedCounts       bool // a failure or error that is allowed fails the build
+	NoCancelInProgress  bool // cancel_in_progress is not kept
+	ManualNotHeld       bool // a manual job is not held
+	AllowFailureIgnored bool // a failure or error that is allowed fails the build
 	SchedulesRepeat     bool // that a time of the clock was dealt with is not noticed
-	NothingExpires      bool // a job that hangs is waited for
+	NoTimeouts          bool // a job that hangs is waited for
 	TimeoutsByWallClock bool
 	DrainsByWallClock   bool // a clock that steps moves jobs early
 
 	// Of the leader.
-	LeasesNotRearmed    bool // a new leader waits for nobody: who never comes is never lost
-	LeasesByWallClock   bool
-	FrozenLeaderAnswers bool // one that was deposed while it was frozen renews leases when it goes on
-	LostAsNeverStarted  bool // an attempt of a lost node is queued as if it had not begun
-	NothingForgotten    bool // what a restarted node has not kept is not queued again
-	KeptAttemptsUnknown bool // what a node kept of an earlier start is not wanted any more
-	FullNodesChosen     bool // nodes get jobs though they say that their disk is full
-	AssignWithoutHello  bool // nodes get jobs before they have said hello
-	AckReportEarly      bool // reports are acknowledged before they are committed
-	WantedOnlyOnce      bool // the set is sent with the stream's start, and not when it changes
-	WorkOncePerLeader   bool // what to run is not said again on a new stream
+	LeasesNotRearmed     bool // a new leader waits for nobody: who never comes is never lost
+	LeasesByWallClock    bool
+	FrozenLeaderResponds bool // one that was deposed while it was frozen renews leases when it goes on
+	LostAsNeverStarted   bool // an attempt of a lost node is queued as if it had not begun
+	UnstartedNotRequeued bool // what a restarted node has not kept is not queued again
+	KeptAttemptsUnknown  bool // what a node kept of an earlier start is not wanted any more
+	FullNodesChosen      bool // nodes get jobs though they say that their disk is full
+	AssignWithoutHello   bool // nodes get jobs before they have said hello
+	AckReportEarly       bool // reports are acknowledged before they are committed
+	AssignmentsSentOnce  bool // the set is sent with the stream's start, and not when it changes
+	WorkOncePerLeader    bool // what to run is not said again on a new stream
 
 	// Of the node.
 	StartBeforeLedger        bool
 	StartBeforeRecord        bool // that steps may have run is on the disk only once they do
-	RecordBelieved           bool // also after the machine went down before it was on the disk
+	StartRecordTrusted       bool // also after the machine went down before it was on the disk
 	StartedAgainAfterRestart bool // an attempt that is gone after a restart is simply started again
 	NothingAdopted           bool // a restarted process reports its attempts as gone, they run on
 	ReportBeforeDisk         bool // an outcome is told before it is on the disk
 	ClosedWhenSent           bool // a report is forgotten when it is sent, not when it is acknowledged
 	NotResentOnNewStream     bool // what was not acknowledged is not sent again
-	ClosedForgotten          bool // what has been is not remembered
-	StaleWishesTrusted       bool // what is not in an older wish is stopped
+	NoTombstones             bool // what has been is not remembered
+	StaleAssignmentsTrusted  bool // what is not in an older wish is stopped
 	SupersededRunsOn         bool
 	NoResync                 bool // with WorkOncePerLeader: a missing description is not asked for
 	NoSelfFence              bool
 	FenceByProcess           bool // what the lease no longer covers is ended by the node's process alone
 	FenceByWallClock         bool
-	LeaseFromAnswer          bool // the node's lease counts from when the answer came
+	LeaseFromResponse        bool // the node's lease counts from when the answer came
 }
 
 // rewrite emulates bugs of Apply: it changes what one voter is about to apply.
@@ -96,7 +96,7 @@ func (b *Bugs) rewrite(v *voter, index uint64, commands []fsm.Command) []fsm.Com
 				c.AddBuild.Commit = old.Commit
 			}
 		case c.FireSchedule != nil && b.SchedulesRepeat:
-			*c = fireUnnoticed(v, index, c)
+			*c = fireWithoutRecording(v, index, c)
 		case c.CancelBuild != nil && b.CommandSkipped && v.m.id == "n2":
 			c.CancelBuild.Build = 0
 		case c.FinishAttempt != nil:
@@ -112,7 +112,7 @@ func (b *Bugs) rewriteFinish(v *voter, f *fsm.FinishAttempt, out []fsm.Command) 
 		return out
 	}
 	a, _ := j.Current()
-	if build, _ := v.state.Build(j.ID.Build); b.RemoteNotAsked && f.Outcome.Ref != nil {
+	if build, _ := v.state.Build(j.ID.Build); b.RemoteNotChecked && f.Outcome.Ref != nil {
 		f.Outcome.Ref.Head = build.Commit.SHA
 	}
 	if b.NoFence {
@@ -140,7 +140,7 @@ func (b *Bugs) rewriteFinish(v *voter, f *fsm.FinishAttempt, out []fsm.Command) 
 }
 
 // fireUnnoticed starts a schedule's build, and nothing else.
-func fireUnnoticed(v *voter, index uint64, c *fsm.Command) fsm.Command {
+func fireWithoutRecording(v *voter, index uint64, c *fsm.Command) fsm.Command {
 	for s := range v.state.Schedules() {
 		if f := c.FireSchedule; s.Repo == f.Repo && s.Last.Before(f.Due) {
 			commit := s.Commit
@@ -157,10 +157,10 @@ func (b *Bugs) rewriteFormat(j *pipeline.Job) {
 		if b.GroupsUnbounded {
 			next.Limit = 1000
 		}
-		next.CancelInProgress = next.CancelInProgress && !b.ReplacesNobody
+		next.CancelInProgress = next.CancelInProgress && !b.NoCancelInProgress
 		j.Concurrency = &next
 	}
-	j.When.Manual = j.When.Manual && !b.HeldForNobody
-	j.AllowFailure = j.AllowFailure && !b.AllowedCounts
-	j.AllowErrors = j.AllowErrors && !b.AllowedCounts
+	j.When.Manual = j.When.Manual && !b.ManualNotHeld
+	j.AllowFailure = j.AllowFailure && !b.AllowFailureIgnored
+	j.AllowErrors = j.AllowErrors && !b.AllowFailureIgnored
 }

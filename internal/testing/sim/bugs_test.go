@@ -21,20 +21,20 @@ func TestPlantedBugs(t *testing.T) {
 			t.Parallel()
 			var bugs Bugs
 			plant(&bugs, name)
-			found := hunt(bugs)
+			found := findBug(bugs)
 			if found == "" {
-				t.Errorf("not found within %d seeds", within)
+				t.Errorf("not found within %d seeds", maxSeedsToFind)
 			}
 			t.Log(name, found)
 		})
 	}
 }
 
-func hunt(bugs Bugs) string {
-	for s := *first; s < *first+within; s++ {
+func findBug(bugs Bugs) string {
+	for s := *first; s < *first+maxSeedsToFind; s++ {
 		if _, err := Run(Options{Seed: s, Bugs: bugs}); err != nil {
-			what, _, _ := strings.Cut(err.Error(), "\n")
-			return fmt.Sprintf("after %d seeds: %s", s-*first+1, what)
+			action, _, _ := strings.Cut(err.Error(), "\n")
+			return fmt.Sprintf("after %d seeds: %s", s-*first+1, action)
 		}
 	}
 	return ""

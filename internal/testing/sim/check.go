@@ -10,31 +10,31 @@ import (
 
 // check holds what has been, and what must not be.
 type check struct {
-	w       *world
-	newest  *fsm.State
-	states  map[uint64]*fsm.State // by index, as whoever applied it first made it
-	hashes  map[uint64]string
-	bySHA   map[string]fsm.BuildID
-	ended   map[fsm.BuildID]int
-	begun   map[fsm.AttemptRef]fsm.NodeID // containers that were ever started
-	truth   map[fsm.AttemptRef]fsm.Outcome
-	told    map[fsm.AttemptRef]fsm.Outcome
-	refused map[fsm.AttemptRef]bool // what its node told came too late
-	running []*container
-	fenced  map[fsm.AttemptRef]bool
-	loose   map[*container]time.Duration // since when it runs on against the leader's word
-	given   map[fsm.AttemptRef]*term     // for the bug WorkOncePerLeader
+	w             *world
+	newest        *fsm.State
+	states        map[uint64]*fsm.State // by index, as whoever applied it first made it
+	hashes        map[uint64]string
+	bySHA         map[string]fsm.BuildID
+	ended         map[fsm.BuildID]int
+	startedOn     map[fsm.AttemptRef]fsm.NodeID // containers that were ever started
+	nodeOutcomes  map[fsm.AttemptRef]fsm.Outcome
+	reported      map[fsm.AttemptRef]fsm.Outcome
+	rejected      map[fsm.AttemptRef]bool // what its node told came too late
+	running       []*container
+	fenced        map[fsm.AttemptRef]bool
+	orphanedSince map[*container]time.Duration // since when it runs on against the leader's word
+	workSentBy    map[fsm.AttemptRef]*term     // for the bug WorkOncePerLeader
 
-	approved  map[fsm.JobID]bool // a person has, or is about to
-	startedAt map[fsm.AttemptRef]time.Duration
-	notices   map[fsm.NodeID]notice
-	expired   map[fsm.AttemptRef]bool
-	fired     map[firing]fsm.BuildID
-	skipped   map[string]time.Time // by repository: of the runs before it only the newest was to start
-	clocked   map[string]int       // builds that the clock has started, by repository
-	since     map[string]time.Time // that a repository has a schedule, by the clock that it goes by
-	inside    map[fsm.BuildID]bool // builds that have a place in the group of a whole file
-	heads     map[string]string    // the commit to which the newest push has brought a repository
+	approved        map[fsm.JobID]bool // a person has, or is about to
+	startedAt       map[fsm.AttemptRef]time.Duration
+	drainDeadlines  map[fsm.NodeID]drainDeadline
+	expired         map[fsm.AttemptRef]bool
+	fired           map[firing]fsm.BuildID
+	skipped         map[string]time.Time // by repository: of the runs before it only the newest was to start
+	scheduledBuilds map[string]int       // builds that the clock has started, by repository
+	scheduledSince  map[string]time.Time // that a repository has a schedule, by the clock that it goes by
+	holdsSlot       map[fsm.BuildID]bool // builds that have a place in the group of a whole file
+	heads           map[string]string    // the commit to which the newest push has brought a repository
 }
 
 // hashEvery is how often states of an equal index are hashed and compared: what
@@ -43,13 +43,13 @@ const hashEvery = 16
 
 func newCheck(w *world) check {
 	return check{
-		w: w, newest: fsm.New(), notices: make(map[fsm.NodeID]notice), states: make(map[uint64]*fsm.State), hashes: make(map[uint64]string),
+		w: w, newest: fsm.New(), drainDeadlines: make(map[fsm.NodeID]drainDeadline), states: make(map[uint64]*fsm.State), hashes: make(map[uint64]string),
 		bySHA: make(map[string]fsm.BuildID), ended: make(map[fsm.BuildID]int),
-		begun: make(map[fsm.AttemptRef]fsm.NodeID), truth: make(map[fsm.AttemptRef]fsm.Outcome), told: make(map[fsm.AttemptRef]fsm.Outcome),
-		given: make(map[fsm.AttemptRef]*term), refused: make(map[fsm.AttemptRef]bool), fenced: make(map[fsm.AttemptRef]bool), loose: make(map[*container]time.Duration),
+		startedOn: make(map[fsm.AttemptRef]fsm.NodeID), nodeOutcomes: make(map[fsm.AttemptRef]fsm.Outcome), reported: make(map[fsm.AttemptRef]fsm.Outcome),
+		workSentBy: make(map[fsm.AttemptRef]*term), rejected: make(map[fsm.AttemptRef]bool), fenced: make(map[fsm.AttemptRef]bool), orphanedSince: make(map[*container]time.Duration),
 		approved: make(map[fsm.JobID]bool), startedAt: make(map[fsm.AttemptRef]time.Duration), expired: make(map[fsm.AttemptRef]bool),
-		fired: make(map[firing]fsm.BuildID), skipped: make(map[string]time.Time), since: make(map[string]time.Time), clocked: make(map[string]int),
-		inside: make(map[fsm.BuildID]bool), heads: make(map[string]string),
+		fired: make(map[firing]fsm.BuildID), skipped: make(map[string]time.Time), scheduledSince: make(map[string]time.Time), scheduledBuilds: make(map[string]int),
+		holdsSlot: make(map[fsm.BuildID]bool), heads: make(map[string]string),
 	}
 }
 
@@ -105,10 +105,10 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 }
 
 // compare holds a voter's state against the first one of the same index.
-func (c *check) compare(m *member, s *fsm.State, now bool) {
+func (c *check) compare(m *member, s *fsm.State, force bool) {
 	index := s.Index()
 	first := c.states[index]
-	if first == nil || first == s || !now {
+	if first == nil || first == s || !force {
 		return
 	}
 	if c.hashes[index] == "" {
@@ -126,8 +126,8 @@ func (c *check) compare(m *member, s *fsm.State, now bool) {
 func (c *check) build(index uint64, old, b *fsm.Build) {
 	switch {
 	case old == nil && b.Commit.Event == fsm.EventSchedule:
-		if c.clocked[b.Commit.Repo]++; c.clocked[b.Commit.Repo] > len(dues()) {
-			c.w.fail("index %d: the clock has started %d builds of %s, and it came due %d times", index, c.clocked[b.Commit.Repo], b.Commit.Repo, len(dues()))
+		if c.scheduledBuilds[b.Commit.Repo]++; c.scheduledBuilds[b.Commit.Repo] > len(dues()) {
+			c.w.fail("index %d: the clock has started %d builds of %s, and it came due %d times", index, c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
 		}
 	case b.Commit.Repo == remoteRepo && (old == nil || old.Jobs != b.Jobs):
 		c.w.remote.checkOrder()
@@ -140,7 +140,7 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 		c.w.fail("index %d: build %d had ended and has changed: %+v, was %+v", index, b.ID, b, old)
 	}
 	if old != nil && old.Verdict == "" && b.Verdict != "" {
-		c.w.result.Rested++
+		c.w.result.AwaitingApproval++
 	}
 	if b.Status.Terminal() && (old == nil || !old.Status.Terminal()) {
 		if c.ended[b.ID]++; c.ended[b.ID] > 1 {
@@ -193,7 +193,7 @@ func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
 	if a.Cause == fsm.CauseNodeLost || c.expired[j.Ref(a)] {
 		return // lost and expires say what must hold
 	}
-	o, ok := c.truth[j.Ref(a)]
+	o, ok := c.nodeOutcomes[j.Ref(a)]
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
 		c.w.fail("index %d: attempt %s on %s counts as %s %s, its node says %q %s", index, j.Ref(a), a.Node, a.Status, a.Cause, o.Status, o.Cause)
 	}
@@ -210,7 +210,7 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 		return
 	}
 	if l.NeverStarted && a.Status == fsm.Assigned && j.CanceledBy == "" {
-		if on, ok := c.begun[l.Ref]; ok {
+		if on, ok := c.startedOn[l.Ref]; ok {
 			c.w.fail("attempt %s is queued again as never begun, but was begun on %s", l.Ref, on)
 		}
 		return
@@ -267,7 +267,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 // assigned is told of every placement that a leader proposes.
 func (c *check) assigned(a *fsm.AssignJob) {
 	for _, m := range c.w.members {
-		if m.id == a.Node && !m.up && c.w.now-m.downSince > suspect+underWay {
+		if m.id == a.Node && !m.up && c.w.now-m.downSince > suspect+maxMessageDelay {
 			c.w.fail("job %s is placed on %s, which has been silent for %s", a.Job, m.id, c.w.now-m.downSince)
 		}
 	}
@@ -284,10 +284,10 @@ func deref(c fsm.Command) any {
 }
 
 // worked notes that a leader has described an attempt; it is for a planted bug.
-func (c *check) worked(t *term, ref fsm.AttemptRef) bool {
-	if c.given[ref] == t {
+func (c *check) workAlreadySent(t *term, ref fsm.AttemptRef) bool {
+	if c.workSentBy[ref] == t {
 		return true
 	}
-	c.given[ref] = t
+	c.workSentBy[ref] = t
 	return false
 }

@@ -15,7 +15,7 @@ import (
 const (
 	headsSince     = 2 // where pushes have brought their refs is kept
 	schedulesSince = 3 // a schedule counts from the leader's clock, not from the state's
-	restsSince     = 4 // a build that only waits for people has no place in a group
+	approvalSince  = 4 // a build that only waits for people has no place in a group
 	replacesSince  = 5 // a build ends only what has no more to do, and a job only once it may run
 	orderSince     = 6 // pushes are ordered by their SHAs
 )
@@ -28,7 +28,7 @@ func (c *check) groups(index uint64, s *fsm.State) {
 		if b.Status.Terminal() {
 			continue
 		}
-		goesOn := false
+		active := false
 		for j := range s.Jobs(b.ID) {
 			spec := c.planned(j.ID)
 			if spec == nil || spec.Concurrency == nil {
@@ -36,15 +36,15 @@ func (c *check) groups(index uint64, s *fsm.State) {
 			}
 			group := spec.Concurrency.Group
 			if spec.Concurrency.PerBuild {
-				c.inside[b.ID] = c.inside[b.ID] || j.Status.Placed()
-				waits := s.Version() >= restsSince && (j.Status == fsm.Held || j.Status == fsm.Blocked)
-				goesOn = goesOn || !j.Status.Terminal() && !waits
+				c.holdsSlot[b.ID] = c.holdsSlot[b.ID] || j.Status.Placed()
+				waits := s.Version() >= approvalSince && (j.Status == fsm.Held || j.Status == fsm.Blocked)
+				active = active || !j.Status.Terminal() && !waits
 			} else if j.Status.Placed() {
 				holders[group] = append(holders[group], j.ID.String())
 			}
-			c.gaveWay(index, s.Version(), b, j, newest)
+			c.checkReplaced(index, s.Version(), b, j, newest)
 		}
-		if c.inside[b.ID] = c.inside[b.ID] && goesOn; c.inside[b.ID] {
+		if c.holdsSlot[b.ID] = c.holdsSlot[b.ID] && active; c.holdsSlot[b.ID] {
 			holders[groupTop] = append(holders[groupTop], fmt.Sprintf("build %d", b.ID))
 		}
 	}
@@ -56,7 +56,7 @@ func (c *check) groups(index uint64, s *fsm.State) {
 }
 
 // gaveWay is told of jobs from the newest build to the oldest.
-func (c *check) gaveWay(index uint64, version uint, b *fsm.Build, j *fsm.Job, newest map[string]fsm.JobID) {
+func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.Job, newest map[string]fsm.JobID) {
 	if j.Status.Terminal() || j.CanceledBy != "" {
 		return
 	}
@@ -159,16 +159,16 @@ func (c *check) schedules(s *fsm.State, commands []fsm.Command) {
 	if s.Version() >= schedulesSince && len(commands) > 0 {
 		now = commands[len(commands)-1].At
 	}
-	there := make(map[string]bool)
+	present := make(map[string]bool)
 	for sc := range s.Schedules() {
-		there[sc.Repo] = true
-		if _, ok := c.since[sc.Repo]; !ok {
-			c.since[sc.Repo] = now
+		present[sc.Repo] = true
+		if _, ok := c.scheduledSince[sc.Repo]; !ok {
+			c.scheduledSince[sc.Repo] = now
 		}
 	}
-	for repo := range c.since {
-		if !there[repo] {
-			delete(c.since, repo)
+	for repo := range c.scheduledSince {
+		if !present[repo] {
+			delete(c.scheduledSince, repo)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func (c *check) unfired() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dues() {
 			_, ok := c.fired[firing{sc.Repo, due}]
-			if since := c.since[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) && !due.After(c.newest.Now()) {
+			if since := c.scheduledSince[sc.Repo]; !ok && due.After(since) && !due.Before(c.skipped[sc.Repo]) && !due.After(c.newest.Now()) {
 				return fmt.Sprintf("the schedule of %s at %s has started no build", sc.Repo, due)
 			}
 		}

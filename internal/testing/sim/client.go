@@ -18,7 +18,7 @@ type clients struct {
 	open       int // requests that have no answer yet
 	pushed     int
 	plans      map[string]*pipeline.Pipeline // by SHA
-	asked      map[fsm.JobID]bool            // whether to let them go on; no answer has come
+	deciding   map[fsm.JobID]bool            // whether to let them go on; no answer has come
 }
 
 // delivery is a commit that a forge tells of, maybe more than once.
@@ -33,7 +33,7 @@ type delivery struct {
 }
 
 func (c *clients) begin(w *world) {
-	c.w, c.plans, c.asked = w, make(map[string]*pipeline.Pipeline), make(map[fsm.JobID]bool)
+	c.w, c.plans, c.deciding = w, make(map[string]*pipeline.Pipeline), make(map[fsm.JobID]bool)
 	n := 6 + w.rng.IntN(12)
 	if w.opt.Calm {
 		n = 2
@@ -46,7 +46,7 @@ func (c *clients) begin(w *world) {
 
 // push is a new commit, of which the cluster is told.
 func (c *clients) push() {
-	if c.w.mended {
+	if c.w.healed {
 		return
 	}
 	c.pushed++
@@ -64,34 +64,34 @@ func (c *clients) push() {
 
 // ask has a command carried to the log, over whoever leads, until it is
 // answered. refused tells whether an answer of Apply is one that ends it.
-func (c *clients) ask(command func() fsm.Command, done func(fsm.Result)) {
+func (c *clients) request(command func() fsm.Command, done func(fsm.Result)) {
 	c.open++
 	c.try(command, func(r fsm.Result) { c.open--; done(r) })
 }
 
 func (c *clients) try(command func() fsm.Command, done func(fsm.Result)) {
-	w, answered := c.w, false
-	again := func() {
-		if !answered {
-			answered = true
+	w, finished := c.w, false
+	retry := func() {
+		if !finished {
+			finished = true
 			w.after(w.between(50*time.Millisecond, 400*time.Millisecond), func() { c.try(command, done) })
 		}
 	}
 	m := w.members[w.rng.IntN(len(w.members))]
-	if l := m.believes(); l != nil {
+	if l := m.presumedLeader(); l != nil {
 		m = l
 	}
 	if !m.up {
-		again()
+		retry()
 		return
 	}
-	w.after(3*time.Second, again) // the connection broke, or nobody answers
+	w.after(3*time.Second, retry) // the connection broke, or nobody answers
 	m.propose([]fsm.Command{command()}, func(results []fsm.Result, err error) {
 		switch {
 		case err != nil:
-			again()
-		case !answered:
-			answered = true
+			retry()
+		case !finished:
+			finished = true
 			done(results[0])
 		}
 	})
@@ -104,14 +104,14 @@ func (c *clients) deliver(d *delivery) {
 		c.deliverOnce(d)
 		return
 	}
-	c.ask(func() fsm.Command {
+	c.request(func() fsm.Command {
 		d.tries++
 		add := &fsm.AddBuild{Key: d.key, Commit: d.commit, RetryOf: d.retryOf}
 		if w.opt.Bugs.NewKeyOnRetry && d.tries > 1 {
 			add.Key = fmt.Sprintf("%s-%d", d.key, d.tries)
 		}
 		return fsm.Command{AddBuild: add}
-	}, func(r fsm.Result) { c.answered(d, r) })
+	}, func(r fsm.Result) { c.accepted(d, r) })
 }
 
 func (c *clients) deliverOnce(d *delivery) {
@@ -123,7 +123,7 @@ func (c *clients) deliverOnce(d *delivery) {
 	c.w.after(200*time.Millisecond, func() { c.deliverOnce(d) })
 }
 
-func (c *clients) answered(d *delivery, r fsm.Result) {
+func (c *clients) accepted(d *delivery, r fsm.Result) {
 	w := c.w
 	switch {
 	case r.Err != nil:
@@ -136,7 +136,7 @@ func (c *clients) answered(d *delivery, r fsm.Result) {
 	first := d.accepted == 0
 	d.accepted = r.Build
 	w.logf("commit %s is accepted as build %d (known: %v)", d.commit.SHA[36:], r.Build, r.Known)
-	if !first || w.mended {
+	if !first || w.healed {
 		return
 	}
 	w.result.Builds++
@@ -151,12 +151,12 @@ func (c *clients) answered(d *delivery, r fsm.Result) {
 		w.after(w.between(0, 10*time.Second), func() { c.deliver(again) })
 	}
 	if w.chance(0.6) {
-		w.after(w.between(0, 2*time.Second), func() { c.look(d) })
+		w.after(w.between(0, 2*time.Second), func() { c.readBack(d) })
 	}
 }
 
 func (c *clients) cancel(id fsm.BuildID) {
-	c.ask(func() fsm.Command { return fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: "somebody"}} },
+	c.request(func() fsm.Command { return fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: "somebody"}} },
 		func(r fsm.Result) {
 			if r.Err != nil && !errors.Is(r.Err, fsm.ErrEnded) {
 				c.w.fail("cancel of build %d is refused: %v", id, r.Err)
@@ -167,13 +167,13 @@ func (c *clients) cancel(id fsm.BuildID) {
 
 // look reads consistently, from whoever leads: it must know what was accepted. One that
 // was elected just now answers when it has applied what was committed before.
-func (c *clients) look(d *delivery) {
+func (c *clients) readBack(d *delivery) {
 	l := c.w.raft.leader
 	if l == nil || !c.w.quorum(l) {
 		return
 	}
 	if l.lead == nil && !c.w.opt.Bugs.ReadBeforeBarrier {
-		c.w.after(c.w.between(time.Millisecond, 10*time.Millisecond), func() { c.look(d) })
+		c.w.after(c.w.between(time.Millisecond, 10*time.Millisecond), func() { c.readBack(d) })
 		return
 	}
 	if _, ok := l.voter.state.Build(d.accepted); !ok {
@@ -181,10 +181,10 @@ func (c *clients) look(d *delivery) {
 	}
 }
 
-func (c *clients) lookAtAll() {
+func (c *clients) readBackAll() {
 	for _, d := range c.deliveries {
 		if d.accepted != 0 {
-			c.look(d)
+			c.readBack(d)
 		}
 	}
 }
@@ -193,8 +193,8 @@ func (c *clients) lookAtAll() {
 const moveAfter = 10 * time.Second
 
 func (c *clients) drain(id fsm.NodeID, on bool) {
-	c.ask(func() fsm.Command {
-		d := &fsm.DrainNode{Node: id, Drain: on && !c.w.mended, By: "somebody"}
+	c.request(func() fsm.Command {
+		d := &fsm.DrainNode{Node: id, Drain: on && !c.w.healed, By: "somebody"}
 		if d.Drain && c.w.opt.Seed%2 == 0 { // of every other seed's, so that both are tried
 			d.Until = epoch().Add(c.w.now + moveAfter)
 			if l := c.w.raft.leader; l != nil {
@@ -231,10 +231,10 @@ func (w *world) planOf(sha string) *pipeline.Pipeline {
 				j.Needs = append(j.Needs, string(rune('a'+k)))
 			}
 		}
-		dress(rng, &j)
+		randomizeJob(rng, &j)
 		p.Jobs = append(p.Jobs, j)
 	}
-	dressAll(rng, p)
+	randomizePipeline(rng, p)
 	w.clients.plans[sha] = p
 	return p
 }

@@ -14,21 +14,21 @@ type event struct {
 }
 
 // agenda is a heap of what is to come.
-type agenda []event
+type eventQueue []event
 
-func (a agenda) Len() int { return len(a) }
+func (a eventQueue) Len() int { return len(a) }
 
-func (a agenda) Less(i, j int) bool {
+func (a eventQueue) Less(i, j int) bool {
 	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].seq < a[j].seq
 }
 
-func (a agenda) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
+func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
 
 // Push is for container/heap.
-func (a *agenda) Push(x any) { *a = append(*a, x.(event)) }
+func (a *eventQueue) Push(x any) { *a = append(*a, x.(event)) }
 
 // Pop is for container/heap.
-func (a *agenda) Pop() any {
+func (a *eventQueue) Pop() any {
 	old := *a
 	last := old[len(old)-1]
 	old[len(old)-1] = event{}
@@ -38,8 +38,8 @@ func (a *agenda) Pop() any {
 
 // after plans run for d from now.
 func (w *world) after(d time.Duration, run func()) {
-	w.planned++
-	heap.Push(&w.agenda, event{at: w.now + max(d, 0), seq: w.planned, run: run})
+	w.lastSeq++
+	heap.Push(&w.queue, event{at: w.now + max(d, 0), seq: w.lastSeq, run: run})
 }
 
 // between draws a duration.
@@ -58,7 +58,7 @@ func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 40, 0, time.UTC) }
 func (m *member) after(d time.Duration, run func()) {
 	gen := m.gen
 	m.w.after(time.Duration(float64(d)/m.rate), func() {
-		m.awake(func() {
+		m.whenRunning(func() {
 			if m.up && m.gen == gen {
 				run()
 			}

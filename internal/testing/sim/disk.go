@@ -13,18 +13,18 @@ import (
 // which outlive the process but not the machine.
 type disk struct {
 	entries    []*entry
-	closed     []grave
+	closed     []tombstone
 	containers []*container
 	lease      time.Time // by the machine's clock: until when supervisors let exclusive jobs run
 
-	lag   time.Duration // of every write
-	noted []*entry      // closed, but not on the disk before the next write
+	lag      time.Duration // of every write
+	unsynced []*entry      // closed, but not on the disk before the next write
 }
 
 type entry struct {
 	ref     fsm.AttemptRef
 	work    link.Work
-	begun   bool // its steps may have run
+	started bool // its steps may have run
 	outcome *fsm.Outcome
 }
 
@@ -49,7 +49,7 @@ func (d *disk) find(ref fsm.AttemptRef) *entry {
 
 func (d *disk) begin(ref fsm.AttemptRef) {
 	if e := d.find(ref); e != nil {
-		e.begun = true
+		e.started = true
 	}
 }
 
@@ -61,28 +61,28 @@ func (d *disk) end(ref fsm.AttemptRef, o fsm.Outcome) {
 
 func (d *disk) close(ref fsm.AttemptRef, s runner.State) {
 	if e := d.find(ref); e != nil {
-		d.noted = append(d.noted, e)
+		d.unsynced = append(d.unsynced, e)
 	}
 	d.entries = slices.DeleteFunc(d.entries, func(e *entry) bool { return e.ref == ref })
-	d.closed = append(d.closed, grave{ref, s})
+	d.closed = append(d.closed, tombstone{ref, s})
 }
 
 // write has run happen once something is on the member's disk, which takes up to most on a
 // good day.
-func (m *member) write(most time.Duration, run func()) {
-	m.after(m.disk.lag+m.w.between(200*time.Microsecond, most), run)
+func (m *member) write(maxLatency time.Duration, run func()) {
+	m.after(m.disk.lag+m.w.between(200*time.Microsecond, maxLatency), run)
 }
 
 // synced is called with every write: what was noted is on the disk, too.
-func (d *disk) synced() { d.noted = nil }
+func (d *disk) synced() { d.unsynced = nil }
 
 // forget takes back what was noted and has not been written.
-func (d *disk) forget() {
-	for _, e := range d.noted {
+func (d *disk) loseUnsynced() {
+	for _, e := range d.unsynced {
 		d.entries = append(d.entries, e)
-		d.closed = slices.DeleteFunc(d.closed, func(g grave) bool { return g.ref == e.ref })
+		d.closed = slices.DeleteFunc(d.closed, func(g tombstone) bool { return g.ref == e.ref })
 	}
-	d.noted = nil
+	d.unsynced = nil
 }
 
 func (d *disk) container(ref fsm.AttemptRef) *container {
@@ -106,9 +106,9 @@ func (d *disk) remove(c *container) {
 
 // powerOff ends every container of the machine; nobody has seen how. Nor is it known of any
 // attempt that it had not begun: the record may not have come to the disk.
-func (d *disk) powerOff(believed bool) {
+func (d *disk) powerOff(trustRecord bool) {
 	for _, e := range d.entries {
-		e.begun = !believed
+		e.started = !trustRecord
 	}
 	for _, c := range slices.Clone(d.containers) {
 		d.remove(c)
@@ -126,7 +126,7 @@ func (c *container) watchLease() {
 		m.w.after(time.Duration(float64(min(left, lease))/m.rate)+time.Microsecond, c.watchLease)
 		return
 	}
-	m.w.result.Expired++
+	m.w.result.Fenced++
 	m.w.check.fenced[c.ref] = true
 	m.w.logf("the supervisor of %s on %s fences it", c.ref, m.id)
 	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "fenced"}

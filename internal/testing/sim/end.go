@@ -11,7 +11,7 @@ import (
 
 // atRest reports whether nothing is left to do: after the last fault every run
 // must come to this.
-func (w *world) atRest() bool {
+func (w *world) quiescent() bool {
 	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.remote.pending > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
 		return false
 	}
@@ -30,19 +30,19 @@ func (w *world) atRest() bool {
 func (c *check) end() {
 	for _, d := range c.w.clients.deliveries {
 		if b := c.buildOf(d); (d.accepted != 0 || d.confirmed) && (b == nil || !b.Status.Terminal()) {
-			c.w.fail("commit %s was accepted, and %s", d.commit.SHA, c.story(b))
+			c.w.fail("commit %s was accepted, and %s", d.commit.SHA, c.describeBuild(b))
 			return
 		}
 	}
 	if v := c.newest.Version(); v != c.w.version {
 		c.w.fail("in the end the state is of version %d, and all nodes can apply %d", v, c.w.version)
 	}
-	if what := c.unfired(); what != "" {
-		c.w.fail("in the end %s", what)
+	if action := c.unfired(); action != "" {
+		c.w.fail("in the end %s", action)
 	}
 	for b := range c.newest.Builds(0) {
 		if !b.Status.Terminal() {
-			c.w.fail("in the end %s", c.story(b))
+			c.w.fail("in the end %s", c.describeBuild(b))
 			return
 		}
 		c.verdict(b)
@@ -66,7 +66,7 @@ func (c *check) endMember(m *member) {
 		}
 		return
 	}
-	if n, ok := c.newest.Node(m.id); !ok || n.Reserved != (pipeline.Resources{}) || n.Placed != 0 || n.Capacity != m.room {
+	if n, ok := c.newest.Node(m.id); !ok || n.Reserved != (pipeline.Resources{}) || n.Placed != 0 || n.Capacity != m.capacity {
 		c.w.fail("in the end node %s is %+v", m.id, n)
 		return
 	}
@@ -97,7 +97,7 @@ func (c *check) buildOf(d *delivery) *fsm.Build {
 }
 
 // story tells where a build hangs.
-func (c *check) story(b *fsm.Build) string {
+func (c *check) describeBuild(b *fsm.Build) string {
 	if b == nil {
 		return "there is no build of it"
 	}
@@ -119,35 +119,35 @@ func (c *check) trace(index uint64, cmd *fsm.Command, r fsm.Result) {
 	if c.w.opt.Trace == nil {
 		return
 	}
-	what := ""
+	action := ""
 	switch {
 	case cmd.AddBuild != nil:
-		what = fmt.Sprintf("add build %d", r.Build)
+		action = fmt.Sprintf("add build %d", r.Build)
 	case cmd.AssignJob != nil:
-		what = fmt.Sprintf("assign %s#%d to %s", cmd.AssignJob.Job, cmd.AssignJob.N, cmd.AssignJob.Node)
+		action = fmt.Sprintf("assign %s#%d to %s", cmd.AssignJob.Job, cmd.AssignJob.N, cmd.AssignJob.Node)
 	case cmd.StartAttempt != nil:
-		what = "started " + cmd.StartAttempt.Ref.String()
+		action = "started " + cmd.StartAttempt.Ref.String()
 	case cmd.FinishAttempt != nil:
-		what = fmt.Sprintf("finished %s %s %s", cmd.FinishAttempt.Ref, cmd.FinishAttempt.Outcome.Status, cmd.FinishAttempt.Outcome.Cause)
+		action = fmt.Sprintf("finished %s %s %s", cmd.FinishAttempt.Ref, cmd.FinishAttempt.Outcome.Status, cmd.FinishAttempt.Outcome.Cause)
 	case cmd.LoseAttempt != nil:
-		what = fmt.Sprintf("lost %s, never begun: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
+		action = fmt.Sprintf("lost %s, never begun: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
 	case cmd.CancelBuild != nil:
-		what = fmt.Sprintf("cancel build %d", cmd.CancelBuild.Build)
+		action = fmt.Sprintf("cancel build %d", cmd.CancelBuild.Build)
 	case cmd.UpsertNode != nil:
-		what = fmt.Sprintf("node %s, start %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
+		action = fmt.Sprintf("node %s, start %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
 	case cmd.DecideJob != nil:
-		what = fmt.Sprintf("decide %s: %v", cmd.DecideJob.Job, cmd.DecideJob.Approve)
+		action = fmt.Sprintf("decide %s: %v", cmd.DecideJob.Job, cmd.DecideJob.Approve)
 	case cmd.ExpireAttempt != nil:
-		what = "expired " + cmd.ExpireAttempt.Ref.String()
+		action = "expired " + cmd.ExpireAttempt.Ref.String()
 	case cmd.FireSchedule != nil:
-		what = fmt.Sprintf("schedule of %s at %s: build %d", cmd.FireSchedule.Repo, cmd.FireSchedule.Due.Format(time.TimeOnly), r.Build)
+		action = fmt.Sprintf("schedule of %s at %s: build %d", cmd.FireSchedule.Repo, cmd.FireSchedule.Due.Format(time.TimeOnly), r.Build)
 	case cmd.RaiseVersion != nil:
-		what = fmt.Sprintf("state version %d", cmd.RaiseVersion.Version)
+		action = fmt.Sprintf("state version %d", cmd.RaiseVersion.Version)
 	case cmd.DrainNode != nil:
-		what = fmt.Sprintf("drain %s: %v", cmd.DrainNode.Node, cmd.DrainNode.Drain)
+		action = fmt.Sprintf("drain %s: %v", cmd.DrainNode.Node, cmd.DrainNode.Drain)
 	}
 	if r.Err != nil {
-		what += ": " + r.Err.Error()
+		action += ": " + r.Err.Error()
 	}
-	c.w.logf("  %d: %s", index, what)
+	c.w.logf("  %d: %s", index, action)
 }

@@ -16,7 +16,7 @@ type Event struct {
 }
 
 // acts are what an event may do to a member, for a while.
-var acts = map[string]func(*world, *member, time.Duration){
+var actions = map[string]func(*world, *member, time.Duration){
 	"kill":      (*world).kill,
 	"power-off": (*world).powerOff,
 	"freeze":    func(_ *world, m *member, d time.Duration) { m.freeze(d) },
@@ -37,44 +37,44 @@ var acts = map[string]func(*world, *member, time.Duration){
 // a while is in acts, and at which points one can be killed in points. A node may be "leader",
 // or "all" of them.
 func ParseEvent(line string) (Event, error) {
-	when, what, _ := strings.Cut(strings.TrimPrefix(line, "at "), " ")
+	when, action, _ := strings.Cut(strings.TrimPrefix(line, "at "), " ")
 	at, err := time.ParseDuration(when)
 	if err != nil {
 		return Event{}, fmt.Errorf("%s: %w", line, err)
 	}
-	run, err := parseAct(what)
+	run, err := parseAction(action)
 	if err != nil {
 		return Event{}, fmt.Errorf("%s: %w", line, err)
 	}
 	return Event{at, run}, nil
 }
 
-func parseAct(what string) (func(*world), error) {
-	switch what {
+func parseAction(action string) (func(*world), error) {
+	switch action {
 	case "push":
 		return func(w *world) { w.clients.push() }, nil
 	case "depose":
-		return func(w *world) { w.deposed(nil) }, nil
+		return func(w *world) { w.faultDepose(nil) }, nil
 	}
-	if who, point, ok := strings.Cut(strings.TrimPrefix(what, "kill "), " when "); ok {
+	if target, point, ok := strings.Cut(strings.TrimPrefix(action, "kill "), " when "); ok {
 		if !slices.Contains(points, point) {
 			return nil, fmt.Errorf("there is no point %q", point)
 		}
-		return func(w *world) { w.each(who, func(m *member) { m.armed = point }) }, nil
+		return func(w *world) { w.each(target, func(m *member) { m.killPoint = point }) }, nil
 	}
-	words := strings.Fields(what)
-	if len(words) != 3 || acts[words[0]] == nil {
+	fields := strings.Fields(action)
+	if len(fields) != 3 || actions[fields[0]] == nil {
 		return nil, errors.New("no event is written like that")
 	}
-	d, err := time.ParseDuration(words[2])
-	return func(w *world) { w.each(words[1], func(m *member) { acts[words[0]](w, m, d) }) }, err
+	d, err := time.ParseDuration(fields[2])
+	return func(w *world) { w.each(fields[1], func(m *member) { actions[fields[0]](w, m, d) }) }, err
 }
 
 // each visits the members that a script means.
-func (w *world) each(who string, visit func(*member)) {
+func (w *world) each(target string, visit func(*member)) {
 	leader := w.raft.leader
 	for _, m := range w.members {
-		if who == "all" || who == string(m.id) || who == "leader" && m == leader {
+		if target == "all" || target == string(m.id) || target == "leader" && m == leader {
 			visit(m)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 // fault makes one thing go wrong, and plans the next.
 func (w *world) fault() {
-	if w.mended {
+	if w.healed {
 		return
 	}
 	m := w.members[w.rng.IntN(len(w.members))]
@@ -16,7 +16,7 @@ func (w *world) fault() {
 		m = w.check.running[w.rng.IntN(n)].m
 	}
 	w.faults[w.rng.IntN(len(w.faults))](m)
-	if w.patient {
+	if w.longJobs {
 		w.after(w.between(2*time.Second, 8*time.Second), w.fault)
 		return
 	}
@@ -27,13 +27,13 @@ func (w *world) fault() {
 // never gets where only some lead, such as past a lease under one leader.
 func (w *world) chooseFaults() {
 	all := []func(*member){
-		w.killed, w.poweredOff, w.isolated, w.oneWay, w.deposed, w.shaken, w.streamBroken,
-		w.slowed, w.clockStepped, w.drained, w.aimed, w.destroyed, w.cutFromLeader, w.choked, w.leaves,
-		w.frozen, w.blackout, w.diskSlowed, w.diskFilled, w.loses,
+		w.faultKill, w.faultPowerOff, w.faultIsolate, w.faultOneWayPartition, w.faultDepose, w.faultDeposeAndReconnect, w.faultBreakStream,
+		w.faultLag, w.faultClockStep, w.faultDrain, w.faultKillAtPoint, w.faultDestroy, w.cutFromLeader, w.faultLateResponse, w.faultLeave,
+		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss,
 	}
 	if w.chance(0.3) { // few faults and long jobs: leases run out, and nodes come back
-		all = []func(*member){w.killed, w.isolated, w.cutFromLeader, w.cutFromLeader, w.choked, w.choked, w.clockStepped, w.streamBroken, w.frozen}
-		w.patient = true
+		all = []func(*member){w.faultKill, w.faultIsolate, w.cutFromLeader, w.cutFromLeader, w.faultLateResponse, w.faultLateResponse, w.faultClockStep, w.faultBreakStream, w.faultFreeze}
+		w.longJobs = true
 	}
 	p := 0.2 + 0.6*w.rng.Float64()
 	for _, f := range all {
@@ -47,21 +47,21 @@ func (w *world) chooseFaults() {
 }
 
 // pause draws how long something is away: shorter and longer than the leases.
-func (w *world) pause() time.Duration {
+func (w *world) faultDuration() time.Duration {
 	if w.chance(0.35) {
 		return w.between(14*time.Second, 28*time.Second)
 	}
 	return w.between(100*time.Millisecond, 8*time.Second)
 }
 
-func (w *world) killed(m *member) { w.kill(m, w.pause()) }
+func (w *world) faultKill(m *member) { w.kill(m, w.faultDuration()) }
 
 func (w *world) kill(m *member, d time.Duration) {
 	m.kill("fault")
 	w.after(d, m.start)
 }
 
-func (w *world) poweredOff(m *member) { w.powerOff(m, w.pause()) }
+func (w *world) faultPowerOff(m *member) { w.powerOff(m, w.faultDuration()) }
 
 func (w *world) powerOff(m *member, d time.Duration) {
 	m.crash()
@@ -69,20 +69,20 @@ func (w *world) powerOff(m *member, d time.Duration) {
 }
 
 // blackout takes all machines down at once; they come back in any order.
-func (w *world) blackout(*member) {
+func (w *world) faultBlackout(*member) {
 	if !w.chance(0.3) {
 		return
 	}
-	d := w.pause()
+	d := w.faultDuration()
 	for _, m := range w.members {
 		w.powerOff(m, d+w.between(0, 3*time.Second))
 	}
 }
 
-func (w *world) frozen(m *member) { m.freeze(w.pause()) }
+func (w *world) faultFreeze(m *member) { m.freeze(w.faultDuration()) }
 
 // destroyed takes a machine away for good, one a run.
-func (w *world) destroyed(m *member) {
+func (w *world) faultDestroy(m *member) {
 	for _, o := range w.members {
 		if o.dead {
 			return
@@ -94,7 +94,7 @@ func (w *world) destroyed(m *member) {
 	}
 }
 
-func (w *world) isolated(m *member) { w.isolate(m, w.pause()) }
+func (w *world) faultIsolate(m *member) { w.isolate(m, w.faultDuration()) }
 
 func (w *world) isolate(m *member, d time.Duration) {
 	w.logf("%s is cut off for %s", m.id, d)
@@ -108,7 +108,7 @@ func (w *world) isolate(m *member, d time.Duration) {
 
 // cutFromLeader leaves a node and the leader without each other, while both reach
 // the others: mostly no election follows.
-func (w *world) cutFromLeader(m *member) { w.cutFromLeaderFor(m, w.pause()) }
+func (w *world) cutFromLeader(m *member) { w.cutFromLeaderFor(m, w.faultDuration()) }
 
 func (w *world) cutFromLeaderFor(m *member, d time.Duration) {
 	l := w.raft.leader
@@ -123,8 +123,8 @@ func (w *world) cutFromLeaderFor(m *member, d time.Duration) {
 	w.cutOff(l, m, d)
 }
 
-func (w *world) oneWay(m *member) {
-	d := w.pause()
+func (w *world) faultOneWayPartition(m *member) {
+	d := w.faultDuration()
 	l := w.raft.leader
 	if l == nil || l == m {
 		l = w.members[w.rng.IntN(len(w.members))]
@@ -140,7 +140,7 @@ func (w *world) oneWay(m *member) {
 	w.cutOff(from, to, d)
 }
 
-func (w *world) deposed(*member) {
+func (w *world) faultDepose(*member) {
 	if l := w.raft.leader; l != nil {
 		w.logf("%s is deposed", l.id)
 		w.changeLeader()
@@ -149,15 +149,15 @@ func (w *world) deposed(*member) {
 
 // shaken deposes the leader and then breaks streams, while the old one may not
 // know yet: nodes come back to it.
-func (w *world) shaken(m *member) {
-	w.deposed(m)
+func (w *world) faultDeposeAndReconnect(m *member) {
+	w.faultDepose(m)
 	for range 1 + w.rng.IntN(3) {
 		w.after(w.between(0, 300*time.Millisecond), w.clients.push)
 	}
 	for _, o := range w.members {
 		for range 2 {
 			w.after(w.between(50*time.Millisecond, staleMax), func() {
-				if o.answers() && o.node.stream != nil {
+				if o.responsive() && o.node.stream != nil {
 					o.node.stream.closeNode()
 				}
 			})
@@ -168,7 +168,7 @@ func (w *world) shaken(m *member) {
 // choked holds a leader's answers back, lets them through when the last beat is
 // old, and then cuts the two off: the node has heard late, and then nothing. It
 // goes for a node with a job that must not run on after that.
-func (w *world) choked(m *member) {
+func (w *world) faultLateResponse(m *member) {
 	l := w.raft.leader
 	for _, r := range w.check.running {
 		if r.m != l && w.check.exclusive(r.ref.Job) {
@@ -179,7 +179,7 @@ func (w *world) choked(m *member) {
 	if l == nil || l == m || m.node == nil || m.node.stream == nil {
 		return
 	}
-	heal := m.node.beatAt + 2*beatEvery + w.between(1100*time.Millisecond, 1500*time.Millisecond) - w.now
+	heal := m.node.beatAt + 2*beatInterval + w.between(1100*time.Millisecond, 1500*time.Millisecond) - w.now
 	away := w.between(17*time.Second, 28*time.Second)
 	if heal <= 0 {
 		return // its beats have long been in vain
@@ -187,12 +187,12 @@ func (w *world) choked(m *member) {
 	w.logf("nothing gets from %s to %s for %s, then the other way", l.id, m.id, heal)
 	w.cutOff(l, m, heal)
 	w.after(heal, func() {
-		if !w.mended {
+		if !w.healed {
 			w.cutOff(m, l, away)
 		}
 	})
 	w.after(heal+800*time.Millisecond, func() {
-		if !w.mended {
+		if !w.healed {
 			w.cutFromLeaderFor(m, away)
 		}
 	})
@@ -200,7 +200,7 @@ func (w *world) choked(m *member) {
 
 // leaves takes a node out of the cluster for good, as narwhal leave does: what it
 // runs it has stopped before.
-func (w *world) leaves(m *member) {
+func (w *world) faultLeave(m *member) {
 	if m.voter != nil || m.dead || !w.chance(0.3) {
 		return
 	}
@@ -209,14 +209,14 @@ func (w *world) leaves(m *member) {
 	w.departed = append(w.departed, m.id)
 }
 
-func (w *world) streamBroken(m *member) {
+func (w *world) faultBreakStream(m *member) {
 	if m.node != nil && m.node.stream != nil {
 		w.logf("the stream of %s breaks", m.id)
 		m.node.stream.abort()
 	}
 }
 
-func (w *world) slowed(m *member) { w.lag(m, w.pause()) }
+func (w *world) faultLag(m *member) { w.lag(m, w.faultDuration()) }
 
 func (w *world) lag(m *member, d time.Duration) {
 	if v := m.voter; v != nil {
@@ -226,7 +226,7 @@ func (w *world) lag(m *member, d time.Duration) {
 	}
 }
 
-func (w *world) diskSlowed(m *member) { w.slowDisk(m, w.pause()) }
+func (w *world) faultSlowDisk(m *member) { w.slowDisk(m, w.faultDuration()) }
 
 func (w *world) slowDisk(m *member, d time.Duration) {
 	m.disk.lag = w.between(50*time.Millisecond, 3*time.Second)
@@ -234,7 +234,7 @@ func (w *world) slowDisk(m *member, d time.Duration) {
 	w.after(d, func() { m.disk.lag = 0 })
 }
 
-func (w *world) diskFilled(m *member) { w.fillDisk(m, w.pause()) }
+func (w *world) faultFullDisk(m *member) { w.fillDisk(m, w.faultDuration()) }
 
 func (w *world) fillDisk(m *member, d time.Duration) {
 	w.logf("the disk of %s is full for %s", m.id, d)
@@ -243,39 +243,39 @@ func (w *world) fillDisk(m *member, d time.Duration) {
 }
 
 // loses has a machine lose some of its packets.
-func (w *world) loses(m *member) {
+func (w *world) faultPacketLoss(m *member) {
 	m.lossy = 0.1 + 0.2*w.rng.Float64()
 	w.logf("%s loses %.0f %% of its packets", m.id, 100*m.lossy)
-	w.after(w.pause(), func() { m.lossy = 0 })
+	w.after(w.faultDuration(), func() { m.lossy = 0 })
 }
 
-func (w *world) clockStepped(m *member) {
+func (w *world) faultClockStep(m *member) {
 	step := time.Hour
 	if w.chance(0.5) {
 		step = -time.Hour
 	}
-	w.stepClock(m, step, w.pause())
+	w.stepClock(m, step, w.faultDuration())
 }
 
 // stepClock puts a wall clock wrong for a while.
 func (w *world) stepClock(m *member, step, d time.Duration) {
-	if w.mended {
+	if w.healed {
 		return
 	}
 	w.logf("the wall clock of %s steps by %s", m.id, step)
 	m.wallOff += step
 	w.after(d, func() {
-		if !w.mended {
+		if !w.healed {
 			m.wallOff -= step
 		}
 	})
 }
 
-func (w *world) drained(m *member) {
+func (w *world) faultDrain(m *member) {
 	w.clients.drain(m.id, true)
-	w.after(w.pause(), func() { w.clients.drain(m.id, false) })
+	w.after(w.faultDuration(), func() { w.clients.drain(m.id, false) })
 	if l := w.raft.leader; l != nil && w.chance(0.4) { // a deadline that went by the wall clock would come early
-		w.after(w.between(time.Second, moveAfter/2), func() { w.stepClock(l, time.Hour, w.pause()) })
+		w.after(w.between(time.Second, moveAfter/2), func() { w.stepClock(l, time.Hour, w.faultDuration()) })
 	}
 }
 
@@ -295,4 +295,4 @@ var points = []string{
 	"a commit is applied, before the broker hears of it",
 }
 
-func (w *world) aimed(m *member) { m.armed = points[w.rng.IntN(len(points))] }
+func (w *world) faultKillAtPoint(m *member) { m.killPoint = points[w.rng.IntN(len(points))] }

@@ -29,7 +29,7 @@ var dueHours = []int{0, 1}
 const scheduleCron = "1 0,1 1 1 *"
 
 // dress gives a job some of what a file can ask for.
-func dress(rng *rand.Rand, j *pipeline.Job) {
+func randomizeJob(rng *rand.Rand, j *pipeline.Job) {
 	switch rng.IntN(8) {
 	case 0:
 		j.When.Manual = true
@@ -50,7 +50,7 @@ func dress(rng *rand.Rand, j *pipeline.Job) {
 }
 
 // dressAll gives a file what stands at its top.
-func dressAll(rng *rand.Rand, p *pipeline.Pipeline) {
+func randomizePipeline(rng *rand.Rand, p *pipeline.Pipeline) {
 	if rng.IntN(6) == 0 {
 		top := &pipeline.Concurrency{Group: groupTop, Limit: groupLimit[groupTop], PerBuild: true, CancelInProgress: rng.IntN(2) == 0}
 		for i := range p.Jobs {
@@ -76,7 +76,7 @@ func (c *clients) decideHeld() {
 	c.w.after(c.w.between(time.Second, 4*time.Second), c.decideHeld)
 	for b := range c.w.check.newest.Builds(0) {
 		for j := range c.w.check.newest.Jobs(b.ID) {
-			if j.Status == fsm.Held && !c.asked[j.ID] {
+			if j.Status == fsm.Held && !c.deciding[j.ID] {
 				c.decide(j.ID, c.w.chance(0.8))
 				return
 			}
@@ -85,15 +85,15 @@ func (c *clients) decideHeld() {
 }
 
 func (c *clients) decide(id fsm.JobID, approve bool) {
-	c.asked[id] = true
+	c.deciding[id] = true
 	if approve {
 		c.w.check.approved[id] = true // it may be taken although no answer comes
 	}
-	c.ask(func() fsm.Command {
+	c.request(func() fsm.Command {
 		return fsm.Command{DecideJob: &fsm.DecideJob{Job: id, Approve: approve, By: "somebody"}}
 	},
 		func(r fsm.Result) {
-			delete(c.asked, id)
+			delete(c.deciding, id)
 			if r.Err != nil && !errors.Is(r.Err, fsm.ErrNotHeld) {
 				c.w.fail("the word on %s is refused: %v", id, r.Err)
 			}

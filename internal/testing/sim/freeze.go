@@ -20,21 +20,21 @@ func (m *member) thaw() {
 		return
 	}
 	m.w.logf("%s is frozen no more", m.id)
-	late := m.late
-	m.frozen, m.late = false, nil
-	for _, run := range late {
+	deferred := m.deferred
+	m.frozen, m.deferred = false, nil
+	for _, run := range deferred {
 		m.w.after(m.w.between(0, time.Millisecond), run)
 	}
 }
 
 // awake has something happen on a member: now, or when it is frozen no more.
-func (m *member) awake(run func()) {
+func (m *member) whenRunning(run func()) {
 	if m.frozen {
-		m.late = append(m.late, run)
+		m.deferred = append(m.deferred, run)
 		return
 	}
 	run()
 }
 
 // answers reports whether a member's peers hear of it.
-func (m *member) answers() bool { return m.up && !m.frozen }
+func (m *member) responsive() bool { return m.up && !m.frozen }

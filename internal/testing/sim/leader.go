@@ -14,9 +14,9 @@ type term struct {
 	m         *member
 	began     time.Time // by the leases' clock
 	leases    *sched.Leases
-	pulse     *sched.Pulse
+	pause     *sched.Pulse
 	calendar  *sched.Calendar
-	stopwatch *sched.Stopwatch
+	timeouts  *sched.Stopwatch
 	evictions *sched.Evictions
 	full      map[fsm.NodeID]bool // who said last that its disk is full
 	sessions  []*session          // that have arrived, the newest of each node
@@ -36,42 +36,42 @@ func (m *member) openTerm() {
 	if m.w.opt.Bugs.LeasesNotRearmed {
 		known = fsm.New()
 	}
-	t := &term{m: m, began: m.leaseClock(), pulse: sched.NewPulse(m.mono()), calendar: sched.NewCalendar(), stopwatch: sched.NewStopwatch(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
+	t := &term{m: m, began: m.leaseClock(), pause: sched.NewPulse(m.mono()), calendar: sched.NewCalendar(), timeouts: sched.NewStopwatch(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
 	t.leases = sched.NewLeases(known, suspect, lost, t.began)
 	t.leases.Wait(restart)
-	t.leases.Recall(m.told, t.began)
+	t.leases.Recall(m.lastSilence, t.began)
 	m.lead = t
 	m.w.logf("%s dispatches from index %d", m.id, m.voter.state.Index())
 	t.raiseVersion()
-	t.feel()
-	t.askMachines()
+	t.tickPauseDetector()
+	t.probeHosts()
 	t.wake()
 }
 
 // askMachines is Dispatcher.askMachines: a machine that is there says that narwhal is not.
-func (t *term) askMachines() {
+func (t *term) probeHosts() {
 	if t.closed {
 		return
 	}
 	for _, id := range t.leases.Absent(t.m.leaseClock()) {
 		for _, o := range t.m.w.members {
-			if o.id != id || o.dark || !t.m.w.connected(t.m, o) {
+			if o.id != id || o.poweredOff || !t.m.w.connected(t.m, o) {
 				continue
 			}
 			t.leases.Answered(id, !o.up, t.m.leaseClock())
 			if !o.up {
-				t.m.w.result.Awaited++
+				t.m.w.result.RestartProbes++
 			}
 		}
 	}
-	t.m.after(lost/8, t.askMachines)
+	t.m.after(lost/8, t.probeHosts)
 }
 
 // feel keeps the leader's pulse.
-func (t *term) feel() {
+func (t *term) tickPauseDetector() {
 	if !t.closed {
-		t.pulse.Feel(t.m.mono())
-		t.m.after(sched.PulseEvery, t.feel)
+		t.pause.Feel(t.m.mono())
+		t.m.after(sched.PulseEvery, t.tickPauseDetector)
 	}
 }
 
@@ -107,13 +107,13 @@ func (t *term) decide() {
 	}
 	m, w := t.m, t.m.w
 	state := m.voter.state
-	gone := t.gone(state)
-	overdue, over := t.overdue(state)
-	move, empty := t.evictions.Due(state, m.wall(), t.deadlines())
-	see := sched.Sight{Fleet: t.fleet(state), Lost: gone, Overdue: overdue, Move: move, Departed: w.departed}
-	commands, due := sched.Decide(state, see, t.calendar, m.wall())
+	gone := t.lostAttempts(state)
+	overdue, nextTimeout := t.overdue(state)
+	move, nextDrain := t.evictions.Due(state, m.wall(), t.drainClock())
+	obs := sched.Sight{Fleet: t.fleet(state), Lost: gone, Overdue: overdue, Move: move, Departed: w.departed}
+	commands, due := sched.Decide(state, obs, t.calendar, m.wall())
 	if len(commands) == 0 {
-		t.sleep(due, over, empty)
+		t.sleep(due, nextTimeout, nextDrain)
 		return
 	}
 	w.check.decided(m, state, commands)
@@ -127,11 +127,11 @@ func (t *term) decide() {
 	}
 }
 
-func (t *term) gone(state *fsm.State) []fsm.LoseAttempt {
+func (t *term) lostAttempts(state *fsm.State) []fsm.LoseAttempt {
 	now := t.m.leaseClock()
 	gone := t.leases.Lost(state, now)
 	if now.Sub(t.began) < lost {
-		t.m.w.result.Sooner += len(gone)
+		t.m.w.result.InheritedLosses += len(gone)
 	}
 	if t.m.w.opt.Bugs.LostAsNeverStarted {
 		for i := range gone {
@@ -147,15 +147,15 @@ func (t *term) overdue(state *fsm.State) ([]fsm.Command, time.Time) {
 	if bugs.TimeoutsByWallClock {
 		clock = t.m.wall()
 	}
-	overdue, over := t.stopwatch.Overdue(state, clock)
-	if bugs.NothingExpires {
+	overdue, over := t.timeouts.Overdue(state, clock)
+	if bugs.NoTimeouts {
 		return nil, time.Time{}
 	}
 	return overdue, over
 }
 
 // deadlines is the clock that drains' deadlines go by.
-func (t *term) deadlines() time.Time {
+func (t *term) drainClock() time.Time {
 	if t.m.w.opt.Bugs.DrainsByWallClock {
 		return t.m.wall()
 	}
@@ -182,10 +182,10 @@ func (t *term) fleet(state *fsm.State) sched.Fleet {
 
 // sleep wakes the loop at the next lease that runs out, attempt whose time is up or node
 // that is to be empty (over, by the leases' clock), or job that comes due (by the wall clock).
-func (t *term) sleep(due time.Time, over ...time.Time) {
+func (t *term) sleep(due time.Time, deadlines ...time.Time) {
 	now := t.m.leaseClock()
 	wait := time.Minute
-	for _, next := range append(over, t.leases.Next(now)) {
+	for _, next := range append(deadlines, t.leases.Next(now)) {
 		if !next.IsZero() {
 			wait = min(wait, next.Sub(now))
 		}
@@ -211,7 +211,7 @@ func (t *term) close() {
 }
 
 // arrive makes s its node's session; the one before is ended.
-func (t *term) arrive(s *session) {
+func (t *term) addSession(s *session) {
 	for _, old := range slices.Clone(t.sessions) {
 		if old.id == s.id {
 			t.sessions = slices.DeleteFunc(t.sessions, func(o *session) bool { return o == old })
@@ -224,7 +224,7 @@ func (t *term) arrive(s *session) {
 	t.wake()
 }
 
-func (t *term) depart(s *session) {
+func (t *term) removeSession(s *session) {
 	t.all = slices.DeleteFunc(t.all, func(o *session) bool { return o == s })
 	if !slices.Contains(t.sessions, s) {
 		return

@@ -3,12 +3,12 @@ package sim
 import "time"
 
 // mend ends every fault. What was destroyed stays so.
-func (w *world) mend() {
+func (w *world) heal() {
 	w.logf("all is mended")
-	w.mended = true
+	w.healed = true
 	w.cut = make(cuts)
 	for _, m := range w.members {
-		m.armed, m.wallOff, m.disk.lag, m.lossy, m.full = "", 0, 0, 0, false
+		m.killPoint, m.wallOff, m.disk.lag, m.lossy, m.full = "", 0, 0, 0, false
 		m.thaw()
 		if m.voter != nil {
 			m.voter.slow = 0

@@ -17,7 +17,7 @@ func (w *world) reaches(a, b *member) bool { return a == b || w.cut[[2]*member{a
 func (w *world) connected(a, b *member) bool { return w.reaches(a, b) && w.reaches(b, a) }
 
 // stalled is how long a connection that gets nothing through lives.
-const stalled = 15 * time.Second
+const stallTimeout = 15 * time.Second
 
 // stream is one connection of a node to its leader.
 type stream struct {
@@ -51,26 +51,26 @@ func (s *stream) leaderAlive() bool {
 
 func (s *stream) sendUp(m any) {
 	if !s.nodeClosed {
-		s.push(&s.up, m, s.node, s.leader, s.gotUp)
+		s.push(&s.up, m, s.node, s.leader, s.deliverUp)
 	}
 }
 
 func (s *stream) sendDown(m any) {
 	if !s.leaderClosed {
-		s.push(&s.down, m, s.leader, s.node, s.gotDown)
+		s.push(&s.down, m, s.leader, s.node, s.deliverDown)
 	}
 }
 
-func (s *stream) push(p *pipe, m any, from, to *member, got func(any)) {
+func (s *stream) push(p *pipe, m any, from, to *member, handle func(any)) {
 	p.queue = append(p.queue, m)
 	if !p.busy {
 		p.busy = true
-		s.w.after(s.delay(), func() { s.deliver(p, from, to, got) })
+		s.w.after(s.delay(), func() { s.deliver(p, from, to, handle) })
 	}
 }
 
 // underWay is the most that a message takes between nodes that reach each other.
-const underWay = 1700 * time.Millisecond
+const maxMessageDelay = 1700 * time.Millisecond
 
 func (s *stream) delay() time.Duration {
 	if s.node == s.leader {
@@ -85,37 +85,37 @@ func (s *stream) delay() time.Duration {
 	return s.w.between(50*time.Microsecond, 3*time.Millisecond)
 }
 
-func (s *stream) deliver(p *pipe, from, to *member, got func(any)) {
+func (s *stream) deliver(p *pipe, from, to *member, handle func(any)) {
 	if s.broken {
 		return
 	}
 	if to.frozen {
-		to.awake(func() { s.deliver(p, from, to, got) })
+		to.whenRunning(func() { s.deliver(p, from, to, handle) })
 		return
 	}
 	if !s.w.reaches(from, to) {
 		if p.blocked == 0 {
 			p.blocked = s.w.now
 		}
-		if s.w.now-p.blocked > stalled {
+		if s.w.now-p.blocked > stallTimeout {
 			s.abort()
 			return
 		}
-		s.w.after(s.w.between(100*time.Millisecond, 700*time.Millisecond), func() { s.deliver(p, from, to, got) })
+		s.w.after(s.w.between(100*time.Millisecond, 700*time.Millisecond), func() { s.deliver(p, from, to, handle) })
 		return
 	}
 	p.blocked = 0
 	m := p.queue[0]
 	p.queue = p.queue[1:]
-	got(m)
+	handle(m)
 	if len(p.queue) > 0 {
-		s.w.after(s.delay()/4, func() { s.deliver(p, from, to, got) })
+		s.w.after(s.delay()/4, func() { s.deliver(p, from, to, handle) })
 		return
 	}
 	p.busy = false
 }
 
-func (s *stream) gotUp(m any) {
+func (s *stream) deliverUp(m any) {
 	if !s.leaderAlive() {
 		return
 	}
@@ -124,10 +124,10 @@ func (s *stream) gotUp(m any) {
 		s.closeLeader()
 		return
 	}
-	s.leader.takeUp(s, up)
+	s.leader.handleUp(s, up)
 }
 
-func (s *stream) gotDown(m any) {
+func (s *stream) deliverDown(m any) {
 	if !s.nodeAlive() {
 		return
 	}
@@ -136,7 +136,7 @@ func (s *stream) gotDown(m any) {
 		s.closeNode()
 		return
 	}
-	s.node.node.takeDown(s, down)
+	s.node.node.handleDown(s, down)
 }
 
 // closeNode ends the node's side; the leader hears of it when it can.
@@ -166,8 +166,8 @@ func (s *stream) closeLeader() {
 // is on its way is gone.
 func (s *stream) abort() {
 	s.broken = true
-	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.node.awake(s.closeNode) })
-	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.leader.awake(s.closeLeader) })
+	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.node.whenRunning(s.closeNode) })
+	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.leader.whenRunning(s.closeLeader) })
 }
 
 // breakStreams loses what a machine without power had not got out.
@@ -190,10 +190,10 @@ func (w *world) dropStreams(m *member, after time.Duration) {
 			s.nodeClosed, s.leaderClosed = true, true
 		case s.node == m:
 			s.nodeClosed = true
-			w.after(after, func() { s.leader.awake(s.closeLeader) })
+			w.after(after, func() { s.leader.whenRunning(s.closeLeader) })
 		case s.leader == m:
 			s.leaderClosed = true
-			w.after(after, func() { s.node.awake(s.closeNode) })
+			w.after(after, func() { s.node.whenRunning(s.closeNode) })
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (a *nodeAttempt) exclusive() bool {
 	return a.work.Spec != nil && a.work.Spec.OnNodeLoss == pipeline.NodeLossFail
 }
 
-type grave struct {
+type tombstone struct {
 	ref   fsm.AttemptRef
 	state runner.State
 }
@@ -39,30 +39,30 @@ type sentBeat struct {
 // nodeRunner is the memory of a node's process: the model of package runner
 // around the real Reconcile and Settle.
 type nodeRunner struct {
-	m        *member
-	attempts []*nodeAttempt
-	graves   []grave
-	wanted   *link.Wanted
-	works    map[fsm.AttemptRef]*link.Work
+	m          *member
+	attempts   []*nodeAttempt
+	tombstones []tombstone
+	wanted     *link.Wanted
+	works      map[fsm.AttemptRef]*link.Work
 
-	stream  *stream
-	backoff time.Duration
-	out     []link.Report
-	lastID  uint64
-	seq     uint64
-	sent    map[uint64]sentBeat
-	beatAt  time.Duration // when the last one was
-	until   time.Time     // of the lease
-	first   time.Time     // until when adopted attempts go on without one
-	stepped bool          // a step waits for the disk
-	again   bool
+	stream     *stream
+	backoff    time.Duration
+	out        []link.Report
+	lastID     uint64
+	seq        uint64
+	sent       map[uint64]sentBeat
+	beatAt     time.Duration // when the last one was
+	leaseUntil time.Time     // of the lease
+	adoptUntil time.Time     // until when adopted attempts go on without one
+	stepped    bool          // a step waits for the disk
+	again      bool
 }
 
 // newRunner takes over what the ledger says.
 func newRunner(m *member) *nodeRunner {
 	r := &nodeRunner{m: m, backoff: 50 * time.Millisecond, sent: make(map[uint64]sentBeat)}
 	for _, c := range m.disk.closed {
-		r.graves = append(r.graves, grave{c.ref, c.state})
+		r.tombstones = append(r.tombstones, tombstone{c.ref, c.state})
 	}
 	for _, e := range m.disk.entries {
 		a := &nodeAttempt{ref: e.ref, work: e.work, state: runner.Alive}
@@ -76,7 +76,7 @@ func newRunner(m *member) *nodeRunner {
 }
 
 func (r *nodeRunner) begin() {
-	r.first = r.clock().Add(lease)
+	r.adoptUntil = r.clock().Add(lease)
 	for _, a := range slices.Clone(r.attempts) {
 		if a.alive() {
 			r.resume(a)
@@ -117,14 +117,14 @@ func (r *nodeRunner) step() {
 	var starts, refused []*nodeAttempt
 	var disowned []fsm.AttemptRef
 	want := *r.wanted
-	if r.m.w.opt.Bugs.StaleWishesTrusted {
+	if r.m.w.opt.Bugs.StaleAssignmentsTrusted {
 		want.Index = 1 << 60
 	}
 	for _, act := range runner.Reconcile(r.have(), want) {
 		switch a := r.find(act.Ref); act.Verb {
 		case "start":
 			a = &nodeAttempt{ref: act.Ref, work: *r.workOf(act.Ref), state: runner.Alive, preparing: true}
-			if a.exclusive() && r.until.Before(r.clock()) {
+			if a.exclusive() && r.leaseUntil.Before(r.clock()) {
 				continue // decided again when the lease is renewed
 			}
 			r.attempts = append(r.attempts, a)
@@ -152,7 +152,7 @@ func (r *nodeRunner) step() {
 			return
 		}
 	}
-	r.enter(starts, refused, disowned)
+	r.persistAndStart(starts, refused, disowned)
 }
 
 // workOf is what the newest wish says of an attempt.
@@ -166,13 +166,13 @@ func (r *nodeRunner) workOf(ref fsm.AttemptRef) *link.Work {
 }
 
 // enter puts what is new on the disk, and only then lets it begin.
-func (r *nodeRunner) enter(starts, refused []*nodeAttempt, disowned []fsm.AttemptRef) {
+func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []fsm.AttemptRef) {
 	canceled := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
 	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was thrown away"}
 	for _, ref := range disowned {
-		for i := range r.graves {
-			if r.graves[i].ref == ref {
-				r.graves[i].state = runner.Closed
+		for i := range r.tombstones {
+			if r.tombstones[i].ref == ref {
+				r.tombstones[i].state = runner.Closed
 			}
 		}
 		r.report(link.Report{Ref: ref, Outcome: &gone})
@@ -186,18 +186,18 @@ func (r *nodeRunner) enter(starts, refused []*nodeAttempt, disowned []fsm.Attemp
 			r.run(a)
 		}
 	}
-	late := 5 * time.Millisecond
+	latency := 5 * time.Millisecond
 	if r.m.w.opt.Bugs.StartBeforeLedger {
-		late = 2 * time.Second
+		latency = 2 * time.Second
 	}
-	r.m.write(late, func() {
+	r.m.write(latency, func() {
 		r.m.disk.synced()
 		for _, a := range append(slices.Clone(starts), refused...) {
 			r.m.disk.entries = append(r.m.disk.entries, &entry{ref: a.ref, work: a.work})
 		}
 		for _, a := range refused {
 			r.m.disk.end(a.ref, canceled)
-			r.m.w.check.truth[a.ref] = canceled
+			r.m.w.check.nodeOutcomes[a.ref] = canceled
 			r.report(link.Report{Ref: a.ref, Outcome: &canceled})
 		}
 		if len(starts) > 0 && r.m.point("attempts are on the disk, before they start") {
@@ -218,8 +218,8 @@ func (r *nodeRunner) enter(starts, refused []*nodeAttempt, disowned []fsm.Attemp
 
 func (r *nodeRunner) have() map[fsm.AttemptRef]runner.State {
 	have := make(map[fsm.AttemptRef]runner.State)
-	if !r.m.w.opt.Bugs.ClosedForgotten {
-		for _, g := range r.graves {
+	if !r.m.w.opt.Bugs.NoTombstones {
+		for _, g := range r.tombstones {
 			have[g.ref] = g.state
 		}
 	}
@@ -229,9 +229,9 @@ func (r *nodeRunner) have() map[fsm.AttemptRef]runner.State {
 	return have
 }
 
-func (r *nodeRunner) bury(a *nodeAttempt, s runner.State) {
+func (r *nodeRunner) addTombstone(a *nodeAttempt, s runner.State) {
 	r.attempts = slices.DeleteFunc(r.attempts, func(o *nodeAttempt) bool { return o == a })
-	r.graves = append(r.graves, grave{a.ref, s})
+	r.tombstones = append(r.tombstones, tombstone{a.ref, s})
 	r.m.disk.close(a.ref, s)
 }
 
@@ -253,19 +253,19 @@ func (r *nodeRunner) stop(a *nodeAttempt) {
 	if c == nil {
 		return
 	}
-	took := grace
+	delay := grace
 	if a.state == runner.Fencing {
-		took = fenceGrace
+		delay = fenceGrace
 	}
 	if r.m.w.chance(0.4) { // the others ignore TERM
-		took = r.m.w.between(0, took)
+		delay = r.m.w.between(0, delay)
 	}
-	r.m.after(took, func() { c.exit(fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "killed"}) })
+	r.m.after(delay, func() { c.exit(fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "killed"}) })
 }
 
 // watchLease stops what must not outlive the lease.
 func (r *nodeRunner) watchLease() {
-	left := max(r.until.Sub(r.clock()), r.first.Sub(r.clock()))
+	left := max(r.leaseUntil.Sub(r.clock()), r.adoptUntil.Sub(r.clock()))
 	if left > 0 {
 		r.m.after(min(left, lease)+time.Microsecond, r.watchLease)
 		return
@@ -273,7 +273,7 @@ func (r *nodeRunner) watchLease() {
 	if !r.m.w.opt.Bugs.NoSelfFence {
 		for _, a := range r.attempts {
 			if a.exclusive() && a.alive() && a.state < runner.Fencing {
-				r.m.w.result.Expired++
+				r.m.w.result.Fenced++
 				r.m.w.check.fenced[a.ref] = true
 				r.m.w.logf("%s fences %s", r.m.id, a.ref)
 				r.halt(a, runner.Fencing)

@@ -4,7 +4,7 @@ import "reflect"
 
 // within is how many seeds may pass before a planted bug is found. The rarest take a hundred;
 // which ones they are changes with whatever the simulation draws.
-const within = 2000
+const maxSeedsToFind = 2000
 
 // combined are bugs that do harm only together with another, since a second
 // line holds: both are planted.

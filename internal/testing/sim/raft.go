@@ -81,7 +81,7 @@ func (m *member) flush() {
 }
 
 func (w *world) submit(m *member, data []byte, done func([]fsm.Result, error)) {
-	if !m.claims {
+	if !m.claimsLeader {
 		done(nil, errNotLeader)
 		return
 	}
@@ -117,7 +117,7 @@ func (w *world) commitReady() {
 		if p.by.up && p.by.gen == p.gen {
 			p.done(results, nil)
 		}
-		w.followers()
+		w.notifyFollowers()
 		if p.by.lead != nil {
 			p.by.lead.changed()
 		}
@@ -128,7 +128,7 @@ func (w *world) append(p *proposal) {
 	w.raft.log = append(w.raft.log, p.data)
 }
 
-func (w *world) followers() {
+func (w *world) notifyFollowers() {
 	for _, m := range w.members {
 		if m.voter != nil && m != w.raft.leader {
 			m.voter.followSoon()
@@ -138,7 +138,7 @@ func (w *world) followers() {
 
 // quorum reports whether m is in touch with a majority of the voters.
 func (w *world) quorum(m *member) bool {
-	if !m.answers() {
+	if !m.responsive() {
 		return false
 	}
 	n, all := 0, 0
@@ -147,7 +147,7 @@ func (w *world) quorum(m *member) bool {
 			continue
 		}
 		all++
-		if o.answers() && w.connected(m, o) {
+		if o.responsive() && w.connected(m, o) {
 			n++
 		}
 	}
@@ -180,44 +180,44 @@ func (w *world) elect() {
 // submitted a prefix survives: those entries commit although it never hears so.
 func (w *world) changeLeader() {
 	old := w.raft.leader
-	var able []*member
+	var candidates []*member
 	for _, m := range w.members {
 		if m.voter != nil && m != old && w.quorum(m) {
-			able = append(able, m)
+			candidates = append(candidates, m)
 		}
 	}
-	if len(able) == 0 {
+	if len(candidates) == 0 {
 		if old != nil && !w.quorum(old) {
 			w.raft.leader = nil
-			w.settle(old)
+			w.notifyDeposed(old)
 		}
 		if w.raft.leader == nil {
 			w.electSoon()
 		}
 		return
 	}
-	next := able[w.rng.IntN(len(able))]
+	next := candidates[w.rng.IntN(len(candidates))]
 	for _, p := range w.raft.pending[:w.rng.IntN(len(w.raft.pending)+1)] {
 		w.logf("entry %d of %s survives its term", len(w.raft.log)+1, p.by.id)
 		w.append(p)
 	}
-	w.settle(old)
+	w.notifyDeposed(old)
 	w.raft.term++
 	w.raft.leader, w.raft.elected, w.raft.pending = next, w.now, nil
 	w.raft.log = append(w.raft.log, nil)
-	if next.claims { // it led before, and has not noticed yet that it did no longer
+	if next.claimsLeader { // it led before, and has not noticed yet that it did no longer
 		next.stepDown()
 	}
-	next.claims = true
+	next.claimsLeader = true
 	w.logf("%s is elected, term %d", next.id, w.raft.term)
-	w.followers()
+	w.notifyFollowers()
 	w.barrier(next, w.raft.term)
-	w.tellNodes(next)
-	w.after(w.between(0, 50*time.Millisecond), w.clients.lookAtAll)
+	w.announceLeader(next)
+	w.after(w.between(0, 50*time.Millisecond), w.clients.readBackAll)
 }
 
 // settle lets the old leader find out, and whoever waits on it.
-func (w *world) settle(old *member) {
+func (w *world) notifyDeposed(old *member) {
 	waiting := w.raft.pending
 	w.raft.pending = nil
 	if old == nil || !old.up {
@@ -244,11 +244,11 @@ func (w *world) settle(old *member) {
 
 // barrier opens the term once the new leader has applied all that came before.
 func (w *world) barrier(m *member, term uint64) {
-	still := func() bool { return w.raft.leader == m && w.raft.term == term && m.claims }
+	stillLeader := func() bool { return w.raft.leader == m && w.raft.term == term && m.claimsLeader }
 	if w.opt.Bugs.NoBarrier {
 		m.openTerm()
 		m.after(w.between(50*time.Millisecond, 600*time.Millisecond), func() {
-			if still() {
+			if stillLeader() {
 				m.voter.advance(len(w.raft.log))
 			}
 		})
@@ -256,7 +256,7 @@ func (w *world) barrier(m *member, term uint64) {
 	}
 	m.after(w.between(2*time.Millisecond, 40*time.Millisecond), func() {
 		switch {
-		case !still():
+		case !stillLeader():
 		case !w.quorum(m):
 			w.barrier(m, term)
 		default:
@@ -270,7 +270,7 @@ func (w *world) barrier(m *member, term uint64) {
 
 func (m *member) stepDown() {
 	m.w.logf("%s steps down", m.id)
-	m.claims = false
+	m.claimsLeader = false
 	if t := m.lead; t != nil {
 		m.lead = nil
 		t.close()

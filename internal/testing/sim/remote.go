@@ -26,7 +26,7 @@ type remote struct {
 // begin starts a series of pushes as soon as the state orders them.
 func (r *remote) begin() {
 	w := r.w
-	if w.mended {
+	if w.healed {
 		return
 	}
 	if w.check.newest.Version() < orderSince {
@@ -87,7 +87,7 @@ func (r *remote) send(c fsm.Commit) {
 	r.pending++
 	w.after(delay, func() {
 		r.pending--
-		w.clients.ask(func() fsm.Command { return fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}} },
+		w.clients.request(func() fsm.Command { return fsm.Command{AddBuild: &fsm.AddBuild{Key: c.Key(), Commit: c}} },
 			func(result fsm.Result) {
 				if result.Err != nil {
 					w.fail("webhook %s is rejected: %v", c.Delivery, result.Err)

@@ -13,7 +13,7 @@ import (
 // dial opens a stream to whom the node believes to lead.
 func (r *nodeRunner) dial() {
 	w, m := r.m.w, r.m
-	l := m.believes()
+	l := m.presumedLeader()
 	if r.stream != nil {
 		return
 	}
@@ -26,7 +26,7 @@ func (r *nodeRunner) dial() {
 	r.stream, r.wanted, r.works = s, nil, make(map[fsm.AttemptRef]*link.Work)
 	clear(r.sent)
 	hello := &link.Hello{DiskFull: m.full, Node: fsm.Node{ID: m.id, Name: string(m.id), Incarnation: uint64(m.gen),
-		Capacity: m.room, Executor: "docker", Version: "sim"}}
+		Capacity: m.capacity, Executor: "docker", Version: "sim"}}
 	for _, a := range r.attempts {
 		hello.Runs = append(hello.Runs, a.ref)
 	}
@@ -35,17 +35,17 @@ func (r *nodeRunner) dial() {
 	if !w.opt.Bugs.NotResentOnNewStream {
 		r.sendReports(r.out)
 	}
-	m.after(beatEvery, func() { r.keepBeating(s) })
+	m.after(beatInterval, func() { r.keepBeating(s) })
 	m.point("a hello is sent")
 }
 
 // believes is who leads, as far as the member knows: sometimes one that does no
 // longer.
-func (m *member) believes() *member {
+func (m *member) presumedLeader() *member {
 	w := m.w
 	if w.chance(0.5) {
 		for _, o := range w.members {
-			if o.up && o.claims && o != w.raft.leader {
+			if o.up && o.claimsLeader && o != w.raft.leader {
 				return o
 			}
 		}
@@ -66,7 +66,7 @@ func (r *nodeRunner) streamEnded(s *stream) {
 }
 
 // tellNodes lets the nodes find out who leads now.
-func (w *world) tellNodes(l *member) {
+func (w *world) announceLeader(l *member) {
 	for _, m := range w.members {
 		if m.node == nil {
 			continue
@@ -95,11 +95,11 @@ func (r *nodeRunner) keepBeating(s *stream) {
 		return
 	}
 	s.sendUp(&link.Up{Beat: r.beat()})
-	r.m.after(beatEvery, func() { r.keepBeating(s) })
+	r.m.after(beatInterval, func() { r.keepBeating(s) })
 }
 
 func (r *nodeRunner) report(p link.Report) {
-	r.m.w.check.tells(r.m, p)
+	r.m.w.check.reports(r.m, p)
 	r.lastID++
 	p.ID = r.lastID
 	r.out = append(r.out, p)
@@ -119,22 +119,22 @@ func (r *nodeRunner) sendReports(reports []link.Report) {
 }
 
 // takeDown takes what the leader says, in the order in which runner does.
-func (r *nodeRunner) takeDown(s *stream, d *link.Down) {
+func (r *nodeRunner) handleDown(s *stream, d *link.Down) {
 	if r.stream != s {
 		return
 	}
 	r.backoff = 50 * time.Millisecond
 	if d.Beat > 0 {
-		r.m.told = sched.Hearsay{At: r.m.leaseClock(), Silent: d.Silent}
+		r.m.lastSilence = sched.Hearsay{At: r.m.leaseClock(), Silent: d.Silent}
 	}
 	if beat, ok := r.sent[d.Beat]; ok {
 		r.m.w.check.renewed(s, beat.at)
 		at := beat.clock
-		if r.m.w.opt.Bugs.LeaseFromAnswer {
+		if r.m.w.opt.Bugs.LeaseFromResponse {
 			at = r.clock()
 		}
-		r.until = at.Add(lease)
-		r.m.disk.lease = r.until
+		r.leaseUntil = at.Add(lease)
+		r.m.disk.lease = r.leaseUntil
 		for seq := range r.sent {
 			if seq <= d.Beat {
 				delete(r.sent, seq)
@@ -146,11 +146,11 @@ func (r *nodeRunner) takeDown(s *stream, d *link.Down) {
 		r.acknowledged(ack)
 	}
 	if d.Desired != nil {
-		r.want(*d.Desired)
+		r.setWanted(*d.Desired)
 	}
 }
 
-func (r *nodeRunner) want(w link.Wanted) {
+func (r *nodeRunner) setWanted(w link.Wanted) {
 	if r.wanted != nil && w.Index < r.wanted.Index {
 		return
 	}
@@ -181,9 +181,9 @@ func (r *nodeRunner) acknowledged(ack link.Ack) {
 	case a == nil:
 	case a.state == runner.Ended && ack.Stale:
 		r.out = slices.DeleteFunc(r.out, func(o link.Report) bool { return o.Ref == a.ref })
-		r.bury(a, runner.Dropped)
+		r.addTombstone(a, runner.Dropped)
 	case a.state == runner.Ended && p.Outcome != nil:
-		r.bury(a, runner.Closed)
+		r.addTombstone(a, runner.Closed)
 	case ack.Stale && a.alive():
 		r.halt(a, runner.Aborting)
 	}

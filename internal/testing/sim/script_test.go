@@ -24,13 +24,13 @@ func TestScripts(t *testing.T) {
 		if _, err := Run(opt); err != nil {
 			fmt.Fprintln(&out, strings.SplitN(err.Error(), "\n", 2)[0])
 		}
-		switch got := out.String(); {
+		switch handle := out.String(); {
 		case *rewrite:
-			if err := os.WriteFile(file, []byte(head+"----\n"+got), 0o644); err != nil {
+			if err := os.WriteFile(file, []byte(head+"----\n"+handle), 0o644); err != nil {
 				t.Fatal(err)
 			}
-		case got != want:
-			t.Errorf("%s differs (-rewrite accepts it):\n%s", file, got)
+		case handle != want:
+			t.Errorf("%s differs (-rewrite accepts it):\n%s", file, handle)
 		}
 	})
 }
@@ -87,11 +87,11 @@ func eachScript(t *testing.T, do func(t *testing.T, file, head, want string)) {
 func parse(t *testing.T, head string) (opt Options) {
 	t.Helper()
 	for line := range strings.Lines(head) {
-		words := strings.Fields(line)
+		fields := strings.Fields(line)
 		switch {
-		case len(words) == 0 || words[0] == "#":
-		case words[0] == "run":
-			parseRun(t, words[1:], &opt)
+		case len(fields) == 0 || fields[0] == "#":
+		case fields[0] == "run":
+			parseRun(t, fields[1:], &opt)
 		default:
 			e, err := ParseEvent(strings.TrimSpace(line))
 			if err != nil {
@@ -103,10 +103,10 @@ func parse(t *testing.T, head string) (opt Options) {
 	return opt
 }
 
-func parseRun(t *testing.T, words []string, opt *Options) {
+func parseRun(t *testing.T, fields []string, opt *Options) {
 	t.Helper()
-	for _, word := range words {
-		k, v, _ := strings.Cut(word, "=")
+	for _, field := range fields {
+		k, v, _ := strings.Cut(field, "=")
 		var err error
 		switch k {
 		case "seed":
@@ -119,7 +119,7 @@ func parseRun(t *testing.T, words []string, opt *Options) {
 			plant(&opt.Bugs, v)
 		}
 		if err != nil {
-			t.Fatalf("%s: %v", word, err)
+			t.Fatalf("%s: %v", field, err)
 		}
 	}
 }

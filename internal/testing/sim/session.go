@@ -12,38 +12,38 @@ import (
 // session is one node's stream, at the leader: the model of sched's session
 // around the real Announce, Forgotten and Wishes.
 type session struct {
-	t       *term
-	id      fsm.NodeID
-	stream  *stream
-	hello   *link.Hello
-	wishes  *sched.Wishes
-	arrived bool
-	over    bool
+	t          *term
+	id         fsm.NodeID
+	stream     *stream
+	hello      *link.Hello
+	tracker    *sched.Wishes
+	registered bool
+	closed     bool
 
 	waiting []*link.Up   // came before it had arrived
 	out     []*link.Down // beats and acks, to be sent
-	told    bool         // it was sent a set
+	sentSet bool         // it was sent a set
 	pumping bool
 	again   bool
 }
 
-func (m *member) takeUp(s *stream, up *link.Up) {
+func (m *member) handleUp(s *stream, up *link.Up) {
 	switch ses := s.session; {
 	case up.Hello != nil && m.lead != nil && ses == nil:
 		kept := *up.Hello
 		if m.w.opt.Bugs.KeptAttemptsUnknown {
 			kept.Runs = nil
 		}
-		ses = &session{t: m.lead, id: up.Hello.Node.ID, stream: s, hello: up.Hello, wishes: sched.NewWishes(&kept)}
+		ses = &session{t: m.lead, id: up.Hello.Node.ID, stream: s, hello: up.Hello, tracker: sched.NewWishes(&kept)}
 		s.session = ses
 		m.lead.all = append(m.lead.all, ses)
-		ses.announce()
+		ses.register()
 	case ses == nil:
 		s.closeLeader() // it does not lead
-	case !ses.arrived:
+	case !ses.registered:
 		ses.waiting = append(ses.waiting, up)
 	default:
-		ses.take(up)
+		ses.handle(up)
 	}
 }
 
@@ -63,7 +63,7 @@ func (s *session) propose(commands []fsm.Command, then func()) {
 			}
 		}
 		switch {
-		case s.over:
+		case s.closed:
 		case err != nil:
 			s.stream.closeLeader()
 		default:
@@ -72,37 +72,37 @@ func (s *session) propose(commands []fsm.Command, then func()) {
 	})
 }
 
-func (s *session) announce() {
+func (s *session) register() {
 	s.propose(sched.Announce(s.state(), s.hello), func() {
 		if s.t.m.point("a node is announced, before what it forgot") {
 			return
 		}
-		var forgotten []fsm.Command
-		if !s.t.m.w.opt.Bugs.NothingForgotten {
-			forgotten = sched.Forgotten(s.state(), s.hello)
+		var unstarted []fsm.Command
+		if !s.t.m.w.opt.Bugs.UnstartedNotRequeued {
+			unstarted = sched.Forgotten(s.state(), s.hello)
 		}
-		s.propose(forgotten, s.arrive)
+		s.propose(unstarted, s.activate)
 	})
 }
 
-func (s *session) arrive() {
+func (s *session) activate() {
 	s.t.m.w.logf("%s has %s at index %d, it runs %v", s.t.m.id, s.id, s.state().Index(), s.hello.Runs)
-	s.arrived = true
-	s.t.arrive(s)
+	s.registered = true
+	s.t.addSession(s)
 	s.pump()
 	for _, up := range s.waiting {
-		s.take(up)
+		s.handle(up)
 	}
 	s.waiting = nil
 }
 
-func (s *session) take(up *link.Up) {
+func (s *session) handle(up *link.Up) {
 	m := s.t.m
 	if up.Beat != nil {
 		s.t.leases.Beat(s.id, up.Beat, m.leaseClock())
 		s.t.full[s.id] = up.Beat.Load.DiskFull
 		s.t.wake()
-		if s.t.pulse.Feel(m.mono()) || m.w.opt.Bugs.FrozenLeaderAnswers {
+		if s.t.pause.Feel(m.mono()) || m.w.opt.Bugs.FrozenLeaderResponds {
 			s.queue(&link.Down{Beat: up.Beat.Seq, Silent: s.t.leases.Silent(m.leaseClock())})
 		}
 	}
@@ -120,9 +120,9 @@ func (s *session) take(up *link.Up) {
 	if m.w.opt.Bugs.AckReportEarly {
 		s.ack(up.Reports, make([]fsm.Result, len(up.Reports)))
 	}
-	s.carry(commands, func(results []fsm.Result, err error) {
+	s.proposeReports(commands, func(results []fsm.Result, err error) {
 		switch {
-		case s.over || m.point("reports are applied, before the acknowledgement"):
+		case s.closed || m.point("reports are applied, before the acknowledgement"):
 		case err != nil:
 			s.stream.closeLeader()
 		case !m.w.opt.Bugs.AckReportEarly:
@@ -133,7 +133,7 @@ func (s *session) take(up *link.Up) {
 
 // carry proposes a batch of reports. Batches are carried side by side, so that a
 // later one may come first.
-func (s *session) carry(commands []fsm.Command, done func([]fsm.Result, error)) {
+func (s *session) proposeReports(commands []fsm.Command, done func([]fsm.Result, error)) {
 	m := s.t.m
 	if m.w.chance(0.2) {
 		m.after(m.w.between(0, 10*time.Millisecond), func() { m.propose(commands, done) })
@@ -148,7 +148,7 @@ func (s *session) ack(reports []link.Report, results []fsm.Result) {
 		acks[i] = link.Ack{ID: reports[i].ID, Stale: r.Err != nil}
 		if r.Err != nil {
 			s.t.m.w.result.Stale++
-			s.t.m.w.check.refused[reports[i].Ref] = true
+			s.t.m.w.check.rejected[reports[i].Ref] = true
 			s.t.m.w.logf("%s refuses the report of %s on %s: %v", s.t.m.id, s.id, reports[i].Ref, r.Err)
 		}
 	}
@@ -163,7 +163,7 @@ func (s *session) queue(d *link.Down) {
 // pump is the session's send loop. Between reading the state and gathering the
 // answers other goroutines may run, and sometimes do.
 func (s *session) pump() {
-	if !s.arrived || s.over {
+	if !s.registered || s.closed {
 		return
 	}
 	if s.pumping {
@@ -172,7 +172,7 @@ func (s *session) pump() {
 	}
 	s.pumping = true
 	d := &link.Down{}
-	d.Desired, s.again = s.news()
+	d.Desired, s.again = s.nextAssignments()
 	if w := s.t.m.w; w.chance(0.1) {
 		s.t.m.after(w.between(0, 20*time.Millisecond), func() { s.send(d) })
 		return
@@ -182,7 +182,7 @@ func (s *session) pump() {
 
 func (s *session) send(d *link.Down) {
 	s.pumping = false
-	if s.over {
+	if s.closed {
 		return
 	}
 	for _, next := range s.out {
@@ -201,25 +201,25 @@ func (s *session) send(d *link.Down) {
 }
 
 // news is what the node is told of its attempts, less what a planted bug leaves out.
-func (s *session) news() (news *link.Wanted, more bool) {
+func (s *session) nextAssignments() (next *link.Wanted, more bool) {
 	w := s.t.m.w
-	news, more = s.wishes.News(s.state())
-	if news == nil || s.told && w.opt.Bugs.WantedOnlyOnce {
+	next, more = s.tracker.News(s.state())
+	if next == nil || s.sentSet && w.opt.Bugs.AssignmentsSentOnce {
 		return nil, more
 	}
-	s.told = true
+	s.sentSet = true
 	if more {
-		w.result.Parted++
+		w.result.SplitSets++
 	}
-	for i := range news.Attempts {
-		if a := &news.Attempts[i]; a.Work != nil && w.opt.Bugs.WorkOncePerLeader && w.check.worked(s.t, a.Ref) {
+	for i := range next.Attempts {
+		if a := &next.Attempts[i]; a.Work != nil && w.opt.Bugs.WorkOncePerLeader && w.check.workAlreadySent(s.t, a.Ref) {
 			a.Work = nil
 		}
 	}
-	return news, more
+	return next, more
 }
 
 func (s *session) ended() {
-	s.over = true
-	s.t.depart(s)
+	s.closed = true
+	s.t.removeSession(s)
 }

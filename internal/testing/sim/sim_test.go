@@ -21,7 +21,7 @@ var (
 )
 
 // tooMany is how many failed seeds end TestSeeds.
-const tooMany = 5
+const maxFailedSeeds = 5
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -38,12 +38,12 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for what, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.Sooner, "awaited": sum.Awaited, "requeued": sum.Requeued,
-		"stale": sum.Stale, "expired": sum.Expired, "quarantined": sum.Quarantined, "retried": sum.Retried,
+	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.InheritedLosses, "awaited": sum.RestartProbes, "requeued": sum.Requeued,
+		"stale": sum.Stale, "expired": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
-		"sets in parts": sum.Parted, "at rest": sum.Rested, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
+		"sets in parts": sum.SplitSets, "at rest": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {
-			t.Errorf("not one run has seen %s: the simulation does not go there", what)
+			t.Errorf("not one run has seen %s: the simulation does not go there", action)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func run(t *testing.T) (sum Result) {
 	)
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for failed.Load() < tooMany {
+			for failed.Load() < maxFailedSeeds {
 				n := next.Add(1) - 1
 				if n >= uint64(*seeds) {
 					return
@@ -104,15 +104,15 @@ func TestSameSeedSameRun(t *testing.T) {
 
 // TestFailureSaysHowToReplay has a planted bug found, and found again by what
 // the failure says.
-func TestFailureSaysHowToReplay(t *testing.T) {
+func TestFailureIncludesReplayCommand(t *testing.T) {
 	bugs := Bugs{SnapshotAheadOfLog: true}
 	var found *Failure
-	for s := *first; s < *first+within && found == nil; s++ {
+	for s := *first; s < *first+maxSeedsToFind && found == nil; s++ {
 		_, err := Run(Options{Seed: s, Bugs: bugs})
 		errors.As(err, &found)
 	}
 	if found == nil {
-		t.Fatalf("not found within %d seeds", within)
+		t.Fatalf("not found within %d seeds", maxSeedsToFind)
 	}
 	if want := fmt.Sprintf("\nreplay: go test ./internal/testing/sim -run TestSeeds -seed %d -v", found.Seed); !strings.HasSuffix(found.Error(), want) {
 		t.Errorf("it says %q, and not%s", found, want)
@@ -129,8 +129,8 @@ func TestScriptFailureNamesScript(t *testing.T) {
 	w := &world{opt: Options{Seed: 7, Script: "story.txt"}}
 	w.fail("an invariant does not hold")
 	const want = "\nreplay: go test ./internal/testing/sim -run 'TestScriptsOnOtherSeeds/^story.txt$' -seed 7 -v"
-	if got := w.failure.Error(); !strings.HasSuffix(got, want) {
-		t.Errorf("got %q, want the suffix %q", got, want)
+	if handle := w.failure.Error(); !strings.HasSuffix(handle, want) {
+		t.Errorf("got %q, want the suffix %q", handle, want)
 	}
 }
 
@@ -138,11 +138,11 @@ type panickingWriter struct{}
 
 func (panickingWriter) Write([]byte) (int, error) { panic("planted panic") }
 
-func TestPanicSaysHowToReplay(t *testing.T) {
+func TestPanicIncludesReplayCommand(t *testing.T) {
 	defer func() {
 		const want = "seed 7: planted panic\nreplay: go test ./internal/testing/sim -run TestSeeds -seed 7 -v"
-		if got := recover(); got != want {
-			t.Errorf("got the panic %q, want %q", got, want)
+		if handle := recover(); handle != want {
+			t.Errorf("got the panic %q, want %q", handle, want)
 		}
 	}()
 	_, err := Run(Options{Seed: 7, Trace: panickingWriter{}})

@@ -92,7 +92,7 @@ func (v *voter) advance(to int) []fsm.Result {
 		}
 		results = v.apply(uint64(v.applied), data)
 		if w.chance(0.03) {
-			v.take()
+			v.takeSnapshot()
 		}
 	}
 	if v.m.lead != nil {
@@ -116,7 +116,7 @@ func (v *voter) apply(index uint64, data []byte) []fsm.Result {
 	return results
 }
 
-func (v *voter) take() {
+func (v *voter) takeSnapshot() {
 	var buf bytes.Buffer
 	if _, err := v.state.WriteTo(&buf); err != nil {
 		v.m.w.fail("%s: snapshot: %v", v.m.id, err)

@@ -52,10 +52,10 @@ func (o Options) replayCommand() string {
 }
 
 const (
-	beatEvery = link.DefaultBeat
-	suspect   = link.DefaultSuspect
-	lost      = link.DefaultLost
-	restart   = 20 * time.Second // that a narwhal is waited for whose machine is there
+	beatInterval = link.DefaultBeat
+	suspect      = link.DefaultSuspect
+	lost         = link.DefaultLost
+	restart      = 20 * time.Second // that a narwhal is waited for whose machine is there
 	// lease is how long a node runs on what must not run twice without a leader's
 	// word; grace and fenceGrace are from TERM to KILL; staleMax is how long a
 	// deposed leader may not know it. lease and fenceGrace, with clocks of
@@ -72,8 +72,8 @@ type world struct {
 	opt     Options
 	rng     *rand.Rand
 	now     time.Duration
-	agenda  agenda
-	planned uint64
+	queue   eventQueue
+	lastSeq uint64
 
 	members  []*member
 	cut      cuts
@@ -85,10 +85,10 @@ type world struct {
 	check    check
 	result   Result
 	failure  *Failure
-	mended   bool // faults are over
+	healed   bool // faults are over
 	faults   []func(*member)
 	departed []fsm.NodeID
-	patient  bool // few faults, long jobs
+	longJobs bool // few faults, long jobs
 	version  uint // of the state, that all nodes can apply
 }
 
@@ -97,27 +97,27 @@ type member struct {
 	w  *world
 	id fsm.NodeID
 
-	up        bool // the process runs
-	gen       int  // counts its starts; it is the incarnation too
-	downSince time.Duration
-	dead      bool // it never comes back
-	dark      bool // the machine has no power
-	frozen    bool
-	late      []func() // what happens when it is frozen no more
-	rate      float64
-	wallOff   time.Duration
-	armed     string  // the point at which it is killed next
-	lossy     float64 // the share of packets that get lost on its way to others
-	full      bool    // its disk takes no jobs
-	room      pipeline.Resources
+	up         bool // the process runs
+	gen        int  // counts its starts; it is the incarnation too
+	downSince  time.Duration
+	dead       bool // it never comes back
+	poweredOff bool // the machine has no power
+	frozen     bool
+	deferred   []func() // what happens when it is frozen no more
+	rate       float64
+	wallOff    time.Duration
+	killPoint  string  // the point at which it is killed next
+	lossy      float64 // the share of packets that get lost on its way to others
+	full       bool    // its disk takes no jobs
+	capacity   pipeline.Resources
 
-	voter  *voter // nil where it does not vote
-	claims bool   // it believes that it leads
-	lead   *term  // open while it dispatches
-	queue  []call // commands that wait to be joined
-	disk   disk
-	told   sched.Hearsay
-	node   *nodeRunner // nil while the process is down
+	voter        *voter // nil where it does not vote
+	claimsLeader bool   // it believes that it leads
+	lead         *term  // open while it dispatches
+	queue        []call // commands that wait to be joined
+	disk         disk
+	lastSilence  sched.Hearsay
+	node         *nodeRunner // nil while the process is down
 }
 
 // Run runs a cluster through its faults and back to rest. The error is a
@@ -135,7 +135,7 @@ func Run(opt Options) (Result, error) {
 	w.check, w.broker = newCheck(w), broker{w: w}
 	w.chooseFaults()
 	w.chooseVersion()
-	w.found()
+	w.bootstrap()
 	w.clients.begin(w)
 	if w.remote.w = w; !opt.Calm && opt.Seed%3 == 0 {
 		w.after(w.between(0, opt.Faults/2), w.remote.begin)
@@ -147,9 +147,9 @@ func Run(opt Options) (Result, error) {
 	for _, e := range opt.Events {
 		w.after(e.At, func() { e.run(w) })
 	}
-	w.after(opt.Faults, w.mend)
-	w.until(func() bool { return w.mended })
-	w.until(w.atRest)
+	w.after(opt.Faults, w.heal)
+	w.runUntil(func() bool { return w.healed })
+	w.runUntil(w.quiescent)
 	if w.failure == nil {
 		w.check.end()
 	}
@@ -161,15 +161,15 @@ func Run(opt Options) (Result, error) {
 }
 
 // patience is how long after the last fault all must have come to an end.
-const patience = 30 * time.Minute
+const settleTimeout = 30 * time.Minute
 
-func (w *world) until(done func() bool) {
-	for w.failure == nil && len(w.agenda) > 0 && !done() {
-		e := heap.Pop(&w.agenda).(event)
+func (w *world) runUntil(done func() bool) {
+	for w.failure == nil && len(w.queue) > 0 && !done() {
+		e := heap.Pop(&w.queue).(event)
 		w.now = e.at
 		w.result.Events++
 		e.run()
-		if w.now > w.opt.Faults+patience {
+		if w.now > w.opt.Faults+settleTimeout {
 			return // check.end says what is not at rest
 		}
 	}
@@ -192,13 +192,13 @@ func (w *world) logf(format string, args ...any) {
 
 // found makes the machines: three voters and up to three more, one of which may
 // join late.
-func (w *world) found() {
+func (w *world) bootstrap() {
 	n := 3 + w.rng.IntN(4)
 	for i := range n {
 		m := &member{
 			w: w, id: fsm.NodeID(fmt.Sprintf("n%d", i+1)), disk: newDisk(),
-			rate: 1 + (w.rng.Float64()-0.5)/500, // at most 0.1 % fast or slow
-			room: pipeline.Resources{CPU: 2000 + 1000*w.rng.Int64N(3), Memory: 4 << 30},
+			rate:     1 + (w.rng.Float64()-0.5)/500, // at most 0.1 % fast or slow
+			capacity: pipeline.Resources{CPU: 2000 + 1000*w.rng.Int64N(3), Memory: 4 << 30},
 		}
 		if i < 3 {
 			m.voter = &voter{m: m, state: fsm.New()}
@@ -218,7 +218,7 @@ func (m *member) start() {
 	if m.up || m.dead {
 		return
 	}
-	m.up, m.dark = true, false
+	m.up, m.poweredOff = true, false
 	m.gen++
 	m.w.logf("%s starts, incarnation %d", m.id, m.gen)
 	if m.voter != nil {
@@ -235,11 +235,11 @@ func (m *member) kill(why string) {
 	}
 	m.w.logf("%s is killed (%s)", m.id, why)
 	m.thaw()
-	m.up, m.armed, m.downSince = false, "", m.w.now
+	m.up, m.killPoint, m.downSince = false, "", m.w.now
 	if m.w.chance(0.5) {
-		m.disk.forget()
+		m.disk.loseUnsynced()
 	}
-	m.claims, m.lead, m.queue, m.told = false, nil, nil, sched.Hearsay{}
+	m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.Hearsay{}
 	m.node = nil
 	m.w.raft.memberDown(m)
 	m.w.dropStreams(m, m.w.between(time.Millisecond, 50*time.Millisecond))
@@ -249,12 +249,12 @@ func (m *member) kill(why string) {
 func (m *member) crash() {
 	m.w.logf("%s loses power", m.id)
 	m.thaw()
-	m.dark = true
-	m.disk.powerOff(m.w.opt.Bugs.RecordBelieved)
+	m.poweredOff = true
+	m.disk.powerOff(m.w.opt.Bugs.StartRecordTrusted)
 	if m.up {
-		m.up, m.armed, m.downSince = false, "", m.w.now
-		m.disk.forget()
-		m.claims, m.lead, m.queue, m.told = false, nil, nil, sched.Hearsay{}
+		m.up, m.killPoint, m.downSince = false, "", m.w.now
+		m.disk.loseUnsynced()
+		m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.Hearsay{}
 		m.node = nil
 		m.w.raft.memberDown(m)
 		m.w.breakStreams(m)
@@ -266,11 +266,11 @@ func (m *member) crash() {
 // what goes wrong, cut off from the leader with its next message. It reports whether it was
 // killed.
 func (m *member) point(name string) bool {
-	if m.armed != name {
+	if m.killPoint != name {
 		return false
 	}
 	if !m.w.opt.Calm && m.w.chance(0.3) {
-		m.armed = ""
+		m.killPoint = ""
 		m.w.cutFromLeader(m)
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/runner"
 )
 
-// run is an attempt's life from after it is on the disk.
+// run starts an attempt that has been written to the ledger.
 func (r *nodeRunner) run(a *nodeAttempt) {
 	w := r.m.w
 	a.preparing = true
@@ -29,8 +29,8 @@ func (r *nodeRunner) run(a *nodeAttempt) {
 	r.m.after(w.between(5*time.Millisecond, 600*time.Millisecond), func() { r.prepared(a) })
 }
 
-// prepared is called when a job's commit is checked out, and again until this start of the node
-// has had a lease, for a job that must not run twice.
+// prepared is called once a job's commit is checked out. For a job that must not run twice, it repeats until this
+// incarnation has had a lease.
 func (r *nodeRunner) prepared(a *nodeAttempt) {
 	w := r.m.w
 	switch {
@@ -47,8 +47,8 @@ func (r *nodeRunner) prepared(a *nodeAttempt) {
 	}
 }
 
-// launch has the steps begin. That they may have is on the disk before: no start of the
-// node runs them again.
+// launch starts the steps. It first records that they may have started, so that no later incarnation runs them
+// again.
 func (r *nodeRunner) launch(a *nodeAttempt) {
 	first := func() { r.m.disk.begin(a.ref) }
 	then := func() { a.container = r.m.startContainer(a.ref) }
@@ -95,7 +95,7 @@ func (m *member) startContainer(ref fsm.AttemptRef) *container {
 		d = w.between(20*time.Second, 90*time.Second)
 	}
 	w.after(d, func() {
-		// One that nobody looks after does not end by itself: so it is seen.
+		// An orphaned container never exits by itself, so that the checks find it.
 		if m.disk.find(ref) != nil {
 			c.exit(o)
 		}
@@ -103,14 +103,14 @@ func (m *member) startContainer(ref fsm.AttemptRef) *container {
 	return c
 }
 
-// exited is called when a container of the machine has ended.
+// exited is called when one of the host's containers has exited.
 func (r *nodeRunner) exited(c *container) {
 	if a := r.find(c.ref); a != nil && a.alive() && a.container == c {
 		r.m.after(r.m.w.between(100*time.Microsecond, 3*time.Millisecond), func() { r.finish(a, c.outcome) })
 	}
 }
 
-// finish puts the outcome on the disk, then tells it.
+// finish persists the outcome and then reports it.
 func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 	if !a.alive() {
 		return
@@ -162,12 +162,12 @@ func (r *nodeRunner) drop(a *nodeAttempt) {
 	r.step()
 }
 
-// resume adopts an attempt of an earlier start, runs it where that had not come to it, or
-// finds that it is gone.
+// resume handles an attempt of an earlier incarnation. It adopts the attempt, starts it if it never started, or
+// reports it as lost.
 func (r *nodeRunner) resume(a *nodeAttempt) {
 	w := r.m.w
 	if a.work.Kind == fsm.KindPlan {
-		r.run(a) // a plan only reads
+		r.run(a) // a plan job has no side effects
 		return
 	}
 	a.preparing = true
@@ -196,7 +196,7 @@ func (r *nodeRunner) adopt(a *nodeAttempt) {
 	case a.state == runner.Alive:
 		a.container = c
 		r.report(link.Report{Ref: a.ref, Started: true})
-	default: // asked to stop while it was looked for
+	default: // a stop was requested during adoption
 		a.container = c
 		r.stop(a)
 	}

@@ -7,22 +7,22 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// broker is the model of RabbitMQ's commit queue: what it has confirmed it keeps until a
-// leader's consumer acknowledges it, and what one has not acknowledged goes to the next. One
-// consumer is active at a time. The broker's own failures are between publish and confirm:
-// there the forge sends again, as it does to nodes.
+// broker models the RabbitMQ commit queue. It keeps a confirmed message until a leader's consumer acknowledges it,
+// and redelivers unacknowledged messages to the next consumer. Only one consumer is active at a time. Failures of
+// the broker itself are not modeled: they happen between publish and confirm, where the forge retries as it does for
+// nodes.
 type broker struct {
 	w      *world
 	queue  []*message
-	active *term // whose consumer it is; nil for none
+	active *term // the term of the active consumer, or nil
 }
 
 type message struct {
 	d        *delivery
-	consumer *term // who has it, and has not acknowledged it
+	consumer *term // the term that holds it unacknowledged, or nil
 }
 
-// publish confirms a commit. From then on it must be built.
+// publish confirms a commit. From then on, the commit must be built.
 func (b *broker) publish(d *delivery) {
 	b.w.clients.deliveries = append(b.w.clients.deliveries, d)
 	d.confirmed = true
@@ -32,7 +32,7 @@ func (b *broker) publish(d *delivery) {
 	}
 }
 
-// serve gives what waits to the active consumer, and looks again while there is anything.
+// serve delivers queued messages to the active consumer, and polls again while the queue is not empty.
 func (b *broker) serve() {
 	if len(b.queue) == 0 {
 		return
@@ -59,7 +59,7 @@ func (b *broker) serve() {
 
 func (t *term) consumes() bool { return !t.closed && t.m.lead == t }
 
-// take is the leader's consumer: it acknowledges what the log holds.
+// consume is the leader's consumer. It acknowledges a message once its command is committed.
 func (b *broker) consume(t *term, m *message) {
 	if !t.consumes() {
 		return

@@ -8,83 +8,82 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// Bugs are planted faults of the design. Each must be found within some seeds:
-// that shows what the checks are worth. A bug that would lie inside fsm or sched
-// is emulated by changing what goes in or what comes out.
+// Bugs selects deliberate design faults. Each must be found within a limited number of seeds, which shows that the
+// checks are effective. A bug inside fsm or sched is emulated by changing that package's input or output.
 type Bugs struct {
-	// Of the road to the log.
-	AckBuildEarly     bool // a delivery is answered when it is submitted, not when it is committed
-	AckToBrokerEarly  bool // a commit is acknowledged when it is taken from the broker, not when it is committed
-	NewKeyOnRetry     bool // a client that asks again does so with a new identity
-	NoDedupe          bool // a known key makes another build
-	NoBarrier         bool // a new leader begins before it has applied what came before
-	ReadBeforeBarrier bool // a new leader answers before it has applied what came before
-	NeverStepsDown    bool // a deposed leader goes on for tens of seconds
+	// Intake and Raft.
+	AckBuildEarly     bool // a delivery is acknowledged when it is submitted, before it is committed
+	AckToBrokerEarly  bool // a broker message is acknowledged on receipt, before it is committed
+	NewKeyOnRetry     bool // a client retries with a new idempotency key
+	NoDedupe          bool // a duplicate key creates another build
+	NoBarrier         bool // a new leader dispatches before it has applied earlier entries
+	ReadBeforeBarrier bool // a new leader serves reads before it has applied earlier entries
+	NeverStepsDown    bool // a deposed leader continues for tens of seconds
 
-	// Of push order.
+	// Push order.
 	OrderedByArrival    bool // the previous SHA of a push is ignored
-	RemoteNotChecked    bool // a push after a gap is taken for the head
+	RemoteNotChecked    bool // a push after a gap is assumed to be the head
 	RollbackIsDuplicate bool // a commit that has a build on the ref is not built again
 
-	// Of Apply and snapshots.
-	NoFence            bool // a result counts for the current attempt, whichever it is of
-	CapacityLeaks      bool // what an ended attempt had reserved is not all given back
-	UnderReserved      bool // less is reserved than the job takes
-	PolicyDropped      bool // on_node_loss: fail is not kept
-	ClockInApply       bool // Apply goes by the node's own clock
-	CommandSkipped     bool // one node skips a command it does not know
-	SnapshotAheadOfLog bool // a restored node believes to have one entry more than it has
+	// Apply and snapshots.
+	NoFence            bool // any attempt's result is applied to the current attempt
+	CapacityLeaks      bool // an ended attempt's reservation is only partly released
+	UnderReserved      bool // less is reserved than the job uses
+	PolicyDropped      bool // on_node_loss: fail is ignored
+	ClockInApply       bool // Apply uses the node's own clock
+	CommandSkipped     bool // one node skips an unknown command
+	SnapshotAheadOfLog bool // a restored node skips the first entry after its snapshot
 
-	// Of what a file asks for.
-	GroupsUnbounded     bool // a concurrency group's limit is not kept
-	NoCancelInProgress  bool // cancel_in_progress is not kept
-	ManualNotHeld       bool // a manual job is not held
-	AllowFailureIgnored bool // a failure or error that is allowed fails the build
-	SchedulesRepeat     bool // that a time of the clock was dealt with is not noticed
-	NoTimeouts          bool // a job that hangs is waited for
+	// Pipeline features.
+	GroupsUnbounded     bool // a concurrency group's limit is ignored
+	NoCancelInProgress  bool // cancel_in_progress is ignored
+	ManualNotHeld       bool // a manual job runs without approval
+	AllowFailureIgnored bool // an allowed failure or error fails the build
+	SchedulesRepeat     bool // a schedule's handled due time is not recorded
+	NoTimeouts          bool // a hanging job never times out
 	TimeoutsByWallClock bool
-	DrainsByWallClock   bool // a clock that steps moves jobs early
+	DrainsByWallClock   bool // a clock step moves jobs early
 
-	// Of the leader.
-	LeasesNotRearmed     bool // a new leader waits for nobody: who never comes is never lost
+	// The leader.
+	LeasesNotRearmed     bool // a new leader starts no leases, so an absent node is never lost
 	LeasesByWallClock    bool
-	FrozenLeaderResponds bool // one that was deposed while it was frozen renews leases when it goes on
-	LostAsNeverStarted   bool // an attempt of a lost node is queued as if it had not begun
-	UnstartedNotRequeued bool // what a restarted node has not kept is not queued again
-	KeptAttemptsUnknown  bool // what a node kept of an earlier start is not wanted any more
-	FullNodesChosen      bool // nodes get jobs though they say that their disk is full
-	AssignWithoutHello   bool // nodes get jobs before they have said hello
+	FrozenLeaderResponds bool // a leader that was deposed while frozen renews leases when it resumes
+	LostAsNeverStarted   bool // a lost node's attempt is requeued as if it had never started
+	UnstartedNotRequeued bool // attempts missing from a restarted node's hello are not requeued
+	KeptAttemptsUnknown  bool // attempts that a node kept across a restart are no longer assigned
+	FullNodesChosen      bool // nodes get jobs although they report a full disk
+	AssignWithoutHello   bool // nodes get jobs before they have sent a hello
 	AckReportEarly       bool // reports are acknowledged before they are committed
-	AssignmentsSentOnce  bool // the set is sent with the stream's start, and not when it changes
-	WorkOncePerLeader    bool // what to run is not said again on a new stream
+	AssignmentsSentOnce  bool // assignments are sent only when a stream starts
+	WorkOncePerLeader    bool // Work is not resent on a new stream
 
-	// Of the node.
+	// The node.
 	StartBeforeLedger        bool
-	StartBeforeRecord        bool // that steps may have run is on the disk only once they do
-	StartRecordTrusted       bool // also after the machine went down before it was on the disk
-	StartedAgainAfterRestart bool // an attempt that is gone after a restart is simply started again
-	NothingAdopted           bool // a restarted process reports its attempts as gone, they run on
-	ReportBeforeDisk         bool // an outcome is told before it is on the disk
-	ClosedWhenSent           bool // a report is forgotten when it is sent, not when it is acknowledged
-	NotResentOnNewStream     bool // what was not acknowledged is not sent again
-	NoTombstones             bool // what has been is not remembered
-	StaleAssignmentsTrusted  bool // what is not in an older wish is stopped
+	StartBeforeRecord        bool // steps start before that is recorded on disk
+	StartRecordTrusted       bool // a missing start record is trusted after a power loss
+	StartedAgainAfterRestart bool // an attempt that is gone after a restart is started again
+	NothingAdopted           bool // a restarted process reports its attempts as lost while they keep running
+	ReportBeforeDisk         bool // an outcome is reported before it is persisted
+	ClosedWhenSent           bool // a report is discarded when it is sent, before it is acknowledged
+	NotResentOnNewStream     bool // unacknowledged reports are not resent
+	NoTombstones             bool // ended attempts leave no tombstone
+	StaleAssignmentsTrusted  bool // attempts that are missing from an outdated set are stopped
 	SupersededRunsOn         bool
-	NoResync                 bool // with WorkOncePerLeader: a missing description is not asked for
+	NoResync                 bool // with WorkOncePerLeader: missing Work is not requested
 	NoSelfFence              bool
-	FenceByProcess           bool // what the lease no longer covers is ended by the node's process alone
+	FenceByProcess           bool // only the node's process stops jobs when the lease expires
 	FenceByWallClock         bool
-	LeaseFromResponse        bool // the node's lease counts from when the answer came
+	LeaseFromResponse        bool // the node's lease counts from the arrival of the response
 }
 
-// rewrite emulates bugs of Apply: it changes what one voter is about to apply.
-// Its commands are this voter's own.
+// rewrite emulates bugs in Apply by changing the commands that one voter is about to apply. The commands are that
+// voter's own copy.
 func (b *Bugs) rewrite(v *voter, index uint64, commands []fsm.Command) []fsm.Command {
 	out := commands
 	for i := range commands {
 		c := &commands[i]
 		if b.ClockInApply {
-			c.At = c.At.Add(v.m.wall().Sub(c.At) / time.Second) // a hint of the own clock
+			c.At = c.At.Add(v.m.wall().Sub(c.At) / time.Second) // mix in the node's own clock
 		}
 		switch {
 		case c.AddBuild != nil && b.NoDedupe:
@@ -139,7 +138,7 @@ func (b *Bugs) rewriteFinish(v *voter, f *fsm.FinishAttempt, out []fsm.Command) 
 	return out
 }
 
-// fireUnnoticed starts a schedule's build, and nothing else.
+// fireWithoutRecording returns a command that starts a schedule's build without recording the due time.
 func fireWithoutRecording(v *voter, index uint64, c *fsm.Command) fsm.Command {
 	for s := range v.state.Schedules() {
 		if f := c.FireSchedule; s.Repo == f.Repo && s.Last.Before(f.Due) {

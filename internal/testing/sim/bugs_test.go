@@ -1,7 +1,7 @@
 //go:build !race
 
-// A hunt takes hundreds of seeds, and minutes with the race detector, which finds nothing in
-// runs of one goroutine each.
+// Finding a bug takes hundreds of seeds, which takes minutes with the race detector. The detector is useless here,
+// because each run is one goroutine.
 
 package sim
 
@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// TestPlantedBugs shows what the checks are worth: every bug of Bugs is found.
+// TestPlantedBugs checks that the simulation finds every bug in Bugs.
 func TestPlantedBugs(t *testing.T) {
 	all := reflect.TypeOf(Bugs{})
 	for i := range all.NumField() {

@@ -8,37 +8,37 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// check holds what has been, and what must not be.
+// check records the history of a run and checks the invariants against it.
 type check struct {
 	w             *world
 	newest        *fsm.State
-	states        map[uint64]*fsm.State // by index, as whoever applied it first made it
+	states        map[uint64]*fsm.State // by index, from the first voter that applied it
 	hashes        map[uint64]string
 	bySHA         map[string]fsm.BuildID
 	ended         map[fsm.BuildID]int
-	startedOn     map[fsm.AttemptRef]fsm.NodeID // containers that were ever started
+	startedOn     map[fsm.AttemptRef]fsm.NodeID // all containers ever started
 	nodeOutcomes  map[fsm.AttemptRef]fsm.Outcome
 	reported      map[fsm.AttemptRef]fsm.Outcome
-	rejected      map[fsm.AttemptRef]bool // what its node told came too late
+	rejected      map[fsm.AttemptRef]bool // attempts with a report that was rejected as stale
 	running       []*container
 	fenced        map[fsm.AttemptRef]bool
-	orphanedSince map[*container]time.Duration // since when it runs on against the leader's word
-	workSentBy    map[fsm.AttemptRef]*term     // for the bug WorkOncePerLeader
+	orphanedSince map[*container]time.Duration // since when it has been running without being assigned
+	workSentBy    map[fsm.AttemptRef]*term     // for Bugs.WorkOncePerLeader
 
-	approved        map[fsm.JobID]bool // a person has, or is about to
+	approved        map[fsm.JobID]bool // approval has been requested, but may not be applied yet
 	startedAt       map[fsm.AttemptRef]time.Duration
 	drainDeadlines  map[fsm.NodeID]drainDeadline
 	expired         map[fsm.AttemptRef]bool
 	fired           map[firing]fsm.BuildID
-	skipped         map[string]time.Time // by repository: of the runs before it only the newest was to start
-	scheduledBuilds map[string]int       // builds that the clock has started, by repository
-	scheduledSince  map[string]time.Time // that a repository has a schedule, by the clock that it goes by
-	holdsSlot       map[fsm.BuildID]bool // builds that have a place in the group of a whole file
-	heads           map[string]string    // the commit to which the newest push has brought a repository
+	skipped         map[string]time.Time // by repository: earlier runs were missed and need not start
+	scheduledBuilds map[string]int       // number of scheduled builds, by repository
+	scheduledSince  map[string]time.Time // since when each repository has had its schedule
+	holdsSlot       map[fsm.BuildID]bool // builds that hold a slot in the build-level group
+	heads           map[string]string    // the commit of each repository's newest push
 }
 
-// hashEvery is how often states of an equal index are hashed and compared: what
-// differs once goes on differing.
+// hashEvery is the interval, in entries, at which voters' states are compared. Sampling is enough, because states
+// that have diverged stay different.
 const hashEvery = 16
 
 func newCheck(w *world) check {
@@ -53,7 +53,7 @@ func newCheck(w *world) check {
 	}
 }
 
-// applied is told of every entry that a voter applies.
+// applied is called for each entry that a voter applies.
 func (c *check) applied(m *member, index uint64, before, next *fsm.State, commands []fsm.Command, results []fsm.Result) {
 	if c.states[index] != nil {
 		c.compare(m, next, index%hashEvery == 0)
@@ -104,7 +104,7 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 	}
 }
 
-// compare holds a voter's state against the first one of the same index.
+// compare checks a voter's state against the first state that was recorded for the same index.
 func (c *check) compare(m *member, s *fsm.State, force bool) {
 	index := s.Index()
 	first := c.states[index]
@@ -184,14 +184,14 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 	}
 }
 
-// result holds what counts for an attempt against what its node has seen.
+// result checks an attempt's recorded result against the outcome that its node observed.
 func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
 	if a.Status == fsm.Canceled && a.Cause == "" {
 		c.w.result.Requeued++
 		return
 	}
 	if a.Cause == fsm.CauseNodeLost || c.expired[j.Ref(a)] {
-		return // lost and expires say what must hold
+		return // checked by lost and expires
 	}
 	o, ok := c.nodeOutcomes[j.Ref(a)]
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
@@ -199,7 +199,7 @@ func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
 	}
 }
 
-// lost is told of every LoseAttempt that was taken.
+// lost is called for each accepted LoseAttempt.
 func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 	j, ok := before.Job(l.Ref.Job)
 	if !ok {
@@ -223,8 +223,8 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 	c.w.fail("attempt %s, on_node_loss: fail, is declared lost and still runs on %s", l.Ref, c.running[at].m.id)
 }
 
-// disowned is told of every FinishAttempt that was taken: a node says that it has
-// lost an attempt only where it was restarted or its lease ran out.
+// disowned is called for each accepted FinishAttempt. A node may report an attempt as lost only after a restart or
+// after its lease has expired.
 func (c *check) disowned(before *fsm.State, f *fsm.FinishAttempt) {
 	j, ok := before.Job(f.Ref.Job)
 	if !ok || f.Outcome.Cause != fsm.CauseNodeLost {
@@ -241,8 +241,8 @@ func (c *check) disowned(before *fsm.State, f *fsm.FinishAttempt) {
 	}
 }
 
-// decided is told of every round of a leader before it is submitted: Apply must
-// take all of it, on exactly that state.
+// decided is called for each scheduling round before it is submitted. Apply must accept all its commands on the
+// state s.
 func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	for _, cmd := range commands {
 		if a := cmd.AssignJob; a != nil && m.raftLeader() {
@@ -264,7 +264,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	}
 }
 
-// assigned is told of every placement that a leader proposes.
+// assigned is called for each placement that a leader proposes.
 func (c *check) assigned(a *fsm.AssignJob) {
 	for _, m := range c.w.members {
 		if m.id == a.Node && !m.up && c.w.now-m.downSince > suspect+maxMessageDelay {
@@ -283,7 +283,8 @@ func deref(c fsm.Command) any {
 	return c
 }
 
-// worked notes that a leader has described an attempt; it is for a planted bug.
+// workAlreadySent reports whether this leader has already sent an attempt's Work, and records that it has. Only a
+// planted bug uses it.
 func (c *check) workAlreadySent(t *term, ref fsm.AttemptRef) bool {
 	if c.workSentBy[ref] == t {
 		return true

@@ -8,22 +8,21 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// What a file asks for is held against the file itself here, and not against what
-// the state has made of it.
+// These checks compare the state with the generated pipeline itself, not with the state's copy of it.
 
-// The state versions from which it is done otherwise.
+// The state versions that changed behavior.
 const (
-	headsSince     = 2 // where pushes have brought their refs is kept
-	schedulesSince = 3 // a schedule counts from the leader's clock, not from the state's
-	approvalSince  = 4 // a build that only waits for people has no place in a group
-	replacesSince  = 5 // a build ends only what has no more to do, and a job only once it may run
+	headsSince     = 2 // the heads of refs are recorded
+	schedulesSince = 3 // a new schedule starts from the leader's clock, not the state's time
+	approvalSince  = 4 // a build that only awaits approval holds no concurrency slot
+	replacesSince  = 5 // a build cancels only builds of the same event, and a job only once it can run
 	orderSince     = 6 // pushes are ordered by their SHAs
 )
 
-// groups counts who is in the concurrency groups.
+// groups checks the limits of the concurrency groups.
 func (c *check) groups(index uint64, s *fsm.State) {
 	holders := make(map[string][]string)
-	newest := make(map[string]fsm.JobID) // that ends what is older, by repository
+	newest := make(map[string]fsm.JobID) // the newest job with cancel_in_progress, by repository
 	for b := range s.Builds(0) {
 		if b.Status.Terminal() {
 			continue
@@ -55,7 +54,7 @@ func (c *check) groups(index uint64, s *fsm.State) {
 	}
 }
 
-// gaveWay is told of jobs from the newest build to the oldest.
+// checkReplaced checks cancel_in_progress. It must be called for jobs from the newest build to the oldest.
 func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.Job, newest map[string]fsm.JobID) {
 	if j.Status.Terminal() || j.CanceledBy != "" {
 		return
@@ -76,7 +75,7 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 	}
 }
 
-// held is told of every job that changes.
+// held is called for each job that changes. It checks approvals and skips.
 func (c *check) held(index uint64, old, j *fsm.Job) {
 	spec := c.planned(j.ID)
 	switch {
@@ -101,7 +100,7 @@ func (c *check) held(index uint64, old, j *fsm.Job) {
 	}
 }
 
-// expires is told of every ExpireAttempt that was taken.
+// expires is called for each accepted ExpireAttempt.
 func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
 	j, ok := before.Job(e.Ref.Job)
 	if !ok {
@@ -119,7 +118,7 @@ func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
 	}
 }
 
-// fires is told of every FireSchedule, by the clock at, and whether it has made a build.
+// fires is called for each FireSchedule, with its proposal time and its result.
 func (c *check) fires(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Result) {
 	if r.Err != nil || r.Build == 0 || r.Known {
 		return
@@ -139,7 +138,7 @@ func (c *check) fires(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Res
 	c.w.result.Fired++
 }
 
-// firing is a run of a repository's schedule; each has one line at most.
+// firing identifies a run of a repository's schedule. Each repository has at most one schedule.
 type firing struct {
 	repo string
 	due  time.Time
@@ -153,7 +152,7 @@ func dues() []time.Time {
 	return out
 }
 
-// schedules follows since when each repository has its schedule.
+// schedules tracks since when each repository has had its schedule.
 func (c *check) schedules(s *fsm.State, commands []fsm.Command) {
 	now := s.Now()
 	if s.Version() >= schedulesSince && len(commands) > 0 {
@@ -173,8 +172,8 @@ func (c *check) schedules(s *fsm.State, commands []fsm.Command) {
 	}
 }
 
-// pushes follows where pushes bring their repositories, and holds the state's heads against
-// that. version is the state's before the commands.
+// pushes tracks each repository's newest push and checks the state's heads against it. version is the state version
+// before the commands.
 func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.Command, results []fsm.Result) {
 	for i := range commands {
 		if r := commands[i].RaiseVersion; r != nil {
@@ -196,7 +195,7 @@ func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.
 	}
 }
 
-// unfired names a run that is due and was not started.
+// unfired describes a due run that was not started, or returns "".
 func (c *check) unfired() string {
 	for sc := range c.newest.Schedules() {
 		for _, due := range dues() {
@@ -209,7 +208,7 @@ func (c *check) unfired() string {
 	return ""
 }
 
-// verdict holds a build's status against what its jobs came to.
+// verdict checks a build's status against the statuses of its jobs.
 func (c *check) verdict(b *fsm.Build) {
 	if b.Status != fsm.Failed && b.Status != fsm.Errored {
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// tells is told of every report that a node makes: it stands by its word.
+// reports is called for each report that a node creates. A node must never contradict an earlier report.
 func (c *check) reports(m *member, p link.Report) {
 	if p.Outcome == nil {
 		return
@@ -18,7 +18,7 @@ func (c *check) reports(m *member, p link.Report) {
 		c.w.fail("%s tells that %s is %s %s, and it still runs there", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause)
 	}
 	if c.rejected[p.Ref] {
-		return // nothing counts any more
+		return // the attempt is stale, so its reports are ignored
 	}
 	if was, ok := c.reported[p.Ref]; ok && (was.Status != p.Outcome.Status || was.Cause != p.Outcome.Cause) {
 		c.w.fail("%s tells that %s is %s %s, and told before that it is %s %s", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause, was.Status, was.Cause)
@@ -26,9 +26,9 @@ func (c *check) reports(m *member, p link.Report) {
 	c.reported[p.Ref] = *p.Outcome
 }
 
-// renewed is told of every lease that a node takes, and when it asked for it. The next leader
-// counts from its election: one that was deposed before must not give any, but for the time in
-// which it can't know, or is away too shortly to notice.
+// renewed is called for each lease renewal, with the time at which the node sent the heartbeat. The next leader
+// counts from its election, so a deposed leader must not renew leases. It may do so only while it cannot yet know
+// that it was deposed, or after a pause too short to detect.
 func (c *check) renewed(s *stream, sentAt time.Duration) {
 	l := c.w.raft.leader
 	if late := sentAt - c.w.raft.elected; l != nil && l != s.leader && late > staleMax+time.Second {
@@ -36,7 +36,7 @@ func (c *check) renewed(s *stream, sentAt time.Duration) {
 	}
 }
 
-// tick looks for containers that run on although a leader says otherwise.
+// tick looks for containers that keep running although they are no longer assigned.
 func (c *check) tick() {
 	for _, r := range c.running {
 		if c.placed(r.ref) || !c.healthyStream(r.m) {
@@ -56,7 +56,7 @@ func (c *check) tick() {
 	c.w.after(time.Second, c.tick)
 }
 
-// heeds reports whether a node has an undisturbed stream to the leader.
+// healthyStream reports whether a node has a working stream to an up-to-date leader.
 func (c *check) healthyStream(m *member) bool {
 	l := c.w.raft.leader
 	if m.frozen || m.node == nil || m.node.stream == nil || l == nil || l.lead == nil {
@@ -66,7 +66,7 @@ func (c *check) healthyStream(m *member) bool {
 	return s.leader == l && c.w.connected(m, l) && s.session != nil && s.session.registered && !s.session.closed && l.voter.applied >= len(c.w.raft.log)
 }
 
-// planned is a job as its file has it, whatever the state makes of it.
+// planned returns a job as the generated pipeline defines it, independently of the state.
 func (c *check) planned(id fsm.JobID) *pipeline.Job {
 	b, ok := c.newest.Build(id.Build)
 	if !ok || id.Seq == 0 {
@@ -80,7 +80,7 @@ func (c *check) exclusive(id fsm.JobID) bool {
 	return spec != nil && spec.OnNodeLoss == pipeline.NodeLossFail
 }
 
-// started is told of every container that starts.
+// started is called for each container that starts.
 func (c *check) started(ct *container) {
 	c.w.logf("%s starts a container for %s", ct.m.id, ct.ref)
 	if on, ok := c.startedOn[ct.ref]; ok {
@@ -107,7 +107,7 @@ func (c *check) stopped(ct *container) {
 	c.running = slices.DeleteFunc(c.running, func(o *container) bool { return o == ct })
 }
 
-// placed reports whether an attempt is one that should run.
+// placed reports whether an attempt is current and placed, and so should be running.
 func (c *check) placed(ref fsm.AttemptRef) bool {
 	j, ok := c.newest.Job(ref.Job)
 	if !ok {
@@ -117,19 +117,19 @@ func (c *check) placed(ref fsm.AttemptRef) bool {
 	return ok && j.Ref(a) == ref && a.Status.Placed()
 }
 
-// notice is a drain with a deadline.
+// drainDeadline is a drain with a deadline.
 type drainDeadline struct {
-	term       uint64        // of the leader that took it
-	acceptedAt time.Duration // when
-	until      time.Duration // when the node is to be empty, by what that leader's clock said then
+	term       uint64 // term of the leader that accepted it
+	acceptedAt time.Duration
+	until      time.Duration // the deadline, converted with that leader's clock at the time
 }
 
-// proposed is the most that a command takes to the log: a move may be on its way there when a
+// maxProposalDelay is the longest time that a command takes to be committed. A move can still be in flight when a
 // drain is renewed.
 const maxProposalDelay = 4 * time.Second
 
-// drains is told of every command that was taken: under one leader a node has the time that
-// it was given, whatever becomes of the clocks.
+// drains is called for each accepted command. Under a single leader, a node gets the full time until its drain
+// deadline, regardless of clock steps.
 func (c *check) drains(before *fsm.State, cmd *fsm.Command) {
 	l := c.w.raft.leader
 	switch {

@@ -11,25 +11,25 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// clients is who pushes commits, cancels, drains and looks.
+// clients models the users and forges that push commits, cancel builds, drain nodes and read builds.
 type clients struct {
 	w          *world
 	deliveries []*delivery
-	open       int // requests that have no answer yet
+	open       int // requests without a response yet
 	pushed     int
 	plans      map[string]*pipeline.Pipeline // by SHA
-	deciding   map[fsm.JobID]bool            // whether to let them go on; no answer has come
+	deciding   map[fsm.JobID]bool            // jobs with a pending approval or rejection
 }
 
-// delivery is a commit that a forge tells of, maybe more than once.
+// delivery is a commit that a forge reports, possibly more than once.
 type delivery struct {
 	commit   fsm.Commit
 	key      string
 	retryOf  fsm.BuildID
 	tries    int
-	accepted fsm.BuildID // 0 until it was answered
+	accepted fsm.BuildID // 0 until there is a response
 
-	confirmed bool // the broker has it
+	confirmed bool // the broker has confirmed it
 }
 
 func (c *clients) begin(w *world) {
@@ -44,7 +44,7 @@ func (c *clients) begin(w *world) {
 	w.after(w.between(time.Second, 4*time.Second), c.decideHeld)
 }
 
-// push is a new commit, of which the cluster is told.
+// push creates a commit and reports it to the cluster.
 func (c *clients) push() {
 	if c.w.healed {
 		return
@@ -62,8 +62,7 @@ func (c *clients) push() {
 	c.deliver(d)
 }
 
-// ask has a command carried to the log, over whoever leads, until it is
-// answered. refused tells whether an answer of Apply is one that ends it.
+// request proposes a command through the presumed leader, and retries until Apply has returned a result.
 func (c *clients) request(command func() fsm.Command, done func(fsm.Result)) {
 	c.open++
 	c.try(command, func(r fsm.Result) { c.open--; done(r) })
@@ -85,7 +84,7 @@ func (c *clients) try(command func() fsm.Command, done func(fsm.Result)) {
 		retry()
 		return
 	}
-	w.after(3*time.Second, retry) // the connection broke, or nobody answers
+	w.after(3*time.Second, retry) // the connection broke or timed out
 	m.propose([]fsm.Command{command()}, func(results []fsm.Result, err error) {
 		switch {
 		case err != nil:
@@ -165,8 +164,8 @@ func (c *clients) cancel(id fsm.BuildID) {
 		})
 }
 
-// look reads consistently, from whoever leads: it must know what was accepted. One that
-// was elected just now answers when it has applied what was committed before.
+// readBack does a consistent read from the leader, which must know every accepted build. A new leader responds only
+// after it has applied all earlier entries.
 func (c *clients) readBack(d *delivery) {
 	l := c.w.raft.leader
 	if l == nil || !c.w.quorum(l) {
@@ -195,7 +194,7 @@ const moveAfter = 10 * time.Second
 func (c *clients) drain(id fsm.NodeID, on bool) {
 	c.request(func() fsm.Command {
 		d := &fsm.DrainNode{Node: id, Drain: on && !c.w.healed, By: "somebody"}
-		if d.Drain && c.w.opt.Seed%2 == 0 { // of every other seed's, so that both are tried
+		if d.Drain && c.w.opt.Seed%2 == 0 { // on every second seed, to cover drains with and without a deadline
 			d.Until = epoch().Add(c.w.now + moveAfter)
 			if l := c.w.raft.leader; l != nil {
 				d.Until = l.wall().Add(moveAfter)
@@ -206,7 +205,7 @@ func (c *clients) drain(id fsm.NodeID, on bool) {
 		func(r fsm.Result) { c.w.logf("%s is drained: %v %v", id, on, r.Err) })
 }
 
-// planOf is the file of a commit: the same whoever reads it.
+// planOf returns the pipeline of a commit. It is the same for every caller.
 func (w *world) planOf(sha string) *pipeline.Pipeline {
 	if p := w.clients.plans[sha]; p != nil {
 		return p

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// event is something that happens at a time. Events at the same time happen in
-// the order in which they were planned.
+// event is an action scheduled for a virtual time. Events with the same time run in the order in which they were
+// scheduled.
 type event struct {
 	at  time.Duration
 	seq uint64
 	run func()
 }
 
-// agenda is a heap of what is to come.
+// eventQueue is a heap of pending events.
 type eventQueue []event
 
 func (a eventQueue) Len() int { return len(a) }
@@ -24,10 +24,10 @@ func (a eventQueue) Less(i, j int) bool {
 
 func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
 
-// Push is for container/heap.
+// Push implements heap.Interface.
 func (a *eventQueue) Push(x any) { *a = append(*a, x.(event)) }
 
-// Pop is for container/heap.
+// Pop implements heap.Interface.
 func (a *eventQueue) Pop() any {
 	old := *a
 	last := old[len(old)-1]
@@ -36,25 +36,25 @@ func (a *eventQueue) Pop() any {
 	return last
 }
 
-// after plans run for d from now.
+// after schedules run for d from now.
 func (w *world) after(d time.Duration, run func()) {
 	w.lastSeq++
 	heap.Push(&w.queue, event{at: w.now + max(d, 0), seq: w.lastSeq, run: run})
 }
 
-// between draws a duration.
+// between returns a random duration in [lo, hi].
 func (w *world) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(w.rng.Int64N(int64(hi-lo)+1))
 }
 
 func (w *world) chance(p float64) bool { return w.rng.Float64() < p }
 
-// epoch is what a clock that is right shows when a run begins: schedules come due
-// among the faults.
+// epoch returns the true time at the start of a run. It is chosen so that schedules become due while faults are
+// being injected.
 func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 40, 0, time.UTC) }
 
-// after plans run on the member's own clock; it does not happen when the process
-// has ended by then, and later when it is frozen.
+// after schedules run on the member's own clock. run is skipped if the process has ended by then, and delayed while
+// it is frozen.
 func (m *member) after(d time.Duration, run func()) {
 	gen := m.gen
 	m.w.after(time.Duration(float64(d)/m.rate), func() {
@@ -66,10 +66,10 @@ func (m *member) after(d time.Duration, run func()) {
 	})
 }
 
-// mono is the member's monotonic clock: it has a rate of its own and never steps.
+// mono returns the member's monotonic time, which runs at its own rate and never steps.
 func (m *member) mono() time.Time {
 	return epoch().Add(time.Duration(float64(m.w.now) * m.rate))
 }
 
-// wall is the member's wall clock. People step it.
+// wall returns the member's wall-clock time, which faults can step.
 func (m *member) wall() time.Time { return epoch().Add(m.w.now + m.wallOff) }

@@ -9,16 +9,16 @@ import (
 	"github.com/codepr/narwhal/runner"
 )
 
-// disk is what a node has besides its memory: the ledger, and the containers,
-// which outlive the process but not the machine.
+// disk holds a node's state outside its process: the ledger, and the containers. Containers survive a restart of the
+// process, but not of the host.
 type disk struct {
 	entries    []*entry
 	closed     []tombstone
 	containers []*container
-	lease      time.Time // by the machine's clock: until when supervisors let exclusive jobs run
+	lease      time.Time // when supervisors stop exclusive jobs, on the host's clock
 
-	lag      time.Duration // of every write
-	unsynced []*entry      // closed, but not on the disk before the next write
+	lag      time.Duration // extra latency of each write
+	unsynced []*entry      // closed entries that become durable with the next write
 }
 
 type entry struct {
@@ -28,7 +28,7 @@ type entry struct {
 	outcome *fsm.Outcome
 }
 
-// container is a job that runs on a machine.
+// container is a job running on a host.
 type container struct {
 	m       *member
 	ref     fsm.AttemptRef
@@ -67,16 +67,15 @@ func (d *disk) close(ref fsm.AttemptRef, s runner.State) {
 	d.closed = append(d.closed, tombstone{ref, s})
 }
 
-// write has run happen once something is on the member's disk, which takes up to most on a
-// good day.
+// write calls run once a write to the member's disk is durable. Without a fault, that takes up to maxLatency.
 func (m *member) write(maxLatency time.Duration, run func()) {
 	m.after(m.disk.lag+m.w.between(200*time.Microsecond, maxLatency), run)
 }
 
-// synced is called with every write: what was noted is on the disk, too.
+// synced is called for each write, which also makes the unsynced changes durable.
 func (d *disk) synced() { d.unsynced = nil }
 
-// forget takes back what was noted and has not been written.
+// loseUnsynced reverts the changes that are not durable yet.
 func (d *disk) loseUnsynced() {
 	for _, e := range d.unsynced {
 		d.entries = append(d.entries, e)
@@ -104,8 +103,8 @@ func (d *disk) remove(c *container) {
 	}
 }
 
-// powerOff ends every container of the machine; nobody has seen how. Nor is it known of any
-// attempt that it had not begun: the record may not have come to the disk.
+// powerOff ends all containers of the host without an outcome. Every attempt must then be assumed to have started,
+// because its start record may have been lost.
 func (d *disk) powerOff(trustRecord bool) {
 	for _, e := range d.entries {
 		e.started = !trustRecord
@@ -115,8 +114,8 @@ func (d *disk) powerOff(trustRecord bool) {
 	}
 }
 
-// watchLease has the supervisor of a job that must not run twice end it when the lease
-// has run out, whether the node's process is there or not.
+// watchLease models the supervisor of a job that must not run twice. It stops the job when the lease expires, even
+// if the node's process is down.
 func (c *container) watchLease() {
 	m := c.m
 	if c.exited || m.w.opt.Bugs.NoSelfFence || m.w.opt.Bugs.FenceByProcess {
@@ -133,8 +132,7 @@ func (c *container) watchLease() {
 	m.w.after(m.w.between(0, fenceGrace), func() { c.exit(gone) })
 }
 
-// exit ends what runs in the container; its outcome stays until the process
-// reads it.
+// exit ends the container. Its outcome is kept until the node's process reads it.
 func (c *container) exit(o fsm.Outcome) {
 	if c.exited {
 		return

@@ -1,21 +1,21 @@
-// Package sim runs whole narwhal clusters in one goroutine, from a seed: the
-// clock, the network, the disks and every fault are drawn from it, so that a
-// failure is had again by its number.
+// Package sim simulates whole narwhal clusters in one goroutine. The clock, the network, the disks and all faults
+// are derived from a seed, so the seed reproduces a failure.
 //
-// It owns a model of what is around the pure parts: raft as one committed log
-// with followers that lag and leaders that have not noticed that they are none,
-// a branch whose webhooks are reordered and repeated (remote.go),
-// RabbitMQ as a queue that gives again what was not acknowledged, streams that
-// delay, stall and break, a runner with a durable ledger and containers that
-// outlive its process. The parts under test are the real ones: fsm (Apply, the
-// codec, snapshots), sched (Decide, Leases, Pulse, Announce, Forgotten, Wishes)
-// and runner (Reconcile, Settle). Elections, gossip and a node that is shut down
-// in order are not modelled; the copies of logs have a simulation of their own,
-// since all of their code can run in virtual time: copies.TestRandomFaults.
+// The code under test is real: fsm (Apply, the codec, snapshots), sched (Decide, Leases, PauseDetector,
+// RegisterNode, UnstartedAttempts, AssignmentTracker) and runner (Reconcile and the rules for outcomes). The package
+// models everything around it:
+//   - Raft, as one committed log with lagging followers and deposed leaders that have not noticed yet;
+//   - a branch whose webhooks are reordered and repeated (remote.go);
+//   - RabbitMQ, as a queue that redelivers unacknowledged messages;
+//   - streams that delay, stall and break;
+//   - a runner with a durable ledger, and containers that outlive its process.
 //
-// Invariant: a Run is a function of its Options alone. No map is ranged over
-// where order matters, and nothing reads a clock.
+// The election protocol, gossip and graceful shutdown are not modeled. Log replication has its own simulation,
+// copies.TestRandomFaults, because all its code can run in virtual time.
 //
-// Start reading at Run (world.go); what must hold is in check.go and end.go, what can
-// be broken on purpose in bugs.go, what a script can have happen in events.go.
+// Invariant: a Run depends only on its Options. No code iterates over a map where order matters, and none reads a
+// real clock.
+//
+// Start reading at Run (world.go). The invariants are in check.go and end.go, the planted bugs in bugs.go, and the
+// events that scripts can use in events.go.
 package sim

@@ -9,8 +9,7 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// atRest reports whether nothing is left to do: after the last fault every run
-// must come to this.
+// quiescent reports whether all work is done. Every run must reach this state after its last fault.
 func (w *world) quiescent() bool {
 	if w.clients.open > 0 || len(w.broker.queue) > 0 || w.remote.pending > 0 || w.check.newest.LiveBuilds() > 0 || len(w.check.running) > 0 {
 		return false
@@ -26,7 +25,7 @@ func (w *world) quiescent() bool {
 	return w.now > w.opt.Faults+5*time.Second && w.check.unfired() == ""
 }
 
-// end says what is wrong with the world at rest, or why it never came to rest.
+// end checks the final state, or explains why the run never became quiescent.
 func (c *check) end() {
 	for _, d := range c.w.clients.deliveries {
 		if b := c.buildOf(d); (d.accepted != 0 || d.confirmed) && (b == nil || !b.Status.Terminal()) {
@@ -85,8 +84,7 @@ func (c *check) endMember(m *member) {
 	}
 }
 
-// buildOf finds what a delivery has made, or nil: by the commit, whatever the key
-// under which it is known.
+// buildOf returns the build that a delivery created, or nil. It matches by commit and ignores the key.
 func (c *check) buildOf(d *delivery) *fsm.Build {
 	for b := range c.newest.Builds(0) {
 		if b.Commit.SHA == d.commit.SHA && b.RetryOf == d.retryOf && b.Commit.Event == d.commit.Event {
@@ -96,7 +94,7 @@ func (c *check) buildOf(d *delivery) *fsm.Build {
 	return nil
 }
 
-// story tells where a build hangs.
+// describeBuild describes a build and its open jobs, to show where it is stuck.
 func (c *check) describeBuild(b *fsm.Build) string {
 	if b == nil {
 		return "there is no build of it"
@@ -114,7 +112,7 @@ func (c *check) describeBuild(b *fsm.Build) string {
 	return out
 }
 
-// trace tells of a command that was applied.
+// trace writes an applied command to the trace.
 func (c *check) trace(index uint64, cmd *fsm.Command, r fsm.Result) {
 	if c.w.opt.Trace == nil {
 		return

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Event is something that happens in a run whatever its seed: with a few of them a failure
-// that was found is told in words, and outlives the draws that had led to it.
+// Event is a scripted action that happens in a run regardless of the seed. A few events can describe a failure
+// explicitly, so that its test survives changes to the random draws.
 type Event struct {
 	At  time.Duration
 	run func(*world)
 }
 
-// acts are what an event may do to a member, for a while.
+// actions are the faults that an event can inject into a member for some duration.
 var actions = map[string]func(*world, *member, time.Duration){
 	"kill":      (*world).kill,
 	"power-off": (*world).powerOff,
@@ -26,16 +26,15 @@ var actions = map[string]func(*world, *member, time.Duration){
 	"fill-disk": (*world).fillDisk,
 }
 
-// ParseEvent reads a line of a script:
+// ParseEvent parses a line of a script:
 //
 //	at 3.2s push
 //	at 5s depose
 //	at 5s freeze n1 4s
 //	at 2s kill all when a container has started
 //
-// A push is a new commit; with depose another node is elected. What can be done to a node for
-// a while is in acts, and at which points one can be killed in points. A node may be "leader",
-// or "all" of them.
+// "push" creates a commit, and "depose" elects another leader. The timed faults are listed in actions, and the
+// points at which a node can be killed in points. The target is a node ID, "leader" or "all".
 func ParseEvent(line string) (Event, error) {
 	when, action, _ := strings.Cut(strings.TrimPrefix(line, "at "), " ")
 	at, err := time.ParseDuration(when)
@@ -70,7 +69,7 @@ func parseAction(action string) (func(*world), error) {
 	return func(w *world) { w.each(fields[1], func(m *member) { actions[fields[0]](w, m, d) }) }, err
 }
 
-// each visits the members that a script means.
+// each calls visit for the members that a script's target selects.
 func (w *world) each(target string, visit func(*member)) {
 	leader := w.raft.leader
 	for _, m := range w.members {

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// fault makes one thing go wrong, and plans the next.
+// fault injects one fault and schedules the next.
 func (w *world) fault() {
 	if w.healed {
 		return
@@ -23,15 +23,15 @@ func (w *world) fault() {
 	w.after(w.between(100*time.Millisecond, 3*time.Second), w.fault)
 }
 
-// chooseFaults draws which kinds of faults this run has: one that has all of them
-// never gets where only some lead, such as past a lease under one leader.
+// chooseFaults selects a random subset of the fault kinds for this run. With all kinds enabled, some states are
+// never reached, such as a lease that expires under a single leader.
 func (w *world) chooseFaults() {
 	all := []func(*member){
 		w.faultKill, w.faultPowerOff, w.faultIsolate, w.faultOneWayPartition, w.faultDepose, w.faultDeposeAndReconnect, w.faultBreakStream,
 		w.faultLag, w.faultClockStep, w.faultDrain, w.faultKillAtPoint, w.faultDestroy, w.cutFromLeader, w.faultLateResponse, w.faultLeave,
 		w.faultFreeze, w.faultBlackout, w.faultSlowDisk, w.faultFullDisk, w.faultPacketLoss,
 	}
-	if w.chance(0.3) { // few faults and long jobs: leases run out, and nodes come back
+	if w.chance(0.3) { // few faults and long jobs, so that leases expire and nodes return
 		all = []func(*member){w.faultKill, w.faultIsolate, w.cutFromLeader, w.cutFromLeader, w.faultLateResponse, w.faultLateResponse, w.faultClockStep, w.faultBreakStream, w.faultFreeze}
 		w.longJobs = true
 	}
@@ -46,7 +46,7 @@ func (w *world) chooseFaults() {
 	}
 }
 
-// pause draws how long something is away: shorter and longer than the leases.
+// faultDuration draws the length of a fault, which may be shorter or longer than a lease.
 func (w *world) faultDuration() time.Duration {
 	if w.chance(0.35) {
 		return w.between(14*time.Second, 28*time.Second)
@@ -68,7 +68,7 @@ func (w *world) powerOff(m *member, d time.Duration) {
 	w.after(d, m.start)
 }
 
-// blackout takes all machines down at once; they come back in any order.
+// faultBlackout powers off all hosts at once. They return in random order.
 func (w *world) faultBlackout(*member) {
 	if !w.chance(0.3) {
 		return
@@ -81,7 +81,7 @@ func (w *world) faultBlackout(*member) {
 
 func (w *world) faultFreeze(m *member) { m.freeze(w.faultDuration()) }
 
-// destroyed takes a machine away for good, one a run.
+// faultDestroy removes a host permanently, at most once per run.
 func (w *world) faultDestroy(m *member) {
 	for _, o := range w.members {
 		if o.dead {
@@ -106,8 +106,8 @@ func (w *world) isolate(m *member, d time.Duration) {
 	}
 }
 
-// cutFromLeader leaves a node and the leader without each other, while both reach
-// the others: mostly no election follows.
+// cutFromLeader partitions a node from the leader while both can reach the other nodes. That usually causes no
+// election.
 func (w *world) cutFromLeader(m *member) { w.cutFromLeaderFor(m, w.faultDuration()) }
 
 func (w *world) cutFromLeaderFor(m *member, d time.Duration) {
@@ -116,7 +116,7 @@ func (w *world) cutFromLeaderFor(m *member, d time.Duration) {
 		return
 	}
 	w.logf("%s and %s are cut off from each other for %s", m.id, l.id, d)
-	if w.chance(0.4) { // a lease that went by the wall clock would not run out
+	if w.chance(0.4) { // a lease based on the wall clock would then not expire
 		w.after(w.between(0, 10*time.Second), func() { w.stepClock(m, -time.Hour, d) })
 	}
 	w.cutOff(m, l, d)
@@ -147,8 +147,8 @@ func (w *world) faultDepose(*member) {
 	}
 }
 
-// shaken deposes the leader and then breaks streams, while the old one may not
-// know yet: nodes come back to it.
+// faultDeposeAndReconnect deposes the leader and breaks streams before it notices, so that nodes may reconnect to
+// the old leader.
 func (w *world) faultDeposeAndReconnect(m *member) {
 	w.faultDepose(m)
 	for range 1 + w.rng.IntN(3) {
@@ -165,9 +165,9 @@ func (w *world) faultDeposeAndReconnect(m *member) {
 	}
 }
 
-// choked holds a leader's answers back, lets them through when the last beat is
-// old, and then cuts the two off: the node has heard late, and then nothing. It
-// goes for a node with a job that must not run on after that.
+// faultLateResponse delays the leader's responses to a node, delivers them when the last heartbeat is old, and then
+// partitions the two. The node thus gets one late lease renewal and no more. It prefers a node with a job that must
+// not run twice.
 func (w *world) faultLateResponse(m *member) {
 	l := w.raft.leader
 	for _, r := range w.check.running {
@@ -182,7 +182,7 @@ func (w *world) faultLateResponse(m *member) {
 	heal := m.node.beatAt + 2*beatInterval + w.between(1100*time.Millisecond, 1500*time.Millisecond) - w.now
 	away := w.between(17*time.Second, 28*time.Second)
 	if heal <= 0 {
-		return // its beats have long been in vain
+		return // its heartbeats are already failing
 	}
 	w.logf("nothing gets from %s to %s for %s, then the other way", l.id, m.id, heal)
 	w.cutOff(l, m, heal)
@@ -198,8 +198,7 @@ func (w *world) faultLateResponse(m *member) {
 	})
 }
 
-// leaves takes a node out of the cluster for good, as narwhal leave does: what it
-// runs it has stopped before.
+// faultLeave removes a node permanently, as "narwhal leave" does. The node stops its jobs first.
 func (w *world) faultLeave(m *member) {
 	if m.voter != nil || m.dead || !w.chance(0.3) {
 		return
@@ -242,7 +241,7 @@ func (w *world) fillDisk(m *member, d time.Duration) {
 	w.after(d, func() { m.full = false })
 }
 
-// loses has a machine lose some of its packets.
+// faultPacketLoss makes a host lose some of its packets.
 func (w *world) faultPacketLoss(m *member) {
 	m.lossy = 0.1 + 0.2*w.rng.Float64()
 	w.logf("%s loses %.0f %% of its packets", m.id, 100*m.lossy)
@@ -257,7 +256,7 @@ func (w *world) faultClockStep(m *member) {
 	w.stepClock(m, step, w.faultDuration())
 }
 
-// stepClock puts a wall clock wrong for a while.
+// stepClock offsets a member's wall clock by step for the duration d.
 func (w *world) stepClock(m *member, step, d time.Duration) {
 	if w.healed {
 		return
@@ -274,13 +273,12 @@ func (w *world) stepClock(m *member, step, d time.Duration) {
 func (w *world) faultDrain(m *member) {
 	w.clients.drain(m.id, true)
 	w.after(w.faultDuration(), func() { w.clients.drain(m.id, false) })
-	if l := w.raft.leader; l != nil && w.chance(0.4) { // a deadline that went by the wall clock would come early
+	if l := w.raft.leader; l != nil && w.chance(0.4) { // a deadline based on the wall clock would then come early
 		w.after(w.between(time.Second, moveAfter/2), func() { w.stepClock(l, time.Hour, w.faultDuration()) })
 	}
 }
 
-// points are the places at which a member is killed on purpose; member.point
-// names them.
+// points lists the places in the code at which a member can be killed. Each is marked by a call of member.point.
 var points = []string{
 	"attempts are on the disk, before they start",
 	"between a start and its record",

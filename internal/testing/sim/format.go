@@ -9,26 +9,25 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// The concurrency groups that files use. A limit is the group's, whatever the
-// file.
+// The concurrency groups of the generated pipelines. Each group has the same limit in every pipeline.
 const (
-	groupLab    = "lab"    // two jobs at a time, of any repository
-	groupDeploy = "deploy" // one, and a newer build's ends the older ones'
+	groupLab    = "lab"    // two jobs at a time, across repositories
+	groupDeploy = "deploy" // one job, with cancel_in_progress
 	groupTop    = "top"    // one build at a time
 )
 
 var groupLimit = map[string]int{groupLab: 2, groupDeploy: 1, groupTop: 1}
 
-// stuckTimeout is that of jobs which may hang, and which their node lets hang.
+// stuckTimeout is the timeout of jobs that may hang. Their node does not enforce it.
 const stuckTimeout = 20 * time.Second
 
-// dueHours are when every schedule comes due, a minute past; the second only comes
-// where a clock is an hour ahead.
+// dueHours lists the hours in which every schedule is due, at one minute past. The second is reached only if a clock
+// is an hour ahead.
 var dueHours = []int{0, 1}
 
 const scheduleCron = "1 0,1 1 1 *"
 
-// dress gives a job some of what a file can ask for.
+// randomizeJob adds random pipeline features to a job.
 func randomizeJob(rng *rand.Rand, j *pipeline.Job) {
 	switch rng.IntN(8) {
 	case 0:
@@ -49,7 +48,7 @@ func randomizeJob(rng *rand.Rand, j *pipeline.Job) {
 	}
 }
 
-// dressAll gives a file what stands at its top.
+// randomizePipeline adds random top-level features to a pipeline.
 func randomizePipeline(rng *rand.Rand, p *pipeline.Pipeline) {
 	if rng.IntN(6) == 0 {
 		top := &pipeline.Concurrency{Group: groupTop, Limit: groupLimit[groupTop], PerBuild: true, CancelInProgress: rng.IntN(2) == 0}
@@ -65,13 +64,13 @@ func randomizePipeline(rng *rand.Rand, p *pipeline.Pipeline) {
 	}
 }
 
-// hangs reports whether a job's container never ends by itself.
+// hangs decides whether a job's container never exits by itself.
 func (w *world) hangs(ref fsm.AttemptRef) bool {
 	spec := w.check.planned(ref.Job)
 	return spec.Timeout == stuckTimeout && w.chance(0.5)
 }
 
-// decideHeld is a person who looks now and then at what waits for one.
+// decideHeld models a user who periodically approves or rejects a held job.
 func (c *clients) decideHeld() {
 	c.w.after(c.w.between(time.Second, 4*time.Second), c.decideHeld)
 	for b := range c.w.check.newest.Builds(0) {
@@ -87,7 +86,7 @@ func (c *clients) decideHeld() {
 func (c *clients) decide(id fsm.JobID, approve bool) {
 	c.deciding[id] = true
 	if approve {
-		c.w.check.approved[id] = true // it may be taken although no answer comes
+		c.w.check.approved[id] = true // it may be applied even if no response arrives
 	}
 	c.request(func() fsm.Command {
 		return fsm.Command{DecideJob: &fsm.DecideJob{Job: id, Approve: approve, By: "somebody"}}

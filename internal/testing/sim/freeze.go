@@ -2,9 +2,8 @@ package sim
 
 import "time"
 
-// freeze stops a member's process for a while, as SIGSTOP does. Its containers run on, its
-// peers hear nothing, and when it goes on all that came meanwhile happens at once: timers
-// that are long over, and messages.
+// freeze suspends a member's process for d, as SIGSTOP does. Its containers keep running, and its peers get no
+// messages from it. When it resumes, all expired timers and queued messages fire at once.
 func (m *member) freeze(d time.Duration) {
 	if !m.up || m.frozen {
 		return
@@ -27,7 +26,7 @@ func (m *member) thaw() {
 	}
 }
 
-// awake has something happen on a member: now, or when it is frozen no more.
+// whenRunning calls run now, or when the member resumes if it is frozen.
 func (m *member) whenRunning(run func()) {
 	if m.frozen {
 		m.deferred = append(m.deferred, run)
@@ -36,5 +35,5 @@ func (m *member) whenRunning(run func()) {
 	run()
 }
 
-// answers reports whether a member's peers hear of it.
+// responsive reports whether the member's process is running and not frozen.
 func (m *member) responsive() bool { return m.up && !m.frozen }

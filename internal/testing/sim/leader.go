@@ -8,23 +8,22 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-// term is the leader's memory: the model of sched's Dispatcher around the real
-// leases and decisions.
+// term is a leader's in-memory state. It models sched.Dispatcher around the real leases and decisions.
 type term struct {
 	m         *member
-	began     time.Time // by the leases' clock
+	began     time.Time // on the lease clock
 	leases    *sched.Leases
 	pause     *sched.Pulse
 	calendar  *sched.Calendar
 	timeouts  *sched.Stopwatch
 	evictions *sched.Evictions
-	full      map[fsm.NodeID]bool // who said last that its disk is full
-	sessions  []*session          // that have arrived, the newest of each node
-	all       []*session          // that have begun
+	full      map[fsm.NodeID]bool // nodes that last reported a full disk
+	sessions  []*session          // the newest registered session of each node
+	all       []*session          // all open sessions
 	closed    bool
 
-	deciding bool // a round is planned
-	inFlight bool // a round's commands are on their way to the log
+	deciding bool // a round is scheduled
+	inFlight bool // a round's commands are being committed
 	timer    int
 }
 
@@ -48,7 +47,7 @@ func (m *member) openTerm() {
 	t.wake()
 }
 
-// askMachines is Dispatcher.askMachines: a machine that is there says that narwhal is not.
+// probeHosts models Dispatcher.probeHosts. A host that is up refuses connections while narwhal is down.
 func (t *term) probeHosts() {
 	if t.closed {
 		return
@@ -67,7 +66,7 @@ func (t *term) probeHosts() {
 	t.m.after(lost/8, t.probeHosts)
 }
 
-// feel keeps the leader's pulse.
+// tickPauseDetector ticks the PauseDetector until the term ends.
 func (t *term) tickPauseDetector() {
 	if !t.closed {
 		t.pause.Feel(t.m.mono())
@@ -75,7 +74,7 @@ func (t *term) tickPauseDetector() {
 	}
 }
 
-// leaseClock is the clock that leases go by.
+// leaseClock returns the time on the clock that leases use.
 func (m *member) leaseClock() time.Time {
 	if m.w.opt.Bugs.LeasesByWallClock {
 		return m.wall()
@@ -83,7 +82,7 @@ func (m *member) leaseClock() time.Time {
 	return m.mono()
 }
 
-// changed is called with every new state of the leader's.
+// changed is called for each new state on the leader.
 func (t *term) changed() {
 	t.wake()
 	for _, s := range t.all {
@@ -99,7 +98,7 @@ func (t *term) wake() {
 	t.m.after(t.m.w.between(20*time.Microsecond, time.Millisecond), t.decide)
 }
 
-// decide is one turn of the Dispatcher's loop.
+// decide runs one iteration of the Dispatcher's loop.
 func (t *term) decide() {
 	t.deciding = false
 	if t.closed || t.inFlight {
@@ -154,7 +153,7 @@ func (t *term) overdue(state *fsm.State) ([]fsm.Command, time.Time) {
 	return overdue, over
 }
 
-// deadlines is the clock that drains' deadlines go by.
+// drainClock returns the time on the clock that drain deadlines use.
 func (t *term) drainClock() time.Time {
 	if t.m.w.opt.Bugs.DrainsByWallClock {
 		return t.m.wall()
@@ -180,8 +179,8 @@ func (t *term) fleet(state *fsm.State) sched.Fleet {
 	return f
 }
 
-// sleep wakes the loop at the next lease that runs out, attempt whose time is up or node
-// that is to be empty (over, by the leases' clock), or job that comes due (by the wall clock).
+// sleep schedules the next round for the earliest of: the next lease expiry, the timeout and drain deadlines (on the
+// lease clock), and due (on the wall clock).
 func (t *term) sleep(due time.Time, deadlines ...time.Time) {
 	now := t.m.leaseClock()
 	wait := time.Minute
@@ -202,7 +201,7 @@ func (t *term) sleep(due time.Time, deadlines ...time.Time) {
 	})
 }
 
-// close ends the term: its sessions end with it.
+// close ends the term and its sessions.
 func (t *term) close() {
 	t.closed = true
 	for _, s := range slices.Clone(t.all) {
@@ -210,7 +209,7 @@ func (t *term) close() {
 	}
 }
 
-// arrive makes s its node's session; the one before is ended.
+// addSession makes s the current session of its node and ends the previous one.
 func (t *term) addSession(s *session) {
 	for _, old := range slices.Clone(t.sessions) {
 		if old.id == s.id {

@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// mend ends every fault. What was destroyed stays so.
+// heal ends all faults. Destroyed hosts stay down.
 func (w *world) heal() {
 	w.logf("all is mended")
 	w.healed = true
@@ -15,7 +15,7 @@ func (w *world) heal() {
 		}
 		m.start()
 	}
-	w.after(time.Second, w.undrain) // one that was frozen may have had a request left
+	w.after(time.Second, w.undrain) // a frozen member may still have a drain request queued
 	w.setClocks()
 	w.electSoon()
 }
@@ -28,8 +28,8 @@ func (w *world) undrain() {
 	}
 }
 
-// setClocks puts every wall clock right, and lets the hour pass by which one was
-// ahead: the state's time never goes back, and a retry may wait for it.
+// setClocks corrects all wall clocks. If one was an hour ahead, it moves them all forward, because the state's time
+// never goes back and a retry may be waiting for it.
 func (w *world) setClocks() {
 	ahead := max(0, w.check.newest.Now().Sub(epoch().Add(w.now)))
 	for _, m := range w.members {

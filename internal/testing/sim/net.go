@@ -7,19 +7,19 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// cuts are the directed links that carry nothing now.
+// cuts counts the active partitions of each directed link.
 type cuts map[[2]*member]int
 
-// reaches reports whether messages from a get to b.
+// reaches reports whether messages from a arrive at b.
 func (w *world) reaches(a, b *member) bool { return a == b || w.cut[[2]*member{a, b}] == 0 }
 
-// connected reports whether a and b can talk: TCP needs both ways.
+// connected reports whether a and b can communicate. TCP needs both directions.
 func (w *world) connected(a, b *member) bool { return w.reaches(a, b) && w.reaches(b, a) }
 
-// stalled is how long a connection that gets nothing through lives.
+// stallTimeout is how long a blocked connection survives.
 const stallTimeout = 15 * time.Second
 
-// stream is one connection of a node to its leader.
+// stream is one connection from a node to its leader.
 type stream struct {
 	w            *world
 	node, leader *member
@@ -32,11 +32,11 @@ type stream struct {
 	broken       bool // nothing is delivered any more
 }
 
-// pipe is one direction: in order, and stuck while the link is cut.
+// pipe is one direction of a stream. It delivers in order, and blocks while the link is cut.
 type pipe struct {
 	queue   []any // *link.Up, *link.Down, or eof
 	busy    bool
-	blocked time.Duration // since when nothing gets through; 0 when it does
+	blocked time.Duration // when it became blocked, or 0
 }
 
 type eof struct{}
@@ -69,14 +69,14 @@ func (s *stream) push(p *pipe, m any, from, to *member, handle func(any)) {
 	}
 }
 
-// underWay is the most that a message takes between nodes that reach each other.
+// maxMessageDelay is the longest delay of a message between connected nodes.
 const maxMessageDelay = 1700 * time.Millisecond
 
 func (s *stream) delay() time.Duration {
 	if s.node == s.leader {
 		return 10 * time.Microsecond
 	}
-	if lossy := max(s.node.lossy, s.leader.lossy); lossy > 0 && s.w.chance(lossy) { // sent again, once or more
+	if lossy := max(s.node.lossy, s.leader.lossy); lossy > 0 && s.w.chance(lossy) { // one or more retransmissions
 		return s.w.between(200*time.Millisecond, 1600*time.Millisecond)
 	}
 	if s.w.chance(0.02) {
@@ -139,7 +139,7 @@ func (s *stream) deliverDown(m any) {
 	s.node.node.handleDown(s, down)
 }
 
-// closeNode ends the node's side; the leader hears of it when it can.
+// closeNode closes the node's side. The leader notices when the EOF is delivered.
 func (s *stream) closeNode() {
 	if s.nodeClosed {
 		return
@@ -162,15 +162,14 @@ func (s *stream) closeLeader() {
 	}
 }
 
-// abort breaks the connection: either side finds out in its own time, and what
-// is on its way is gone.
+// abort breaks the connection. Messages in flight are lost, and each side notices after its own delay.
 func (s *stream) abort() {
 	s.broken = true
 	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.node.whenRunning(s.closeNode) })
 	s.w.after(s.w.between(0, 500*time.Millisecond), func() { s.leader.whenRunning(s.closeLeader) })
 }
 
-// breakStreams loses what a machine without power had not got out.
+// breakStreams drops the undelivered messages of a host that has lost power.
 func (w *world) breakStreams(m *member) {
 	for _, s := range w.streams {
 		if s.node == m || s.leader == m {
@@ -179,7 +178,7 @@ func (w *world) breakStreams(m *member) {
 	}
 }
 
-// dropStreams lets the peers of a member whose process has ended find out.
+// dropStreams closes the streams of a member whose process has ended. Its peers notice after the given delay.
 func (w *world) dropStreams(m *member, after time.Duration) {
 	for _, s := range w.streams {
 		if s.nodeClosed && s.leaderClosed {
@@ -198,17 +197,16 @@ func (w *world) dropStreams(m *member, after time.Duration) {
 	}
 }
 
-// cutOff stops messages from a to b for a while. A leader that has no majority
-// then is followed by another.
+// cutOff blocks messages from a to b for d. If the leader loses its majority, another is elected.
 func (w *world) cutOff(a, b *member, d time.Duration) {
 	k := [2]*member{a, b}
-	links := w.cut // a new one when all is mended
+	links := w.cut // heal replaces the map
 	links[k]++
 	w.after(d, func() { links[k]-- })
 	w.electSoon()
 }
 
-// openStreams drops what both sides have closed.
+// openStreams returns the streams that at least one side still has open.
 func (w *world) openStreams() []*stream {
 	return slices.DeleteFunc(w.streams, func(s *stream) bool { return s.nodeClosed && s.leaderClosed })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/runner"
 )
 
-// nodeAttempt is an attempt as the node's process knows it.
+// nodeAttempt is an attempt in the memory of a node's process.
 type nodeAttempt struct {
 	ref       fsm.AttemptRef
 	work      link.Work
@@ -30,14 +30,14 @@ type tombstone struct {
 	state runner.State
 }
 
-// sentBeat is when a beat was sent, by the lease's clock and in truth.
+// sentBeat records when a heartbeat was sent, on the lease clock and in true virtual time.
 type sentBeat struct {
 	clock time.Time
 	at    time.Duration
 }
 
-// nodeRunner is the memory of a node's process: the model of package runner
-// around the real Reconcile and Settle.
+// nodeRunner is the in-memory state of a node's process. It models package runner around the real decision
+// functions.
 type nodeRunner struct {
 	m          *member
 	attempts   []*nodeAttempt
@@ -51,14 +51,14 @@ type nodeRunner struct {
 	lastID     uint64
 	seq        uint64
 	sent       map[uint64]sentBeat
-	beatAt     time.Duration // when the last one was
-	leaseUntil time.Time     // of the lease
-	adoptUntil time.Time     // until when adopted attempts go on without one
-	stepped    bool          // a step waits for the disk
+	beatAt     time.Duration // when the last heartbeat was sent
+	leaseUntil time.Time
+	adoptUntil time.Time // adopted attempts may run without a lease until then
+	stepped    bool      // a step is waiting for a disk write
 	again      bool
 }
 
-// newRunner takes over what the ledger says.
+// newRunner restores a runner from the ledger.
 func newRunner(m *member) *nodeRunner {
 	r := &nodeRunner{m: m, backoff: 50 * time.Millisecond, sent: make(map[uint64]sentBeat)}
 	for _, c := range m.disk.closed {
@@ -88,7 +88,7 @@ func (r *nodeRunner) begin() {
 
 func (r *nodeRunner) clock() time.Time { return r.m.fenceClock() }
 
-// fenceClock is the one that the lease goes by.
+// fenceClock returns the time on the clock that the node's lease uses.
 func (m *member) fenceClock() time.Time {
 	if m.w.opt.Bugs.FenceByWallClock {
 		return m.wall()
@@ -105,7 +105,7 @@ func (r *nodeRunner) find(ref fsm.AttemptRef) *nodeAttempt {
 	return nil
 }
 
-// step does what Reconcile asks for: first the disk, then the start.
+// step performs the actions that Reconcile returns. It persists each attempt before starting it.
 func (r *nodeRunner) step() {
 	if r.wanted == nil {
 		return
@@ -125,7 +125,7 @@ func (r *nodeRunner) step() {
 		case "start":
 			a = &nodeAttempt{ref: act.Ref, work: *r.workOf(act.Ref), state: runner.Alive, preparing: true}
 			if a.exclusive() && r.leaseUntil.Before(r.clock()) {
-				continue // decided again when the lease is renewed
+				continue // reconsidered when the lease is renewed
 			}
 			r.attempts = append(r.attempts, a)
 			starts = append(starts, a)
@@ -155,7 +155,7 @@ func (r *nodeRunner) step() {
 	r.persistAndStart(starts, refused, disowned)
 }
 
-// workOf is what the newest wish says of an attempt.
+// workOf returns an attempt's Work from the latest assignments, or nil.
 func (r *nodeRunner) workOf(ref fsm.AttemptRef) *link.Work {
 	for _, a := range r.wanted.Attempts {
 		if a.Ref == ref {
@@ -165,7 +165,7 @@ func (r *nodeRunner) workOf(ref fsm.AttemptRef) *link.Work {
 	return nil
 }
 
-// enter puts what is new on the disk, and only then lets it begin.
+// persistAndStart writes new attempts to the ledger, and starts them only after that.
 func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []fsm.AttemptRef) {
 	canceled := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
 	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was thrown away"}
@@ -235,8 +235,8 @@ func (r *nodeRunner) addTombstone(a *nodeAttempt, s runner.State) {
 	r.m.disk.close(a.ref, s)
 }
 
-// halt moves an attempt on to a state in which it is being stopped. One that is
-// prepared, or looked for after a restart, sees it when that is done.
+// halt moves an attempt to a stopping state. An attempt that is being prepared or adopted notices when that step is
+// done.
 func (r *nodeRunner) halt(a *nodeAttempt, to runner.State) {
 	if !a.alive() || a.state >= to {
 		return
@@ -247,7 +247,7 @@ func (r *nodeRunner) halt(a *nodeAttempt, to runner.State) {
 	}
 }
 
-// stop stops an attempt's container, within the grace that its state leaves.
+// stop stops an attempt's container within the grace period for its state.
 func (r *nodeRunner) stop(a *nodeAttempt) {
 	c := a.container
 	if c == nil {
@@ -257,13 +257,13 @@ func (r *nodeRunner) stop(a *nodeAttempt) {
 	if a.state == runner.Fencing {
 		delay = fenceGrace
 	}
-	if r.m.w.chance(0.4) { // the others ignore TERM
+	if r.m.w.chance(0.4) { // the other containers ignore SIGTERM
 		delay = r.m.w.between(0, delay)
 	}
 	r.m.after(delay, func() { c.exit(fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseFailure, Message: "killed"}) })
 }
 
-// watchLease stops what must not outlive the lease.
+// watchLease stops exclusive attempts when the lease expires.
 func (r *nodeRunner) watchLease() {
 	left := max(r.leaseUntil.Sub(r.clock()), r.adoptUntil.Sub(r.clock()))
 	if left > 0 {

@@ -2,17 +2,16 @@ package sim
 
 import "reflect"
 
-// within is how many seeds may pass before a planted bug is found. The rarest take a hundred;
-// which ones they are changes with whatever the simulation draws.
+// maxSeedsToFind is the number of seeds within which a planted bug must be found. The rarest take about a hundred,
+// and which those are changes with any change to the random draws.
 const maxSeedsToFind = 2000
 
-// combined are bugs that do harm only together with another, since a second
-// line holds: both are planted.
+// combined lists the bugs that are harmless alone, because a second safeguard covers them. Both bugs are planted.
 var combined = map[string]string{
 	"NoResync": "WorkOncePerLeader",
 }
 
-// plant puts a bug in by its name in Bugs.
+// plant enables the field of Bugs with the given name.
 func plant(bugs *Bugs, name string) {
 	reflect.ValueOf(bugs).Elem().FieldByName(name).SetBool(true)
 	if with := combined[name]; with != "" {

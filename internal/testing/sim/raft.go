@@ -9,19 +9,19 @@ import (
 
 var (
 	errNotLeader = errors.New("not the leader")
-	// errLeadershipLost leaves open whether the entry is committed.
+	// errLeadershipLost means that the entry may or may not be committed.
 	errLeadershipLost = errors.New("leadership lost while committing the entry")
 )
 
-// raft is the log as a fact: what is committed, who may commit, and what it has
-// submitted. A leader that was deposed may not know it yet.
+// raft is the ground truth of the Raft log: the committed entries, the leader and its uncommitted entries. A deposed
+// leader may not know about it yet.
 type raft struct {
 	term    uint64
 	leader  *member       // nil while there is none
-	elected time.Duration // when it was
-	log     [][]byte      // nil for the entry with which a term begins
-	pending []*proposal   // the leader's, in order; of a dead one until the next is elected
-	voting  bool          // an election is planned
+	elected time.Duration // when the leader was elected
+	log     [][]byte      // nil for the no-op entry that starts a term
+	pending []*proposal   // uncommitted, in order; a dead leader's stay until the next election
+	voting  bool          // an election is scheduled
 }
 
 type proposal struct {
@@ -32,13 +32,13 @@ type proposal struct {
 	done  func([]fsm.Result, error)
 }
 
-// call is a ProposeAll that waits to be joined with others.
+// call is a ProposeAll that is waiting to be batched.
 type call struct {
 	commands [][]byte
 	done     func([]fsm.Result, error)
 }
 
-// propose carries commands to the log: what waits together travels in one entry.
+// propose submits commands to the Raft log. Concurrent calls are batched into one entry.
 func (m *member) propose(commands []fsm.Command, done func([]fsm.Result, error)) {
 	c := call{done: done}
 	for _, cmd := range commands {
@@ -86,7 +86,7 @@ func (w *world) submit(m *member, data []byte, done func([]fsm.Result, error)) {
 		return
 	}
 	p := &proposal{by: m, gen: m.gen, data: data, done: done}
-	if w.raft.leader != m { // it has not noticed yet: the entry goes nowhere
+	if w.raft.leader != m { // deposed but unaware, so the entry is never committed
 		m.after(w.between(10*time.Millisecond, staleMax), func() { done(nil, errLeadershipLost) })
 		return
 	}
@@ -99,7 +99,7 @@ func (w *world) submit(m *member, data []byte, done func([]fsm.Result, error)) {
 	w.after(wait, w.commitReady)
 }
 
-// commitReady commits what the leader has submitted and a majority has by now.
+// commitReady commits the leader's pending entries that have reached a majority.
 func (w *world) commitReady() {
 	r := &w.raft
 	for r.leader != nil && len(r.pending) > 0 && r.pending[0].ready <= w.now {
@@ -136,7 +136,7 @@ func (w *world) notifyFollowers() {
 	}
 }
 
-// quorum reports whether m is in touch with a majority of the voters.
+// quorum reports whether m is connected to a majority of the voters.
 func (w *world) quorum(m *member) bool {
 	if !m.responsive() {
 		return false
@@ -176,8 +176,8 @@ func (w *world) elect() {
 	w.changeLeader()
 }
 
-// changeLeader elects another leader than there is. Of what the old one had
-// submitted a prefix survives: those entries commit although it never hears so.
+// changeLeader elects a different leader. A prefix of the old leader's pending entries is committed, although the
+// old leader never learns that.
 func (w *world) changeLeader() {
 	old := w.raft.leader
 	var candidates []*member
@@ -205,7 +205,7 @@ func (w *world) changeLeader() {
 	w.raft.term++
 	w.raft.leader, w.raft.elected, w.raft.pending = next, w.now, nil
 	w.raft.log = append(w.raft.log, nil)
-	if next.claimsLeader { // it led before, and has not noticed yet that it did no longer
+	if next.claimsLeader { // it led an earlier term and has not stepped down yet
 		next.stepDown()
 	}
 	next.claimsLeader = true
@@ -216,7 +216,7 @@ func (w *world) changeLeader() {
 	w.after(w.between(0, 50*time.Millisecond), w.clients.readBackAll)
 }
 
-// settle lets the old leader find out, and whoever waits on it.
+// notifyDeposed makes the old leader step down after a delay, and fails its pending proposals.
 func (w *world) notifyDeposed(old *member) {
 	waiting := w.raft.pending
 	w.raft.pending = nil
@@ -242,7 +242,7 @@ func (w *world) notifyDeposed(old *member) {
 	})
 }
 
-// barrier opens the term once the new leader has applied all that came before.
+// barrier opens the term once the new leader has applied all earlier entries.
 func (w *world) barrier(m *member, term uint64) {
 	stillLeader := func() bool { return w.raft.leader == m && w.raft.term == term && m.claimsLeader }
 	if w.opt.Bugs.NoBarrier {

@@ -10,7 +10,7 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-// dial opens a stream to whom the node believes to lead.
+// dial opens a stream to the presumed leader.
 func (r *nodeRunner) dial() {
 	w, m := r.m.w, r.m
 	l := m.presumedLeader()
@@ -30,7 +30,7 @@ func (r *nodeRunner) dial() {
 	for _, a := range r.attempts {
 		hello.Runs = append(hello.Runs, a.ref)
 	}
-	s.sendUp(&link.Up{Hello: hello}) // alone: the leader answers it first
+	s.sendUp(&link.Up{Hello: hello}) // in its own message, because the leader handles it first
 	s.sendUp(&link.Up{Beat: r.beat()})
 	if !w.opt.Bugs.NotResentOnNewStream {
 		r.sendReports(r.out)
@@ -39,8 +39,7 @@ func (r *nodeRunner) dial() {
 	m.point("a hello is sent")
 }
 
-// believes is who leads, as far as the member knows: sometimes one that does no
-// longer.
+// presumedLeader returns the leader as far as the member knows. That is sometimes a deposed leader.
 func (m *member) presumedLeader() *member {
 	w := m.w
 	if w.chance(0.5) {
@@ -65,7 +64,7 @@ func (r *nodeRunner) streamEnded(s *stream) {
 	}
 }
 
-// tellNodes lets the nodes find out who leads now.
+// announceLeader makes the nodes discover the new leader after a delay.
 func (w *world) announceLeader(l *member) {
 	for _, m := range w.members {
 		if m.node == nil {
@@ -85,7 +84,7 @@ func (r *nodeRunner) beat() *link.Beat {
 	return &link.Beat{Seq: r.seq, Load: link.Load{DiskFull: r.m.full}}
 }
 
-// keepBeating beats on a stream, and gives it up when nobody answers.
+// keepBeating sends heartbeats on a stream, and closes it if the leader stops responding.
 func (r *nodeRunner) keepBeating(s *stream) {
 	if r.stream != s {
 		return
@@ -118,7 +117,7 @@ func (r *nodeRunner) sendReports(reports []link.Report) {
 	}
 }
 
-// takeDown takes what the leader says, in the order in which runner does.
+// handleDown handles a message from the leader, in the same order as package runner.
 func (r *nodeRunner) handleDown(s *stream, d *link.Down) {
 	if r.stream != s {
 		return
@@ -140,7 +139,7 @@ func (r *nodeRunner) handleDown(s *stream, d *link.Down) {
 				delete(r.sent, seq)
 			}
 		}
-		r.step() // what waited for a lease may start
+		r.step() // attempts that were waiting for a lease can start
 	}
 	for _, ack := range d.Acks {
 		r.acknowledged(ack)

@@ -2,31 +2,31 @@ package sim
 
 import "time"
 
-// Result counts what a run has seen.
+// Result counts what happened in a run.
 type Result struct {
 	Events           int
-	Entries          int // of the log
+	Entries          int // in the Raft log
 	Builds           int // accepted
 	Attempts         int
 	Terms            uint64
 	Losses           int // attempts whose node was declared lost
-	InheritedLosses  int // of them, those that were lost by what the leader before had told
-	RestartProbes    int // how often a machine said that only narwhal is away
-	Requeued         int // attempts that never began
-	Stale            int // reports that were refused
-	Fenced           int // attempts that a node ended itself since its lease ran out
+	InheritedLosses  int // losses declared early because of the previous leader's SilenceReport
+	RestartProbes    int // probes that found the host up and narwhal down
+	Requeued         int // attempts that never started
+	Stale            int // rejected reports
+	Fenced           int // attempts that a node stopped because its lease expired
 	Quarantined      int // jobs that have lost two nodes
-	Retried          int // attempts that ended for the infrastructure's causes, and were tried again
-	Held             int // jobs that waited for a person
+	Retried          int // attempts that were retried after a delay
+	Held             int // jobs that awaited approval
 	Skipped          int
-	Replaced         int           // jobs that gave way to a newer build
-	TimedOut         int           // attempts that the leader declared over
-	Fired            int           // builds that the clock started
-	SplitSets        int           // sets of attempts that took more than one message
-	AwaitingApproval int           // builds that waited for nothing but people
+	Replaced         int           // jobs canceled by a newer build
+	TimedOut         int           // attempts that the leader timed out
+	Fired            int           // builds started by a schedule
+	SplitSets        int           // sets of assignments that took more than one message
+	AwaitingApproval int           // builds that only awaited approval
 	Rollbacks        int           // pushes that returned a branch to an earlier commit
 	Superseded       int           // late pushes after the build of the branch's head
-	Took             time.Duration // virtual
+	Took             time.Duration // virtual time
 }
 
 func (r *Result) add(o Result) {

@@ -12,10 +12,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
 
-// TestScripts runs testdata/*.txt: comments, a line "run seed=N faults=D [calm]
-// [bug=NAME]", lines that say what happens at which time (ParseEvent), "----", and all that
-// happens in that run. They are read as stories, and show what a change of the decisions
-// changes.
+// TestScripts runs the scripts in testdata/*.txt. A script has comments, a line "run seed=N faults=D [calm]
+// [bug=NAME]", timed events (see ParseEvent), "----", and the expected trace. The traces are meant to be read, and
+// show the effect of a change to the scheduling logic.
 func TestScripts(t *testing.T) {
 	eachScript(t, func(t *testing.T, file, head, want string) {
 		var out strings.Builder
@@ -35,15 +34,15 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// TestScriptsOnOtherSeeds has what a script says happen in other runs, too: they find the
-// bug that it names, and find nothing without it.
+// TestScriptsOnOtherSeeds runs each script's events with other seeds. Some seed must find the script's bug, and no
+// seed may fail without it.
 func TestScriptsOnOtherSeeds(t *testing.T) {
 	const others = 30
 	eachScript(t, func(t *testing.T, file, head, _ string) {
 		opt := parse(t, head)
 		opt.Script = filepath.Base(file)
 		if len(opt.Events) == 0 {
-			return // it is the story of its seed
+			return // without events, the script is specific to its seed
 		}
 		if *seed != 0 {
 			opt.Bugs = Bugs{}

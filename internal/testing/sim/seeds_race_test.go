@@ -2,5 +2,5 @@
 
 package sim
 
-// defaultSeeds are few with the race detector: a run is one goroutine.
+// defaultSeeds is small with the race detector, because each run is one goroutine.
 const defaultSeeds = 100

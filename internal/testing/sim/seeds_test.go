@@ -2,5 +2,5 @@
 
 package sim
 
-// defaultSeeds take about half a minute on two processors.
+// defaultSeeds takes about half a minute on two cores.
 const defaultSeeds = 1000

@@ -9,8 +9,8 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-// session is one node's stream, at the leader: the model of sched's session
-// around the real Announce, Forgotten and Wishes.
+// session is the leader's side of one node's stream. It models sched's session around the real RegisterNode,
+// UnstartedAttempts and AssignmentTracker.
 type session struct {
 	t          *term
 	id         fsm.NodeID
@@ -20,9 +20,9 @@ type session struct {
 	registered bool
 	closed     bool
 
-	waiting []*link.Up   // came before it had arrived
-	out     []*link.Down // beats and acks, to be sent
-	sentSet bool         // it was sent a set
+	waiting []*link.Up   // messages received before registration completed
+	out     []*link.Down // heartbeat responses and acks to send
+	sentSet bool         // a set of assignments has been sent
 	pumping bool
 	again   bool
 }
@@ -39,7 +39,7 @@ func (m *member) handleUp(s *stream, up *link.Up) {
 		m.lead.all = append(m.lead.all, ses)
 		ses.register()
 	case ses == nil:
-		s.closeLeader() // it does not lead
+		s.closeLeader() // this member is not the leader
 	case !ses.registered:
 		ses.waiting = append(ses.waiting, up)
 	default:
@@ -49,8 +49,7 @@ func (m *member) handleUp(s *stream, up *link.Up) {
 
 func (s *session) state() *fsm.State { return s.t.m.voter.state }
 
-// propose calls then once the commands are applied; a session whose commands
-// fail is over.
+// propose calls then once the commands are applied. If they fail, the session ends.
 func (s *session) propose(commands []fsm.Command, then func()) {
 	if len(commands) == 0 {
 		then()
@@ -131,8 +130,8 @@ func (s *session) handle(up *link.Up) {
 	})
 }
 
-// carry proposes a batch of reports. Batches are carried side by side, so that a
-// later one may come first.
+// proposeReports proposes a batch of reports. Batches are proposed concurrently, so a later one can be applied
+// first.
 func (s *session) proposeReports(commands []fsm.Command, done func([]fsm.Result, error)) {
 	m := s.t.m
 	if m.w.chance(0.2) {
@@ -160,8 +159,8 @@ func (s *session) queue(d *link.Down) {
 	s.pump()
 }
 
-// pump is the session's send loop. Between reading the state and gathering the
-// answers other goroutines may run, and sometimes do.
+// pump is the session's send loop. It sometimes pauses between reading the state and gathering the responses, as the
+// real goroutine can.
 func (s *session) pump() {
 	if !s.registered || s.closed {
 		return
@@ -200,7 +199,7 @@ func (s *session) send(d *link.Down) {
 	}
 }
 
-// news is what the node is told of its attempts, less what a planted bug leaves out.
+// nextAssignments returns the assignments to send, minus anything that a planted bug omits.
 func (s *session) nextAssignments() (next *link.Wanted, more bool) {
 	w := s.t.m.w
 	next, more = s.tracker.News(s.state())

@@ -20,17 +20,16 @@ var (
 	bug   = flag.String("bug", "", "with -seed: a field of Bugs, to plant that bug")
 )
 
-// tooMany is how many failed seeds end TestSeeds.
+// maxFailedSeeds is the number of failures after which TestSeeds stops.
 const maxFailedSeeds = 5
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	debug.SetGCPercent(400) // a run is small and makes much garbage
+	debug.SetGCPercent(400) // a run has a small heap and allocates a lot
 	os.Exit(m.Run())
 }
 
-// TestSeeds runs whole clusters through faults: a failure names its seed, and
-// -seed has it again, told step by step.
+// TestSeeds runs whole clusters through random faults. A failure names its seed, and -seed replays it with a trace.
 func TestSeeds(t *testing.T) {
 	if *seed != 0 {
 		replay(t, Options{})
@@ -48,7 +47,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// run runs all seeds, on as many processors as there are.
+// run runs all seeds on all available cores.
 func run(t *testing.T) (sum Result) {
 	var (
 		wg     sync.WaitGroup
@@ -91,7 +90,7 @@ func replay(t *testing.T, opt Options) {
 	}
 }
 
-// TestSameSeedSameRun is what the promise of a replay stands on.
+// TestSameSeedSameRun checks that runs are deterministic, which replays depend on.
 func TestSameSeedSameRun(t *testing.T) {
 	for s := uint64(1); s <= 5; s++ {
 		a, errA := Run(Options{Seed: s})
@@ -102,8 +101,7 @@ func TestSameSeedSameRun(t *testing.T) {
 	}
 }
 
-// TestFailureSaysHowToReplay has a planted bug found, and found again by what
-// the failure says.
+// A failure includes a command with its seed, and that seed reproduces the failure.
 func TestFailureIncludesReplayCommand(t *testing.T) {
 	bugs := Bugs{SnapshotAheadOfLog: true}
 	var found *Failure

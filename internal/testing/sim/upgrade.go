@@ -6,8 +6,8 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// chooseVersion draws the state version that all nodes can apply: mostly this one's. In
-// the other runs some are of an older release, and the last of them is upgraded on the way.
+// chooseVersion draws the state version that all nodes support, usually the current one. In the other runs, some
+// nodes start on an older release, and the last of them is upgraded during the run.
 func (w *world) chooseVersion() {
 	w.version = fsm.StateVersion
 	if w.chance(0.7) {
@@ -23,7 +23,7 @@ func (w *world) chooseVersion() {
 	})
 }
 
-// raiseVersion has the state do what all nodes can by now.
+// raiseVersion raises the state version to the one that all nodes support.
 func (t *term) raiseVersion() {
 	if t.closed || t.m.voter.state.Version() >= t.m.w.version {
 		return

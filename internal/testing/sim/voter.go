@@ -11,17 +11,16 @@ import (
 type voter struct {
 	m       *member
 	state   *fsm.State
-	applied int // entries of the log that are in state
+	applied int // number of entries applied to state
 
 	snapshot []byte // on disk
-	upTo     int    // entries that the snapshot holds
+	upTo     int    // number of entries in the snapshot
 
-	slow      time.Duration // how long it is behind, at least
+	slow      time.Duration // minimum replication lag
 	following bool
 }
 
-// restart reads the snapshot that is on disk and replays some of the log; the
-// rest comes from the leader.
+// restart restores the snapshot from disk and replays part of the Raft log. The rest comes from the leader.
 func (v *voter) restart() {
 	w := v.m.w
 	v.state, v.applied, v.following = fsm.New(), 0, false
@@ -47,7 +46,7 @@ func (v *voter) restore(data []byte, upTo int) {
 	v.m.w.check.compare(v.m, v.state, true)
 }
 
-// followSoon applies what is committed a little later, as followers do.
+// followSoon applies the committed entries after a short delay, as a follower does.
 func (v *voter) followSoon() {
 	if v.following || !v.m.up || v.applied >= len(v.m.w.raft.log) {
 		return
@@ -78,8 +77,7 @@ func (v *voter) followRetry() {
 	})
 }
 
-// advance applies the log up to and including entry to, and answers with the
-// last entry's results.
+// advance applies the Raft log up to and including entry to, and returns the last entry's results.
 func (v *voter) advance(to int) []fsm.Result {
 	w := v.m.w
 	var results []fsm.Result

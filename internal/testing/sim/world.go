@@ -13,26 +13,26 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-// Options say what to run.
+// Options configures a run.
 type Options struct {
 	Seed  uint64
-	Trace io.Writer // told what happens, a line each; nil for silence
+	Trace io.Writer // receives one line per event; may be nil
 	Bugs  Bugs
 
-	// Faults is how long faults go on; 0 is DefaultFaults. Calm leaves them out.
+	// Faults is how long faults are injected; 0 means DefaultFaults. Calm disables random faults.
 	Faults time.Duration
 	Calm   bool
 	Events []Event
 	Script string // the file in testdata that these options come from, if any
 }
 
-// DefaultFaults is how long things go wrong in a run, before all is mended.
+// DefaultFaults is how long a run injects faults before it heals them all.
 const DefaultFaults = 45 * time.Second
 
 // Failure is returned when an invariant does not hold.
 type Failure struct {
 	Seed uint64
-	At   time.Duration // virtual
+	At   time.Duration // virtual time
 	What string
 
 	Replay string // the command that repeats the run, without planted bugs
@@ -55,19 +55,19 @@ const (
 	beatInterval = link.DefaultBeat
 	suspect      = link.DefaultSuspect
 	lost         = link.DefaultLost
-	restart      = 20 * time.Second // that a narwhal is waited for whose machine is there
-	// lease is how long a node runs on what must not run twice without a leader's
-	// word; grace and fenceGrace are from TERM to KILL; staleMax is how long a
-	// deposed leader may not know it. lease and fenceGrace, with clocks of
-	// different rates, must stay below lost less staleMax: what is left is what
-	// the promise of on_node_loss: fail stands on.
+	restart      = 20 * time.Second // restart grace period for a node whose host is up
+	// lease is how long a node keeps running exclusive jobs without a response from a leader. grace and fenceGrace
+	// are the times from SIGTERM to SIGKILL. staleMax is how long a deposed leader can remain unaware.
+	//
+	// lease + fenceGrace must stay below lost - staleMax, even with clock drift. The guarantee of on_node_loss: fail
+	// depends on that margin.
 	lease      = 12 * time.Second
 	grace      = 10 * time.Second
 	fenceGrace = 2 * time.Second
 	staleMax   = 900 * time.Millisecond
 )
 
-// world is one run.
+// world is the state of one run.
 type world struct {
 	opt     Options
 	rng     *rand.Rand
@@ -85,43 +85,43 @@ type world struct {
 	check    check
 	result   Result
 	failure  *Failure
-	healed   bool // faults are over
+	healed   bool // faults have ended
 	faults   []func(*member)
 	departed []fsm.NodeID
-	longJobs bool // few faults, long jobs
-	version  uint // of the state, that all nodes can apply
+	longJobs bool // few faults and long jobs
+	version  uint // the state version that all nodes support
 }
 
-// member is a machine, and the narwhal process on it.
+// member is a host and the narwhal process on it.
 type member struct {
 	w  *world
 	id fsm.NodeID
 
-	up         bool // the process runs
-	gen        int  // counts its starts; it is the incarnation too
+	up         bool // the process is running
+	gen        int  // number of starts, which is also the incarnation
 	downSince  time.Duration
-	dead       bool // it never comes back
-	poweredOff bool // the machine has no power
+	dead       bool // it never returns
+	poweredOff bool // the host has no power
 	frozen     bool
-	deferred   []func() // what happens when it is frozen no more
+	deferred   []func() // callbacks to run when it resumes
 	rate       float64
 	wallOff    time.Duration
 	killPoint  string  // the point at which it is killed next
-	lossy      float64 // the share of packets that get lost on its way to others
-	full       bool    // its disk takes no jobs
+	lossy      float64 // fraction of its packets that are lost
+	full       bool    // its disk is full
 	capacity   pipeline.Resources
 
-	voter        *voter // nil where it does not vote
-	claimsLeader bool   // it believes that it leads
-	lead         *term  // open while it dispatches
-	queue        []call // commands that wait to be joined
+	voter        *voter // nil for a non-voter
+	claimsLeader bool   // it believes that it is the leader
+	lead         *term  // set while it dispatches
+	queue        []call // proposals waiting to be batched
 	disk         disk
 	lastSilence  sched.Hearsay
 	node         *nodeRunner // nil while the process is down
 }
 
-// Run runs a cluster through its faults and back to rest. The error is a
-// *Failure. If the run panics, the seed and the command that repeats it are added to the panic.
+// Run injects faults into a cluster, heals them and waits until all work is done. The error is a *Failure. If the
+// run panics, the seed and the command that repeats it are added to the panic.
 func Run(opt Options) (Result, error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -160,7 +160,7 @@ func Run(opt Options) (Result, error) {
 	return w.result, nil
 }
 
-// patience is how long after the last fault all must have come to an end.
+// settleTimeout is how long after the last fault all work must be done.
 const settleTimeout = 30 * time.Minute
 
 func (w *world) runUntil(done func() bool) {
@@ -170,12 +170,12 @@ func (w *world) runUntil(done func() bool) {
 		w.result.Events++
 		e.run()
 		if w.now > w.opt.Faults+settleTimeout {
-			return // check.end says what is not at rest
+			return // check.end reports what is stuck
 		}
 	}
 }
 
-// fail notes the first invariant that does not hold; the run ends with it.
+// fail records the first violated invariant, which ends the run.
 func (w *world) fail(format string, args ...any) {
 	if w.failure == nil {
 		w.failure = &Failure{Seed: w.opt.Seed, At: w.now, What: fmt.Sprintf(format, args...), Replay: w.opt.replayCommand()}
@@ -190,8 +190,7 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-// found makes the machines: three voters and up to three more, one of which may
-// join late.
+// bootstrap creates the hosts: three voters and up to three other nodes, one of which may join late.
 func (w *world) bootstrap() {
 	n := 3 + w.rng.IntN(4)
 	for i := range n {
@@ -228,7 +227,7 @@ func (m *member) start() {
 	m.node.begin()
 }
 
-// kill ends the process at once; what it has in memory is lost, containers run on.
+// kill ends the process immediately. Its memory is lost, and its containers keep running.
 func (m *member) kill(why string) {
 	if !m.up {
 		return
@@ -245,7 +244,7 @@ func (m *member) kill(why string) {
 	m.w.dropStreams(m, m.w.between(time.Millisecond, 50*time.Millisecond))
 }
 
-// crash takes the machine down, containers and all. Its peers hear nothing.
+// crash powers off the host, including its containers. Its peers are not notified.
 func (m *member) crash() {
 	m.w.logf("%s loses power", m.id)
 	m.thaw()
@@ -262,9 +261,8 @@ func (m *member) crash() {
 	}
 }
 
-// point is a place where a member may be killed on purpose, or, where not only a script says
-// what goes wrong, cut off from the leader with its next message. It reports whether it was
-// killed.
+// point marks a place at which a member can be killed. Unless the run is calm, the member is sometimes partitioned
+// from the leader instead. point reports whether the member was killed.
 func (m *member) point(name string) bool {
 	if m.killPoint != name {
 		return false

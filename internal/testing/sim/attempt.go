@@ -41,7 +41,7 @@ func (r *nodeRunner) prepared(a *nodeAttempt) {
 	case w.chance(0.03):
 		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseCheckout, Message: "no such host"})
 	case w.chance(0.05):
-		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Message: "registry answers 503"})
+		r.finish(a, fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseImagePull, Message: "registry returned 503"})
 	default:
 		r.launch(a)
 	}

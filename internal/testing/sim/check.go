@@ -88,7 +88,7 @@ func (c *check) applied(m *member, index uint64, before, next *fsm.State, comman
 	for n := range next.Nodes() {
 		if r, has := n.Reserved, n.Capacity; r.CPU > has.CPU || r.Memory > has.Memory || r.Disk > has.Disk {
 			if old, ok := before.Node(n.ID); ok && old.Capacity == has {
-				c.w.fail("index %d: node %s has %+v, %+v is reserved", index, n.ID, has, r)
+				c.w.fail("index %d: node %s has capacity %+v, but %+v is reserved", index, n.ID, has, r)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func (c *check) compare(m *member, s *fsm.State, force bool) {
 		c.hashes[index] = h
 	}
 	if h, err := s.Hash(); err != nil || h != c.hashes[index] {
-		c.w.fail("%s has another state at index %d than the first that applied it", m.id, index)
+		c.w.fail("%s diverges at index %d from the first voter that applied it", m.id, index)
 	}
 }
 
@@ -127,7 +127,7 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 	switch {
 	case old == nil && b.Commit.Event == fsm.EventSchedule:
 		if c.scheduledBuilds[b.Commit.Repo]++; c.scheduledBuilds[b.Commit.Repo] > len(dues()) {
-			c.w.fail("index %d: the clock has started %d builds of %s, and it came due %d times", index, c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
+			c.w.fail("index %d: %d scheduled builds of %s, but the schedule was due only %d times", index, c.scheduledBuilds[b.Commit.Repo], b.Commit.Repo, len(dues()))
 		}
 	case b.Commit.Repo == remoteRepo && (old == nil || old.Jobs != b.Jobs):
 		c.w.remote.checkOrder()
@@ -137,7 +137,7 @@ func (c *check) build(index uint64, old, b *fsm.Build) {
 		}
 		c.bySHA[b.Commit.SHA] = b.ID
 	case old != nil && old.Status.Terminal() && !reflect.DeepEqual(old, b):
-		c.w.fail("index %d: build %d had ended and has changed: %+v, was %+v", index, b.ID, b, old)
+		c.w.fail("index %d: build %d changed after it ended: %+v, was %+v", index, b.ID, b, old)
 	}
 	if old != nil && old.Verdict == "" && b.Verdict != "" {
 		c.w.result.AwaitingApproval++
@@ -155,7 +155,7 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 		return
 	}
 	if old.Status.Terminal() && !reflect.DeepEqual(old, j) {
-		c.w.fail("index %d: job %s had ended and has changed: %+v, was %+v", index, j.ID, j, old)
+		c.w.fail("index %d: job %s changed after it ended: %+v, was %+v", index, j.ID, j, old)
 		return
 	}
 	for i, was := range old.Attempts {
@@ -169,7 +169,7 @@ func (c *check) job(index uint64, old, j *fsm.Job) {
 	}
 	if len(j.Attempts) > len(old.Attempts) {
 		if last, ok := old.Current(); ok && last.Cause == fsm.CauseNodeLost && c.exclusive(j.ID) {
-			c.w.fail("index %d: job %s, on_node_loss: fail, has lost its node and is placed again", index, j.ID)
+			c.w.fail("index %d: job %s has on_node_loss: fail, but was placed again after a node loss", index, j.ID)
 		}
 		c.w.result.Attempts++
 	}
@@ -195,7 +195,7 @@ func (c *check) result(index uint64, j *fsm.Job, a fsm.Attempt) {
 	}
 	o, ok := c.nodeOutcomes[j.Ref(a)]
 	if !ok || o.Status != a.Status || o.Cause != a.Cause {
-		c.w.fail("index %d: attempt %s on %s counts as %s %s, its node says %q %s", index, j.Ref(a), a.Node, a.Status, a.Cause, o.Status, o.Cause)
+		c.w.fail("index %d: attempt %s on %s is recorded as %s %s, but its node observed %q %s", index, j.Ref(a), a.Node, a.Status, a.Cause, o.Status, o.Cause)
 	}
 }
 
@@ -211,7 +211,7 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 	}
 	if l.NeverStarted && a.Status == fsm.Assigned && j.CanceledBy == "" {
 		if on, ok := c.startedOn[l.Ref]; ok {
-			c.w.fail("attempt %s is queued again as never begun, but was begun on %s", l.Ref, on)
+			c.w.fail("attempt %s was requeued as never started, but it started on %s", l.Ref, on)
 		}
 		return
 	}
@@ -220,7 +220,7 @@ func (c *check) lost(before *fsm.State, l *fsm.LoseAttempt) {
 	if at < 0 || !c.exclusive(l.Ref.Job) {
 		return
 	}
-	c.w.fail("attempt %s, on_node_loss: fail, is declared lost and still runs on %s", l.Ref, c.running[at].m.id)
+	c.w.fail("attempt %s has on_node_loss: fail and was declared lost, but still runs on %s", l.Ref, c.running[at].m.id)
 }
 
 // disowned is called for each accepted FinishAttempt. A node may report an attempt as lost only after a restart or
@@ -236,7 +236,7 @@ func (c *check) disowned(before *fsm.State, f *fsm.FinishAttempt) {
 	}
 	for _, m := range c.w.members {
 		if m.id == a.Node && uint64(m.gen) == a.Incarnation {
-			c.w.fail("node %s reports %s as lost, and has been there all the time", m.id, f.Ref)
+			c.w.fail("node %s reported %s as lost without a restart or an expired lease", m.id, f.Ref)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func (c *check) decided(m *member, s *fsm.State, commands []fsm.Command) {
 	_, results := fsm.Apply(s, s.Index()+1, 1, trial)
 	for i, r := range results {
 		if r.Err != nil {
-			c.w.fail("%s proposed %+v for the state of index %d, which refuses it: %v", m.id, deref(trial[i]), s.Index(), r.Err)
+			c.w.fail("%s proposed %+v, which the state at index %d rejects: %v", m.id, deref(trial[i]), s.Index(), r.Err)
 		}
 	}
 }

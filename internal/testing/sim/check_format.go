@@ -49,7 +49,7 @@ func (c *check) groups(index uint64, s *fsm.State) {
 	}
 	for group, limit := range groupLimit {
 		if len(holders[group]) > limit {
-			c.w.fail("index %d: group %s has %d places, and in it are %v", index, group, limit, holders[group])
+			c.w.fail("index %d: group %s has %d slots, but the holders are %v", index, group, limit, holders[group])
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (c *check) checkReplaced(index uint64, version uint, b *fsm.Build, j *fsm.J
 	}
 	by, ok := newest[key]
 	if ok && by.Build > j.ID.Build {
-		c.w.fail("index %d: job %s goes on beside %s, which is newer in group %s", index, j.ID, by, key)
+		c.w.fail("index %d: job %s was not canceled by the newer job %s in group %s", index, j.ID, by, key)
 	}
 	if !ok && mayRun && mayReplace && spec.Concurrency.CancelInProgress && (!spec.When.Manual || j.ApprovedBy != "") {
 		newest[key] = j.ID
@@ -82,9 +82,9 @@ func (c *check) held(index uint64, old, j *fsm.Job) {
 	case spec == nil:
 		return
 	case spec.When.Manual && len(j.Attempts) > 0 && !c.approved[j.ID]:
-		c.w.fail("index %d: job %s was placed, and nobody has approved it", index, j.ID)
+		c.w.fail("index %d: job %s was placed without approval", index, j.ID)
 	case spec.Skip != "" && j.Status != fsm.Skipped:
-		c.w.fail("index %d: job %s was left out, and is %s", index, j.ID, j.Status)
+		c.w.fail("index %d: job %s should be skipped, but is %s", index, j.ID, j.Status)
 	}
 	was := fsm.Status("")
 	if old != nil {
@@ -114,7 +114,7 @@ func (c *check) expires(before *fsm.State, e *fsm.ExpireAttempt) {
 	c.w.result.TimedOut++
 	spec := c.planned(e.Ref.Job)
 	if ran := c.w.now - c.startedAt[e.Ref]; ran < spec.Timeout+59*time.Second {
-		c.w.fail("attempt %s is declared over after %s, it may take %s", e.Ref, ran, spec.Timeout)
+		c.w.fail("attempt %s was expired after %s, but its timeout is %s", e.Ref, ran, spec.Timeout)
 	}
 }
 
@@ -125,7 +125,7 @@ func (c *check) fires(index uint64, at time.Time, f *fsm.FireSchedule, r fsm.Res
 	}
 	due := f.Due.Truncate(time.Minute)
 	if !slices.Contains(dues(), due) {
-		c.w.fail("index %d: a schedule of %s is started at %s", index, f.Repo, f.Due)
+		c.w.fail("index %d: a schedule of %s fired for %s, which is not a due time", index, f.Repo, f.Due)
 	}
 	run := firing{f.Repo, due}
 	if was, ok := c.fired[run]; ok {
@@ -190,7 +190,7 @@ func (c *check) pushes(index uint64, version uint, s *fsm.State, commands []fsm.
 			at = h.SHA
 		}
 		if at != sha {
-			c.w.fail("index %d: the state has %s at %q, the newest push has brought it to %s", index, repo, at, sha)
+			c.w.fail("index %d: the head of %s is %q in the state, but the newest push was %s", index, repo, at, sha)
 		}
 	}
 }
@@ -218,5 +218,5 @@ func (c *check) verdict(b *fsm.Build) {
 			return
 		}
 	}
-	c.w.fail("build %d %s, and all that %s in it may", b.ID, b.Status, b.Status)
+	c.w.fail("build %d is %s, but all its %s jobs have allow_failure", b.ID, b.Status, b.Status)
 }

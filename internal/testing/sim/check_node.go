@@ -15,13 +15,13 @@ func (c *check) reports(m *member, p link.Report) {
 		return
 	}
 	if slices.ContainsFunc(c.running, func(r *container) bool { return r.ref == p.Ref }) {
-		c.w.fail("%s tells that %s is %s %s, and it still runs there", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause)
+		c.w.fail("%s reported %s as %s %s, but it is still running there", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause)
 	}
 	if c.rejected[p.Ref] {
 		return // the attempt is stale, so its reports are ignored
 	}
 	if was, ok := c.reported[p.Ref]; ok && (was.Status != p.Outcome.Status || was.Cause != p.Outcome.Cause) {
-		c.w.fail("%s tells that %s is %s %s, and told before that it is %s %s", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause, was.Status, was.Cause)
+		c.w.fail("%s reported %s as %s %s, but earlier as %s %s", m.id, p.Ref, p.Outcome.Status, p.Outcome.Cause, was.Status, was.Cause)
 	}
 	c.reported[p.Ref] = *p.Outcome
 }
@@ -32,7 +32,7 @@ func (c *check) reports(m *member, p link.Report) {
 func (c *check) renewed(s *stream, sentAt time.Duration) {
 	l := c.w.raft.leader
 	if late := sentAt - c.w.raft.elected; l != nil && l != s.leader && late > staleMax+time.Second {
-		c.w.fail("%s renews the lease of %s, which asked %s after %s was elected", s.leader.id, s.node.id, late, l.id)
+		c.w.fail("%s renewed the lease of %s for a heartbeat sent %s after %s was elected", s.leader.id, s.node.id, late, l.id)
 	}
 }
 
@@ -47,7 +47,7 @@ func (c *check) tick() {
 			c.orphanedSince[r] = c.w.now
 		}
 		if c.w.now-c.orphanedSince[r] > grace+4*time.Second {
-			c.w.fail("attempt %s runs on %s, and should not for %s", r.ref, r.m.id, c.w.now-c.orphanedSince[r])
+			c.w.fail("attempt %s still runs on %s, %s after it should have been stopped", r.ref, r.m.id, c.w.now-c.orphanedSince[r])
 		}
 	}
 	if c.w.healed {
@@ -84,26 +84,26 @@ func (c *check) exclusive(id fsm.JobID) bool {
 func (c *check) started(ct *container) {
 	c.w.logf("%s starts a container for %s", ct.m.id, ct.ref)
 	if on, ok := c.startedOn[ct.ref]; ok {
-		c.w.fail("attempt %s is started a second time, on %s; before on %s", ct.ref, ct.m.id, on)
+		c.w.fail("attempt %s started a second time on %s, after running on %s", ct.ref, ct.m.id, on)
 	}
 	c.startedOn[ct.ref], c.startedAt[ct.ref] = ct.m.id, c.w.now
 	used := c.planned(ct.ref.Job).Resources.CPU
 	for _, r := range c.running {
 		if r.ref.Job == ct.ref.Job && c.exclusive(ct.ref.Job) {
-			c.w.fail("job %s, on_node_loss: fail, runs on %s (%s) and %s (%s)", ct.ref.Job, r.m.id, r.ref, ct.m.id, ct.ref)
+			c.w.fail("job %s has on_node_loss: fail, but runs on both %s (%s) and %s (%s)", ct.ref.Job, r.m.id, r.ref, ct.m.id, ct.ref)
 		}
 		if r.m == ct.m && c.placed(r.ref) {
 			used += c.planned(r.ref.Job).Resources.CPU
 		}
 	}
 	if used > ct.m.capacity.CPU && c.placed(ct.ref) {
-		c.w.fail("node %s has %d milli-CPU, what runs on it takes %d", ct.m.id, ct.m.capacity.CPU, used)
+		c.w.fail("node %s has %d milli-CPU, but its jobs use %d", ct.m.id, ct.m.capacity.CPU, used)
 	}
 	c.running = append(c.running, ct)
 }
 
 func (c *check) stopped(ct *container) {
-	c.w.logf("%s: the container of %s ends", ct.m.id, ct.ref)
+	c.w.logf("%s: the container of %s exits", ct.m.id, ct.ref)
 	c.running = slices.DeleteFunc(c.running, func(o *container) bool { return o == ct })
 }
 
@@ -144,7 +144,7 @@ func (c *check) drains(before *fsm.State, cmd *fsm.Command) {
 		a, _ := j.Current()
 		n, ok := c.drainDeadlines[a.Node]
 		if early := n.until - c.w.now; ok && n.term == c.w.raft.term && c.w.now-n.acceptedAt > maxProposalDelay && early > moveAfter/100 {
-			c.w.fail("%s moves from %s, which had %s left", cmd.MoveAttempt.Ref, a.Node, early)
+			c.w.fail("%s was moved from %s with %s left until the deadline", cmd.MoveAttempt.Ref, a.Node, early)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func (c *clients) accepted(d *delivery, r fsm.Result) {
 	w := c.w
 	switch {
 	case r.Err != nil:
-		w.fail("commit %s is refused: %v", d.commit.SHA, r.Err)
+		w.fail("commit %s was rejected: %v", d.commit.SHA, r.Err)
 		return
 	case d.accepted != 0 && d.accepted != r.Build:
 		w.fail("commit %s was accepted as build %d, its redelivery as build %d", d.commit.SHA, d.accepted, r.Build)
@@ -158,7 +158,7 @@ func (c *clients) cancel(id fsm.BuildID) {
 	c.request(func() fsm.Command { return fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: "somebody"}} },
 		func(r fsm.Result) {
 			if r.Err != nil && !errors.Is(r.Err, fsm.ErrEnded) {
-				c.w.fail("cancel of build %d is refused: %v", id, r.Err)
+				c.w.fail("cancellation of build %d was rejected: %v", id, r.Err)
 			}
 			c.w.logf("build %d is canceled: %v", id, r.Err)
 		})
@@ -212,7 +212,7 @@ func (w *world) planOf(sha string) *pipeline.Pipeline {
 	}
 	n, err := strconv.ParseUint(sha, 16, 64)
 	if err != nil {
-		w.fail("commit %s is none of push's: %v", sha, err)
+		w.fail("commit %s was not created by push: %v", sha, err)
 	}
 	rng := rand.New(rand.NewPCG(w.opt.Seed, n+7))
 	p := &pipeline.Pipeline{Name: "ci"}

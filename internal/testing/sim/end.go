@@ -29,24 +29,24 @@ func (w *world) quiescent() bool {
 func (c *check) end() {
 	for _, d := range c.w.clients.deliveries {
 		if b := c.buildOf(d); (d.accepted != 0 || d.confirmed) && (b == nil || !b.Status.Terminal()) {
-			c.w.fail("commit %s was accepted, and %s", d.commit.SHA, c.describeBuild(b))
+			c.w.fail("commit %s was accepted, but %s", d.commit.SHA, c.describeBuild(b))
 			return
 		}
 	}
 	if v := c.newest.Version(); v != c.w.version {
-		c.w.fail("in the end the state is of version %d, and all nodes can apply %d", v, c.w.version)
+		c.w.fail("at the end, the state version is %d, but all nodes support %d", v, c.w.version)
 	}
 	if action := c.unfired(); action != "" {
-		c.w.fail("in the end %s", action)
+		c.w.fail("at the end, %s", action)
 	}
 	for b := range c.newest.Builds(0) {
 		if !b.Status.Terminal() {
-			c.w.fail("in the end %s", c.describeBuild(b))
+			c.w.fail("at the end, %s", c.describeBuild(b))
 			return
 		}
 		c.verdict(b)
 		if b.CanceledBy != "" && b.Status != fsm.Canceled && b.Status != fsm.Passed {
-			c.w.fail("build %d was canceled, and is %s", b.ID, b.Status)
+			c.w.fail("build %d was canceled, but is %s", b.ID, b.Status)
 		}
 	}
 	c.w.remote.checkHead()
@@ -54,29 +54,29 @@ func (c *check) end() {
 		c.endMember(m)
 	}
 	if c.w.clients.open > 0 {
-		c.w.fail("in the end %d requests have no answer", c.w.clients.open)
+		c.w.fail("at the end, %d requests have no response", c.w.clients.open)
 	}
 }
 
 func (c *check) endMember(m *member) {
 	if m.dead {
 		if _, ok := c.newest.Node(m.id); ok && slices.Contains(c.w.departed, m.id) {
-			c.w.fail("node %s has left, and is still in the state", m.id)
+			c.w.fail("node %s has left, but is still in the state", m.id)
 		}
 		return
 	}
 	if n, ok := c.newest.Node(m.id); !ok || n.Reserved != (pipeline.Resources{}) || n.Placed != 0 || n.Capacity != m.capacity {
-		c.w.fail("in the end node %s is %+v", m.id, n)
+		c.w.fail("at the end, node %s is %+v", m.id, n)
 		return
 	}
 	for _, r := range c.running {
 		if r.m == m {
-			c.w.fail("in the end attempt %s still runs on %s, placed there: %v", r.ref, m.id, c.placed(r.ref))
+			c.w.fail("at the end, attempt %s still runs on %s (placed there: %v)", r.ref, m.id, c.placed(r.ref))
 			return
 		}
 	}
 	if len(m.disk.entries) > 0 {
-		c.w.fail("in the end %s holds attempt %s open", m.id, m.disk.entries[0].ref)
+		c.w.fail("at the end, %s still has attempt %s in its ledger", m.id, m.disk.entries[0].ref)
 		return
 	}
 	if m.voter != nil {
@@ -97,7 +97,7 @@ func (c *check) buildOf(d *delivery) *fsm.Build {
 // describeBuild describes a build and its open jobs, to show where it is stuck.
 func (c *check) describeBuild(b *fsm.Build) string {
 	if b == nil {
-		return "there is no build of it"
+		return "it has no build"
 	}
 	out := fmt.Sprintf("build %d is %s", b.ID, b.Status)
 	for j := range c.newest.Jobs(b.ID) {
@@ -106,7 +106,7 @@ func (c *check) describeBuild(b *fsm.Build) string {
 		}
 		out += fmt.Sprintf(", job %s is %s", j.ID, j.Status)
 		if a, ok := j.Current(); ok {
-			out += fmt.Sprintf(" (%s on %s, start %d, %s)", j.Ref(a), a.Node, a.Incarnation, a.Status)
+			out += fmt.Sprintf(" (%s on %s, incarnation %d, %s)", j.Ref(a), a.Node, a.Incarnation, a.Status)
 		}
 	}
 	return out
@@ -128,11 +128,11 @@ func (c *check) trace(index uint64, cmd *fsm.Command, r fsm.Result) {
 	case cmd.FinishAttempt != nil:
 		action = fmt.Sprintf("finished %s %s %s", cmd.FinishAttempt.Ref, cmd.FinishAttempt.Outcome.Status, cmd.FinishAttempt.Outcome.Cause)
 	case cmd.LoseAttempt != nil:
-		action = fmt.Sprintf("lost %s, never begun: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
+		action = fmt.Sprintf("lost %s, never started: %v", cmd.LoseAttempt.Ref, cmd.LoseAttempt.NeverStarted)
 	case cmd.CancelBuild != nil:
 		action = fmt.Sprintf("cancel build %d", cmd.CancelBuild.Build)
 	case cmd.UpsertNode != nil:
-		action = fmt.Sprintf("node %s, start %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
+		action = fmt.Sprintf("node %s, incarnation %d", cmd.UpsertNode.Node.ID, cmd.UpsertNode.Node.Incarnation)
 	case cmd.DecideJob != nil:
 		action = fmt.Sprintf("decide %s: %v", cmd.DecideJob.Job, cmd.DecideJob.Approve)
 	case cmd.ExpireAttempt != nil:

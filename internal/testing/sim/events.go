@@ -57,13 +57,13 @@ func parseAction(action string) (func(*world), error) {
 	}
 	if target, point, ok := strings.Cut(strings.TrimPrefix(action, "kill "), " when "); ok {
 		if !slices.Contains(points, point) {
-			return nil, fmt.Errorf("there is no point %q", point)
+			return nil, fmt.Errorf("unknown kill point %q", point)
 		}
 		return func(w *world) { w.each(target, func(m *member) { m.killPoint = point }) }, nil
 	}
 	fields := strings.Fields(action)
 	if len(fields) != 3 || actions[fields[0]] == nil {
-		return nil, errors.New("no event is written like that")
+		return nil, errors.New("invalid event syntax")
 	}
 	d, err := time.ParseDuration(fields[2])
 	return func(w *world) { w.each(fields[1], func(m *member) { actions[fields[0]](w, m, d) }) }, err

@@ -136,7 +136,7 @@ func (w *world) faultOneWayPartition(m *member) {
 	if from == to {
 		return
 	}
-	w.logf("nothing gets from %s to %s for %s", from.id, to.id, d)
+	w.logf("messages from %s to %s are blocked for %s", from.id, to.id, d)
 	w.cutOff(from, to, d)
 }
 
@@ -184,7 +184,7 @@ func (w *world) faultLateResponse(m *member) {
 	if heal <= 0 {
 		return // its heartbeats are already failing
 	}
-	w.logf("nothing gets from %s to %s for %s, then the other way", l.id, m.id, heal)
+	w.logf("messages from %s to %s are blocked for %s, then in the other direction", l.id, m.id, heal)
 	w.cutOff(l, m, heal)
 	w.after(heal, func() {
 		if !w.healed {
@@ -220,7 +220,7 @@ func (w *world) faultLag(m *member) { w.lag(m, w.faultDuration()) }
 func (w *world) lag(m *member, d time.Duration) {
 	if v := m.voter; v != nil {
 		v.slow = w.between(200*time.Millisecond, 3*time.Second)
-		w.logf("%s applies %s late", m.id, v.slow)
+		w.logf("%s applies entries %s late", m.id, v.slow)
 		w.after(d, func() { v.slow = 0 })
 	}
 }

@@ -57,7 +57,7 @@ func randomizePipeline(rng *rand.Rand, p *pipeline.Pipeline) {
 		}
 	}
 	if rng.IntN(8) == 0 {
-		p.Jobs[0].Skip = "its when asks for a tag"
+		p.Jobs[0].Skip = "its when condition requires a tag"
 	}
 	if rng.IntN(2) == 0 {
 		p.Schedules = []pipeline.Schedule{{Cron: scheduleCron, Timezone: "UTC", Branch: "main"}}
@@ -94,7 +94,7 @@ func (c *clients) decide(id fsm.JobID, approve bool) {
 		func(r fsm.Result) {
 			delete(c.deciding, id)
 			if r.Err != nil && !errors.Is(r.Err, fsm.ErrNotHeld) {
-				c.w.fail("the word on %s is refused: %v", id, r.Err)
+				c.w.fail("the decision on %s was rejected: %v", id, r.Err)
 			}
 			c.w.logf("%s is approved: %v, %v", id, approve, r.Err)
 		})

@@ -18,7 +18,7 @@ func (m *member) thaw() {
 	if !m.frozen {
 		return
 	}
-	m.w.logf("%s is frozen no more", m.id)
+	m.w.logf("%s resumes", m.id)
 	deferred := m.deferred
 	m.frozen, m.deferred = false, nil
 	for _, run := range deferred {

@@ -4,7 +4,7 @@ import "time"
 
 // heal ends all faults. Destroyed hosts stay down.
 func (w *world) heal() {
-	w.logf("all is mended")
+	w.logf("all faults are healed")
 	w.healed = true
 	w.cut = make(cuts)
 	for _, m := range w.members {

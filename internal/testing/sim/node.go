@@ -132,7 +132,7 @@ func (r *nodeRunner) step() {
 		case "cancel":
 			r.halt(a, runner.Canceling)
 		case "abort":
-			r.m.w.logf("%s aborts %s, wish of index %d", r.m.id, a.ref, want.Index)
+			r.m.w.logf("%s aborts %s, assignments of index %d", r.m.id, a.ref, want.Index)
 			if !r.m.w.opt.Bugs.SupersededRunsOn {
 				r.halt(a, runner.Aborting)
 			}
@@ -168,7 +168,7 @@ func (r *nodeRunner) workOf(ref fsm.AttemptRef) *link.Work {
 // persistAndStart writes new attempts to the ledger, and starts them only after that.
 func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []fsm.AttemptRef) {
 	canceled := fsm.Outcome{Status: fsm.Canceled, Cause: fsm.CauseCanceled, Message: "canceled before it was started"}
-	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was thrown away"}
+	gone := fsm.Outcome{Status: fsm.Errored, Cause: fsm.CauseNodeLost, Message: "its result was discarded"}
 	for _, ref := range disowned {
 		for i := range r.tombstones {
 			if r.tombstones[i].ref == ref {

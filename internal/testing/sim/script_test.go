@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the scripts' output into testdata")
+var rewrite = flag.Bool("rewrite", false, "update the expected output in testdata")
 
 // TestScripts runs the scripts in testdata/*.txt. A script has comments, a line "run seed=N faults=D [calm]
 // [bug=NAME]", timed events (see ParseEvent), "----", and the expected trace. The traces are meant to be read, and
@@ -61,7 +61,7 @@ func TestScriptsOnOtherSeeds(t *testing.T) {
 			}
 		}
 		if t.Logf("found by seeds %v", found); len(found) == 0 {
-			t.Error("the bug is not found")
+			t.Error("no seed found the bug")
 		}
 	})
 }

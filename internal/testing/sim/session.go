@@ -85,7 +85,7 @@ func (s *session) register() {
 }
 
 func (s *session) activate() {
-	s.t.m.w.logf("%s has %s at index %d, it runs %v", s.t.m.id, s.id, s.state().Index(), s.hello.Runs)
+	s.t.m.w.logf("%s registers %s at index %d, running %v", s.t.m.id, s.id, s.state().Index(), s.hello.Runs)
 	s.registered = true
 	s.t.addSession(s)
 	s.pump()
@@ -148,7 +148,7 @@ func (s *session) ack(reports []link.Report, results []fsm.Result) {
 		if r.Err != nil {
 			s.t.m.w.result.Stale++
 			s.t.m.w.check.rejected[reports[i].Ref] = true
-			s.t.m.w.logf("%s refuses the report of %s on %s: %v", s.t.m.id, s.id, reports[i].Ref, r.Err)
+			s.t.m.w.logf("%s rejects the report of %s on %s: %v", s.t.m.id, s.id, reports[i].Ref, r.Err)
 		}
 	}
 	s.queue(&link.Down{Acks: acks})

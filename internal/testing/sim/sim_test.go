@@ -14,10 +14,10 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", defaultSeeds, "how many seeds TestSeeds runs")
-	first = flag.Uint64("first", 1, "the first of them")
-	seed  = flag.Uint64("seed", 0, "run only this seed, and tell what happens")
-	bug   = flag.String("bug", "", "with -seed: a field of Bugs, to plant that bug")
+	seeds = flag.Int("seeds", defaultSeeds, "number of seeds that TestSeeds runs")
+	first = flag.Uint64("first", 1, "the first seed")
+	seed  = flag.Uint64("seed", 0, "run only this seed and print its trace")
+	bug   = flag.String("bug", "", "with -seed: the field of Bugs to enable")
 )
 
 // maxFailedSeeds is the number of failures after which TestSeeds stops.
@@ -37,10 +37,10 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "losses by hearsay": sum.InheritedLosses, "awaited": sum.RestartProbes, "requeued": sum.Requeued,
+	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "inherited losses": sum.InheritedLosses, "awaited": sum.RestartProbes, "requeued": sum.Requeued,
 		"stale": sum.Stale, "expired": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
-		"sets in parts": sum.SplitSets, "at rest": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
+		"split sets": sum.SplitSets, "awaiting approval": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {
 			t.Errorf("not one run has seen %s: the simulation does not go there", action)
 		}
@@ -113,12 +113,12 @@ func TestFailureIncludesReplayCommand(t *testing.T) {
 		t.Fatalf("not found within %d seeds", maxSeedsToFind)
 	}
 	if want := fmt.Sprintf("\nreplay: go test ./internal/testing/sim -run TestSeeds -seed %d -v", found.Seed); !strings.HasSuffix(found.Error(), want) {
-		t.Errorf("it says %q, and not%s", found, want)
+		t.Errorf("got %q, want the suffix%s", found, want)
 	}
 	var again *Failure
 	_, err := Run(Options{Seed: found.Seed, Bugs: bugs})
 	if !errors.As(err, &again) || *again != *found {
-		t.Errorf("found %v\nand then %v", found, err)
+		t.Errorf("the first run failed with %v\nbut the replay with %v", found, err)
 	}
 }
 

@@ -56,7 +56,7 @@ func (r *nodeRunner) launch(a *nodeAttempt) {
 		first, then = then, first
 	}
 	first()
-	if r.m.point("between a start and its record") {
+	if r.m.point("between a start and its ledger record") {
 		return
 	}
 	r.m.after(r.m.w.between(50*time.Microsecond, 2*time.Millisecond), func() {
@@ -127,7 +127,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 		a.state = runner.Ended
 		return
 	}
-	if r.m.point("an attempt has ended, before it is on the disk") {
+	if r.m.point("an attempt has ended, before it is persisted") {
 		return
 	}
 	r.m.write(5*time.Millisecond, func() {
@@ -145,7 +145,7 @@ func (r *nodeRunner) finish(a *nodeAttempt, o fsm.Outcome) {
 			r.m.disk.remove(r.m.disk.container(a.ref))
 		}
 		a.state = runner.Ended
-		if r.m.point("an outcome is on the disk, before it is told") {
+		if r.m.point("an outcome is persisted, before it is reported") {
 			return
 		}
 		r.report(link.Report{Ref: a.ref, Outcome: &result})

@@ -72,7 +72,7 @@ func (b *broker) consume(t *term, m *message) {
 		case !t.consumes() || m.consumer != t:
 		case err != nil:
 			m.consumer = nil
-		case t.m.point("a commit is applied, before the broker hears of it"):
+		case t.m.point("a commit is applied, before the broker acknowledgement"):
 		default:
 			b.w.clients.accepted(m.d, results[0])
 			b.acknowledged(m)

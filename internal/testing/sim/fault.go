@@ -280,17 +280,17 @@ func (w *world) faultDrain(m *member) {
 
 // points lists the places in the code at which a member can be killed. Each is marked by a call of member.point.
 var points = []string{
-	"attempts are on the disk, before they start",
-	"between a start and its record",
+	"attempts are persisted, before they start",
+	"between a start and its ledger record",
 	"a container has started",
-	"an attempt has ended, before it is on the disk",
-	"an outcome is on the disk, before it is told",
+	"an attempt has ended, before it is persisted",
+	"an outcome is persisted, before it is reported",
 	"a hello is sent",
 	"elected, before the first round",
 	"a round is submitted",
-	"a node is announced, before what it forgot",
+	"a node is registered, before its unstarted attempts are requeued",
 	"reports are applied, before the acknowledgement",
-	"a commit is applied, before the broker hears of it",
+	"a commit is applied, before the broker acknowledgement",
 }
 
 func (w *world) faultKillAtPoint(m *member) { m.killPoint = points[w.rng.IntN(len(points))] }

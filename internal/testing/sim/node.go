@@ -200,7 +200,7 @@ func (r *nodeRunner) persistAndStart(starts, refused []*nodeAttempt, disowned []
 			r.m.w.check.nodeOutcomes[a.ref] = canceled
 			r.report(link.Report{Ref: a.ref, Outcome: &canceled})
 		}
-		if len(starts) > 0 && r.m.point("attempts are on the disk, before they start") {
+		if len(starts) > 0 && r.m.point("attempts are persisted, before they start") {
 			return
 		}
 		if !r.m.w.opt.Bugs.StartBeforeLedger {

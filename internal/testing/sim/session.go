@@ -73,7 +73,7 @@ func (s *session) propose(commands []fsm.Command, then func()) {
 
 func (s *session) register() {
 	s.propose(sched.Announce(s.state(), s.hello), func() {
-		if s.t.m.point("a node is announced, before what it forgot") {
+		if s.t.m.point("a node is registered, before its unstarted attempts are requeued") {
 			return
 		}
 		var unstarted []fsm.Command

@@ -37,8 +37,8 @@ func TestSeeds(t *testing.T) {
 	}
 	sum := run(t)
 	t.Logf("%+v", sum)
-	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "inherited losses": sum.InheritedLosses, "awaited": sum.RestartProbes, "requeued": sum.Requeued,
-		"stale": sum.Stale, "expired": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
+	for action, n := range map[string]int{"builds": sum.Builds, "losses": sum.Losses, "inherited losses": sum.InheritedLosses, "restart probes": sum.RestartProbes, "requeued": sum.Requeued,
+		"stale": sum.Stale, "fenced": sum.Fenced, "quarantined": sum.Quarantined, "retried": sum.Retried,
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
 		"split sets": sum.SplitSets, "awaiting approval": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {

@@ -13,9 +13,9 @@ type term struct {
 	m         *member
 	began     time.Time // on the lease clock
 	leases    *sched.Leases
-	pause     *sched.Pulse
+	pause     *sched.PauseDetector
 	calendar  *sched.Calendar
-	timeouts  *sched.Stopwatch
+	timeouts  *sched.TimeoutTracker
 	evictions *sched.Evictions
 	full      map[fsm.NodeID]bool // nodes that last reported a full disk
 	sessions  []*session          // the newest registered session of each node
@@ -35,10 +35,10 @@ func (m *member) openTerm() {
 	if m.w.opt.Bugs.LeasesNotRearmed {
 		known = fsm.New()
 	}
-	t := &term{m: m, began: m.leaseClock(), pause: sched.NewPulse(m.mono()), calendar: sched.NewCalendar(), timeouts: sched.NewStopwatch(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
+	t := &term{m: m, began: m.leaseClock(), pause: sched.NewPauseDetector(m.mono()), calendar: sched.NewCalendar(), timeouts: sched.NewTimeoutTracker(), evictions: sched.NewEvictions(), full: make(map[fsm.NodeID]bool)}
 	t.leases = sched.NewLeases(known, suspect, lost, t.began)
-	t.leases.Wait(restart)
-	t.leases.Recall(m.lastSilence, t.began)
+	t.leases.SetRestartGrace(restart)
+	t.leases.Inherit(m.lastSilence, t.began)
 	m.lead = t
 	m.w.logf("%s dispatches from index %d", m.id, m.voter.state.Index())
 	t.raiseVersion()
@@ -52,12 +52,12 @@ func (t *term) probeHosts() {
 	if t.closed {
 		return
 	}
-	for _, id := range t.leases.Absent(t.m.leaseClock()) {
+	for _, id := range t.leases.ToProbe(t.m.leaseClock()) {
 		for _, o := range t.m.w.members {
 			if o.id != id || o.poweredOff || !t.m.w.connected(t.m, o) {
 				continue
 			}
-			t.leases.Answered(id, !o.up, t.m.leaseClock())
+			t.leases.ObserveProbe(id, !o.up, t.m.leaseClock())
 			if !o.up {
 				t.m.w.result.RestartProbes++
 			}
@@ -69,8 +69,8 @@ func (t *term) probeHosts() {
 // tickPauseDetector ticks the PauseDetector until the term ends.
 func (t *term) tickPauseDetector() {
 	if !t.closed {
-		t.pause.Feel(t.m.mono())
-		t.m.after(sched.PulseEvery, t.tickPauseDetector)
+		t.pause.Tick(t.m.mono())
+		t.m.after(sched.PauseTickInterval, t.tickPauseDetector)
 	}
 }
 
@@ -109,7 +109,7 @@ func (t *term) decide() {
 	gone := t.lostAttempts(state)
 	overdue, nextTimeout := t.overdue(state)
 	move, nextDrain := t.evictions.Due(state, m.wall(), t.drainClock())
-	obs := sched.Sight{Fleet: t.fleet(state), Lost: gone, Overdue: overdue, Move: move, Departed: w.departed}
+	obs := sched.Observations{Fleet: t.fleet(state), Lost: gone, Overdue: overdue, Move: move, Departed: w.departed}
 	commands, due := sched.Decide(state, obs, t.calendar, m.wall())
 	if len(commands) == 0 {
 		t.sleep(due, nextTimeout, nextDrain)
@@ -229,6 +229,6 @@ func (t *term) removeSession(s *session) {
 		return
 	}
 	t.sessions = slices.DeleteFunc(t.sessions, func(o *session) bool { return o == s })
-	t.leases.Gone(s.id)
+	t.leases.Disconnected(s.id)
 	t.wake()
 }

@@ -124,7 +124,7 @@ func (r *nodeRunner) handleDown(s *stream, d *link.Down) {
 	}
 	r.backoff = 50 * time.Millisecond
 	if d.Beat > 0 {
-		r.m.lastSilence = sched.Hearsay{At: r.m.leaseClock(), Silent: d.Silent}
+		r.m.lastSilence = sched.SilenceReport{At: r.m.leaseClock(), Silent: d.Silent}
 	}
 	if beat, ok := r.sent[d.Beat]; ok {
 		r.m.w.check.renewed(s, beat.at)

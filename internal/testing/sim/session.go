@@ -16,7 +16,7 @@ type session struct {
 	id         fsm.NodeID
 	stream     *stream
 	hello      *link.Hello
-	tracker    *sched.Wishes
+	tracker    *sched.AssignmentTracker
 	registered bool
 	closed     bool
 
@@ -34,7 +34,7 @@ func (m *member) handleUp(s *stream, up *link.Up) {
 		if m.w.opt.Bugs.KeptAttemptsUnknown {
 			kept.Runs = nil
 		}
-		ses = &session{t: m.lead, id: up.Hello.Node.ID, stream: s, hello: up.Hello, tracker: sched.NewWishes(&kept)}
+		ses = &session{t: m.lead, id: up.Hello.Node.ID, stream: s, hello: up.Hello, tracker: sched.NewAssignmentTracker(&kept)}
 		s.session = ses
 		m.lead.all = append(m.lead.all, ses)
 		ses.register()
@@ -72,13 +72,13 @@ func (s *session) propose(commands []fsm.Command, then func()) {
 }
 
 func (s *session) register() {
-	s.propose(sched.Announce(s.state(), s.hello), func() {
+	s.propose(sched.RegisterNode(s.state(), s.hello), func() {
 		if s.t.m.point("a node is registered, before its unstarted attempts are requeued") {
 			return
 		}
 		var unstarted []fsm.Command
 		if !s.t.m.w.opt.Bugs.UnstartedNotRequeued {
-			unstarted = sched.Forgotten(s.state(), s.hello)
+			unstarted = sched.UnstartedAttempts(s.state(), s.hello)
 		}
 		s.propose(unstarted, s.activate)
 	})
@@ -101,7 +101,7 @@ func (s *session) handle(up *link.Up) {
 		s.t.leases.Beat(s.id, up.Beat, m.leaseClock())
 		s.t.full[s.id] = up.Beat.Load.DiskFull
 		s.t.wake()
-		if s.t.pause.Feel(m.mono()) || m.w.opt.Bugs.FrozenLeaderResponds {
+		if s.t.pause.Tick(m.mono()) || m.w.opt.Bugs.FrozenLeaderResponds {
 			s.queue(&link.Down{Beat: up.Beat.Seq, Silent: s.t.leases.Silent(m.leaseClock())})
 		}
 	}
@@ -202,7 +202,7 @@ func (s *session) send(d *link.Down) {
 // nextAssignments returns the assignments to send, minus anything that a planted bug omits.
 func (s *session) nextAssignments() (next *link.Wanted, more bool) {
 	w := s.t.m.w
-	next, more = s.tracker.News(s.state())
+	next, more = s.tracker.Next(s.state())
 	if next == nil || s.sentSet && w.opt.Bugs.AssignmentsSentOnce {
 		return nil, more
 	}

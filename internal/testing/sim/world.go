@@ -116,7 +116,7 @@ type member struct {
 	lead         *term  // set while it dispatches
 	queue        []call // proposals waiting to be batched
 	disk         disk
-	lastSilence  sched.Hearsay
+	lastSilence  sched.SilenceReport
 	node         *nodeRunner // nil while the process is down
 }
 
@@ -238,7 +238,7 @@ func (m *member) kill(why string) {
 	if m.w.chance(0.5) {
 		m.disk.loseUnsynced()
 	}
-	m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.Hearsay{}
+	m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
 	m.node = nil
 	m.w.raft.memberDown(m)
 	m.w.dropStreams(m, m.w.between(time.Millisecond, 50*time.Millisecond))
@@ -253,7 +253,7 @@ func (m *member) crash() {
 	if m.up {
 		m.up, m.killPoint, m.downSince = false, "", m.w.now
 		m.disk.loseUnsynced()
-		m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.Hearsay{}
+		m.claimsLeader, m.lead, m.queue, m.lastSilence = false, nil, nil, sched.SilenceReport{}
 		m.node = nil
 		m.w.raft.memberDown(m)
 		m.w.breakStreams(m)

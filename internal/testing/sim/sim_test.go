@@ -42,7 +42,7 @@ func TestSeeds(t *testing.T) {
 		"held": sum.Held, "skipped": sum.Skipped, "replaced": sum.Replaced, "timed out": sum.TimedOut, "fired": sum.Fired,
 		"split sets": sum.SplitSets, "awaiting approval": sum.AwaitingApproval, "rollbacks": sum.Rollbacks, "superseded": sum.Superseded} {
 		if *seeds >= 200 && n == 0 {
-			t.Errorf("not one run has seen %s: the simulation does not go there", action)
+			t.Errorf("no run covered %q", action)
 		}
 	}
 }

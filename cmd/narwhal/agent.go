@@ -15,6 +15,7 @@ import (
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/cmd/narwhal/exit"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
+	"github.com/codepr/narwhal/internal/stage"
 )
 
 // agentConfig is what `narwhal agent` was started with.
@@ -81,12 +82,12 @@ func runAgent(ctx context.Context, cfg agentConfig, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
-	queue := newStage(ctx, "queue")
-	queue.start("RabbitMQ", publisher.Run)
-	front := newStage(ctx, "front")
-	front.start("webhooks", func(ctx context.Context) error { return serveHTTP(ctx, ln, handler) })
+	queue := stage.New(ctx, "queue")
+	queue.Start("RabbitMQ", publisher.Run)
+	front := stage.New(ctx, "front")
+	front.Start("webhooks", func(ctx context.Context) error { return serveHTTP(ctx, ln, handler) })
 	fmt.Fprintf(os.Stdout, "webhooks at http://%s/hooks/github\n", ln.Addr())
-	return runStages(ctx, queue, front)
+	return stage.Run(ctx, queue, front)
 }
 
 // serveHTTP serves until ctx ends and lets what is under way finish.

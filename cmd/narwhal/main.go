@@ -2,7 +2,7 @@
 // alone, and the command line (cli). It owns flags, environment and wiring; what
 // the parts do is in their packages.
 //
-// Start reading at runNode (compose.go): it is the system's diagram.
+// Start reading at package internal/node, whose comment has a diagram of the system.
 package main
 
 import (

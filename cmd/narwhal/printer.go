@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -10,26 +11,27 @@ import (
 	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/joblog"
+	"github.com/codepr/narwhal/pipeline"
 )
 
-// printer shows a build that runs here: jobs' output to one stream, each line behind
-// its job's name, and narwhal's own words to the other.
+// printer implements localrun.Output. It writes job output to stdout, with the job's name before each line, and narwhal's
+// own messages to stderr.
 type printer struct {
 	out, err terminal.Stream
 	log      *terminal.Log // prints to out
 
-	mu   sync.Mutex      // held while a line is written
-	tags map[string]*tag // by the job's name
-	wide int             // of the jobs' names, in characters
+	mu    sync.Mutex      // held while a line is written
+	tags  map[string]*tag // by job name
+	width int             // of the column of job names, in characters
 }
 
-// tag is what stands before a job's lines.
+// tag holds the prefix and the recent lines of one job.
 type tag struct {
 	name    string
-	code    string   // its colour
-	last    []string // of its lines, to be shown again with its failure; lastLines at most
-	partial bool     // the last of them has not ended
-	step    int      // that printed the last of them
+	code    string   // the colour of the name
+	last    []string // at most lastLines lines, which the summary repeats if the job fails
+	partial bool     // the last line is incomplete
+	step    int      // the step that printed the last line
 }
 
 // remember keeps a step's line or command for the summary.
@@ -42,41 +44,39 @@ func (t *tag) remember(l joblog.Line) {
 	t.partial, t.step = l.Partial, l.Step
 }
 
-// lastLines are shown again of a job that failed, where others have run as well and
-// its own are somewhere between theirs.
+// lastLines is how many lines of a failed job the summary repeats. It does so only if several jobs ran, because their
+// output is then interleaved.
 const lastLines = 10
 
-// wideMax is the width beyond which a job's name makes nobody else's lines begin
-// further to the right.
-const wideMax = 32
+// maxNameWidth is the length of the longest job name that widens the column of names.
+const maxNameWidth = 32
 
-func newPrinter(out, err *os.File, color string) (*printer, error) {
+func newPrinter(stdout, stderr *os.File, color string) (*printer, error) {
 	p := &printer{tags: make(map[string]*tag)}
-	var bad error
-	if p.out, bad = terminal.Open(out, color); bad != nil {
-		return nil, bad
+	var err error
+	if p.out, err = terminal.Open(stdout, color); err != nil {
+		return nil, err
 	}
-	p.err, bad = terminal.Open(err, color)
+	p.err, err = terminal.Open(stderr, color)
 	p.log = terminal.NewLog(p.out)
-	p.err.Writer = p.log.Before(err)
-	return p, bad
+	p.err.Writer = p.log.Before(stderr)
+	return p, err
 }
 
-// jobs says which jobs there are, before the first of their lines.
-func (p *printer) jobs(names []string) {
+// SetJobs assigns each job a colour and sets the width of the column of names.
+func (p *printer) SetJobs(names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, name := range names {
 		p.tags[name] = &tag{name: terminal.Plain(name), code: terminal.JobColors[len(p.tags)%len(terminal.JobColors)]}
-		if n := utf8.RuneCountInString(terminal.Plain(name)); n <= wideMax {
-			p.wide = max(p.wide, n)
+		if n := utf8.RuneCountInString(terminal.Plain(name)); n <= maxNameWidth {
+			p.width = max(p.width, n)
 		}
 	}
 }
 
-// line prints a line of a job's log. Its own colours are kept at a terminal, and
-// ended with it.
-func (p *printer) line(job string, attempt int, l joblog.Line) {
+// Line prints a line of a job's log. On a terminal, the line keeps its own colours, which are reset at its end.
+func (p *printer) Line(job string, attempt int, l joblog.Line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.tags[job]
@@ -87,7 +87,7 @@ func (p *printer) line(job string, attempt int, l joblog.Line) {
 	if l.Step != joblog.Narwhal || l.Command {
 		t.remember(l)
 	}
-	prefix := p.out.Paint(t.code, fmt.Sprintf("%-*s |", p.wide, t.name)) + " "
+	prefix := p.out.Paint(t.code, fmt.Sprintf("%-*s |", p.width, t.name)) + " "
 	// Write errors are ignored: if the reader is gone, SIGPIPE ends the process.
 	if l.Step != joblog.Narwhal {
 		_ = p.log.Print(terminal.Source{Job: job, Attempt: attempt, Step: l.Step}, prefix, l.Text, l.Partial)
@@ -100,33 +100,46 @@ func (p *printer) line(job string, attempt int, l joblog.Line) {
 	fmt.Fprintln(p.log, prefix+p.out.Paint(style, terminal.Plain(l.Text)))
 }
 
-func (p *printer) say(format string, args ...any) {
+// Notef prints a message to stderr. It removes control characters from string arguments.
+func (p *printer) Notef(format string, args ...any) {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if text, ok := arg.(string); ok {
+			args[i] = terminal.Plain(text)
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	fmt.Fprintf(p.err, "narwhal: "+format+"\n", args...)
 }
 
-// summary says what became of each job, at the end why and after which lines, and
-// what became of the build.
-func (p *printer) summary(s *fsm.State, b *fsm.Build) {
+// pipelineErrors prints the errors of an invalid pipeline file.
+func (p *printer) pipelineErrors(errs pipeline.Errors) {
+	for _, e := range errs {
+		fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.Red, terminal.Plain(e.Error())))
+	}
+}
+
+// Summary prints each job's result, then the last lines and the error of each failed job, and then the build's result.
+func (p *printer) Summary(s *fsm.State, b *fsm.Build) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var bad []*fsm.Job
+	var failed []*fsm.Job
 	ran := 0
 	for j := range s.Jobs(b.ID) {
 		if len(j.Attempts) > 0 && j.Kind != fsm.KindPlan {
 			ran++
 		}
 		if j.Status == fsm.Failed || j.Status == fsm.Errored {
-			bad = append(bad, j)
+			failed = append(failed, j)
 		}
 		if j.Kind != fsm.KindPlan {
-			p.verdict(j)
+			p.printResult(j)
 		}
 	}
-	for _, j := range bad {
+	for _, j := range failed {
 		if t := p.tags[j.Name]; t != nil && ran > 1 {
-			fmt.Fprintf(p.err, "narwhal: the last of %s:\n", terminal.Plain(j.Name))
+			fmt.Fprintf(p.err, "narwhal: last lines of %s:\n", terminal.Plain(j.Name))
 			for _, line := range t.last {
 				fmt.Fprintf(p.err, "narwhal:   %s\n", terminal.Plain(line))
 			}
@@ -146,9 +159,9 @@ func (p *printer) summary(s *fsm.State, b *fsm.Build) {
 	fmt.Fprintf(p.err, "narwhal: %s\n", p.err.Paint(terminal.StatusColor(b.Status), text))
 }
 
-// verdict is a line of how a job ended. Why it failed is told at the very end.
-func (p *printer) verdict(j *fsm.Job) {
-	text := fmt.Sprintf("%-*s  %s", p.wide, terminal.Plain(j.Name), terminal.WithCause(j.Status, j.Cause))
+// printResult prints one line with a job's status and duration.
+func (p *printer) printResult(j *fsm.Job) {
+	text := fmt.Sprintf("%-*s  %s", p.width, terminal.Plain(j.Name), terminal.WithCause(j.Status, j.Cause))
 	if t := terminal.Took(j.StartedAt, j.EndedAt); t != "" {
 		text += " in " + t
 	}

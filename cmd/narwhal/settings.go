@@ -16,62 +16,87 @@ import (
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/cmd/narwhal/flags"
 	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/internal/worker"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
 	"github.com/codepr/narwhal/trace"
 )
 
 // complete checks what flags alone can tell and fills in what they left out.
-func (c *nodeConfig) complete() error {
+func (c *nodeFlags) complete() error {
 	for _, check := range []func() error{
-		c.times, c.containers, c.sizes, c.secrets, c.access.complete, c.log.Complete, c.targets, c.places,
+		c.times, c.containers, c.parseSizes, c.secrets, c.access.complete, c.log.Complete, c.targets, c.places, c.parseLabels,
 	} {
 		if err := check(); err != nil {
 			return err
 		}
 	}
-	_, err := c.labelMap()
-	return err
+	c.Cluster.Role = c.role()
+	c.Intake.Webhooks = c.webhooks.agent(c.Worker.Git.Protocols)
+	c.API.PublicRead, c.API.RateLimit, c.API.TrustedProxies = c.access.publicRead, c.access.rateLimit, c.access.trusted
+	c.API.LogExpiryNote = fmt.Sprintf(": nodes keep logs for %s after they were last read, and up to %s",
+		days(c.Storage.Logs.Retention), c.sizes.keepLogs)
+	if c.dockerSocket != "" {
+		c.Worker.Executor.Host = "unix://" + c.dockerSocket
+	}
+	return nil
+}
+
+func days(d time.Duration) string {
+	if day := 24 * time.Hour; d >= 2*day && d%day == 0 {
+		return fmt.Sprintf("%d days", d/day)
+	}
+	return d.String()
+}
+
+func (c *nodeFlags) role() cluster.Role {
+	switch {
+	case c.voterOnly:
+		return cluster.RoleVoterOnly
+	case c.noVoter:
+		return cluster.RoleNoVoter
+	}
+	return cluster.RoleAny
 }
 
 // mostGrace leaves a node time to tell how a job has ended before the leader says it itself.
 const mostGrace = 45 * time.Second
 
 // times checks how long is waited for what, and how often something is done.
-func (c *nodeConfig) times() error {
+func (c *nodeFlags) times() error {
 	switch {
-	case c.suspect <= 0 || c.lost <= c.suspect:
-		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s", c.lost, c.suspect)
-	case c.heartbeat < 50*time.Millisecond:
-		return fmt.Errorf("--heartbeat %s: want 50ms or more; a busy machine elects all the time below", c.heartbeat)
-	case c.snapshotEntries == 0:
+	case c.Liveness.SuspectAfter <= 0 || c.Liveness.LostAfter <= c.Liveness.SuspectAfter:
+		return fmt.Errorf("--lost-after %s must be longer than --suspect-after %s", c.Liveness.LostAfter, c.Liveness.SuspectAfter)
+	case c.Cluster.Heartbeat < 50*time.Millisecond:
+		return fmt.Errorf("--heartbeat %s: want 50ms or more; a busy machine elects all the time below", c.Cluster.Heartbeat)
+	case c.Cluster.SnapshotEntries == 0:
 		return errors.New("--snapshot-entries 0: want 1 or more; few cost much where the state is large")
-	case c.snapshotInterval < time.Second:
-		return fmt.Errorf("--snapshot-interval %s: want 1s or more", c.snapshotInterval)
-	case c.sweepEvery <= 0:
-		return fmt.Errorf("--sweep-every %s: want more than 0", c.sweepEvery)
-	case c.grace <= 0 || c.grace > mostGrace:
-		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.grace, mostGrace)
+	case c.Cluster.SnapshotInterval < time.Second:
+		return fmt.Errorf("--snapshot-interval %s: want 1s or more", c.Cluster.SnapshotInterval)
+	case c.Storage.Bucket.SweepInterval <= 0:
+		return fmt.Errorf("--sweep-every %s: want more than 0", c.Storage.Bucket.SweepInterval)
+	case c.Worker.StopGrace <= 0 || c.Worker.StopGrace > mostGrace:
+		return fmt.Errorf("--stop-grace %s: want more than 0 and at most %s: a minute after a job's timeout the leader takes it for over", c.Worker.StopGrace, mostGrace)
 	}
 	return nil
 }
 
 // secrets reads what the node is given in files.
-func (c *nodeConfig) secrets() error {
-	if err := readInto(&c.token, c.tokenFile, "--token", "--token-file"); err != nil {
+func (c *nodeFlags) secrets() error {
+	if err := readInto(&c.Cluster.Token, c.tokenFile, "--token", "--token-file"); err != nil {
 		return err
 	}
-	if err := readBroker(&c.amqp, c.amqpFile); err != nil {
+	if err := readBroker(&c.Intake.AMQP, c.amqpFile); err != nil {
 		return err
 	}
-	if err := c.webhooks.complete(c.protocols); err != nil {
+	if err := c.webhooks.complete(c.Worker.Git.Protocols); err != nil {
 		return err
 	}
-	if err := checkout.CheckSubmoduleHosts(c.submoduleHosts); err != nil {
+	if err := checkout.CheckSubmoduleHosts(c.Worker.Git.SubmoduleHosts); err != nil {
 		return fmt.Errorf("--submodule-host: %w", err)
 	}
-	if c.gitFile != "" {
-		if _, err := openGitCredentials(c.gitFile, nil); err != nil {
+	if c.Worker.Git.CredentialsFile != "" {
+		if err := worker.CheckGitCredentials(c.Worker.Git.CredentialsFile); err != nil {
 			return fmt.Errorf("--git-credentials-file: %w", err)
 		}
 	}
@@ -79,81 +104,81 @@ func (c *nodeConfig) secrets() error {
 }
 
 // targets checks the URLs of what the node sends to.
-func (c *nodeConfig) targets() error {
-	if c.bucket != "" {
-		if err := bucket.Validate(c.bucket); err != nil {
+func (c *nodeFlags) targets() error {
+	if c.Storage.Bucket.URL != "" {
+		if err := bucket.Validate(c.Storage.Bucket.URL); err != nil {
 			return fmt.Errorf("--blob-bucket: %w", err)
 		}
 	}
-	if c.otlp != "" {
-		if err := (trace.Config{Endpoint: c.otlp}).Validate(); err != nil {
-			return fmt.Errorf("--otlp %q: %w", c.otlp, err)
+	if c.OTLPEndpoint != "" {
+		if err := (trace.Config{Endpoint: c.OTLPEndpoint}).Validate(); err != nil {
+			return fmt.Errorf("--otlp %q: %w", c.OTLPEndpoint, err)
 		}
 	}
 	return nil
 }
 
 // places finds out where the node is: on the disk, in the cluster, and by which name.
-func (c *nodeConfig) places() error {
-	if c.dataDir == "" {
+func (c *nodeFlags) places() error {
+	if c.DataDir == "" {
 		return errors.New("--data-dir is empty")
 	}
 	if c.voterOnly && c.noVoter {
 		return errors.New("--voter-only and --no-voter exclude each other")
 	}
-	if err := (cluster.Config{DataDir: c.dataDir, Bind: c.clusterListen}).Validate(); err != nil {
+	if err := (cluster.Config{DataDir: c.DataDir, Bind: c.Cluster.Listen}).Validate(); err != nil {
 		return fmt.Errorf("--cluster-listen: %w", err)
 	}
-	if err := (cluster.Config{DataDir: c.dataDir, Join: c.join}).Validate(); err != nil {
+	if err := (cluster.Config{DataDir: c.DataDir, Join: c.Cluster.Join}).Validate(); err != nil {
 		return fmt.Errorf("--join: %w", err)
 	}
-	if c.name == "" {
+	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
 			return fmt.Errorf("--name is not given and the host has none: %w", err)
 		}
-		c.name, _, _ = strings.Cut(host, ".")
+		c.Name, _, _ = strings.Cut(host, ".")
 	}
-	dir, err := filepath.Abs(c.dataDir)
+	dir, err := filepath.Abs(c.DataDir)
 	if err != nil {
-		return fmt.Errorf("--data-dir %s: %w", c.dataDir, err)
+		return fmt.Errorf("--data-dir %s: %w", c.DataDir, err)
 	}
-	c.dataDir = dir
+	c.DataDir = dir
 	return nil
 }
 
 // containers checks what jobs' containers are made by.
-func (c *nodeConfig) containers() error {
-	if !slices.Contains([]string{"docker", "process"}, c.executor) {
-		return fmt.Errorf("--executor %q: want docker or process", c.executor)
+func (c *nodeFlags) containers() error {
+	if !slices.Contains([]string{"docker", "process"}, c.Worker.Executor.Kind) {
+		return fmt.Errorf("--executor %q: want docker or process", c.Worker.Executor.Kind)
 	}
 	if c.dockerSocket != "" && !filepath.IsAbs(c.dockerSocket) {
 		return fmt.Errorf("--docker-socket %q: want an absolute path, such as /run/user/1000/docker.sock", c.dockerSocket)
 	}
-	if c.warm < 0 || c.warm > 4 {
-		return fmt.Errorf("--warm %d: want 0 to 4", c.warm)
+	if c.Worker.Executor.WarmContainers < 0 || c.Worker.Executor.WarmContainers > 4 {
+		return fmt.Errorf("--warm %d: want 0 to 4", c.Worker.Executor.WarmContainers)
 	}
-	if err := executor.PullPolicy(c.pull).Validate(); err != nil {
-		return fmt.Errorf("--pull %q: %w", c.pull, err)
+	if err := c.Worker.Executor.Pull.Validate(); err != nil {
+		return fmt.Errorf("--pull %q: %w", c.Worker.Executor.Pull, err)
 	}
 	var err error
-	if c.servicePool, err = netip.ParsePrefix(c.jobNetworks); err == nil {
-		err = executor.CheckPool(c.servicePool)
+	if c.Worker.Executor.Networks, err = netip.ParsePrefix(c.jobNetworks); err == nil {
+		err = executor.CheckPool(c.Worker.Executor.Networks)
 	}
 	if err != nil {
 		return fmt.Errorf("--job-networks %q: %w", c.jobNetworks, err)
 	}
-	if c.keepFailed < 0 || c.keepFailed > mostKeepFailed {
-		return fmt.Errorf("--keep-failed %s: want 0 to %s: what is kept takes room on the disk", c.keepFailed, mostKeepFailed)
+	if c.Worker.KeepFailed < 0 || c.Worker.KeepFailed > mostKeepFailed {
+		return fmt.Errorf("--keep-failed %s: want 0 to %s: what is kept takes room on the disk", c.Worker.KeepFailed, mostKeepFailed)
 	}
-	if c.keepFailed > 0 && c.executor != "docker" {
-		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.keepFailed, c.executor)
+	if c.Worker.KeepFailed > 0 && c.Worker.Executor.Kind != "docker" {
+		return fmt.Errorf("--keep-failed %s: --executor %s has no containers to keep", c.Worker.KeepFailed, c.Worker.Executor.Kind)
 	}
-	if c.mustFirewall && c.executor != "docker" {
-		return fmt.Errorf("--job-firewall: --executor %s has no containers to tell jobs by", c.executor)
+	if c.Worker.Executor.RequireFirewall && c.Worker.Executor.Kind != "docker" {
+		return fmt.Errorf("--job-firewall: --executor %s has no containers to tell jobs by", c.Worker.Executor.Kind)
 	}
-	if c.jobProcesses < minProcesses {
-		return fmt.Errorf("--job-processes %d: want %d or more: narwhal's own supervisor has some threads", c.jobProcesses, minProcesses)
+	if c.Worker.Executor.MaxProcesses < minProcesses {
+		return fmt.Errorf("--job-processes %d: want %d or more: narwhal's own supervisor has some threads", c.Worker.Executor.MaxProcesses, minProcesses)
 	}
 	return nil
 }
@@ -163,22 +188,22 @@ const (
 	mostKeepFailed = time.Hour
 )
 
-// sizes reads what is given in bytes and CPUs, so that a wrong one ends the
+// parseSizes reads what is given in bytes and CPUs, so that a wrong one ends the
 // process before it has founded or joined anything.
-func (c *nodeConfig) sizes() error {
+func (c *nodeFlags) parseSizes() error {
 	for _, given := range []struct {
 		flag, text string
 		value      *int64
 		parse      func(string) (int64, error)
 	}{
-		{"--cpu", c.cpu, &c.offered.CPU, pipeline.ParseCPU},
-		{"--memory", c.memory, &c.offered.Memory, pipeline.ParseSize},
-		{"--disk", c.disk, &c.offered.Disk, pipeline.ParseSize},
-		{"--log-limit", c.logLimit, &c.logBytes, pipeline.ParseSize},
-		{"--keep-files", c.keepFiles, &c.blobBytes, pipeline.ParseSize},
-		{"--keep-logs", c.keepLogs, &c.keepBytes, pipeline.ParseSize},
-		{"--repair-rate", c.repairRate, &c.repairBytes, pipeline.ParseSize},
-		{"--bucket-caches", c.bucketCaches, &c.cacheBytes, pipeline.ParseSize},
+		{"--cpu", c.sizes.cpu, &c.Worker.Resources.CPU, pipeline.ParseCPU},
+		{"--memory", c.sizes.memory, &c.Worker.Resources.Memory, pipeline.ParseSize},
+		{"--disk", c.sizes.disk, &c.Worker.Resources.Disk, pipeline.ParseSize},
+		{"--log-limit", c.sizes.logLimit, &c.Storage.Logs.Limit, pipeline.ParseSize},
+		{"--keep-files", c.sizes.keepFiles, &c.Storage.ArchiveBudget, pipeline.ParseSize},
+		{"--keep-logs", c.sizes.keepLogs, &c.Storage.Logs.Budget, pipeline.ParseSize},
+		{"--repair-rate", c.sizes.repairRate, &c.Storage.Repair.Rate, pipeline.ParseSize},
+		{"--bucket-caches", c.sizes.bucketCaches, &c.Storage.Bucket.CacheBudget, pipeline.ParseSize},
 	} {
 		if given.text == "" {
 			continue // for the default
@@ -191,14 +216,14 @@ func (c *nodeConfig) sizes() error {
 	return c.readMarks()
 }
 
-func (c *nodeConfig) readMarks() (err error) {
-	if c.marks.High, err = runner.ParseMark(c.diskHigh); err != nil {
-		return fmt.Errorf("--disk-high %q: %w", c.diskHigh, err)
+func (c *nodeFlags) readMarks() (err error) {
+	if c.Storage.Watermarks.High, err = runner.ParseMark(c.sizes.diskHigh); err != nil {
+		return fmt.Errorf("--disk-high %q: %w", c.sizes.diskHigh, err)
 	}
-	if c.marks.Low, err = runner.ParseMark(c.diskLow); err != nil {
-		return fmt.Errorf("--disk-low %q: %w", c.diskLow, err)
+	if c.Storage.Watermarks.Low, err = runner.ParseMark(c.sizes.diskLow); err != nil {
+		return fmt.Errorf("--disk-low %q: %w", c.sizes.diskLow, err)
 	}
-	return c.marks.Validate()
+	return c.Storage.Watermarks.Validate()
 }
 
 // readInto fills value from file; both given is an error.
@@ -229,17 +254,17 @@ func readBroker(url *string, file string) error {
 	return nil
 }
 
-func (c *nodeConfig) labelMap() (map[string]string, error) {
-	m := make(map[string]string)
+func (c *nodeFlags) parseLabels() error {
+	c.Worker.Labels = make(map[string]string)
 	for _, l := range c.labels {
 		k, v, ok := strings.Cut(l, "=")
 		if !ok || k == "" {
-			return nil, fmt.Errorf("--label %q: want key=value", l)
+			return fmt.Errorf("--label %q: want key=value", l)
 		}
 		if k == "os" || k == "arch" || k == "node" {
-			return nil, fmt.Errorf("--label %q: %s is set by narwhal itself", l, k)
+			return fmt.Errorf("--label %q: %s is set by narwhal itself", l, k)
 		}
-		m[k] = v
+		c.Worker.Labels[k] = v
 	}
-	return m, nil
+	return nil
 }

@@ -1,4 +1,4 @@
-package main
+package localrun
 
 import (
 	"fmt"
@@ -9,121 +9,123 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// person is what one at a laptop has asked for, where nobody else is there to approve.
-type person struct {
-	job      string // empty for all
-	approved []string
+// localApprover decides all manual jobs and steps before the build starts, because a local build has no API through
+// which they could be approved later.
+type localApprover struct {
+	job      string   // the job that the user asked for; empty for all
+	approved []string // the names given with --approve
 }
 
-// settle fits jobs to that. Who names a job wants it now, and what it needs: it is
-// approved by that, and no condition keeps any of them out. Other jobs and steps that
-// wait for a person go on where they are approved by name. Those that aren't are left
-// out, with all that would run only once they have passed; these are told in words, with
-// an error too.
-func (p person) settle(jobs []pipeline.Job) (left []string, err error) {
-	if err := p.check(jobs); err != nil {
+// resolve modifies jobs so that none of them waits for approval.
+//
+// Asking for a job approves it, and overrides the conditions of that job and of the jobs that it needs. Other manual jobs
+// and steps run only if they are approved by name. The rest are skipped, along with everything that needs them to pass.
+// resolve returns notes for the user about what it skipped, even if it also returns an error.
+func (a localApprover) resolve(jobs []pipeline.Job) (notes []string, err error) {
+	if err := a.checkNames(jobs); err != nil {
 		return nil, err
 	}
 	for i := range jobs {
 		j := &jobs[i]
-		waits := j.When.Manual && !p.asked(j) && !p.approves(j.Name) && !p.approves(j.Of)
+		unapproved := j.When.Manual && !a.requested(j) && !a.approves(j.Name) && !a.approves(j.Of)
 		switch {
-		case waits && p.job == "" && j.Skip == "":
-			j.Skip = "it waits for a person: run it with `narwhal run " + fsm.ShellWord(j.Name) + "`"
-		case waits && p.job != "":
-			j.Skip = "it " + p.waits(j.Name)
-			left = append(left, "job "+j.Name+" waits for a person, and is left out: "+p.way(j.Name))
-		case p.job != "" || j.When.Manual:
+		case unapproved && a.job == "" && j.Skip == "":
+			j.Skip = "it requires approval: run it with `narwhal run " + fsm.ShellWord(j.Name) + "`"
+		case unapproved && a.job != "":
+			j.Skip = "it " + a.requiresApproval(j.Name)
+			notes = append(notes, "skipping job "+j.Name+", which "+a.requiresApproval(j.Name))
+		case a.job != "" || j.When.Manual:
 			j.When = pipeline.When{On: j.When.On}
-			if p.job != "" {
+			if a.job != "" {
 				j.Skip = ""
 			}
 		}
 	}
-	for _, step := range p.steps(jobs) {
-		left = append(left, "step "+step+" waits for a person, and is left out: "+p.way(step))
+	for _, step := range a.resolveSteps(jobs) {
+		notes = append(notes, "skipping step "+step+", which "+a.requiresApproval(step))
 	}
-	return left, p.possible(jobs)
+	return notes, a.checkRunnable(jobs)
 }
 
-func (p person) asked(j *pipeline.Job) bool {
-	return p.job != "" && (j.Name == p.job || j.Of == p.job)
+func (a localApprover) requested(j *pipeline.Job) bool {
+	return a.job != "" && (j.Name == a.job || j.Of == a.job)
 }
 
-func (p person) approves(name string) bool { return slices.Contains(p.approved, name) }
+func (a localApprover) approves(name string) bool { return slices.Contains(a.approved, name) }
 
-// steps settles the manual steps, and gives those that are left out.
-func (p person) steps(jobs []pipeline.Job) (left []string) {
-	lost := make(map[string]string) // the step for which a job isn't all that it should be
+// resolveSteps resolves the manual steps of all jobs, and skips the jobs that need an incomplete job. It returns the
+// names of the unapproved steps.
+func (a localApprover) resolveSteps(jobs []pipeline.Job) (unapproved []string) {
+	incomplete := make(map[string]string) // job name → the unapproved step that leaves the job incomplete
 	for i := range jobs {
 		j := &jobs[i]
-		out, by := p.approveSteps(j)
+		steps, blocker := a.resolveJobSteps(j)
 		if j.Skip != "" {
 			continue
 		}
-		for _, step := range out {
-			if !slices.Contains(left, step) {
-				left = append(left, step)
+		for _, step := range steps {
+			if !slices.Contains(unapproved, step) {
+				unapproved = append(unapproved, step)
 			}
 		}
-		if by != "" && !j.AllowFailure {
-			lost[j.Name] = by
+		if blocker != "" && !j.AllowFailure {
+			incomplete[j.Name] = blocker
 		}
 	}
 	for i := range jobs {
 		j := &jobs[i]
 		for _, need := range j.Needs {
-			if by := lost[need]; by != "" && j.Skip == "" && j.When.On == pipeline.OnSuccess {
-				j.Skip = fmt.Sprintf("it needs %s, whose step %s %s", need, by, p.waits(by))
+			if step := incomplete[need]; step != "" && j.Skip == "" && j.When.On == pipeline.OnSuccess {
+				j.Skip = fmt.Sprintf("it needs %s, whose step %s %s", need, step, a.requiresApproval(step))
 			}
 		}
 	}
-	return left
+	return unapproved
 }
 
-// possible is an error where a job that was asked for is left out with what it needs:
-// a build without it would pass, and say nothing.
-func (p person) possible(jobs []pipeline.Job) error {
-	why := make(map[string]string)
-	for again := true; again; {
-		again = false
+// checkRunnable returns an error if the requested job, or a job that it needs to pass, is skipped. The build would
+// otherwise pass without running the requested job.
+func (a localApprover) checkRunnable(jobs []pipeline.Job) error {
+	skipReason := make(map[string]string)
+	for changed := true; changed; {
+		changed = false
 		for i := range jobs {
 			j := &jobs[i]
 			reason := j.Skip
 			for _, need := range j.Needs {
-				if reason == "" && why[need] != "" && j.When.On == pipeline.OnSuccess {
-					reason = fmt.Sprintf("it needs %s: %s", need, why[need])
+				if reason == "" && skipReason[need] != "" && j.When.On == pipeline.OnSuccess {
+					reason = fmt.Sprintf("it needs %s: %s", need, skipReason[need])
 				}
 			}
-			if reason != "" && why[j.Name] == "" {
-				why[j.Name], again = reason, true
+			if reason != "" && skipReason[j.Name] == "" {
+				skipReason[j.Name], changed = reason, true
 			}
 		}
 	}
 	for i := range jobs {
-		if j := &jobs[i]; p.asked(j) && why[j.Name] != "" {
-			return fmt.Errorf("job %s can't be run: %s", j.Name, why[j.Name])
+		if j := &jobs[i]; a.requested(j) && skipReason[j.Name] != "" {
+			return fmt.Errorf("cannot run job %s: %s", j.Name, skipReason[j.Name])
 		}
 	}
 	return nil
 }
 
-// check refuses names of which nothing waits for a person.
-func (p person) check(jobs []pipeline.Job) error {
+// checkNames returns an error if an approved name is not that of a manual job or step.
+func (a localApprover) checkNames(jobs []pipeline.Job) error {
 	names := manualNames(jobs)
-	for _, name := range p.approved {
+	for _, name := range a.approved {
 		switch {
 		case slices.Contains(names, name):
 		case len(names) == 0:
-			return fmt.Errorf("--approve %s: nothing waits for a person", name)
+			return fmt.Errorf("--approve %s: no job or step requires approval", name)
 		default:
-			return fmt.Errorf("--approve %s: nothing of that name waits for a person: what does is %s", name, strings.Join(names, ", "))
+			return fmt.Errorf("--approve %s: not a manual job or step; valid names: %s", name, strings.Join(names, ", "))
 		}
 	}
 	return nil
 }
 
-// manualNames are those of jobs, of matrices, and of steps.
+// manualNames returns the names of the manual jobs, matrices and steps.
 func manualNames(jobs []pipeline.Job) []string {
 	var names []string
 	add := func(name string) {
@@ -145,53 +147,51 @@ func manualNames(jobs []pipeline.Job) []string {
 	return names
 }
 
-// approveSteps gives the manual steps that are left out, and the first of them for which
-// the job isn't all that it should be, if any. It goes by the rules of a step that was
-// rejected, but that nothing has failed.
-func (p person) approveSteps(j *pipeline.Job) (left []string, by string) {
+// resolveJobSteps skips a job's unapproved steps and the steps that need them. It follows the rules for a rejected step,
+// except that nothing counts as failed. It returns the unapproved steps, and the first one that leaves the job
+// incomplete, if any.
+func (a localApprover) resolveJobSteps(j *pipeline.Job) (unapproved []string, blocker string) {
 	j.Steps = slices.Clone(j.Steps)
-	lost := make([]string, len(j.Steps)) // the step for which one, or what it waited for, is missing
+	blockedBy := make([]string, len(j.Steps)) // for each step, the unapproved step that it is or depends on
 	for i := range j.Steps {
 		s := &j.Steps[i]
 		manual := s.When.Manual
 		s.When.Manual = false
-		lost[i] = lostBefore(j.Steps, lost, i)
+		blockedBy[i] = inheritedBlocker(j.Steps, blockedBy, i)
 		switch {
 		case s.Skip != "":
-		case lost[i] != "" && s.When.On == pipeline.OnSuccess:
-			s.Skip = fmt.Sprintf("it needs %s, which %s", lost[i], p.waits(lost[i]))
-		case manual && !p.approves(s.Name):
-			s.Skip = "it " + p.waits(s.Name)
-			left = append(left, s.Name)
-			// One that is there for a failure isn't missed where nothing failed.
-			if lost[i] == "" && s.When.On != pipeline.OnFailure && !s.AllowFailure {
-				lost[i] = s.Name
+		case blockedBy[i] != "" && s.When.On == pipeline.OnSuccess:
+			s.Skip = fmt.Sprintf("it needs %s, which %s", blockedBy[i], a.requiresApproval(blockedBy[i]))
+		case manual && !a.approves(s.Name):
+			s.Skip = "it " + a.requiresApproval(s.Name)
+			unapproved = append(unapproved, s.Name)
+			// A step that runs only on failure, or that may fail, blocks nothing.
+			if blockedBy[i] == "" && s.When.On != pipeline.OnFailure && !s.AllowFailure {
+				blockedBy[i] = s.Name
 			}
 		}
-		if by == "" {
-			by = lost[i]
+		if blocker == "" {
+			blocker = blockedBy[i]
 		}
 	}
-	return left, by
+	return unapproved, blocker
 }
 
-// lostBefore is the first of what a step waits for that is missing.
-func lostBefore(steps []pipeline.Step, lost []string, i int) string {
+// inheritedBlocker returns the first unapproved step that step i depends on, or "".
+func inheritedBlocker(steps []pipeline.Step, blockedBy []string, i int) string {
 	for k := range i {
-		if lost[k] != "" && (!steps[i].Parallel || slices.Contains(steps[i].Needs, k)) {
-			return lost[k]
+		if blockedBy[k] != "" && (!steps[i].Parallel || slices.Contains(steps[i].Needs, k)) {
+			return blockedBy[k]
 		}
 	}
 	return ""
 }
 
-func (p person) waits(name string) string { return "waits for a person: " + p.way(name) }
-
-// way is how it is approved.
-func (p person) way(name string) string {
-	run := "narwhal run "
-	if p.job != "" {
-		run += fsm.ShellWord(p.job) + " "
+// requiresApproval returns the end of a sentence about an unapproved job or step, with the command that approves it.
+func (a localApprover) requiresApproval(name string) string {
+	command := "narwhal run "
+	if a.job != "" {
+		command += fsm.ShellWord(a.job) + " "
 	}
-	return "run it with `" + run + "--approve " + fsm.ShellWord(name) + "`"
+	return "requires approval: run it with `" + command + "--approve " + fsm.ShellWord(name) + "`"
 }

@@ -1,4 +1,4 @@
-package main
+package localrun
 
 import (
 	"fmt"
@@ -9,14 +9,15 @@ import (
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// manualSteps reads a file and gives what is left of its jobs where only these steps
-// are approved: the steps that run, and why others don't. A job that is skipped is one.
-func manualSteps(t *testing.T, file string, approved ...string) (runs, reasons []string, err error) {
+// resolveAll is resolveFile for a run of all jobs.
+func resolveAll(t *testing.T, file string, approved ...string) (runs, reasons []string, err error) {
 	t.Helper()
-	return manualOf(t, file, person{approved: approved})
+	return resolveFile(t, file, localApprover{approved: approved})
 }
 
-func manualOf(t *testing.T, file string, who person) (runs, reasons []string, err error) {
+// resolveFile plans a pipeline file and resolves its approvals. It returns the names of the steps that would run, and the
+// reasons for everything that is skipped. A skipped job appears in runs as "NAME skipped".
+func resolveFile(t *testing.T, file string, approver localApprover) (runs, reasons []string, err error) {
 	t.Helper()
 	f, err := pipeline.Read("narwhal.yml", []byte(file), pipeline.Options{})
 	if err != nil {
@@ -26,14 +27,14 @@ func manualOf(t *testing.T, file string, who person) (runs, reasons []string, er
 	if err != nil {
 		t.Fatal(err)
 	}
-	if who.job != "" {
-		keep, err := wantedJobs(p.Jobs, who.job)
+	if approver.job != "" {
+		selected, err := selectJobs(p.Jobs, approver.job)
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.Jobs = slices.DeleteFunc(p.Jobs, func(j pipeline.Job) bool { return !keep[j.Name] })
+		p.Jobs = slices.DeleteFunc(p.Jobs, func(j pipeline.Job) bool { return !selected[j.Name] })
 	}
-	if _, err := who.settle(p.Jobs); err != nil {
+	if _, err := approver.resolve(p.Jobs); err != nil {
 		return nil, nil, err
 	}
 	for _, j := range p.Jobs {
@@ -44,7 +45,7 @@ func manualOf(t *testing.T, file string, who person) (runs, reasons []string, er
 		for _, s := range j.Steps {
 			switch {
 			case s.When.Manual:
-				t.Errorf("step %s waits for a person", s.Name)
+				t.Errorf("step %s is still manual", s.Name)
 			case s.Skip == "":
 				runs = append(runs, s.Name)
 			default:
@@ -55,7 +56,7 @@ func manualOf(t *testing.T, file string, who person) (runs, reasons []string, er
 	return runs, reasons, nil
 }
 
-const inARow = `
+const manualStepsFile = `
 jobs:
   a:
     steps:
@@ -72,49 +73,49 @@ jobs:
   d: {needs: [a], when: always, steps: [{name: d, command: x}]}
 `
 
-func TestRunLeavesOutManualSteps(t *testing.T) {
+func TestUnapprovedStepsAreSkipped(t *testing.T) {
 	for _, c := range []struct {
 		file     string
 		approved []string
 		runs     string
 	}{
-		{inARow, nil, "test, tell, cry, beside, b skipped, c, d"},
-		{inARow, []string{"ship it"}, "test, ship it, smoke, tell, cry, beside, b skipped, c, d"},
-		{inARow, []string{"open"}, "test, tell, cry, beside, b skipped, c, d"},
-		{inARow, []string{"open", "ship it"}, "test, ship it, smoke, tell, cry, open, beside, last, b, c, d"},
-		// Who may fail holds nobody up.
-		{strings.ReplaceAll(inARow, "when: manual", "when: manual, allow_failure: true"), nil, "test, smoke, tell, cry, beside, last, b, c, d"},
-		{strings.Replace(inARow, "  a:\n", "  a:\n    allow_failure: true\n", 1), nil, "test, tell, cry, beside, b, c, d"},
+		{manualStepsFile, nil, "test, tell, cry, beside, b skipped, c, d"},
+		{manualStepsFile, []string{"ship it"}, "test, ship it, smoke, tell, cry, beside, b skipped, c, d"},
+		{manualStepsFile, []string{"open"}, "test, tell, cry, beside, b skipped, c, d"},
+		{manualStepsFile, []string{"open", "ship it"}, "test, ship it, smoke, tell, cry, open, beside, last, b, c, d"},
+		// A step or job that may fail blocks nothing.
+		{strings.ReplaceAll(manualStepsFile, "when: manual", "when: manual, allow_failure: true"), nil, "test, smoke, tell, cry, beside, last, b, c, d"},
+		{strings.Replace(manualStepsFile, "  a:\n", "  a:\n    allow_failure: true\n", 1), nil, "test, tell, cry, beside, b, c, d"},
 	} {
-		runs, reasons, err := manualSteps(t, c.file, c.approved...)
+		runs, reasons, err := resolveAll(t, c.file, c.approved...)
 		if got := strings.Join(runs, ", "); err != nil || got != c.runs {
-			t.Errorf("with %q approved these run: %s; want %s (%v)\n%s", c.approved, got, c.runs, err, strings.Join(reasons, "\n"))
+			t.Errorf("approved %q: runs %s; want %s (%v)\n%s", c.approved, got, c.runs, err, strings.Join(reasons, "\n"))
 		}
 	}
-	_, reasons, _ := manualSteps(t, inARow, "open")
+	_, reasons, _ := resolveAll(t, manualStepsFile, "open")
 	for _, want := range []string{
-		"ship it: it waits for a person: run it with `narwhal run --approve 'ship it'`",
-		"smoke: it needs ship it, which waits for a person: run it with `narwhal run --approve 'ship it'`",
-		"it needs a, whose step ship it waits for a person: run it with `narwhal run --approve 'ship it'`",
+		"ship it: it requires approval: run it with `narwhal run --approve 'ship it'`",
+		"smoke: it needs ship it, which requires approval: run it with `narwhal run --approve 'ship it'`",
+		"it needs a, whose step ship it requires approval: run it with `narwhal run --approve 'ship it'`",
 	} {
 		if !slices.Contains(reasons, want) {
-			t.Errorf("there is no reason %q in\n%s", want, strings.Join(reasons, "\n"))
+			t.Errorf("reason %q is missing from\n%s", want, strings.Join(reasons, "\n"))
 		}
 	}
 }
 
-func TestRunApprovesOnlyManualSteps(t *testing.T) {
-	_, _, err := manualSteps(t, inARow, "test")
-	if want := `--approve test: nothing of that name waits for a person: what does is ship it, open`; fmt.Sprint(err) != want {
-		t.Errorf("got %v", err)
+func TestApproveRejectsOtherNames(t *testing.T) {
+	_, _, err := resolveAll(t, manualStepsFile, "test")
+	if want := `--approve test: not a manual job or step; valid names: ship it, open`; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
-	_, _, err = manualSteps(t, "steps: [{command: x}]", "test")
-	if want := `--approve test: nothing waits for a person`; fmt.Sprint(err) != want {
-		t.Errorf("got %v", err)
+	_, _, err = resolveAll(t, "steps: [{command: x}]", "test")
+	if want := `--approve test: no job or step requires approval`; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
-const inAChain = `
+const manualJobsFile = `
 jobs:
   test: {when: {event: tag}, steps: [{name: test, command: x}]}
   gate: {needs: [test], when: manual, steps: [{name: gate, command: x}]}
@@ -122,28 +123,31 @@ jobs:
   ship: {needs: [build], when: manual, steps: [{name: ship, command: x}, {name: tell, when: manual, command: x}, {name: told, command: x}]}
 `
 
-// TestRunApprovesTheJobItNames: that, and neither other jobs nor any steps.
-func TestRunApprovesTheJobItNames(t *testing.T) {
+// Asking for a job approves that job, but no other job and none of its steps.
+func TestRequestedJobIsApproved(t *testing.T) {
 	for _, c := range []struct {
 		job      string
 		approved []string
 		runs     string
-		fails    string
+		wantErr  string
 	}{
 		{"test", nil, "test", ""},
 		{"gate", nil, "test, gate", ""},
-		{"ship", nil, "", "job ship can't be run: it needs build, whose step sign waits for a person: run it with `narwhal run ship --approve sign`"},
-		{"ship", []string{"sign"}, "", "job ship can't be run: it needs build: it needs gate: it waits for a person: run it with `narwhal run ship --approve gate`"},
-		{"ship", []string{"gate"}, "", "job ship can't be run: it needs build, whose step sign waits for a person: run it with `narwhal run ship --approve sign`"},
+		{"ship", nil, "", "cannot run job ship: it needs build, whose step sign requires approval: " +
+			"run it with `narwhal run ship --approve sign`"},
+		{"ship", []string{"sign"}, "", "cannot run job ship: it needs build: it needs gate: it requires approval: " +
+			"run it with `narwhal run ship --approve gate`"},
+		{"ship", []string{"gate"}, "", "cannot run job ship: it needs build, whose step sign requires approval: " +
+			"run it with `narwhal run ship --approve sign`"},
 		{"ship", []string{"gate", "sign"}, "test, gate, build, sign, ship", ""},
 		{"ship", []string{"gate", "sign", "tell"}, "test, gate, build, sign, ship, tell, told", ""},
-		{"ship", []string{"test"}, "", "--approve test: nothing of that name waits for a person: what does is gate, sign, ship, tell"},
+		{"ship", []string{"test"}, "", "--approve test: not a manual job or step; valid names: gate, sign, ship, tell"},
 		{"", []string{"gate", "sign"}, "test skipped, gate, build, sign, ship skipped", ""},
 	} {
-		runs, reasons, err := manualOf(t, inAChain, person{c.job, c.approved})
+		runs, reasons, err := resolveFile(t, manualJobsFile, localApprover{c.job, c.approved})
 		got := strings.Join(runs, ", ")
-		if c.fails == "" && (err != nil || got != c.runs) || c.fails != "" && fmt.Sprint(err) != c.fails {
-			t.Errorf("run %s with %q approved runs %s: %v\n%s", c.job, c.approved, got, err, strings.Join(reasons, "\n"))
+		if c.wantErr == "" && (err != nil || got != c.runs) || c.wantErr != "" && fmt.Sprint(err) != c.wantErr {
+			t.Errorf("job %q, approved %q: runs %s, error %v\n%s", c.job, c.approved, got, err, strings.Join(reasons, "\n"))
 		}
 	}
 }

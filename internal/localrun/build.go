@@ -1,4 +1,4 @@
-package main
+package localrun
 
 import (
 	"context"
@@ -9,86 +9,102 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stage"
 )
 
-// build runs the parts until the build has ended. When ctx ends, it is canceled
-// first, so that nothing of it is left.
-func (l *laptop) build(ctx context.Context, inputs, secrets map[string]string) (*fsm.Build, error) {
-	outer := context.WithoutCancel(ctx)
-	core := newStage(outer, "core")
-	core.start("log", l.proposer.Run)
-	core.start("dispatcher", l.dispatcher.Lead)
-	work := newStage(outer, "work")
-	work.start("runner", l.workshop.Run)
+// build runs the dispatcher and the worker until the build has ended. Canceling ctx cancels the build but does not stop
+// them, so that they can clean up after its jobs.
+func (r *localRun) build(ctx context.Context) (*fsm.Build, error) {
+	core := stage.New(ctx, "core")
+	core.Start("log", r.proposer.Run)
+	core.Start("dispatcher", r.dispatcher.Lead)
+	work := stage.New(ctx, "work")
+	work.Start("runner", r.worker.Run)
 
 	var b *fsm.Build
-	var failed error
-	done, end := context.WithCancel(outer)
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var group errgroup.Group
-	group.Go(func() error {
-		defer end()
-		b, failed = l.follow(ctx, inputs, secrets)
-		return nil
+	group.Go(func() (err error) {
+		defer stop()
+		b, err = r.submitAndFollow(ctx)
+		return err
 	})
-	err := runStages(done, core, work)
-	end()
-	return b, errors.Join(err, group.Wait(), failed)
+	err := stage.Run(running, core, work)
+	stop()
+	err = errors.Join(err, group.Wait())
+	return b, err
 }
 
-// follow starts the build and shows it to its end.
-func (l *laptop) follow(ctx context.Context, inputs, secrets map[string]string) (*fsm.Build, error) {
-	outer := context.WithoutCancel(ctx)
-	id, err := l.start(outer, inputs, secrets)
+func (r *localRun) submitAndFollow(ctx context.Context) (*fsm.Build, error) {
+	detached := context.WithoutCancel(ctx)
+	id, err := r.submit(detached)
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() {
-		l.printer.say("stopping")
-		if _, err := l.proposer.Propose(outer, fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: "you"}}); err != nil {
-			l.printer.say("stop: %v", err)
+		r.out.Notef("stopping")
+		cancel := fsm.Command{CancelBuild: &fsm.CancelBuild{Build: id, By: localUser}}
+		if _, err := r.proposer.Propose(detached, cancel); err != nil {
+			r.out.Notef("cannot cancel the build: %v", err)
 		}
 	})
 	defer stop()
-	return l.show(outer, id)
+	return r.follow(detached, id)
 }
 
-// start gives the build to the log, with its secrets before it.
-func (l *laptop) start(ctx context.Context, inputs, secrets map[string]string) (fsm.BuildID, error) {
-	commands := l.recall()
-	for name, value := range secrets {
-		sealed, err := l.box.Seal("", name, value)
+const (
+	// localUser is recorded as the author of this run's commands.
+	localUser = "you"
+	// placeholderDigest is the digest of the only bundle. singleBundle ignores it.
+	placeholderDigest = "0000000000000000000000000000000000000000000000000000000000000000"
+)
+
+// submit adds the caches of earlier runs, the secrets and then the build to the state.
+func (r *localRun) submit(ctx context.Context) (fsm.BuildID, error) {
+	commands := r.loadCacheIndex()
+	for name, value := range r.cfg.Secrets {
+		command, err := r.setSecret(name, value)
 		if err != nil {
 			return 0, fmt.Errorf("secret %s: %w", name, err)
 		}
-		commands = append(commands, fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Name: name, Sealed: sealed, By: "you", At: time.Now().UTC()}}})
+		commands = append(commands, command)
 	}
+	c := r.commit
 	commands = append(commands, fsm.Command{AddBuild: &fsm.AddBuild{
-		Key: "run", Inputs: inputs, Commit: fsm.Commit{
-			Repo: l.made.Repo, SHA: l.made.SHA, Ref: l.made.Ref, Event: fsm.EventManual, Message: l.made.Message, Author: l.made.Author,
-			Bundle: bundleHere, Holders: []fsm.NodeID{"here"},
+		Key: "run", Inputs: r.cfg.Inputs, Commit: fsm.Commit{
+			Repo: c.Repo, SHA: c.SHA, Ref: c.Ref, Event: fsm.EventManual, Message: c.Message, Author: c.Author,
+			Bundle: placeholderDigest, Holders: []fsm.NodeID{"here"},
 		},
 	}})
-	results, err := l.proposer.ProposeAll(ctx, commands)
+	results, err := r.proposer.ProposeAll(ctx, commands)
 	if err != nil {
 		return 0, err
 	}
-	for _, r := range results {
-		if r.Err != nil {
-			return 0, r.Err
+	for _, result := range results {
+		if result.Err != nil {
+			return 0, result.Err
 		}
 	}
 	return results[len(results)-1].Build, nil
 }
 
-// bundleHere stands for the digest of the only bundle, which nobody asks for.
-const bundleHere = "0000000000000000000000000000000000000000000000000000000000000000"
+// setSecret returns the command that stores a secret.
+func (r *localRun) setSecret(name, value string) (fsm.Command, error) {
+	sealed, err := r.secrets.Seal("", name, value)
+	if err != nil {
+		return fsm.Command{}, err
+	}
+	secret := fsm.Secret{Name: name, Sealed: sealed, By: localUser, At: time.Now().UTC()}
+	return fsm.Command{SetSecret: &fsm.SetSecret{Secret: secret}}, nil
+}
 
-// show prints each attempt's log as it comes, and what became of the build.
-func (l *laptop) show(ctx context.Context, id fsm.BuildID) (*fsm.Build, error) {
+// follow prints each attempt's log as it is written. When the build has ended, it unpacks the artifacts, saves the cache
+// index and prints the summary.
+func (r *localRun) follow(ctx context.Context, id fsm.BuildID) (*fsm.Build, error) {
 	var logs errgroup.Group
-	shown := make(map[fsm.AttemptRef]bool)
+	following := make(map[fsm.AttemptRef]bool)
 	for {
-		s, newer := l.replica.Watch()
+		s, changed := r.replica.Watch()
 		b, ok := s.Build(id)
 		if !ok {
 			return nil, fmt.Errorf("build %d: %w", id, fsm.ErrUnknownBuild)
@@ -96,28 +112,28 @@ func (l *laptop) show(ctx context.Context, id fsm.BuildID) (*fsm.Build, error) {
 		for j := range s.Jobs(id) {
 			for _, a := range j.Attempts {
 				ref := j.Ref(a)
-				if j.Kind == fsm.KindPlan || shown[ref] || a.Status == fsm.Assigned {
+				if j.Kind == fsm.KindPlan || following[ref] || a.Status == fsm.Assigned {
 					continue
 				}
-				shown[ref] = true
-				logs.Go(func() error { return l.showLog(ctx, j, a) })
+				following[ref] = true
+				logs.Go(func() error { return r.followLog(ctx, j, a) })
 			}
 		}
 		if b.Status.Terminal() {
-			err := errors.Join(logs.Wait(), l.unpack(ctx, s, id), l.remember())
-			l.printer.summary(s, b)
+			err := errors.Join(logs.Wait(), r.unpackArtifacts(ctx, s, id), r.saveCacheIndex())
+			r.out.Summary(s, b)
 			return b, err
 		}
 		select {
-		case <-newer:
+		case <-changed:
 		case <-ctx.Done():
 			return nil, errors.Join(ctx.Err(), logs.Wait())
 		}
 	}
 }
 
-func (l *laptop) showLog(ctx context.Context, j *fsm.Job, a fsm.Attempt) error {
-	lines, err := l.workshop.Logs().Follow(ctx, j.ID, a.N, 0)
+func (r *localRun) followLog(ctx context.Context, j *fsm.Job, a fsm.Attempt) error {
+	lines, err := r.worker.Logs().Follow(ctx, j.ID, a.N, 0)
 	if err != nil {
 		return fmt.Errorf("read log of job %s: %w", j.Name, err)
 	}
@@ -125,7 +141,7 @@ func (l *laptop) showLog(ctx context.Context, j *fsm.Job, a fsm.Attempt) error {
 		if err != nil {
 			return fmt.Errorf("read log of job %s: %w", j.Name, err)
 		}
-		l.printer.line(j.Name, a.N, line)
+		r.out.Line(j.Name, a.N, line)
 	}
 	return nil
 }

@@ -1,81 +1,85 @@
-package main
+package localrun
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/codepr/narwhal/cmd/narwhal/cli"
-	"github.com/codepr/narwhal/cmd/narwhal/exit"
-	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/pipeline"
 )
 
-// check reads the file as it lies here, before anything is started: what is wrong
-// with it is said at once, and so are inputs that it doesn't ask for. Where there is
-// none in the folder, such as in one below the checkout's root, the plan finds out.
-func (o *runOptions) check(inputs map[string]string, p *printer) error {
-	for _, name := range cli.FileNames {
-		data, err := cli.ReadSome(filepath.Join(o.dir, name), pipeline.MaxSize+1)
+// checkPipeline validates the pipeline file and the names of the inputs, so that mistakes are reported before anything
+// starts. If the directory has no pipeline file, for example because it is below the checkout's root, validation is
+// left to the plan job.
+func (r *localRun) checkPipeline() error {
+	for _, name := range pipeline.FileNames() {
+		data, err := readPipelineFile(filepath.Join(r.cfg.Dir, name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: o.image})
-		if all, ok := errors.AsType[pipeline.Errors](err); ok {
-			for _, e := range all {
-				p.say("%s", p.err.Paint(terminal.Red, terminal.Plain(e.Error())))
-			}
-			return exit.Error{Code: exit.Failed}
-		}
+		file, err := pipeline.Read(name, data, pipeline.Options{DefaultImage: r.cfg.DefaultImage})
 		if err != nil {
 			return err
 		}
-		o.warn(p, file.Warnings)
-		return checkInputNames(file.Inputs, inputs)
+		r.printWarnings(file.Warnings)
+		return checkInputNames(file.Inputs, r.cfg.Inputs)
 	}
 	return nil
 }
 
-// warn prints the pipeline file's warnings once: from check if it finds the file, otherwise from the plan.
-func (o *runOptions) warn(p *printer, warnings pipeline.Errors) {
-	if o.warned {
+// readPipelineFile reads at most one byte more than the size limit, which is enough for pipeline.Read to reject the file.
+func readPipelineFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	return io.ReadAll(io.LimitReader(f, pipeline.MaxSize+1))
+}
+
+// printWarnings prints the pipeline file's warnings once: from checkPipeline if it finds the file, or else from the plan.
+func (r *localRun) printWarnings(warnings pipeline.Errors) {
+	if r.warned {
 		return
 	}
-	o.warned = true
+	r.warned = true
 	for _, w := range warnings {
-		p.say("%s", terminal.Plain(w.Warning()))
+		r.out.Notef("%s", w.Warning())
 	}
 }
 
-func checkInputNames(asked []pipeline.Input, given map[string]string) error {
+// UnknownInputError reports an input that the pipeline file does not declare.
+type UnknownInputError struct {
+	Name     string
+	Declared []string
+}
+
+// Error implements error.
+func (e *UnknownInputError) Error() string {
+	if len(e.Declared) == 0 {
+		return fmt.Sprintf("--input %s: the pipeline declares no inputs", e.Name)
+	}
+	return fmt.Sprintf("--input %s: unknown input; valid inputs: %s", e.Name, strings.Join(e.Declared, ", "))
+}
+
+func checkInputNames(declared []pipeline.Input, given map[string]string) error {
 	var names []string
-	for _, in := range asked {
+	for _, in := range declared {
 		names = append(names, in.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		switch {
-		case slices.Contains(names, name):
-		case len(names) == 0:
-			return exit.Misuse("--input %s: the file asks for no inputs", name)
-		default:
-			return exit.Misuse("--input %s: the file doesn't ask for it, but for %s", name, strings.Join(names, ", "))
+		if !slices.Contains(names, name) {
+			return &UnknownInputError{name, names}
 		}
 	}
 	return nil
-}
-
-// noJob is a JOB that the plan doesn't have.
-type noJob struct {
-	name string
-	have []string
-}
-
-func (e *noJob) Error() string {
-	return "there is no job \"" + e.name + "\": there are " + strings.Join(e.have, ", ")
 }

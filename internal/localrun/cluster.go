@@ -1,4 +1,4 @@
-package main
+package localrun
 
 import (
 	"context"
@@ -7,35 +7,33 @@ import (
 	"time"
 
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/backoff"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/replica"
 	"github.com/codepr/narwhal/runner"
 	"github.com/codepr/narwhal/sched"
 )
 
-// solo is a cluster without a network, in this process alone, for `narwhal run`: the
-// state, the dispatcher and the runner are a node's own, the log is a counter.
+// inProcessCluster is a single-node cluster without a network. It has a node's replica and dispatcher, but a counter in
+// place of the Raft log.
 //
 //	memoryLog ──▶ replica ──▶ dispatcher ◀── pipe ──▶ runner
-type solo struct {
+type inProcessCluster struct {
 	replica    *replica.Replica
 	proposer   *replica.Proposer
 	dispatcher *sched.Dispatcher
 }
 
-func newSolo(log *slog.Logger) *solo {
-	s := &solo{replica: replica.New()}
-	s.proposer = replica.NewProposer(&memoryLog{replica: s.replica}, time.Now, nil)
-	s.dispatcher = sched.NewDispatcher(sched.Config{
-		States: s.replica, Proposer: s.proposer, Membership: nobodyLeaves{}, Now: time.Now, Log: log,
+func newInProcessCluster(log *slog.Logger) *inProcessCluster {
+	c := &inProcessCluster{replica: replica.New()}
+	c.proposer = replica.NewProposer(&memoryLog{replica: c.replica}, time.Now, nil)
+	c.dispatcher = sched.NewDispatcher(sched.Config{
+		States: c.replica, Proposer: c.proposer, Membership: fixedMembership{}, Now: time.Now, Log: log,
 	})
-	return s
+	return c
 }
 
-// leader is the dispatcher as the runner dials it.
-func (s *solo) leader(node fsm.NodeID) pipedLeader { return pipedLeader{s.dispatcher, node} }
-
-// memoryLog orders entries and forgets them.
+// memoryLog applies entries in order without storing them.
 type memoryLog struct {
 	replica *replica.Replica
 
@@ -52,12 +50,12 @@ func (l *memoryLog) Apply(_ context.Context, entry []byte) (uint64, any, error) 
 	return l.index, result, err
 }
 
-// nobodyLeaves is the membership of a cluster of one.
-type nobodyLeaves struct{}
+// fixedMembership tells the dispatcher that no node ever leaves.
+type fixedMembership struct{}
 
-func (nobodyLeaves) Departed() ([]fsm.NodeID, <-chan struct{}) { return nil, nil }
+func (fixedMembership) Departed() ([]fsm.NodeID, <-chan struct{}) { return nil, nil }
 
-// pipedLeader is a stream to the dispatcher without a network.
+// pipedLeader connects the runner to the dispatcher through an in-memory pipe.
 type pipedLeader struct {
 	dispatcher *sched.Dispatcher
 	node       fsm.NodeID
@@ -71,12 +69,7 @@ func (l pipedLeader) Run(ctx context.Context, session link.Session) error {
 		if err := l.stream(ctx, session); err != nil {
 			return err
 		}
-		pause := time.NewTimer(10 * time.Millisecond) // the dispatcher may not have begun
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
-		pause.Stop()
+		backoff.Sleep(ctx, 10*time.Millisecond) // the dispatcher may not have started yet
 	}
 	return nil
 }
@@ -86,14 +79,14 @@ func (l pipedLeader) stream(ctx context.Context, session link.Session) error {
 	var served sync.WaitGroup
 	defer served.Wait()
 	defer cancel()
-	mine, theirs, err := link.Pipe(ctx)
+	runnerEnd, leaderEnd, err := link.Pipe(ctx)
 	if err != nil {
 		return err
 	}
 	served.Go(func() {
 		defer cancel()
-		_ = link.Greet(ctx, l.dispatcher, l.node, theirs) // the session's end says the same
+		_ = link.Greet(ctx, l.dispatcher, l.node, leaderEnd) // an error here also ends the session
 	})
-	_ = session(ctx, mine) // it is begun again
+	_ = session(ctx, runnerEnd) // Run reconnects
 	return nil
 }

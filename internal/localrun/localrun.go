@@ -1,209 +1,220 @@
-package main
+// Package localrun implements `narwhal run`, which builds a checkout on this machine without a cluster.
+//
+// Invariant: a local build uses the same state machine, dispatcher, runner and executors as a cluster. Only the Raft log
+// and the network are replaced, by in-process equivalents (cluster.go).
+//
+// Start reading at [Run].
+package localrun
 
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
-	"syscall"
 	"time"
 
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/bundle"
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/cmd/narwhal/terminal"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/dockerconfig"
+	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/joblog"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
 	"github.com/codepr/narwhal/secret"
-	"github.com/codepr/narwhal/supervise"
 )
 
-// laptop is a node of a cluster of one, for one build.
-type laptop struct {
-	o       runOptions
-	dir     string // the data directory
-	engine  string // the Docker engine's address; empty for the usual socket
-	lock    *os.File
-	scratch string // removed at the end
-	made    bundle.Created
-	log     *slog.Logger
-	machine pipeline.Resources
-	box     *secret.Box
+// Config describes a local build.
+type Config struct {
+	Dir          string   // a directory in the checkout
+	Job          string   // run only this job and the jobs that it needs; empty for all
+	Approve      []string // names of manual jobs and steps to run
+	Inputs       map[string]string
+	Secrets      map[string]string
+	ArtifactsDir string // where to unpack the artifacts; empty to skip that
 
-	printer *printer
-	unknown error // set by the plan where the file has no such job; read at the build's end
-	blobs   localBlobs
+	Executor     string // worker.Docker or worker.Process
+	DockerSocket string // empty to find the engine as the docker command does
+	DefaultImage string
+	Pull         executor.PullPolicy
 
-	*solo
-	workshop *workshop
+	Version string   // of narwhal
+	Binary  string   // path of the narwhal executable
+	GitEnv  []string // see checkout.Environment
 }
 
-// nameOf is a short name for a folder's path.
-func nameOf(path string) string {
-	sum := sha256.Sum256([]byte(path))
-	return filepath.Base(path) + "-" + hex.EncodeToString(sum[:4])
+// Output displays the progress of a build. Its methods may be called concurrently.
+type Output interface {
+	// Notef prints a message from narwhal itself. Arguments of type string may contain untrusted text.
+	Notef(format string, args ...any)
+	// SetJobs announces the names of the jobs, before any of their lines.
+	SetJobs(names []string)
+	// Line prints one line of a job's log.
+	Line(job string, attempt int, line joblog.Line)
+	// Summary prints the results of a finished build and its jobs.
+	Summary(s *fsm.State, b *fsm.Build)
 }
 
-var notInContainerNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]`)
+// Run returns these errors after it has printed the details to its [Output].
+var (
+	// ErrFailed means that the build did not pass.
+	ErrFailed = errors.New("the build did not pass")
+	// ErrInterrupted means that the context was canceled during the build.
+	ErrInterrupted = errors.New("the build was interrupted")
+	// ErrBadSelection means that Config.Job or Config.Approve has an unknown name, or that Config.Job needs a job or step
+	// that is not approved.
+	ErrBadSelection = errors.New("invalid selection of jobs")
+)
 
-// runNodeID is the node ID of a run in the data directory dir. It is part of container names.
-func runNodeID(dir string) string {
-	return "run-" + notInContainerNames.ReplaceAllString(nameOf(dir), "_")
+// localRun is a single-node cluster that exists for one build.
+type localRun struct {
+	cfg Config
+	out Output
+	log *slog.Logger
+
+	dataDir    string
+	lock       *os.File // on dataDir
+	tempDir    string   // holds the bundle; deleted by close
+	commit     bundle.Created
+	dockerHost string // empty for the default socket
+	capacity   pipeline.Resources
+	secrets    *secret.Box
+
+	*inProcessCluster
+	blobs  localBlobs
+	worker *worker.Worker
+
+	warned       bool // the pipeline file's warnings have been printed
+	badSelection bool // set during planning; read after the build has ended
 }
 
-// openLaptop makes a commit of what lies in the checkout, and the parts that build
-// it.
-func openLaptop(ctx context.Context, o runOptions, p *printer) (_ *laptop, err error) {
-	l := &laptop{o: o, printer: p, log: slog.New(slog.DiscardHandler)}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, l.close())
-		}
-	}()
-	if o.verbose {
-		l.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+// Run builds the checkout, including uncommitted changes, and returns nil if the build passes. If ctx is canceled, Run
+// cancels the build and waits for it to end.
+//
+// Before it starts anything, Run returns [pipeline.Errors] if the pipeline file is invalid, and an [*UnknownInputError] if
+// the file does not declare one of the inputs.
+func Run(ctx context.Context, cfg Config, out Output, log *slog.Logger) (err error) {
+	r := &localRun{cfg: cfg, out: out, log: log}
+	if err := r.checkPipeline(); err != nil {
+		return err
 	}
-	if l.engine, err = o.findEngine(); err != nil {
-		return nil, err
+	defer func() { err = errors.Join(err, r.close()) }()
+	if err := r.open(ctx); err != nil {
+		return err
 	}
-	if err := haveTools(ctx, nodeConfig{executor: o.executor, engineHost: l.engine}); err != nil {
-		return nil, err
+	b, err := r.build(ctx)
+	switch {
+	case err != nil:
+		return err
+	case ctx.Err() != nil:
+		return ErrInterrupted
+	case r.badSelection:
+		return ErrBadSelection
+	case b.Status != fsm.Passed:
+		return ErrFailed
 	}
-	if l.scratch, err = os.MkdirTemp("", "narwhal-run-"); err != nil {
-		return nil, err
-	}
-	if l.made, err = bundle.Create(ctx, o.dir, "", l.scratch); err != nil {
-		return nil, err
-	}
-	what := "commit " + terminal.Short(l.made.SHA)
-	if l.made.Dirty {
-		what = "uncommitted changes"
-	}
-	p.say("%s of %s", what, terminal.Plain(l.made.Repo))
-	if err := l.takeDir(); err != nil {
-		return nil, err
-	}
-	if l.machine, err = runner.Detect(l.dir); err != nil {
-		return nil, err
-	}
-	if l.box, err = secret.New(randomKey()); err != nil {
-		return nil, err
-	}
-	l.solo = newSolo(l.log)
-	if err := l.assemble(); err != nil {
-		return nil, err
-	}
-	return l, l.removeAttempts(ctx)
+	return nil
 }
 
-// randomKey is nobody else's, and gone with this process.
+// open bundles the working tree as a commit, and creates the parts that build it.
+func (r *localRun) open(ctx context.Context) (err error) {
+	if r.dockerHost, err = r.findEngine(); err != nil {
+		return err
+	}
+	if err := worker.CheckTools(ctx, worker.ExecutorConfig{Kind: r.cfg.Executor, Host: r.dockerHost}); err != nil {
+		return err
+	}
+	if r.tempDir, err = os.MkdirTemp("", "narwhal-run-"); err != nil {
+		return err
+	}
+	if r.commit, err = bundle.Create(ctx, r.cfg.Dir, "", r.tempDir); err != nil {
+		return err
+	}
+	if r.commit.Dirty {
+		r.out.Notef("uncommitted changes of %s", r.commit.Repo)
+	} else {
+		r.out.Notef("commit %.10s of %s", r.commit.SHA, r.commit.Repo)
+	}
+	if err := r.lockDataDir(); err != nil {
+		return err
+	}
+	if r.capacity, err = runner.Detect(r.dataDir); err != nil {
+		return err
+	}
+	if r.secrets, err = secret.New(randomKey()); err != nil {
+		return err
+	}
+	r.inProcessCluster = newInProcessCluster(r.log)
+	if err := r.openWorker(); err != nil {
+		return err
+	}
+	return r.removeAttempts(ctx)
+}
+
+// findEngine returns the address of the Docker engine, or "" for the default socket.
+func (r *localRun) findEngine() (string, error) {
+	switch {
+	case r.cfg.Executor != worker.Docker:
+		return "", nil
+	case r.cfg.DockerSocket != "":
+		path, err := filepath.Abs(r.cfg.DockerSocket)
+		return "unix://" + path, err
+	}
+	return dockerconfig.Load().Engine()
+}
+
+// randomKey returns the key that encrypts this run's secrets. It is never stored.
 func randomKey() []byte {
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // never fails: it ends the process instead
+	_, _ = rand.Read(key) // never returns an error
 	return key
 }
 
-// takeDir takes the checkout's folder for this process, or, where other runs have it, the
-// first one beside it that is free. What is left in the engine of a run that was killed goes by
-// its folder's name: the next run there removes it.
-func (l *laptop) takeDir() error {
-	path, err := filepath.Abs(l.o.dir)
+// openWorker creates the same worker as a node has, with local dependencies.
+func (r *localRun) openWorker() error {
+	store, err := blob.Open(blob.Config{Dir: filepath.Join(r.dataDir, "blobs"), Limit: storage.MaxArchiveSize}, r.log)
 	if err != nil {
 		return err
 	}
-	first, err := cacheDir(path)
-	if err != nil {
-		return err
+	r.blobs = localBlobs{store}
+	cfg := worker.Config{
+		DefaultImage: r.cfg.DefaultImage, StopGrace: 10 * time.Second,
+		Executor: worker.ExecutorConfig{
+			Kind: r.cfg.Executor, Binary: r.cfg.Binary, Host: r.dockerHost, Pull: r.cfg.Pull,
+			LoginCommand: "docker login", Standalone: true,
+		},
+		Git: worker.GitConfig{Protocols: []string{"https", "ssh"}, Env: r.cfg.GitEnv, Home: r.commit.Root},
 	}
-	l.dir = first
-	for n := 2; ; n++ {
-		err := l.lockDir()
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return err
-		}
-		l.dir = fmt.Sprintf("%s.%d", first, n)
+	id := cluster.Identity{ClusterID: "laptop", NodeID: runNodeID(r.dataDir), Incarnation: uint64(time.Now().UnixNano())}
+	node := worker.Node{
+		Identity: id, Name: "here", Version: r.cfg.Version, DataDir: r.dataDir,
+		SuspectAfter: link.DefaultSuspect, LostAfter: link.DefaultLost, LogLimit: 1 << 30,
 	}
-}
-
-// lockDir takes the folder; the error is EWOULDBLOCK where another run has it.
-func (l *laptop) lockDir() error {
-	if err := os.MkdirAll(l.dir, 0o700); err != nil {
-		return err
-	}
-	lock, err := os.OpenFile(filepath.Join(l.dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return errors.Join(fmt.Errorf("lock %s: %w", l.dir, err), lock.Close())
-	}
-	l.lock = lock
-	return os.RemoveAll(filepath.Join(l.dir, "ledger"))
-}
-
-// removeAttempts deletes an earlier run's attempts, because this run uses the same numbers.
-func (l *laptop) removeAttempts(ctx context.Context) error {
-	attempts := filepath.Join(l.dir, "attempts")
-	err := supervise.EmptyDir(attempts)
-	if !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	if docker, ok := l.workshop.executor.(*executor.Docker); ok {
-		if err = docker.EmptyDir(ctx, attempts); err == nil {
-			return nil
-		}
-	}
-	return fmt.Errorf("remove the files of an earlier run, which belong to a container's user: %w; run sudo rm -rf %s",
-		err, attempts)
-}
-
-// assemble makes the parts as a node does, but for the cluster.
-func (l *laptop) assemble() error {
-	id := cluster.Identity{ClusterID: "laptop", NodeID: runNodeID(l.dir), Incarnation: uint64(time.Now().UnixNano())}
-	cfg := nodeConfig{
-		dataDir: l.dir, name: "here", executor: l.o.executor, defaultImage: l.o.image, pull: l.o.pull, signIn: "docker login", grace: 10 * time.Second,
-		logBytes: 1 << 30, suspect: link.DefaultSuspect, lost: link.DefaultLost, protocols: []string{"https", "ssh"},
-		standalone: true, engineHost: l.engine,
-	}
-	store, err := blob.Open(blob.Config{Dir: filepath.Join(l.dir, "blobs"), Limit: maxBlob}, l.log)
-	if err != nil {
-		return err
-	}
-	l.blobs = localBlobs{store}
-	l.workshop, err = newWorkshop(cfg, id, surroundings{
-		blobs: l.blobs, caches: localCaches{l.solo},
-		leader: l.leader(fsm.NodeID(id.NodeID)), bundles: oneBundle(l.made.Path), home: l.made.Root, secrets: l.box,
-		secretHelp: func(name, _ string) string { return "give it as " + name + "=… in a --secret-file" },
-		adjust:     l.adjust(), clearUp: enginePatience,
-	}, l.log)
+	r.worker, err = worker.New(cfg, node, worker.Deps{
+		Leader: pipedLeader{r.dispatcher, fsm.NodeID(id.NodeID)}, Bundles: singleBundle(r.commit.Path), Secrets: r.secrets,
+		Blobs: r.blobs, Caches: localCaches{r.inProcessCluster}, Evictable: map[string]worker.FileStore{"archives": store},
+		SecretHelp: func(name, _ string) string { return "set " + name + "=… in a --secret-file" },
+		AdjustPlan: r.adjustPlan, CleanupTimeout: worker.EngineTimeout,
+	}, r.log)
 	return err
 }
 
-// oneBundle is the source of the one commit that there is.
-type oneBundle string
-
-func (b oneBundle) Path(context.Context, string, []fsm.NodeID) (string, error) { return string(b), nil }
-
-func (l *laptop) close() error {
-	if l.workshop != nil {
-		l.workshop.Close()
+func (r *localRun) close() error {
+	if r.worker != nil {
+		r.worker.Close()
 	}
 	var errs []error
-	if l.lock != nil {
-		errs = append(errs, l.lock.Close())
+	if r.lock != nil {
+		errs = append(errs, r.lock.Close())
 	}
-	if l.scratch != "" {
-		errs = append(errs, os.RemoveAll(l.scratch))
+	if r.tempDir != "" {
+		errs = append(errs, os.RemoveAll(r.tempDir))
 	}
 	return errors.Join(errs...)
 }

@@ -1,11 +1,10 @@
-package main
+package localrun
 
 import (
 	"context"
 	"encoding/json"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/fsm"
@@ -14,9 +13,9 @@ import (
 	"github.com/codepr/narwhal/sched"
 )
 
-// signIn keeps, for this build, what docker has to show the registries of the jobs'
-// images. One that can't be asked may still give them to everybody.
-func (l *laptop) signIn(ctx context.Context, jobs []pipeline.Job) error {
+// addRegistryCredentials stores the user's `docker login` credentials for the jobs' registries as secrets of this build.
+// A failure to read credentials is only printed, because the image may be public.
+func (r *localRun) addRegistryCredentials(ctx context.Context, jobs []pipeline.Job) error {
 	hosts := make(map[string]bool)
 	for i := range jobs {
 		for _, host := range sched.Registries(&jobs[i]) {
@@ -26,27 +25,26 @@ func (l *laptop) signIn(ctx context.Context, jobs []pipeline.Job) error {
 	docker := dockerconfig.Load()
 	var commands []fsm.Command
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		found, err := docker.Credentials(host)
+		login, err := docker.Credentials(host)
 		if err != nil {
-			l.printer.say("%v", err)
+			r.out.Notef("%v", err)
 		}
-		if found == nil {
+		if login == nil {
 			continue
 		}
-		text, err := json.Marshal(api.Credentials{Username: found.Username, Password: found.Password})
+		value, err := json.Marshal(api.Credentials{Username: login.Username, Password: login.Password})
 		if err != nil {
 			return err
 		}
-		name := fsm.RegistrySecret(host)
-		sealed, err := l.box.Seal("", name, string(text))
+		command, err := r.setSecret(fsm.RegistrySecret(host), string(value))
 		if err != nil {
 			return err
 		}
-		commands = append(commands, fsm.Command{SetSecret: &fsm.SetSecret{Secret: fsm.Secret{Name: name, Sealed: sealed, By: "you", At: time.Now().UTC()}}})
+		commands = append(commands, command)
 	}
 	if len(commands) == 0 {
 		return nil
 	}
-	_, err := l.proposer.ProposeAll(ctx, commands)
+	_, err := r.proposer.ProposeAll(ctx, commands)
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package localrun
 
 import (
 	"context"
@@ -13,10 +13,18 @@ import (
 	"github.com/codepr/narwhal/archive"
 	"github.com/codepr/narwhal/blob"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/runner"
 )
 
-// localBlobs is the store of a machine that is alone.
+// singleBundle is the path of the only bundle. It implements checkout.BundleSource.
+type singleBundle string
+
+func (b singleBundle) Path(context.Context, string, []fsm.NodeID) (string, error) {
+	return string(b), nil
+}
+
+// localBlobs is a blob store without replication.
 type localBlobs struct{ *blob.Store }
 
 var _ runner.Blobs = localBlobs{}
@@ -24,19 +32,21 @@ var _ runner.Blobs = localBlobs{}
 // Path implements runner.Blobs.
 func (b localBlobs) Path(ctx context.Context, want fsm.Blob) (string, error) {
 	path, err := b.Store.Path(ctx, want)
-	return path, noBlob(err)
+	return path, storage.TranslateError(err)
 }
 
-// Copy implements runner.Blobs: there is nobody else.
+// Copy implements runner.Blobs. It does nothing, because there is no other node.
 func (localBlobs) Copy(context.Context, fsm.Blob) (fsm.NodeID, error) { return "", nil }
 
-// localCaches is the index of caches in this process.
-type localCaches struct{ *solo }
+// localCaches is the cache index in the in-process state.
+type localCaches struct{ *inProcessCluster }
 
 var _ runner.Caches = localCaches{}
 
 // Find implements runner.Caches.
-func (c localCaches) Find(_ context.Context, repo string, scopes []string, key string, restore []string) (fsm.CacheEntry, bool, error) {
+func (c localCaches) Find(
+	_ context.Context, repo string, scopes []string, key string, restore []string,
+) (fsm.CacheEntry, bool, error) {
 	e, ok := c.replica.State().Cache(repo, scopes, key, restore)
 	return e, ok, nil
 }
@@ -53,7 +63,8 @@ func (c localCaches) Used(ctx context.Context, e fsm.CacheEntry) error {
 
 // Drop implements runner.Caches.
 func (c localCaches) Drop(ctx context.Context, e fsm.CacheEntry) error {
-	return c.propose(ctx, fsm.Command{DropCache: &fsm.DropCache{Repo: e.Repo, Scope: e.Scope, Key: e.Key, Digest: e.Blob.Digest}})
+	drop := fsm.DropCache{Repo: e.Repo, Scope: e.Scope, Key: e.Key, Digest: e.Blob.Digest}
+	return c.propose(ctx, fsm.Command{DropCache: &drop})
 }
 
 func (c localCaches) propose(ctx context.Context, command fsm.Command) error {
@@ -61,13 +72,13 @@ func (c localCaches) propose(ctx context.Context, command fsm.Command) error {
 	return err
 }
 
-// cachesFile is where a laptop remembers its caches between runs.
-const cachesFile = "caches.json"
+// cacheIndexFile keeps the cache index between runs.
+const cacheIndexFile = "caches.json"
 
-// recall gives the caches of earlier runs, as commands. What can't be read is made
-// anew.
-func (l *laptop) recall() (commands []fsm.Command) {
-	data, err := os.ReadFile(filepath.Join(l.dir, cachesFile))
+// loadCacheIndex returns commands that restore the caches of earlier runs. An unreadable index is not fatal, because jobs
+// recreate their caches.
+func (r *localRun) loadCacheIndex() (commands []fsm.Command) {
+	data, err := os.ReadFile(filepath.Join(r.dataDir, cacheIndexFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -76,35 +87,35 @@ func (l *laptop) recall() (commands []fsm.Command) {
 		err = json.Unmarshal(data, &entries)
 	}
 	if err != nil {
-		l.printer.say("caches of earlier runs: %v", err)
+		r.out.Notef("cannot load the caches of earlier runs: %v", err)
 	}
 	for _, e := range entries {
-		if l.blobs.Has(e.Blob.Digest) {
+		if r.blobs.Has(e.Blob.Digest) {
 			commands = append(commands, fsm.Command{SaveCache: &fsm.SaveCache{Entry: e}})
 		}
 	}
 	return commands
 }
 
-// remember writes down which caches there are.
-func (l *laptop) remember() error {
+// saveCacheIndex writes the cache index for the next run.
+func (r *localRun) saveCacheIndex() error {
 	var entries []*fsm.CacheEntry
-	for e := range l.replica.State().Caches() {
+	for e := range r.replica.State().Caches() {
 		entries = append(entries, e)
 	}
 	data, err := json.Marshal(entries)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(l.dir, cachesFile), data, 0o600)
+		err = os.WriteFile(filepath.Join(r.dataDir, cacheIndexFile), data, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("remember caches: %w", err)
+		return fmt.Errorf("save the cache index: %w", err)
 	}
 	return nil
 }
 
-// unpack puts what the jobs of a build left into the folder that was asked for.
-func (l *laptop) unpack(ctx context.Context, s *fsm.State, id fsm.BuildID) error {
-	if l.o.artifacts == "" {
+// unpackArtifacts unpacks each job's artifacts into a subdirectory of Config.ArtifactsDir.
+func (r *localRun) unpackArtifacts(ctx context.Context, s *fsm.State, id fsm.BuildID) error {
+	if r.cfg.ArtifactsDir == "" {
 		return nil
 	}
 	for j := range s.Jobs(id) {
@@ -112,26 +123,26 @@ func (l *laptop) unpack(ctx context.Context, s *fsm.State, id fsm.BuildID) error
 		if !ok || a.Artifacts == nil {
 			continue
 		}
-		if err := l.unpackOne(ctx, j.Name, *a.Artifacts); err != nil {
-			return fmt.Errorf("artifacts of job %s: %w", j.Name, err)
+		if err := r.unpackJobArtifacts(ctx, j.Name, *a.Artifacts); err != nil {
+			return fmt.Errorf("unpack artifacts of job %s: %w", j.Name, err)
 		}
 	}
 	return nil
 }
 
-func (l *laptop) unpackOne(ctx context.Context, job string, a fsm.Artifacts) (err error) {
-	f, _, err := l.blobs.Open(a.Archive.Digest)
+func (r *localRun) unpackJobArtifacts(ctx context.Context, job string, a fsm.Artifacts) (err error) {
+	f, _, err := r.blobs.Open(a.Archive.Digest)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	dir := filepath.Join(l.o.artifacts, strings.ReplaceAll(job, "/", "_")) // of a matrix
+	dir := filepath.Join(r.cfg.ArtifactsDir, strings.ReplaceAll(job, "/", "_")) // matrix values can contain slashes
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	sum, err := archive.Unpack(ctx, f, archive.UnpackOptions{Places: archive.Places{Root: dir}})
 	if err == nil {
-		l.printer.say("%s: %d files in %s", job, sum.Files, dir)
+		r.out.Notef("%s: %d files in %s", job, sum.Files, dir)
 	}
 	return err
 }

@@ -1,28 +1,17 @@
-package main
+package node
 
 import (
-	"fmt"
-	"os"
 	"time"
 
 	"github.com/codepr/narwhal/cluster"
 )
 
-// applyDelayVariable makes a follower apply committed entries late. It is for tests only;
-// see ApplyDelay in internal/testing/testcluster.
-const applyDelayVariable = "NARWHAL_TEST_APPLY_DELAY"
-
-// withApplyDelay returns machine unchanged unless applyDelayVariable is set.
-func withApplyDelay(machine cluster.Machine, stats func() cluster.Stats) (cluster.Machine, error) {
-	text := os.Getenv(applyDelayVariable)
-	if text == "" {
-		return machine, nil
+// withApplyDelay implements [ClusterConfig.ApplyDelay]. It returns machine unchanged if delay is 0.
+func withApplyDelay(machine cluster.Machine, delay time.Duration, stats func() cluster.Stats) cluster.Machine {
+	if delay == 0 {
+		return machine
 	}
-	delay, err := time.ParseDuration(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", applyDelayVariable, err)
-	}
-	return &delayedMachine{Machine: machine, delay: delay, stats: stats}, nil
+	return &delayedMachine{Machine: machine, delay: delay, stats: stats}
 }
 
 // delayedMachine applies a follower's entries between one and two delays after their commit.

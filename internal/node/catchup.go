@@ -1,50 +1,44 @@
-package main
+package node
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 
-	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
-	"github.com/codepr/narwhal/fsm"
 	"github.com/codepr/narwhal/heads"
 )
 
-// headsWatcher finds what was pushed while nobody was told; it is the leader's. back holds
-// a token when a node is back.
-func (n *node) headsWatcher(back <-chan struct{}) *heads.Watcher {
+// newCatchUp returns the leader's loop that finds pushes whose webhooks were missed. A signal on trigger makes it check
+// the remotes again.
+func (n *node) newCatchUp(trigger <-chan struct{}) *heads.Watcher {
 	return heads.New(heads.Config{
-		Watch: n.replica.Watch, Back: back, Look: n.look, Propose: n.proposer.ProposeAll, Log: n.log.With("part", "heads"),
-		Check: func(c fsm.Commit) error { return agent.CheckCommit(c, n.cfg.protocols) },
+		Watch: n.replica.Watch, Back: trigger, Look: n.listRefs, Check: n.checkCommit, Propose: n.proposer.ProposeAll,
+		Log: n.log.With("part", "heads"),
 	})
 }
 
-// watchReturns puts a token into back for nodes that have come back, or were started again:
-// what forges sent them meanwhile has reached nobody.
-func (n *node) watchReturns(ctx context.Context, back chan<- struct{}) error {
-	var up map[string]uint64 // who is alive, since which of its starts
+// watchReturningNodes signals trigger when a node becomes reachable again or has restarted, because the webhooks that
+// were sent to it in the meantime are lost. It runs until ctx is done.
+func (n *node) watchReturningNodes(ctx context.Context, trigger chan<- struct{}) error {
+	var previous map[string]uint64 // the incarnation of each live node
 	for {
-		s, changed := n.cluster.Watch()
-		now := make(map[string]uint64, len(s.Members))
-		for _, m := range s.Members {
+		snap, changed := n.cluster.Watch()
+		current := make(map[string]uint64, len(snap.Members))
+		for _, m := range snap.Members {
 			if m.State != cluster.Alive {
 				continue
 			}
-			now[m.ID] = m.Incarnation
-			if up != nil && up[m.ID] != m.Incarnation {
+			current[m.ID] = m.Incarnation
+			if previous != nil && previous[m.ID] != m.Incarnation {
 				select {
-				case back <- struct{}{}:
+				case trigger <- struct{}{}:
 				default:
 				}
 			}
 		}
-		up = now
+		previous = current
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -53,71 +47,39 @@ func (n *node) watchReturns(ctx context.Context, back chan<- struct{}) error {
 	}
 }
 
-// remoteHeads asks a remote from here; nil on a witness.
-func (n *node) remoteHeads() func(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
-	if n.runner == nil {
-		return nil
+// listRefs lists the branches and tags of a git remote. A witness has no git, so it asks another node.
+func (n *node) listRefs(ctx context.Context, cloneURL string) ([]heads.Head, error) {
+	list := n.listRefsLocally
+	if n.worker == nil {
+		list = n.listRefsOnPeer
 	}
-	return func(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
-		found, err := n.runner.mirrors.Heads(ctx, cloneURL)
-		out := make([]api.RemoteHead, len(found))
-		for i, h := range found {
-			out[i] = api.RemoteHead(h)
+	found, err := list(ctx, cloneURL)
+	refs := make([]heads.Head, len(found))
+	for i, ref := range found {
+		refs[i] = heads.Head(ref)
+	}
+	return refs, err
+}
+
+// listRefsLocally runs git on this node, which must not be a witness.
+func (n *node) listRefsLocally(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
+	found, err := n.worker.Mirrors.Heads(ctx, cloneURL)
+	refs := make([]api.RemoteHead, len(found))
+	for i, ref := range found {
+		refs[i] = api.RemoteHead(ref)
+	}
+	return refs, err
+}
+
+// listRefsOnPeer tries the other nodes until one succeeds.
+func (n *node) listRefsOnPeer(ctx context.Context, cloneURL string) ([]api.RemoteHead, error) {
+	errs := []error{errors.New("no node that runs jobs could list the remote's refs")}
+	for _, id := range n.peers.Ranked(cloneURL) {
+		refs, err := n.peers.ListRemoteRefs(ctx, id, cloneURL)
+		if err == nil {
+			return refs, nil
 		}
-		return out, err
+		errs = append(errs, fmt.Errorf("node %s: %w", id, err))
 	}
-}
-
-// look asks a remote from here, or has another node do it where this one is a witness.
-func (n *node) look(ctx context.Context, cloneURL string) ([]heads.Head, error) {
-	var found []api.RemoteHead
-	var err error
-	if here := n.remoteHeads(); here != nil {
-		found, err = here(ctx, cloneURL)
-	} else {
-		found, err = n.lookElsewhere(ctx, cloneURL)
-	}
-	out := make([]heads.Head, len(found))
-	for i, h := range found {
-		out[i] = heads.Head(h)
-	}
-	return out, err
-}
-
-func (n *node) lookElsewhere(ctx context.Context, cloneURL string) (found []api.RemoteHead, err error) {
-	failed := []error{errors.New("no node that runs jobs could ask")}
-	for _, id := range ranked(n.cluster)(cloneURL) {
-		if found, err = n.nodes.askHeads(ctx, id, cloneURL); err == nil {
-			return found, nil
-		}
-		failed = append(failed, fmt.Errorf("node %s: %w", id, err))
-	}
-	return nil, errors.Join(failed...)
-}
-
-func (n nodes) askHeads(ctx context.Context, id fsm.NodeID, cloneURL string) (found []api.RemoteHead, err error) {
-	body, err := json.Marshal(api.HeadsCall{CloneURL: cloneURL})
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(id)+api.HeadsPath, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := n.transport.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	const most = 32 << 20
-	text := io.LimitReader(resp.Body, most)
-	if resp.StatusCode == http.StatusOK {
-		err = json.NewDecoder(text).Decode(&found)
-		return found, err
-	}
-	var p api.Problem
-	if json.NewDecoder(text).Decode(&p) != nil || p.Detail == "" {
-		return nil, fmt.Errorf("it answered %s", resp.Status)
-	}
-	return nil, errors.New(p.Detail)
+	return nil, errors.Join(errs...)
 }

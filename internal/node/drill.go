@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -10,48 +10,42 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
-// downFile says, in a data directory, until when the node is to stay away.
-const downFile = "drill-down-until"
+// downUntilFile, in the data directory, holds the time until which a drill keeps the node down.
+const downUntilFile = "drill-down-until"
 
-// crasher ends this process for a drill.
-type crasher struct {
-	dir string // the data directory
-}
-
-// crash kills the process, which has no time to tell anybody. It returns only where that
-// fails.
-func (c crasher) crash(down time.Duration) error {
-	if down > 0 {
-		until := time.Now().Add(down).Format(time.RFC3339Nano)
-		if err := os.WriteFile(filepath.Join(c.dir, downFile), []byte(until+"\n"), 0o600); err != nil {
+// crash kills the process for a drill, without notifying other nodes. It returns only if that fails.
+func (n *node) crash(downtime time.Duration) error {
+	if downtime > 0 {
+		until := time.Now().Add(downtime).Format(time.RFC3339Nano)
+		if err := os.WriteFile(filepath.Join(n.cfg.DataDir, downUntilFile), []byte(until+"\n"), 0o600); err != nil {
 			return fmt.Errorf("crash for a drill: %w", err)
 		}
 	}
-	return fmt.Errorf("crash for a drill: %w", syscall.Kill(os.Getpid(), syscall.SIGKILL))
+	return fmt.Errorf("crash for a drill: %w", n.process.Kill())
 }
 
-// stayDown keeps a node that a drill has crashed away for as long as was asked for: its
-// service manager starts it again at once. What can't be read, or is further off than any
-// drill asks for, holds up nothing.
-func stayDown(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
-	path := filepath.Join(cfg.dataDir, downFile)
+// waitForDrill delays the start until the downtime of a drill is over, because the service manager restarts a crashed
+// node immediately. It ignores a time that is malformed or further away than any drill may request.
+func waitForDrill(ctx context.Context, cfg Config, log *slog.Logger) error {
+	path := filepath.Join(cfg.DataDir, downUntilFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look whether a drill goes on: %w", err)
+		return fmt.Errorf("check for a running drill: %w", err)
 	}
-	if until, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text))); err == nil && time.Until(until) <= api.MaxDown {
-		log.Warn("a drill has crashed this node: it stays away for a moment", "until", until)
-		if !playDead(ctx, cfg.clusterListen, until) {
-			return nil // the file stays: the drill may go on
+	until, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text)))
+	if err == nil && time.Until(until) <= api.MaxDown {
+		log.Warn("a drill crashed this node; delaying the start", "until", until)
+		if !simulateDeadHost(ctx, cfg.Cluster.Listen, until) {
+			return nil // keep the file, because the drill may still be running at the next start
 		}
 	}
 	if err := os.Remove(path); err != nil {
@@ -60,22 +54,21 @@ func stayDown(ctx context.Context, cfg nodeConfig, log *slog.Logger) error {
 	return nil
 }
 
-// seenGone is how long others are given to see that this node's process is gone.
-const seenGone = 2 * time.Second
+// refusePeriod is how long the cluster port stays closed, so that other nodes notice that the process has died.
+const refusePeriod = 2 * time.Second
 
-// playDead waits. After a moment the port refuses nothing, as that of a machine that has died:
-// else the leader would leave this node its jobs, for a narwhal that is about to be back. It is
-// false where ctx has ended before.
-func playDead(ctx context.Context, port string, until time.Time) bool {
+// simulateDeadHost waits until the given time, and returns false if ctx is canceled first.
+//
+// After refusePeriod it listens on the cluster port without responding, because a dead host does not refuse connections.
+// If the port kept refusing them, the leader would expect narwhal to restart soon and would not reschedule its jobs.
+func simulateDeadHost(ctx context.Context, clusterAddr string, until time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	select {
-	case <-time.After(seenGone):
-		if held, err := new(net.ListenConfig).Listen(ctx, "tcp", port); err == nil {
-			defer func() { _ = held.Close() }()
+	if backoff.Sleep(ctx, refusePeriod) {
+		if ln, err := new(net.ListenConfig).Listen(ctx, "tcp", clusterAddr); err == nil {
+			defer func() { _ = ln.Close() }()
 		}
 		<-ctx.Done()
-	case <-ctx.Done():
 	}
 	return errors.Is(ctx.Err(), context.DeadlineExceeded)
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"encoding/json"
@@ -6,33 +6,37 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+
+	"github.com/codepr/narwhal/internal/storage"
 )
 
-// handles is how the command line on the same machine finds a node: node.json,
-// and beside it the tokens, which root alone can read.
-type handles struct {
+// The files in the data directory from which the CLI on the same host learns how to reach the node. Only the user that
+// runs the node can read them.
+const (
+	nodeInfoFile  = "node.json"
+	apiTokenFile  = "api-token"
+	joinTokenFile = "join-token"
+)
+
+// nodeFiles is the content of those files. The exported fields go into node.json.
+type nodeFiles struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	API     string `json:"api"`     // URL
 	Cluster string `json:"cluster"` // host:port
 
-	token, join string
+	apiToken, joinToken string
 }
 
-const (
-	handlesFile   = "node.json"
-	apiTokenFile  = "api-token"
-	joinTokenFile = "join-token"
-)
-
-func writeHandles(dir string, h handles, log *slog.Logger) error {
-	data, err := json.MarshalIndent(h, "", "  ")
+func writeNodeFiles(dir string, f nodeFiles, log *slog.Logger) error {
+	info, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
-		return fmt.Errorf("write %s: %w", handlesFile, err)
+		return fmt.Errorf("write %s: %w", nodeInfoFile, err)
 	}
-	for name, text := range map[string]string{handlesFile: string(data) + "\n", apiTokenFile: h.token + "\n", joinTokenFile: h.join + "\n"} {
+	files := map[string]string{nodeInfoFile: string(info), apiTokenFile: f.apiToken, joinTokenFile: f.joinToken}
+	for name, text := range files {
 		path := filepath.Join(dir, name)
-		if err := writeUsingBallast(dir, path+".new", []byte(text), log); err != nil {
+		if err := storage.WriteUsingBallast(dir, path+".new", []byte(text+"\n"), log); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		if err := os.Rename(path+".new", path); err != nil {

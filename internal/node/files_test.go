@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"log/slog"
@@ -6,11 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/codepr/narwhal/internal/storage"
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
 // The disk can fill up after a starting node has checked its free space.
-func TestWriteHandlesUsesBallast(t *testing.T) {
+func TestWriteNodeFilesUsesBallast(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -20,10 +21,10 @@ func TestWriteHandlesUsesBallast(t *testing.T) {
 	disk, err := testcluster.NewDisk(t.TempDir())
 	check(err)
 	defer func() { check(disk.Close()) }()
-	check(takeBallast(disk.Path))
+	check(storage.AllocateBallast(disk.Path))
 	check(disk.Fill())
 
-	check(writeHandles(disk.Path, handles{ID: "n1", token: "secret"}, slog.New(slog.DiscardHandler)))
+	check(writeNodeFiles(disk.Path, nodeFiles{ID: "n1", apiToken: "secret"}, slog.New(slog.DiscardHandler)))
 	if got, err := os.ReadFile(filepath.Join(disk.Path, apiTokenFile)); err != nil || string(got) != "secret\n" {
 		t.Errorf("%s is %q, %v", apiTokenFile, got, err)
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -12,87 +12,93 @@ import (
 	"github.com/codepr/narwhal/executor"
 )
 
-// firewallEvery is how often the table is written though no node has come or gone: who loads
-// the machine's own firewall anew may have removed it.
-const firewallEvery = time.Minute
+const (
+	// firewallRefreshInterval is how often the nftables table is rewritten although membership has not changed. Reloading
+	// the host's own firewall may have deleted the table.
+	firewallRefreshInterval = time.Minute
+	// firewallRetryInterval is the wait after a failed write.
+	firewallRetryInterval = 10 * time.Second
+)
 
-// firewallAgain is how soon it is tried again where it could not be written.
-const firewallAgain = 10 * time.Second
-
-// keepJobsOff keeps this node's containers off the ports of all nodes.
-func (n *node) keepJobsOff(ctx context.Context) error {
-	docker, ok := n.runner.executor.(*executor.Docker)
-	if ok && n.cfg.jobFirewall {
-		n.followPorts(ctx, docker)
+// runFirewall blocks traffic from this node's containers to the ports of all nodes, until ctx is done. If the firewall is
+// disabled, it removes the rules of an earlier run instead.
+func (n *node) runFirewall(ctx context.Context) error {
+	docker, ok := n.worker.Docker()
+	if ok && n.cfg.Worker.Executor.Firewall {
+		n.updateFirewall(ctx, docker)
 	} else if ok {
-		if err := docker.KeepOffNothing(ctx); err != nil { // as where there never was a table
-			n.log.Debug("no job firewall is removed", "reason", err)
+		if err := docker.KeepOffNothing(ctx); err != nil { // expected if there never was a table
+			n.log.Debug("job firewall not removed", "reason", err)
 		}
-		n.load.change(func(l *cluster.Load) { l.Open = true })
+		n.load.update(func(l *cluster.Load) { l.Open = true })
 	}
 	<-ctx.Done()
 	return nil
 }
 
-func (n *node) followPorts(ctx context.Context, docker *executor.Docker) {
+// updateFirewall keeps the rules in step with the cluster's members, until ctx is done.
+func (n *node) updateFirewall(ctx context.Context, docker *executor.Docker) {
 	var tcp, udp []netip.AddrPort
-	open := false
-	again := time.NewTicker(firewallEvery)
-	defer again.Stop()
+	failing := false
+	ticker := time.NewTicker(firewallRefreshInterval)
+	defer ticker.Stop()
 	for due := true; ctx.Err() == nil; {
 		snap, changed := n.cluster.Watch()
-		nowTCP, nowUDP := ports(snap.Members)
-		// Who has just started doesn't know all members before it knows who leads: until then an earlier table holds.
-		if snap.HasLeader && (due || !slices.Equal(tcp, nowTCP) || !slices.Equal(udp, nowUDP)) {
-			err := docker.KeepOff(ctx, nowTCP, nowUDP)
+		newTCP, newUDP := memberPorts(snap.Members)
+		// A node that has just started may not know all members until it knows the leader. The rules of its previous run
+		// stay in place until then.
+		if snap.HasLeader && (due || !slices.Equal(tcp, newTCP) || !slices.Equal(udp, newUDP)) {
+			err := docker.KeepOff(ctx, newTCP, newUDP)
 			if ctx.Err() != nil {
 				return
 			}
-			tcp, udp, due = nowTCP, nowUDP, false
-			if again.Reset(firewallEvery); err != nil {
-				again.Reset(firewallAgain)
+			tcp, udp, due = newTCP, newUDP, false
+			if ticker.Reset(firewallRefreshInterval); err != nil {
+				ticker.Reset(firewallRetryInterval)
 			}
-			if was := open; was != (err != nil) {
-				open = !was
-				n.load.change(func(l *cluster.Load) { l.Open = open })
-				n.tellOpen(err)
+			if failing != (err != nil) {
+				failing = !failing
+				n.reportFirewall(err)
 			}
 		}
 		select {
 		case <-changed:
-		case <-again.C:
+		case <-ticker.C:
 			due = true
 		case <-ctx.Done():
 		}
 	}
 }
 
-func (n *node) tellOpen(err error) {
+// reportFirewall gossips and logs that the firewall has failed or, if err is nil, recovered.
+func (n *node) reportFirewall(err error) {
+	n.load.update(func(l *cluster.Load) { l.Open = err != nil })
 	if err == nil {
-		n.log.Info("jobs are kept off the ports of other nodes again")
+		n.log.Info("job firewall restored")
 		return
 	}
-	n.log.Warn("this node's jobs reach the ports of other nodes: keeping them off takes root, nftables and an engine that is not rootless; see docs/isolation.md", "reason", err)
+	n.log.Warn("no job firewall: this node's jobs can reach the ports of other nodes; "+
+		"the firewall requires root, nftables and a Docker engine that is not rootless", "reason", err)
 }
 
-// ports are what members are reached at: by TCP, and by UDP.
-func ports(members []cluster.Member) (tcp, udp []netip.AddrPort) {
+// memberPorts returns the TCP and UDP addresses on which the members listen.
+func memberPorts(members []cluster.Member) (tcp, udp []netip.AddrPort) {
 	for _, m := range members {
-		at, err := netip.ParseAddrPort(m.Addr)
+		clusterAddr, err := netip.ParseAddrPort(m.Addr)
 		if err != nil || m.State == cluster.Left {
 			continue
 		}
-		tcp, udp = append(tcp, at), append(udp, at)
-		host, port, _ := net.SplitHostPort(m.Offer.APIAddr)
-		number, err := strconv.ParseUint(port, 10, 16)
+		tcp, udp = append(tcp, clusterAddr), append(udp, clusterAddr)
+		host, portText, _ := net.SplitHostPort(m.Offer.APIAddr)
+		port, err := strconv.ParseUint(portText, 10, 16)
 		if err != nil {
 			continue
 		}
-		api, err := netip.ParseAddr(host)
-		if err != nil { // a name, which is taken for that of the same machine
-			api = at.Addr()
+		apiIP, err := netip.ParseAddr(host)
+		if err != nil { // a host name; assume that it refers to the same host
+			apiIP = clusterAddr.Addr()
 		}
-		tcp = append(tcp, netip.AddrPortFrom(api, uint16(number)))
+		tcp = append(tcp, netip.AddrPortFrom(apiIP, uint16(port)))
 	}
 	return tcp, udp
 }

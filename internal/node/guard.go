@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"net"
@@ -6,36 +6,36 @@ import (
 	"sync/atomic"
 )
 
-// guard keeps this machine's jobs away from narwhal's own ports, which they reach
-// through their network's gateway.
-type guard struct {
-	local atomic.Pointer[func(netip.Addr) bool] // nil until the executor is there
+// portGuard rejects connections from this host's jobs to narwhal's own ports. Jobs can reach those ports through the
+// gateway of their Docker network.
+type portGuard struct {
+	isJob atomic.Pointer[func(netip.Addr) bool] // nil until the executor exists
 }
 
-// refuse has connections refused that come from where local says so.
-func (g *guard) refuse(local func(netip.Addr) bool) { g.local.Store(&local) }
+// block starts rejecting connections from addresses for which isJob returns true.
+func (g *portGuard) block(isJob func(netip.Addr) bool) { g.isJob.Store(&isJob) }
 
-// listener is ln without the connections that are refused.
-func (g *guard) listener(ln net.Listener) net.Listener { return guarded{ln, g} }
+func (g *portGuard) blocks(addr net.Addr) bool {
+	isJob := g.isJob.Load()
+	tcp, ok := addr.(*net.TCPAddr)
+	return isJob != nil && ok && (*isJob)(tcp.AddrPort().Addr())
+}
 
-type guarded struct {
+// listener wraps ln so that it silently closes blocked connections.
+func (g *portGuard) listener(ln net.Listener) net.Listener { return guardedListener{ln, g} }
+
+type guardedListener struct {
 	net.Listener
-	guard *guard
+	guard *portGuard
 }
 
 // Accept implements net.Listener.
-func (l guarded) Accept() (net.Conn, error) {
+func (l guardedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if err != nil || !l.guard.refuses(conn.RemoteAddr()) {
+		if err != nil || !l.guard.blocks(conn.RemoteAddr()) {
 			return conn, err
 		}
-		_ = conn.Close() // nobody is to be told
+		_ = conn.Close()
 	}
-}
-
-func (g *guard) refuses(addr net.Addr) bool {
-	local := g.local.Load()
-	tcp, ok := addr.(*net.TCPAddr)
-	return local != nil && ok && (*local)(tcp.AddrPort().Addr())
 }

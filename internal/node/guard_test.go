@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"errors"
@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-func TestGuard(t *testing.T) {
+func TestPortGuard(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := &guard{}
+	g := &portGuard{}
 	ln := g.listener(inner)
 	defer func() { _ = ln.Close() }()
 	dial := func(from string) net.Conn {
@@ -35,16 +35,16 @@ func TestGuard(t *testing.T) {
 	}
 	dial("127.0.0.9")
 	if from := accepted(); from != "127.0.0.9" {
-		t.Errorf("before anything is refused %s was accepted", from)
+		t.Errorf("before blocking: accepted %s, want 127.0.0.9", from)
 	}
 	jobs := netip.MustParsePrefix("127.0.0.8/29")
-	g.refuse(jobs.Contains)
-	refused := dial("127.0.0.9")
+	g.block(jobs.Contains)
+	blocked := dial("127.0.0.9")
 	dial("127.0.0.2")
 	if from := accepted(); from != "127.0.0.2" {
-		t.Errorf("%s was accepted", from)
+		t.Errorf("after blocking: accepted %s, want 127.0.0.2", from)
 	}
-	if n, err := refused.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("who is refused reads %d bytes, %v", n, err)
+	if n, err := blocked.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("read on a blocked connection = %d, %v; want EOF", n, err)
 	}
 }

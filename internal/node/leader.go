@@ -1,74 +1,72 @@
-package main
+package node
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/codepr/narwhal/agent"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/stage"
 	"github.com/codepr/narwhal/junit"
 	"github.com/codepr/narwhal/replica"
 )
 
-// lead is what this node does while it leads; all of it has ended before another
-// leadership begins.
-func (n *node) lead(ctx context.Context) error {
+// runLeaderLoops calls lead each time this node becomes the leader, until ctx is done. The loops of one term stop before
+// those of the next term start.
+func (n *node) runLeaderLoops(ctx context.Context) error {
 	select {
 	case <-n.cluster.Ready():
-	case <-ctx.Done(): // it could not start
+	case <-ctx.Done(): // the cluster failed to start
 		return nil
 	}
-	return n.cluster.WhileLeader(ctx, func(ctx context.Context, term uint64) error {
-		n.log.Info("this node leads", "term", term)
-		n.ledTerm.Store(term)
-		n.turns.lead(term)
-		if err := n.raiseEpoch(ctx); err != nil {
+	return n.cluster.WhileLeader(ctx, n.lead)
+}
+
+// lead runs the leader's loops for one term. ctx is canceled when the node loses leadership.
+func (n *node) lead(ctx context.Context, term uint64) error {
+	n.log.Info("this node leads", "term", term) // the benchmarks count this message
+	n.leaderTerm.Store(term)
+	n.timeline.setTerm(term)
+	if err := n.raiseEpoch(ctx); err != nil {
+		return err
+	}
+	loops := stage.New(ctx, "leader")
+	loops.Start("dispatcher", n.dispatcher.Lead)
+	loops.Start("mender", n.storage.RepairCluster)
+	loops.Start("sinks", n.setSinks)
+	loops.Start("notices", n.notifier.Run)
+	loops.Start("state version", n.raiseStateVersion)
+	catchUp := make(chan struct{}, 1) // signals that webhooks may have been missed
+	if n.cfg.Intake.CatchUp {
+		loops.Start("returning nodes", func(ctx context.Context) error { return n.watchReturningNodes(ctx, catchUp) })
+		loops.Start("heads", n.newCatchUp(catchUp).Run)
+	}
+	if n.bucket != nil {
+		loops.Start("bucket's sweeper", n.storage.SweepBucket)
+	}
+	if n.publisher != nil {
+		consumer, err := n.newConsumer()
+		if err != nil {
 			return err
 		}
-		tenure := newStage(ctx, "leader")
-		tenure.start("dispatcher", n.dispatcher.Lead)
-		tenure.start("mender", n.mender().Run)
-		tenure.start("sinks", n.setSinks)
-		tenure.start("notices", n.notices.Run)
-		tenure.start("state version", n.raiseVersion)
-		back := make(chan struct{}, 1)
-		if n.cfg.catchUp {
-			tenure.start("returning nodes", func(ctx context.Context) error { return n.watchReturns(ctx, back) })
-			tenure.start("heads", n.headsWatcher(back).Run)
-		}
-		if n.bucket != nil {
-			tenure.start("bucket's sweeper", n.sweeper().Run)
-		}
-		if n.publisher != nil {
-			consumer, err := n.consumer()
-			if err != nil {
-				return err
-			}
-			consumer.Back = back
-			id := n.cluster.Identity()
-			events := &agent.Events{
-				Cluster: id.ClusterID, Series: id.Series(), Publisher: n.publisher, Outbox: replica.Outbox{Replica: n.replica},
-				Proposer: n.proposer, Tests: n.tests, Metrics: n.metrics, Log: n.log.With("part", "agent"),
-			}
-			tenure.start("consumer", consumer.Run)
-			tenure.start("events", events.Run)
-		}
-		err := runStages(ctx, tenure)
-		n.log.Info("this node leads no more", "term", term)
-		return err
-	})
+		consumer.Back = catchUp
+		loops.Start("consumer", consumer.Run)
+		loops.Start("events", n.newEventPublisher().Run)
+	}
+	err := stage.Run(ctx, loops)
+	n.log.Info("this node is no longer the leader", "term", term)
+	return err
 }
 
-// backlogApplied reports whether lead has started in the current term. It starts after a Raft
-// barrier, so all entries of earlier terms are applied by then.
+// backlogApplied reports whether lead has started in the current term. It starts after a Raft barrier, so all entries
+// of earlier terms are applied by then.
 func (n *node) backlogApplied() bool {
 	_, term, ok := n.cluster.Leader()
-	return ok && term == n.ledTerm.Load()
+	return ok && term == n.leaderTerm.Load()
 }
 
-// raiseEpoch makes fence tokens grow over a recovery, which may have lost log
-// entries and gives their indexes out again.
+// raiseEpoch keeps fence tokens increasing after `narwhal recover`. A recovery can lose Raft log entries and then reuse
+// their indexes.
 func (n *node) raiseEpoch(ctx context.Context) error {
 	generation := n.cluster.Identity().Generation
 	if generation <= n.replica.State().Epoch() {
@@ -78,30 +76,7 @@ func (n *node) raiseEpoch(ctx context.Context) error {
 	return err
 }
 
-// raiseVersion has new things be done once all nodes can apply them: at once in a cluster
-// of this version, after an upgrade's last node in another.
-func (n *node) raiseVersion(ctx context.Context) error {
-	for {
-		_, changed := n.cluster.Watch()
-		version, _ := oldest{n.cluster, n.replica.State}.limit()
-		if was := n.replica.State().Version(); was < version {
-			_, err := n.proposer.Propose(ctx, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: version}})
-			switch {
-			case err == nil:
-				n.log.Info("all nodes can apply what is new", "state_version", version, "was", was)
-			case !errors.Is(err, fsm.ErrHeldBack): // an old node came in between
-				return err
-			}
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// setSinks brings the state up to whether events are wanted, and waits.
+// setSinks records in the state whether events should be queued for RabbitMQ, and then waits until ctx is done.
 func (n *node) setSinks(ctx context.Context) error {
 	want := fsm.SetSinks{Events: n.publisher != nil}
 	if n.replica.State().Sinks() != want {
@@ -113,9 +88,17 @@ func (n *node) setSinks(ctx context.Context) error {
 	return nil
 }
 
-// tests is what an attempt said of its tests, with those that are flaky by what other
-// runs of the commit said.
-func (n *node) tests(job fsm.JobID, attempt int) *fsm.TestReport {
+// newEventPublisher returns the loop that sends the queued events to RabbitMQ.
+func (n *node) newEventPublisher() *agent.Events {
+	id := n.cluster.Identity()
+	return &agent.Events{
+		Cluster: id.ClusterID, Series: id.Series(), Publisher: n.publisher, Outbox: replica.Outbox{Replica: n.replica},
+		Proposer: n.proposer, Tests: n.testReport, Metrics: n.nodeMetrics, Log: n.log.With("part", "agent"),
+	}
+}
+
+// testReport returns an attempt's test report, or nil. It marks flaky tests by comparing with other runs of the commit.
+func (n *node) testReport(job fsm.JobID, attempt int) *fsm.TestReport {
 	s := n.replica.State()
 	j, ok := s.Job(job)
 	if !ok || attempt < 1 || attempt > len(j.Attempts) || j.Attempts[attempt-1].Tests == nil {
@@ -128,21 +111,21 @@ func (n *node) tests(job fsm.JobID, attempt int) *fsm.TestReport {
 	return &report
 }
 
-// metrics is what the nodes said of their load with their last beat.
-func (n *node) metrics() []agent.NodeMetrics {
+// nodeMetrics returns the load that each node reported in its last heartbeat.
+func (n *node) nodeMetrics() []agent.NodeMetrics {
 	loads, err := n.dispatcher.Loads()
 	if err != nil {
-		return nil // another node leads by now
+		return nil // this node is no longer the leader
 	}
 	s := n.replica.State()
-	var out []agent.NodeMetrics
+	var metrics []agent.NodeMetrics
 	for id, l := range loads {
 		if known, ok := s.Node(id); ok {
-			out = append(out, agent.NodeMetrics{
+			metrics = append(metrics, agent.NodeMetrics{
 				Node: id, Name: known.Name, CPU: l.CPU * 1000 / float64(max(known.Capacity.CPU, 1)),
 				Memory: l.Memory, Running: l.Running, At: time.Now().UTC(),
 			})
 		}
 	}
-	return out
+	return metrics
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"time"
@@ -9,56 +9,48 @@ import (
 	"github.com/codepr/narwhal/meter"
 )
 
-// newMeter makes this node's metrics. Nothing is asked for before the node is assembled:
-// the API answers later.
+// newMeter creates the node's Prometheus metrics. The callbacks use parts that do not exist yet. That is safe, because
+// the API serves /metrics only after the node is assembled.
 func (n *node) newMeter() *meter.Meter {
-	return meter.New(meter.Config{State: n.replica.State, Standing: n.standing, Stores: n.fullness, Disk: n.diskUse, Now: time.Now})
+	return meter.New(meter.Config{
+		State: n.replica.State, Standing: n.clusterStats, Stores: n.storeSizes, Disk: n.diskUsage, Now: time.Now,
+	})
 }
 
-func (n *node) standing() meter.Standing {
-	s := n.cluster.Stats()
-	out := meter.Standing{
-		Leads: s.State == "leader", HasLog: s.HasLog, Term: s.Term, LastIndex: s.LastIndex, Committed: s.CommitIndex,
-		Applied: s.Applied, LastContact: s.LastContact,
-	}
-	for _, server := range s.Servers {
-		if server.Voter {
-			out.Voters++
-			if server.State == cluster.Alive {
-				out.AliveVoters++
-			}
-		}
-	}
-	n.load.mu.Lock()
-	out.BusyCPU, out.UsedMemory = n.load.now.CPU, n.load.now.Memory
-	n.load.mu.Unlock()
+func (n *node) clusterStats() meter.Standing {
+	raft, load := n.cluster.Stats(), n.load.current()
 	snap, _ := n.cluster.Watch()
-	out.HasLeader = snap.HasLeader
+	stats := meter.Standing{
+		Leads: raft.State == "leader", HasLeader: snap.HasLeader, HasLog: raft.HasLog, Term: raft.Term,
+		LastIndex: raft.LastIndex, Committed: raft.CommitIndex, Applied: raft.Applied, LastContact: raft.LastContact,
+		BusyCPU: load.CPU, UsedMemory: load.Memory,
+	}
+	stats.Voters, stats.AliveVoters = countVoters(raft)
 	for _, m := range snap.Members {
 		switch m.State {
 		case cluster.Alive:
-			out.Alive++
-		case cluster.Left: // gossip remembers it for a while
+			stats.Alive++
+		case cluster.Left: // gossip keeps departed nodes for a while
 		default:
-			out.Silent++
+			stats.Silent++
 		}
 	}
-	return out
+	return stats
 }
 
-// fullness is how full this node's stores are.
-func (n *node) fullness() []meter.Store {
-	files, filesMost := n.blobs.Size()
-	logs, logsMost := n.sealed.Size()
-	return []meter.Store{{Name: "files", Bytes: files, Budget: filesMost}, {Name: "logs", Bytes: logs, Budget: logsMost}}
-}
-
-func (n *node) diskUse() (used float64, full bool) {
-	usage, err := disk.Usage(n.cfg.dataDir)
-	if err != nil {
-		return 0, true // who can't be measured can't be written to either
+func (n *node) storeSizes() []meter.Store {
+	files, filesBudget := n.storage.Archives.Size()
+	logs, logsBudget := n.storage.SealedLogs.Size()
+	return []meter.Store{
+		{Name: "files", Bytes: files, Budget: filesBudget},
+		{Name: "logs", Bytes: logs, Budget: logsBudget},
 	}
-	n.load.mu.Lock()
-	defer n.load.mu.Unlock()
-	return usage.UsedPercent / 100, n.load.now.Full
+}
+
+func (n *node) diskUsage() (fraction float64, full bool) {
+	usage, err := disk.Usage(n.cfg.DataDir)
+	if err != nil {
+		return 0, true // a disk that cannot be measured cannot be written to either
+	}
+	return usage.UsedPercent / 100, n.load.current().Full
 }

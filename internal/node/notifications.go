@@ -1,12 +1,12 @@
-package main
+package node
 
 import "github.com/codepr/narwhal/notice"
 
-// poster makes what tells forges and webhooks of builds while this node leads.
-func (n *node) poster() *notice.Poster {
+// newNotifier returns the sender of commit statuses and outgoing webhooks. Its loop runs on the leader.
+func (n *node) newNotifier() *notice.Poster {
 	id := n.cluster.Identity()
 	cfg := notice.Config{
-		Watch: n.replica.Watch, Propose: n.proposer.Propose, URL: n.cfg.url, Cluster: id.ClusterID, Series: id.Series(),
+		Watch: n.replica.Watch, Propose: n.proposer.Propose, URL: n.cfg.API.URL, Cluster: id.ClusterID, Series: id.Series(),
 		Open: func(name string, sealed []byte) (string, error) { return n.secrets.Open("", name, sealed) },
 		Log:  n.log.With("part", "notices"),
 	}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"sync/atomic"
@@ -6,27 +6,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// turns tells what happens to builds to whom it concerns, once in the whole cluster: an
-// entry of the log counts at the node that led in its term, whoever applies it and how
-// often. What a leader committed just before it died may so be counted by nobody.
-type turns struct {
-	term atomic.Uint64
-	each []func(*fsm.State, *fsm.Build, fsm.Moment) // must not block
+// eventFanout passes the timeline events of builds to metrics and tracing.
+//
+// Every node applies each Raft log entry, and may replay it after a restart. To count an event once in the whole cluster,
+// only the node that was leader in the entry's term reports it. An event is not counted if its leader dies between
+// committing and applying the entry.
+type eventFanout struct {
+	term        atomic.Uint64 // the last term in which this node was the leader
+	subscribers []func(*fsm.State, *fsm.Build, fsm.Moment)
 }
 
-// lead says in which term this node leads. It is never taken back: what others commit of
-// this term after it are this node's commands.
-func (t *turns) lead(term uint64) { t.term.Store(term) }
+// subscribe adds a subscriber, which must not block. Call it before the node starts.
+func (f *eventFanout) subscribe(subscriber func(*fsm.State, *fsm.Build, fsm.Moment)) {
+	f.subscribers = append(f.subscribers, subscriber)
+}
 
-// seen takes each state that a log entry has made, in their order.
-func (t *turns) seen(s *fsm.State) {
-	term := t.term.Load()
-	for b, m := range s.Turns() {
-		if m.Term != term {
-			return // the whole entry is another's
+// setTerm records that this node is the leader in term. It is not reset when leadership ends, because a later leader can
+// still commit entries of that term, and this node must report them.
+func (f *eventFanout) setTerm(term uint64) { f.term.Store(term) }
+
+// applied is called with the new state after each Raft log entry, in order.
+func (f *eventFanout) applied(s *fsm.State) {
+	term := f.term.Load()
+	for b, event := range s.Turns() {
+		if event.Term != term {
+			return // all events of an entry have the same term
 		}
-		for _, tell := range t.each {
-			tell(s, b, m)
+		for _, subscriber := range f.subscribers {
+			subscriber(s, b, event)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"context"
@@ -11,28 +11,28 @@ import (
 	"github.com/codepr/narwhal/trace"
 )
 
-// openTraces makes what tells OpenTelemetry of builds, where somebody wants to hear.
+// openTraces creates the OpenTelemetry exporter and adds trace IDs to the log, if tracing is enabled.
 func (n *node) openTraces() (err error) {
-	if n.cfg.otlp == "" {
+	if n.cfg.OTLPEndpoint == "" {
 		return nil
 	}
 	cluster := trace.Cluster(n.cluster.Identity().ClusterID)
-	n.log = slog.New(traced{Handler: n.log.Handler(), cluster: cluster})
+	n.log = slog.New(traceIDHandler{Handler: n.log.Handler(), cluster: cluster})
 	n.traces, err = trace.New(trace.Config{
-		Endpoint: n.cfg.otlp, Cluster: cluster, Node: n.cfg.name, Version: version, URL: n.cfg.url,
+		Endpoint: n.cfg.OTLPEndpoint, Cluster: cluster, Node: n.cfg.Name, Version: n.cfg.Version, URL: n.cfg.API.URL,
 	}, n.log.With("part", "trace"))
 	if err != nil {
 		return err
 	}
-	n.turns.each = append(n.turns.each, func(s *fsm.State, b *fsm.Build, m fsm.Moment) {
-		if m.Turn == fsm.TurnEnded && m.Job == nil {
+	n.timeline.subscribe(func(s *fsm.State, b *fsm.Build, event fsm.Moment) {
+		if event.Turn == fsm.TurnEnded && event.Job == nil {
 			n.traces.Ended(s, b)
 		}
 	})
 	return nil
 }
 
-// traceParent is nil where builds are not traced.
+// traceParent returns the function that computes an attempt's trace context, or nil if tracing is disabled.
 func (n *node) traceParent() func(fsm.JobID, int) string {
 	if n.traces == nil {
 		return nil
@@ -40,18 +40,17 @@ func (n *node) traceParent() func(fsm.JobID, int) string {
 	return trace.Cluster(n.cluster.Identity().ClusterID).Parent
 }
 
-// traced gives the log's lines that are about a build its trace's ID, by which one is
-// found from the other.
-type traced struct {
+// traceIDHandler adds the trace ID to each log record that is about a build, so that logs and traces can be correlated.
+type traceIDHandler struct {
 	slog.Handler
 	cluster trace.Cluster
-	told    bool // the ID is among what all its lines have
+	hasID   bool // the ID is already among the handler's attributes
 }
 
-func (t traced) Handle(ctx context.Context, r slog.Record) error {
-	if !t.told {
+func (t traceIDHandler) Handle(ctx context.Context, r slog.Record) error {
+	if !t.hasID {
 		r.Attrs(func(a slog.Attr) bool {
-			id, ok := t.traceOf(a)
+			id, ok := t.traceID(a)
 			if ok {
 				r.AddAttrs(id)
 			}
@@ -61,9 +60,8 @@ func (t traced) Handle(ctx context.Context, r slog.Record) error {
 	return t.Handler.Handle(ctx, r)
 }
 
-// traceOf is the ID of the trace of what an attribute names: 42 is a build, 42.1 its job,
-// 42.1#2 that one's attempt.
-func (t traced) traceOf(a slog.Attr) (slog.Attr, bool) {
+// traceID returns the trace_id attribute for an attribute that names a build (42), a job (42.1) or an attempt (42.1#2).
+func (t traceIDHandler) traceID(a slog.Attr) (slog.Attr, bool) {
 	if a.Key != "build" && a.Key != "job" && a.Key != "attempt" {
 		return slog.Attr{}, false
 	}
@@ -72,15 +70,15 @@ func (t traced) traceOf(a slog.Attr) (slog.Attr, bool) {
 	return slog.String("trace_id", t.cluster.Trace(fsm.BuildID(id)).String()), err == nil
 }
 
-func (t traced) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (t traceIDHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for _, a := range attrs {
-		if id, ok := t.traceOf(a); ok && !t.told {
-			t.told, attrs = true, append(slices.Clip(attrs), id)
+		if id, ok := t.traceID(a); ok && !t.hasID {
+			t.hasID, attrs = true, append(slices.Clip(attrs), id)
 		}
 	}
-	return traced{t.Handler.WithAttrs(attrs), t.cluster, t.told}
+	return traceIDHandler{t.Handler.WithAttrs(attrs), t.cluster, t.hasID}
 }
 
-func (t traced) WithGroup(name string) slog.Handler {
-	return traced{t.Handler.WithGroup(name), t.cluster, t.told}
+func (t traceIDHandler) WithGroup(name string) slog.Handler {
+	return traceIDHandler{t.Handler.WithGroup(name), t.cluster, t.hasID}
 }

@@ -1,12 +1,80 @@
-package main
+package node
 
-// What this version says by gossip of what it can talk to. A node that announces none, of
-// before there were numbers, has 0.
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
+)
+
+// The range of node-to-node protocol versions that this node supports, as announced by gossip. A node that announces no
+// version has version 0.
 const (
-	// protocol is that of the messages between nodes. It is raised with a change of them
-	// that a node of before could not take, after that one is released.
+	// protocol is the current version. Raise it for a change that the last release could not handle.
 	protocol = 1
-	// oldestProtocol is raised with the first release that need not talk to nodes of before
-	// it: only then can what they need go.
+	// oldestProtocol is the oldest supported version. Raise it in the first release that need not work with older nodes.
+	// Only then may the code that supports them be removed.
 	oldestProtocol = 0
 )
+
+// maxStateVersion implements replica.Limit. It returns the highest state version that all nodes can apply, and a
+// description of the node that sets this limit.
+func (n *node) maxStateVersion() (version uint, limitedBy string) {
+	snap, _ := n.cluster.Watch()
+	inRaft := make(map[string]bool)
+	for _, s := range n.cluster.Stats().Servers {
+		inRaft[s.ID] = true
+	}
+	return commonStateVersion(snap.Members, inRaft, n.replica.State().Version())
+}
+
+// commonStateVersion returns the lowest state version among the Raft servers and the live members, which may become
+// servers. It modifies inRaft.
+//
+// Gossip knows nothing about a server that has been down since this node started. Such a server is assumed to support
+// the state's current version, because all nodes supported it when the state was raised to it.
+func commonStateVersion(members []cluster.Member, inRaft map[string]bool, current uint) (version uint, limitedBy string) {
+	version, limitedBy = fsm.StateVersion, "this node"
+	for _, m := range members {
+		if inRaft[m.ID] || m.State == cluster.Alive {
+			supported := max(1, uint(m.Offer.State)) // nodes that predate state versions announce 0
+			if supported < version {
+				version = supported
+				limitedBy = fmt.Sprintf("node %s (narwhal %s)", cmp.Or(m.Offer.Name, m.ID), m.Offer.Version)
+			}
+		}
+		delete(inRaft, m.ID)
+	}
+	if current = max(1, current); len(inRaft) > 0 && current < version {
+		return current, "node " + slices.Sorted(maps.Keys(inRaft))[0] + " (narwhal version unknown)"
+	}
+	return version, limitedBy
+}
+
+// raiseStateVersion enables new features as soon as all nodes can apply them: immediately in a new cluster, and after
+// the last node's restart in a rolling upgrade. It runs on the leader until ctx is done.
+func (n *node) raiseStateVersion(ctx context.Context) error {
+	for {
+		_, changed := n.cluster.Watch()
+		version, _ := n.maxStateVersion()
+		if old := n.replica.State().Version(); old < version {
+			_, err := n.proposer.Propose(ctx, fsm.Command{RaiseVersion: &fsm.RaiseVersion{Version: version}})
+			switch {
+			case err == nil:
+				n.log.Info("raised the state version; all nodes support it", "state_version", version, "was", old)
+			case !errors.Is(err, fsm.ErrHeldBack): // that error only means that an older node has just joined
+				return err
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

@@ -1,4 +1,4 @@
-package main
+package node
 
 import (
 	"testing"
@@ -7,16 +7,16 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestOldest: the cluster does what its oldest node can apply. One that nobody has seen since
-// a restart could when the state was raised.
-func TestOldest(t *testing.T) {
+// The oldest node limits the state version. A node that has not been seen since a restart is assumed to support the
+// state's current version.
+func TestCommonStateVersion(t *testing.T) {
 	member := func(id string, state uint32) cluster.Member {
 		return cluster.Member{ID: id, State: cluster.Alive, Offer: cluster.Offer{State: state}}
 	}
 	for _, tt := range []struct {
 		name    string
 		members []cluster.Member
-		raised  uint
+		current uint
 		want    uint
 	}{
 		{"all are new", []cluster.Member{member("a", fsm.StateVersion), member("b", fsm.StateVersion)}, 1, fsm.StateVersion},
@@ -25,8 +25,8 @@ func TestOldest(t *testing.T) {
 		{"one has not been seen", []cluster.Member{member("a", fsm.StateVersion)}, 0, 1},
 		{"one has not been seen since the state was raised", []cluster.Member{member("a", fsm.StateVersion)}, 3, 3},
 	} {
-		if got, who := oldestOf(tt.members, map[string]bool{"a": true, "b": true}, tt.raised); got != tt.want {
-			t.Errorf("%s: %d because of %s, want %d", tt.name, got, who, tt.want)
+		if got, node := commonStateVersion(tt.members, map[string]bool{"a": true, "b": true}, tt.current); got != tt.want {
+			t.Errorf("%s: got %d (limited by %s), want %d", tt.name, got, node, tt.want)
 		}
 	}
 }

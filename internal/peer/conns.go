@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"context"
@@ -8,69 +8,72 @@ import (
 	"github.com/codepr/narwhal/cluster"
 )
 
-// lines are the connections to other nodes. One to a node that dies is closed: a process
-// that is frozen, or a machine that is cut off, keeps whoever talks to it waiting, and a
-// job could not end for as long as its files were on their way there.
-type lines struct {
-	mu   sync.Mutex
-	open map[string]map[*heldLine]struct{} // by the node's ID
-}
-
-// heldLine is a connection that is known until it is closed.
-type heldLine struct {
-	net.Conn
-	node string
-	of   *lines
-}
-
-func newLines() *lines { return &lines{open: make(map[string]map[*heldLine]struct{})} }
-
-func (l *lines) hold(node string, conn net.Conn) net.Conn {
-	held := &heldLine{conn, node, l}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.open[node] == nil {
-		l.open[node] = make(map[*heldLine]struct{})
-	}
-	l.open[node][held] = struct{}{}
-	return held
-}
-
-// Close implements net.Conn.
-func (h *heldLine) Close() error {
-	h.of.mu.Lock()
-	delete(h.of.open[h.node], h)
-	h.of.mu.Unlock()
-	return h.Conn.Close()
-}
-
-// hangUp closes all connections to a node.
-func (l *lines) hangUp(node string) {
-	l.mu.Lock()
-	dead := l.open[node]
-	delete(l.open, node)
-	l.mu.Unlock()
-	for held := range dead {
-		_ = held.Conn.Close() // its reader and writer hear of it
-	}
-}
-
-// watch hangs up on each node when gossip says that it has died.
-func (l *lines) watch(ctx context.Context, c *cluster.Cluster) error {
-	alive := make(map[string]bool)
+// CloseDeadConns closes all connections to a node when gossip stops reporting it as alive. It runs until ctx is done.
+//
+// A frozen process or a partitioned host does not close its connections. Without this loop, a job could not finish
+// while it was sending files to such a node.
+func (c *Client) CloseDeadConns(ctx context.Context) error {
+	wasAlive := make(map[string]bool)
 	for {
-		snap, changed := c.Watch()
+		snap, changed := c.cluster.Watch()
 		for _, m := range snap.Members {
-			now := m.State == cluster.Alive
-			if alive[m.ID] && !now {
-				l.hangUp(m.ID)
+			alive := m.State == cluster.Alive
+			if wasAlive[m.ID] && !alive {
+				c.conns.closeAll(m.ID)
 			}
-			alive[m.ID] = now
+			wasAlive[m.ID] = alive
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// connTracker records the open connections to each node.
+type connTracker struct {
+	mu   sync.Mutex
+	open map[string]map[*trackedConn]struct{} // by node ID
+}
+
+// trackedConn is a connection that removes itself from its tracker when it is closed.
+type trackedConn struct {
+	net.Conn
+	node    string
+	tracker *connTracker
+}
+
+func newConnTracker() *connTracker {
+	return &connTracker{open: make(map[string]map[*trackedConn]struct{})}
+}
+
+func (t *connTracker) track(node string, conn net.Conn) net.Conn {
+	tracked := &trackedConn{conn, node, t}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.open[node] == nil {
+		t.open[node] = make(map[*trackedConn]struct{})
+	}
+	t.open[node][tracked] = struct{}{}
+	return tracked
+}
+
+// Close implements net.Conn.
+func (c *trackedConn) Close() error {
+	c.tracker.mu.Lock()
+	delete(c.tracker.open[c.node], c)
+	c.tracker.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// closeAll closes all connections to a node.
+func (t *connTracker) closeAll(node string) {
+	t.mu.Lock()
+	conns := t.open[node]
+	delete(t.open, node)
+	t.mu.Unlock()
+	for c := range conns {
+		_ = c.Conn.Close() // pending reads and writes return an error
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"errors"
@@ -7,31 +7,31 @@ import (
 	"testing"
 )
 
-func TestHangUp(t *testing.T) {
-	l := newLines()
-	var conns, ends []net.Conn
-	for _, node := range []string{"dies", "dies", "lives"} {
-		end, far := net.Pipe()
-		t.Cleanup(func() { _ = far.Close() })
-		conns, ends = append(conns, l.hold(node, end)), append(ends, far)
+func TestCloseAllClosesOnlyOneNodesConns(t *testing.T) {
+	tracker := newConnTracker()
+	var conns, remotes []net.Conn
+	for _, node := range []string{"dead", "dead", "alive"} {
+		local, remote := net.Pipe()
+		t.Cleanup(func() { _ = remote.Close() })
+		conns, remotes = append(conns, tracker.track(node, local)), append(remotes, remote)
 	}
-	l.hangUp("dies")
+	tracker.closeAll("dead")
 	for _, c := range conns[:2] {
 		if _, err := c.Write([]byte("x")); !errors.Is(err, io.ErrClosedPipe) {
-			t.Errorf("a write to a node that has died: %v", err)
+			t.Errorf("write to the dead node: got %v, want io.ErrClosedPipe", err)
 		}
-		_ = c.Close() // as its user does; it is not known any more
+		_ = c.Close() // the owner still closes a connection that is no longer tracked
 	}
-	heard := make(chan byte, 1)
+	received := make(chan byte, 1)
 	go func() {
 		b := make([]byte, 1)
-		_, _ = ends[2].Read(b)
-		heard <- b[0]
+		_, _ = remotes[2].Read(b)
+		received <- b[0]
 	}()
-	if _, err := conns[2].Write([]byte("y")); err != nil || <-heard != 'y' {
-		t.Errorf("a write to a node that lives: %v", err)
+	if _, err := conns[2].Write([]byte("y")); err != nil || <-received != 'y' {
+		t.Errorf("write to the live node: %v", err)
 	}
-	if err := conns[2].Close(); err != nil || len(l.open["lives"]) != 0 {
-		t.Errorf("it is still known once it is closed: %v, %v", l.open, err)
+	if err := conns[2].Close(); err != nil || len(tracker.open["alive"]) != 0 {
+		t.Errorf("the connection is still tracked after Close: %v, %v", tracker.open, err)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"bytes"
@@ -12,60 +12,62 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// leaderDesk is where a node asks whoever leads, on the port of the nodes.
-type leaderDesk struct {
-	leaders leaders
-	nodes   nodes
+const (
+	// leaderTimeout limits a call to the leader, including all retries.
+	leaderTimeout = 15 * time.Second
+	// leaderRetryInterval is the longest wait between attempts. A newly elected leader rejects calls until it is ready,
+	// and no membership change announces that moment.
+	leaderRetryInterval = 200 * time.Millisecond
+)
+
+func (c *Client) leader() (fsm.NodeID, bool) {
+	m, _, ok := c.cluster.Leader()
+	return fsm.NodeID(m.ID), ok
 }
 
-// callWithin is how long a leader is looked for.
-const callWithin = 15 * time.Second
-
-// call asks whoever leads, and asks again while leadership changes. answered is false
-// where there is nothing to answer with.
-func (d leaderDesk) call(ctx context.Context, path string, call, answer any) (answered bool, err error) {
-	body, err := json.Marshal(call)
+// callLeader posts request to the leader as JSON and decodes the reply into response. It retries while the leadership
+// changes. hasBody is false if the leader replied 204 No Content.
+func (c *Client) callLeader(ctx context.Context, path string, request, response any) (hasBody bool, err error) {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callWithin)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	for {
-		changed := d.leaders.Changed()
-		if leader, ok := d.leaders.Leader(); ok {
-			var again bool
-			if answered, again, err = d.ask(ctx, leader, path, body, answer); !again {
-				return answered, err
+		_, changed := c.cluster.Watch()
+		if leader, ok := c.leader(); ok {
+			var retry bool
+			if hasBody, retry, err = c.tryLeader(ctx, nodeURL(leader, path), body, response); !retry {
+				return hasBody, err
 			}
 		}
-		retry := time.NewTimer(200 * time.Millisecond) // the new leader may not lead yet
 		select {
 		case <-changed:
-		case <-retry.C:
+		case <-time.After(leaderRetryInterval):
 		case <-ctx.Done():
-			retry.Stop()
 			return false, cmp.Or(err, ctx.Err())
 		}
-		retry.Stop()
 	}
 }
 
-func (d leaderDesk) ask(ctx context.Context, leader fsm.NodeID, path string, body []byte, answer any) (answered, again bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(leader)+path, bytes.NewReader(body))
+// tryLeader makes one attempt of callLeader.
+func (c *Client) tryLeader(ctx context.Context, url string, body []byte, response any) (hasBody, retry bool, err error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return false, false, err
 	}
-	resp, err := d.nodes.transport.RoundTrip(req)
+	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
-		return false, ctx.Err() == nil, fmt.Errorf("ask the leader: %w", err)
+		return false, ctx.Err() == nil, fmt.Errorf("call the leader: %w", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	switch {
 	case resp.StatusCode == http.StatusNoContent:
 		return false, false, nil
-	case resp.StatusCode == http.StatusOK && answer != nil:
-		return true, false, json.NewDecoder(resp.Body).Decode(answer)
+	case resp.StatusCode == http.StatusOK && response != nil:
+		return true, false, json.NewDecoder(resp.Body).Decode(response)
 	default:
-		return false, resp.StatusCode == http.StatusServiceUnavailable, fmt.Errorf("ask the leader: it answered %s", resp.Status)
+		return false, resp.StatusCode == http.StatusServiceUnavailable, fmt.Errorf("call the leader: %w", statusError(resp))
 	}
 }

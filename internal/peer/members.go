@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"slices"
@@ -7,35 +7,37 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// otherNodes are those that this one can turn to: the live ones, but for those whose disks
-// would keep who asks them waiting.
-type otherNodes []cluster.Member
+// Available returns the other nodes that can serve requests now, according to gossip.
+func (c *Client) Available() []fsm.NodeID { return c.available().ids() }
 
-// others are as gossip has them now.
-func others(c *cluster.Cluster) otherNodes {
-	snap, _ := c.Watch()
-	return othersAmong(snap.Members, c.Identity().NodeID)
+// Ranked returns the available nodes in an order that depends on key, which spreads replicas and work across them.
+func (c *Client) Ranked(key string) []fsm.NodeID { return fsm.Rank(key, c.Available()) }
+
+// AnyRunsJobs reports whether an available node runs jobs. A witness stores replicas but runs no jobs.
+func (c *Client) AnyRunsJobs() bool { return c.available().anyRunsJobs() }
+
+func (c *Client) available() members {
+	snap, _ := c.cluster.Watch()
+	return availableMembers(snap.Members, c.cluster.Identity().NodeID)
 }
 
-func othersAmong(members []cluster.Member, self string) otherNodes {
-	return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool {
+type members []cluster.Member
+
+// availableMembers returns the live members other than self. It omits those with a hung disk, which would block the
+// caller.
+func availableMembers(all []cluster.Member, self string) members {
+	return slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool {
 		return m.State != cluster.Alive || m.Load.Hangs || m.ID == self
 	})
 }
 
-func (o otherNodes) ids() (ids []fsm.NodeID) {
-	for _, m := range o {
+func (list members) ids() (ids []fsm.NodeID) {
+	for _, m := range list {
 		ids = append(ids, fsm.NodeID(m.ID))
 	}
 	return ids
 }
 
-// runJobs reports whether any of them does: a witness only keeps copies.
-func (o otherNodes) runJobs() bool {
-	return slices.ContainsFunc(o, func(m cluster.Member) bool { return m.Role != cluster.RoleVoterOnly })
-}
-
-// ranked lists the other nodes in an order of the digest's own, so that copies are spread.
-func ranked(c *cluster.Cluster) func(digest string) []fsm.NodeID {
-	return func(digest string) []fsm.NodeID { return fsm.Rank(digest, others(c).ids()) }
+func (list members) anyRunsJobs() bool {
+	return slices.ContainsFunc(list, func(m cluster.Member) bool { return m.Role != cluster.RoleVoterOnly })
 }

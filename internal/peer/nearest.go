@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"cmp"
@@ -8,16 +8,14 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// nearest has the holders of a blob asked in the order of byDistance, as gossip has it.
-func nearest(c *cluster.Cluster) func([]fsm.NodeID) []fsm.NodeID {
-	return func(holders []fsm.NodeID) []fsm.NodeID {
-		snap, _ := c.Watch()
-		return byDistance(holders, snap.Members, c.Self().Offer.Zone)
-	}
+// NearestFirst returns the holders of a blob in the order in which this node should try them.
+func (c *Client) NearestFirst(holders []fsm.NodeID) []fsm.NodeID {
+	snap, _ := c.cluster.Watch()
+	return byDistance(holders, snap.Members, c.cluster.Self().Offer.Zone)
 }
 
-// byDistance sorts holders: live nodes of the zone, other live nodes, a bucket, and at
-// last nodes that are not there, which it takes time to find out.
+// byDistance returns a sorted copy of holders: live nodes in zone, other live nodes, the bucket, and then dead or
+// unknown nodes. Those come last because a request to them takes long to fail.
 func byDistance(holders []fsm.NodeID, members []cluster.Member, zone string) []fsm.NodeID {
 	distance := func(id fsm.NodeID) int {
 		if id.IsBucket() {

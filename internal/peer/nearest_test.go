@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"slices"
@@ -18,9 +18,9 @@ func TestByDistance(t *testing.T) {
 	holders := []fsm.NodeID{"unknown", "dead", "bucket:b", "far", "near", "also"}
 	want := []fsm.NodeID{"near", "also", "far", "bucket:b", "unknown", "dead"}
 	if got := byDistance(holders, members, "here"); !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
+		t.Errorf("byDistance = %v, want %v", got, want)
 	}
 	if holders[0] != "unknown" {
-		t.Error("it has sorted the caller's list")
+		t.Error("byDistance modified its argument")
 	}
 }

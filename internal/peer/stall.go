@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"context"
@@ -8,73 +8,80 @@ import (
 	"time"
 )
 
-// stallsAfter is how long a node may take no byte of a transfer, or give none. One whose disk
-// hangs is alive, and its connections are open.
-const stallsAfter = time.Minute
+// stallTimeout is how long a transfer may make no progress. A node with a hung disk stays alive in gossip and keeps its
+// connections open, so nothing else would end the transfer.
+const stallTimeout = time.Minute
 
-var errStalled = errors.New("it made no progress")
+var errStalled = errors.New("the transfer made no progress")
 
-// stall ends a transfer that stands still.
-type stall struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	timer  *time.Timer
-	after  time.Duration
+// watchdog cancels the context of a transfer when its timer expires.
+type watchdog struct {
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	timer   *time.Timer
+	timeout time.Duration
 }
 
-func newStall(ctx context.Context, after time.Duration) *stall {
+func newWatchdog(ctx context.Context, timeout time.Duration) *watchdog {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return &stall{ctx, cancel, time.AfterFunc(after, func() { cancel(fmt.Errorf("%w for %s", errStalled, after)) }), after}
+	timer := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w for %s", errStalled, timeout)) })
+	return &watchdog{ctx, cancel, timer, timeout}
 }
 
-func (s *stall) end() {
-	s.timer.Stop()
-	s.cancel(nil)
+func (w *watchdog) reset() { w.timer.Reset(w.timeout) }
+
+func (w *watchdog) pause() { w.timer.Stop() }
+
+// stop releases the watchdog after the transfer.
+func (w *watchdog) stop() {
+	w.timer.Stop()
+	w.cancel(nil)
 }
 
-// explain has an error say that the transfer stood still, where it did.
-func (s *stall) explain(err error) error {
-	if cause := context.Cause(s.ctx); err != nil && errors.Is(cause, errStalled) {
+// explain replaces err with errStalled if the watchdog canceled the transfer.
+func (w *watchdog) explain(err error) error {
+	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, errStalled) {
 		return cause
 	}
 	return err
 }
 
-// sent is a body on its way to a node: it is read as the node takes it.
-type sent struct {
+// requestBody watches an upload. The transport reads more only after the node has accepted the previous bytes, so each
+// Read counts as progress.
+type requestBody struct {
 	io.Reader
-	stall *stall
+	watchdog *watchdog
 }
 
 // Read implements io.Reader.
-func (b sent) Read(p []byte) (int, error) {
-	b.stall.timer.Reset(b.stall.after)
+func (b requestBody) Read(p []byte) (int, error) {
+	b.watchdog.reset()
 	n, err := b.Reader.Read(p)
-	if err != nil { // what comes now is the answer, which has its own time
-		b.stall.timer.Stop()
+	if err != nil {
+		b.watchdog.pause() // the transport has its own timeout for the response header
 	}
 	return n, err
 }
 
-// received is a body that comes from a node.
-type received struct {
+// responseBody watches a download.
+type responseBody struct {
 	io.ReadCloser
-	stall *stall
+	watchdog *watchdog
 }
 
 // Read implements io.Reader.
-func (b received) Read(p []byte) (int, error) {
-	b.stall.timer.Reset(b.stall.after)
+func (b responseBody) Read(p []byte) (int, error) {
+	b.watchdog.reset()
 	n, err := b.ReadCloser.Read(p)
-	b.stall.timer.Stop() // who reads may take its time
+	b.watchdog.pause() // a slow caller is not a stall
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = b.stall.explain(err)
+		err = b.watchdog.explain(err)
 	}
 	return n, err
 }
 
 // Close implements io.Closer.
-func (b received) Close() error {
-	defer b.stall.end()
+func (b responseBody) Close() error {
+	defer b.watchdog.stop()
 	return b.ReadCloser.Close()
 }

@@ -1,4 +1,4 @@
-package main
+package peer
 
 import (
 	"bytes"
@@ -13,35 +13,34 @@ import (
 	"github.com/codepr/narwhal/fsm"
 )
 
-// TestNodeThatTakesNothing: a node whose disk hangs keeps no other from anything, whichever way
-// a blob goes.
-func TestNodeThatTakesNothing(t *testing.T) {
-	over := make(chan struct{})
-	hangs := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// A node with a hung disk must block neither uploads nor downloads.
+func TestStalledTransfersFail(t *testing.T) {
+	done := make(chan struct{})
+	hung := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
 			w.Header().Set("Content-Length", "2")
 			_, _ = io.WriteString(w, "a")
 			w.(http.Flusher).Flush()
 		}
-		<-over
+		<-done
 	}))
-	defer hangs.Close()
-	defer close(over)
-	id := fsm.NodeID(strings.TrimPrefix(hangs.URL, "http://"))
-	n := nodes{transport: &http.Transport{}, stalls: 50 * time.Millisecond}
-	defer n.transport.CloseIdleConnections()
+	defer hung.Close()
+	defer close(done)
+	node := fsm.NodeID(strings.TrimPrefix(hung.URL, "http://"))
+	c := &Client{transport: &http.Transport{}, stallTimeout: 50 * time.Millisecond}
+	defer c.transport.CloseIdleConnections()
 
-	const size = 64 << 20 // more than sockets hold
-	b := blobs{nodes: n, at: func(string) string { return "/blob" }}
-	if err := b.send(t.Context(), id, "digest", bytes.NewReader(make([]byte, size)), size); !errors.Is(err, errStalled) {
-		t.Errorf("a blob is sent with %v", err)
+	const size = 64 << 20 // larger than the socket buffers
+	err := c.SendBlob(t.Context(), node, fsm.BlobArchive, "digest", bytes.NewReader(make([]byte, size)), size)
+	if !errors.Is(err, errStalled) {
+		t.Errorf("SendBlob returned %v, want errStalled", err)
 	}
-	body, err := n.read(t.Context(), id, "/blob", "blob")
+	body, err := c.FetchBlob(t.Context(), node, fsm.BlobArchive, "digest")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	if data, err := io.ReadAll(body); string(data) != "a" || !errors.Is(err, errStalled) {
-		t.Errorf("a blob is read as %q with %v", data, err)
+		t.Errorf(`reading the blob returned %q, %v; want "a", errStalled`, data, err)
 	}
 }

@@ -1,4 +1,10 @@
-package main
+// Package stage runs a process's long-lived loops in groups that stop in a fixed order.
+//
+// Invariant: a stage is stopped only after every later stage has stopped completely, so a loop can rely on the loops of
+// earlier stages during its own shutdown.
+//
+// Start reading at [Run].
+package stage
 
 import (
 	"context"
@@ -9,47 +15,46 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// stage is a group of loops that start and stop together. A node is a stack of
-// them: what starts first is stopped last, since the others stand on it.
-type stage struct {
+// A Stage is a group of loops that stop together.
+type Stage struct {
 	name   string
 	ctx    context.Context
 	cancel context.CancelFunc
 	group  *errgroup.Group
 }
 
-// newStage makes a stage that ends with stop, or with its first failure. It does
-// not end with base's own end: the stack is taken down from the top.
-func newStage(base context.Context, name string) *stage {
+// New returns a stage that ends when [Run] stops it or when one of its loops fails. Canceling base does not end it,
+// because Run must stop the stages in order.
+func New(base context.Context, name string) *Stage {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(base))
 	group, ctx := errgroup.WithContext(ctx)
-	return &stage{name: name, ctx: ctx, cancel: cancel, group: group}
+	return &Stage{name: name, ctx: ctx, cancel: cancel, group: group}
 }
 
-// start runs a loop that must not return before the stage is stopped. The loop's
-// goroutines carry its name: profiles, and /debug/status, tell them apart by it.
-func (s *stage) start(what string, run func(context.Context) error) {
+// Start runs loop in a new goroutine. If loop returns before the stage is stopped, the stage fails. The loop's
+// goroutines are labelled with name, which appears in profiles and in /debug/status.
+func (s *Stage) Start(name string, loop func(context.Context) error) {
 	s.group.Go(func() error {
 		var err error
-		pprof.Do(s.ctx, pprof.Labels(stageLabel, s.name, loopLabel, what), func(ctx context.Context) { err = run(ctx) })
+		pprof.Do(s.ctx, pprof.Labels(stageLabel, s.name, loopLabel, name), func(ctx context.Context) { err = loop(ctx) })
 		if s.ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled)) {
 			return nil
 		}
 		if err == nil {
-			return fmt.Errorf("%s ended by itself", what)
+			return fmt.Errorf("%s stopped unexpectedly", name)
 		}
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", name, err)
 	})
 }
 
-func (s *stage) stop() error {
+func (s *Stage) stop() error {
 	s.cancel()
 	return s.group.Wait()
 }
 
-// runStages waits until ctx ends or a stage fails, and then stops the stages from
-// the last to the first. It returns what failed.
-func runStages(ctx context.Context, stages ...*stage) error {
+// Run waits until ctx is done or a stage fails, and then stops the stages from last to first. It returns the errors of
+// the failed stages.
+func Run(ctx context.Context, stages ...*Stage) error {
 	var watch errgroup.Group
 	failed := make(chan struct{}, len(stages))
 	for _, s := range stages {

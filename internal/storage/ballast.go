@@ -1,4 +1,4 @@
-package main
+package storage
 
 import (
 	"context"
@@ -11,19 +11,21 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/codepr/narwhal/internal/backoff"
 )
 
+// The ballast is a file that reserves disk space for the node's next starts. A node must write files to start, and it
+// can evict data from a full disk only once it is running.
 const (
-	// ballastFile is room on the disk that a node takes while there is some, for its next
-	// starts: they have to write, and what fills a disk is removed by nodes that are up.
-	ballastFile  = "ballast"
-	ballastBytes = 8 << 20
-	startBytes   = 1 << 20          // of it, for a start; it writes less
-	ballastEvery = 10 * time.Second // until it is tried again where there is no room
+	ballastFile          = "ballast"
+	ballastBytes         = 8 << 20
+	startBytes           = 1 << 20 // released for one start, which writes less than this
+	ballastRetryInterval = 10 * time.Second
 )
 
-// lightenBallast gives up as much of the room as a start takes, where no other is left.
-func lightenBallast(dir string, log *slog.Logger) error {
+// ShrinkBallast frees enough of the ballast in dir for one start, if the disk is full.
+func ShrinkBallast(dir string, log *slog.Logger) error {
 	path := filepath.Join(dir, ballastFile)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -34,48 +36,46 @@ func lightenBallast(dir string, log *slog.Logger) error {
 		free, err = freeBytes(dir)
 	}
 	if err == nil && free < startBytes {
-		log.Warn("the disk is full: the node starts in the room that it has kept for that", "file", path, "left", info.Size())
+		log.Warn("the disk is full; using reserved space to start", "file", path, "left", info.Size())
 		err = os.Truncate(path, max(0, info.Size()-startBytes))
 	}
 	if err != nil {
-		return fmt.Errorf("make room to start in: %w", err)
+		return fmt.Errorf("free reserved disk space: %w", err)
 	}
 	return nil
 }
 
-// writeUsingBallast writes a file that a starting node needs. If the disk has filled up since
-// the node began to start, it frees part of the ballast in dir and writes the file again.
-func writeUsingBallast(dir, path string, data []byte, log *slog.Logger) error {
+// WriteUsingBallast writes a file that a starting node needs. If the disk has filled up since the node began to start, it
+// frees part of the ballast in dir and writes the file again.
+func WriteUsingBallast(dir, path string, data []byte, log *slog.Logger) error {
 	if err := os.WriteFile(path, data, 0o600); !errors.Is(err, unix.ENOSPC) {
 		return err
 	}
-	if err := lightenBallast(dir, log); err != nil {
+	if err := ShrinkBallast(dir, log); err != nil {
 		return err
 	}
 	return os.WriteFile(path, data, 0o600)
 }
 
-// keepBallast takes the room as soon as there is some.
-func (n *node) keepBallast(ctx context.Context) error {
+// KeepBallast allocates the ballast as soon as the disk has space for it, and then waits until ctx is done.
+func (s *Storage) KeepBallast(ctx context.Context) error {
 	for ctx.Err() == nil {
-		err := takeBallast(n.cfg.dataDir)
-		if later := errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EINTR); !later {
-			if err != nil {
-				n.log.Warn("no room can be kept for the next start", "error", err)
-			}
-			<-ctx.Done()
-			break
+		err := AllocateBallast(s.dir)
+		if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EINTR) {
+			backoff.Sleep(ctx, ballastRetryInterval)
+			continue
 		}
-		select {
-		case <-time.After(ballastEvery):
-		case <-ctx.Done():
+		if err != nil {
+			s.log.Warn("cannot reserve disk space for the next start", "error", err)
 		}
+		<-ctx.Done()
 	}
 	return nil
 }
 
-// takeBallast makes the file, or what it lacks, but not of the last room that there is.
-func takeBallast(dir string) error {
+// AllocateBallast creates the ballast in dir, or grows it to its full size. It returns ENOSPC rather than use up the last
+// free space.
+func AllocateBallast(dir string) error {
 	f, err := os.OpenFile(filepath.Join(dir, ballastFile), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -1,90 +1,217 @@
-package main
+package storage
 
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/shirou/gopsutil/v4/disk"
-	"golang.org/x/time/rate"
 
+	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/blob"
+	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/mend"
 )
 
-// restockEvery is the most time between two looks at what is lacking: it costs no more than
-// asking the disk for names.
-const restockEvery = 10 * time.Minute
+// A copy of an artifact, cache, log or bundle can be lost in three ways. Each has its own loop:
+//
+//	its node is lost     the leader has another holder make a new copy   Storage.RepairCluster
+//	its file is corrupt  the node deletes it and downloads it again      LocalRepairer.RepairCorrupt, and Scrub
+//	its file is missing  the node downloads it again                     LocalRepairer.RefetchMissing
 
-// restockSoon is how long after a blob was dropped it is looked for again: the log may not
-// have told this node yet what it is of, or a holder restarts.
-const restockSoon = 5 * time.Second
+// RepairCluster re-replicates the blobs of lost nodes until ctx is done. It runs only on the leader. Package mend decides
+// which copies to make, and the source node's [Replicator] makes them.
+func (s *Storage) RepairCluster(ctx context.Context) error {
+	cfg := mend.Config{
+		State: s.deps.State, Propose: s.deps.Propose, Members: repairMembers{s.deps.Cluster}, Ask: s.requestCopy,
+		Patience: s.cfg.Repair.After, Log: s.log.With("part", "mend"),
+	}
+	if b := s.deps.Bucket; b != nil {
+		cfg.Bucket = func() (fsm.NodeID, []fsm.NodeID) { return b.Holder(), b.uploaders(s.deps.Cluster) }
+	}
+	return mend.New(cfg).Run(ctx)
+}
 
-// restock brings again what the state says this node holds and it does not, until ctx ends:
-// what had rotted while its other holder could not be asked, what was removed by hand, and
-// what had to make room, once there is some.
-func (s *scrubber) restock(ctx context.Context) error {
-	pause := time.NewTicker(min(s.every, restockEvery))
-	defer pause.Stop()
-	var soon <-chan time.Time
+func (s *Storage) requestCopy(ctx context.Context, t mend.Task) error {
+	err := s.deps.Peers.Replicate(ctx, t.From, api.GiveCall{Kind: t.Ref.Kind, Digest: t.Blob.Digest, To: t.To})
+	if errors.Is(err, peer.ErrNotFound) {
+		return mend.ErrNotHeld
+	}
+	return err
+}
+
+// repairMembers implements mend.Members.
+type repairMembers struct{ cluster *cluster.Cluster }
+
+func (r repairMembers) Watch() (alive, left []fsm.NodeID, changed <-chan struct{}) {
+	snap, changed := r.cluster.Watch()
+	for _, m := range snap.Members {
+		switch m.State {
+		case cluster.Alive:
+			alive = append(alive, fsm.NodeID(m.ID))
+		case cluster.Left:
+			left = append(left, fsm.NodeID(m.ID))
+		}
+	}
+	return alive, left, changed
+}
+
+// Full returns the nodes that cannot accept a copy, because their disk is full or hung.
+func (r repairMembers) Full() (full []fsm.NodeID) {
+	snap, _ := r.cluster.Watch()
+	for _, m := range snap.Members {
+		if m.Load.Full || m.Load.Hangs {
+			full = append(full, fsm.NodeID(m.ID))
+		}
+	}
+	return full
+}
+
+// LocalRepairer finds and repairs this node's corrupt and missing blobs. Its three loops run on every node.
+type LocalRepairer struct {
+	stores        map[fsm.BlobKind]Store
+	state         func() *fsm.State
+	hasSpace      func(bytes int64) bool
+	scrubInterval time.Duration
+	scrubFile     string // stores the time at which the last scrub ended
+	logRetention  time.Duration
+	rate          int64 // bytes per second
+	corrupt       corruptBlobs
+	refetchFailed chan struct{} // signals that a corrupt blob was deleted but could not be downloaded again
+	log           *slog.Logger
+}
+
+// NewLocalRepairer returns the repairer of this node's stores.
+func (s *Storage) NewLocalRepairer() *LocalRepairer {
+	return &LocalRepairer{
+		stores: s.stores(), state: s.deps.State, hasSpace: s.hasSpace, logRetention: s.cfg.Logs.Retention,
+		scrubInterval: s.cfg.Repair.ScrubInterval, scrubFile: s.scrubFile(), rate: s.cfg.Repair.Rate / 4,
+		corrupt: s.corrupt, refetchFailed: make(chan struct{}, 1), log: s.log.With("part", "scrub"),
+	}
+}
+
+// corruptBlobs is the queue of blobs that failed verification while another node was reading them.
+type corruptBlobs chan corruptBlob
+
+type corruptBlob struct {
+	store  fsm.BlobKind
+	digest string
+}
+
+// add never blocks. If the queue is full, the next read of the blob reports it again.
+func (c corruptBlobs) add(store fsm.BlobKind, digest string) {
+	select {
+	case c <- corruptBlob{store, digest}:
+	default:
+	}
+}
+
+// RepairCorrupt repairs the blobs that failed verification during a read, until ctx is done.
+func (r *LocalRepairer) RepairCorrupt(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.lacking:
-			soon = time.After(restockSoon)
-		case <-soon:
-			soon = nil
-			s.bring(ctx, time.Now())
-		case <-pause.C:
-			s.bring(ctx, time.Now())
+		case b := <-r.corrupt:
+			r.verify(ctx, b.store, b.digest)
 		}
 	}
 }
 
-func (s *scrubber) bring(ctx context.Context, now time.Time) {
-	limit := rate.NewLimiter(rate.Limit(s.limit), giveChunk)
-	state := s.state()
+// verify checks a blob's digest. A corrupt blob is deleted and downloaded again. If the download fails, RefetchMissing
+// retries it.
+func (r *LocalRepairer) verify(ctx context.Context, kind fsm.BlobKind, digest string) {
+	if err := r.stores[kind].Verify(ctx, digest, -1); !errors.Is(err, blob.ErrCorrupt) {
+		return
+	}
+	r.log.Warn("blob is corrupt on this disk; fetching it again", "kind", kind, "digest", digest)
+	if err := r.refetch(ctx, kind, digest); err != nil {
+		r.log.Warn("cannot replace a corrupt blob; will retry", "kind", kind, "digest", digest, "error", err)
+		select {
+		case r.refetchFailed <- struct{}{}:
+		default: // a retry is already pending
+		}
+	}
+}
+
+// refetch downloads a blob from another holder.
+func (r *LocalRepairer) refetch(ctx context.Context, kind fsm.BlobKind, digest string) error {
+	for ref, b := range r.state().Blobs() {
+		if ref.Kind.Store() == kind && b.Digest == digest {
+			_, err := r.stores[kind].Path(ctx, b)
+			return err
+		}
+	}
+	return errors.New("the cluster state does not refer to this blob")
+}
+
+const (
+	// maxRefetchInterval is the longest time between two checks for missing blobs. A check is cheap, because it only
+	// tests whether files exist.
+	maxRefetchInterval = 10 * time.Minute
+
+	// refetchRetryDelay is the wait after a corrupt blob could not be replaced. This node may not have applied the entry
+	// that lists the blob's holders yet, or the other holder may be restarting.
+	refetchRetryDelay = 5 * time.Second
+)
+
+// RefetchMissing periodically downloads the blobs that this node should hold according to the state, but does not. These
+// are blobs that were corrupt while the other holder was down, were deleted by hand, or were evicted from a disk that
+// now has space again. It runs until ctx is done.
+func (r *LocalRepairer) RefetchMissing(ctx context.Context) error {
+	ticker := time.NewTicker(min(r.scrubInterval, maxRefetchInterval))
+	defer ticker.Stop()
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.refetchFailed:
+			retry = time.After(refetchRetryDelay)
+		case <-retry:
+			retry = nil
+			r.refetchAll(ctx, time.Now())
+		case <-ticker.C:
+			r.refetchAll(ctx, time.Now())
+		}
+	}
+}
+
+// refetchAll makes one pass of RefetchMissing. It skips blobs that are in the bucket, which needs no second copy.
+func (r *LocalRepairer) refetchAll(ctx context.Context, now time.Time) {
+	limiter := newLimiter(r.rate)
+	state := r.state()
 	for ref, b := range state.Blobs() {
-		store := s.stores[ref.Kind.Store()]
-		if !slices.Contains(b.Holders, store.self) || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) || store.Has(b.Digest) || s.expired(state, ref, now) {
+		store := r.stores[ref.Kind.Store()]
+		if !slices.Contains(b.Holders, store.self) || slices.ContainsFunc(b.Holders, fsm.NodeID.IsBucket) ||
+			store.Has(b.Digest) || r.expired(state, ref, now) {
 			continue
 		}
-		if used, budget := store.Size(); used+b.Size > budget || !s.room(b.Size) {
-			continue // it would push out what is used more
+		if used, budget := store.Size(); used+b.Size > budget || !r.hasSpace(b.Size) {
+			continue // it would evict blobs that were used more recently
 		}
-		if pay(ctx, limit, b.Size) != nil {
+		if waitBytes(ctx, limiter, b.Size) != nil {
 			return
 		}
 		switch _, err := store.Path(ctx, b); {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			s.log.Info("a copy that this node had lost is back", "kind", ref.Kind, "digest", b.Digest)
+			r.log.Info("restored a missing blob", "kind", ref.Kind, "digest", b.Digest)
 		case errors.Is(err, blob.ErrGone), errors.Is(err, blob.ErrNotFound):
-			s.log.Debug("a copy that this node had lost is nowhere else", "kind", ref.Kind, "digest", b.Digest, "error", err)
+			r.log.Debug("no other holder has a missing blob", "kind", ref.Kind, "digest", b.Digest, "error", err)
 		default:
-			s.log.Warn("bring a copy that this node has lost, trying again", "kind", ref.Kind, "digest", b.Digest, "error", err)
+			r.log.Warn("cannot restore a missing blob; will retry", "kind", ref.Kind, "digest", b.Digest, "error", err)
 		}
 	}
 }
 
-// room reports whether the disk has room for so many bytes more, below the mark down to
-// which it is cleared.
-func (n *node) room(bytes int64) bool {
-	use, err := disk.Usage(n.cfg.dataDir)
-	if err != nil {
-		return false // who can't be measured can't be written to either
-	}
-	if low := n.cfg.marks.Low; low.Percent > 0 {
-		return use.Used+uint64(bytes) <= use.Total/100*uint64(low.Percent)
-	}
-	return use.Free >= uint64(bytes+n.cfg.marks.Low.Free)
-}
-
-// expired reports whether a blob went because its time was up, though the state names it.
-func (s *scrubber) expired(state *fsm.State, ref fsm.BlobRef, now time.Time) bool {
+// expired reports whether a blob is past its retention. The state can still refer to such a blob.
+func (r *LocalRepairer) expired(state *fsm.State, ref fsm.BlobRef, now time.Time) bool {
 	j, ok := state.Job(ref.Job)
 	if !ok || ref.N < 1 || ref.N > len(j.Attempts) {
 		return false
@@ -92,9 +219,22 @@ func (s *scrubber) expired(state *fsm.State, ref fsm.BlobRef, now time.Time) boo
 	a := &j.Attempts[ref.N-1]
 	switch ref.Kind {
 	case fsm.BlobLog:
-		return now.Sub(a.EndedAt) > s.keepLogs
+		return now.Sub(a.EndedAt) > r.logRetention
 	case fsm.BlobArchive:
 		return a.Artifacts != nil && state.Expired(ref.Job, a.Artifacts, now)
 	}
 	return false
+}
+
+// hasSpace reports whether disk usage would stay below the low watermark after writing the given number of bytes.
+func (s *Storage) hasSpace(bytes int64) bool {
+	usage, err := disk.Usage(s.dir)
+	if err != nil {
+		return false // a disk that cannot be measured cannot be written to either
+	}
+	low := s.cfg.Watermarks.Low
+	if low.Percent > 0 {
+		return usage.Used+uint64(bytes) <= usage.Total/100*uint64(low.Percent)
+	}
+	return usage.Free >= uint64(bytes+low.Free)
 }

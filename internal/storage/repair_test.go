@@ -1,4 +1,4 @@
-package main
+package storage
 
 import (
 	"context"
@@ -19,9 +19,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/apitest"
 )
 
-// TestLostCopyIsBroughtAgain when its other holder is back: the state says that this node
-// has it. What would not fit is left.
-func TestLostCopyIsBroughtAgain(t *testing.T) {
+// A missing blob is downloaded once its other holder is back, if this node should hold it and has space for it.
+func TestRefetchMissingBlob(t *testing.T) {
 	const text = "left by a job"
 	sum := sha256.Sum256([]byte(text))
 	digest := hex.EncodeToString(sum[:])
@@ -35,16 +34,17 @@ func TestLostCopyIsBroughtAgain(t *testing.T) {
 		"held by others": {[]fsm.NodeID{"n2", "n3"}, 1 << 20, 1 << 20, false},
 		"in the bucket":  {[]fsm.NodeID{"n1", fsm.BucketHolder("b")}, 1 << 20, 1 << 20, false},
 		"over budget":    {[]fsm.NodeID{"n1", "n2"}, 1, 1 << 20, false},
-		"a full disk":    {[]fsm.NodeID{"n1", "n2"}, 1 << 20, 1, false},
+		"full disk":      {[]fsm.NodeID{"n1", "n2"}, 1 << 20, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			away := true
-			store, err := blob.Open(blob.Config{Dir: t.TempDir(), Budget: tt.budget, Fetch: func(context.Context, fsm.NodeID, string) (io.ReadCloser, error) {
-				if away {
-					return nil, errors.New("it restarts")
+			holderDown := true
+			fetch := func(context.Context, fsm.NodeID, string) (io.ReadCloser, error) {
+				if holderDown {
+					return nil, errors.New("the holder is restarting")
 				}
 				return io.NopCloser(strings.NewReader(text)), nil
-			}}, slog.New(slog.DiscardHandler))
+			}
+			store, err := blob.Open(blob.Config{Dir: t.TempDir(), Budget: tt.budget, Fetch: fetch}, slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -54,42 +54,44 @@ func TestLostCopyIsBroughtAgain(t *testing.T) {
 			if results[0].Err != nil {
 				t.Fatal(results[0].Err)
 			}
-			s := scrubber{
-				stores: map[fsm.BlobKind]blobs{fsm.BlobArchive: {Store: store, self: "n1"}},
-				state:  func() *fsm.State { return state }, room: func(bytes int64) bool { return bytes <= tt.disk }, limit: 1 << 20, log: slog.New(slog.DiscardHandler),
+			r := LocalRepairer{
+				stores:   map[fsm.BlobKind]Store{fsm.BlobArchive: {Store: store, self: "n1"}},
+				state:    func() *fsm.State { return state },
+				hasSpace: func(bytes int64) bool { return bytes <= tt.disk }, rate: 1 << 20, log: slog.New(slog.DiscardHandler),
 			}
-			s.bring(t.Context(), time.Now())
+			r.refetchAll(t.Context(), time.Now())
 			if store.Has(digest) {
-				t.Error("it came from nowhere")
+				t.Error("the blob was restored while its holder was down")
 			}
-			away = false
-			s.bring(t.Context(), time.Now())
+			holderDown = false
+			r.refetchAll(t.Context(), time.Now())
 			if store.Has(digest) != tt.want {
-				t.Errorf("it is here: %v, want %v", !tt.want, tt.want)
+				t.Errorf("blob restored = %v, want %v", !tt.want, tt.want)
 			}
 		})
 	}
 }
 
-// TestArtifactsOfAnOpenBuild are kept whatever their time: a job that waits may need them.
-func TestArtifactsOfAnOpenBuild(t *testing.T) {
+// Artifacts do not expire before their build ends, because a waiting job may need them.
+func TestArtifactsOfUnfinishedBuildDoNotExpire(t *testing.T) {
 	w := apitest.New(t, nil, "a")
 	id := w.Build("build", "deploy")
-	made := time.Now()
+	created := time.Now()
 	for seq := range uint32(2) {
 		job := apitest.Job(id, seq+1)
 		w.Assign(job, "a")
-		w.Finish(job, fsm.Outcome{Status: fsm.Passed, Artifacts: &fsm.Artifacts{Files: 1, ExpireAt: made.Add(time.Hour)}})
-		gone := new(scrubber).expired(w.Nodes["a"].State(), fsm.BlobRef{Kind: fsm.BlobArchive, Job: apitest.Job(id, 1), N: 1}, made.Add(2*time.Hour))
-		if last := seq == 1; gone != last {
-			t.Errorf("after %d of 2 jobs it is gone: %v", seq+1, gone)
+		w.Finish(job, fsm.Outcome{Status: fsm.Passed, Artifacts: &fsm.Artifacts{Files: 1, ExpireAt: created.Add(time.Hour)}})
+		ref := fsm.BlobRef{Kind: fsm.BlobArchive, Job: apitest.Job(id, 1), N: 1}
+		expired := new(LocalRepairer).expired(w.Nodes["a"].State(), ref, created.Add(2*time.Hour))
+		if last := seq == 1; expired != last {
+			t.Errorf("after %d of 2 jobs: expired = %v, want %v", seq+1, expired, last)
 		}
 	}
 }
 
-// TestRotIsFoundEarly, before the log has told this node what the blob is of: it is brought
-// again soon after, and not at the next look at all blobs.
-func TestRotIsFoundEarly(t *testing.T) {
+// Corruption can be found before this node has applied the entry that lists the blob's holders. The download is then
+// retried soon, without waiting for the next periodic check.
+func TestCorruptBlobIsRetriedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const text = "left by a job"
 		sum := sha256.Sum256([]byte(text))
@@ -97,63 +99,66 @@ func TestRotIsFoundEarly(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, digest), []byte("left by a jab"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		store, err := blob.Open(blob.Config{Dir: dir, Budget: 1 << 20, Fetch: func(context.Context, fsm.NodeID, string) (io.ReadCloser, error) {
+		fetch := func(context.Context, fsm.NodeID, string) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(text)), nil
-		}}, slog.New(slog.DiscardHandler))
+		}
+		store, err := blob.Open(blob.Config{Dir: dir, Budget: 1 << 20, Fetch: fetch}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		state := fsm.New()
-		s := scrubber{
-			stores: map[fsm.BlobKind]blobs{fsm.BlobArchive: {Store: store, self: "n1"}}, every: 24 * time.Hour, limit: 1 << 20, lacking: make(chan struct{}, 1),
-			state: func() *fsm.State { return state }, room: func(int64) bool { return true }, log: slog.New(slog.DiscardHandler),
+		r := LocalRepairer{
+			stores:        map[fsm.BlobKind]Store{fsm.BlobArchive: {Store: store, self: "n1"}},
+			scrubInterval: 24 * time.Hour, rate: 1 << 20, refetchFailed: make(chan struct{}, 1),
+			state:    func() *fsm.State { return state },
+			hasSpace: func(int64) bool { return true }, log: slog.New(slog.DiscardHandler),
 		}
-		s.check(t.Context(), fsm.BlobArchive, s.stores[fsm.BlobArchive], digest)
+		r.verify(t.Context(), fsm.BlobArchive, digest)
 		if store.Has(digest) {
-			t.Fatal("what has rotted is still here")
+			t.Fatal("the corrupt blob was not deleted")
 		}
 		state, _ = fsm.Apply(state, 1, 1, []fsm.Command{{SaveCache: &fsm.SaveCache{Entry: fsm.CacheEntry{
 			Repo: "r", Scope: "repo", Key: "k", Blob: fsm.Blob{Digest: digest, Size: int64(len(text)), Holders: []fsm.NodeID{"n1", "n2"}},
 		}}}})
-		ctx, stop := context.WithTimeout(t.Context(), time.Minute) // virtual
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute) // virtual time
 		defer stop()
-		if err := s.restock(ctx); err != nil {
+		if err := r.RefetchMissing(ctx); err != nil {
 			t.Error(err)
 		}
 		if !store.Has(digest) {
-			t.Error("it is not back after a minute")
+			t.Error("the blob was not restored within a minute")
 		}
 	})
 }
 
-// TestScrubCountsOverRestarts: a node that is started more often than it is to look through
-// its blobs does so all the same.
-func TestScrubCountsOverRestarts(t *testing.T) {
+// A node that restarts more often than the scrub interval must still scrub.
+func TestScrubIntervalSpansRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, digest := t.TempDir(), strings.Repeat("0", 64) // which is no file's that anybody knows
-		if err := os.WriteFile(filepath.Join(dir, digest), []byte("rotten"), 0o600); err != nil {
+		dir, digest := t.TempDir(), strings.Repeat("0", 64) // matches no content
+		if err := os.WriteFile(filepath.Join(dir, digest), []byte("corrupt"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		store, err := blob.Open(blob.Config{Dir: dir}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := scrubber{
-			stores: map[fsm.BlobKind]blobs{fsm.BlobArchive: {Store: store}}, memory: filepath.Join(t.TempDir(), "scrubbed"),
-			state: fsm.New, every: 24 * time.Hour, limit: 1 << 20, log: slog.New(slog.DiscardHandler),
+		r := LocalRepairer{
+			stores: map[fsm.BlobKind]Store{fsm.BlobArchive: {Store: store}}, scrubFile: filepath.Join(t.TempDir(), "scrubbed"),
+			state:         fsm.New,
+			scrubInterval: 24 * time.Hour, rate: 1 << 20, log: slog.New(slog.DiscardHandler),
 		}
 		for range 3 {
 			if !store.Has(digest) {
-				t.Fatal("it was looked at before its time")
+				t.Fatal("the scrub ran too early")
 			}
 			ctx, stop := context.WithTimeout(t.Context(), 9*time.Hour)
-			if err := s.run(ctx); err != nil {
+			if err := r.Scrub(ctx); err != nil {
 				t.Error(err)
 			}
 			stop()
 		}
 		if store.Has(digest) {
-			t.Error("what has rotted is still here after 27 hours")
+			t.Error("the corrupt blob was not deleted within 27 hours")
 		}
 	})
 }

@@ -1,105 +1,104 @@
-package main
+package storage
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"log/slog"
+	"fmt"
+	"io"
 	"slices"
 	"time"
 
-	"github.com/codepr/narwhal/api"
 	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
 )
 
-// minder tells the others how the bucket stands for this node, and what waits here to
-// be put there; and forgets of that what another node has put there, or nobody needs.
-// The putting is the leader's word (package mend).
-type minder struct {
-	road   *bucketRoad
-	stores []blobs
-	load   *load
-	desk   leaderDesk
-	log    *slog.Logger
+// upload copies a local blob to the bucket and returns the bucket's holder ID. If the upload fails, the blob is marked as
+// pending, which protects it from eviction until it has been uploaded.
+func (s Store) upload(ctx context.Context, b fsm.Blob) (fsm.NodeID, error) {
+	defer s.Pin(b.Digest)()
+	f, _, err := s.Store.Open(b.Digest)
+	if err != nil {
+		return "", err
+	}
+	err = s.uploadFrom(ctx, s.bucket.Holder(), b.Digest, f)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return "", errors.Join(err, s.Wait(b.Digest))
+	}
+	return s.bucket.Holder(), nil
 }
 
-func (n *node) minder() *minder {
-	return &minder{n.bucket, []blobs{n.blobs, n.sealed.blobs}, n.load, leaderDesk{leaders{n.cluster}, n.nodes}, n.log.With("part", "bucket")}
+// uploadFrom uploads a local blob, read from r, and clears its pending mark. The holder must be this node's bucket.
+func (s Store) uploadFrom(ctx context.Context, holder fsm.NodeID, digest string, r io.Reader) error {
+	if s.bucket == nil || s.bucket.Holder() != holder {
+		return fmt.Errorf("upload blob %s to %s: that is not this node's --blob-bucket", digest, holder)
+	}
+	if err := s.bucket.Put(ctx, s.kind, digest, r); err != nil {
+		return err
+	}
+	return s.Settle(digest)
 }
 
 const (
-	// tellEvery is how far behind gossip may be on how much waits.
-	tellEvery = 5 * time.Second
-	// askEvery is the time between two looks at whether what waits still does.
-	askEvery = 15 * time.Second
-	// mostWaiting is the most that gossip counts.
-	mostWaiting = 1000
-	// unnamedFor is how long a blob waits that the state does not name: what it is of may
-	// not have been entered yet.
-	unnamedFor = 24 * time.Hour
+	// gossipInterval is how often the gossiped number of pending uploads is refreshed.
+	gossipInterval = 5 * time.Second
+	// maxGossipedPending caps that number.
+	maxGossipedPending = 1000
+	// pendingCheckInterval is how often the leader is asked whether the pending uploads are still needed.
+	pendingCheckInterval = 15 * time.Second
+	// unreferencedTimeout is how long a blob stays pending if the state does not refer to it. The result of the job that
+	// created it may not have been recorded yet.
+	unreferencedTimeout = 24 * time.Hour
 )
 
-func (m *minder) run(ctx context.Context) error {
-	tell, ask := time.NewTicker(tellEvery), time.NewTicker(askEvery)
-	defer tell.Stop()
-	defer ask.Stop()
+// MonitorUploads gossips the bucket's health and the number of pending uploads, until ctx is done. It also clears the
+// pending mark of blobs that another node has uploaded or that are no longer needed. It does not retry uploads; the
+// leader requests those in [Storage.RepairCluster]. It must run only if there is a bucket.
+func (s *Storage) MonitorUploads(ctx context.Context) error {
+	gossip, check := time.NewTicker(gossipInterval), time.NewTicker(pendingCheckInterval)
+	defer gossip.Stop()
+	defer check.Stop()
 	for {
-		changed := m.road.Changed()
-		m.tell()
+		changed := s.deps.Bucket.Changed()
+		s.gossipBucketStatus()
 		select {
 		case <-changed:
-		case <-tell.C:
-		case <-ask.C:
-			m.look(ctx)
+		case <-gossip.C:
+		case <-check.C:
+			s.clearObsoleteUploads(ctx)
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-func (m *minder) tell() {
-	waiting := 0
-	for _, s := range m.stores {
-		waiting += len(s.Waiting())
-	}
-	m.load.change(func(l *cluster.Load) {
-		l.Bucket, l.BucketDown, l.Waiting = m.road.ID(), m.road.Health().Err != nil, min(waiting, mostWaiting)
+func (s *Storage) gossipBucketStatus() {
+	pending := len(s.Archives.Waiting()) + len(s.SealedLogs.Waiting())
+	b := s.deps.Bucket
+	s.deps.UpdateLoad(func(l *cluster.Load) {
+		l.Bucket, l.BucketDown, l.Waiting = b.ID(), b.Health().Err != nil, min(pending, maxGossipedPending)
 	})
 }
 
-// look asks the leader of what waits here, while the bucket is up.
-func (m *minder) look(ctx context.Context) {
-	if m.road.Health().Err != nil {
+// clearObsoleteUploads asks the leader about each pending upload. It does nothing while the bucket is down.
+func (s *Storage) clearObsoleteUploads(ctx context.Context) {
+	if s.deps.Bucket.Health().Err != nil {
 		return
 	}
-	for _, s := range m.stores {
-		for digest, since := range s.Waiting() {
-			b, err := m.desk.holders(ctx, s.kind, digest)
-			switch {
-			case errors.Is(err, errNotThere) && time.Since(since) > unnamedFor, err == nil && slices.Contains(b.Holders, m.road.Holder()):
-				if err := s.Settle(digest); err != nil {
-					m.log.Warn("a blob waits for the bucket no more", "digest", digest, "error", err)
+	log := s.log.With("part", "bucket")
+	for _, store := range []Store{s.Archives, s.SealedLogs.Store} {
+		for digest, since := range store.Waiting() {
+			b, err := s.deps.Peers.BlobHolders(ctx, store.kind, digest)
+			unreferenced := errors.Is(err, peer.ErrNotFound)
+			if err != nil && !unreferenced {
+				log.Debug("cannot look up the holders of a pending upload", "digest", digest, "error", err)
+				return // the leader is unavailable
+			}
+			if unreferenced && time.Since(since) > unreferencedTimeout || slices.Contains(b.Holders, s.deps.Bucket.Holder()) {
+				if err := store.Settle(digest); err != nil {
+					log.Warn("cannot clear a pending upload", "digest", digest, "error", err)
 				}
-			case errors.Is(err, errNotThere), err == nil:
-			default:
-				m.log.Debug("ask who holds a blob that waits", "digest", digest, "error", err)
-				return // the leader can't be asked now
 			}
 		}
 	}
-}
-
-// holders asks the leader who holds a blob: errNotThere where the state does not name it.
-func (d leaderDesk) holders(ctx context.Context, kind fsm.BlobKind, digest string) (b fsm.Blob, err error) {
-	leader, ok := d.leaders.Leader()
-	if !ok {
-		return b, errors.New("no node leads that knows who else has it")
-	}
-	body, err := d.nodes.read(ctx, leader, api.HoldersPath(string(kind), digest), "holders")
-	if err != nil {
-		return b, err
-	}
-	err = json.NewDecoder(body).Decode(&b)
-	return b, errors.Join(err, body.Close())
 }

@@ -1,23 +1,23 @@
-package main
+// Package worker assembles the part of a node that runs jobs: the runner, its executor and its git mirrors.
+//
+// Invariant: a worker reaches everything beyond its own disk and Docker engine through [Deps]. A cluster node and
+// `narwhal run` therefore run jobs with the same code, and differ only in the dependencies that they pass.
+//
+// Start reading at [New].
+package worker
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/codepr/narwhal/checkout"
-	"github.com/codepr/narwhal/cluster"
 	"github.com/codepr/narwhal/executor"
 	"github.com/codepr/narwhal/fsm"
-	"github.com/codepr/narwhal/internal/gitversion"
 	"github.com/codepr/narwhal/link"
 	"github.com/codepr/narwhal/pipeline"
 	"github.com/codepr/narwhal/runner"
@@ -27,226 +27,148 @@ import (
 
 var _ runner.Refresher = (*checkout.Mirrors)(nil)
 
-// workshop is where jobs are run: the runner and what it works with.
-type workshop struct {
+// Deps connects a worker to the rest of the system.
+type Deps struct {
+	Leader  runner.Leader
+	Bundles checkout.BundleSource
+	Secrets *secret.Box
+	Blobs   runner.Blobs
+	Caches  runner.Caches
+
+	// CleanupTimeout is how long Run waits for the Docker engine during shutdown. The next start removes any leftovers.
+	CleanupTimeout time.Duration
+
+	// The remaining fields are optional.
+
+	LogReplicator runner.Copies
+	Evictable     map[string]FileStore // the stores that may be shrunk when the disk fills up, by name
+
+	DockerTracer trace.TracerProvider                    // observes each call to the Docker engine
+	TraceParent  func(job fsm.JobID, attempt int) string // returns an attempt's W3C trace context
+
+	SecretHelp func(name, repo string) string                  // tells the user how to set a missing secret
+	AdjustPlan func(context.Context, *pipeline.Pipeline) error // modifies each pipeline after planning
+
+	OthersRunJobs func() bool                        // reports whether another node could take over this node's jobs
+	OnDiskFull    func(full bool)                    // called when the disk fills up or has space again
+	OnDiskHung    func(hung bool)                    // called when the disk stops or resumes responding
+	OnLoad        func(link.Load)                    // called with each sample of the host's load
+	OnSilentNodes func(map[fsm.NodeID]time.Duration) // called with the nodes that the leader has not heard from
+}
+
+// A Worker runs the jobs that the leader assigns to its node.
+type Worker struct {
 	*runner.Runner
-	mirrors  *checkout.Mirrors
-	executor io.Closer
-	clearUp  time.Duration // surroundings'
-	log      *slog.Logger
+	Mirrors *checkout.Mirrors
+
+	executor       closableExecutor
+	cleanupTimeout time.Duration
+	log            *slog.Logger
 }
 
-// surroundings are what a workshop reaches outside of this machine's disk and
-// engine.
-type surroundings struct {
-	calls   trace.TracerProvider                    // is told of each call to the Docker engine; nil for nobody
-	parent  func(job fsm.JobID, attempt int) string // runner.Config's TraceParent
-	leader  runner.Leader
-	bundles checkout.BundleSource
-	home    string // checkout.Config's
-	secrets *secret.Box
-	blobs   runner.Blobs
-	copies  runner.Copies
-	sealed  fileStore
-	// secretHelp is runner.Config's.
-	secretHelp func(name, repo string) string
-	caches     runner.Caches
-	// full is told whether this node's disk is; nil tells nobody.
-	full func(full bool)
-	// hangs and others are runner.Config's.
-	hangs  func(hangs bool)
-	others func() bool
-	// use is told how busy the machine is; nil tells nobody.
-	use func(link.Load)
-	// silent is told which nodes the leader does not hear; nil tells nobody.
-	silent func(map[fsm.NodeID]time.Duration)
-	// clearUp is how long the Docker engine is waited for at the end: what it has not removed
-	// by then is left to the next start.
-	clearUp time.Duration
-	// adjust changes what a plan brought; nil leaves it.
-	adjust func(context.Context, *pipeline.Pipeline) error
-}
-
-func newWorkshop(cfg nodeConfig, id cluster.Identity, around surroundings, log *slog.Logger) (*workshop, error) {
-	capacity, err := cfg.capacity()
+// New opens the git mirrors and the executor, and creates the runner. The caller must call Close.
+func New(cfg Config, node Node, deps Deps, log *slog.Logger) (*Worker, error) {
+	capacity, err := cfg.Capacity(node.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	labels, err := cfg.labelMap()
-	if err != nil {
+	w := &Worker{log: log, cleanupTimeout: deps.CleanupTimeout}
+	if w.Mirrors, err = openMirrors(cfg.Git, filepath.Join(node.DataDir, "mirrors"), deps.Bundles, log); err != nil {
 		return nil, err
 	}
-	w := &workshop{log: log, clearUp: around.clearUp}
-	mirrors := checkout.Config{
-		Dir: filepath.Join(cfg.dataDir, "mirrors"), Protocols: cfg.protocols, SubmoduleHosts: cfg.submoduleHosts,
-		Bundles: around.bundles, Home: around.home, Env: checkout.Environment(os.Getenv),
-	}
-	if cfg.gitFile != "" {
-		credentials, err := openGitCredentials(cfg.gitFile, log)
-		if err != nil {
-			return nil, fmt.Errorf("--git-credentials-file: %w", err)
-		}
-		mirrors.Credentials = credentials.find
-	}
-	w.mirrors, err = checkout.Open(mirrors, log)
-	if err != nil {
-		return nil, err
-	}
-	exec, err := newExecutor(cfg, id, capacity, around.calls, log)
+	exec, err := newExecutor(cfg, node, capacity, deps.DockerTracer, log)
 	if err != nil {
 		w.Close()
 		return nil, err
 	}
 	w.executor = exec
-	lease := cfg.lost * 4 / 5
-	w.Runner, err = runner.New(runner.Config{
-		Dir: cfg.dataDir, Cluster: id.ClusterID, URL: cfg.url, TraceParent: around.parent, DefaultImage: cfg.defaultImage,
-		Node: fsm.Node{
-			ID: fsm.NodeID(id.NodeID), Name: cfg.name, Incarnation: id.Incarnation, Capacity: capacity,
-			Labels: runner.Labels(cfg.name, labels), Executor: exec.Name(), Version: version,
-		},
-		Leader: around.leader, Checkout: w.mirrors, Executor: exec, Load: around.telling(runner.Sampler(cfg.dataDir)), Log: log,
-		Boot: supervise.Boot(), LeaveRunning: exec.Name() == "docker",
-		Beat: min(link.DefaultBeat, cfg.suspect/3), Lease: lease, FenceGrace: cfg.lost / 10, Lost: cfg.lost, Grace: cfg.grace, KeepFailed: cfg.keepFailed,
-		LogBytes: cfg.keepBytes, Unseal: around.secrets.Open, SecretHelp: around.secretHelp, Blobs: around.blobs, Copies: around.copies, LogAge: cfg.keepLogsFor, Caches: around.caches, Adjust: around.adjust,
-		Marks: cfg.marks, Full: around.full, Hangs: around.hangs, Others: around.others, Silent: around.silent, Shelves: w.shelves(around),
-	})
-	if err != nil {
+	if w.Runner, err = runner.New(w.runnerConfig(cfg, node, capacity, deps)); err != nil {
 		w.Close()
 		return nil, err
 	}
 	return w, nil
 }
 
-// anExecutor is one of package executor's, with its end.
-type anExecutor interface {
-	executor.Executor
-	io.Closer
+func openMirrors(git GitConfig, dir string, bundles checkout.BundleSource, log *slog.Logger) (*checkout.Mirrors, error) {
+	cfg := checkout.Config{
+		Dir: dir, Protocols: git.Protocols, SubmoduleHosts: git.SubmoduleHosts, Bundles: bundles, Home: git.Home, Env: git.Env,
+	}
+	if git.CredentialsFile != "" {
+		credentials, err := openGitCredentials(git.CredentialsFile, log)
+		if err != nil {
+			return nil, fmt.Errorf("--git-credentials-file: %w", err)
+		}
+		cfg.Credentials = credentials.find
+	}
+	return checkout.Open(cfg, log)
 }
 
-// haveTools finds what running jobs takes. It is asked before the node joins: one that
-// can't work is not to be a member.
-func haveTools(ctx context.Context, cfg nodeConfig) error {
-	if cfg.voterOnly {
-		return nil
+func (w *Worker) runnerConfig(cfg Config, node Node, capacity pipeline.Resources, deps Deps) runner.Config {
+	return runner.Config{
+		Dir: node.DataDir, Cluster: node.Identity.ClusterID, URL: node.URL, DefaultImage: cfg.DefaultImage, Log: w.log,
+		Node: fsm.Node{
+			ID: fsm.NodeID(node.Identity.NodeID), Name: node.Name, Incarnation: node.Identity.Incarnation,
+			Capacity: capacity, Labels: runner.Labels(node.Name, cfg.Labels), Executor: w.executor.Name(),
+			Version: node.Version,
+		},
+		Checkout: w.Mirrors, Executor: w.executor, Boot: supervise.Boot(), LeaveRunning: w.executor.Name() == Docker,
+		Grace: cfg.StopGrace, KeepFailed: cfg.KeepFailed,
+
+		// The lease and the grace period end before the leader declares the node lost and reschedules its jobs.
+		Beat: min(link.DefaultBeat, node.SuspectAfter/3), Lease: node.LostAfter * 4 / 5, FenceGrace: node.LostAfter / 10,
+		Lost: node.LostAfter,
+
+		LogBytes: node.LogBudget, LogAge: node.LogRetention, Marks: node.Watermarks,
+		Shelves: w.evictionSources(deps.Evictable), Load: observeLoad(runner.Sampler(node.DataDir), deps.OnLoad),
+
+		Leader: deps.Leader, Blobs: deps.Blobs, Caches: deps.Caches, Copies: deps.LogReplicator,
+		Unseal: deps.Secrets.Open, SecretHelp: deps.SecretHelp, Adjust: deps.AdjustPlan, TraceParent: deps.TraceParent,
+		Full: deps.OnDiskFull, Hangs: deps.OnDiskHung, Others: deps.OthersRunJobs, Silent: deps.OnSilentNodes,
 	}
-	if _, err := gitversion.Find(); err != nil {
-		return fmt.Errorf("git is needed on every node that runs jobs: %w", err)
-	}
-	if cfg.executor != "docker" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
-	defer cancel()
-	engine, err := executor.Detect(ctx, cfg.dockerHost())
-	if err != nil {
-		return fmt.Errorf("%w; start Docker, or give --executor process to run steps without isolation", err)
-	}
-	if !cfg.mustFirewall {
-		return nil
-	}
-	if err := executor.CanKeepOff(ctx, engine); err != nil {
-		return fmt.Errorf("--job-firewall: %w; it takes root and the program nft; without the flag the node starts, and its jobs reach other nodes' ports", err)
-	}
-	return nil
 }
 
-// dockerHost is the engine's address; empty for the usual one.
-func (c *nodeConfig) dockerHost() string {
-	if c.dockerSocket == "" {
-		return c.engineHost
+// observeLoad returns a sampler that also passes each sample to observe, which may be nil.
+func observeLoad(sample func() link.Load, observe func(link.Load)) func() link.Load {
+	if observe == nil {
+		return sample
 	}
-	return "unix://" + c.dockerSocket
+	return func() link.Load {
+		l := sample()
+		observe(l)
+		return l
+	}
 }
 
-func newExecutor(cfg nodeConfig, id cluster.Identity, capacity pipeline.Resources, calls trace.TracerProvider, log *slog.Logger) (anExecutor, error) {
-	node := fsm.NodeID(id.NodeID)
-	binary, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
-	}
-	if cfg.executor == "process" {
-		return executor.NewProcess(executor.ProcessConfig{
-			Node: node, Attempts: filepath.Join(cfg.dataDir, "attempts"), Grace: cfg.grace, LogLimit: cfg.logBytes,
-			Pids: cfg.jobProcesses, Binary: binary, Lease: filepath.Join(cfg.dataDir, supervise.LeaseFile),
-		}, log), nil
-	}
-	return executor.NewDocker(executor.DockerConfig{
-		Host:   cfg.dockerHost(),
-		Binary: binary, Cluster: id.ClusterID, Node: node, Dir: cfg.dataDir, Grace: cfg.grace, LogLimit: cfg.logBytes,
-		PullPolicy: executor.PullPolicy(cfg.pull), SignIn: cmp.Or(cfg.signIn, "narwhal registry set"), ServicePool: cfg.servicePool, Pids: cfg.jobProcesses,
-		Warm: cfg.warm, WarmDir: filepath.Join(cfg.dataDir, "warm"), Offer: capacity, Tracer: calls,
-		Standalone: cfg.standalone,
-	}, log)
-}
-
-const (
-	// enginePatience is how long the engine is waited for where nothing else waits: one that
-	// is busy takes its time.
-	enginePatience = 20 * time.Second
-
-	// nodeClearUp is short: jobs that live on count as lost when the next narwhal comes late.
-	nodeClearUp = 5 * time.Second
-)
-
-// Run runs jobs until ctx ends, and clears up. Jobs that are left to be adopted keep what
-// they run in.
-func (w *workshop) Run(ctx context.Context) error {
+// Docker returns the worker's executor if it is the Docker executor.
+func (w *Worker) Docker() (*executor.Docker, bool) {
 	docker, ok := w.executor.(*executor.Docker)
+	return docker, ok
+}
+
+// Run runs jobs until ctx is done, and then cleans up the Docker engine. Jobs that are left running for the next
+// process to adopt keep their containers and networks.
+func (w *Worker) Run(ctx context.Context) error {
+	docker, ok := w.Docker()
 	if !ok {
 		return w.Runner.Run(ctx)
 	}
-	defer context.AfterFunc(ctx, func() { docker.Leave(w.clearUp) })()
+	defer context.AfterFunc(ctx, func() { docker.Leave(w.cleanupTimeout) })()
 	err := w.Runner.Run(ctx)
-	docker.Leave(w.clearUp)
+	docker.Leave(w.cleanupTimeout)
 	if err := docker.RemoveNetwork(ctx); err != nil {
-		w.log.Warn("leave this node's network in the engine to the next start", "error", err)
+		w.log.Warn("cannot remove this node's Docker network; leaving it for the next start", "error", err)
 	}
 	return err
 }
 
-// Close lets go of the mirrors and the executor, after Run.
-func (w *workshop) Close() {
+// Close closes the executor and the mirrors. Call it after Run has returned.
+func (w *Worker) Close() {
 	if w.executor != nil {
 		if err := w.executor.Close(); err != nil {
-			w.log.Warn("close executor", "error", err)
+			w.log.Warn("cannot close the executor", "error", err)
 		}
 	}
-	if w.mirrors != nil {
-		if err := w.mirrors.Close(); err != nil {
-			w.log.Warn("close mirrors", "error", err)
-		}
+	if err := w.Mirrors.Close(); err != nil {
+		w.log.Warn("cannot close the git mirrors", "error", err)
 	}
-}
-
-// capacity is what the node offers to jobs: what the operator said, else what the
-// machine has.
-func (c *nodeConfig) capacity() (pipeline.Resources, error) {
-	if err := os.MkdirAll(c.dataDir, 0o700); err != nil {
-		return pipeline.Resources{}, fmt.Errorf("--data-dir: %w", err)
-	}
-	r, err := runner.Detect(c.dataDir)
-	if err != nil {
-		return r, err
-	}
-	r.CPU = cmp.Or(c.offered.CPU, r.CPU)
-	r.Memory = cmp.Or(c.offered.Memory, r.Memory)
-	r.Disk = cmp.Or(c.offered.Disk, r.Disk)
-	return r, nil
-}
-
-// offer is what gossip says of the node.
-func (c *nodeConfig) offer(apiAddr string) (cluster.Offer, error) {
-	r, err := c.capacity()
-	if err != nil {
-		return cluster.Offer{}, err
-	}
-	labels, err := c.labelMap()
-	if err != nil {
-		return cluster.Offer{}, err
-	}
-	return cluster.Offer{
-		Name: c.name, APIAddr: apiAddr, Version: version, Protocol: protocol, Oldest: oldestProtocol, State: fsm.StateVersion, CPU: r.CPU, Memory: r.Memory, Disk: r.Disk,
-		OS: runtime.GOOS, Arch: runtime.GOARCH, Zone: labels["zone"], Labels: labels,
-	}, nil
 }

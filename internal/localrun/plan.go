@@ -1,0 +1,79 @@
+package localrun
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/pipeline"
+)
+
+// adjustPlan fits a planned pipeline to this machine. It keeps only the selected jobs, removes their labels, caps their
+// resources at the machine's capacity and resolves manual approvals.
+func (r *localRun) adjustPlan(ctx context.Context, p *pipeline.Pipeline) error {
+	r.printWarnings(p.Warnings)
+	selected, err := selectJobs(p.Jobs, r.cfg.Job)
+	if err != nil {
+		r.badSelection = true
+		return err
+	}
+	jobs := p.Jobs[:0:0]
+	var names []string
+	for _, j := range p.Jobs {
+		if !selected[j.Name] {
+			continue
+		}
+		if capped := minResources(j.Resources, r.capacity); capped != j.Resources {
+			r.out.Notef("job %s requests %s, but this machine has only %s", j.Name, j.Resources, r.capacity)
+			j.Resources = capped
+		}
+		j.Labels = nil
+		jobs, names = append(jobs, j), append(names, j.Name)
+	}
+	notes, err := localApprover{job: r.cfg.Job, approved: r.cfg.Approve}.resolve(jobs)
+	for _, note := range notes {
+		r.out.Notef("%s", note)
+	}
+	if err != nil {
+		r.badSelection = true
+		return err
+	}
+	p.Jobs = jobs
+	r.out.SetJobs(names)
+	if r.cfg.Executor != worker.Docker {
+		return nil
+	}
+	return r.addRegistryCredentials(ctx, jobs)
+}
+
+func minResources(a, b pipeline.Resources) pipeline.Resources {
+	return pipeline.Resources{CPU: min(a.CPU, b.CPU), Memory: min(a.Memory, b.Memory), Disk: min(a.Disk, b.Disk)}
+}
+
+// selectJobs returns the names of the job or matrix called name, and of all jobs that it needs directly or indirectly.
+// An empty name selects all jobs.
+func selectJobs(jobs []pipeline.Job, name string) (map[string]bool, error) {
+	byName := make(map[string]pipeline.Job, len(jobs))
+	var queue, all []string
+	for _, j := range jobs {
+		byName[j.Name] = j
+		all = append(all, j.Name)
+		if name == "" || j.Name == name || j.Of == name {
+			queue = append(queue, j.Name)
+		}
+	}
+	if len(queue) == 0 {
+		return nil, fmt.Errorf("unknown job %q; valid jobs: %s", name, strings.Join(all, ", "))
+	}
+	selected := make(map[string]bool)
+	for len(queue) > 0 {
+		next := queue[0]
+		queue = queue[1:]
+		if !selected[next] {
+			selected[next] = true
+			queue = append(queue, byName[next].Needs...)
+		}
+	}
+	return selected, nil
+}

@@ -1,0 +1,238 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime"
+	"time"
+
+	"github.com/codepr/narwhal/access"
+	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/peer"
+	"github.com/codepr/narwhal/internal/storage"
+	"github.com/codepr/narwhal/internal/worker"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/replica"
+	"github.com/codepr/narwhal/sched"
+	"github.com/codepr/narwhal/secret"
+	"github.com/codepr/narwhal/web"
+)
+
+// alpnLink is the TLS protocol name of the runners' streams to the leader on the cluster port.
+const alpnLink = "h2"
+
+// workerCleanupTimeout is short, because jobs that are left running count as lost if narwhal restarts too late.
+const workerCleanupTimeout = 5 * time.Second
+
+// open checks that the node can run jobs, and opens the data directory, the bucket and the cluster port. If it succeeds,
+// the caller must call close.
+func (n *node) open(ctx context.Context, bound net.Addr) (err error) {
+	if n.apiAddr, err = advertisedAddr(n.cfg.API.Advertise, bound, n.cfg.Cluster.Join); err != nil {
+		return err
+	}
+	if n.cfg.API.URL == "" {
+		n.cfg.API.URL, n.urlDetected = "http://"+n.apiAddr, true
+	}
+	info, err := n.gossipInfo()
+	if err != nil {
+		return err
+	}
+	if err := n.checkHost(ctx); err != nil {
+		return err
+	}
+	n.meter = n.newMeter()
+	n.timeline.subscribe(n.meter.Turns.Count)
+	n.replica.Tell(n.timeline.applied)
+	n.bucket, err = storage.OpenBucket(ctx, n.cfg.Storage.Bucket.URL, n.cfg.DataDir, n.log.With("part", "bucket"))
+	if err != nil {
+		return err
+	}
+	c := n.cfg.Cluster
+	machine := withApplyDelay(n.replica, c.ApplyDelay, func() cluster.Stats { return n.cluster.Stats() })
+	n.cluster, err = cluster.Open(cluster.Config{
+		DataDir: n.cfg.DataDir, Bind: c.Listen, Advertise: c.Advertise, Join: c.Join, Token: c.Token, Role: c.Role,
+		HeartbeatTimeout: c.Heartbeat, SnapshotThreshold: c.SnapshotEntries, SnapshotInterval: c.SnapshotInterval,
+		Offer: info, Guard: n.guard.listener,
+	}, machine, n.log.With("part", "cluster"))
+	if err != nil {
+		return errors.Join(err, n.bucket.Close())
+	}
+	n.peers = peer.New(n.cluster)
+	return nil
+}
+
+// gossipInfo returns the description of this node that other nodes receive.
+func (n *node) gossipInfo() (cluster.Offer, error) {
+	r, err := n.cfg.Worker.Capacity(n.cfg.DataDir)
+	if err != nil {
+		return cluster.Offer{}, err
+	}
+	labels := n.cfg.Worker.Labels
+	return cluster.Offer{
+		Name: n.cfg.Name, APIAddr: n.apiAddr,
+		Version: n.cfg.Version, Protocol: protocol, Oldest: oldestProtocol, State: fsm.StateVersion,
+		CPU: r.CPU, Memory: r.Memory, Disk: r.Disk, OS: runtime.GOOS, Arch: runtime.GOARCH,
+		Zone: labels["zone"], Labels: labels,
+	}, nil
+}
+
+// join makes the node a member of its cluster, and writes the files that tell the CLI how to reach it.
+func (n *node) join(ctx context.Context) error {
+	if err := n.cluster.Join(ctx); err != nil {
+		return err
+	}
+	id := n.cluster.Identity()
+	err := n.bucket.Claim(ctx, id.ClusterID)
+	if err != nil {
+		return err
+	}
+	if n.auth, err = access.NewAuth(id.APISecret, time.Now); err != nil {
+		return err
+	}
+	return writeNodeFiles(n.cfg.DataDir, nodeFiles{
+		ID: id.NodeID, Name: n.cfg.Name, API: "http://" + n.apiAddr, Cluster: n.cluster.Addr().String(),
+		apiToken: n.auth.Token(), joinToken: n.cluster.Token(),
+	}, n.log)
+}
+
+// assemble creates the parts that need the node's identity. It starts nothing. The API calls stop after the node has
+// left the cluster.
+func (n *node) assemble(ctx context.Context, stop context.CancelFunc) (err error) {
+	if err := n.openTraces(); err != nil {
+		return err
+	}
+	n.load = &gossipedLoad{publish: n.cluster.UpdateLoad}
+	n.proposer = proposer{replica.NewProposer(n.cluster, time.Now, n.maxStateVersion), n.meter.Committed}
+	n.dispatcher = n.newDispatcher()
+	if n.link, err = link.NewServer(n.dispatcher, cluster.PeerID); err != nil {
+		return err
+	}
+	n.storage, err = storage.Open(n.cfg.DataDir, n.cfg.Storage, storage.Deps{
+		Cluster: n.cluster, Peers: n.peers, Bucket: n.bucket, State: n.replica.State, UpdateLoad: n.load.update,
+		Propose: func(ctx context.Context, commands []fsm.Command) error {
+			_, err := n.proposer.ProposeAll(ctx, commands)
+			return err
+		},
+	}, n.log)
+	if err != nil {
+		return err
+	}
+	if n.secrets, err = secret.New(n.cluster.Identity().APISecret); err != nil {
+		return err
+	}
+	n.notifier = n.newNotifier()
+	if n.cfg.runsJobs() {
+		if err := n.openWorker(); err != nil {
+			return err
+		}
+		if err := n.guardPorts(ctx); err != nil {
+			return err
+		}
+		n.reportEngineWarnings()
+	}
+	if n.cfg.Intake.AMQP != "" {
+		n.broker = agent.Broker{URL: n.cfg.Intake.AMQP, Name: n.cfg.Name}
+		if n.publisher, err = agent.NewPublisher(n.broker, n.log.With("part", "agent")); err != nil {
+			return err
+		}
+	}
+	return n.openAPI(stop)
+}
+
+func (n *node) newDispatcher() *sched.Dispatcher {
+	timeouts := n.cfg.Liveness
+	return sched.NewDispatcher(sched.Config{
+		States: n.replica, Proposer: n.proposer, Membership: membership{n.cluster}, Now: time.Now,
+		Suspect: timeouts.SuspectAfter, Lost: timeouts.LostAfter, Restart: timeouts.RestartWithin,
+		Knock: func(ctx context.Context, id fsm.NodeID) (responds, refuses bool) {
+			return n.cluster.Knock(ctx, string(id))
+		},
+		Log: n.log.With("part", "sched"),
+	})
+}
+
+func (n *node) openWorker() error {
+	log := n.log.With("part", "runner")
+	stream, err := link.NewClient(link.ClientConfig{
+		Leaders: leaderWatcher{n.cluster}, Log: log,
+		Dial: func(ctx context.Context, id fsm.NodeID) (net.Conn, error) {
+			return n.cluster.DialNode(ctx, string(id), alpnLink)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	cfg, stores := n.cfg, n.storage
+	self := worker.Node{
+		Identity: n.cluster.Identity(), Name: cfg.Name, Version: cfg.Version, DataDir: cfg.DataDir, URL: cfg.API.URL,
+		SuspectAfter: cfg.Liveness.SuspectAfter, LostAfter: cfg.Liveness.LostAfter, Watermarks: cfg.Storage.Watermarks,
+		LogLimit: cfg.Storage.Logs.Limit, LogBudget: cfg.Storage.Logs.Budget, LogRetention: cfg.Storage.Logs.Retention,
+	}
+	n.worker, err = worker.New(cfg.Worker, self, worker.Deps{
+		Leader: stream, Secrets: n.secrets, Caches: n.peers.Caches(), CleanupTimeout: workerCleanupTimeout,
+		Bundles: stores.Bundles, Blobs: stores.Archives, LogReplicator: stores.LogReplicator,
+		Evictable: map[string]worker.FileStore{
+			"archives": stores.Archives, "bundles": stores.Bundles, "sealed logs": stores.SealedLogs,
+		},
+		DockerTracer: n.meter.Calls.Tracer(), TraceParent: n.traceParent(),
+		OthersRunJobs: n.peers.AnyRunsJobs, OnSilentNodes: n.dispatcher.Told, OnLoad: n.load.recordUsage,
+		OnDiskFull: func(full bool) { n.load.update(func(l *cluster.Load) { l.Full = full }) },
+		OnDiskHung: func(hung bool) { n.load.update(func(l *cluster.Load) { l.Hangs = hung }) },
+	}, log)
+	return err
+}
+
+// guardPorts makes this node's listeners reject connections from its own jobs' containers.
+func (n *node) guardPorts(ctx context.Context) error {
+	docker, ok := n.worker.Docker()
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, worker.EngineTimeout)
+	defer cancel()
+	if _, err := docker.Networks(ctx); err != nil {
+		return fmt.Errorf("list the job networks to block them from narwhal's ports: %w", err)
+	}
+	n.guard.block(docker.Local)
+	return nil
+}
+
+// openAPI creates the server for the API, the web UI and webhooks.
+func (n *node) openAPI(stop context.CancelFunc) error {
+	view := clusterView{Cluster: n.cluster, n: n, stop: stop}
+	logs := storage.LocalLogs{Replicas: n.storage.LogReplicas}
+	deps := api.Deps{
+		State: n.replica, Proposer: n.proposer, Explainer: explainer{n.dispatcher}, BacklogApplied: n.backlogApplied,
+		Cluster: view, Voters: view.voters, AnnounceCommit: n.cluster.AnnounceCommit, Transport: n.peers,
+		Bundles: storage.APIBundles{Store: n.storage.Bundles}, Blobs: n.storage.Archives, Sealed: n.storage.SealedLogs,
+		Giver: n.storage.NewReplicator(), Copies: n.storage.LogReplicator,
+		Sealer: n.secrets, Auth: n.auth, TestWebhook: n.notifier.Test,
+		Metrics: n.meter.Handler(), Measure: n.meter.Requests.Wrap, Debug: debugHandler(n.cfg.Version),
+	}
+	if n.worker != nil { // a witness has neither jobs nor git
+		logs.Own, deps.Rooms, deps.Heads, deps.Inputs = n.worker.Logs(), n.worker, n.listRefsLocally, n.declaredInputs
+	}
+	deps.Logs = logs
+	if n.cfg.API.AllowDrill {
+		deps.Crash = n.crash
+	}
+	err := n.openWebhooks(&deps)
+	if err != nil {
+		return err
+	}
+	c := n.cfg.API
+	n.api, err = api.New(api.Config{
+		URL: c.URL, Found: n.urlDetected, Forward: c.Forward, Version: n.cfg.Version, LogsKept: c.LogExpiryNote,
+		PublicRead: c.PublicRead, RateLimit: c.RateLimit, TrustedProxies: c.TrustedProxies, Check: n.checkCommit,
+		Jobs: api.JobSettings{DefaultImage: n.cfg.Worker.DefaultImage, Forks: n.cfg.Intake.Webhooks.Forks},
+	}, deps, n.log.With("part", "api"))
+	if err != nil {
+		return err
+	}
+	return web.New(n.api, n.log.With("part", "web"))
+}

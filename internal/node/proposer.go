@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/codepr/narwhal/agent"
+	"github.com/codepr/narwhal/api"
+	"github.com/codepr/narwhal/cluster"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/errmark"
+	"github.com/codepr/narwhal/link"
+	"github.com/codepr/narwhal/replica"
+)
+
+// proposer wraps replica.Proposer to measure commit latency and to translate its errors for the callers' packages.
+type proposer struct {
+	*replica.Proposer
+	observeCommit func(latency time.Duration)
+}
+
+func (p proposer) Propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	start := time.Now()
+	r, err := p.Proposer.Propose(ctx, c)
+	if r.Index > 0 {
+		p.observeCommit(time.Since(start))
+	}
+	return r, translateError(err)
+}
+
+func (p proposer) ProposeAll(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
+	start := time.Now()
+	r, err := p.Proposer.ProposeAll(ctx, c)
+	if err == nil {
+		p.observeCommit(time.Since(start))
+	}
+	return r, translateError(err)
+}
+
+func (p proposer) ProposeBatch(ctx context.Context, c []fsm.Command) ([]fsm.Result, error) {
+	start := time.Now()
+	r, err := p.Proposer.ProposeBatch(ctx, c)
+	if len(r) > 0 && r[0].Index > 0 {
+		p.observeCommit(time.Since(start))
+	}
+	return r, translateError(err)
+}
+
+// translateError makes a leadership error match the corresponding errors of packages api, agent and link.
+func translateError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, cluster.ErrUncertain):
+		return errmark.With(err, api.ErrUncertain, agent.ErrNotLeader, link.ErrNotLeader)
+	case errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrNotRunning), errors.Is(err, replica.ErrStopped):
+		return errmark.With(err, api.ErrNotLeader, agent.ErrNotLeader, link.ErrNotLeader)
+	case errors.Is(err, link.ErrNotLeader):
+		return errmark.With(err, api.ErrNotLeader)
+	}
+	return err
+}

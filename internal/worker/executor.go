@@ -1,0 +1,70 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/codepr/narwhal/executor"
+	"github.com/codepr/narwhal/fsm"
+	"github.com/codepr/narwhal/internal/gitversion"
+	"github.com/codepr/narwhal/pipeline"
+	"github.com/codepr/narwhal/supervise"
+)
+
+// EngineTimeout limits Docker calls that delay nothing else. It is generous because a busy engine responds slowly.
+const EngineTimeout = 20 * time.Second
+
+// CheckTools returns an error if a program that jobs need is missing: git, the Docker engine or nft. A node calls it
+// before joining, so that a node that cannot run jobs does not become a member.
+func CheckTools(ctx context.Context, cfg ExecutorConfig) error {
+	if _, err := gitversion.Find(); err != nil {
+		return fmt.Errorf("git is needed on every node that runs jobs: %w", err)
+	}
+	if cfg.Kind != Docker {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	engine, err := executor.Detect(ctx, cfg.Host)
+	if err != nil {
+		return fmt.Errorf("%w; start Docker, or use --executor process to run steps without isolation", err)
+	}
+	if !cfg.RequireFirewall {
+		return nil
+	}
+	if err := executor.CanKeepOff(ctx, engine); err != nil {
+		return fmt.Errorf("--job-firewall: %w; the firewall requires root and the nft program; "+
+			"without this flag the node starts, but its jobs can reach other nodes' ports", err)
+	}
+	return nil
+}
+
+type closableExecutor interface {
+	executor.Executor
+	io.Closer
+}
+
+func newExecutor(
+	cfg Config, node Node, capacity pipeline.Resources, tracer trace.TracerProvider, log *slog.Logger,
+) (closableExecutor, error) {
+	id, e := fsm.NodeID(node.Identity.NodeID), cfg.Executor
+	if e.Kind == Process {
+		return executor.NewProcess(executor.ProcessConfig{
+			Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
+			Attempts: filepath.Join(node.DataDir, "attempts"), Lease: filepath.Join(node.DataDir, supervise.LeaseFile),
+		}, log), nil
+	}
+	return executor.NewDocker(executor.DockerConfig{
+		Node: id, Binary: e.Binary, Grace: cfg.StopGrace, LogLimit: node.LogLimit, Pids: e.MaxProcesses,
+		Host: e.Host, Cluster: node.Identity.ClusterID, Dir: node.DataDir, Standalone: e.Standalone,
+		PullPolicy: e.Pull, SignIn: cmp.Or(e.LoginCommand, "narwhal registry set"), ServicePool: e.Networks,
+		Warm: e.WarmContainers, WarmDir: filepath.Join(node.DataDir, "warm"), Offer: capacity, Tracer: tracer,
+	}, log)
+}

@@ -214,7 +214,7 @@ func (d *Docker) RemoveNetwork(ctx context.Context) error {
 		return fmt.Errorf("remove network: %w", err)
 	}
 	if len(remaining) > 0 {
-		d.log.Info("keeping the node's network because job containers still exist", "containers", len(remaining))
+		d.log.Info("containers still exist; leaving the node's network to the next start", "containers", len(remaining))
 		return nil
 	}
 	none := func(fsm.AttemptRef) bool { return false }

@@ -274,7 +274,7 @@ func (d *Docker) dropUnusedSlots(ctx context.Context) {
 	for _, s := range list {
 		drops.Go(func() {
 			if err := d.dropSlot(ctx, s); err != nil {
-				d.log.Warn("cannot remove warm container; the next start will remove it", "slot", s.id, "error", err)
+				d.log.Warn("cannot remove warm container; leaving it to the next start", "slot", s.id, "error", err)
 			}
 		})
 	}

@@ -249,7 +249,7 @@ func (d *Docker) sweepNodeNetworks(ctx context.Context, containers []container.S
 func (d *Docker) dropNetwork(ctx context.Context, n network.Summary) error {
 	err := d.api.NetworkRemove(ctx, n.ID)
 	if err != nil && d.hasStaleEndpoints(ctx, n.ID, err) {
-		return fmt.Errorf("remove network: %w, but no container is attached; restart the engine to reset its endpoint count", err)
+		return fmt.Errorf("remove network: %w, but no container is on it; restart the engine to reset its endpoint count", err)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove network: %w", err)

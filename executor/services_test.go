@@ -111,7 +111,7 @@ func TestServiceNotReady(t *testing.T) {
 	for name, tc := range map[string]struct {
 		service pipeline.Service
 		message string
-		word    string
+		output  string
 	}{
 		"exits at once": {shellService("db", "echo no such table; exit 3", probe(testTimeout)), "service db exited with code 3 before it was ready", "no such table"},
 		"exits later":   {shellService("db", "sleep 1.5; echo no disk; exit 4", probe(testTimeout)), "service db exited with code 4 before it was ready", "no disk"},
@@ -127,7 +127,7 @@ func TestServiceNotReady(t *testing.T) {
 			if got := stepOutput(t, task); got != "" {
 				t.Errorf("output = %q, want none", got)
 			}
-			if got := systemLog(t, task); !strings.Contains(got, "service db: "+tc.word) {
+			if got := systemLog(t, task); !strings.Contains(got, "service db: "+tc.output) {
 				t.Errorf("the service's output is not in the log:\n%s", got)
 			}
 		})

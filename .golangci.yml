@@ -1,11 +1,11 @@
-# Few linters, each of which finds mistakes and not tastes. What the house style asks beyond them, layout_test.go
-# checks.
+# These linters find mistakes, not matters of taste. layout_test.go checks the project's own
+# rules.
 version: "2"
 linters:
   default: none
   enable:
     - bodyclose   # a response body left open keeps its connection
-    - errcheck    # an error that is dropped
+    - errcheck    # an ignored error
     - errorlint   # == on an error that may be wrapped
     - govet
     - ineffassign
@@ -14,7 +14,7 @@ linters:
   settings:
     errcheck:
       exclude-functions:
-        # Of these an error has no consequence: what was to be read has been, and what was to be said is on its way out.
+        # Errors from these calls have no consequence: they are cleanup, or output to the terminal.
         - (io.Closer).Close
         - (*os.File).Close
         - (net.Conn).Close
@@ -26,7 +26,7 @@ linters:
         - os.Remove
         - os.RemoveAll
     staticcheck:
-      # ST are matters of style: the house has its own.
+      # ST and QF are style checks.
       checks: ["all", "-ST*", "-QF*"]
   exclusions:
     rules:

@@ -10,17 +10,17 @@
 #   make sim         the simulation on SEEDS=10000 seeds
 #   make demo        three nodes build a small Go project and lose their leader; KEEP=1 leaves them up
 #   make self-build  the demo, building this repository
-#   make screenshots pictures of the web pages, into docs/screenshots
+#   make screenshots screenshots of the web UI, written to docs/screenshots
 #   make bench BENCH=latency    one benchmark, key=value on stdout; N=20 and the like are passed on
 
 export NARWHAL_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/narwhal
 
-# Google's storage client brings gRPC's service mesh along, 20 MB of it, which narwhal does
-# not use; a binary that is built without the tag is as good, and as much larger.
+# Google's storage client links gRPC's service mesh, which narwhal does not use.
+# This tag omits it. A binary built without the tag works the same, but is larger.
 NARWHAL_TAGS := disable_grpc_modules
 
-# One kind of code everywhere, so that what one step has compiled serves the next: of all
-# that narwhal imports that takes minutes. The race detector alone wants another.
+# Every target uses the same build settings, so that they share the build cache: compiling
+# the dependencies takes minutes. Only the race detector needs other settings.
 export CGO_ENABLED := 0
 export GOFLAGS := $(strip $(GOFLAGS) -tags=$(NARWHAL_TAGS))
 
@@ -29,7 +29,7 @@ LINT_VERSION := v2.15.0
 LINT := $(NARWHAL_CACHE)/bin/golangci-lint-$(LINT_VERSION)
 SCRIPTS := $(wildcard scripts/*.sh) .ci/run
 TIERS := go run ./internal/testing/tiers
-GO_FOLDERS = $(shell go list -e -f '{{.Dir}}' ./...)
+GO_DIRS = $(shell go list -e -f '{{.Dir}}' ./...)
 
 .PHONY: build test test-full test-rest test-one unit sim e2e chaos provision-test check fmt vet lint shell layout
 .PHONY: vagrant demo self-build screenshots bench images test-images deps clean
@@ -63,7 +63,7 @@ test-images: deps
 unit: test-images
 	$(TIERS) all unit norace compat
 
-# For nights: ten thousand seeds take some minutes.
+# For nightly runs: 10,000 seeds take several minutes.
 sim: SEEDS ?= 10000
 sim:
 	go test -count=1 -timeout 0 ./internal/testing/sim -run TestSeeds -seeds $(SEEDS)
@@ -71,7 +71,7 @@ sim:
 e2e: test-images
 	$(TIERS) all e2e
 
-# Five minutes of random faults; MINUTES and SEED say how many and which.
+# Random faults; MINUTES sets the duration and SEED selects the faults.
 chaos: export MINUTES ?= 5
 chaos: deps
 	go run ./internal/testing/bench chaos
@@ -82,7 +82,7 @@ provision-test: build test-images
 check: fmt vet lint shell layout
 
 fmt:
-	@out=$$(gofmt -l $(GO_FOLDERS)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
+	@out=$$(gofmt -l $(GO_DIRS)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 
 vet:
 	go vet ./...
@@ -100,7 +100,7 @@ shell:
 	scripts/deps.sh shellcheck
 	shellcheck $(SCRIPTS)
 
-# No hypervisor is needed to tell whether the Vagrantfile says what Vagrant understands.
+# Validating the Vagrantfile needs no hypervisor.
 vagrant:
 	scripts/deps.sh vagrant
 	ruby -wc Vagrantfile
@@ -125,7 +125,7 @@ screenshots:
 	go test ./e2e -count=1 -run '^TestScreenshots$$'
 
 bench:
-	@[ -n "$(BENCH)" ] || { echo "which one? make bench BENCH=latency (throughput, failover, drill, chaos, starved, idle, steps, docker, checkout, logs, logcopies, cancel, cache, snapshot, api, pages, followers)" >&2; exit 2; }
+	@[ -n "$(BENCH)" ] || { echo "usage: make bench BENCH=latency (throughput, failover, drill, chaos, starved, idle, steps, docker, checkout, logs, logcopies, cancel, cache, snapshot, api, pages, followers)" >&2; exit 2; }
 	@go run ./internal/testing/bench $(BENCH)
 
 clean:

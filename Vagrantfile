@@ -1,26 +1,25 @@
-# Four virtual machines on a private network: a RabbitMQ and three narwhal nodes. Each is provisioned by
-# scripts/provision.sh, the script that a user runs on the hosts of a LAN.
+# Four virtual machines on a private network: a RabbitMQ broker and three narwhal nodes. Each is provisioned by
+# scripts/provision.sh, as real hosts are.
 #
-#   vagrant up      ends with the cluster's URL; needs Go and rsync here, as the machines get the binary and no Go
+#   vagrant up      prints the cluster's URL; needs Go and rsync on the host, which builds the binary
 #   vagrant ssh node1 -c 'sudo narwhal status'
 require "fileutils"
 require "securerandom"
 
-# In order: the founder's token has to be there before the others start. (libvirt would start all at once.)
+# Start the machines in order, because the others need the first node's join token. libvirt would start them all at once.
 ENV["VAGRANT_NO_PARALLEL"] = "yes"
 
 NET = "192.168.56"
 QUEUE = "#{NET}.10"
 NODES = { "node1" => "#{NET}.11", "node2" => "#{NET}.12", "node3" => "#{NET}.13" }.freeze
-FOUNDER, LAST = NODES.keys.first, NODES.keys.last
+FIRST, LAST = NODES.keys.first, NODES.keys.last
 
-# What one machine makes and another needs goes through this folder of the host, which git ignores and which is
-# not among what the machines are given.
+# Secrets pass between the machines through this host directory. git ignores it, and it is not synced to the machines.
 SECRETS = File.join(__dir__, ".vagrant", "narwhal")
 TOKEN = File.join(SECRETS, "join-token")
 PASSWORD = File.join(SECRETS, "amqp-password")
 FileUtils.mkdir_p(SECRETS, mode: 0o700)
-# Empty until the founder has run: Vagrant wants a file that it is to upload to exist before it starts.
+# The token is empty until the first node has started. Vagrant requires an uploaded file to exist before it runs.
 [[TOKEN, ""], [PASSWORD, SecureRandom.hex(16)]].each do |file, text|
   File.write(file, text, perm: 0o600) unless File.exist?(file)
 end
@@ -32,13 +31,13 @@ end
 
 PROVISION = '/vagrant/scripts/provision.sh "$@"'
 
-# arguments are what provision.sh is called with on a node.
+# arguments returns the arguments of provision.sh for a node.
 def arguments(name, ip)
   args = ["--binary", "/vagrant/bin/linux/narwhal", "--name", name, "--address", ip, "--amqp", AMQP]
-  name == FOUNDER ? args : args + ["--join", NODES[FOUNDER], "--token-file", "/tmp/narwhal-join-token"]
+  name == FIRST ? args : args + ["--join", NODES[FIRST], "--token-file", "/tmp/narwhal-join-token"]
 end
 
-# as_root runs a command on the machine and returns what it printed.
+# as_root runs a command on the machine and returns its output.
 def as_root(machine, command)
   out = +""
   machine.communicate.sudo(command) { |stream, text| out << text if stream == :stdout }
@@ -74,10 +73,10 @@ Vagrant.configure("2") do |config|
     config.vm.define name do |node|
       node.vm.hostname = name
       node.vm.network "private_network", ip: ip
-      node.vm.provision "file", source: TOKEN, destination: "/tmp/narwhal-join-token" unless name == FOUNDER
+      node.vm.provision "file", source: TOKEN, destination: "/tmp/narwhal-join-token" unless name == FIRST
       node.vm.provision "shell", inline: PROVISION, args: arguments(name, ip)
 
-      if name == FOUNDER
+      if name == FIRST
         node.trigger.after :up, :provision do |trigger|
           trigger.name = "keep the join token for the others"
           trigger.ruby { |_env, machine| File.write(TOKEN, as_root(machine, "cat /var/lib/narwhal/join-token")) }

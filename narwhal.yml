@@ -1,5 +1,4 @@
-# How narwhal builds itself: `narwhal push` on any cluster that has the image
-# which scripts/images.sh makes.
+# narwhal's own pipeline. Run `narwhal push` on a cluster that has the image from `scripts/images.sh go`.
 name: narwhal
 image: narwhal/go:local
 timeout: 20m

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
 # usage: scripts/deps.sh [git] [cc] [docker] [busybox] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]
 #
-# Installs what is missing on a bare Debian 12 and starts a Docker engine where none answers. Without
-# arguments: what the tests and the demo need (all but shellcheck and vagrant). Quick when all is there,
-# and then it needs no root.
+# Installs missing packages on Debian 12, and starts a Docker engine if none is running. Without arguments it installs
+# everything that the tests and the demo need, which is all but shellcheck and vagrant. If nothing is missing, it is
+# fast and does not need root.
 #
-#   git          git and the CA certificates that https remotes need
-#   cc           gcc, libc6-dev and make: go test -race links with C
-#   docker       nftables, and an engine that answers; one that already does, wherever DOCKER_HOST points, is left alone
-#   busybox      the static busybox that the test images are made of
-#   rabbitmq     the broker's program only: the service that the package brings stays off
-#   prometheus   for the tests of the alert rules; its service stays off
-#   chromium     a browser for the tests of the web pages, with a font
-#   curl, jq     what the examples of docs/api.md are written with
-#   git-lfs      on nodes whose repositories keep large files with it
-#   debootstrap, shellcheck, vagrant   as Debian has them
+#   git          git, and the CA certificates for https remotes
+#   cc           gcc, libc6-dev and make; go test -race links with C
+#   docker       nftables and a running engine; an existing engine, also one in DOCKER_HOST, is left alone
+#   busybox      the static busybox that the test images are built from
+#   rabbitmq     the broker's binaries; its system service stays off
+#   prometheus   for the tests of the alert rules; its system service stays off
+#   chromium     a browser and a font, for the tests of the web UI
+#   curl, jq     for the examples in docs/api.md
+#   git-lfs      for nodes that build repositories with LFS files
+#   debootstrap, shellcheck, vagrant   the Debian packages
 set -eu
 
 say() { printf 'deps: %s\n' "$*" >&2; }
@@ -29,8 +29,8 @@ lists_are_fresh() {
 
 update() { say "apt-get update"; apt-get -qq -o DPkg::Lock::Timeout=300 update; }
 
-# install WHAT PACKAGE… asks apt. Package lists that are a day old may name files that the mirror has no more,
-# so a failed installation is tried again once with new ones.
+# install WHAT PACKAGE… installs packages with apt. Cached package lists may name files that the mirror no longer has,
+# so a failed installation is retried once with fresh lists.
 install() {
   local what=$1 fresh=1
   shift
@@ -58,48 +58,48 @@ cc_deps() {
 }
 
 busybox_deps() {
-  # The package busybox has the same path and is linked dynamically; only the static one runs in an empty image.
+  # The package busybox installs a dynamically linked binary at the same path. Only the static one runs in an empty image.
   [ "$(dpkg-query -Wf '${db:Status-Status}' busybox-static 2>/dev/null || true)" = installed ] || install busybox busybox-static
 }
 
-engine_answers() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1; }
+engine_responds() { docker version --format '{{.Server.Version}}' >/dev/null 2>&1; }
 
 docker_deps() {
-  # The tests of an engine that dies, and those of nodes that don't reach each other, give theirs network
-  # namespaces of their own, and cut the roads between them. Nodes keep their jobs off narwhal's ports by nft.
+  # The engine-failure and partition tests create network namespaces and block traffic between them. The job firewall
+  # needs nft.
   if ! have ip || ! have iptables || ! have nft; then install docker iproute2 iptables nftables; fi
-  if have docker && engine_answers; then return; fi
-  [ -z "${DOCKER_HOST:-}" ] || die "DOCKER_HOST is $DOCKER_HOST and no engine answers there; start it or unset DOCKER_HOST"
+  if have docker && engine_responds; then return; fi
+  [ -z "${DOCKER_HOST:-}" ] || die "DOCKER_HOST is $DOCKER_HOST and no engine responds there; start it or unset DOCKER_HOST"
   if ! have docker || ! have dockerd; then install docker docker.io; fi
-  engine_answers || start_engine
-  say "Docker engine $(docker version --format '{{.Server.Version}}') answers"
+  engine_responds || start_engine
+  say "Docker engine $(docker version --format '{{.Server.Version}}') is running"
 }
 
-# The package starts the engine itself, but not where /usr/sbin/policy-rc.d forbids it (as images of containers
-# do), and not where there is no systemd to ask.
+# Installing the package starts the engine, unless /usr/sbin/policy-rc.d forbids it (as in container images) or the
+# host has no systemd.
 start_engine() {
   root_or_die "starting a Docker engine" docker
   local log=/var/log/narwhal-dockerd.log pid=""
   if systemd_runs; then
     systemctl enable --now docker >&2 || die "systemd could not start docker; see: journalctl -u docker"
   else
-    forget_dead_engine
+    remove_stale_pid_files
     say "starting dockerd, log in $log"
-    # In a session of its own, so that the engine outlives the terminal and the make that called this.
+    # Use a new session, so that the engine outlives the terminal and make.
     # shellcheck disable=SC2046 # engine_flags prints words
     setsid dockerd $(engine_flags) >>"$log" 2>&1 </dev/null &
     pid=$!
   fi
   local deadline=$((SECONDS + 60))
-  until engine_answers; do
-    if [ -n "$pid" ] && ! kill -0 "$pid" 2>/dev/null; then tail -n 15 "$log" >&2; die "dockerd ended; its log is $log"; fi
-    [ "$SECONDS" -lt "$deadline" ] || die "no Docker engine answers after 60 s"
+  until engine_responds; do
+    if [ -n "$pid" ] && ! kill -0 "$pid" 2>/dev/null; then tail -n 15 "$log" >&2; die "dockerd exited; its log is $log"; fi
+    [ "$SECONDS" -lt "$deadline" ] || die "the Docker engine did not respond within 60 s"
     sleep 0.2
   done
 }
 
-# engine_flags keeps a dockerd that is only here for tests away from the host's firewall and routing. A flag
-# that daemon.json sets too would make dockerd refuse to start, so what the operator has written there wins.
+# engine_flags keeps a test-only dockerd from changing the host's firewall and routing. dockerd refuses to start if
+# daemon.json sets the same option as a flag, so those flags are omitted.
 engine_flags() {
   local key
   for key in iptables ip6tables ip-forward; do
@@ -107,14 +107,13 @@ engine_flags() {
   done
 }
 
-# A dockerd that was killed leaves its pid files, and a later one refuses to start when some other process has
-# got one of these numbers since.
-forget_dead_engine() {
+# A killed dockerd leaves its PID files. The next one refuses to start if another process has reused one of the PIDs.
+remove_stale_pid_files() {
   local file pid
   for file in /var/run/docker.pid /var/run/docker/containerd/containerd.pid; do
     [ -e "$file" ] || continue
     pid=$(cat "$file")
-    # A zombie has no program any more, though its number is taken.
+    # A zombie still has its PID, but no executable.
     case $(readlink "/proc/$pid/exe" 2>/dev/null || true) in
       */dockerd | */containerd) ;;
       *) rm -f "$file" ;;
@@ -122,14 +121,14 @@ forget_dead_engine() {
   done
 }
 
-# install_quietly WHAT PACKAGE… installs a package whose service is not to start, now or at the next boot: the
-# tests start programs of their own, on loopback.
+# install_quietly WHAT PACKAGE… installs a package without starting or enabling its service. The tests start their
+# own servers on loopback.
 install_quietly() {
   local what=$1 policy=""
   root_or_die "installing $2" "$what"
   if [ ! -e /usr/sbin/policy-rc.d ]; then
     policy=/usr/sbin/policy-rc.d
-    # Removed on the way out however that comes, or no package could start its service any more.
+    # Remove the file on any exit, or no package could start its service again.
     trap 'rm -f /usr/sbin/policy-rc.d' EXIT
     printf '#!/bin/sh\nexit 101\n' >"$policy"
     chmod 755 "$policy"
@@ -146,20 +145,20 @@ rabbitmq_deps() {
   { have epmd && epmd -names >/dev/null 2>&1; } && epmd_before=1
   install_quietly rabbitmq rabbitmq-server
   if systemd_runs; then systemctl disable --quiet epmd.service epmd.socket 2>/dev/null || true; fi
-  # epmd refuses to end while a node is registered with it, so this cannot hurt somebody else's broker.
+  # epmd refuses to exit while a node is registered, so this cannot affect another broker.
   [ "$epmd_before" = 1 ] || epmd -kill >/dev/null 2>&1 || true
 }
 
 prometheus_deps() { have prometheus || install_quietly prometheus prometheus; }
 
-# Without a font there would be no text to look at.
+# Without a font, Chromium renders no text.
 chromium_deps() {
   if ! have chromium || ! [ -d /usr/share/fonts/truetype/dejavu ]; then install chromium chromium fonts-dejavu-core; fi
 }
 
 program_deps() { have "$1" || [ -x "/usr/sbin/$1" ] || install "$1" "$1"; }
 
-# One installer at a time: make starts several scripts that each ask for what they need.
+# Run one installer at a time, because make starts several scripts that call this one.
 if [ "$(id -u)" = 0 ]; then
   exec 9>/run/narwhal-deps.lock
   flock -w 900 9 || die "another deps.sh has run for 15 minutes"
@@ -170,6 +169,6 @@ for want in "$@"; do
   case $want in
     git | cc | busybox | docker | rabbitmq | chromium | prometheus) "${want}_deps" 9>&- ;;
     debootstrap | curl | jq | git-lfs | shellcheck | vagrant) program_deps "$want" 9>&- ;;
-    *) die "unknown: $want; usage: scripts/deps.sh [git] [cc] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]" ;;
+    *) die "unknown argument $want; usage: scripts/deps.sh [git] [cc] [busybox] [docker] [rabbitmq] [debootstrap] [chromium] [prometheus] [curl] [jq] [git-lfs] [shellcheck] [vagrant]" ;;
   esac
 done

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]
 #
-# Makes the container images that the tests and the demo use, from what this machine has: no registry is asked.
+# Builds the container images for the tests and the demo from local files and Debian packages. It uses no registry.
 #
-#   narwhal/busybox:test   an sh and the usual commands, 2 MB, no network needed to make it
-#   narwhal/debian:local   a small Debian with git, gcc and make, from the mirror that apt is set up with
+#   narwhal/busybox:test   a shell and the usual commands, 2 MB; built without network access
+#   narwhal/debian:local   a small Debian with git, gcc and make, from apt's mirror
 #   narwhal/go:small       (toolchain) busybox and this machine's Go, for projects without dependencies
 #   narwhal/go:local       (go) the Debian image, this machine's Go, the modules of go.mod and a warm
 #                          build cache: go vet and go test of this repository run in it with no network
 #
-# Each image carries the label narwhal.content, a hash of what it was made from; an image whose label is right
-# is left alone. What debootstrap made is kept in $NARWHAL_CACHE (default ~/.cache/narwhal).
+# Each image has the label narwhal.content, a hash of its inputs. An image with the current hash is not rebuilt.
+# The debootstrap result is cached in $NARWHAL_CACHE (default ~/.cache/narwhal).
 set -eu
 
 say() { printf 'images: %s\n' "$*" >&2; }
@@ -20,8 +20,8 @@ tree=$(cd "$(dirname "$0")/.." && pwd)
 cache=${NARWHAL_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/narwhal}
 suite=bookworm
 packages=ca-certificates,gcc,git,libc6-dev,make
-work=""   # this run's scratch folder
-holder="" # the container that a new image is being made in
+work=""   # this run's temporary directory
+holder="" # the container in which the current image is built
 
 clean_up() {
   [ -z "$holder" ] || docker rm -f "$holder" >/dev/null 2>&1 || true
@@ -39,8 +39,8 @@ scratch() {
 digest() { sha256sum | cut -c1-16; }
 label_of() { docker image inspect --format '{{index .Config.Labels "narwhal.content"}}' "$1" 2>/dev/null || true; }
 
-# commit IMAGE CONTENT [CHANGE…] turns the holder into the image. Containers and not `docker build`, because that
-# wants a plugin on some engines and warns on others, and sends what it adds twice.
+# commit IMAGE CONTENT [CHANGE…] commits the holder container as the image. It avoids `docker build`, which needs a
+# plugin on some engines, warns on others, and transfers added files twice.
 commit() {
   local image=$1 content=$2 change args=() old
   shift 2
@@ -49,11 +49,11 @@ commit() {
   docker commit "${args[@]}" "$holder" "$image" >/dev/null
   docker rm -f "$holder" >/dev/null
   holder=""
-  # Without a name nobody would find the hundreds of megabytes again. A container that uses them keeps them.
+  # Remove the old image, which would otherwise stay untagged. The engine keeps it if a container uses it.
   if [ -n "$old" ] && [ "$(docker image inspect --format '{{len .RepoTags}}' "$old")" = 0 ]; then
     docker rmi "$old" >/dev/null 2>&1 || true
   fi
-  say "made $image"
+  say "built $image"
 }
 
 busybox_image() {
@@ -76,10 +76,10 @@ busybox_image() {
   printf 'root:x:0:\nnogroup:x:65534:\n' >"$root/etc/group"
   tar -C "$root" --owner=0 --group=0 -c . |
     docker import --change 'CMD ["/bin/sh"]' --change "LABEL narwhal.content=$content" - "$image" >/dev/null
-  say "made $image"
+  say "built $image"
 }
 
-# mirror prints the address that apt has for the suite; nothing where apt has none, and debootstrap takes its own.
+# mirror prints apt's mirror for the suite. If apt has none, it prints nothing and debootstrap uses its default.
 mirror() {
   # shellcheck disable=SC2016 # the variables are apt's
   apt-get indextargets --format '$(CODENAME) $(COMPONENT) $(REPO_URI)' 'Created-By: Packages' |
@@ -90,7 +90,7 @@ debian_content() { echo "recipe 1 $suite $packages $(dpkg --print-architecture)"
 
 root_fs=$cache/debian-$suite-$(debian_content).tar
 
-# make_root_fs makes $root_fs, the root file system as a tar file, where there is none.
+# make_root_fs creates $root_fs, a tar file of the root file system, if it does not exist.
 make_root_fs() {
   [ ! -s "$root_fs" ] || return 0
   [ "$(id -u)" = 0 ] || die "debootstrap needs root; run: sudo $0"
@@ -104,9 +104,9 @@ make_root_fs() {
     >"$log" 2>&1 || { tail -n 15 "$log" >&2; die "debootstrap failed; its log is $log"; }
   rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/usr/share/{doc,locale,man}/*
   rm -rf "${root:?}"/{dev,proc,sys}/*
-  # Checkouts belong to whoever made them; git would refuse to work in another user's.
+  # A checkout may belong to another user, and git would refuse to work in it.
   printf '[safe]\n\tdirectory = *\n' >"$root/etc/gitconfig"
-  # By another name first: a tar that was cut short must not be taken for a whole one the next time.
+  # Write to a temporary name, so that a truncated file is never reused.
   tar -C "$root" -c . >"$work/debian.tar"
   mv "$work/debian.tar" "$root_fs"
   rm -rf --one-file-system "$root"
@@ -119,7 +119,7 @@ debian_image() {
   [ "$(label_of "$image")" != "$content" ] || return 0
   make_root_fs
   docker import --change 'CMD ["/bin/bash"]' --change "LABEL narwhal.content=$content" "$root_fs" "$image" >/dev/null
-  say "made $image"
+  say "built $image"
 }
 
 # add_go IMAGE BASE CONTENT adds the installed Go to a base image, without its tests and documentation.
@@ -129,17 +129,17 @@ add_go() {
   goroot=$(go env GOROOT)
   say "adding $(go env GOVERSION) from $goroot"
   holder=$(docker create "$base")
-  # The folder may be a link and may have any name; in the image it is /usr/local/go.
+  # GOROOT may be a symlink and may have any name. In the image it is /usr/local/go.
   tar -C "$(readlink -f "$goroot")" --owner=0 --group=0 --exclude=./test --exclude=./doc --exclude=./api \
     --exclude=./src/cmd --exclude='*_test.go' --exclude=testdata \
     --transform 's,^\.,./usr/local/go,' -c . | docker cp - "$holder:/"
-  # CGO_ENABLED=0 is how the binary is built, so its cache is the one worth having; -race asks for 1.
+  # The binary is built with CGO_ENABLED=0, so that is the build cache to keep. -race needs CGO_ENABLED=1.
   commit "$image" "$content" 'ENV PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin' \
     'ENV GOPATH=/go' 'ENV GOMODCACHE=/go/pkg/mod' 'ENV GOCACHE=/go/cache' 'ENV GOTOOLCHAIN=local' \
     'ENV GOFLAGS=-buildvcs=false' 'ENV GOPROXY=off' 'ENV CGO_ENABLED=0'
 }
 
-need_go() { command -v go >/dev/null || die "go is not in PATH; the Go images are made from the installed toolchain"; }
+need_go() { command -v go >/dev/null || die "go is not in PATH; the Go images are built from the installed toolchain"; }
 
 toolchain_image() {
   need_go
@@ -147,8 +147,8 @@ toolchain_image() {
   add_go narwhal/go:small narwhal/busybox:test "$(echo "recipe 1 $(go env GOVERSION) $(label_of narwhal/busybox:test)" | digest)"
 }
 
-# fetch_modules fills an empty module cache with what go.mod names, from this machine's cache where it has them.
-# It works on copies: go mod download may add lines to go.sum.
+# fetch_modules downloads the modules of go.mod into an empty module cache, from the local cache if possible.
+# It works on copies, because go mod download may change go.sum.
 fetch_modules() {
   local to=$1 proxies
   mkdir -p "$work/mod" "$to"
@@ -156,13 +156,12 @@ fetch_modules() {
   proxies="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
   (cd "$work/mod" && GOMODCACHE=$to GOFLAGS=-modcacherw GOPROXY=$proxies GOWORK=off go mod download) ||
     die "go mod download failed; run it in $tree to see why"
-  # The packed form is not looked at once a module is unpacked.
+  # The zip files are not needed once the modules are unpacked.
   find "$to/cache/download" -name '*.zip' -delete
 }
 
-# warm_up runs in the container, and compiles what this repository's packages import, and the facts that go vet
-# wants of them: a minute that every build in a fresh container would pay. Packages of the repository that do not
-# compile today are no reason to fail.
+# warm_up runs in the container. It compiles and vets this repository's dependencies, which saves each build in a
+# new container about a minute. It ignores packages of the repository that do not compile.
 # shellcheck disable=SC2016 # for the container's shell
 warm_up='
   go build std || exit 1
@@ -187,7 +186,7 @@ go_image() {
   fetch_modules "$work/cache"
   holder=$(docker create --network none --volume "$tree:/narwhal/src:ro" --workdir /narwhal/src "$base" sh -uc "$warm_up")
   tar -C "$work/cache" --owner=0 --group=0 --transform 's,^\.,./go/pkg/mod,' -c . | docker cp - "$holder:/"
-  docker start --attach "$holder" >&2 || die "the build cache could not be made"
+  docker start --attach "$holder" >&2 || die "could not fill the build cache"
   commit "$image" "$content" 'CMD ["/bin/bash"]' 'WORKDIR /narwhal/src'
 }
 
@@ -201,6 +200,6 @@ for want in "$@"; do
       toolchain_image
       go_image
       ;;
-    *) die "unknown: $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]" ;;
+    *) die "unknown argument $want; usage: scripts/images.sh [busybox] [debian] [toolchain] [go] [all]" ;;
   esac
 done

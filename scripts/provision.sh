@@ -3,22 +3,21 @@
 #                             [--amqp URL] [--name N] [--label k=v]… [--address IP]
 #        scripts/provision.sh --broker --amqp amqp://USER:PASSWORD@ADDRESS:PORT/
 #
-# Makes this Debian host a node of a narwhal cluster; run it as root. Without --join the host founds a cluster,
-# with --join it becomes part of HOST's. Running it again changes only what differs, and is how a node is
-# upgraded: its jobs run on while the narwhal process is replaced.
+# Sets up this Debian host as a narwhal node; run it as root. Without --join the host bootstraps a new cluster.
+# With --join it joins HOST's cluster. Running it again changes only what differs. That is also how to upgrade a
+# node: its container jobs keep running while the narwhal process is replaced.
 #
-#   --binary PATH   the narwhal binary (static); without it, one is built from this checkout, for which Go is needed
-#   --no-docker     run steps as processes of the user narwhal instead of in containers: no isolation
-#   --token-file F  reads the token from F, so that it stands in no history; a founder keeps its own in
+#   --binary PATH   the static narwhal binary; by default it is built from this checkout, which needs Go
+#   --no-docker     run steps as processes of the user narwhal, without isolation
+#   --token-file F  read the join token from F, to keep it out of the shell history; every node has the token in
 #                   /var/lib/narwhal/join-token
-#   --amqp URL      take commits from this RabbitMQ too
-#   --address IP    the address that the other nodes reach this one at, for hosts that have several
-#   --broker        no node: make this host the RabbitMQ that URL tells of
+#   --amqp URL      use this RabbitMQ as the commit queue
+#   --address IP    the address that other nodes use to reach this host, if it has several
+#   --broker        install the RabbitMQ broker that the URL names, instead of a node
 #
-# Who the daemon is. With Docker it is root: whoever may speak to the engine is root by that already, and a
-# group would only hide it, while the files that jobs leave behind belong to their containers' root and have to
-# be removed. Without Docker the steps of a job run as the daemon's own user, so that must not be root: it is
-# the system user narwhal, whose files are the node's and nothing else.
+# With Docker the daemon runs as root. Access to the engine is root access anyway, and the daemon must delete files
+# that containers created as root. Without Docker, steps run as the daemon's user, so it is the unprivileged system
+# user narwhal, which owns only the node's files.
 set -eu
 
 say() { printf 'provision: %s\n' "$*" >&2; }
@@ -30,15 +29,15 @@ program=/usr/local/bin/narwhal
 unit=/etc/systemd/system/narwhal.service
 pid_file=/run/narwhal.pid
 log_file=/var/log/narwhal.log
-changed=0 # whether something that the running process was started with has changed
+changed=0 # 1 if the node must restart
 binary="" docker=1 join="" token="" amqp="" name="" address="" broker=0 labels=()
 
 systemd_runs() { [ -d /run/systemd/system ]; }
 
-# plain VALUE refuses what the environment file could not carry: systemd and sh read it by different rules.
+# plain OPTION VALUE rejects characters that systemd and sh would read differently in the environment file.
 plain() {
   case $2 in
-    '' | *[!A-Za-z0-9._:/@%=+,~?\&*!\[\]-]*) die "$1 is empty or has a character that cannot stand in $config/narwhal.env" ;;
+    '' | *[!A-Za-z0-9._:/@%=+,~?\&*!\[\]-]*) die "$1 is empty or has a character that is not allowed in $config/narwhal.env" ;;
   esac
 }
 
@@ -52,26 +51,26 @@ read_arguments() {
         argument "$1" "$2"
         shift
         ;;
-      *) die "unknown argument $1; the usage stands at the top of $0" ;;
+      *) die "unknown argument $1; see the usage at the top of $0" ;;
     esac
     shift
   done
   [ "$(id -u)" = 0 ] || die "run this as root"
   [ "$broker" = 0 ] || [ -n "$amqp" ] || die "--broker needs --amqp amqp://USER:PASSWORD@ADDRESS:PORT/"
-  [ -z "$join" ] || [ -n "$token" ] || joined || die "--join needs --token or --token-file; the founder keeps its token in $data/join-token"
-  [ -n "$join" ] || [ -z "$token" ] || die "--token goes with --join HOST"
+  [ -z "$join" ] || [ -n "$token" ] || joined || die "--join needs --token or --token-file; every node has the token in $data/join-token"
+  [ -n "$join" ] || [ -z "$token" ] || die "--token needs --join HOST"
 }
 
 argument() {
   case $1 in
     --binary) binary=$2 ;;
     --token-file)
-      [ -s "$2" ] || die "there is no token in $2"
+      [ -s "$2" ] || die "token file $2 is missing or empty"
       token=$(tr -d '[:space:]' <"$2")
       ;;
     --label)
       plain "$1" "$2"
-      case $2 in ?*=*) labels+=("$2") ;; *) die "--label is k=v, not $2" ;; esac
+      case $2 in ?*=*) labels+=("$2") ;; *) die "--label must be k=v, not $2" ;; esac
       ;;
     *)
       plain "$1" "$2"
@@ -80,10 +79,10 @@ argument() {
   esac
 }
 
-# joined tells whether this host is a node already; then its data directory decides, and no token is asked for.
+# joined succeeds if this host is already a node. It then needs no join token.
 joined() { [ -n "$(find "$data" -maxdepth 2 -name identity.json -print -quit 2>/dev/null)" ]; }
 
-# put FILE MODE writes standard input to FILE unless it holds just that.
+# put FILE MODE replaces FILE with standard input, and sets changed, if the contents differ.
 put() {
   local new
   new=$(mktemp "$1.XXXXXX")
@@ -96,26 +95,26 @@ put() {
 
 install_binary() {
   if [ -z "$binary" ]; then
-    command -v go >/dev/null || die "no Go here to build narwhal with; name a binary with --binary PATH"
+    command -v go >/dev/null || die "Go is not installed; install it, or pass --binary PATH"
     say "building narwhal from $(dirname "$here")"
     (cd "$here/.." && CGO_ENABLED=0 go build -tags disable_grpc_modules -o bin/narwhal ./cmd/narwhal)
     binary=$here/../bin/narwhal
   fi
-  [ -f "$binary" ] || die "there is no file $binary"
+  [ -f "$binary" ] || die "$binary does not exist"
   install -m 755 "$binary" "$program.new"
   "$program.new" version >/dev/null || { rm -f "$program.new"; die "$binary does not run here; is it built for this architecture?"; }
-  # put renames into place: the running process has the old file open, which cannot be written to.
+  # put renames the file into place, because a running binary cannot be overwritten.
   put "$program" 755 <"$program.new"
   rm -f "$program.new"
 }
 
-make_user_and_folders() {
+create_user_and_directories() {
   local owner=root
   if [ "$docker" = 0 ]; then
     owner=narwhal
     id narwhal >/dev/null 2>&1 || useradd --system --home-dir "$data" --no-create-home --shell /usr/sbin/nologin narwhal
   fi
-  # The folder holds the cluster's keys and the join token.
+  # The directory holds the cluster's keys and the join token.
   install -d -m 700 "$data"
   if [ "$(stat -c %U "$data")" != "$owner" ]; then chown -R "$owner:$owner" "$data"; fi
   install -d -m 755 "$config"
@@ -124,8 +123,8 @@ make_user_and_folders() {
   chown "$owner" "$log_file"
 }
 
-# write_configuration writes the node's flags, and what is secret to files of their own: arguments and environments
-# can be read by others. The token is only kept until the node has joined.
+# write_configuration writes the node's flags. Secrets go in separate files, because other users can read a process's
+# arguments. The join token is kept only until the node has joined.
 write_configuration() {
   local args="--executor docker" label
   [ "$docker" = 1 ] || args="--executor process"
@@ -144,7 +143,7 @@ write_configuration() {
     rm -f "$config/join-token"
   fi
   put "$config/narwhal.env" 644 <<TEXT
-# Written by scripts/provision.sh, which replaces it. \`narwhal node --help\` tells what can stand here.
+# Written by scripts/provision.sh, which overwrites this file. \`narwhal node --help\` lists the flags.
 NARWHAL_ARGS="$args"
 TEXT
 }
@@ -158,7 +157,7 @@ start_with_systemd() {
   put "$unit" 644 <"$here/narwhal.service"
   mkdir -p "$unit.d"
   if [ "$docker" = 1 ]; then
-    put "$unit.d/user.conf" 644 <<<'# scripts/provision.sh: the daemon is root, as the engine is'
+    put "$unit.d/user.conf" 644 <<<'# scripts/provision.sh: the daemon runs as root, like the Docker engine'
   else
     put "$unit.d/user.conf" 644 <<<$'[Service]\nUser=narwhal\nGroup=narwhal\nCapabilityBoundingSet='
   fi
@@ -167,11 +166,11 @@ start_with_systemd() {
   if [ "$changed" = 1 ]; then systemctl restart narwhal; else systemctl start narwhal; fi
 }
 
-# start_by_hand is for containers and other hosts without systemd. Nothing starts the process again when it dies.
+# start_by_hand is for containers and other hosts without systemd. Nothing restarts the process if it exits.
 start_by_hand() {
   local NARWHAL_ARGS words=() nice=() user=()
   if [ "$changed" = 1 ]; then
-    # Only the process, not its jobs: the one that is started next takes them over.
+    # Stop only the daemon. Its jobs keep running, and the next process adopts them.
     start-stop-daemon --stop --quiet --oknodo --retry TERM/30/KILL/5 \
       --pidfile "$pid_file" --name narwhal
   fi
@@ -198,8 +197,8 @@ runs() {
 wait_until_ready() {
   local begin=$SECONDS deadline=$((SECONDS + 60))
   until NARWHAL_DATA_DIR=$data "$program" status --json >/dev/null 2>&1; do
-    # In its first moments the process is still start-stop-daemon's.
-    if ! runs && ! systemd_runs && [ $((SECONDS - begin)) -ge 3 ]; then show_log; die "narwhal ended; its log is $log_file"; fi
+    # Just after the start, the process is still named start-stop-daemon.
+    if ! runs && ! systemd_runs && [ $((SECONDS - begin)) -ge 3 ]; then show_log; die "narwhal exited; its log is $log_file"; fi
     [ "$SECONDS" -lt "$deadline" ] || { show_log; die "the node is not part of a cluster after 60 s"; }
     sleep 0.2
   done
@@ -208,20 +207,20 @@ wait_until_ready() {
 provision_node() {
   if [ "$docker" = 1 ]; then "$here/deps.sh" git docker; else "$here/deps.sh" git; fi
   install_binary
-  make_user_and_folders
+  create_user_and_directories
   write_configuration
   if systemd_runs; then start_with_systemd; else start_by_hand; fi
   wait_until_ready
-  write_configuration # without the token now; what runs need not be started again for that
+  write_configuration # removes the token; this needs no restart
   local host=${address:-$(hostname -I | cut -d' ' -f1)}
-  say "the node runs: http://$host:9797/"
-  [ -n "$join" ] || say "the next host: scripts/provision.sh --join $host --token-file F, where F holds what $data/join-token does"
+  say "the node is running at http://$host:9797/"
+  [ -n "$join" ] || say "to add a host, run there: scripts/provision.sh --join $host --token-file F (F is a copy of $data/join-token)"
 }
 
-# provision_broker makes the system's RabbitMQ listen on the URL's address, for its user alone.
+# provision_broker makes the system's RabbitMQ listen on the URL's address and accept only the URL's user.
 provision_broker() {
   local rest=${amqp#amqp://} user password host port
-  systemd_runs || die "--broker needs systemd; for tests there is scripts/rabbitmq.sh"
+  systemd_runs || die "--broker needs systemd; for tests, use scripts/rabbitmq.sh"
   user=${rest%%:*}
   rest=${rest#*:}
   password=${rest%%@*}
@@ -229,10 +228,10 @@ provision_broker() {
   host=${rest%%:*}
   port=${rest#*:}
   port=${port%%/*}
-  [ "amqp://$user:$password@$host:$port/" = "$amqp" ] || die "--broker wants a URL like amqp://USER:PASSWORD@ADDRESS:PORT/"
+  [ "amqp://$user:$password@$host:$port/" = "$amqp" ] || die "--broker needs a URL like amqp://USER:PASSWORD@ADDRESS:PORT/"
   "$here/deps.sh" rabbitmq
   put /etc/rabbitmq/rabbitmq.conf 644 <<<"listeners.tcp.1 = $host:$port"
-  # Only this host administers the broker, so what its nodes speak among themselves stays on loopback.
+  # Only this host administers the broker, so Erlang's distribution port stays on loopback.
   put /etc/rabbitmq/rabbitmq-env.conf 644 <<'TEXT'
 NODENAME=rabbit@localhost
 SERVER_ADDITIONAL_ERL_ARGS="-kernel inet_dist_use_interface {127,0,0,1}"
@@ -247,11 +246,11 @@ TEXT
   fi
   systemctl start rabbitmq-server
   rabbitmqctl --quiet await_startup --timeout 60
-  # The password goes by standard input: arguments can be read by every user of the host.
+  # Pass the password on standard input, because every user of the host can read arguments.
   rabbitmqctl --quiet change_password "$user" <<<"$password" 2>/dev/null || rabbitmqctl --quiet add_user "$user" <<<"$password"
   rabbitmqctl --quiet set_permissions -p / "$user" '.*' '.*' '.*'
   rabbitmqctl --quiet delete_user guest >/dev/null 2>&1 || true
-  say "RabbitMQ takes connections of $user at $host:$port"
+  say "RabbitMQ accepts connections from $user at $host:$port"
 }
 
 read_arguments "$@"

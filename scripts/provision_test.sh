@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # usage: scripts/provision_test.sh
 #
-# Runs provision.sh for real in three containers that stand for three hosts of a LAN, with nothing in them but a
-# small Debian: the first founds a cluster, two join it, a build is pushed to one and passes, the founder is
-# killed and the others go on. The binary is $NARWHAL_BINARY, or built from this checkout. At most a quarter of an hour.
+# Runs provision.sh in three Debian containers that act as hosts on a LAN. The first bootstraps a cluster and the others
+# join it. A pushed build must pass, both before and after the first host is killed. The binary is $NARWHAL_BINARY, or is
+# built from this checkout. The time limit is 15 minutes.
 set -eu
 
 say() { printf 'provision_test: %s\n' "$*" >&2; }
 die() { say "FAILED: $*"; exit 1; }
 
-# The whole run has a limit of its own: a hanging command must not hold up what called this.
+# Limit the whole run, so that a hanging command cannot block the caller.
 if [ -z "${NARWHAL_PROVISION_LIMIT:-}" ]; then
   NARWHAL_PROVISION_LIMIT=1 exec timeout --foreground --kill-after=30 900 "$0" "$@"
 fi
@@ -25,7 +25,7 @@ clean_up() {
   if [ "$status" != 0 ]; then
     for host in "${!id[@]}"; do
       say "the log of $host:"
-      docker exec "${id[$host]}" tail -n 15 /var/log/narwhal.log >&2 2>/dev/null || say "it has none"
+      docker exec "${id[$host]}" tail -n 15 /var/log/narwhal.log >&2 2>/dev/null || say "no log"
     done
   fi
   [ ${#containers[@]} = 0 ] || docker rm -f -v "${containers[@]}" >/dev/null 2>&1 || true
@@ -52,14 +52,14 @@ provision() {
     --address "${ip[$host]}" "$@"
 }
 
-# narwhal HOST ARGUMENT… runs the CLI there, which finds the node and its token in the data directory.
+# narwhal HOST ARGUMENT… runs the CLI on the host. It finds the node and its token in the data directory.
 narwhal() {
   local host=$1
   shift
   docker exec -i --env NARWHAL_DATA_DIR=/var/lib/narwhal "${id[$host]}" narwhal "$@"
 }
 
-# eventually SECONDS WHAT COMMAND… tries a command until it succeeds.
+# eventually SECONDS MESSAGE COMMAND… repeats a command until it succeeds, or fails with the message.
 eventually() {
   local deadline=$((SECONDS + $1)) what=$2
   shift 2
@@ -71,17 +71,17 @@ eventually() {
 
 sees_all() { local out; out=$(narwhal "$1" nodes --json 2>/dev/null) && [[ $out == *host1* && $out == *host2* && $out == *host3* ]]; }
 has_leader() { narwhal "$1" status --json >/dev/null 2>&1; }
-# three_voters: before that the founder's death could be the death of the only majority.
+# Until there are three voters, killing the first host could remove the majority.
 voters() { narwhal "$1" nodes --json 2>/dev/null | grep -oE '"role": *"voter"' | wc -l; }
 three_voters() { [ "$(voters "$1")" = 3 ]; }
-# builds_passed HOST N: N builds have passed, as that host sees it.
+# builds_passed HOST N succeeds if the host reports at least N passed builds.
 builds_passed() { [ "$(narwhal "$1" builds --json 2>/dev/null | grep -oiE '"(status|state)": *"passed"' | wc -l)" -ge "$2" ]; }
 
 make_hosts() {
   local host
   network=$(docker network create "narwhal-provision-$$")
   for host in host1 host2 host3; do
-    # No capability beyond the usual ones: what the script needs more of, it must do without.
+    # Use only the default capabilities: the script must work without more.
     id[$host]=$(docker run --detach --init --network "$network" --hostname "$host" --label narwhal.test=provision \
       --volume "$tree/scripts:/opt/narwhal/scripts:ro" --volume "$work/bin:/opt/narwhal/bin:ro" \
       narwhal/debian:local sleep infinity)
@@ -90,7 +90,7 @@ make_hosts() {
   done
 }
 
-# push HOST makes a repository there and has its only commit built.
+# push HOST creates a repository on the host and builds its only commit.
 # shellcheck disable=SC2016 # for the host's shell
 push() {
   on "$1" bash -euc '
@@ -113,12 +113,12 @@ chmod -R a+rX "$work"
 make_hosts
 started=$SECONDS
 
-provision host1 || die "the founder was not provisioned"
+provision host1 || die "provisioning host1 failed"
 token=$(on host1 cat /var/lib/narwhal/join-token)
 [ "$(on host1 stat -c %a /var/lib/narwhal/join-token)" = 600 ] || die "others can read the join token"
 
-! provision host2 --join "${ip[host1]}" 2>"$work/refused" || die "provision.sh took --join without a token"
-grep -q -- --token "$work/refused" || die "the refusal does not tell of --token: $(cat "$work/refused")"
+! provision host2 --join "${ip[host1]}" 2>"$work/refused" || die "provision.sh accepted --join without a token"
+grep -q -- --token "$work/refused" || die "the error does not mention --token: $(cat "$work/refused")"
 
 for host in host2 host3; do
   on "$host" sh -c 'umask 077 && cat >/root/token' <<<"$token"
@@ -134,16 +134,16 @@ say "three nodes after $((SECONDS - started)) s"
 
 pid=$(on host2 cat /run/narwhal.pid)
 provision host2 --join "${ip[host1]}" --token-file /root/token --label "disk=ssd" || die "the second run failed"
-[ "$(on host2 cat /run/narwhal.pid)" = "$pid" ] || die "a second run with nothing new started the node again"
+[ "$(on host2 cat /run/narwhal.pid)" = "$pid" ] || die "a second run without changes restarted the node"
 
 push host2 || die "narwhal push failed"
 eventually 120 "no build has passed" builds_passed host3 1
 
-eventually 120 "the founder's log is not on three nodes" three_voters host1
+eventually 120 "the cluster does not have three voters" three_voters host1
 say "killing host1"
 docker kill "${id[host1]}" >/dev/null
 unset 'id[host1]'
-eventually 120 "no leader after the founder's death" has_leader host2
-push host3 || die "narwhal push failed after the founder's death"
-eventually 120 "no build has passed after the founder's death" builds_passed host2 2
-say "ok: founded, joined, provisioned twice, built, and went on without the founder, in $((SECONDS - started)) s"
+eventually 120 "no leader after host1 was killed" has_leader host2
+push host3 || die "narwhal push failed after host1 was killed"
+eventually 120 "no build has passed after host1 was killed" builds_passed host2 2
+say "ok: bootstrapped, joined, provisioned twice, built, and survived the loss of host1 in $((SECONDS - started)) s"

@@ -3,6 +3,8 @@ package checkout
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -104,7 +106,11 @@ func TestLFSRejectsOtherHosts(t *testing.T) {
 	t.Parallel()
 	o := newOrigin(t)
 	s := open(t)
-	const url = "http://169.254.169.254/latest"
+	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the other host received %s %s", r.Method, r.URL)
+	}))
+	defer other.Close()
+	url := other.URL + "/lfs"
 	for name, tree := range map[string]files{
 		"lfs.url":              {".lfsconfig": "[lfs]\n\turl = " + url + "\n"},
 		"remote lfsurl":        {".lfsconfig": "[remote \"origin\"]\n\tlfsurl = " + url + "\n"},

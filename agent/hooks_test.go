@@ -384,7 +384,7 @@ func TestHostilePayloads(t *testing.T) {
 		{"ref is huge", "refs/heads/main", "refs/heads/" + strings.Repeat("x", 300_000), "at most 1024"},
 		{"sha is an option", pushedSHA, "--upload-pack=id", "hexadecimal"},
 		{"sha is short", pushedSHA, "5f0c1d2", "hexadecimal"},
-		{"clone url is another host", "https://github.com/acme/api.git", "https://169.254.169.254/acme/api.git", "only the hosts"},
+		{"clone url is another host", "https://github.com/acme/api.git", "https://127.0.0.1:1/acme/api.git", "only the hosts"},
 		{"clone url has a look-alike", "https://github.com/acme/api.git", "https://github.com.evil.example/acme/api.git", "only the hosts"},
 		{"clone url has a user", "https://github.com/acme/api.git", "https://github.com@evil.example/acme/api.git", "credentials"},
 		{"clone url has a port", "https://github.com/acme/api.git", "https://github.com:8080/acme/api.git", "only the hosts"},

@@ -16,11 +16,11 @@ import (
 )
 
 // TestExamplesOfTheAPI runs the examples of docs/api.md, one after the other, in a shell.
-func TestExamplesOfTheAPI(t *testing.T) {
+func TestAPIExamples(t *testing.T) {
 	l := sharedCluster(t)
 	r := repository(t)
-	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
-	_, err := anyNode(t, l).CreateBuild(deadline(t, patience), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
+	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
+	_, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
 	must(t, err) // from then on it is known where the repository is
 	script, blocks := "set -euo pipefail\n", 0
 	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/api.md"), -1) {
@@ -32,7 +32,7 @@ func TestExamplesOfTheAPI(t *testing.T) {
 	if blocks < 6 {
 		t.Fatalf("docs/api.md has %d examples: can't read it", blocks)
 	}
-	cmd := exec.CommandContext(deadline(t, patience), "bash", "-c", script)
+	cmd := exec.CommandContext(deadline(t, waitTimeout), "bash", "-c", script)
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + l.Nodes[1].API, "TOKEN=" + l.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha}
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -48,18 +48,18 @@ const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9
 func TestGeneratedClient(t *testing.T) {
 	l := sharedCluster(t)
 	n, r, dir := l.Nodes[0], repository(t), t.TempDir()
-	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
+	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	program, err := os.ReadFile("testdata/generated/main.go")
 	must(t, err)
 	must(t, os.Mkdir(filepath.Join(dir, "narwhal"), 0o755))
-	for name, text := range map[string]string{"main.go": string(program), "go.mod": "module generated\n\ngo 1.25\n", "openapi.json": fetch(t, n.API+"/api/v1/openapi.json", n.Token)} {
+	for name, text := range map[string]string{"main.go": string(program), "go.mod": "module generated\n\ngo 1.25\n", "openapi.json": httpGet(t, n.API+"/api/v1/openapi.json", n.Token)} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	for _, line := range []string{
 		"run " + generator + " -generate types,client -package narwhal -o narwhal/client.go openapi.json",
 		"mod tidy", "run . " + strings.Join([]string{n.API, n.Token, r.Name, r.URL(), sha}, " "),
 	} {
-		cmd := exec.CommandContext(deadline(t, compiling), "go", strings.Fields(line)...)
+		cmd := exec.CommandContext(deadline(t, compileTimeout), "go", strings.Fields(line)...)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOFLAGS=-mod=mod", "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("go %.60s: %v\n%s", line, err, out)
@@ -68,12 +68,12 @@ func TestGeneratedClient(t *testing.T) {
 }
 
 // compiling is how long a compiler may take with nothing in its cache, on a busy machine.
-const compiling = 10 * time.Minute
+const compileTimeout = 10 * time.Minute
 
 // fetch reads what a node answers with a token.
-func fetch(t *testing.T, url, token string) string {
+func httpGet(t *testing.T, url, token string) string {
 	t.Helper()
-	req, err := http.NewRequestWithContext(deadline(t, patience), http.MethodGet, url, http.NoBody)
+	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), http.MethodGet, url, http.NoBody)
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := http.DefaultClient.Do(req)

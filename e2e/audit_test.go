@@ -14,33 +14,33 @@ import (
 // audit finds what keeps people from using a page.
 //
 //go:embed testdata/audit.js
-var audit string
+var accessibilityScript string
 
 // faults are those of the page that the tab shows, as it is drawn now.
-func (b *tab) faults() []string {
+func (b *tab) accessibilityViolations() []string {
 	b.t.Helper()
 	b.do(emulation.SetFocusEmulationEnabled(true)) // or nothing has the focus, in a window that nobody sees
-	return eval[[]string](b, audit)
+	return eval[[]string](b, accessibilityScript)
 }
 
 // wantOpen fails the test for each fault of a page.
-func (b *tab) wantOpen(name string) {
+func (b *tab) wantAccessible(name string) {
 	b.t.Helper()
-	for _, f := range b.faults() {
+	for _, f := range b.accessibilityViolations() {
 		b.t.Errorf("%s: %s", name, f)
 	}
 }
 
 // TestAudit has the audit find what was planted in a page, and nothing in what is as it
 // should be there.
-func TestAudit(t *testing.T) {
+func TestAccessibilityAudit(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.FileServer(http.Dir("testdata")))
 	t.Cleanup(server.Close)
 	b := newTab(t)
 	b.do(chromedp.Navigate(server.URL + "/faults.html"))
-	found := b.faults()
-	planted := []string{
+	found := b.accessibilityViolations()
+	expected := []string{
 		"3.1.1 the page has no language", "2.4.2 the page has no title", "1.4.10 the page is", "1.3.1 the page has 0 main", "4.1.1 two elements",
 		"1.3.1 there is no nothing", "1.3.1 a page has one h1", "1.3.1 a heading of level 4 after one of level 2", "2.4.6 a heading says nothing",
 		"1.3.1 two navigations", "1.3.1 a list", "1.3.1 a table", "3.3.2 a field has no label", "4.1.2 nobody can say", "2.5.3 its name",
@@ -48,7 +48,7 @@ func TestAudit(t *testing.T) {
 		"2.5.8 a target of 10 by 10", `2.4.7 the focus is not seen: <a href="#5"`, "2.4.11 something lies over the focus",
 	}
 	all := strings.Join(found, "\n")
-	for _, want := range planted {
+	for _, want := range expected {
 		if !strings.Contains(all, want) {
 			t.Errorf("it does not find: %s", want)
 		}

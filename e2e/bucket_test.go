@@ -20,19 +20,19 @@ import (
 )
 
 // folder is a bucket that is a folder, which all nodes reach.
-type folder string
+type dirBucket string
 
-func newFolder(t *testing.T) folder {
+func newDirBucket(t *testing.T) dirBucket {
 	t.Helper()
-	f := folder(filepath.Join(t.TempDir(), "bucket"))
+	f := dirBucket(filepath.Join(t.TempDir(), "bucket"))
 	must(t, os.Mkdir(string(f), 0o700))
 	return f
 }
 
-func (f folder) flags() []string { return []string{"--blob-bucket", "file://" + string(f)} }
+func (f dirBucket) flags() []string { return []string{"--blob-bucket", "file://" + string(f)} }
 
 // has lists the blobs of a kind.
-func (f folder) has(kind fsm.BlobKind) (paths []string, err error) {
+func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
 	err = filepath.WalkDir(filepath.Join(string(f), "narwhal", "blobs", string(kind)), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -46,18 +46,18 @@ func (f folder) has(kind fsm.BlobKind) (paths []string, err error) {
 }
 
 // awaitBlobs waits until the bucket has as many of each.
-func (f folder) awaitBlobs(t *testing.T, logs, archives int) {
+func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	t.Helper()
 	await(t, "blobs in the bucket", func(context.Context) (bool, error) {
-		l, errL := f.has(fsm.BlobLog)
-		a, errA := f.has(fsm.BlobArchive)
+		l, errL := f.blobs(fsm.BlobLog)
+		a, errA := f.blobs(fsm.BlobArchive)
 		return len(l) == logs && len(a) == archives, errors.Join(fmt.Errorf("there are %d logs and %d archives", len(l), len(a)), errL, errA)
 	})
 }
 
 // away has the bucket be an empty folder, as where a file system is not mounted, until
 // the function that it gives is called.
-func (f folder) away(t *testing.T) (back func()) {
+func (f dirBucket) unmount(t *testing.T) (remount func()) {
 	t.Helper()
 	must(t, os.Rename(string(f), string(f)+".away"))
 	must(t, os.Mkdir(string(f), 0o700))
@@ -69,15 +69,15 @@ func (f folder) away(t *testing.T) (back func()) {
 }
 
 // keepsOn is a file whose one job runs on a node and leaves a file.
-func keepsOn(n *testcluster.Node) string {
-	return small + "labels: {node: " + n.Name + `}
+func artifactJobOn(n *testcluster.Node) string {
+	return smallJob + "labels: {node: " + n.Name + `}
 artifacts: {paths: [left]}
 steps: [{command: "echo spoken; echo left behind > left"}]
 `
 }
 
 // reads has a node show the job's log and artifacts.
-func reads(t *testing.T, n *testcluster.Node, id fsm.JobID) {
+func wantLogAndArtifacts(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 	t.Helper()
 	c := nodeClient(t, n)
 	var list api.ArtifactList
@@ -95,7 +95,7 @@ func reads(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 }
 
 // keptHere lists the sealed logs and archives that a node has itself.
-func keptHere(t *testing.T, n *testcluster.Node) (paths []string) {
+func localBlobs(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	for _, pattern := range []string{filepath.Join("logs", "*.log.zst"), filepath.Join("blobs", strings.Repeat("[0-9a-f]", 64))} {
 		found, err := filepath.Glob(filepath.Join(n.Dir, pattern))
@@ -129,7 +129,7 @@ func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 }
 
 // coded reports whether a node answered with a problem of that code.
-func coded(err error, code string) bool {
+func hasCode(err error, code string) bool {
 	var p *api.Problem
 	return errors.As(err, &p) && p.Code == code
 }
@@ -139,11 +139,11 @@ func coded(err error, code string) bool {
 // rotted there is not given for what it was, and what has expired is removed.
 func TestBucketOutlivesNodes(t *testing.T) {
 	t.Parallel()
-	f := newFolder(t)
-	l := cluster(t, testcluster.Options{Args: append(append(f.flags(), "--sweep-every", "200ms"), quick...)})
+	f := newDirBucket(t)
+	l := cluster(t, testcluster.Options{Args: append(append(f.flags(), "--sweep-every", "200ms"), fastFlags...)})
 	c, r := anyNode(t, l), repository(t)
-	ran := follower(t, l)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(ran))).ID)
+	runner := follower(t, l)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
 	f.awaitBlobs(t, 2, 1) // the plan has a log too
@@ -155,7 +155,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 		}
 	}
 	for _, n := range l.Nodes {
-		if kept := keptHere(t, n); !busy[n.ID] && len(kept) > 0 {
+		if kept := localBlobs(t, n); !busy[n.ID] && len(kept) > 0 {
 			t.Errorf("%s, which ran nothing, has %v", n.Name, kept)
 		}
 	}
@@ -165,46 +165,46 @@ func TestBucketOutlivesNodes(t *testing.T) {
 			return false, err
 		}
 		holders := list.Artifacts.Archive.Holders
-		return len(holders) == 2 && holders[0] == ran.ID && holders[1].IsBucket(), fmt.Errorf("they are held by %v", holders)
+		return len(holders) == 2 && holders[0] == runner.ID && holders[1].IsBucket(), fmt.Errorf("they are held by %v", holders)
 	})
 
-	must(t, ran.Crash())
-	must(t, os.RemoveAll(ran.Dir))
+	must(t, runner.Crash())
+	must(t, os.RemoveAll(runner.Dir))
 	for _, n := range l.Nodes {
 		if n.Running() {
-			reads(t, n, id)
+			wantLogAndArtifacts(t, n, id)
 		}
 	}
 
-	archives, err := f.has(fsm.BlobArchive)
+	archives, err := f.blobs(fsm.BlobArchive)
 	must(t, err)
 	data, err := os.ReadFile(archives[0])
 	must(t, err)
 	data[len(data)/2] ^= 0xff
 	must(t, os.WriteFile(archives[0], data, 0o600))
-	on := leader(t, l)
-	for _, path := range keptHere(t, on) {
+	reader := leader(t, l)
+	for _, path := range localBlobs(t, reader) {
 		must(t, os.Remove(path))
 	}
-	if _, err := nodeClient(t, on).Artifacts(deadline(t, patience), id, 0); err == nil || !strings.Contains(err.Error(), "not the ones of that name") {
+	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil || !strings.Contains(err.Error(), "not the ones of that name") {
 		t.Errorf("what has rotted in the bucket: %v", err)
 	}
 
 	// It is not needed once it has expired.
 	c = anyNode(t, l)
-	short := strings.Replace(keepsOn(on), "[left]", "[left], expire_in: 1s", 1)
-	b = ended(t, c, trigger(t, c, r, commit(t, r, strings.Replace(short, "left behind", "not for long", 1))).ID)
+	short := strings.Replace(artifactJobOn(reader), "[left]", "[left], expire_in: 1s", 1)
+	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(short, "left behind", "not for long", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	f.awaitBlobs(t, 4, 2)
-	made, err := f.has(fsm.BlobArchive)
+	archivePaths, err := f.blobs(fsm.BlobArchive)
 	must(t, err)
-	for _, path := range made { // what is young may be another job's
+	for _, path := range archivePaths { // what is young may be another job's
 		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour)))
 	}
 	await(t, "the expired archive to go", func(ctx context.Context) (bool, error) {
 		_, err := c.Artifacts(ctx, job(t, b, "build").ID, 0)
-		have, errHas := f.has(fsm.BlobArchive)
-		return coded(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0], errors.Join(fmt.Errorf("there are %v, and artifacts: %w", have, err), errHas)
+		have, errHas := f.blobs(fsm.BlobArchive)
+		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0], errors.Join(fmt.Errorf("there are %v, and artifacts: %w", have, err), errHas)
 	})
 	f.awaitBlobs(t, 4, 1)
 }
@@ -213,55 +213,55 @@ func TestBucketOutlivesNodes(t *testing.T) {
 // artifacts go there when it can. Meanwhile people are told.
 func TestBucketOutage(t *testing.T) {
 	t.Parallel()
-	f := newFolder(t)
-	l := cluster(t, testcluster.Options{Args: append(f.flags(), quick...)})
+	f := newDirBucket(t)
+	l := cluster(t, testcluster.Options{Args: append(f.flags(), fastFlags...)})
 	c, r := anyNode(t, l), repository(t)
-	ran, leads := follower(t, l), leader(t, l)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(ran))).ID)
+	runner, leaderNode := follower(t, l), leader(t, l)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	before := job(t, b, "build").ID
 	f.awaitBlobs(t, 2, 1)
 
-	back := f.away(t)
-	file := strings.Replace(keepsOn(ran), "left behind", "left in an outage", 1)
-	b = ended(t, c, trigger(t, c, r, commit(t, r, file)).ID)
+	remount := f.unmount(t)
+	file := strings.Replace(artifactJobOn(runner), "left behind", "left in an outage", 1)
+	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, file)).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
 	for _, n := range l.Nodes {
-		reads(t, n, during)
+		wantLogAndArtifacts(t, n, during)
 	}
 	await(t, "the cluster to tell of the outage", func(ctx context.Context) (bool, error) {
-		s, err := nodeClient(t, ran).Status(ctx)
+		s, err := nodeClient(t, runner).Status(ctx)
 		if err != nil {
 			return false, err
 		}
 		for _, m := range s.Members {
-			if m.ID == ran.ID && m.Bucket != nil && m.Bucket.Down && m.Bucket.Waiting > 0 {
+			if m.ID == runner.ID && m.Bucket != nil && m.Bucket.Down && m.Bucket.Waiting > 0 {
 				return s.Bucket != nil && strings.Contains(s.Bucket.Error, "mounted"), fmt.Errorf("the bucket is %+v", s.Bucket)
 			}
 		}
 		return false, fmt.Errorf("members are %+v", s.Members)
 	})
-	out, _, code := cli(t, nil, "status", "--addr", ran.API, "--data-dir", ran.Dir)
+	out, _, code := cli(t, nil, "status", "--addr", runner.API, "--data-dir", runner.Dir)
 	if code != 0 || !strings.Contains(out, "down since") || !strings.Contains(out, "wait on their nodes") {
 		t.Errorf("status exits %d with\n%s", code, out)
 	}
 	// What only the bucket has can't be read, and why is said.
 	third := l.Nodes[0]
 	for _, n := range l.Nodes {
-		if n != ran && n != leads {
+		if n != runner && n != leaderNode {
 			third = n
 		}
 	}
-	must(t, ran.Kill())
-	for _, path := range keptHere(t, third) {
+	must(t, runner.Kill())
+	for _, path := range localBlobs(t, third) {
 		must(t, os.Remove(path))
 	}
-	if _, err := nodeClient(t, third).Artifacts(deadline(t, patience), before, 0); !coded(err, api.CodeBucketDown) {
+	if _, err := nodeClient(t, third).Artifacts(deadline(t, waitTimeout), before, 0); !hasCode(err, api.CodeBucketDown) {
 		t.Errorf("artifacts that only the bucket has: %v", err)
 	}
-	must(t, ran.Start(deadline(t, patience))) // while it is down
+	must(t, runner.Start(deadline(t, waitTimeout))) // while it is down
 
-	back()
+	remount()
 	f.awaitBlobs(t, 4, 2)
 	awaitSealed(t, l, during)
 	await(t, "nothing to wait", func(ctx context.Context) (bool, error) {
@@ -284,28 +284,28 @@ func TestBucketOutage(t *testing.T) {
 		h := list.Artifacts.Archive.Holders
 		return h[len(h)-1].IsBucket(), fmt.Errorf("held by %v", h)
 	})
-	must(t, ran.Crash())
-	must(t, os.RemoveAll(ran.Dir))
-	reads(t, third, before)
-	reads(t, third, during)
+	must(t, runner.Crash())
+	must(t, os.RemoveAll(runner.Dir))
+	wantLogAndArtifacts(t, third, before)
+	wantLogAndArtifacts(t, third, during)
 }
 
 // TestBucketComesLater has what was on nodes move to a bucket that the cluster is given
 // later. Meanwhile the nodes don't all have it, which people are told.
-func TestBucketComesLater(t *testing.T) {
+func TestBucketAddedLater(t *testing.T) {
 	t.Parallel()
-	f := newFolder(t)
-	l := cluster(t, testcluster.Options{Args: quick})
+	f := newDirBucket(t)
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, keepsOn(l.Nodes[1]))).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(l.Nodes[1]))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
 	for i, n := range l.Nodes {
 		must(t, n.Stop())
 		n.Args = f.flags()
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
-		reads(t, n, id)
+		wantLogAndArtifacts(t, n, id)
 		await(t, "the nodes to know who has the bucket", func(ctx context.Context) (bool, error) {
 			s, err := nodeClient(t, n).Status(ctx)
 			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1), errors.Join(fmt.Errorf("said is %q", s.Disagreement), err)
@@ -316,45 +316,45 @@ func TestBucketComesLater(t *testing.T) {
 	}
 	f.awaitBlobs(t, 2, 1)
 	for _, n := range l.Nodes {
-		reads(t, n, id)
+		wantLogAndArtifacts(t, n, id)
 	}
 	// It is this cluster's alone.
 	other := cluster(t, testcluster.Options{Nodes: 1})
 	spare := other.Spare(f.flags()...)
 	must(t, spare.Launch())
-	if err := spare.Await(deadline(t, patience)); err == nil || !strings.Contains(spare.Log(), "give each cluster a bucket") {
+	if err := spare.Await(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster a bucket") {
 		t.Errorf("with another cluster's bucket a node ends with %v and says %s", err, spare.Log())
 	}
 }
 
 // TestBucketOfS3 has the same of a bucket that speaks S3. Its credentials are in the
 // nodes' environment, and neither in what they say nor in what jobs see.
-func TestBucketOfS3(t *testing.T) {
+func TestS3Bucket(t *testing.T) {
 	t.Parallel()
 	store := s3test.New(t, "builds")
-	l := cluster(t, testcluster.Options{Args: append([]string{"--blob-bucket", store.URL}, quick...), Env: s3test.Environment()})
+	l := cluster(t, testcluster.Options{Args: append([]string{"--blob-bucket", store.URL}, fastFlags...), Env: s3test.Environment()})
 	c, r := anyNode(t, l), repository(t)
-	ran := follower(t, l)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, strings.Replace(keepsOn(ran), "echo spoken", "env; echo spoken", 1))).ID)
+	runner := follower(t, l)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(runner), "echo spoken", "env; echo spoken", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
 	awaitSealed(t, l, id)
-	must(t, ran.Crash())
-	must(t, os.RemoveAll(ran.Dir))
+	must(t, runner.Crash())
+	must(t, os.RemoveAll(runner.Dir))
 	for _, n := range l.Nodes {
 		if n.Running() {
-			reads(t, n, id)
+			wantLogAndArtifacts(t, n, id)
 		}
 	}
 
 	// It can't be reached for a while.
-	c, on := anyNode(t, l), leader(t, l)
+	c, reader := anyNode(t, l), leader(t, l)
 	store.Set(func(s *s3test.State) { s.Refuse = true })
-	b = ended(t, c, trigger(t, c, r, commit(t, r, strings.Replace(keepsOn(on), "left behind", "left in an outage", 1))).ID)
+	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(reader), "left behind", "left in an outage", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
 	await(t, "status to say so", func(context.Context) (bool, error) {
-		out, stderr, _ := cli(t, nil, "status", "--addr", on.API, "--data-dir", on.Dir)
+		out, stderr, _ := cli(t, nil, "status", "--addr", reader.API, "--data-dir", reader.Dir)
 		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") && strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
 	})
 	store.Set(func(s *s3test.State) { s.Refuse = false })
@@ -367,13 +367,13 @@ func TestBucketOfS3(t *testing.T) {
 		return h[len(h)-1].IsBucket(), fmt.Errorf("held by %v", h)
 	})
 
-	said := logText(t, c, id)
+	output := logText(t, c, id)
 	for _, n := range l.Nodes {
-		said += n.Log()
+		output += n.Log()
 	}
 	for _, hidden := range []string{s3test.Secret, "use_path_style"} {
-		if i := strings.Index(said, hidden); i >= 0 {
-			t.Errorf("%s is shown: %s", hidden, said[max(0, i-200):i+50])
+		if i := strings.Index(output, hidden); i >= 0 {
+			t.Errorf("%s is shown: %s", hidden, output[max(0, i-200):i+50])
 		}
 	}
 }

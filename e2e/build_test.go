@@ -24,21 +24,21 @@ func TestBuild(t *testing.T) {
 	l := sharedCluster(t)
 	for name, test := range map[string]func(*testing.T, *testcluster.Lab){
 		"several jobs":      severalJobs,
-		"environment":       environment,
+		"environment":       stepEnvironment,
 		"a step fails":      stepFails,
-		"timeout":           timeout,
-		"broken file":       brokenFile,
+		"timeout":           jobTimeout,
+		"broken file":       invalidFile,
 		"large files":       largeFiles,
 		"no file":           noFile,
 		"YAML bomb":         yamlBomb,
 		"no checkout":       cloneSkip,
 		"cancel":            cancelRunning,
 		"cancel what waits": cancelQueued,
-		"retry":             retry,
+		"retry":             retryBuild,
 		"retry failed":      retryFailed,
-		"one key":           oneKey,
-		"logs":              logs,
-		"why":               why,
+		"one key":           idempotencyKey,
+		"logs":              followLogs,
+		"why":               whyWaiting,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -49,7 +49,7 @@ func TestBuild(t *testing.T) {
 
 func severalJobs(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 name: several
 jobs:
   publish:
@@ -92,7 +92,7 @@ func largeFiles(t *testing.T, l *testcluster.Lab) {
 		}
 		fmt.Fprintf(&script, "          : this is line %d of a script\n", i)
 	}
-	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   square:
     when: {branch: none}
@@ -115,16 +115,16 @@ jobs:
 		_, _ = rng.Read(raw)
 		noise += "{command: " + hex.EncodeToString(raw) + "}, "
 	}
-	b = ended(t, c, trigger(t, c, r, commit(t, r, "jobs: {noise: {steps: ["+noise+"]}}\n")).ID)
+	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, "jobs: {noise: {steps: ["+noise+"]}}\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if !strings.Contains(b.Reason, "narwhal.yml:1:8: packed for the cluster's log the jobs have") {
 		t.Errorf("of what can't be packed it says %q", b.Reason)
 	}
 }
 
-func environment(t *testing.T, l *testcluster.Lab) {
+func stepEnvironment(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	sha := commit(t, r, ran.file(small+`
+	sha := commit(t, r, ran.file(smallJob+`
 env: {A: top, B: top, C: top}
 jobs:
   job:
@@ -138,7 +138,7 @@ jobs:
           git rev-parse HEAD >> LEDGER
           echo "token: ${NARWHAL_TOKEN:-none}" >> LEDGER
 `))
-	b := ended(t, c, trigger(t, c, r, sha).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, b, fsm.Passed)
 	want := []string{
 		"top job step",
@@ -154,7 +154,7 @@ jobs:
 
 func stepFails(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   breaks:
     steps:
@@ -168,7 +168,7 @@ jobs:
 	wantStatus(t, b, fsm.Failed)
 	j := job(t, b, "breaks")
 	if b.Cause != fsm.CauseFailure || j.Status != fsm.Failed || len(j.Attempts) != 1 || j.Attempts[0].ExitCode != 7 || !strings.Contains(b.Reason, "bad") {
-		t.Errorf("want one attempt that failed with exit status 7 in step bad: %s", outline(b))
+		t.Errorf("want one attempt that failed with exit status 7 in step bad: %s", summarize(b))
 	}
 	if after := job(t, b, "after"); after.Status != fsm.Canceled || after.Cause != fsm.CauseNeeds || len(after.Attempts) != 0 {
 		t.Errorf("job after is %s (%s), want it canceled for its needs", after.Status, after.Cause)
@@ -178,9 +178,9 @@ jobs:
 	}
 }
 
-func timeout(t *testing.T, l *testcluster.Lab) {
+func jobTimeout(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, small+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
   job: {timeout: 1s, steps: [{command: sleep 600}]}
   step: {steps: [{name: slow, timeout: 1s, command: sleep 600}, {command: "true"}]}
@@ -189,7 +189,7 @@ jobs:
 	for _, name := range []string{"job", "step"} {
 		j := job(t, b, name)
 		if j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
-			t.Fatalf("job %s: want one attempt that ran out of time: %s", name, outline(b))
+			t.Fatalf("job %s: want one attempt that ran out of time: %s", name, summarize(b))
 		}
 		// The timer starts after the assignment, but can start before the leader records StartedAt.
 		if took := j.EndedAt.Sub(j.Attempts[0].AssignedAt); took < time.Second || took > time.Minute {
@@ -198,9 +198,9 @@ jobs:
 	}
 }
 
-func brokenFile(t *testing.T, l *testcluster.Lab) {
+func invalidFile(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, `name: broken
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `name: broken
 imagee: alpine
 jobs:
   test:
@@ -236,7 +236,7 @@ func noFile(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	sha, err := r.Commit("nothing to build", map[string]string{"README": "Nothing.\n"})
 	must(t, err)
-	b := ended(t, c, trigger(t, c, r, sha).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "narwhal.yml") || !strings.Contains(b.Reason, sha) {
 		t.Errorf("the reason is (%s) %s, want it to name the file and the commit", b.Cause, b.Reason)
@@ -263,7 +263,7 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 		{"of 2 MiB", fill(2 << 20), "1 MiB"},
 		{"deep", "x-a: " + strings.Repeat("[", 1<<20-10), "narwhal.yml:1:"},
 	} {
-		b := ended(t, c, trigger(t, c, r, commit(t, r, tt.file)).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, tt.file)).ID)
 		wantStatus(t, b, fsm.Errored)
 		if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, tt.reason) {
 			t.Errorf("%s: refused (%s) for %.200s, want the reason %q", tt.name, b.Cause, b.Reason, tt.reason)
@@ -275,7 +275,7 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 	if after := pids(l); !slices.Equal(before, after) {
 		t.Errorf("the nodes' processes were %v and are %v", before, after)
 	}
-	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: \"true\"}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
 }
 
@@ -289,7 +289,7 @@ func pids(l *testcluster.Lab) []int {
 
 func cloneSkip(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 clone: {skip: true}
 steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 `))).ID)
@@ -303,7 +303,7 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 // has to be killed.
 func cancelRunning(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	made := trigger(t, c, r, commit(t, r, ran.file(small+`
+	created := trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   polite:
     steps:
@@ -325,13 +325,13 @@ jobs:
 	await(t, "both steps to run", func(context.Context) (bool, error) {
 		return len(ran.lines(t)) == 2, fmt.Errorf("they have written %q", ran.lines(t))
 	})
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Canceled)
 	for _, name := range []string{"polite", "deaf", "waits"} {
 		if j := job(t, b, name); j.Status != fsm.Canceled || j.Cause != fsm.CauseCanceled {
-			t.Errorf("job %s is %s (%s): %s", name, j.Status, j.Cause, outline(b))
+			t.Errorf("job %s is %s (%s): %s", name, j.Status, j.Cause, summarize(b))
 		}
 	}
 	if ran.count(t, "polite-term") != 1 || ran.count(t, "deaf-term") != 1 || ran.count(t, "later") != 0 || ran.count(t, "waits") != 0 {
@@ -339,22 +339,22 @@ jobs:
 	}
 	for _, line := range ran.lines(t) {
 		name, number, ok := strings.Cut(line, " ")
-		if pid, err := strconv.Atoi(number); ok && (err != nil || !gone(t, pid)) {
+		if pid, err := strconv.Atoi(number); ok && (err != nil || !processExited(t, pid)) {
 			t.Errorf("step %s, process %s, is still there after its job has ended", name, number)
 		}
 	}
-	if _, err := c.CancelBuild(deadline(t, patience), made.ID); err != nil {
+	if _, err := c.CancelBuild(deadline(t, waitTimeout), created.ID); err != nil {
 		t.Errorf("sent again, as after a lost connection: %v", err)
 	}
 }
 
 func cancelQueued(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, small+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n"))
-	until(t, c, made.ID, "its job is queued", func(b api.Build) bool { return len(b.Jobs) == 2 })
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	created := trigger(t, c, r, commit(t, r, smallJob+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n"))
+	awaitBuild(t, c, created.ID, "its job is queued", func(b api.Build) bool { return len(b.Jobs) == 2 })
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Canceled)
 	if b.CanceledBy == "" {
 		t.Error("the build does not say who canceled it")
@@ -362,17 +362,17 @@ func cancelQueued(t *testing.T, l *testcluster.Lab) {
 }
 
 // oneKey sends one build many times at a time, to all nodes.
-func oneKey(t *testing.T, l *testcluster.Lab) {
+func idempotencyKey(t *testing.T, l *testcluster.Lab) {
 	r, ran := repository(t), newLedger(t)
-	sha := commit(t, r, ran.file(small+"steps: [{command: echo run >> LEDGER}]\n"))
+	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
 	key, ids := client.NewKey(), make([]fsm.BuildID, 12)
-	senders, ctx := errgroup.WithContext(deadline(t, patience))
+	senders, ctx := errgroup.WithContext(deadline(t, waitTimeout))
 	clients := make([]*client.Client, len(ids)) // each reads what it has made
 	for i := range ids {
 		c := nodeClient(t, l.Nodes[i%len(l.Nodes)])
 		clients[i] = c
 		senders.Go(func() error {
-			b, err := create(ctx, c, r, sha, key)
+			b, err := createBuild(ctx, c, r, sha, key)
 			ids[i] = b.ID
 			return err
 		})
@@ -381,7 +381,7 @@ func oneKey(t *testing.T, l *testcluster.Lab) {
 	if distinct := slices.Compact(slices.Sorted(slices.Values(ids))); len(distinct) != 1 {
 		t.Errorf("one key made the builds %v", distinct)
 	}
-	wantStatus(t, ended(t, clients[0], ids[0]), fsm.Passed)
+	wantStatus(t, awaitEnd(t, clients[0], ids[0]), fsm.Passed)
 	if n := ran.count(t, "run"); n != 1 {
 		t.Errorf("the step has run %d times", n)
 	}
@@ -389,5 +389,5 @@ func oneKey(t *testing.T, l *testcluster.Lab) {
 	if other.ID == ids[0] {
 		t.Error("another key made no build of its own")
 	}
-	wantStatus(t, ended(t, clients[0], other.ID), fsm.Passed)
+	wantStatus(t, awaitEnd(t, clients[0], other.ID), fsm.Passed)
 }

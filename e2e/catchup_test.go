@@ -37,9 +37,9 @@ const (
 func TestPushedWhileAllWereDown(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	ran := newLedger(t)
-	file := ran.file(small + "schedule: [{cron: 0 3 1 1 *, branch: gone}]\nsteps: [{command: echo $NARWHAL_REPO $NARWHAL_REF $NARWHAL_COMMIT >> LEDGER}]\n")
+	file := ran.file(smallJob + "schedule: [{cron: 0 3 1 1 *, branch: gone}]\nsteps: [{command: echo $NARWHAL_REPO $NARWHAL_REF $NARWHAL_COMMIT >> LEDGER}]\n")
 	r, still := f.repository(t, "acme/api"), f.repository(t, "acme/still")
 	git := func(args ...string) string {
 		t.Helper()
@@ -47,14 +47,14 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 		must(t, err)
 		return out
 	}
-	told := func(r *testcluster.Repository, branch, sha, id string) answer {
+	told := func(r *testcluster.Repository, branch, sha, id string) webhookResponse {
 		t.Helper()
-		body := pushOf(t, r.Name, f.url+"/"+r.Name+".git", branch, sha)
-		a, err := send(deadline(t, patience), anotherThan(l, nil), "/hooks/github", body, delivery(id, secret, body))
+		body := pushPayload(t, r.Name, f.url+"/"+r.Name+".git", branch, sha)
+		a, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, nil), "/hooks/github", body, signedHeaders(id, webhookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
 			t.Fatalf("a webhook is answered %+v, %v", a, err)
 		}
-		wantStatus(t, ended(t, anyNode(t, l), a.Build), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, l), a.Build), fsm.Passed)
 		return a
 	}
 	first := commit(t, r, file)
@@ -64,7 +64,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 	told(r, "gone", first, "d2")
 	told(still, "main", commit(t, still, file), "d3")
 	logged(t, l, remoteKnown, 2)
-	if got := scheduled(t, leader(t, l), r.Name); got != "gone" {
+	if got := scheduledBranches(t, leader(t, l), r.Name); got != "gone" {
 		t.Fatalf("schedules of %q", got)
 	}
 
@@ -82,7 +82,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 		must(t, n.Launch())
 	}
 	for _, n := range l.Nodes {
-		must(t, n.Up(deadline(t, patience)))
+		must(t, n.Up(deadline(t, waitTimeout)))
 	}
 	settle(t, l)
 
@@ -94,7 +94,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 	want := map[string]string{"refs/heads/main": last, "refs/heads/feature": feature, "refs/tags/v1": last}
 	got := make(map[string]string)
 	for _, id := range allBuilds(t, c)[before:] {
-		b := ended(t, c, id)
+		b := awaitEnd(t, c, id)
 		wantStatus(t, b, fsm.Passed)
 		got[b.Ref] = b.SHA
 		wantMissed(t, b, r)
@@ -103,7 +103,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 		t.Errorf("built are %v, want %v", got, want)
 	}
 	await(t, "the schedules of the branch that is gone to go", func(context.Context) (bool, error) {
-		left := scheduled(t, leader(t, l), r.Name)
+		left := scheduledBranches(t, leader(t, l), r.Name)
 		return left == "", errors.New(left)
 	})
 
@@ -117,7 +117,7 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 	}
 	must(t, leader(t, l).Kill())
 	logged(t, l, remotesAsked, asked+1)
-	if builds := buildsNow(t, l); len(builds) != before+3 {
+	if builds := buildsAtLeader(t, l); len(builds) != before+3 {
 		t.Errorf("the builds are %v", builds)
 	}
 	lines := ran.lines(t)
@@ -132,29 +132,29 @@ func TestPushedWhileAllWereDown(t *testing.T) {
 func TestPushedWhileOneWasDown(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	r := f.repository(t, "acme/api")
-	file := small + "steps: [{command: 'true'}]\n"
-	leads := leader(t, l)
-	hooked := anotherThan(l, leads)
-	body := f.push(t, r, commit(t, r, file))
-	a, err := send(deadline(t, patience), hooked, "/hooks/github", body, delivery("d1", secret, body))
+	file := smallJob + "steps: [{command: 'true'}]\n"
+	leaderNode := leader(t, l)
+	hooked := otherNode(l, leaderNode)
+	body := f.pushBody(t, r, commit(t, r, file))
+	a, err := sendWebhook(deadline(t, waitTimeout), hooked, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
-	c := nodeClient(t, leads)
-	wantStatus(t, ended(t, c, a.Build), fsm.Passed)
+	c := nodeClient(t, leaderNode)
+	wantStatus(t, awaitEnd(t, c, a.Build), fsm.Passed)
 	logged(t, l, remoteKnown, 1)
 
 	must(t, hooked.Kill())
 	missed := commit(t, r, file+"# missed\n")
-	must(t, hooked.Start(deadline(t, patience)))
+	must(t, hooked.Start(deadline(t, waitTimeout)))
 	await(t, "what was pushed to be built", func(context.Context) (bool, error) {
 		ids := allBuilds(t, c)
 		return len(ids) == 2, fmt.Errorf("the builds are %v", ids)
 	})
-	if b := ended(t, c, allBuilds(t, c)[1]); b.SHA != missed || b.Status != fsm.Passed {
+	if b := awaitEnd(t, c, allBuilds(t, c)[1]); b.SHA != missed || b.Status != fsm.Passed {
 		t.Errorf("built is %+v", b)
 	}
-	if leader(t, l) != leads {
+	if leader(t, l) != leaderNode {
 		t.Error("another leads, which would have looked anyway")
 	}
 }
@@ -174,14 +174,14 @@ func wantMissed(t *testing.T, b api.Build, r *testcluster.Repository) {
 func TestWitnessLooks(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	r := f.repository(t, "acme/api")
-	file := small + "steps: [{command: 'true'}]\n"
+	file := smallJob + "steps: [{command: 'true'}]\n"
 	sha := commit(t, r, file)
-	body := f.push(t, r, sha)
-	a, err := send(deadline(t, patience), l.Nodes[0], "/hooks/github", body, delivery("d1", secret, body))
+	body := f.pushBody(t, r, sha)
+	a, err := sendWebhook(deadline(t, waitTimeout), l.Nodes[0], "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
-	wantStatus(t, ended(t, anyNode(t, l), a.Build), fsm.Passed)
+	wantStatus(t, awaitEnd(t, anyNode(t, l), a.Build), fsm.Passed)
 	for _, n := range l.Nodes { // of three voters two are witnesses from here on
 		must(t, n.Kill())
 		if n != l.Nodes[0] {
@@ -193,20 +193,20 @@ func TestWitnessLooks(t *testing.T) {
 		must(t, n.Launch())
 	}
 	for _, n := range l.Nodes {
-		must(t, n.Up(deadline(t, patience)))
+		must(t, n.Up(deadline(t, waitTimeout)))
 	}
 	for leader(t, l) == l.Nodes[0] { // which asked by itself; now it is another's turn
 		must(t, l.Nodes[0].Kill())
 		leader(t, l)
-		must(t, l.Nodes[0].Start(deadline(t, patience)))
+		must(t, l.Nodes[0].Start(deadline(t, waitTimeout)))
 	}
 	var b api.Build
 	await(t, "what was pushed to be built", func(ctx context.Context) (bool, error) {
-		ids := buildsNow(t, l)
+		ids := buildsAtLeader(t, l)
 		if len(ids) < 2 {
 			return false, fmt.Errorf("the builds are %v", ids)
 		}
-		b = ended(t, anyNode(t, l), ids[len(ids)-1])
+		b = awaitEnd(t, anyNode(t, l), ids[len(ids)-1])
 		return true, nil
 	})
 	wantStatus(t, b, fsm.Passed)

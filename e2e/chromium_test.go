@@ -41,29 +41,29 @@ func newTab(t *testing.T) *tab {
 		t.Fatalf("%v: run scripts/deps.sh chromium", err)
 	}
 	profile := t.TempDir()
-	said := &tail{}
+	output := &tailBuffer{}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.CombinedOutput(said), chromedp.Flag("disable-gpu-process-crash-limit", true), // else it gives up on a busy machine
+		chromedp.CombinedOutput(output), chromedp.Flag("disable-gpu-process-crash-limit", true), // else it gives up on a busy machine
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
 		chromedp.Flag("allow-pre-commit-input", true), // else keys and clicks are dropped until a page's first frame
-		chromedp.WSURLReadTimeout(patience),
+		chromedp.WSURLReadTimeout(waitTimeout),
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
 	ctx, closeTab := chromedp.NewContext(allocator)
 	b := &tab{t: t, ctx: ctx}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the browser's last words:\n%s", said)
+			t.Logf("the browser's last words:\n%s", output)
 		}
 		if err := chromedp.Cancel(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("end the browser: %v", err)
 		}
 		closeTab()
 		stop()
-		over, cancel := context.WithTimeout(context.Background(), patience) // the test's own context has ended
+		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's own context has ended
 		defer cancel()
-		if err := testcluster.Await(over, "the browser's children to let go of its files", func(context.Context) (bool, error) {
+		if err := testcluster.Await(cleanupCtx, "the browser's children to let go of its files", func(context.Context) (bool, error) {
 			err := os.RemoveAll(profile)
 			return err == nil, err
 		}); err != nil {
@@ -73,10 +73,10 @@ func newTab(t *testing.T) *tab {
 	chromedp.ListenTarget(ctx, func(event any) {
 		switch e := event.(type) {
 		case *runtime.EventExceptionThrown:
-			b.problem("a script threw: " + e.ExceptionDetails.Error())
+			b.addProblem("a script threw: " + e.ExceptionDetails.Error())
 		case *log.EventEntryAdded:
 			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript { // of what was stopped; connections are cut here
-				b.problem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
+				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
 			}
 		}
 	})
@@ -85,12 +85,12 @@ func newTab(t *testing.T) *tab {
 }
 
 // tail keeps the end of what is written, without the complaints about a desktop that is not there.
-type tail struct {
+type tailBuffer struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (w *tail) Write(data []byte) (int, error) {
+func (w *tailBuffer) Write(data []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.text = append(w.text, data...)
@@ -98,14 +98,14 @@ func (w *tail) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-func (w *tail) String() string {
+func (w *tailBuffer) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lines := slices.DeleteFunc(strings.Split(string(w.text), "\n"), func(l string) bool { return strings.Contains(l, "dbus") })
 	return strings.Join(lines, "\n")
 }
 
-func (b *tab) problem(text string) {
+func (b *tab) addProblem(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.problems = append(b.problems, text)
@@ -122,24 +122,24 @@ func (b *tab) wantNoProblems() {
 }
 
 // with has a part of a test use the tab.
-func (b *tab) with(part func(*testing.T)) func(*testing.T) {
+func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
-		whole := b.t
+		parent := b.t
 		b.t = t
 		defer func() {
 			if t.Failed() {
-				b.tell()
+				b.logPage()
 			}
-			b.t = whole
+			b.t = parent
 		}()
-		part(t)
+		run(t)
 	}
 }
 
 // tell shows where a test that has failed stands.
-func (b *tab) tell() {
+func (b *tab) logPage() {
 	var at, text string
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Run(ctx, chromedp.Location(&at), chromedp.Evaluate(`document.body.innerText`, &text)); err != nil {
 		b.t.Logf("look at the page: %v", err)
@@ -155,7 +155,7 @@ func (b *tab) do(actions ...chromedp.Action) {
 			b.t.Fatalf("start the browser: %v", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Run(ctx, actions...); err != nil {
 		b.t.Fatal(err)
@@ -166,15 +166,15 @@ func (b *tab) do(actions ...chromedp.Action) {
 // was looked for.
 func (b *tab) click(selector string) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	for {
 		err := chromedp.Run(ctx, chromedp.Click(selector, chromedp.ByQuery))
-		var gone *cdproto.Error
+		var protocolErr *cdproto.Error
 		switch {
 		case err == nil:
 			return
-		case ctx.Err() != nil || !errors.As(err, &gone) && !errors.Is(err, chromedp.ErrInvalidDimensions):
+		case ctx.Err() != nil || !errors.As(err, &protocolErr) && !errors.Is(err, chromedp.ErrInvalidDimensions):
 			b.t.Fatalf("click on %s: %v", selector, err)
 		}
 	}
@@ -182,18 +182,18 @@ func (b *tab) click(selector string) {
 
 // until waits for a JavaScript expression to be true, on whatever page the tab goes to, once that
 // is loaded.
-func (b *tab) until(what, expression string) {
+func (b *tab) await(what, expression string) {
 	b.t.Helper()
 	expression = `document.readyState === "complete" && (` + expression + `)`
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	for {
-		err := chromedp.Run(ctx, chromedp.Poll(expression, nil, chromedp.WithPollingTimeout(patience)))
-		var gone *cdproto.Error // the page that was asked has made place for another
+		err := chromedp.Run(ctx, chromedp.Poll(expression, nil, chromedp.WithPollingTimeout(waitTimeout)))
+		var protocolErr *cdproto.Error // the page that was asked has made place for another
 		switch {
 		case err == nil:
 			return
-		case ctx.Err() != nil || !errors.As(err, &gone):
+		case ctx.Err() != nil || !errors.As(err, &protocolErr):
 			b.t.Fatalf("wait for %s: %v", what, err)
 		}
 	}
@@ -213,83 +213,83 @@ func (b *tab) signIn(at string, n *testcluster.Node) {
 }
 
 // road is a way to a node that can be cut.
-type road struct {
-	ln   net.Listener
-	to   string
-	wait sync.WaitGroup
+type tcpProxy struct {
+	ln     net.Listener
+	target string
+	wg     sync.WaitGroup
 
-	mu    sync.Mutex
-	open  map[net.Conn]bool
-	ended bool
+	mu     sync.Mutex
+	conns  map[net.Conn]bool
+	closed bool
 }
 
 // newRoad gives a way to a node, and its URL for a browser.
-func newRoad(t *testing.T, n *testcluster.Node) (*road, string) {
+func newProxy(t *testing.T, n *testcluster.Node) (*tcpProxy, string) {
 	t.Helper()
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	must(t, err)
 	u, err := url.Parse(n.API)
 	must(t, err)
-	r := &road{ln: ln, to: u.Host, open: map[net.Conn]bool{}}
-	r.wait.Go(func() {
+	r := &tcpProxy{ln: ln, target: u.Host, conns: map[net.Conn]bool{}}
+	r.wg.Go(func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return // it is closed
 			}
-			r.wait.Go(func() { r.carry(c) })
+			r.wg.Go(func() { r.forward(c) })
 		}
 	})
 	t.Cleanup(func() {
 		_ = ln.Close()
 		r.cut(true)
-		r.wait.Wait()
+		r.wg.Wait()
 	})
 	_, port, err := net.SplitHostPort(ln.Addr().String())
 	must(t, err)
 	return r, "http://narwhal.test:" + port
 }
 
-func (r *road) carry(c net.Conn) {
+func (r *tcpProxy) forward(c net.Conn) {
 	defer c.Close()
-	up, err := (&net.Dialer{}).Dial("tcp", r.to)
+	upstream, err := (&net.Dialer{}).Dial("tcp", r.target)
 	if err != nil {
 		return // the node is down, as the browser will see
 	}
-	defer up.Close()
+	defer upstream.Close()
 	r.mu.Lock()
-	r.open[c], r.open[up] = true, true
-	over := r.ended
+	r.conns[c], r.conns[upstream] = true, true
+	closed := r.closed
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.open, c)
-		delete(r.open, up)
+		delete(r.conns, c)
+		delete(r.conns, upstream)
 	}()
-	if over {
+	if closed {
 		return
 	}
 	var back sync.WaitGroup
 	back.Go(func() {
-		_, _ = io.Copy(c, up) // it ends with the connection
+		_, _ = io.Copy(c, upstream) // it ends with the connection
 		_ = c.Close()
 	})
-	_, _ = io.Copy(up, c)
-	_ = up.Close()
+	_, _ = io.Copy(upstream, c)
+	_ = upstream.Close()
 	back.Wait()
 }
 
 // cut breaks the connections that are open, and with over those to come. It returns how
 // many there were.
-func (r *road) cut(over bool) int {
+func (r *tcpProxy) cut(permanent bool) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ended = over
-	for c := range r.open {
+	r.closed = permanent
+	for c := range r.conns {
 		_ = c.Close()
 	}
-	return len(r.open)
+	return len(r.conns)
 }
 
 // press presses a key as a person does: what a page does about it may keep it from being

@@ -36,8 +36,8 @@ import (
 //	                        $HELDBUILD its build
 func TestCLI(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
-	n4, err := l.Add(deadline(t, patience))
+	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
+	n4, err := l.Add(deadline(t, waitTimeout))
 	must(t, err)
 	settle(t, l)
 	testscript.Run(t, testscript.Params{
@@ -59,7 +59,7 @@ func TestCLI(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"exits": exits, "json": isJSON, "keep": keep, "fill": fill, "await": awaitFile,
+			"exits": exits, "json": isJSON, "keep": keepStdout, "fill": fillWorkDir, "await": awaitFile,
 			"held": heldJob(nodeClient(t, l.Nodes[0])), "runs": runningJob(nodeClient(t, l.Nodes[0])),
 		},
 		RequireExplicitExec: true,
@@ -104,14 +104,14 @@ func isJSON(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	for _, arg := range args {
 		path, want, _ := strings.Cut(arg, "=")
-		if got := fmt.Sprint(at(last, path)); got != want {
+		if got := fmt.Sprint(jsonPath(last, path)); got != want {
 			ts.Fatalf("%s is %s, want %s", path, got, want)
 		}
 	}
 }
 
 // at finds what a path such as jobs.0.status names.
-func at(v any, path string) any {
+func jsonPath(v any, path string) any {
 	for key := range strings.SplitSeq(path, ".") {
 		switch in := v.(type) {
 		case map[string]any:
@@ -129,14 +129,14 @@ func at(v any, path string) any {
 	return v
 }
 
-func keep(ts *testscript.TestScript, neg bool, args []string) {
+func keepStdout(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: keep NAME")
 	}
 	ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
 }
 
-func fill(ts *testscript.TestScript, neg bool, args []string) {
+func fillWorkDir(ts *testscript.TestScript, neg bool, args []string) {
 	if neg {
 		ts.Fatalf("usage: fill FILE…")
 	}
@@ -149,7 +149,7 @@ func awaitFile(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: await FILE TEXT")
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		data, err := os.ReadFile(ts.MkAbs(args[0]))
 		switch {
 		case err == nil && bytes.Contains(data, []byte(args[1])):
@@ -168,7 +168,7 @@ func runningJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args
 		}
 		id, err := fsm.ParseJobID(args[0])
 		ts.Check(err)
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		ts.Check(testcluster.Await(ctx, "job "+args[0]+" to run", func(ctx context.Context) (bool, error) {
 			j, err := c.Job(ctx, id)
@@ -186,7 +186,7 @@ func heldJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args []
 		if len(args) == 3 {
 			status = fsm.Running
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		ts.Check(testcluster.Await(ctx, "job "+args[1]+" to be held", func(ctx context.Context) (bool, error) {
 			list, err := c.Jobs(ctx, client.Filter{Status: status, Limit: 200})

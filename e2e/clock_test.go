@@ -17,17 +17,17 @@ import (
 // TestClocks has three nodes whose clocks are an hour apart, and sets them while jobs run
 // and the leader is killed: nothing is lost, timed out or run twice for it, and what
 // people read stays in order.
-func TestClocks(t *testing.T) {
+func TestClockSkew(t *testing.T) {
 	t.Parallel()
-	clocked := filepath.Join(t.TempDir(), "narwhal")
-	must(t, testcluster.BuildClocked(t.Context(), "..", clocked))
-	l := cluster(t, testcluster.Options{Binary: clocked, Args: quick, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
+	clockBinary := filepath.Join(t.TempDir(), "narwhal")
+	must(t, testcluster.BuildClocked(t.Context(), "..", clockBinary))
+	l := cluster(t, testcluster.Options{Binary: clockBinary, Args: fastFlags, Clocks: []time.Duration{0, time.Hour, -time.Hour}})
 	for i, want := range []time.Duration{0, time.Hour, -time.Hour} {
 		wantClock(t, l.Nodes[i], want)
 	}
-	t.Run("set while jobs run", func(t *testing.T) { setWhileJobsRun(t, l) })
-	t.Run("a schedule under a leader that is behind", func(t *testing.T) { scheduleBehind(t, l) })
-	wantOrder(t, l)
+	t.Run("set while jobs run", func(t *testing.T) { clocksJumpDuringJobs(t, l) })
+	t.Run("a schedule under a leader that is behind", func(t *testing.T) { scheduleAfterClockJump(t, l) })
+	wantMonotonicTimelines(t, l)
 	wantAgreement(t, l)
 }
 
@@ -54,71 +54,71 @@ func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 
 // setWhileJobsRun sets all clocks back and forth, and kills the leader, while each of the
 // others has a job.
-func setWhileJobsRun(t *testing.T, l *testcluster.Lab) {
-	led := leader(t, l)
-	var jobs []held
+func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
+	leaderNode := leader(t, l)
+	var jobs []gatedBuild
 	for _, n := range l.Nodes {
-		if n != led {
-			jobs = append(jobs, hold(t, l, n))
+		if n != leaderNode {
+			jobs = append(jobs, startGatedBuild(t, l, n))
 		}
 	}
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour, time.Hour} {
 		for i, n := range l.Nodes {
 			setClock(t, n, ahead*time.Duration(1-2*(i%2)))
 		}
-		passes(t, led)
+		runPassingBuild(t, leaderNode)
 	}
-	setClock(t, led, time.Hour) // the state's time is that from now on
-	passes(t, led)
-	must(t, led.Kill())
+	setClock(t, leaderNode, time.Hour) // the state's time is that from now on
+	runPassingBuild(t, leaderNode)
+	must(t, leaderNode.Kill())
 	for _, n := range l.Nodes {
-		if n != led {
+		if n != leaderNode {
 			setClock(t, n, 0)
 		}
 	}
-	passes(t, another(t, l, led))
+	runPassingBuild(t, awaitNewLeader(t, l, leaderNode))
 	for _, h := range jobs {
 		h.release(t)
-		b := ended(t, h.client, h.build)
+		b := awaitEnd(t, h.client, h.build)
 		wantStatus(t, b, fsm.Passed)
 		if n := len(job(t, b, "build").Attempts); n != 1 || h.ran.count(t, "1 ends") != 1 {
-			t.Errorf("it took %d attempts: %s", n, outline(b))
+			t.Errorf("it took %d attempts: %s", n, summarize(b))
 		}
 	}
-	must(t, led.SetClock(0))
-	must(t, led.Start(deadline(t, patience)))
+	must(t, leaderNode.SetClock(0))
+	must(t, leaderNode.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 }
 
 // scheduleBehind has a schedule come due twice by the clock of a leader that is an hour behind
 // the one before, by setting it: there is one build for each time.
-func scheduleBehind(t *testing.T, l *testcluster.Lab) {
+func scheduleAfterClockJump(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
-	wantStatus(t, ended(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(small+`
+	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, fmt.Sprintf(smallJob+`
 schedule: [{cron: "%d * * * *", branch: main}]
 steps: [{command: 'true'}]
 `, due.Minute()))).ID), fsm.Passed)
-	builds := func(ctx context.Context) (byClock []api.Build, err error) {
+	builds := func(ctx context.Context) (scheduledBuilds []api.Build, err error) {
 		page, err := c.Builds(ctx, client.Filter{Repo: r.Name, Limit: 10})
 		for _, b := range page.Builds {
 			if b.Event == fsm.EventSchedule {
-				byClock = append(byClock, b)
+				scheduledBuilds = append(scheduledBuilds, b)
 			}
 		}
-		return byClock, err
+		return scheduledBuilds, err
 	}
 	for _, ahead := range []time.Duration{40 * time.Minute, 0, 40 * time.Minute} {
 		for _, n := range l.Nodes {
 			setClock(t, n, ahead)
 		}
-		passes(t, leader(t, l)) // whoever leads looks at the clock
+		runPassingBuild(t, leader(t, l)) // whoever leads looks at the clock
 		await(t, "the build of the schedule", func(ctx context.Context) (bool, error) {
 			found, err := builds(ctx)
 			return len(found) > 0, err
 		})
 	}
-	found, err := builds(deadline(t, patience))
+	found, err := builds(deadline(t, waitTimeout))
 	must(t, err)
 	if len(found) != 1 {
 		t.Errorf("one time of the schedule has made %d builds", len(found))
@@ -130,21 +130,21 @@ steps: [{command: 'true'}]
 
 // wantOrder reads the timelines of all builds: time does not go back in them, nor from one
 // build to the next.
-func wantOrder(t *testing.T, l *testcluster.Lab) {
+func wantMonotonicTimelines(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	c := anyNode(t, l)
 	var accepted time.Time
 	for _, id := range allBuilds(t, c) {
-		line, err := c.Timeline(deadline(t, patience), id)
+		timeline, err := c.Timeline(deadline(t, waitTimeout), id)
 		must(t, err)
-		if first := line.Moments[0].At; first.Before(accepted) {
+		if first := timeline.Moments[0].At; first.Before(accepted) {
 			t.Errorf("build %d was accepted at %s, the one before at %s", id, first, accepted)
 		}
-		accepted = line.Moments[0].At
+		accepted = timeline.Moments[0].At
 		var text strings.Builder
-		for i, m := range line.Moments {
+		for i, m := range timeline.Moments {
 			fmt.Fprintf(&text, "\n%s %s", m.At, m.What)
-			if i > 0 && m.At.Before(line.Moments[i-1].At) {
+			if i > 0 && m.At.Before(timeline.Moments[i-1].At) {
 				t.Errorf("the timeline of build %d goes back:%s", id, text.String())
 			}
 		}

@@ -17,17 +17,17 @@ import (
 )
 
 // largeStore is a server of Git LFS: the part of its API by which files are fetched.
-type largeStore map[string]string // by SHA-256
+type lfsServer map[string]string // by SHA-256
 
 // pointer keeps a file and gives what a repository has in its place.
-func (s largeStore) pointer(text string) string {
+func (s lfsServer) pointer(text string) string {
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 	s[id] = text
 	return fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", id, len(text))
 }
 
 // before answers for the large files of all repositories, and leaves the rest to git.
-func (s largeStore) before(git http.Handler) http.Handler {
+func (s lfsServer) middleware(git http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, found := s[path.Base(r.URL.Path)]
 		switch {
@@ -41,7 +41,7 @@ func (s largeStore) before(git http.Handler) http.Handler {
 	})
 }
 
-func (s largeStore) batch(w http.ResponseWriter, r *http.Request) {
+func (s lfsServer) batch(w http.ResponseWriter, r *http.Request) {
 	type object struct {
 		ID      string         `json:"oid"`
 		Size    int            `json:"size"`
@@ -66,11 +66,11 @@ func (s largeStore) batch(w http.ResponseWriter, r *http.Request) {
 // a token for all of it.
 func TestClone(t *testing.T) {
 	t.Parallel()
-	store := make(largeStore)
-	f := newForgeBehind(t, func(git http.Handler) http.Handler {
-		next := store.before(git)
+	store := make(lfsServer)
+	f := newForgeWithMiddleware(t, func(git http.Handler) http.Handler {
+		next := store.middleware(git)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if _, given, _ := r.BasicAuth(); given != "hunter2" {
+			if _, password, _ := r.BasicAuth(); password != "hunter2" {
 				w.Header().Set("WWW-Authenticate", `Basic realm="forge"`)
 				http.Error(w, "not you", http.StatusUnauthorized)
 				return
@@ -91,8 +91,8 @@ func TestClone(t *testing.T) {
 		t.Helper()
 		sha, err := r.Commit("next", files)
 		must(t, err)
-		b := ended(t, c, sent(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":"%s/acme/api.git","commit":%q,"ref":"refs/heads/main"}`, r.Name, f.url, sha)))
-		return job(t, b, "all").ID, outline(b)
+		b := awaitEnd(t, c, postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":"%s/acme/api.git","commit":%q,"ref":"refs/heads/main"}`, r.Name, f.url, sha)))
+		return job(t, b, "all").ID, summarize(b)
 	}
 	_, err = r.Commit("a submodule", map[string]string{
 		".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n", "large.bin": store.pointer("a large file\n"),
@@ -105,40 +105,40 @@ func TestClone(t *testing.T) {
 	_, err = r.Git("commit", "--quiet", "--message", "the library")
 	must(t, err)
 
-	const look = `steps: [{command: 'cat large.bin | head -n 1; ls library; git rev-list --count HEAD'}]`
-	id, _ := build(map[string]string{"narwhal.yml": small + `jobs:
-  all: {clone: {lfs: true, submodules: true, depth: 2}, ` + look + `}
+	const steps = `steps: [{command: 'cat large.bin | head -n 1; ls library; git rev-list --count HEAD'}]`
+	id, _ := build(map[string]string{"narwhal.yml": smallJob + `jobs:
+  all: {clone: {lfs: true, submodules: true, depth: 2}, ` + steps + `}
 `})
-	says(t, c, id, "a large file", "sum.c", "2")
-	id, _ = build(map[string]string{"narwhal.yml": small + "jobs:\n  all: {" + look + "}\n"})
-	says(t, c, id, "version https://git-lfs.github.com/spec/v1", "4")
+	wantLogLines(t, c, id, "a large file", "sum.c", "2")
+	id, _ = build(map[string]string{"narwhal.yml": smallJob + "jobs:\n  all: {" + steps + "}\n"})
+	wantLogLines(t, c, id, "version https://git-lfs.github.com/spec/v1", "4")
 
 	for url, why := range map[string]string{"file://" + r.Dir: "its host", "http://elsewhere.example/lfs": "elsewhere.example"} {
-		_, told := build(map[string]string{
-			"narwhal.yml": small + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n", ".lfsconfig": "[lfs]\n\turl = " + url + "\n",
+		_, summary := build(map[string]string{
+			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n", ".lfsconfig": "[lfs]\n\turl = " + url + "\n",
 		})
-		if !strings.Contains(told, why) || strings.Contains(told, "all passed") {
-			t.Errorf("large files of %s: %s", url, told)
+		if !strings.Contains(summary, why) || strings.Contains(summary, "all passed") {
+			t.Errorf("large files of %s: %s", url, summary)
 		}
 	}
 }
 
 // TestRunTakesWhatLiesHere: a laptop has no server to ask for submodules and large files,
 // but they lie in the checkout.
-func TestRunTakesWhatLiesHere(t *testing.T) {
+func TestRunUsesLocalSubmodulesAndLFS(t *testing.T) {
 	t.Parallel()
 	library, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "library"), "acme/library")
 	must(t, err)
 	_, err = library.Commit("first", map[string]string{"sum.c": "int sum;\n", ".gitignore": "*.o\n"})
 	must(t, err)
 	r := repository(t)
-	_, err = r.Commit("first", map[string]string{"narwhal.yml": small + `clone: {lfs: true, submodules: true}
+	_, err = r.Commit("first", map[string]string{"narwhal.yml": smallJob + `clone: {lfs: true, submodules: true}
 steps: [{command: 'cat large.bin; ls library; cat library/*.c'}]
 `})
 	must(t, err)
 	_, err = r.Git("-c", "protocol.file.allow=always", "submodule", "--quiet", "add", library.URL(), "library")
 	must(t, err)
-	pointer := make(largeStore).pointer("a large file\n")
+	pointer := make(lfsServer).pointer("a large file\n")
 	_, err = r.Commit("large", map[string]string{".gitattributes": "*.bin filter=lfs -text\n", "large.bin": pointer})
 	must(t, err)
 	for name, text := range map[string]string{"large.bin": "a large file\n", "library/new.c": "int more;\n", "library/sum.o": "made"} {

@@ -13,17 +13,17 @@ import (
 
 // patientHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine
 // would cause elections that look like those a test causes.
-const patientHeartbeat = 2 * time.Second
+const testHeartbeat = 2 * time.Second
 
 // steady are the default flags of test clusters. A node that is only waiting for a CPU is neither
 // deposed nor declared lost.
-var steady = []string{"--heartbeat", patientHeartbeat.String(), "--lost-after", "30s"}
+var stableFlags = []string{"--heartbeat", testHeartbeat.String(), "--lost-after", "30s"}
 
 // cluster starts a cluster for one test, with three nodes by default. If the test kills nothing
 // and needs no flags, use sharedCluster.
 func cluster(t *testing.T, opts testcluster.Options) *testcluster.Lab {
 	t.Helper()
-	opts.Args = slices.Concat(steady, opts.Args)
+	opts.Args = slices.Concat(stableFlags, opts.Args)
 	return clusterWithDefaultTimeouts(t, opts)
 }
 
@@ -36,7 +36,7 @@ func clusterWithDefaultTimeouts(t *testing.T, opts testcluster.Options) *testclu
 	if opts.Dir == "" {
 		opts.Dir = filepath.Join(t.TempDir(), "nodes")
 	}
-	l, err := testcluster.Start(deadline(t, patience), opts)
+	l, err := testcluster.Start(deadline(t, waitTimeout), opts)
 	must(t, err)
 	t.Cleanup(func() {
 		logNodesOnFailure(t, l)
@@ -58,9 +58,9 @@ var shared *testcluster.Lab
 func sharedCluster(t *testing.T) *testcluster.Lab {
 	t.Helper()
 	if shared == nil {
-		ctx := deadline(t, patience)
+		ctx := deadline(t, waitTimeout)
 		l, err := testcluster.Start(ctx, testcluster.Options{
-			Binary: binary, Dir: filepath.Join(scratch, "shared"), Args: steady, ApplyDelay: lateFollowers,
+			Binary: binary, Dir: filepath.Join(scratch, "shared"), Args: stableFlags, ApplyDelay: followerDelay,
 		})
 		must(t, err)
 		shared = l
@@ -82,7 +82,7 @@ func sharedCluster(t *testing.T) *testcluster.Lab {
 
 // revokeTokens frees the names of all tokens for the next test.
 func revokeTokens(t *testing.T, l *testcluster.Lab) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience) // the test's context has ended
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 	defer cancel()
 	c := anyNode(t, l)
 	tokens, err := c.Tokens(ctx)

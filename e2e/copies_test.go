@@ -21,55 +21,55 @@ import (
 // one node's address. First that node dies, then the one that the job runs on: the
 // stream goes on with what had been copied by then, and with the second
 // attempt, no line missing or twice.
-func TestLogStreamDoesNotBreak(t *testing.T) {
+func TestLogStreamSurvivesFailures(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 5, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 5, Args: fastFlags})
 	r, dir := repository(t), t.TempDir()
-	sign, counted := filepath.Join(dir, "sign"), filepath.Join(dir, "count")
-	sha := commit(t, r, strings.NewReplacer("SIGN", sign, "COUNT", counted).Replace(small+`
+	gate, countFile := filepath.Join(dir, "sign"), filepath.Join(dir, "count")
+	sha := commit(t, r, strings.NewReplacer("SIGN", gate, "COUNT", countFile).Replace(smallJob+`
 steps:
   - command: |
       i=0
       while [ ! -e SIGN ]; do i=$((i+1)); echo "line $i of attempt $NARWHAL_ATTEMPT"; echo $i > COUNT.$NARWHAL_ATTEMPT; sleep 0.02; done
 `))
-	leads := leader(t, l)
+	leaderNode := leader(t, l)
 	c := anyNode(t, l)
-	known, err := c.Nodes(deadline(t, patience))
+	known, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
-	var runs *testcluster.Node // not a voter: two of three that die are the majority
+	var runner *testcluster.Node // not a voter: two of three that die are the majority
 	for _, n := range l.Nodes {
 		if slices.ContainsFunc(known, func(v api.Node) bool { return v.ID == n.ID && v.Role != "voter" }) {
-			runs = n
+			runner = n
 		}
 	}
 	var build fsm.BuildID
 	count := func(attempt int) int {
-		data, err := os.ReadFile(counted + "." + strconv.Itoa(attempt))
+		data, err := os.ReadFile(countFile + "." + strconv.Itoa(attempt))
 		n, errN := strconv.Atoi(strings.TrimSpace(string(data)))
 		if err != nil || errN != nil { // it is being written
 			return 0
 		}
 		return n
 	}
-	atLeast := func(attempt, lines int) {
+	awaitLines := func(attempt, lines int) {
 		t.Helper()
 		await(t, fmt.Sprintf("attempt %d to print", attempt), func(context.Context) (bool, error) {
 			return count(attempt) >= lines, fmt.Errorf("it has printed %d", count(attempt))
 		})
 	}
-	only(t, l, runs, func() {
+	withOnlyNode(t, l, runner, func() {
 		build = trigger(t, c, r, sha).ID
-		atLeast(1, 10)
+		awaitLines(1, 10)
 	})
 	id := fsm.JobID{Build: build, Seq: 1}
 
 	lines := make(chan api.LogLine, 1<<16)
 	followed := make(chan error, 1)
 	var end *api.LogStatus
-	follower := nodeClient(t, leads)
+	follower := nodeClient(t, leaderNode)
 	go func() {
 		defer close(lines)
-		followed <- follower.FollowLog(deadline(t, patience), id, 0, func(e client.LogEvent) error {
+		followed <- follower.FollowLog(deadline(t, waitTimeout), id, 0, func(e client.LogEvent) error {
 			if e.Line != nil && e.Line.Step >= 0 {
 				lines <- *e.Line
 			}
@@ -80,13 +80,13 @@ steps:
 		})
 	}()
 	<-lines
-	must(t, leads.Crash())
-	atLeast(1, count(1)+50)
+	must(t, leaderNode.Crash())
+	awaitLines(1, count(1)+50)
 	printed := count(1)
-	awaitCopy(t, l, id, fmt.Sprintf("line %d of attempt 1\n", printed))
-	must(t, runs.Crash())
-	atLeast(2, 10)
-	must(t, os.WriteFile(sign, nil, 0o600))
+	awaitLogReplica(t, l, id, fmt.Sprintf("line %d of attempt 1\n", printed))
+	must(t, runner.Crash())
+	awaitLines(2, 10)
+	must(t, os.WriteFile(gate, nil, 0o600))
 
 	next := map[int]int{1: 2, 2: 1} // the first line is read
 	for line := range lines {
@@ -113,7 +113,7 @@ steps:
 			continue
 		}
 		var text strings.Builder
-		must(t, nodeClient(t, n).ReadLog(deadline(t, patience), id, 1, &text))
+		must(t, nodeClient(t, n).ReadLog(deadline(t, waitTimeout), id, 1, &text))
 		if got := strings.Count(text.String(), "of attempt 1\n"); got < printed {
 			t.Errorf("%s shows %d lines of attempt 1, %d were printed", n.Name, got, printed)
 		}
@@ -121,7 +121,7 @@ steps:
 }
 
 // awaitCopy waits until a node has a copy of the log of a job's first attempt with a text.
-func awaitCopy(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
+func awaitLogReplica(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("a copy of the log with %q", text), func(context.Context) (bool, error) {
 		for _, n := range l.Nodes {

@@ -21,16 +21,16 @@ import (
 // TestCrowd has 200 browsers follow one busy log, over all nodes, while 1,000 clients ask
 // once a second how its build stands: every follower gets every line, and every client the
 // end. How fast that is `make bench BENCH=followers` and BENCH=api say.
-func TestCrowd(t *testing.T) {
+func TestManyClients(t *testing.T) {
 	t.Parallel()
 	const browsers, clients, lines = 200, 1000, 4000
 	l := cluster(t, testcluster.Options{Args: []string{"--rate-limit", "1000000"}})
 	c, r := anyNode(t, l), repository(t)
-	sign := filepath.Join(t.TempDir(), "sign")
-	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: "+strconv.Quote(testcluster.Numbers(sign, lines, 1000))+"}]\n"))
-	id := running(t, c, made.ID, "build").ID
+	gate := filepath.Join(t.TempDir(), "sign")
+	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: "+strconv.Quote(testcluster.Numbers(gate, lines, 1000))+"}]\n"))
+	id := awaitRunning(t, c, created.ID, "build").ID
 
-	all, ctx := errgroup.WithContext(deadline(t, 2*patience))
+	all, ctx := errgroup.WithContext(deadline(t, 2*waitTimeout))
 	ready := make(chan struct{}, browsers)
 	for i := range browsers {
 		f := &testcluster.Follower{Node: l.Nodes[i%len(l.Nodes)], Job: id, Ready: func() { ready <- struct{}{} }, Late: func(float64) {}}
@@ -52,7 +52,7 @@ func TestCrowd(t *testing.T) {
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-			return poll(ctx, l.Nodes[i%len(l.Nodes)], made.ID)
+			return pollBuild(ctx, l.Nodes[i%len(l.Nodes)], created.ID)
 		})
 	}
 	all.Go(func() error {
@@ -63,24 +63,24 @@ func TestCrowd(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-		return os.WriteFile(sign, nil, 0o600)
+		return os.WriteFile(gate, nil, 0o600)
 	})
 	must(t, all.Wait())
 }
 
 // poll asks a node once a second, on a connection of its own, until a build has passed.
-func poll(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
+func pollBuild(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 	c := &http.Client{Transport: &http.Transport{}}
 	defer c.CloseIdleConnections()
-	every := time.NewTicker(time.Second)
-	defer every.Stop()
-	for tag := ""; ; {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for etag := ""; ; {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/api/v1/builds/%d", n.API, id), nil)
 		if err != nil {
 			return err
 		}
 		req.Header.Set("Authorization", "Bearer "+n.Token)
-		req.Header.Set("If-None-Match", tag)
+		req.Header.Set("If-None-Match", etag)
 		resp, err := c.Do(req)
 		if err != nil {
 			return err
@@ -88,7 +88,7 @@ func poll(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 		var b api.Build
 		if resp.StatusCode == http.StatusOK {
 			err = json.NewDecoder(resp.Body).Decode(&b)
-			tag = resp.Header.Get("ETag")
+			etag = resp.Header.Get("ETag")
 		} else if resp.StatusCode != http.StatusNotModified {
 			err = fmt.Errorf("a client at %s is answered %s", n.Name, resp.Status)
 		}
@@ -102,7 +102,7 @@ func poll(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 			return fmt.Errorf("build %d is %s: %s", id, b.Status, b.Reason)
 		}
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -33,21 +33,21 @@ func TestDiskFull(t *testing.T) {
 	})
 	l := cluster(t, testcluster.Options{Nodes: 1, Dir: filepath.Join(dir, "nodes"), Args: []string{"--disk-high", "80%", "--disk-low", "160Mi"}})
 	n, r := l.Nodes[0], repository(t)
-	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
+	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	first := trigger(t, anyNode(t, l), r, sha)
-	wantStatus(t, ended(t, anyNode(t, l), first.ID), fsm.Passed)
+	wantStatus(t, awaitEnd(t, anyNode(t, l), first.ID), fsm.Passed)
 	must(t, n.Stop())
 	labels, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "narwhal.json"))
 	must(t, err)
 	if len(labels) != 1 {
 		t.Fatalf("the node has the mirrors %v", labels)
 	}
-	long := time.Now().Add(-3 * time.Hour)
-	must(t, os.Chtimes(labels[0], long, long))
-	others := filepath.Join(dir, "others")
-	must(t, os.WriteFile(others, make([]byte, 190<<20), 0o600)) // with what the node keeps for itself 87% of 256 MiB
+	old := time.Now().Add(-3 * time.Hour)
+	must(t, os.Chtimes(labels[0], old, old))
+	filler := filepath.Join(dir, "others")
+	must(t, os.WriteFile(filler, make([]byte, 190<<20), 0o600)) // with what the node keeps for itself 87% of 256 MiB
 
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the mirror to go", func(context.Context) (bool, error) {
 		_, err := os.Stat(labels[0])
 		return os.IsNotExist(err), err
@@ -58,24 +58,24 @@ func TestDiskFull(t *testing.T) {
 	})
 	settle(t, l)
 	c := anyNode(t, l)
-	made := trigger(t, c, r, sha)
-	b := until(t, c, made.ID, "the plan is there", func(b api.Build) bool { return len(b.Jobs) == 1 })
-	wantFull(t, c, b.Jobs[0].ID)
+	created := trigger(t, c, r, sha)
+	b := awaitBuild(t, c, created.ID, "the plan is there", func(b api.Build) bool { return len(b.Jobs) == 1 })
+	awaitDiskFullReason(t, c, b.Jobs[0].ID)
 
 	await(t, "the list of nodes to show it", func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
 		return len(nodes) == 1 && nodes[0].DiskFull, err
 	})
 
-	must(t, os.Remove(others))
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
+	must(t, os.Remove(filler))
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	if log := n.Log(); strings.Count(log, full) != 1 || strings.Count(log, "there is room on the disk again") != 1 {
 		t.Error("it was not said once that the disk is full, and once that it isn't")
 	}
 }
 
 // wantFull waits until whoever leads keeps a job waiting for a disk that is full.
-func wantFull(t *testing.T, c *client.Client, job fsm.JobID) {
+func awaitDiskFullReason(t *testing.T, c *client.Client, job fsm.JobID) {
 	t.Helper()
 	await(t, "the leader to say why nothing runs", func(ctx context.Context) (bool, error) {
 		x, err := c.Why(ctx, job)

@@ -30,16 +30,16 @@ func TestDocker(t *testing.T) {
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // a node that is killed counts as its machine
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
-			"what a step sees":    whatAStepSees,
+			"what a step sees":    containerEnvironment,
 			"dependencies":        dependencies,
 			"labels and limits":   labelsAndLimits,
 			"out of memory":       outOfMemory,
 			"timeout":             containerTimeout,
 			"cancel":              cancelContainers,
-			"a volume goes too":   volumeGoes,
+			"a volume goes too":   volumeIsRemoved,
 			"missing image":       missingImage,
 			"default image":       defaultImage,
-			"no name of an image": noImageName,
+			"no name of an image": invalidImageName,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -47,12 +47,12 @@ func TestDocker(t *testing.T) {
 			})
 		}
 	})
-	t.Run("adopted after a kill", func(t *testing.T) { adopted(t, l, e, (*testcluster.Node).Kill) })
-	t.Run("adopted after a stop", func(t *testing.T) { adopted(t, l, e, (*testcluster.Node).Stop) })
-	t.Run("run elsewhere", func(t *testing.T) { runElsewhere(t, l, e) })
+	t.Run("adopted after a kill", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Kill) })
+	t.Run("adopted after a stop", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Stop) })
+	t.Run("run elsewhere", func(t *testing.T) { rescheduleAfterKill(t, l, e) })
 }
 
-func whatAStepSees(t *testing.T, l *testcluster.Lab, _ engine) {
+func containerEnvironment(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, `
 image: `+busyboxImage+`
@@ -74,7 +74,7 @@ steps:
       test ! -e /var/run/docker.sock && echo no socket
       mount -t tmpfs none /mnt 2>/dev/null || echo no mount
 `)
-	b := ended(t, c, trigger(t, c, r, sha).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
 	text := logText(t, c, id)
@@ -93,10 +93,10 @@ steps:
 
 func dependencies(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	withAPK := e.derive(t, busyboxImage, map[string]string{
+	withAPK := e.deriveImage(t, busyboxImage, map[string]string{
 		"sbin/apk": "#!/bin/sh\necho apk \"$@\"\nprintf '#!/bin/sh\\necho I am figlet\\n' >/bin/figlet\nchmod +x /bin/figlet\n",
 	}, "")
-	b := ended(t, c, trigger(t, c, r, commit(t, r, `
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `
 resources: {cpu: 500m, memory: 64Mi}
 jobs:
   there:
@@ -116,36 +116,36 @@ jobs:
         command: figlet
 `)).ID)
 	wantStatus(t, b, fsm.Errored)
-	there, missing, nobody := job(t, b, "there"), job(t, b, "missing"), job(t, b, "nobody")
-	if text := logText(t, c, there.ID); there.Status != fsm.Passed || !strings.Contains(text, "git version") || strings.Contains(text, "installing") {
-		t.Errorf("what the image has is %s, and installed?\n%s", there.Status, text)
+	installed, missing, noInstaller := job(t, b, "there"), job(t, b, "missing"), job(t, b, "nobody")
+	if text := logText(t, c, installed.ID); installed.Status != fsm.Passed || !strings.Contains(text, "git version") || strings.Contains(text, "installing") {
+		t.Errorf("what the image has is %s, and installed?\n%s", installed.Status, text)
 	}
 	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed || !strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
 		t.Errorf("what the image has not is %s:\n%s", missing.Status, text)
 	}
-	if nobody.Status != fsm.Errored || nobody.Cause != fsm.CauseConfig || !strings.Contains(nobody.Reason, "nothing to install figlet with") {
-		t.Errorf("an image without an installer: %s (%s) %s", nobody.Status, nobody.Cause, nobody.Reason)
+	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig || !strings.Contains(noInstaller.Reason, "nothing to install figlet with") {
+		t.Errorf("an image without an installer: %s (%s) %s", noInstaller.Status, noInstaller.Cause, noInstaller.Reason)
 	}
 }
 
 func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
-	j := running(t, c, made.ID, "build")
-	seen := e.container(t, j.ID)
+	created := trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: while test ! -e go; do sleep 0.1; done}]\n"))
+	j := awaitRunning(t, c, created.ID, "build")
+	info := e.container(t, j.ID)
 	want := map[string]string{
-		"narwhal.cluster": e.cluster, "narwhal.node": string(j.Node), "narwhal.build": strconv.FormatUint(uint64(made.ID), 10),
+		"narwhal.cluster": e.cluster, "narwhal.node": string(j.Node), "narwhal.build": strconv.FormatUint(uint64(created.ID), 10),
 		"narwhal.job": j.ID.String(), "narwhal.attempt": "1",
 	}
 	for name, value := range want {
-		if seen.Config.Labels[name] != value {
-			t.Errorf("label %s is %q, want %q", name, seen.Config.Labels[name], value)
+		if info.Config.Labels[name] != value {
+			t.Errorf("label %s is %q, want %q", name, info.Config.Labels[name], value)
 		}
 	}
-	if token := seen.Config.Labels["narwhal.token"]; len(token) != 29 || strings.Trim(token, "-0") == "" {
+	if token := info.Config.Labels["narwhal.token"]; len(token) != 29 || strings.Trim(token, "-0") == "" {
 		t.Errorf("label narwhal.token is %q", token)
 	}
-	host := seen.HostConfig
+	host := info.HostConfig
 	if host.Privileged || !slices.Equal(host.CapDrop, []string{"ALL"}) || !slices.Contains(host.SecurityOpt, "no-new-privileges") {
 		t.Errorf("privileged %v, drops %v, options %v", host.Privileged, host.CapDrop, host.SecurityOpt)
 	}
@@ -155,8 +155,8 @@ func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 	if !strings.HasPrefix(string(host.NetworkMode), "narwhal-"+string(j.Node)+"-") || len(host.PortBindings) != 0 {
 		t.Errorf("it is on network %s, with the ports %v", host.NetworkMode, host.PortBindings)
 	}
-	put(t, seen, "go")
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
+	touchInWorkspace(t, info, "go")
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	if left := e.containers(t, j.ID); len(left) != 0 {
 		t.Errorf("%d containers are left after the build", len(left))
 	}
@@ -164,7 +164,7 @@ func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 
 func outOfMemory(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, `
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, `
 image: `+busyboxImage+`
 resources: {cpu: 500m, memory: 64Mi}
 steps:
@@ -175,7 +175,7 @@ steps:
 	wantStatus(t, b, fsm.Failed)
 	j := job(t, b, "build")
 	if b.Cause != fsm.CauseOOM || j.Cause != fsm.CauseOOM || !strings.Contains(j.Reason, "memory limit of 64") || len(j.Attempts) != 1 {
-		t.Errorf("want oom, its limit and no second attempt: %s", outline(b))
+		t.Errorf("want oom, its limit and no second attempt: %s", summarize(b))
 	}
 	a := j.Attempts[0]
 	if steps := a.Steps; len(steps) != 3 || steps[0].Status != fsm.Passed || steps[1].Cause != fsm.CauseOOM || steps[2].Status != fsm.Skipped {
@@ -188,10 +188,10 @@ steps:
 
 func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"timeout: 1s\nsteps: [{command: sleep 600}, {command: echo later}]\n")).ID)
 	wantStatus(t, b, fsm.Failed)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseTimeout || len(e.containers(t, j.ID)) != 0 {
-		t.Errorf("want timeout and no container: %s", outline(b))
+		t.Errorf("want timeout and no container: %s", summarize(b))
 	}
 }
 
@@ -199,7 +199,7 @@ func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 // killed.
 func cancelContainers(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, inBusybox+`
+	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   polite:
     steps:
@@ -218,13 +218,13 @@ jobs:
 	names := []string{"polite", "deaf"}
 	var jobs []api.Job
 	for _, name := range names {
-		j := running(t, c, made.ID, name)
+		j := awaitRunning(t, c, created.ID, name)
 		awaitLog(t, c, j.ID, "ready\n")
 		jobs = append(jobs, j)
 	}
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	wantStatus(t, ended(t, c, made.ID), fsm.Canceled)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Canceled)
 	for i, j := range jobs {
 		text := logText(t, c, j.ID)
 		if strings.Count(text, names[i]+" got TERM\n") != 1 || strings.Contains(text, "later\n") {
@@ -238,21 +238,21 @@ jobs:
 
 // volumeGoes builds in an image that has a volume: the engine makes one without a
 // name for each container.
-func volumeGoes(t *testing.T, l *testcluster.Lab, e engine) {
+func volumeIsRemoved(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, "image: "+e.derive(t, busyboxImage, nil, "VOLUME /data")+`
+	created := trigger(t, c, r, commit(t, r, "image: "+e.deriveImage(t, busyboxImage, nil, "VOLUME /data")+`
 resources: {cpu: 250m, memory: 32Mi}
 steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 `))
-	seen := e.container(t, running(t, c, made.ID, "build").ID)
-	at := slices.IndexFunc(seen.Mounts, func(m container.MountPoint) bool { return m.Type == mount.TypeVolume })
+	info := e.container(t, awaitRunning(t, c, created.ID, "build").ID)
+	at := slices.IndexFunc(info.Mounts, func(m container.MountPoint) bool { return m.Type == mount.TypeVolume })
 	if at < 0 {
-		t.Fatalf("it has no volume: %+v", seen.Mounts)
+		t.Fatalf("it has no volume: %+v", info.Mounts)
 	}
-	put(t, seen, "go")
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	if _, err := e.api.VolumeInspect(deadline(t, patience), seen.Mounts[at].Name); !errdefs.IsNotFound(err) {
-		t.Errorf("volume %s is left: %v", seen.Mounts[at].Name, err)
+	touchInWorkspace(t, info, "go")
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	if _, err := e.api.VolumeInspect(deadline(t, waitTimeout), info.Mounts[at].Name); !errdefs.IsNotFound(err) {
+		t.Errorf("volume %s is left: %v", info.Mounts[at].Name, err)
 	}
 }
 
@@ -260,10 +260,10 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
-	b := ended(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: "+name+"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseImagePull || len(j.Attempts) != 3 || !strings.Contains(j.Reason, "pull image "+name) {
-		t.Errorf("want three attempts, and the image's name: %s", outline(b))
+		t.Errorf("want three attempts, and the image's name: %s", summarize(b))
 	}
 	if !strings.Contains(b.Reason, name) {
 		t.Errorf("the build's reason is %q", b.Reason)
@@ -274,26 +274,26 @@ func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 // no registry, so it is enough that it is asked for.
 func defaultImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
-	b := until(t, c, made.ID, "it is planned", func(b api.Build) bool { _, ok := find(b, "build"); return ok })
+	created := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
+	b := awaitBuild(t, c, created.ID, "it is planned", func(b api.Build) bool { _, ok := findJob(b, "build"); return ok })
 	if j := job(t, b, "build"); j.Image != "ubuntu" {
 		t.Errorf("the image is %q", j.Image)
 	}
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 }
 
-func noImageName(t *testing.T, l *testcluster.Lab, _ engine) {
+func invalidImageName(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "Not/A/Name:") {
-		t.Errorf("want config, and what is wrong: %s", outline(b))
+		t.Errorf("want config, and what is wrong: %s", summarize(b))
 	}
 }
 
 // waits has two steps that each wait for a file.
-const waits = inBusybox + `
+const twoGatedSteps = inBusybox + `
 steps:
   - command: |
       echo first begun
@@ -307,89 +307,89 @@ steps:
 
 // adopted ends the node that a job runs on and starts it again. The job's first
 // step ends, and its second begins, while no narwhal is there.
-func adopted(t *testing.T, l *testcluster.Lab, e engine, end func(*testcluster.Node) error) {
+func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*testcluster.Node) error) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, waits))
-	j := running(t, c, made.ID, "build")
+	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
+	j := awaitRunning(t, c, created.ID, "build")
 	awaitLog(t, c, j.ID, "first begun\n")
-	before, n := e.container(t, j.ID), nodeOf(t, l, j.Node)
-	must(t, end(n))
+	before, n := e.container(t, j.ID), nodeByID(t, l, j.Node)
+	must(t, stop(n))
 
-	put(t, before, "go-1")
-	file := mounted(t, before, "/narwhal/job/log")
+	touchInWorkspace(t, before, "go-1")
+	file := mountSource(t, before, "/narwhal/job/log")
 	await(t, "the second step to begin without narwhal", func(context.Context) (bool, error) {
 		data, err := os.ReadFile(file)
 		return bytes.Contains(data, []byte("second begun")), err
 	})
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	c = anyNode(t, l)
 	awaitLog(t, c, j.ID, "second begun\n")
 	if after := e.container(t, j.ID); after.ID != before.ID || after.State.StartedAt != before.State.StartedAt || !after.State.Running {
 		t.Fatalf("container %.12s has become %.12s, %+v", before.ID, after.ID, after.State)
 	}
-	put(t, before, "go-2")
-	b := ended(t, c, made.ID)
+	touchInWorkspace(t, before, "go-2")
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	if j := job(t, b, "build"); len(j.Attempts) != 1 || len(j.Attempts[0].Steps) != 2 {
-		t.Errorf("want one attempt with two steps: %s", outline(b))
+		t.Errorf("want one attempt with two steps: %s", summarize(b))
 	}
-	if made := e.created(t, j.ID); made != 1 {
-		t.Errorf("the engine has made %d containers for job %s", made, j.ID)
+	if created := e.createdCount(t, j.ID); created != 1 {
+		t.Errorf("the engine has made %d containers for job %s", created, j.ID)
 	}
-	if text := logText(t, c, j.ID); said(text) != "first begun, first done, second begun, second done" {
+	if text := logText(t, c, j.ID); progressLines(text) != "first begun, first done, second begun, second done" {
 		t.Errorf("the log has a gap, or repeats:\n%s", text)
 	}
 }
 
 // runElsewhere kills the node that a job runs on. Its container runs on, while the
 // job is run again on another node; when the node is back the container goes.
-func runElsewhere(t *testing.T, l *testcluster.Lab, e engine) {
+func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, waits))
-	j := running(t, c, made.ID, "build")
+	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
+	j := awaitRunning(t, c, created.ID, "build")
 	awaitLog(t, c, j.ID, "first begun\n")
-	old, n := e.container(t, j.ID), nodeOf(t, l, j.Node)
+	old, n := e.container(t, j.ID), nodeByID(t, l, j.Node)
 	must(t, n.Kill())
 	c = anyNode(t, l)
-	b := until(t, c, made.ID, "the second attempt runs", func(b api.Build) bool {
-		j, ok := find(b, "build")
+	b := awaitBuild(t, c, created.ID, "the second attempt runs", func(b api.Build) bool {
+		j, ok := findJob(b, "build")
 		return ok && len(j.Attempts) == 2 && j.Status == fsm.Running
 	})
 	j = job(t, b, "build")
 	if lost := j.Attempts[0]; lost.Cause != fsm.CauseNodeLost || j.Attempts[1].Node == lost.Node {
-		t.Errorf("want node_lost, and another node: %s", outline(b))
+		t.Errorf("want node_lost, and another node: %s", summarize(b))
 	}
-	for _, seen := range e.containers(t, j.ID) {
-		if !seen.State.Running {
-			t.Errorf("container %.12s of attempt %s has ended", seen.ID, seen.Config.Labels["narwhal.attempt"])
+	for _, info := range e.containers(t, j.ID) {
+		if !info.State.Running {
+			t.Errorf("container %.12s of attempt %s has ended", info.ID, info.Config.Labels["narwhal.attempt"])
 		}
-		put(t, seen, "go-1")
-		if seen.ID != old.ID {
-			put(t, seen, "go-2")
+		touchInWorkspace(t, info, "go-1")
+		if info.ID != old.ID {
+			touchInWorkspace(t, info, "go-2")
 		}
 	}
-	b = ended(t, c, made.ID)
+	b = awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
-	if text := logText(t, c, j.ID); said(text) != "first begun, first done, second begun, second done" {
+	if text := logText(t, c, j.ID); progressLines(text) != "first begun, first done, second begun, second done" {
 		t.Errorf("the second attempt's log:\n%s", text)
 	}
 	if left := e.container(t, j.ID); left.ID != old.ID {
 		t.Fatalf("container %.12s is left, want the dead node's", left.ID)
 	}
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the superseded container to go", func(context.Context) (bool, error) {
 		return len(e.containers(t, j.ID)) == 0, fmt.Errorf("it is there")
 	})
 	// By the client that saw the end: a node that has just started may be behind, and
 	// waits for the index that the client has seen.
-	now, err := c.Build(deadline(t, patience), made.ID)
+	now, err := c.Build(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if now.Status != fsm.Passed || now.EndedAt != b.EndedAt || len(job(t, now, "build").Attempts) != 2 {
-		t.Errorf("the build has changed after its end: %s", outline(now))
+		t.Errorf("the build has changed after its end: %s", summarize(now))
 	}
-	if made := e.created(t, j.ID); made != 2 {
-		t.Errorf("the engine has made %d containers for two attempts", made)
+	if created := e.createdCount(t, j.ID); created != 2 {
+		t.Errorf("the engine has made %d containers for two attempts", created)
 	}
 }
 
@@ -404,7 +404,7 @@ func awaitLog(t *testing.T, c *client.Client, id fsm.JobID, text string) {
 }
 
 // said are the lines of a log of the job waits.
-func said(text string) string {
+func progressLines(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "first ") || strings.HasPrefix(line, "second ") {
@@ -414,7 +414,7 @@ func said(text string) string {
 	return strings.Join(lines, ", ")
 }
 
-func nodeOf(t *testing.T, l *testcluster.Lab, id fsm.NodeID) *testcluster.Node {
+func nodeByID(t *testing.T, l *testcluster.Lab, id fsm.NodeID) *testcluster.Node {
 	t.Helper()
 	for _, n := range l.Nodes {
 		if n.ID == id {

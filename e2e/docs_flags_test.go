@@ -17,7 +17,7 @@ import (
 // is given as KEY=VALUE.
 func cli(t *testing.T, env []string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, patience), binary, args...)
+	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs

@@ -13,28 +13,28 @@ import (
 )
 
 // drilled is what `narwhal drill --json` prints.
-type drilled struct {
+type drillReport struct {
 	Nodes, Voters int
-	Leader        struct{ Detected, Dispatch spread }
-	Runner        struct{ Detected, Rerun spread }
-	Partition     struct{ Detected, Dispatch spread }
+	Leader        struct{ Detected, Dispatch drillTiming }
+	Runner        struct{ Detected, Rerun drillTiming }
+	Partition     struct{ Detected, Dispatch drillTiming }
 
 	Builds, Lost, Doubled, Disturbed, Diverged int
 }
 
-type spread struct {
+type drillTiming struct {
 	N   int     `json:"n"`
 	Max float64 `json:"max_s"`
 }
 
-func (d drilled) check(t *testing.T, builds int) {
+func (d drillReport) check(t *testing.T, builds int) {
 	t.Helper()
 	if d.Builds != builds || d.Lost != 0 || d.Doubled != 0 || d.Disturbed != 0 || d.Diverged != 0 {
 		t.Errorf("want %d builds and nothing else: %+v", builds, d)
 	}
 }
 
-func drill(t *testing.T, env []string, args ...string) (d drilled) {
+func runDrill(t *testing.T, env []string, args ...string) (d drillReport) {
 	t.Helper()
 	out, errs, code := cli(t, env, append([]string{"drill", "--json", "--running", "5", "--queued", "40"}, args...)...)
 	if code != 0 {
@@ -52,7 +52,7 @@ func TestLocalDrill(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Fatal("a network that can be cut takes root")
 	}
-	d := drill(t, nil, "--local", "3", "--partition", "--runner-kills", "0")
+	d := runDrill(t, nil, "--local", "3", "--partition", "--runner-kills", "0")
 	d.check(t, 2*45)
 	if d.Nodes != 3 || d.Voters != 3 || d.Leader.Dispatch.N != 1 || d.Leader.Dispatch.Max <= 0 || d.Partition.Dispatch.N != 1 || d.Partition.Dispatch.Max <= 0 {
 		t.Errorf("%+v", d)
@@ -62,12 +62,12 @@ func TestLocalDrill(t *testing.T) {
 // TestDrill drills a cluster that runs, once all its nodes let it.
 func TestDrill(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	env := []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}
 	for _, n := range l.Nodes[1:] {
 		n.Args = []string{"--allow-drill"}
 		must(t, n.Stop())
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 	}
 	settle(t, l)
 	for _, tt := range []struct {
@@ -87,21 +87,21 @@ func TestDrill(t *testing.T) {
 	n := l.Nodes[0]
 	n.Args = []string{"--allow-drill"}
 	must(t, n.Stop())
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 
 	ctx, cancel := context.WithCancel(t.Context())
-	var tender errgroup.Group
-	tender.Go(func() error { return l.Tend(ctx) })
+	var supervisor errgroup.Group
+	supervisor.Go(func() error { return l.Tend(ctx) })
 	t.Cleanup(func() {
 		cancel()
-		must(t, tender.Wait())
+		must(t, supervisor.Wait())
 	})
-	d := drill(t, env, "--yes", "--runner-down", "25s", "--leader-down", "1s")
+	d := runDrill(t, env, "--yes", "--runner-down", "25s", "--leader-down", "1s")
 	d.check(t, 2*45)
 	if d.Leader.Dispatch.N != 1 || d.Runner.Rerun.N < 1 || d.Runner.Rerun.Max <= d.Leader.Dispatch.Max {
 		t.Errorf("%+v", d)
 	}
-	if told := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "a drill ends this process"); told != 2 {
-		t.Errorf("the nodes' logs tell of %d crashes", told)
+	if crashes := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "a drill ends this process"); crashes != 2 {
+		t.Errorf("the nodes' logs tell of %d crashes", crashes)
 	}
 }

@@ -37,25 +37,25 @@ const (
 
 // engine is what the real Docker engine has of one cluster.
 type engine struct {
-	api     *docker.Client
-	cluster string // its ID
-	made    *made
+	api       *docker.Client
+	cluster   string // its ID
+	creations *createCounter
 }
 
 // made counts the containers that the engine makes, by cluster and job, while a test
 // runs: the engine itself remembers some hundred events, of all tests together.
-type made struct {
+type createCounter struct {
 	mu     sync.Mutex
 	counts map[[2]string]int
-	broken error
+	err    error
 }
 
 // countMade counts from now on.
-func countMade(t *testing.T, api *docker.Client) *made {
+func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	t.Helper()
-	m := &made{counts: make(map[[2]string]int)}
+	m := &createCounter{counts: make(map[[2]string]int)}
 	ctx, cancel := context.WithCancel(context.Background())
-	messages, errs := api.Events(ctx, events.ListOptions{Since: stamp(time.Now()), Filters: filters.NewArgs(
+	messages, errc := api.Events(ctx, events.ListOptions{Since: eventTime(time.Now()), Filters: filters.NewArgs(
 		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("event", string(events.ActionCreate)))})
 	var counting sync.WaitGroup
 	counting.Go(func() {
@@ -65,9 +65,9 @@ func countMade(t *testing.T, api *docker.Client) *made {
 				m.mu.Lock()
 				m.counts[[2]string{e.Actor.Attributes["narwhal.cluster"], e.Actor.Attributes["narwhal.job"]}]++
 				m.mu.Unlock()
-			case err := <-errs:
+			case err := <-errc:
 				m.mu.Lock()
-				m.broken = err
+				m.err = err
 				m.mu.Unlock()
 				return
 			}
@@ -87,31 +87,31 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, en
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
-	e := engine{api: api, made: countMade(t, api)}
+	e := engine{api: api, creations: countCreations(t, api)}
 	for _, name := range []string{busyboxImage, debianImage} {
-		if _, err := api.ImageInspect(deadline(t, patience), name); err != nil {
+		if _, err := api.ImageInspect(deadline(t, waitTimeout), name); err != nil {
 			t.Fatalf("%v; run scripts/images.sh busybox debian", err)
 		}
 	}
 	opts.Executor = "docker"
 	l := cluster(t, opts)
-	status, err := anyNode(t, l).Status(deadline(t, patience))
+	status, err := anyNode(t, l).Status(deadline(t, waitTimeout))
 	must(t, err)
 	e.cluster = status.ClusterID
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+		ctx, cancel := context.WithTimeout(context.Background(), 2*waitTimeout)
 		defer cancel()
 		killed := make(map[*testcluster.Node]bool)
 		for _, n := range l.Nodes {
 			killed[n] = !n.Running()
 		}
-		err := e.clearedUp(ctx, l)
+		err := e.stopNodes(ctx, l)
 		for _, n := range l.Nodes {
 			if dropTable(ctx, n) && !killed[n] {
 				t.Errorf("%s has left its nftables table", n.Name)
 			}
 		}
-		if err = errors.Join(err, e.empty(ctx, l)); err != nil {
+		if err = errors.Join(err, e.removeLeftovers(ctx, l)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -120,11 +120,11 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, en
 
 // clearedUp stops all nodes. A node waits some seconds for its engine, and says so when it
 // leaves something to its next start: that one has to clear it up.
-func (e engine) clearedUp(ctx context.Context, l *testcluster.Lab) error {
+func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
 	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	for range 3 {
 		var again atomic.Bool
-		if err := each(nodes, func(n *testcluster.Node) error {
+		if err := forEachNode(nodes, func(n *testcluster.Node) error {
 			from := len(n.Log())
 			err := n.Stop()
 			if strings.Contains(n.Log()[from:], "to the next start") {
@@ -134,24 +134,24 @@ func (e engine) clearedUp(ctx context.Context, l *testcluster.Lab) error {
 		}); err != nil || !again.Load() {
 			return err
 		}
-		left, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelled()})
+		left, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
 		if err != nil {
 			return err
 		}
-		if err := each(nodes, func(n *testcluster.Node) error { return n.Start(ctx) }); err != nil {
+		if err := forEachNode(nodes, func(n *testcluster.Node) error { return n.Start(ctx) }); err != nil {
 			return err
 		}
-		if err := e.gone(ctx, left); err != nil {
+		if err := e.awaitRemoved(ctx, left); err != nil {
 			return err
 		}
 	}
-	return each(nodes, (*testcluster.Node).Stop)
+	return forEachNode(nodes, (*testcluster.Node).Stop)
 }
 
 // gone waits until the engine has none of these containers any more.
-func (e engine) gone(ctx context.Context, these []container.Summary) error {
+func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary) error {
 	return testcluster.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
-		for _, c := range these {
+		for _, c := range containers {
 			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
 				return false, errors.Join(err, fmt.Errorf("container %.12s %s is there", c.ID, c.Names))
 			}
@@ -161,7 +161,7 @@ func (e engine) gone(ctx context.Context, these []container.Summary) error {
 }
 
 // each does something with all nodes at a time.
-func each(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
+func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
 	var all errgroup.Group
 	for _, n := range nodes {
 		all.Go(func() error { return do(n) })
@@ -171,16 +171,16 @@ func each(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
 
 // empty tells what the cluster has left, and removes it: it is not to make other
 // tests fail too.
-func (e engine) empty(ctx context.Context, l *testcluster.Lab) error {
-	var errs []error
-	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelled()})
-	errs = append(errs, err)
+func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
+	var problems []error
+	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
+	problems = append(problems, err)
 	for _, c := range found {
-		errs = append(errs, fmt.Errorf("container %.12s of job %s is left (%s)", c.ID, c.Labels["narwhal.job"], c.Status),
+		problems = append(problems, fmt.Errorf("container %.12s of job %s is left (%s)", c.ID, c.Labels["narwhal.job"], c.Status),
 			e.api.ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}))
 	}
-	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelled()})
-	errs = append(errs, err)
+	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelFilter()})
+	problems = append(problems, err)
 	for _, n := range networks {
 		err := e.api.NetworkRemove(ctx, n.ID)
 		if err != nil && slices.ContainsFunc(l.Nodes, func(node *testcluster.Node) bool {
@@ -188,13 +188,13 @@ func (e engine) empty(ctx context.Context, l *testcluster.Lab) error {
 		}) {
 			continue // its node has tried, and nobody can: moby/moby#42119
 		}
-		errs = append(errs, fmt.Errorf("network %s is left", n.Name), err)
+		problems = append(problems, fmt.Errorf("network %s is left", n.Name), err)
 	}
-	return errors.Join(errs...)
+	return errors.Join(problems...)
 }
 
 // labelled are the filters for what is the cluster's, and has more labels.
-func (e engine) labelled(more ...string) filters.Args {
+func (e engine) labelFilter(more ...string) filters.Args {
 	args := filters.NewArgs(filters.Arg("label", "narwhal.cluster="+e.cluster))
 	for _, l := range more {
 		args.Add("label", l)
@@ -205,16 +205,16 @@ func (e engine) labelled(more ...string) filters.Args {
 // containers are those of a job that are there now, whatever their state.
 func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectResponse {
 	t.Helper()
-	found, err := e.api.ContainerList(deadline(t, patience), container.ListOptions{All: true, Filters: e.labelled("narwhal.job=" + id.String())})
+	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{All: true, Filters: e.labelFilter("narwhal.job=" + id.String())})
 	must(t, err)
 	var all []container.InspectResponse
 	for _, c := range found {
-		seen, err := e.api.ContainerInspect(deadline(t, patience), c.ID)
+		info, err := e.api.ContainerInspect(deadline(t, waitTimeout), c.ID)
 		if errdefs.IsNotFound(err) { // the list may be behind when one is removed
 			continue
 		}
 		must(t, err)
-		all = append(all, seen)
+		all = append(all, info)
 	}
 	return all
 }
@@ -230,21 +230,21 @@ func (e engine) container(t *testing.T, id fsm.JobID) container.InspectResponse 
 }
 
 // created is how many containers the engine has ever made for a job.
-func (e engine) created(t *testing.T, id fsm.JobID) int {
+func (e engine) createdCount(t *testing.T, id fsm.JobID) int {
 	t.Helper()
-	e.made.mu.Lock()
-	defer e.made.mu.Unlock()
-	if e.made.broken != nil {
-		t.Fatal(e.made.broken)
+	e.creations.mu.Lock()
+	defer e.creations.mu.Unlock()
+	if e.creations.err != nil {
+		t.Fatal(e.creations.err)
 	}
-	return e.made.counts[[2]string{e.cluster, id.String()}]
+	return e.creations.counts[[2]string{e.cluster, id.String()}]
 }
 
 // stamp is a time as the engine's events take it.
-func stamp(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), at.Nanosecond()) }
+func eventTime(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), at.Nanosecond()) }
 
 // mounted is where something of a container lies on this machine.
-func mounted(t *testing.T, c container.InspectResponse, destination string) string {
+func mountSource(t *testing.T, c container.InspectResponse, destination string) string {
 	t.Helper()
 	for _, m := range c.Mounts {
 		if m.Destination == destination {
@@ -256,18 +256,18 @@ func mounted(t *testing.T, c container.InspectResponse, destination string) stri
 }
 
 // put makes an empty file in a container's workspace, for a step that waits for it.
-func put(t *testing.T, c container.InspectResponse, name string) {
+func touchInWorkspace(t *testing.T, c container.InspectResponse, name string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(mounted(t, c, "/narwhal/src"), name), nil, 0o644))
+	must(t, os.WriteFile(filepath.Join(mountSource(t, c, "/narwhal/src"), name), nil, 0o644))
 }
 
 // derive makes an image from another, with more programs, by path, and a change of its
 // settings, both optional. It goes with the test.
-func (e engine) derive(t *testing.T, from string, programs map[string]string, change string) string {
+func (e engine) deriveImage(t *testing.T, from string, programs map[string]string, change string) string {
 	t.Helper()
-	ctx := deadline(t, patience)
+	ctx := deadline(t, waitTimeout)
 	name := "narwhal/e2e:" + strings.ToLower(filepath.Base(t.TempDir())) + fmt.Sprint(time.Now().UnixNano())
-	made, err := e.api.ContainerCreate(ctx, &container.Config{Image: from}, nil, nil, nil, "")
+	created, err := e.api.ContainerCreate(ctx, &container.Config{Image: from}, nil, nil, nil, "")
 	must(t, err)
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -277,13 +277,13 @@ func (e engine) derive(t *testing.T, from string, programs map[string]string, ch
 		must(t, err)
 	}
 	must(t, w.Close())
-	must(t, e.api.CopyToContainer(ctx, made.ID, "/", &archive, container.CopyToContainerOptions{}))
+	must(t, e.api.CopyToContainer(ctx, created.ID, "/", &archive, container.CopyToContainerOptions{}))
 	var changes []string
 	if change != "" {
 		changes = append(changes, change)
 	}
-	_, err = e.api.ContainerCommit(ctx, made.ID, container.CommitOptions{Reference: name, Changes: changes})
-	must(t, errors.Join(err, e.api.ContainerRemove(ctx, made.ID, container.RemoveOptions{Force: true})))
+	_, err = e.api.ContainerCommit(ctx, created.ID, container.CommitOptions{Reference: name, Changes: changes})
+	must(t, errors.Join(err, e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true})))
 	t.Cleanup(func() {
 		if _, err := e.api.ImageRemove(context.Background(), name, image.RemoveOptions{Force: true}); err != nil {
 			t.Error(err)

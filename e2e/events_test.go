@@ -22,10 +22,10 @@ import (
 
 // ear is the queue of somebody who listens to narwhal.events: durable, so that it
 // misses nothing while the broker is away.
-const ear = "e2e-ear"
+const eventQueue = "e2e-ear"
 
 // heard is an event, or a node's metrics, as a consumer reads it.
-type heard struct {
+type brokerEvent struct {
 	key, id string // routing key and MessageId
 
 	Version int    `json:"v"`
@@ -52,10 +52,10 @@ type heard struct {
 	Running *int       `json:"running"`
 }
 
-func (h heard) metrics() bool { return h.CPU != nil }
+func (h brokerEvent) isMetrics() bool { return h.CPU != nil }
 
 // channel is the test's own connection, which ends with the test.
-func (b *brokered) channel(t *testing.T) *amqp.Channel {
+func (b *brokerCluster) channel(t *testing.T) *amqp.Channel {
 	t.Helper()
 	conn, err := amqp.Dial(b.url)
 	must(t, err)
@@ -66,78 +66,78 @@ func (b *brokered) channel(t *testing.T) *amqp.Channel {
 }
 
 // listen binds the ear to all that is told, before any node is there.
-func (b *brokered) listen(t *testing.T) {
+func (b *brokerCluster) bindEventQueue(t *testing.T) {
 	t.Helper()
 	ch := b.channel(t)
 	must(t, ch.ExchangeDeclare("narwhal.events", amqp.ExchangeTopic, true, false, false, false, nil))
-	_, err := ch.QueueDeclare(ear, true, false, false, false, nil)
+	_, err := ch.QueueDeclare(eventQueue, true, false, false, false, nil)
 	must(t, err)
 	for _, key := range []string{"build.#", "job.#", "node.#"} {
-		must(t, ch.QueueBind(ear, key, "narwhal.events", false, nil))
+		must(t, ch.QueueBind(eventQueue, key, "narwhal.events", false, nil))
 	}
 }
 
 // hear takes what has been told, until it is enough.
-func (b *brokered) hear(t *testing.T, what string, enough func() bool) {
+func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	ch := b.channel(t)
 	await(t, what, func(context.Context) (bool, error) {
 		for {
-			d, ok, err := ch.Get(ear, true)
+			d, ok, err := ch.Get(eventQueue, true)
 			if err != nil {
 				return false, err
 			}
 			if !ok {
-				return enough(), fmt.Errorf("%d events have been heard", len(b.heard))
+				return done(), fmt.Errorf("%d events have been heard", len(b.events))
 			}
-			h := heard{key: d.RoutingKey, id: d.MessageId}
+			h := brokerEvent{key: d.RoutingKey, id: d.MessageId}
 			if err := json.Unmarshal(d.Body, &h); err != nil {
 				t.Fatalf("event %q: %v", d.Body, err)
 			}
-			b.heard = append(b.heard, h)
+			b.events = append(b.events, h)
 		}
 	})
 }
 
 // ends reports whether the end of each of these builds has been heard.
-func (b *brokered) ends(builds []api.Build) func() bool {
+func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(builds, func(x api.Build) bool {
-			return !slices.ContainsFunc(b.heard, func(h heard) bool { return h.Kind == "build" && h.Build == x.ID && h.Status.Terminal() })
+			return !slices.ContainsFunc(b.events, func(h brokerEvent) bool { return h.Kind == "build" && h.Build == x.ID && h.Status.Terminal() })
 		})
 	}
 }
 
 // story is what was heard of one build or job, repeats left out.
-func (b *brokered) story(build fsm.BuildID, job string) (story []fsm.Status, keys []string) {
+func (b *brokerCluster) transitions(build fsm.BuildID, job string) (statuses []fsm.Status, keys []string) {
 	var last uint64
-	for _, h := range b.heard {
-		if !h.metrics() && h.Build == build && h.Job == job && h.Seq > last {
+	for _, h := range b.events {
+		if !h.isMetrics() && h.Build == build && h.Job == job && h.Seq > last {
 			last = h.Seq
-			story, keys = append(story, h.Status), append(keys, h.key)
+			statuses, keys = append(statuses, h.Status), append(keys, h.key)
 		}
 	}
-	return story, keys
+	return statuses, keys
 }
 
-func (b *brokered) eventsOfABuild(t *testing.T) {
+func (b *brokerCluster) buildEvents(t *testing.T) {
 	shas := b.commits(t, 1)
-	b.accepted(t, b.Nodes[1].API, shas[0])
-	builds := b.built(t, shas)
-	b.hear(t, "the build's end", b.ends(builds))
+	b.mustPush(t, b.Nodes[1].API, shas[0])
+	builds := b.awaitBuilt(t, shas)
+	b.consumeUntil(t, "the build's end", b.allEnded(builds))
 	id := builds[0].ID
-	placed := []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed}
-	for of, want := range map[string][]fsm.Status{
+	jobStatuses := []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed}
+	for jobID, want := range map[string][]fsm.Status{
 		"":                      {fsm.Queued, fsm.Running, fsm.Passed},
-		fmt.Sprintf("%d.0", id): placed,
-		fmt.Sprintf("%d.1", id): placed,
+		fmt.Sprintf("%d.0", id): jobStatuses,
+		fmt.Sprintf("%d.1", id): jobStatuses,
 	} {
-		got, keys := b.story(id, of)
+		got, keys := b.transitions(id, jobID)
 		if !slices.Equal(got, want) {
-			t.Errorf("of build %d, job %q, was told %s, want %s", id, of, got, want)
+			t.Errorf("of build %d, job %q, was told %s, want %s", id, jobID, got, want)
 		}
 		kind := "job"
-		if of == "" {
+		if jobID == "" {
 			kind = "build"
 		}
 		for i, key := range keys {
@@ -146,7 +146,7 @@ func (b *brokered) eventsOfABuild(t *testing.T) {
 			}
 		}
 	}
-	for _, h := range b.heard {
+	for _, h := range b.events {
 		if h.Build != id {
 			continue
 		}
@@ -160,53 +160,53 @@ func (b *brokered) eventsOfABuild(t *testing.T) {
 }
 
 // eventsOfTests has a build fail for a test that passes in its retry.
-func (b *brokered) eventsOfTests(t *testing.T) {
-	money := filepath.Join(t.TempDir(), "money")
-	sha := commit(t, b.repo, small+`
+func (b *brokerCluster) testReportEvents(t *testing.T) {
+	fixed := filepath.Join(t.TempDir(), "money")
+	sha := commit(t, b.repo, smallJob+`
 steps:
   - command: |
-      test -e `+money+` || wrong='<failure message="no money">at shop.go:7</failure>'
+      test -e `+fixed+` || wrong='<failure message="no money">at shop.go:7</failure>'
       echo '<testsuite name="shop"><testcase name="adds" time="0.1"/><testcase name="pays" time="1.5">'$wrong'</testcase></testsuite>' > report.xml
       test -z "$wrong"
 artifacts: {when: always, reports: {junit: [report.xml]}}
 `)
 	defer commit(t, b.repo, b.file)
 	c := anyNode(t, b.Lab)
-	report := func(made api.Build) fsm.TestReport {
+	report := func(created api.Build) fsm.TestReport {
 		t.Helper()
-		ended(t, c, made.ID)
-		b.hear(t, "the build's end", b.ends([]api.Build{made}))
-		at := slices.IndexFunc(b.heard, func(h heard) bool { return h.Build == made.ID && h.Report != nil })
+		awaitEnd(t, c, created.ID)
+		b.consumeUntil(t, "the build's end", b.allEnded([]api.Build{created}))
+		at := slices.IndexFunc(b.events, func(h brokerEvent) bool { return h.Build == created.ID && h.Report != nil })
 		if at < 0 {
-			t.Fatalf("nothing was told of the tests of build %d", made.ID)
+			t.Fatalf("nothing was told of the tests of build %d", created.ID)
 		}
-		return *b.heard[at].Report
+		return *b.events[at].Report
 	}
-	made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{Repo: forgeRepo, CloneURL: b.clone, SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: forgeRepo, CloneURL: b.clone, SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 	must(t, err)
-	if r := report(made); r.Passed != 1 || r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Name != "pays" || !strings.Contains(r.Failures[0].Text, "at shop.go:7") || len(r.Flaky) != 0 {
+	if r := report(created); r.Passed != 1 || r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Name != "pays" || !strings.Contains(r.Failures[0].Text, "at shop.go:7") || len(r.Flaky) != 0 {
 		t.Errorf("of tests of which one fails was told %+v", r)
 	}
-	must(t, os.WriteFile(money, nil, 0o644))
-	again, err := c.RetryBuild(deadline(t, patience), made.ID, client.NewKey())
+	must(t, os.WriteFile(fixed, nil, 0o644))
+	again, err := c.RetryBuild(deadline(t, waitTimeout), created.ID, client.NewKey())
 	must(t, err)
 	if r := report(again); r.Passed != 2 || r.Failed != 0 || len(r.Flaky) != 1 || r.Flaky[0].Name != "pays" || r.Slowest[0].Name != "pays" {
 		t.Errorf("of tests that pass the second time was told %+v", r)
 	}
 }
 
-func (b *brokered) nodeMetrics(t *testing.T) {
-	of := func(name string) *heard {
-		for i := range b.heard {
-			if h := &b.heard[i]; h.metrics() && h.key == "node."+name+".metrics" {
+func (b *brokerCluster) nodeMetrics(t *testing.T) {
+	metricsOf := func(name string) *brokerEvent {
+		for i := range b.events {
+			if h := &b.events[i]; h.isMetrics() && h.key == "node."+name+".metrics" {
 				return h
 			}
 		}
 		return nil
 	}
-	b.hear(t, "metrics of every node", func() bool { return of("n1") != nil && of("n2") != nil && of("n3") != nil })
+	b.consumeUntil(t, "metrics of every node", func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
 	for _, n := range b.Nodes {
-		h := of(n.Name)
+		h := metricsOf(n.Name)
 		if h.Node != n.ID || h.Name != n.Name || *h.CPU < 0 || *h.CPU > 1 || h.Memory == nil || *h.Memory <= 0 || h.Running == nil || *h.Running < 0 || h.At.IsZero() {
 			t.Errorf("metrics of %s: %+v", n.Name, h)
 		}
@@ -216,16 +216,16 @@ func (b *brokered) nodeMetrics(t *testing.T) {
 // orderOfAllEvents looks at what was told over the broker's restart and two
 // leaders' deaths: nothing is left out, what comes first comes first, and only
 // what was told already is told again.
-func (b *brokered) orderOfAllEvents(t *testing.T) {
+func (b *brokerCluster) eventOrder(t *testing.T) {
 	shas := b.commits(t, 1)
-	b.accepted(t, b.Nodes[0].API, shas[0])
-	b.hear(t, "the last build's end", b.ends(b.built(t, shas)))
+	b.mustPush(t, b.Nodes[0].API, shas[0])
+	b.consumeUntil(t, "the last build's end", b.allEnded(b.awaitBuilt(t, shas)))
 	var last uint64
 	repeats := 0
 	terminal := map[string]fsm.Status{}
-	for _, h := range b.heard {
+	for _, h := range b.events {
 		switch {
-		case h.metrics():
+		case h.isMetrics():
 			continue
 		case h.Seq <= last:
 			repeats++
@@ -234,15 +234,15 @@ func (b *brokered) orderOfAllEvents(t *testing.T) {
 			t.Fatalf("event %d was told after event %d", h.Seq, last)
 		}
 		last = h.Seq
-		of := fmt.Sprintf("%s %d %s", h.Kind, h.Build, h.Job)
-		if end, ok := terminal[of]; ok {
-			t.Errorf("%s has ended as %s, and was then told to be %s", of, end, h.Status)
+		key := fmt.Sprintf("%s %d %s", h.Kind, h.Build, h.Job)
+		if end, ok := terminal[key]; ok {
+			t.Errorf("%s has ended as %s, and was then told to be %s", key, end, h.Status)
 		}
 		if h.Status.Terminal() {
-			terminal[of] = h.Status
+			terminal[key] = h.Status
 		}
 	}
-	all, err := anyNode(t, b.Lab).Builds(deadline(t, patience), client.Filter{Limit: 200})
+	all, err := anyNode(t, b.Lab).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 	must(t, err)
 	for _, x := range all.Builds {
 		if got := terminal[fmt.Sprintf("build %d ", x.ID)]; got != x.Status {

@@ -41,11 +41,11 @@ func TestExamples(t *testing.T) {
 	}})
 	c := anyNode(t, l)
 	for _, name := range []string{"NPM_TOKEN", "DEPLOY_KEY", "DEPLOY_TOKEN", "CHAT_URL"} {
-		must(t, c.SetSecret(deadline(t, patience), "", name, "the "+name))
+		must(t, c.SetSecret(deadline(t, waitTimeout), "", name, "the "+name))
 	}
 	image, shop := shopFiles(t)
 	all := append(examples(t), sketches(t)...)
-	e.shelve(t, e.derive(t, debianImage, image, `CMD ["listen"]`), all)
+	e.shelve(t, e.deriveImage(t, debianImage, image, `CMD ["listen"]`), all)
 	for _, x := range all {
 		x.start(t, l, shop)
 	}
@@ -147,7 +147,7 @@ func (x *example) inputs(t *testing.T) (file *pipeline.File, given map[string]st
 }
 
 // shelve gives the image each name that the examples have for one.
-func (e engine) shelve(t *testing.T, made string, all []*example) {
+func (e engine) shelve(t *testing.T, created string, all []*example) {
 	t.Helper()
 	names := make(map[string]bool)
 	for _, x := range all {
@@ -166,7 +166,7 @@ func (e engine) shelve(t *testing.T, made string, all []*example) {
 	}
 	delete(names, "")
 	for name := range names {
-		must(t, e.api.ImageTag(deadline(t, patience), made, name))
+		must(t, e.api.ImageTag(deadline(t, waitTimeout), created, name))
 		t.Cleanup(func() {
 			if _, err := e.api.ImageRemove(context.Background(), name, image.RemoveOptions{}); err != nil {
 				t.Error(err)
@@ -196,7 +196,7 @@ func shopFiles(t *testing.T) (image, shop map[string]string) {
 func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string) {
 	t.Helper()
 	r := repository(t)
-	r.Name = "acme/" + strings.Trim(notInNames.ReplaceAllString(strings.ToLower(x.title), "-"), "-")
+	r.Name = "acme/" + strings.Trim(nonSlugChars.ReplaceAllString(strings.ToLower(x.title), "-"), "-")
 	files := map[string]string{"narwhal.yml": x.file}
 	maps.Copy(files, x.files)
 	maps.Copy(files, shop)
@@ -210,12 +210,12 @@ func (x *example) start(t *testing.T, l *testcluster.Lab, shop map[string]string
 	must(t, err)
 	if strings.Contains(x.title, ", inputs,") || strings.Contains(x.title, ", schedule,") {
 		_, given := x.inputs(t)
-		b, err := anyNode(t, l).CreateBuild(deadline(t, patience), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: given}, client.NewKey())
+		b, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: given}, client.NewKey())
 		must(t, err)
 		x.build = b.ID
 		return
 	}
-	x.build = sent(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
+	x.build = postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/main","event":"push"}`, r.Name, r.URL(), sha))
 }
 
 // end approves all that waits for a person, and tells the build's story.
@@ -234,11 +234,11 @@ func (x *example) end(t *testing.T, c *client.Client) string {
 		b = seen
 		for _, j := range b.Jobs {
 			if j.Status == fsm.Held {
-				approve(j.Name, func() (api.Job, error) { return c.Approve(deadline(t, patience), j.ID) })
+				approve(j.Name, func() (api.Job, error) { return c.Approve(deadline(t, waitTimeout), j.ID) })
 			}
 			for _, step := range j.Waiting {
 				approve(j.Name+"/"+step, func() (api.Job, error) {
-					return c.DecideStep(deadline(t, patience), j.ID, len(j.Attempts), step, true)
+					return c.DecideStep(deadline(t, waitTimeout), j.ID, len(j.Attempts), step, true)
 				})
 			}
 		}
@@ -269,7 +269,7 @@ func told(status, reason string) string {
 func spoken(t *testing.T, c *client.Client, j api.Job, a api.Attempt) (story string) {
 	t.Helper()
 	said := make([]string, len(a.Steps))
-	must(t, c.FollowLog(deadline(t, patience), j.ID, a.N, func(e client.LogEvent) error {
+	must(t, c.FollowLog(deadline(t, waitTimeout), j.ID, a.N, func(e client.LogEvent) error {
 		if e.Line != nil && e.Line.Step >= 0 {
 			said[e.Line.Step] += "    " + e.Line.Text + "\n"
 		}

@@ -12,35 +12,35 @@ import (
 func TestFailoverWithDefaultTimeouts(t *testing.T) {
 	t.Parallel()
 	l := clusterWithDefaultTimeouts(t, testcluster.Options{})
-	t.Run("leader", func(t *testing.T) { leaderDiesBesideAJob(t, l) })
-	t.Run("node", func(t *testing.T) { machineDies(t, l) })
+	t.Run("leader", func(t *testing.T) { leaderCrashesDuringJobs(t, l) })
+	t.Run("node", func(t *testing.T) { hostCrashes(t, l) })
 }
 
 // leaderDiesBesideAJob runs a job on every node and crashes the leader. A new leader must dispatch
 // builds, and only the old leader's job may run again.
-func leaderDiesBesideAJob(t *testing.T, l *testcluster.Lab) {
-	jobs := make(map[*testcluster.Node]held)
+func leaderCrashesDuringJobs(t *testing.T, l *testcluster.Lab) {
+	jobs := make(map[*testcluster.Node]gatedBuild)
 	for _, n := range l.Nodes {
-		jobs[n] = hold(t, l, n)
+		jobs[n] = startGatedBuild(t, l, n)
 	}
 	old := leader(t, l)
 	must(t, old.Crash())
 
 	c, r := anyNode(t, l), repository(t)
-	next := trigger(t, c, r, commit(t, r, small+"steps: [{command: echo after the election}]\n"))
-	wantStatus(t, ended(t, c, next.ID), fsm.Passed)
+	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo after the election}]\n"))
+	wantStatus(t, awaitEnd(t, c, next.ID), fsm.Passed)
 
-	must(t, old.Start(deadline(t, patience)))
+	must(t, old.Start(deadline(t, waitTimeout)))
 	for n, h := range jobs {
 		h.release(t)
 		if n == old {
 			h.wantSecondAttempt(t, old)
 			continue
 		}
-		b := ended(t, c, h.build)
+		b := awaitEnd(t, c, h.build)
 		wantStatus(t, b, fsm.Passed)
 		if len(job(t, b, "build").Attempts) != 1 || h.ran.count(t, "1 ends") != 1 {
-			t.Errorf("want one attempt on %s; the step wrote %q: %s", n.Name, h.ran.lines(t), outline(b))
+			t.Errorf("want one attempt on %s; the step wrote %q: %s", n.Name, h.ran.lines(t), summarize(b))
 		}
 	}
 	settle(t, l)

@@ -16,7 +16,7 @@ import (
 )
 
 // deploys writes to files for as long as it runs, ignores TERM, and leaves its session.
-const deploys = `
+const deployJob = `
 on_node_loss: fail
 steps:
   - command: |
@@ -27,9 +27,9 @@ steps:
 
 // TestNeverOnTwoNodes kills narwhal, or freezes it, on the node that runs a job which
 // must not run twice at a time: by when the job is given up, nothing of it runs.
-func TestNeverOnTwoNodes(t *testing.T) {
+func TestExclusiveJobIsFenced(t *testing.T) {
 	t.Parallel()
-	for executor, file := range map[string]string{"process": small + deploys, "docker": inBusybox + deploys} {
+	for executor, file := range map[string]string{"process": smallJob + deployJob, "docker": inBusybox + deployJob} {
 		t.Run(executor, func(t *testing.T) {
 			start := cluster
 			if executor == "docker" {
@@ -40,45 +40,45 @@ func TestNeverOnTwoNodes(t *testing.T) {
 			}
 			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}}) // a node that was killed leaves what it made ahead, until it is back for a while
 			t.Run("narwhal is killed", func(t *testing.T) {
-				neverOnTwo(t, l, file, (*testcluster.Node).Kill, func(n *testcluster.Node) error { return n.Start(deadline(t, patience)) })
+				checkFencing(t, l, file, (*testcluster.Node).Kill, func(n *testcluster.Node) error { return n.Start(deadline(t, waitTimeout)) })
 			})
 			t.Run("narwhal is frozen", func(t *testing.T) {
-				neverOnTwo(t, l, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },
+				checkFencing(t, l, file, func(n *testcluster.Node) error { return n.Signal(syscall.SIGSTOP) },
 					func(n *testcluster.Node) error { return n.Signal(syscall.SIGCONT) })
 			})
 		})
 	}
 }
 
-func neverOnTwo(t *testing.T, l *testcluster.Lab, file string, stop, back func(*testcluster.Node) error) {
+func checkFencing(t *testing.T, l *testcluster.Lab, file string, stop, resume func(*testcluster.Node) error) {
 	n, r := follower(t, l), repository(t)
 	c := nodeClient(t, leader(t, l))
-	var made api.Build
-	only(t, l, n, func() {
-		made = trigger(t, c, r, commit(t, r, file))
-		awaitWriting(t, l, running(t, c, made.ID, "build"))
+	var created api.Build
+	withOnlyNode(t, l, n, func() {
+		created = trigger(t, c, r, commit(t, r, file))
+		awaitWriting(t, l, awaitRunning(t, c, created.ID, "build"))
 	})
 	must(t, stop(n))
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	j := job(t, b, "build")
 	if j.Attempts[0].Node != n.ID || j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
-		t.Errorf("want its only attempt to be lost: %s", outline(b))
+		t.Errorf("want its only attempt to be lost: %s", summarize(b))
 	}
-	again, err := c.RetryBuild(deadline(t, patience), made.ID, "")
+	again, err := c.RetryBuild(deadline(t, waitTimeout), created.ID, "")
 	must(t, err)
-	second := running(t, c, again.ID, "build")
+	second := awaitRunning(t, c, again.ID, "build")
 	if second.Node == n.ID {
-		t.Errorf("it runs on the node that is lost: %s", outline(again))
+		t.Errorf("it runs on the node that is lost: %s", summarize(again))
 	}
 	awaitWriting(t, l, second)
-	if last, lost := written(t, n, j), j.Attempts[0].EndedAt; !last.Before(lost) {
+	if last, lost := lastWrite(t, n, j), j.Attempts[0].EndedAt; !last.Before(lost) {
 		t.Errorf("it was given up at %s, and wrote at %s", lost, last)
 	}
-	_, err = c.CancelBuild(deadline(t, patience), again.ID)
+	_, err = c.CancelBuild(deadline(t, waitTimeout), again.ID)
 	must(t, err)
-	must(t, back(n))
+	must(t, resume(n))
 	settle(t, l)
-	ended(t, c, again.ID)
+	awaitEnd(t, c, again.ID)
 	await(t, "nothing of it to be left", func(context.Context) (bool, error) {
 		_, err := os.Stat(workspace(n, j))
 		return errors.Is(err, fs.ErrNotExist), err
@@ -87,23 +87,23 @@ func neverOnTwo(t *testing.T, l *testcluster.Lab, file string, stop, back func(*
 
 // TestDeploymentOutlivesNarwhal kills narwhal on the node of such a job and starts it again
 // within the lease: the job doesn't notice, and has the lease of the new one.
-func TestDeploymentOutlivesNarwhal(t *testing.T) {
+func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	const lost = 40 * time.Second
-	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--lost-after", lost.String()}})
+	const lease = 40 * time.Second
+	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--lost-after", lease.String()}})
 	c, r, n := anyNode(t, l), repository(t), l.Nodes[0]
-	made := trigger(t, c, r, commit(t, r, inBusybox+deploys))
-	j := running(t, c, made.ID, "build")
+	created := trigger(t, c, r, commit(t, r, inBusybox+deployJob))
+	j := awaitRunning(t, c, created.ID, "build")
 	awaitWriting(t, l, j)
 	must(t, n.Kill())
-	over := time.Now().Add(lost) // whatever the killed one had
-	must(t, n.Start(deadline(t, patience)))
-	await(t, "the job to go on", func(context.Context) (bool, error) { return written(t, n, j).After(over), nil })
+	leaseEnd := time.Now().Add(lease) // whatever the killed one had
+	must(t, n.Start(deadline(t, waitTimeout)))
+	await(t, "the job to go on", func(context.Context) (bool, error) { return lastWrite(t, n, j).After(leaseEnd), nil })
 	c = anyNode(t, l)
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	if b := ended(t, c, made.ID); b.Status != fsm.Canceled || len(job(t, b, "build").Attempts) != 1 {
-		t.Errorf("want its only attempt to be canceled: %s", outline(b))
+	if b := awaitEnd(t, c, created.ID); b.Status != fsm.Canceled || len(job(t, b, "build").Attempts) != 1 {
+		t.Errorf("want its only attempt to be canceled: %s", summarize(b))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestDeploymentOutlivesNarwhal(t *testing.T) {
 func awaitWriting(t *testing.T, l *testcluster.Lab, j api.Job) {
 	t.Helper()
 	await(t, "the job to write", func(context.Context) (bool, error) {
-		return !written(t, nodeOf(t, l, j.Node), j).IsZero(), nil
+		return !lastWrite(t, nodeByID(t, l, j.Node), j).IsZero(), nil
 	})
 }
 
@@ -121,7 +121,7 @@ func workspace(n *testcluster.Node, j api.Job) string {
 }
 
 // written is when the deployment was last seen to run; zero where it was not.
-func written(t *testing.T, n *testcluster.Node, j api.Job) (last time.Time) {
+func lastWrite(t *testing.T, n *testcluster.Node, j api.Job) (last time.Time) {
 	t.Helper()
 	for _, name := range []string{"here", "away"} {
 		info, err := os.Stat(filepath.Join(workspace(n, j), name))

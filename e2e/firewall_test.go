@@ -30,7 +30,7 @@ func TestFirewallOfThePage(t *testing.T) {
 	if lines == "" {
 		t.Fatal("the page has no lines for the firewall")
 	}
-	own, _, l := ownEngine(t, "--iptables=true", "--ip-forward=true")
+	own, _, l := startPrivateEngine(t, "--iptables=true", "--ip-forward=true")
 	const other = "198.51.100.2"
 	space := own.Space() + "-o"
 	shell(t, fmt.Sprintf(`set -e
@@ -46,7 +46,7 @@ func TestFirewallOfThePage(t *testing.T) {
 	sha := commit(t, r, inBusybox+`steps: [{command: 'for p in 9797 9898 8080; do nc -w 10 `+other+` $p </dev/null | grep -q hello && echo "reached $p"; done; echo knocked'}]`+"\n")
 	knock := func(want ...string) {
 		t.Helper()
-		b := ended(t, c, trigger(t, c, r, sha).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 		wantStatus(t, b, fsm.Passed)
 		var got []string
 		for line := range strings.Lines(logText(t, c, job(t, b, "build").ID)) {
@@ -76,7 +76,7 @@ func greet(t *testing.T, space, addr string) {
 	target, err := os.Open("/run/netns/" + space)
 	must(t, err)
 	defer func() { _ = target.Close() }()
-	made := make(chan error)
+	created := make(chan error)
 	var listener net.Listener
 	go func() {
 		runtime.LockOSThread() // for good: the thread ends with this function, and its namespace with it
@@ -84,9 +84,9 @@ func greet(t *testing.T, space, addr string) {
 		if err == nil {
 			listener, err = net.Listen("tcp", addr)
 		}
-		made <- err
+		created <- err
 	}()
-	must(t, <-made)
+	must(t, <-created)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for {

@@ -22,22 +22,22 @@ const statusToken = "a token that may set a status"
 
 // forges are GitHub, GitLab and Gitea on one host, each with a group of its name, and a
 // cluster that they tell of pushes.
-type forges struct {
+type forgeCluster struct {
 	*forge
 	*testcluster.Lab
-	apis map[string]*forgetest.Forge
-	ear  *receiver // at /ear
+	apis     map[string]*forgetest.Forge
+	receiver *webhookReceiver // at /ear
 
-	spans spans // of the cluster's traces
+	spans spanCollector // of the cluster's traces
 }
 
-func newForges(t *testing.T) *forges {
+func newForgeCluster(t *testing.T) *forgeCluster {
 	t.Helper()
-	f := &forges{apis: make(map[string]*forgetest.Forge), ear: &receiver{t: t}, spans: newSpans(t)}
+	f := &forgeCluster{apis: make(map[string]*forgetest.Forge), receiver: &webhookReceiver{t: t}, spans: newSpanCollector(t)}
 	for _, kind := range []string{"github", "gitlab", "gitea"} {
 		f.apis[kind] = &forgetest.Forge{Kind: kind, Token: statusToken, Projects: []string{kind + "/api"}}
 	}
-	f.forge = newForgeBehind(t, func(next http.Handler) http.Handler {
+	f.forge = newForgeWithMiddleware(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			for _, api := range f.apis {
 				if strings.HasPrefix(r.URL.Path, api.Path()+"/") {
@@ -46,22 +46,22 @@ func newForges(t *testing.T) *forges {
 				}
 			}
 			if r.URL.Path == "/ear" {
-				f.ear.ServeHTTP(w, r)
+				f.receiver.ServeHTTP(w, r)
 				return
 			}
 			next.ServeHTTP(w, r)
 		})
 	})
 	file := filepath.Join(t.TempDir(), "secret")
-	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
+	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
 	f.Lab = cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host, "--gitlab-host", f.host, "--gitea-host", f.host, "--otlp", f.spans.url}})
 	return f
 }
 
 // narwhal runs a command at a node, with something on its standard input.
-func narwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string) (stdout string, err error) {
+func runNarwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string) (stdout string, err error) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, patience), binary, args...)
+	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, args...)
 	cmd.Env = append(os.Environ(), "NARWHAL_ADDR="+n.API, "NARWHAL_DATA_DIR="+n.Dir)
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()
@@ -73,10 +73,10 @@ func narwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string) (s
 }
 
 // pushed has a kind of forge tell a node of a push.
-func (f *forges) pushed(t *testing.T, n *testcluster.Node, kind string, r *testcluster.Repository, sha string) fsm.BuildID {
+func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, r *testcluster.Repository, sha string) fsm.BuildID {
 	t.Helper()
-	body := f.push(t, r, sha)
-	header := delivery("d-"+sha, secret, body)
+	body := f.pushBody(t, r, sha)
+	header := signedHeaders("d-"+sha, webhookSecret, body)
 	switch kind {
 	case "gitlab":
 		var err error
@@ -85,11 +85,11 @@ func (f *forges) pushed(t *testing.T, n *testcluster.Node, kind string, r *testc
 			"project": map[string]string{"path_with_namespace": r.Name, "git_http_url": f.url + "/" + r.Name + ".git"},
 		})
 		must(t, err)
-		header = map[string]string{"X-Gitlab-Event": "Push Hook", "X-Gitlab-Token": secret}
+		header = map[string]string{"X-Gitlab-Event": "Push Hook", "X-Gitlab-Token": webhookSecret}
 	case "gitea":
 		header["X-Gitea-Event"], header["X-Gitea-Signature"] = "push", strings.TrimPrefix(header["X-Hub-Signature-256"], "sha256=")
 	}
-	a, err := send(deadline(t, patience), n, "/hooks/"+kind, body, header)
+	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/"+kind, body, header)
 	if err != nil || a.code != http.StatusAccepted || a.Build == 0 {
 		t.Fatalf("%s's push is answered %+v, %v", kind, a, err)
 	}
@@ -97,13 +97,13 @@ func (f *forges) pushed(t *testing.T, n *testcluster.Node, kind string, r *testc
 }
 
 // settled waits until a forge has been told all, and returns what it shows of a commit.
-func (f *forges) settled(t *testing.T, kind, sha string) []forgetest.Status {
+func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest.Status {
 	t.Helper()
 	await(t, kind+" to be told", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, f.Lab).Forges(ctx)
-		for _, told := range all {
-			if string(told.Kind) == kind {
-				return told.Waiting == 0 && told.Last != nil, fmt.Errorf("it stands at %+v, %+v", told, told.Last)
+		for _, registered := range all {
+			if string(registered.Kind) == kind {
+				return registered.Waiting == 0 && registered.Last != nil, fmt.Errorf("it stands at %+v, %+v", registered, registered.Last)
 			}
 		}
 		return false, errors.Join(err, errors.New("it is not listed"))
@@ -113,57 +113,57 @@ func (f *forges) settled(t *testing.T, kind, sha string) []forgetest.Status {
 
 // TestForges pushes to each kind of forge, and looks at the status that it shows: also
 // where it was away, and the leader died meanwhile.
-func TestForges(t *testing.T) {
+func TestForgeStatuses(t *testing.T) {
 	t.Parallel()
-	f := newForges(t)
+	f := newForgeCluster(t)
 	repos := make(map[string]*testcluster.Repository)
 	for kind, a := range f.apis {
 		repos[kind] = f.repository(t, kind+"/api")
-		_, err := narwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind, "--url", f.url+a.Path())
+		_, err := runNarwhal(t, follower(t, f.Lab), statusToken+"\n", "forge", "set", f.host+"/"+kind, "--kind", kind, "--url", f.url+a.Path())
 		must(t, err)
 	}
-	f.ear.listen(t, follower(t, f.Lab), f.url+"/ear", "gitea/*")
+	f.receiver.subscribe(t, follower(t, f.Lab), f.url+"/ear", "gitea/*")
 	ends := make(map[fsm.BuildID]fsm.Status)
 	failed := map[string]string{"github": "failure", "gitlab": "failed", "gitea": "failure"}
 	for kind, r := range repos {
-		sha := commit(t, r, small+"steps: [{name: unit, command: 'exit 3'}]\n")
-		id := f.pushed(t, follower(t, f.Lab), kind, r, sha)
-		wantStatus(t, ended(t, anyNode(t, f.Lab), id), fsm.Failed)
+		sha := commit(t, r, smallJob+"steps: [{name: unit, command: 'exit 3'}]\n")
+		id := f.sendPush(t, follower(t, f.Lab), kind, r, sha)
+		wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Failed)
 		if kind == "gitea" {
 			ends[id] = fsm.Failed
 		}
-		got := f.settled(t, kind, sha)
+		got := f.awaitStatuses(t, kind, sha)
 		last := got[len(got)-1]
 		if last.State != failed[kind] || last.Context != "narwhal/push" || !strings.Contains(last.Description, "unit") || !strings.HasSuffix(last.TargetURL, fmt.Sprintf("/builds/%d", id)) {
 			t.Errorf("%s shows %+v", kind, got)
 		}
 	}
 
-	f.spans.has(t, "webhook", "status", "notice")
+	f.spans.await(t, "webhook", "status", "notice")
 
-	dead := f.comeBack(t, repos, ends)
-	f.ear.wantEnds(t, f.Lab, ends)
-	must(t, dead.Start(deadline(t, patience)))
-	f.refuses(t, repos["github"])
+	dead := f.checkOutage(t, repos, ends)
+	f.receiver.wantResults(t, f.Lab, ends)
+	must(t, dead.Start(deadline(t, waitTimeout)))
+	f.checkRevokedToken(t, repos["github"])
 }
 
 // comeBack has the forges be away while a build of each passes and the leader dies, and
 // looks at what they show afterwards. The leader stays dead.
-func (f *forges) comeBack(t *testing.T, repos map[string]*testcluster.Repository, ends map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
+func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.Repository, ends map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
 	t.Helper()
-	away := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
+	unavailable := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
 	shas := make(map[string]string)
 	var builds []fsm.BuildID
 	for kind, r := range repos {
-		f.apis[kind].Out(away)
-		shas[kind] = commit(t, r, small+"steps: [{command: 'true'}]\n")
-		builds = append(builds, f.pushed(t, follower(t, f.Lab), kind, r, shas[kind]))
+		f.apis[kind].Out(unavailable)
+		shas[kind] = commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
+		builds = append(builds, f.sendPush(t, follower(t, f.Lab), kind, r, shas[kind]))
 		if kind == "gitea" {
 			ends[builds[len(builds)-1]] = fsm.Passed
 		}
 	}
 	for _, id := range builds {
-		wantStatus(t, ended(t, anyNode(t, f.Lab), id), fsm.Passed)
+		wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Passed)
 	}
 	dead = leader(t, f.Lab)
 	must(t, dead.Kill())
@@ -172,7 +172,7 @@ func (f *forges) comeBack(t *testing.T, repos map[string]*testcluster.Repository
 		a.Out(nil)
 	}
 	for kind, sha := range shas {
-		got := f.settled(t, kind, sha)
+		got := f.awaitStatuses(t, kind, sha)
 		if len(got) == 0 || got[len(got)-1].State != "success" {
 			t.Errorf("%s, which was away, shows %+v", kind, got)
 		}
@@ -181,33 +181,33 @@ func (f *forges) comeBack(t *testing.T, repos map[string]*testcluster.Repository
 }
 
 // refuses has a forge withdraw the token: that is seen, and another one makes it good.
-func (f *forges) refuses(t *testing.T, r *testcluster.Repository) {
+func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository) {
 	f.apis["github"].Allow("another token")
-	sha := commit(t, r, small+"steps: [{command: echo}]\n")
-	id := f.pushed(t, leader(t, f.Lab), "github", r, sha)
-	wantStatus(t, ended(t, anyNode(t, f.Lab), id), fsm.Passed)
+	sha := commit(t, r, smallJob+"steps: [{command: echo}]\n")
+	id := f.sendPush(t, leader(t, f.Lab), "github", r, sha)
+	wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Passed)
 	await(t, "the refusal in the timeline", func(ctx context.Context) (bool, error) {
-		told, err := anyNode(t, f.Lab).Timeline(ctx, id)
+		timeline, err := anyNode(t, f.Lab).Timeline(ctx, id)
 		if err != nil {
 			return false, err
 		}
-		last := told.Moments[len(told.Moments)-1]
+		last := timeline.Moments[len(timeline.Moments)-1]
 		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("it ends with %+v", last)
 	})
-	out, err := narwhal(t, leader(t, f.Lab), "", "forge", "list")
+	out, err := runNarwhal(t, leader(t, f.Lab), "", "forge", "list")
 	if err != nil || !strings.Contains(out, "refused (401)") || !strings.Contains(out, "Bad credentials") || strings.Contains(out, statusToken) {
 		t.Errorf("listed as %s, %v", out, err)
 	}
-	_, err = narwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github", "--url", f.url+f.apis["github"].Path())
+	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github", "--url", f.url+f.apis["github"].Path())
 	must(t, err)
-	if got := f.settled(t, "github", sha); len(got) == 0 || got[len(got)-1].State != "success" {
+	if got := f.awaitStatuses(t, "github", sha); len(got) == 0 || got[len(got)-1].State != "success" {
 		t.Errorf("with another token it shows %+v", got)
 	}
-	if _, err = narwhal(t, leader(t, f.Lab), "", "forge", "rm", f.host+"/github"); err != nil {
+	if _, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "rm", f.host+"/github"); err != nil {
 		t.Error(err)
 	}
 	var list struct{ Forges []api.Forge }
-	out, err = narwhal(t, leader(t, f.Lab), "", "forge", "list", "--json")
+	out, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "list", "--json")
 	if must(t, errors.Join(err, json.Unmarshal([]byte(out), &list))); len(list.Forges) != 2 {
 		t.Errorf("left are %s", out)
 	}

@@ -14,18 +14,18 @@ import (
 // TestFrozenNodeKeepsNobodyWaiting freezes the only node that could take the second copy of
 // a job's files, just before they go there. The connections that jobs before it have left are
 // still open; the job ends all the same.
-func TestFrozenNodeKeepsNobodyWaiting(t *testing.T) {
+func TestFrozenPeerDoesNotBlockJobs(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 2, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
 	n, other := l.Nodes[0], l.Nodes[1]
-	c, r, sign := nodeClient(t, n), repository(t), filepath.Join(t.TempDir(), "sign")
-	sha := commit(t, r, small+"labels: {node: "+n.Name+`}
+	c, r, gate := nodeClient(t, n), repository(t), filepath.Join(t.TempDir(), "sign")
+	sha := commit(t, r, smallJob+"labels: {node: "+n.Name+`}
 artifacts: {paths: [big]}
-steps: [{command: "while [ ! -e `+sign+` ]; do sleep 0.05; done; head -c 32000000 /dev/urandom > big"}]
+steps: [{command: "while [ ! -e `+gate+` ]; do sleep 0.05; done; head -c 32000000 /dev/urandom > big"}]
 `)
 	started := func() api.Build {
-		return until(t, c, trigger(t, c, r, sha).ID, "its step runs", func(b api.Build) bool {
-			j, ok := find(b, "build")
+		return awaitBuild(t, c, trigger(t, c, r, sha).ID, "its step runs", func(b api.Build) bool {
+			j, ok := findJob(b, "build")
 			return ok && j.Status == fsm.Running
 		})
 	}
@@ -33,15 +33,15 @@ steps: [{command: "while [ ! -e `+sign+` ]; do sleep 0.05; done; head -c 3200000
 	for range 6 {
 		before = append(before, started())
 	}
-	must(t, os.WriteFile(sign, nil, 0o600))
+	must(t, os.WriteFile(gate, nil, 0o600))
 	for _, b := range before {
-		wantStatus(t, ended(t, c, b.ID), fsm.Passed)
+		wantStatus(t, awaitEnd(t, c, b.ID), fsm.Passed)
 	}
-	must(t, os.Remove(sign))
+	must(t, os.Remove(gate))
 
 	b := started()
 	must(t, other.Signal(syscall.SIGSTOP))
-	must(t, os.WriteFile(sign, nil, 0o600))
-	wantStatus(t, ended(t, c, b.ID), fsm.Passed)
+	must(t, os.WriteFile(gate, nil, 0o600))
+	wantStatus(t, awaitEnd(t, c, b.ID), fsm.Passed)
 	must(t, other.Signal(syscall.SIGCONT))
 }

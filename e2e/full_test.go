@@ -16,7 +16,7 @@ import (
 )
 
 // fillDisk takes all the room that is left on the file system of a folder.
-func fillDisk(t *testing.T, dir string) (empty func()) {
+func fillDisk(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	path := filepath.Join(dir, "others")
 	f, err := os.Create(path)
@@ -38,9 +38,9 @@ func fillDisk(t *testing.T, dir string) (empty func()) {
 // TestNoRoomForTheLog takes a voter the last byte of its disk, as a follower and as the
 // leader: the others go on, it says what is wrong, starts again like that, and goes on too
 // once there is room.
-func TestNoRoomForTheLog(t *testing.T) {
+func TestVoterOutOfSpace(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	n := l.Nodes[0]
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=128m"); err != nil {
@@ -54,32 +54,32 @@ func TestNoRoomForTheLog(t *testing.T) {
 	must(t, os.CopyFS(filepath.Join(disk, "node"), os.DirFS(n.Dir)))
 	must(t, os.RemoveAll(n.Dir))
 	must(t, os.Symlink(filepath.Join(disk, "node"), n.Dir))
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	t.Run("a follower", func(t *testing.T) {
 		for leader(t, l) == n { // a busy machine may have made it so
 			must(t, n.Stop())
-			must(t, n.Start(deadline(t, patience)))
+			must(t, n.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 		}
-		noRoom(t, l, n, disk)
+		outOfSpace(t, l, n, disk)
 	})
 	t.Run("the leader", func(t *testing.T) {
-		for led := leader(t, l); led != n; led = leader(t, l) {
-			must(t, led.Stop())
-			must(t, led.Start(deadline(t, patience)))
+		for leaderNode := leader(t, l); leaderNode != n; leaderNode = leader(t, l) {
+			must(t, leaderNode.Stop())
+			must(t, leaderNode.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 		}
-		noRoom(t, l, n, disk)
+		outOfSpace(t, l, n, disk)
 	})
 }
 
-func noRoom(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) {
+func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) {
 	await(t, "the node to keep room for its next start", func(context.Context) (bool, error) {
 		info, err := os.Stat(filepath.Join(n.Dir, "ballast"))
 		return err == nil && info.Size() == 8<<20, err
 	})
-	empty := fillDisk(t, disk)
+	free := fillDisk(t, disk)
 	c := anyNode(t, l)
 	await(t, "the node to say that its disk is full", func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
@@ -88,9 +88,9 @@ func noRoom(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) 
 	})
 	// Gossip tells people of it; that the scheduler knows is seen by a job for this node alone.
 	r := repository(t)
-	waits := trigger(t, c, r, commit(t, r, small+"labels: {node: "+n.Name+"}\nsteps: [{command: 'true'}]\n"))
-	b := until(t, c, waits.ID, "the job is there", func(b api.Build) bool { return len(b.Jobs) == 2 })
-	wantFull(t, c, b.Jobs[1].ID)
+	pinned := trigger(t, c, r, commit(t, r, smallJob+"labels: {node: "+n.Name+"}\nsteps: [{command: 'true'}]\n"))
+	b := awaitBuild(t, c, pinned.ID, "the job is there", func(b api.Build) bool { return len(b.Jobs) == 2 })
+	awaitDiskFullReason(t, c, b.Jobs[1].ID)
 	for range 10 {
 		passesElsewhere(t, c, n)
 	}
@@ -100,12 +100,12 @@ func noRoom(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) 
 	}
 	for range 2 {
 		must(t, n.Crash())
-		empty = fillDisk(t, disk) // also what its last start has left
-		must(t, n.Start(deadline(t, patience)))
+		free = fillDisk(t, disk) // also what its last start has left
+		must(t, n.Start(deadline(t, waitTimeout)))
 		wantAgreement(t, l)
 	}
-	empty()
-	wantStatus(t, ended(t, c, waits.ID), fsm.Passed) // once it takes jobs again
+	free()
+	wantStatus(t, awaitEnd(t, c, pinned.ID), fsm.Passed) // once it takes jobs again
 	settle(t, l)
 	wantAgreement(t, l)
 }
@@ -114,12 +114,12 @@ func noRoom(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) 
 func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 	t.Helper()
 	r := repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: 'true'}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: 'true'}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
 	for _, j := range b.Jobs {
 		for _, a := range j.Attempts {
 			if a.Node == n.ID {
-				t.Errorf("job %s was placed where there is no room: %s", j.ID, outline(b))
+				t.Errorf("job %s was placed where there is no room: %s", j.ID, summarize(b))
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 // wantAgreement waits until all voters have the same state.
 func wantAgreement(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
-	different, err := l.Diverged(deadline(t, patience))
+	different, err := l.Diverged(deadline(t, waitTimeout))
 	must(t, err)
 	if different > 0 {
 		t.Errorf("%d voters have another state than the leader", different)

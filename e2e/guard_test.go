@@ -25,34 +25,34 @@ import (
 // there hears nothing of narwhal: not after narwhal was killed while the job ran, not
 // while it starts again, and not from a network that the killed one has made. That is so
 // without the firewall too.
-func TestJobsAreKeptOffThePorts(t *testing.T) {
+func TestJobsCannotReachOwnNode(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
 	n := l.Nodes[0]
-	host := bridge(t, e) // lab nodes have loopback alone, where no job comes anyway
+	host := bridgeAddress(t, e) // lab nodes have loopback alone, where no job comes anyway
 	must(t, n.Kill())
 	must(t, n.Move(host))
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 
 	control, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 	must(t, err)
-	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: patience}
+	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: waitTimeout}
 	t.Cleanup(func() { _ = plain.Close() })
 	go func() { _ = plain.Serve(control) }()
 	request := []byte("GET /healthz HTTP/1.0\r\n\r\n")
 	ports := map[string][]byte{strings.TrimPrefix(n.API, "http://"): request, n.Cluster(): clientHello(t)}
-	for addr, word := range ports {
-		if len(greets(t, addr, word)) == 0 {
+	for addr, payload := range ports {
+		if len(exchange(t, addr, payload)) == 0 {
 			t.Fatalf("%s says nothing to the machine itself", addr)
 		}
 	}
-	var knock strings.Builder
-	for addr, word := range ports {
+	var probe strings.Builder
+	for addr, payload := range ports {
 		_, port, err := net.SplitHostPort(addr)
 		must(t, err)
-		fmt.Fprintf(&knock, "for a in %s $gw; do if [ $(echo %s | base64 -d | nc -w 2 $a %s 2>/dev/null | wc -c) != 0 ]; then echo \"reached $a:%s\"; fi; done; ",
-			host, base64.StdEncoding.EncodeToString(word), port, port)
+		fmt.Fprintf(&probe, "for a in %s $gw; do if [ $(echo %s | base64 -d | nc -w 2 $a %s 2>/dev/null | wc -c) != 0 ]; then echo \"reached $a:%s\"; fi; done; ",
+			host, base64.StdEncoding.EncodeToString(payload), port, port)
 	}
 	_, port, err := net.SplitHostPort(control.Addr().String())
 	must(t, err)
@@ -61,8 +61,8 @@ func TestJobsAreKeptOffThePorts(t *testing.T) {
       - command: |
           gw=$(ip route | sed -n 's/default via \([0-9.]*\).*/\1/p')
           until printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 ` + host + ` ` + port + ` | grep -q HTTP; do :; done; echo knocking
-          while test ! -e go; do ` + knock.String() + `done
-          ` + knock.String() + `
+          while test ! -e go; do ` + probe.String() + `done
+          ` + probe.String() + `
           echo knocked
 `
 	file := inBusybox + `
@@ -72,30 +72,30 @@ jobs:
     services: [{name: db, image: ` + busyboxImage + `, command: [sleep, "600"]}]` + steps
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, file)
-	for _, end := range []func() error{func() error { return nil }, n.Kill, n.Kill} {
-		made := trigger(t, c, r, sha)
+	for _, disrupt := range []func() error{func() error { return nil }, n.Kill, n.Kill} {
+		created := trigger(t, c, r, sha)
 		names := []string{"plain", "beside"}
 		for _, name := range names {
-			awaitLog(t, c, running(t, c, made.ID, name).ID, "knocking\n")
+			awaitLog(t, c, awaitRunning(t, c, created.ID, name).ID, "knocking\n")
 		}
-		b := running(t, c, made.ID, "plain")
-		beside := running(t, c, made.ID, "beside")
-		must(t, end())
+		b := awaitRunning(t, c, created.ID, "plain")
+		beside := awaitRunning(t, c, created.ID, "beside")
+		must(t, disrupt())
 		if !n.Running() {
-			must(t, n.Start(deadline(t, patience)))
+			must(t, n.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 		}
 		for _, id := range []fsm.JobID{b.ID, beside.ID} {
 			for _, found := range e.containers(t, id) {
 				if found.Config.Labels["narwhal.role"] == "job" {
-					put(t, found, "go")
+					touchInWorkspace(t, found, "go")
 				}
 			}
 		}
-		ended := ended(t, c, made.ID)
-		wantStatus(t, ended, fsm.Passed)
+		result := awaitEnd(t, c, created.ID)
+		wantStatus(t, result, fsm.Passed)
 		for _, name := range names {
-			if text := logText(t, c, job(t, ended, name).ID); strings.Contains(text, "reached") || !strings.Contains(text, "knocked") {
+			if text := logText(t, c, job(t, result, name).ID); strings.Contains(text, "reached") || !strings.Contains(text, "knocked") {
 				t.Errorf("job %s:\n%s", name, text)
 			}
 		}
@@ -105,11 +105,11 @@ jobs:
 // TestJobsAreKeptOffOtherNodes: to a job the ports of all nodes are closed, also while its own
 // is killed and starts again, and nothing else is at their address. A node that is told not
 // to see to that doesn't, and says so.
-func TestJobsAreKeptOffOtherNodes(t *testing.T) {
+func TestJobsCannotReachOtherNodes(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--warm", "0"}})
-	walled, open := l.Nodes[0], l.Nodes[1]
-	host := bridge(t, e)
+	firewalled, open := l.Nodes[0], l.Nodes[1]
+	host := bridgeAddress(t, e)
 	open.Args = []string{"--job-firewall=false"}
 	for _, n := range l.Nodes {
 		must(t, n.Kill())
@@ -117,7 +117,7 @@ func TestJobsAreKeptOffOtherNodes(t *testing.T) {
 	}
 	var ports []string
 	for _, n := range l.Nodes {
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 		for _, addr := range []string{strings.TrimPrefix(n.API, "http://"), n.Cluster()} {
 			_, port, err := net.SplitHostPort(addr)
 			must(t, err)
@@ -127,23 +127,23 @@ func TestJobsAreKeptOffOtherNodes(t *testing.T) {
 	settle(t, l)
 	other, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 	must(t, err)
-	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: patience}
+	plain := &http.Server{Handler: http.NotFoundHandler(), ReadHeaderTimeout: waitTimeout}
 	t.Cleanup(func() { _ = plain.Close() })
 	go func() { _ = plain.Serve(other) }()
 	_, port, err := net.SplitHostPort(other.Addr().String())
 	must(t, err)
 
-	knock := `for p in ` + strings.Join(ports, " ") + `; do nc -w 2 ` + host + ` $p </dev/null 2>&1 | grep -q refused || echo "reached $p"; done`
+	probe := `for p in ` + strings.Join(ports, " ") + `; do nc -w 2 ` + host + ` $p </dev/null 2>&1 | grep -q refused || echo "reached $p"; done`
 	steps := `
     steps:
       - command: |
           until printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 ` + host + ` ` + port + ` | grep -q HTTP; do :; done; echo knocking
-          while test ! -e go; do ` + knock + `; done
-          ` + knock + `
+          while test ! -e go; do ` + probe + `; done
+          ` + probe + `
           echo knocked
 `
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, inBusybox+`
+	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   walled:
     labels: {node: n1}`+steps+`
@@ -154,27 +154,27 @@ jobs:
     labels: {node: n2}`+steps))
 	names := []string{"walled", "beside", "open"}
 	for _, name := range names {
-		awaitLog(t, c, running(t, c, made.ID, name).ID, "knocking\n")
+		awaitLog(t, c, awaitRunning(t, c, created.ID, name).ID, "knocking\n")
 	}
-	must(t, walled.Kill())
-	must(t, walled.Start(deadline(t, patience)))
+	must(t, firewalled.Kill())
+	must(t, firewalled.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	await(t, "the status to name the open node alone", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
-		says := make(map[fsm.NodeID]bool)
+		isOpen := make(map[fsm.NodeID]bool)
 		for _, m := range s.Members {
-			says[m.ID] = m.Open
+			isOpen[m.ID] = m.Open
 		}
-		return says[open.ID] && !says[walled.ID], err
+		return isOpen[open.ID] && !isOpen[firewalled.ID], err
 	})
 	for _, name := range names {
-		for _, found := range e.containers(t, running(t, c, made.ID, name).ID) {
+		for _, found := range e.containers(t, awaitRunning(t, c, created.ID, name).ID) {
 			if found.Config.Labels["narwhal.role"] == "job" {
-				put(t, found, "go")
+				touchInWorkspace(t, found, "go")
 			}
 		}
 	}
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	for _, name := range names {
 		text := logText(t, c, job(t, b, name).ID)
@@ -188,7 +188,7 @@ jobs:
 
 // TestNoFirewall: where a machine has no nft, a node that was told to have the firewall
 // doesn't start. Any other does, and says what is missing.
-func TestNoFirewall(t *testing.T) {
+func TestMissingNft(t *testing.T) {
 	t.Parallel()
 	git, err := exec.LookPath("git")
 	must(t, err)
@@ -218,30 +218,30 @@ func dropTable(ctx context.Context, n *testcluster.Node) bool {
 
 // TestContainersAsTheOperatorSays: where they have their addresses from, how many
 // processes they have, and that no image is pulled.
-func TestContainersAsTheOperatorSays(t *testing.T) {
+func TestContainerFlags(t *testing.T) {
 	t.Parallel()
 	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"}})
 	c := anyNode(t, l)
-	const knows = "hostname -i | grep -o '^10[.]177[.]'; cat /sys/fs/cgroup/pids.max 2>/dev/null || cat /sys/fs/cgroup/pids/pids.max"
-	b := build(t, c, inBusybox+`
+	const script = "hostname -i | grep -o '^10[.]177[.]'; cat /sys/fs/cgroup/pids.max 2>/dev/null || cat /sys/fs/cgroup/pids/pids.max"
+	b := buildFile(t, c, inBusybox+`
 jobs:
-  plain: {steps: [{command: "`+knows+`"}]}
-  beside: {services: [{name: db, image: `+busyboxImage+`, command: [sleep, "600"]}], steps: [{command: "`+knows+`"}]}
+  plain: {steps: [{command: "`+script+`"}]}
+  beside: {services: [{name: db, image: `+busyboxImage+`, command: [sleep, "600"]}], steps: [{command: "`+script+`"}]}
   pulls: {image: "127.0.0.1:1/no/such:image", retry: {max: 0, when: [image_pull]}, allow_failure: true, steps: [{command: echo never}]}
 `)
 	wantStatus(t, b, fsm.Passed)
 	for _, name := range []string{"plain", "beside"} {
-		says(t, c, job(t, b, name).ID, "10.177.", "99")
+		wantLogLines(t, c, job(t, b, name).ID, "10.177.", "99")
 	}
 	if j := job(t, b, "pulls"); j.Cause != fsm.CauseImagePull || !strings.Contains(j.Reason, "the node's policy is to pull none") {
-		t.Errorf("pulls: %s", outline(b))
+		t.Errorf("pulls: %s", summarize(b))
 	}
 }
 
 // bridge is the machine's address on the engine's own network.
-func bridge(t *testing.T, e engine) string {
+func bridgeAddress(t *testing.T, e engine) string {
 	t.Helper()
-	found, err := e.api.NetworkInspect(deadline(t, patience), "bridge", network.InspectOptions{})
+	found, err := e.api.NetworkInspect(deadline(t, waitTimeout), "bridge", network.InspectOptions{})
 	must(t, err)
 	if len(found.IPAM.Config) == 0 {
 		t.Fatal("the engine's bridge has no addresses")
@@ -252,13 +252,13 @@ func bridge(t *testing.T, e engine) string {
 }
 
 // greets is what somebody at addr answers to a word.
-func greets(t *testing.T, addr string, word []byte) []byte {
+func exchange(t *testing.T, addr string, payload []byte) []byte {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", addr, patience)
+	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
 	must(t, err)
 	defer func() { _ = conn.Close() }()
-	must(t, conn.SetDeadline(time.Now().Add(patience)))
-	_, err = conn.Write(word)
+	must(t, conn.SetDeadline(time.Now().Add(waitTimeout)))
+	_, err = conn.Write(payload)
 	must(t, err)
 	data := make([]byte, 1<<10)
 	got, err := conn.Read(data)

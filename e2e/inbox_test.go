@@ -24,26 +24,26 @@ import (
 )
 
 // webhooked is a cluster that takes a forge's webhooks.
-func webhooked(t *testing.T, f *forge) *testcluster.Lab {
+func webhookCluster(t *testing.T, f *forge) *testcluster.Lab {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
-	must(t, os.WriteFile(file, []byte(secret+"\n"), 0o600))
+	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
 	return cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
 }
 
 // hooks runs narwhal hooks at a node; its standard output is JSON.
-func hooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stderr string, err error) {
+func runHooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stderr string, err error) {
 	t.Helper()
-	cmd := exec.CommandContext(deadline(t, patience), binary, append([]string{"hooks"}, args...)...)
+	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"hooks"}, args...)...)
 	cmd.Args = append(cmd.Args, "--json")
 	cmd.Env = append(os.Environ(), "NARWHAL_ADDR="+n.API, "NARWHAL_DATA_DIR="+n.Dir)
-	var said strings.Builder
-	cmd.Stderr = &said
+	var output strings.Builder
+	cmd.Stderr = &output
 	text, err := cmd.Output()
 	if err == nil {
 		err = json.Unmarshal(text, out)
 	}
-	return said.String(), err
+	return output.String(), err
 }
 
 func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Delivery {
@@ -51,8 +51,8 @@ func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Deliv
 	var l api.DeliveryList
 	await(t, "all nodes to tell their deliveries", func(context.Context) (bool, error) {
 		l = api.DeliveryList{}
-		said, err := hooks(t, n, &l, append([]string{"list"}, args...)...)
-		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s, without %v", err, said, l.Missing)
+		stderr, err := runHooks(t, n, &l, append([]string{"list"}, args...)...)
+		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s, without %v", err, stderr, l.Missing)
 	})
 	return l.Deliveries
 }
@@ -61,26 +61,26 @@ func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Deliv
 func TestDeliveries(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
-	ctx := deadline(t, patience)
-	took := follower(t, l)
+	l := webhookCluster(t, f)
+	ctx := deadline(t, waitTimeout)
+	recipient := follower(t, l)
 	r, ran := f.repository(t, "acme/api"), newLedger(t)
-	sha := commit(t, r, ran.file(small+"steps: [{command: echo $NARWHAL_BUILD >> LEDGER}]\n"))
-	body := f.push(t, r, sha)
+	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo $NARWHAL_BUILD >> LEDGER}]\n"))
+	body := f.pushBody(t, r, sha)
 
-	first, err := send(ctx, took, "/hooks/github", body, delivery("d1", secret, body))
+	first, err := sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
 	if first.code != http.StatusAccepted || first.Build == 0 {
 		t.Fatalf("answered %+v", first)
 	}
-	wantStatus(t, ended(t, anyNode(t, l), first.Build), fsm.Passed)
-	_, err = send(ctx, took, "/hooks/github", body, delivery("d2", secret, body))
+	wantStatus(t, awaitEnd(t, anyNode(t, l), first.Build), fsm.Passed)
+	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d2", webhookSecret, body))
 	must(t, err)
-	_, err = send(ctx, took, "/hooks/github", body, delivery("d3", "a guess", body))
+	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d3", "a guess", body))
 	must(t, err)
-	ping := delivery("d4", secret, body)
+	ping := signedHeaders("d4", webhookSecret, body)
 	ping["X-GitHub-Event"] = "ping"
-	_, err = send(ctx, took, "/hooks/github", body, ping)
+	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, ping)
 	must(t, err)
 
 	want := []struct {
@@ -94,7 +94,7 @@ func TestDeliveries(t *testing.T) {
 			t.Fatalf("%s lists %+v", n.Name, all)
 		}
 		for i, w := range want {
-			if d := all[i]; d.ForgeID != w.forgeID || d.Status != w.status || d.Build != w.build || d.NodeName != took.Name || d.Repo != r.Name {
+			if d := all[i]; d.ForgeID != w.forgeID || d.Status != w.status || d.Build != w.build || d.NodeName != recipient.Name || d.Repo != r.Name {
 				t.Errorf("%s lists %+v, want %+v", n.Name, d, w)
 			}
 		}
@@ -102,53 +102,53 @@ func TestDeliveries(t *testing.T) {
 			t.Errorf("%s lists as refused %+v", n.Name, some)
 		}
 	}
-	all := deliveriesAt(t, took)
+	all := deliveriesAt(t, recipient)
 	original, forged := all[3].ID, all[1].ID
 
 	var shown api.DeliveryBody
-	other := anotherThan(l, took)
-	if said, err := hooks(t, other, &shown, "show", original); err != nil || shown.Body != string(body) {
-		t.Errorf("%s shows %+v, %v %s", other.Name, shown, err, said)
+	other := otherNode(l, recipient)
+	if stderr, err := runHooks(t, other, &shown, "show", original); err != nil || shown.Body != string(body) {
+		t.Errorf("%s shows %+v, %v %s", other.Name, shown, err, stderr)
 	}
 	var again api.Delivery
 	for _, n := range l.Nodes {
-		if said, err := hooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build || again.Status != inbox.Known {
-			t.Errorf("replayed at %s: %+v, %v %s", n.Name, again, err, said)
+		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build || again.Status != inbox.Known {
+			t.Errorf("replayed at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
-		if said, err := hooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(said, "have the forge send it again") {
-			t.Errorf("a forged one, replayed at %s: %+v, %v %s", n.Name, again, err, said)
+		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(stderr, "have the forge send it again") {
+			t.Errorf("a forged one, replayed at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 	}
-	if builds := buildsNow(t, l); len(builds) != 1 {
+	if builds := buildsAtLeader(t, l); len(builds) != 1 {
 		t.Fatalf("replays made the builds %v", builds)
 	}
-	if said, err := hooks(t, other, &again, "replay", original, "--force"); err != nil || again.Build == first.Build || again.Status != inbox.Accepted {
-		t.Fatalf("replayed by force: %+v, %v %s", again, err, said)
+	if stderr, err := runHooks(t, other, &again, "replay", original, "--force"); err != nil || again.Build == first.Build || again.Status != inbox.Accepted {
+		t.Fatalf("replayed by force: %+v, %v %s", again, err, stderr)
 	}
-	made := ended(t, anyNode(t, l), again.Build)
-	wantStatus(t, made, fsm.Passed)
-	if made.RetryOf != first.Build || made.Author != "Otter" || made.SHA != sha {
-		t.Errorf("made by force: %+v", made)
+	created := awaitEnd(t, anyNode(t, l), again.Build)
+	wantStatus(t, created, fsm.Passed)
+	if created.RetryOf != first.Build || created.Author != "Otter" || created.SHA != sha {
+		t.Errorf("made by force: %+v", created)
 	}
 	if got := ran.lines(t); len(got) != 2 {
 		t.Errorf("the step has written %q", got)
 	}
 
 	// Without the node that took them, the others say whose are missing.
-	must(t, took.Kill())
+	must(t, recipient.Kill())
 	var rest api.DeliveryList
-	if said, err := hooks(t, other, &rest, "list"); err != nil || len(rest.Deliveries) != 0 || len(rest.Missing) != 1 || !strings.Contains(said, took.Name) {
-		t.Errorf("without %s: %+v, %v %s", took.Name, rest, err, said)
+	if stderr, err := runHooks(t, other, &rest, "list"); err != nil || len(rest.Deliveries) != 0 || len(rest.Missing) != 1 || !strings.Contains(stderr, recipient.Name) {
+		t.Errorf("without %s: %+v, %v %s", recipient.Name, rest, err, stderr)
 	}
-	must(t, took.Start(deadline(t, patience)))
-	if all := deliveriesAt(t, took); len(all) != 4 || all[3].Replays != 4 {
+	must(t, recipient.Start(deadline(t, waitTimeout)))
+	if all := deliveriesAt(t, recipient); len(all) != 4 || all[3].Replays != 4 {
 		t.Errorf("after the restart: %+v", all)
 	}
 }
 
-func anotherThan(l *testcluster.Lab, not *testcluster.Node) *testcluster.Node {
+func otherNode(l *testcluster.Lab, except *testcluster.Node) *testcluster.Node {
 	for _, n := range l.Nodes {
-		if n != not {
+		if n != except {
 			return n
 		}
 	}
@@ -157,18 +157,18 @@ func anotherThan(l *testcluster.Lab, not *testcluster.Node) *testcluster.Node {
 
 // TestKilledBetweenKeepAndHandIn sends webhooks to a node that reaches no leader, and
 // kills it while it looks for one.
-func TestKilledBetweenKeepAndHandIn(t *testing.T) {
+func TestWebhookSurvivesKill(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	n := follower(t, l)
 	r, ran := f.repository(t, "acme/api"), newLedger(t)
-	sha := commit(t, r, ran.file(small+"steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
-	body := f.push(t, r, sha)
-	goOn := halt(t, l, n)
+	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
+	body := f.pushBody(t, r, sha)
+	resume := freezeOthers(t, l, n)
 	var sender errgroup.Group
 	sender.Go(func() error { // of whom nobody ever hears whether it arrived
-		a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery("d1", secret, body))
+		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 		if err == nil && a.code == http.StatusAccepted {
 			return fmt.Errorf("without a leader it is answered %+v", a)
 		}
@@ -183,26 +183,26 @@ func TestKilledBetweenKeepAndHandIn(t *testing.T) {
 	})
 	must(t, n.Kill())
 	must(t, sender.Wait())
-	goOn()
-	must(t, n.Start(deadline(t, patience)))
-	b := handedIn(t, l, n)
+	resume()
+	must(t, n.Start(deadline(t, waitTimeout)))
+	b := awaitWebhookBuild(t, l, n)
 	wantStatus(t, b, fsm.Passed)
 	if b.SHA != sha || b.Author != "Otter" {
 		t.Errorf("built is %+v", b)
 	}
-	if n, builds := ran.count(t, sha), buildsNow(t, l); n != 1 || len(builds) != 1 {
+	if n, builds := ran.count(t, sha), buildsAtLeader(t, l); n != 1 || len(builds) != 1 {
 		t.Errorf("the step has run %d times, the builds are %v", n, builds)
 	}
 }
 
 // halt stops all processes but one node's, as a machine that hangs would, until the
 // function that it returns is called.
-func halt(t *testing.T, l *testcluster.Lab, but *testcluster.Node) (goOn func()) {
+func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (resume func()) {
 	t.Helper()
 	signal := func(s syscall.Signal) {
 		t.Helper()
 		for _, other := range l.Nodes {
-			if other != but {
+			if other != except {
 				must(t, other.Signal(s))
 			}
 		}
@@ -213,7 +213,7 @@ func halt(t *testing.T, l *testcluster.Lab, but *testcluster.Node) (goOn func())
 
 // handedIn waits until the only webhook that a node has taken is handed in, and its build
 // has ended.
-func handedIn(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
+func awaitWebhookBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
 	t.Helper()
 	var settled api.Delivery
 	await(t, "the webhook to be handed in", func(context.Context) (bool, error) {
@@ -222,31 +222,31 @@ func handedIn(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
 		// Known, where the leader that was halted read after all what the dead node sent.
 		return len(all) == 1 && (settled.Status == inbox.Accepted || settled.Status == inbox.Known), fmt.Errorf("there are %+v", all)
 	})
-	return ended(t, anyNode(t, l), settled.Build)
+	return awaitEnd(t, anyNode(t, l), settled.Build)
 }
 
 // TestNoLeaderForAWhile has a webhook come while nobody leads: the forge is told to send
 // it again, and does not have to.
-func TestNoLeaderForAWhile(t *testing.T) {
+func TestWebhookWithoutLeader(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	n := follower(t, l)
 	r := f.repository(t, "acme/api")
-	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
-	body := f.push(t, r, sha)
-	goOn := halt(t, l, n)
-	a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery("d1", secret, body))
+	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
+	body := f.pushBody(t, r, sha)
+	resume := freezeOthers(t, l, n)
+	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	if err != nil || a.code != http.StatusServiceUnavailable {
 		t.Errorf("without a leader a webhook is answered %+v, %v", a, err)
 	}
-	goOn()
-	b := handedIn(t, l, n)
+	resume()
+	b := awaitWebhookBuild(t, l, n)
 	wantStatus(t, b, fsm.Passed)
-	if builds := buildsNow(t, l); b.SHA != sha || len(builds) != 1 {
+	if builds := buildsAtLeader(t, l); b.SHA != sha || len(builds) != 1 {
 		t.Errorf("built is %s, the builds are %v", b.SHA, builds)
 	}
-	if a, err = send(deadline(t, patience), n, "/hooks/github", body, delivery("d1", secret, body)); err != nil || !a.Known || a.Build != b.ID {
+	if a, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body)); err != nil || !a.Known || a.Build != b.ID {
 		t.Errorf("sent again, it is answered %+v, %v", a, err)
 	}
 }
@@ -256,18 +256,18 @@ func TestNoLeaderForAWhile(t *testing.T) {
 func TestLateWebhook(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
+	l := webhookCluster(t, f)
 	n := follower(t, l)
 	r := f.repository(t, "acme/api")
-	first := commit(t, r, small+"steps: [{command: 'true'}]\n")
-	push := func(n *testcluster.Node, sha, id string) answer {
+	first := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
+	push := func(n *testcluster.Node, sha, id string) webhookResponse {
 		t.Helper()
-		body := f.push(t, r, sha)
-		a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery(id, secret, body))
+		body := f.pushBody(t, r, sha)
+		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders(id, webhookSecret, body))
 		must(t, err)
 		return a
 	}
-	if a := push(anotherThan(l, n), first, "d1"); a.code != http.StatusAccepted {
+	if a := push(otherNode(l, n), first, "d1"); a.code != http.StatusAccepted {
 		t.Fatalf("it is answered %+v", a)
 	}
 	for _, other := range l.Nodes { // not halted: the leader would read later what it was sent
@@ -275,38 +275,38 @@ func TestLateWebhook(t *testing.T) {
 			must(t, other.Kill())
 		}
 	}
-	if a := push(n, commit(t, r, small+"steps: [{command: 'true # old'}]\n"), "d2"); a.code != http.StatusServiceUnavailable {
+	if a := push(n, commit(t, r, smallJob+"steps: [{command: 'true # old'}]\n"), "d2"); a.code != http.StatusServiceUnavailable {
 		t.Errorf("without a leader it is answered %+v", a)
 	}
 	must(t, n.Signal(syscall.SIGSTOP))
-	newest := commit(t, r, small+"steps: [{command: 'true # new'}]\n") // before a leader can ask the remote
+	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can ask the remote
 	for _, other := range l.Nodes {
 		if other != n {
-			must(t, other.Start(deadline(t, patience)))
+			must(t, other.Start(deadline(t, waitTimeout)))
 		}
 	}
-	var made fsm.BuildID
+	var created fsm.BuildID
 	await(t, "the newest push to be taken", func(context.Context) (bool, error) {
-		a := push(anotherThan(l, n), newest, "d3")
-		made = a.Build
+		a := push(otherNode(l, n), newest, "d3")
+		created = a.Build
 		return a.code == http.StatusAccepted, fmt.Errorf("it is answered %+v", a)
 	})
-	wantStatus(t, ended(t, nodeClient(t, anotherThan(l, n)), made), fsm.Passed)
-	pass(t, 10*time.Second) // what has waited for less is on its usual way
+	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
+	sleep(t, 10*time.Second) // what has waited for less is on its usual way
 	must(t, n.Signal(syscall.SIGCONT))
-	var waited api.Delivery
+	var delayed api.Delivery
 	await(t, "the old webhook to be handed in", func(context.Context) (bool, error) {
 		for _, d := range deliveriesAt(t, n) {
 			if d.ForgeID == "d2" {
-				waited = d
+				delayed = d
 			}
 		}
-		return waited.ID != "" && waited.Status != inbox.Waiting, fmt.Errorf("it is %+v", waited)
+		return delayed.ID != "" && delayed.Status != inbox.Waiting, fmt.Errorf("it is %+v", delayed)
 	})
-	if waited.Status != inbox.Ignored || !strings.Contains(waited.Reason, "a later push to its branch has been built") {
-		t.Errorf("it is %+v", waited)
+	if delayed.Status != inbox.Ignored || !strings.Contains(delayed.Reason, "a later push to its branch has been built") {
+		t.Errorf("it is %+v", delayed)
 	}
-	if builds := buildsNow(t, l); len(builds) != 2 {
+	if builds := buildsAtLeader(t, l); len(builds) != 2 {
 		t.Errorf("the builds are %v", builds)
 	}
 }

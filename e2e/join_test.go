@@ -20,31 +20,31 @@ import (
 // may not.
 func TestJoin(t *testing.T) {
 	t.Parallel()
-	ours := cluster(t, testcluster.Options{Nodes: 1, Args: quick})
-	theirs := cluster(t, testcluster.Options{Nodes: 1, Args: quick})
+	ours := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
+	theirs := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
 	t.Run("a wrong token", func(t *testing.T) { wrongToken(t, ours) })
-	t.Run("another cluster's token", func(t *testing.T) { othersToken(t, ours, theirs) })
-	t.Run("another cluster's data directory", func(t *testing.T) { othersDirectory(t, ours, theirs) })
+	t.Run("another cluster's token", func(t *testing.T) { foreignToken(t, ours, theirs) })
+	t.Run("another cluster's data directory", func(t *testing.T) { foreignDataDir(t, ours, theirs) })
 	t.Run("two clusters", func(t *testing.T) { twoClusters(t, ours, theirs) })
 }
 
 // unharmed has a cluster of one node build, and know no other node.
-func unharmed(t *testing.T, l *testcluster.Lab) {
+func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	settle(t, l) // it may have been restarted a moment ago
 	n := l.Nodes[0]
 	c := nodeClient(t, n)
-	nodes, err := c.Nodes(deadline(t, patience))
+	nodes, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	if len(nodes) != 1 || nodes[0].ID != n.ID || !nodes[0].Leader {
 		t.Errorf("the cluster of %s knows the nodes %+v", n.ID, nodes)
 	}
-	nodesOf(t, c, 2)
+	runBuilds(t, c, 2)
 }
 
 // refused starts a node that has to end by itself, leaving nothing that a later
 // start would take for a membership.
-func refused(t *testing.T, l *testcluster.Lab, status int, why string, args ...string) {
+func wantJoinRejected(t *testing.T, l *testcluster.Lab, status int, why string, args ...string) {
 	t.Helper()
 	n := l.Spare(args...)
 	must(t, n.Launch())
@@ -59,31 +59,31 @@ func wrongToken(t *testing.T, l *testcluster.Lab) {
 	data, err := os.ReadFile(n.JoinToken())
 	must(t, err)
 	good := strings.TrimSpace(string(data))
-	refused(t, l, 1, "token", "--join", n.Cluster(), "--token", "NWL1-nonsense")
-	refused(t, l, 1, "token", "--join", n.Cluster())
+	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster(), "--token", "NWL1-nonsense")
+	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster())
 	// The cluster's own, but for one letter of the secret.
 	last := good[len(good)-2]
 	other := byte('a')
 	if last == other {
 		other = 'b'
 	}
-	refused(t, l, 1, "token", "--join", n.Cluster(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
-	unharmed(t, l)
+	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster(), "--token", good[:len(good)-2]+string(other)+good[len(good)-1:])
+	wantHealthyAlone(t, l)
 }
 
-func othersToken(t *testing.T, ours, theirs *testcluster.Lab) {
-	refused(t, ours, 78, "another cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
-	unharmed(t, ours)
-	unharmed(t, theirs)
+func foreignToken(t *testing.T, ours, theirs *testcluster.Lab) {
+	wantJoinRejected(t, ours, 78, "another cluster", "--join", ours.Nodes[0].Cluster(), "--token-file", theirs.Nodes[0].JoinToken())
+	wantHealthyAlone(t, ours)
+	wantHealthyAlone(t, theirs)
 }
 
 // turnedAway starts a node with --join set to a host of another cluster and expects a rejection. The
 // node ignores a host that does not complete the handshake in time. It is started again only if
 // the host was measured to be paused.
-func turnedAway(t *testing.T, n, host *testcluster.Node) {
+func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 	t.Helper()
-	const hostsShare = time.Second // of the two seconds that both sides have for the handshake
-	for ctx := deadline(t, patience); ; must(t, n.Stop()) {
+	const hostBudget = time.Second // of the two seconds that both sides have for the handshake
+	for ctx := deadline(t, waitTimeout); ; must(t, n.Stop()) {
 		from, ignored := len(n.Log()), false
 		longestPause := measurePauses(t, host)
 		must(t, n.Launch())
@@ -95,7 +95,7 @@ func turnedAway(t *testing.T, n, host *testcluster.Node) {
 		if !ignored {
 			break
 		}
-		if pause <= hostsShare {
+		if pause <= hostBudget {
 			t.Fatalf("%s ignored its host, which was paused for at most %s", n.Name, pause)
 		}
 	}
@@ -104,15 +104,15 @@ func turnedAway(t *testing.T, n, host *testcluster.Node) {
 
 // othersDirectory restarts a node with its data directory, told to join another
 // cluster, with that one's token.
-func othersDirectory(t *testing.T, ours, theirs *testcluster.Lab) {
+func foreignDataDir(t *testing.T, ours, theirs *testcluster.Lab) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
 	n.Args = []string{"--join", ours.Nodes[0].Cluster(), "--token-file", ours.Nodes[0].JoinToken()}
-	turnedAway(t, n, ours.Nodes[0])
+	wantForeignHostRejected(t, n, ours.Nodes[0])
 	n.Args = nil
-	must(t, n.Start(deadline(t, patience)))
-	unharmed(t, ours)
-	unharmed(t, theirs)
+	must(t, n.Start(deadline(t, waitTimeout)))
+	wantHealthyAlone(t, ours)
+	wantHealthyAlone(t, theirs)
 }
 
 // twoClusters restarts the nodes of both, each told to join the other: one after
@@ -122,11 +122,11 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
-		turnedAway(t, n, pair[1-i])
+		wantForeignHostRejected(t, n, pair[1-i])
 		n.Args = nil
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 	}
-	said := strings.Count(pair[0].Log()+pair[1].Log(), "another cluster")
+	before := strings.Count(pair[0].Log()+pair[1].Log(), "another cluster")
 	for i, n := range pair {
 		must(t, n.Stop())
 		n.Args = []string{"--join", pair[1-i].Cluster()}
@@ -136,27 +136,27 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	}
 	await(t, "one of the two to refuse the other", func(context.Context) (bool, error) {
 		logs := pair[0].Log() + pair[1].Log()
-		return strings.Count(logs, "another cluster") > said, fmt.Errorf("they said\n%s", logs)
+		return strings.Count(logs, "another cluster") > before, fmt.Errorf("they said\n%s", logs)
 	})
 	for _, n := range pair {
 		n.Args = nil
 		must(t, n.Stop())
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 	}
-	unharmed(t, ours)
-	unharmed(t, theirs)
+	wantHealthyAlone(t, ours)
+	wantHealthyAlone(t, theirs)
 }
 
 // TestAddressesChange gives nodes other addresses: one, then all at a time. A
 // fourth node joins, and gets jobs.
-func TestAddressesChange(t *testing.T) {
+func TestAddressChange(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	t.Run("of a node", func(t *testing.T) {
 		n := follower(t, l)
 		must(t, n.Stop())
 		must(t, n.Move(testcluster.Loopback()))
-		must(t, n.Start(deadline(t, patience)))
+		must(t, n.Start(deadline(t, waitTimeout)))
 		wantMoved(t, l, n)
 	})
 	t.Run("of all nodes", func(t *testing.T) {
@@ -170,22 +170,22 @@ func TestAddressesChange(t *testing.T) {
 			must(t, n.Launch())
 		}
 		for _, n := range l.Nodes {
-			must(t, n.Up(deadline(t, patience)))
+			must(t, n.Up(deadline(t, waitTimeout)))
 		}
 		wantMoved(t, l, l.Nodes...)
 	})
 	t.Run("a fourth node", func(t *testing.T) {
-		n, err := l.Add(deadline(t, patience), "--label", "planet=mars")
+		n, err := l.Add(deadline(t, waitTimeout), "--label", "planet=mars")
 		must(t, err)
 		settle(t, l)
 		c, r := nodeClient(t, n), repository(t)
-		b := ended(t, c, trigger(t, c, r, commit(t, r, small+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n")).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"labels: {planet: mars}\nsteps: [{command: \"true\"}]\n")).ID)
 		wantStatus(t, b, fsm.Passed)
 		if j := job(t, b, "build"); j.Node != n.ID {
 			t.Errorf("a job that only %s can run ran on %s", n.ID, j.Node)
 		}
-		only(t, l, n, func() {
-			if ran := nodesOf(t, c, 2); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
+		withOnlyNode(t, l, n, func() {
+			if ran := runBuilds(t, c, 2); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
 				t.Errorf("jobs ran on %v, want %s alone", ran, n.ID)
 			}
 		})
@@ -198,23 +198,23 @@ func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
 	t.Helper()
 	settle(t, l)
 	for _, n := range moved {
-		for _, asked := range l.Nodes {
-			c := nodeClient(t, asked)
-			await(t, asked.Name+" to know the address of "+n.Name, func(ctx context.Context) (bool, error) {
+		for _, observer := range l.Nodes {
+			c := nodeClient(t, observer)
+			await(t, observer.Name+" to know the address of "+n.Name, func(ctx context.Context) (bool, error) {
 				nodes, err := c.Nodes(ctx)
-				ok := slices.ContainsFunc(nodes, func(seen api.Node) bool {
-					return seen.ID == n.ID && seen.Addr == n.Cluster() && strings.HasPrefix(seen.APIAddr, n.Host+":") && seen.Alive
+				ok := slices.ContainsFunc(nodes, func(m api.Node) bool {
+					return m.ID == n.ID && m.Addr == n.Cluster() && strings.HasPrefix(m.APIAddr, n.Host+":") && m.Alive
 				})
 				return ok, errors.Join(err, fmt.Errorf("nodes %+v, want %s at %s", nodes, n.ID, n.Cluster()))
 			})
 		}
-		only(t, l, n, func() {
-			if ran := nodesOf(t, anyNode(t, l), 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
+		withOnlyNode(t, l, n, func() {
+			if ran := runBuilds(t, anyNode(t, l), 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
 				t.Errorf("jobs ran on %v, want %s alone", ran, n.ID)
 			}
 		})
 	}
-	if nodes, err := anyNode(t, l).Nodes(deadline(t, patience)); err != nil || len(nodes) != len(l.Nodes) {
+	if nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout)); err != nil || len(nodes) != len(l.Nodes) {
 		t.Errorf("the cluster has %d nodes (%v), want %d", len(nodes), err, len(l.Nodes))
 	}
 }

@@ -32,18 +32,18 @@ jobs:
     needs: [test]
     steps: [{command: 'cat dist/app dist/deep/file; test ! -e dist/app.tmp'}]
 `)
-	b := ended(t, c, trigger(t, c, r, sha).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, job(t, b, "use").ID, "program", "deep")
+	wantLogLines(t, c, job(t, b, "use").ID, "program", "deep")
 	test := job(t, b, "test").ID
 	for _, n := range l.Nodes {
-		at := caughtUp(t, n, b.ID)
-		list, err := at.Artifacts(deadline(t, patience), test, 0)
+		reader := caughtUpClient(t, n, b.ID)
+		list, err := reader.Artifacts(deadline(t, waitTimeout), test, 0)
 		must(t, err)
 		if len(list.Files) != 2 || list.Files[0].Path != "dist/app" || len(list.Artifacts.Archive.Holders) != 2 || list.Artifacts.ExpireAt.IsZero() {
 			t.Errorf("%s lists %+v", n.Name, list)
 		}
-		body, err := at.Artifact(deadline(t, patience), test, 0, "dist/deep/file")
+		body, err := reader.Artifact(deadline(t, waitTimeout), test, 0, "dist/deep/file")
 		must(t, err)
 		text, err := io.ReadAll(body)
 		must(t, err)
@@ -52,7 +52,7 @@ jobs:
 			t.Errorf("%s gives %q", n.Name, text)
 		}
 	}
-	tests, err := c.Tests(deadline(t, patience), b.ID)
+	tests, err := c.Tests(deadline(t, waitTimeout), b.ID)
 	must(t, err)
 	if tests.Passed != 1 || tests.Failed != 1 || tests.Skipped != 1 || len(tests.Jobs) != 1 {
 		t.Fatalf("tests are %+v", tests)
@@ -64,9 +64,9 @@ jobs:
 }
 
 // cacheOverNodes saves a cache on one node and finds it on another.
-func cacheOverNodes(t *testing.T, l *testcluster.Lab, _ engine) {
+func cacheAcrossNodes(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	on := func(n *testcluster.Node) string {
+	pipelineOn := func(n *testcluster.Node) string {
 		return inBusybox + "labels: {node: " + n.Name + `}
 cache:
   - {key: "deps-${checksum:lock}", paths: [/cache/deps], restore_keys: [deps-]}
@@ -74,16 +74,16 @@ steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; e
 `
 	}
 	run := func(n *testcluster.Node, lock string) fsm.JobID {
-		sha, err := r.Commit("lock "+lock, map[string]string{"narwhal.yml": on(n), "lock": lock})
+		sha, err := r.Commit("lock "+lock, map[string]string{"narwhal.yml": pipelineOn(n), "lock": lock})
 		must(t, err)
-		b := ended(t, c, trigger(t, c, r, sha).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 		wantStatus(t, b, fsm.Passed)
 		return job(t, b, "build").ID
 	}
-	says(t, c, run(l.Nodes[0], "one"), "nothing")
-	says(t, c, run(l.Nodes[1], "one"), "of one") // its own key, from another node
-	says(t, c, run(l.Nodes[2], "two"), "of one") // another key, by the restore key
-	says(t, c, run(l.Nodes[0], "two"), "of two") // which was then saved under its own
+	wantLogLines(t, c, run(l.Nodes[0], "one"), "nothing")
+	wantLogLines(t, c, run(l.Nodes[1], "one"), "of one") // its own key, from another node
+	wantLogLines(t, c, run(l.Nodes[2], "two"), "of one") // another key, by the restore key
+	wantLogLines(t, c, run(l.Nodes[0], "two"), "of two") // which was then saved under its own
 }
 
 // cacheScopes has a pull request read its base's cache, a branch main's, and both poison nobody's.
@@ -95,38 +95,38 @@ steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "b
 `
 	sha, err := r.Commit("one", map[string]string{"narwhal.yml": file, "lock": "1"})
 	must(t, err)
-	b := ended(t, c, trigger(t, c, r, sha).ID)
-	says(t, c, job(t, b, "build").ID, "nothing")
+	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
+	wantLogLines(t, c, job(t, b, "build").ID, "nothing")
 	sha, err = r.Commit("two", map[string]string{"lock": "2"})
 	must(t, err)
-	b = pullRequest(t, l, r, sha, 3, false)
-	says(t, c, job(t, b, "build").ID, "by manual") // its base's
+	b = buildPullRequest(t, l, r, sha, 3, false)
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // its base's
 	sha, err = r.Commit("three", map[string]string{"lock": "3"})
 	must(t, err)
-	b = pullRequest(t, l, r, sha, 3, false)
-	says(t, c, job(t, b, "build").ID, "by pull_request") // its own of before
-	b = pullRequest(t, l, r, sha, 4, false)
-	says(t, c, job(t, b, "build").ID, "by manual") // not another's
-	b = ended(t, c, trigger(t, c, r, sha).ID)
-	says(t, c, job(t, b, "build").ID, "by manual") // nor the base, though the key is the same
+	b = buildPullRequest(t, l, r, sha, 3, false)
+	wantLogLines(t, c, job(t, b, "build").ID, "by pull_request") // its own of before
+	b = buildPullRequest(t, l, r, sha, 4, false)
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // not another's
+	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // nor the base, though the key is the same
 	sha, err = r.Commit("four", map[string]string{"lock": "4"})
 	must(t, err)
-	b = ended(t, c, sent(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/dev","event":"push"}`, r.Name, r.URL(), sha)))
-	says(t, c, job(t, b, "build").ID, "by manual") // another branch reads main's
-	b = ended(t, c, trigger(t, c, r, sha).ID)
-	says(t, c, job(t, b, "build").ID, "by manual") // and main none of what that has saved
+	b = awaitEnd(t, c, postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/dev","event":"push"}`, r.Name, r.URL(), sha)))
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // another branch reads main's
+	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // and main none of what that has saved
 }
 
 // schedule waits for the clock: within the next two minutes a build of each minute.
-func schedule(t *testing.T, l *testcluster.Lab, _ engine) {
+func cronSchedule(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
 schedule: [{cron: "* * * * *", branch: main, inputs: {who: clock}}]
 inputs: {who: {default: nobody}}
 steps: [{command: 'echo "$NARWHAL_EVENT by ${inputs.who}"'}]
 `)).ID)
-	says(t, c, job(t, b, "build").ID, "manual by nobody")
-	ctx := deadline(t, patience+time.Minute)
+	wantLogLines(t, c, job(t, b, "build").ID, "manual by nobody")
+	ctx := deadline(t, waitTimeout+time.Minute)
 	var found api.Build
 	err := testcluster.Await(ctx, "a build by the clock", func(ctx context.Context) (bool, error) {
 		page, err := c.Builds(ctx, client.Filter{Repo: r.Name, Limit: 10})
@@ -138,9 +138,9 @@ steps: [{command: 'echo "$NARWHAL_EVENT by ${inputs.who}"'}]
 		return found.ID != 0, err
 	})
 	must(t, err)
-	b = ended(t, c, found.ID)
+	b = awaitEnd(t, c, found.ID)
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, job(t, b, "build").ID, "schedule by clock")
+	wantLogLines(t, c, job(t, b, "build").ID, "schedule by clock")
 	// A file without the schedule ends it.
-	ended(t, c, trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: 'true'}]\n")).ID)
+	awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: 'true'}]\n")).ID)
 }

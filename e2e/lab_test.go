@@ -20,7 +20,7 @@ import (
 
 // patience is how long a test waits for anything at all. It is far above what
 // anything takes, since the machine may be busy with other tests.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // deadline is a context that ends after d, or with the test.
 func deadline(t *testing.T, d time.Duration) context.Context {
@@ -31,9 +31,9 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 }
 
 // await looks until what is so.
-func await(t *testing.T, what string, look func(context.Context) (bool, error)) {
+func await(t *testing.T, what string, check func(context.Context) (bool, error)) {
 	t.Helper()
-	if err := testcluster.Await(deadline(t, patience), what, look); err != nil {
+	if err := testcluster.Await(deadline(t, waitTimeout), what, check); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -59,10 +59,10 @@ func nodeClient(t *testing.T, n *testcluster.Node) *client.Client {
 }
 
 // caughtUp is a client of one node whose reads have all that has happened to a build so far.
-func caughtUp(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.Client {
+func caughtUpClient(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.Client {
 	t.Helper()
 	c := nodeClient(t, n)
-	_, err := c.BuildNow(deadline(t, patience), id) // the client remembers the leader's index
+	_, err := c.BuildNow(deadline(t, waitTimeout), id) // the client remembers the leader's index
 	must(t, err)
 	return c
 }
@@ -82,9 +82,9 @@ func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 // follower is a node that runs and does not lead.
 func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
-	leads := leader(t, l)
+	leaderNode := leader(t, l)
 	for _, n := range l.Nodes {
-		if n != leads && n.Running() {
+		if n != leaderNode && n.Running() {
 			return n
 		}
 	}
@@ -95,7 +95,7 @@ func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 // settle waits until the cluster has all voters and nodes that it should have.
 func settle(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
-	if err := l.Settle(deadline(t, patience)); err != nil {
+	if err := l.Settle(deadline(t, waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -108,12 +108,12 @@ func must(t *testing.T, err error) {
 	}
 }
 
-var notInNames = regexp.MustCompile("[^a-z0-9]+")
+var nonSlugChars = regexp.MustCompile("[^a-z0-9]+")
 
 // repository makes a git repository; its name is that of the test.
 func repository(t *testing.T) *testcluster.Repository {
 	t.Helper()
-	name := "e2e/" + notInNames.ReplaceAllString(strings.ToLower(t.Name()), "-")
+	name := "e2e/" + nonSlugChars.ReplaceAllString(strings.ToLower(t.Name()), "-")
 	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), name)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func repository(t *testing.T) *testcluster.Repository {
 }
 
 // small asks for so little that many jobs fit on a node.
-const small = "resources: {cpu: 50m, memory: 16Mi}\n"
+const smallJob = "resources: {cpu: 50m, memory: 16Mi}\n"
 
 // commit commits a narwhal.yml and returns the SHA.
 func commit(t *testing.T, r *testcluster.Repository, file string) string {
@@ -137,60 +137,60 @@ func commit(t *testing.T, r *testcluster.Repository, file string) string {
 // trigger has c build a commit.
 func trigger(t *testing.T, c *client.Client, r *testcluster.Repository, sha string) api.Build {
 	t.Helper()
-	b, err := create(deadline(t, patience), c, r, sha, client.NewKey())
+	b, err := createBuild(deadline(t, waitTimeout), c, r, sha, client.NewKey())
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-func create(ctx context.Context, c *client.Client, r *testcluster.Repository, sha, key string) (api.Build, error) {
+func createBuild(ctx context.Context, c *client.Client, r *testcluster.Repository, sha, key string) (api.Build, error) {
 	return c.CreateBuild(ctx, api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, key)
 }
 
 // ended waits for a build to end.
-func ended(t *testing.T, c *client.Client, id fsm.BuildID) api.Build {
+func awaitEnd(t *testing.T, c *client.Client, id fsm.BuildID) api.Build {
 	t.Helper()
 	var last api.Build
-	if err := c.FollowBuild(deadline(t, patience), id, func(b api.Build) error { last = b; return nil }); err != nil {
+	if err := c.FollowBuild(deadline(t, waitTimeout), id, func(b api.Build) error { last = b; return nil }); err != nil {
 		t.Fatalf("follow build %d: %v", id, err)
 	}
 	return last
 }
 
 // errSeen ends the following of a build.
-var errSeen = errors.New("seen")
+var errStopFollowing = errors.New("seen")
 
 // until follows a build until it stands as wanted; that it ends before is a failure.
-func until(t *testing.T, c *client.Client, id fsm.BuildID, what string, seen func(api.Build) bool) api.Build {
+func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, done func(api.Build) bool) api.Build {
 	t.Helper()
 	var last api.Build
-	err := c.FollowBuild(deadline(t, patience), id, func(b api.Build) error {
+	err := c.FollowBuild(deadline(t, waitTimeout), id, func(b api.Build) error {
 		last = b
-		if seen(b) {
-			return errSeen
+		if done(b) {
+			return errStopFollowing
 		}
 		return nil
 	})
-	if !errors.Is(err, errSeen) {
+	if !errors.Is(err, errStopFollowing) {
 		t.Fatalf("build %d, before %s: %v; it is %s (%s)", id, what, err, last.Status, last.Reason)
 	}
 	return last
 }
 
 // running waits until a build's job of that name runs, and returns it.
-func running(t *testing.T, c *client.Client, id fsm.BuildID, name string) api.Job {
+func awaitRunning(t *testing.T, c *client.Client, id fsm.BuildID, name string) api.Job {
 	t.Helper()
-	b := until(t, c, id, "job "+name+" runs", func(b api.Build) bool {
-		j, ok := find(b, name)
+	b := awaitBuild(t, c, id, "job "+name+" runs", func(b api.Build) bool {
+		j, ok := findJob(b, name)
 		return ok && j.Status == fsm.Running
 	})
-	j, _ := find(b, name)
+	j, _ := findJob(b, name)
 	return j
 }
 
 // find is a build's job of that name.
-func find(b api.Build, name string) (api.Job, bool) {
+func findJob(b api.Build, name string) (api.Job, bool) {
 	for _, j := range b.Jobs {
 		if j.Name == name {
 			return j, true
@@ -202,9 +202,9 @@ func find(b api.Build, name string) (api.Job, bool) {
 // job is find for a job that must be there.
 func job(t *testing.T, b api.Build, name string) api.Job {
 	t.Helper()
-	j, ok := find(b, name)
+	j, ok := findJob(b, name)
 	if !ok {
-		t.Fatalf("build %d has no job %s: %s", b.ID, name, outline(b))
+		t.Fatalf("build %d has no job %s: %s", b.ID, name, summarize(b))
 	}
 	return j
 }
@@ -213,12 +213,12 @@ func job(t *testing.T, b api.Build, name string) api.Job {
 func wantStatus(t *testing.T, b api.Build, want fsm.Status) {
 	t.Helper()
 	if b.Status != want {
-		t.Fatalf("build %d is %s, want %s: %s", b.ID, b.Status, want, outline(b))
+		t.Fatalf("build %d is %s, want %s: %s", b.ID, b.Status, want, summarize(b))
 	}
 }
 
 // outline is a build in a few lines, for a failure.
-func outline(b api.Build) string {
+func summarize(b api.Build) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "build %d %s (%s) %s", b.ID, b.Status, b.Cause, b.Reason)
 	for _, j := range b.Jobs {
@@ -233,7 +233,7 @@ func outline(b api.Build) string {
 // logText returns a job's log without the text of its commands, so that a match is a match in the output.
 func logText(t *testing.T, c *client.Client, id fsm.JobID) string {
 	t.Helper()
-	return withoutCommands(wholeLog(t, c, id))
+	return withoutCommands(rawLog(t, c, id))
 }
 
 // commandText matches the echo of a command, and a command that is quoted in a step's heading or in a failure.
@@ -244,10 +244,10 @@ func withoutCommands(log string) string {
 }
 
 // wholeLog returns a job's log as it is now.
-func wholeLog(t *testing.T, c *client.Client, id fsm.JobID) string {
+func rawLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 	t.Helper()
 	var text bytes.Buffer
-	if err := c.ReadLog(deadline(t, patience), id, 0, &text); err != nil {
+	if err := c.ReadLog(deadline(t, waitTimeout), id, 0, &text); err != nil {
 		t.Fatalf("read log of %s: %v", id, err)
 	}
 	return text.String()
@@ -288,20 +288,20 @@ func (l ledger) count(t *testing.T, line string) int {
 }
 
 // only runs do while no node but n gets new jobs.
-func only(t *testing.T, l *testcluster.Lab, n *testcluster.Node, do func()) {
+func withOnlyNode(t *testing.T, l *testcluster.Lab, n *testcluster.Node, do func()) {
 	t.Helper()
 	c := anyNode(t, l)
 	var drained []fsm.NodeID
 	for _, other := range l.Nodes {
 		if other != n && other.Running() {
-			_, err := c.Drain(deadline(t, patience), string(other.ID))
+			_, err := c.Drain(deadline(t, waitTimeout), string(other.ID))
 			must(t, err)
 			drained = append(drained, other.ID)
 		}
 	}
 	do()
 	for _, id := range drained {
-		_, err := c.Resume(deadline(t, patience), string(id))
+		_, err := c.Resume(deadline(t, waitTimeout), string(id))
 		must(t, err)
 	}
 }

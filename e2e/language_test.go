@@ -17,13 +17,13 @@ import (
 
 // TestLanguage drives each field of narwhal.yml from the file to the container and
 // back, on a cluster.
-func TestLanguage(t *testing.T) {
+func TestPipelineFields(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
 	for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
 		"matrix and inputs":      matrixAndInputs,
 		"services":               services,
-		"steps side by side":     stepsSideBySide,
+		"steps side by side":     parallelSteps,
 		"a step's own image":     stepImage,
 		"when":                   conditions,
 		"changed paths":          changedPaths,
@@ -31,16 +31,16 @@ func TestLanguage(t *testing.T) {
 		"timeouts":               stepTimeout,
 		"resources.disk":         diskLimit,
 		"allow_failure":          allowFailure,
-		"manual":                 manual,
+		"manual":                 manualJobs,
 		"concurrency":            concurrency,
 		"cancel in progress":     cancelInProgress,
 		"secrets":                secrets,
 		"secrets and forks":      forkSecrets,
 		"artifacts and reports":  artifactsAndReports,
-		"cache":                  cacheOverNodes,
+		"cache":                  cacheAcrossNodes,
 		"cache of pull requests": cacheScopes,
-		"schedule":               schedule,
-		"bad input":              badInput,
+		"schedule":               cronSchedule,
+		"bad input":              missingInput,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -50,14 +50,14 @@ func TestLanguage(t *testing.T) {
 }
 
 // build builds a file and returns the build at its end.
-func build(t *testing.T, c *client.Client, file string) api.Build {
+func buildFile(t *testing.T, c *client.Client, file string) api.Build {
 	t.Helper()
 	r := repository(t)
-	return ended(t, c, trigger(t, c, r, commit(t, r, file)).ID)
+	return awaitEnd(t, c, trigger(t, c, r, commit(t, r, file)).ID)
 }
 
 // says fails the test unless a job's log has these lines, in this order.
-func says(t *testing.T, c *client.Client, id fsm.JobID, want ...string) {
+func wantLogLines(t *testing.T, c *client.Client, id fsm.JobID, want ...string) {
 	t.Helper()
 	text := logText(t, c, id)
 	rest := "\n" + text
@@ -89,36 +89,36 @@ jobs:
     needs: [test]
     steps: [{command: echo after}]
 `)
-	made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{
+	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
 		Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main",
 		Inputs: map[string]string{"level": "debug", "count": "3; echo $(id)"},
 	}, client.NewKey())
 	must(t, err)
-	bad := ended(t, c, made.ID)
+	bad := awaitEnd(t, c, created.ID)
 	wantStatus(t, bad, fsm.Errored)
 	if bad.Cause != fsm.CauseConfig || !strings.Contains(bad.Reason, "count") {
-		t.Errorf("a number that is none: %s", outline(bad))
+		t.Errorf("a number that is none: %s", summarize(bad))
 	}
-	made, err = c.CreateBuild(deadline(t, patience), api.NewBuild{
+	created, err = c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
 		Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: map[string]string{"level": "debug", "count": "3"},
 	}, client.NewKey())
 	must(t, err)
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	for name, line := range map[string]string{
 		"test (1.25, a)": "go 1.25 with a, 1.25, debug 3", "test (1.26, a)": "go 1.26 with a, 1.26, debug 3",
 		"test (1.26, b)": "go 1.26 with b, 1.26, debug 3", "test (tip, a)": "go tip with a, tip, debug 3",
 	} {
-		says(t, c, job(t, b, name).ID, line)
+		wantLogLines(t, c, job(t, b, name).ID, line)
 	}
 	if len(b.Jobs) != 6 || len(job(t, b, "after").Needs) != 4 {
-		t.Errorf("want a plan, four of the matrix and one that needs them: %s", outline(b))
+		t.Errorf("want a plan, four of the matrix and one that needs them: %s", summarize(b))
 	}
 }
 
 func services(t *testing.T, l *testcluster.Lab, e engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 services:
   - name: web
     image: `+busyboxImage+`
@@ -136,19 +136,19 @@ steps:
 `)
 	wantStatus(t, b, fsm.Passed)
 	j := job(t, b, "build")
-	says(t, c, j.ID, "served")
+	wantLogLines(t, c, j.ID, "served")
 	if left := e.containers(t, j.ID); len(left) != 0 {
 		t.Errorf("%d containers are left", len(left))
 	}
-	bad := build(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 5m}}]\nsteps: [{command: echo never}]\n")
+	bad := buildFile(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 5m}}]\nsteps: [{command: echo never}]\n")
 	if j := job(t, bad, "build"); bad.Status == fsm.Passed || !strings.Contains(j.Reason, "web") {
-		t.Errorf("a service that ends: %s", outline(bad))
+		t.Errorf("a service that ends: %s", summarize(bad))
 	}
 }
 
-func stepsSideBySide(t *testing.T, l *testcluster.Lab, _ engine) {
+func parallelSteps(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 steps:
   - {name: first, command: mkfifo a b}
   - {name: left, needs: [first], command: 'echo left > a; cat b'}
@@ -157,13 +157,13 @@ steps:
 `)
 	wantStatus(t, b, fsm.Passed) // one after the other they would wait for ever
 	j := job(t, b, "build")
-	says(t, c, j.ID, "left", "last")
-	says(t, c, j.ID, "right", "last")
+	wantLogLines(t, c, j.ID, "left", "last")
+	wantLogLines(t, c, j.ID, "right", "last")
 }
 
 func stepImage(t *testing.T, l *testcluster.Lab, e engine) {
 	c := anyNode(t, l)
-	b := build(t, c, "image: "+busyboxImage+`
+	b := buildFile(t, c, "image: "+busyboxImage+`
 resources: {cpu: 500m, memory: 128Mi}
 steps:
   - {name: here, command: 'echo from busybox > file; test ! -e /etc/debian_version'}
@@ -172,7 +172,7 @@ steps:
 `)
 	wantStatus(t, b, fsm.Passed)
 	j := job(t, b, "build")
-	says(t, c, j.ID, "from busybox", "12", "from debian")
+	wantLogLines(t, c, j.ID, "from busybox", "12", "from debian")
 	if left := e.containers(t, j.ID); len(left) != 0 {
 		t.Errorf("%d containers are left", len(left))
 	}
@@ -180,7 +180,7 @@ steps:
 
 func conditions(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 jobs:
   main: {when: {branch: main}, steps: [{command: echo main}]}
   tags: {when: {event: tag}, steps: [{command: echo tags}]}
@@ -206,7 +206,7 @@ jobs:
 		}
 	}
 	j := job(t, b, "breaks")
-	says(t, c, j.ID, "told", "always")
+	wantLogLines(t, c, j.ID, "told", "always")
 	var got []string
 	for _, s := range j.Attempts[0].Steps {
 		got = append(got, string(s.Status))
@@ -226,22 +226,22 @@ jobs:
 	before := commit(t, r, file)
 	after, err := r.Commit("web", map[string]string{"web/app/x.js": "1"})
 	must(t, err)
-	made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: after, Ref: "refs/heads/main", Before: before}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: after, Ref: "refs/heads/main", Before: before}, client.NewKey())
 	must(t, err)
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	if job(t, b, "web").Status != fsm.Passed || job(t, b, "docs").Status != fsm.Skipped {
-		t.Errorf("want web, and docs left out: %s", outline(b))
+		t.Errorf("want web, and docs left out: %s", summarize(b))
 	}
-	all := ended(t, c, trigger(t, c, r, after).ID)
+	all := awaitEnd(t, c, trigger(t, c, r, after).ID)
 	if job(t, all, "docs").Status != fsm.Passed {
-		t.Errorf("where it is not known what has changed all is built: %s", outline(all))
+		t.Errorf("where it is not known what has changed all is built: %s", summarize(all))
 	}
 }
 
 func retries(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 jobs:
   again:
     retry: {max: 2, when: [failure], exit_codes: [75]}
@@ -255,19 +255,19 @@ jobs:
 `)
 	wantStatus(t, b, fsm.Failed)
 	if j := job(t, b, "again"); j.Status != fsm.Passed || len(j.Attempts) != 3 {
-		t.Errorf("again: %s", outline(b))
+		t.Errorf("again: %s", summarize(b))
 	}
 	if j := job(t, b, "once"); j.Status != fsm.Failed || len(j.Attempts) != 1 {
-		t.Errorf("once: %s", outline(b))
+		t.Errorf("once: %s", summarize(b))
 	}
 	if j := job(t, b, "step"); j.Status != fsm.Passed || len(j.Attempts) != 1 || j.Attempts[0].Steps[0].Tries != 3 {
-		t.Errorf("step: %s", outline(b))
+		t.Errorf("step: %s", summarize(b))
 	}
 }
 
 func stepTimeout(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 steps:
   - {name: slow, timeout: 1s, command: sleep 600}
   - {name: told, when: on_failure, command: echo told}
@@ -275,13 +275,13 @@ steps:
 	wantStatus(t, b, fsm.Failed)
 	j := job(t, b, "build")
 	if j.Cause != fsm.CauseTimeout || j.Attempts[0].Steps[0].Cause != fsm.CauseTimeout {
-		t.Errorf("want timeout: %s", outline(b))
+		t.Errorf("want timeout: %s", summarize(b))
 	}
-	says(t, c, j.ID, "told")
+	wantLogLines(t, c, j.ID, "told")
 }
 
 func diskLimit(t *testing.T, l *testcluster.Lab, _ engine) {
-	b := build(t, anyNode(t, l), inBusybox+`
+	b := buildFile(t, anyNode(t, l), inBusybox+`
 jobs:
   fill:
     resources: {cpu: 100m, memory: 64Mi, disk: 16Mi}
@@ -289,13 +289,13 @@ jobs:
 `)
 	wantStatus(t, b, fsm.Failed)
 	if j := job(t, b, "fill"); len(j.Attempts) != 1 || !strings.Contains(j.Reason, "disk limit of 16 MiB") {
-		t.Errorf("want one attempt, stopped at its limit: %s", outline(b))
+		t.Errorf("want one attempt, stopped at its limit: %s", summarize(b))
 	}
 }
 
 func allowFailure(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+`
+	b := buildFile(t, c, inBusybox+`
 jobs:
   may: {allow_failure: true, steps: [{command: exit 4}]}
   gone: {allow_failure: true, image: "127.0.0.1:1/gone:1", retry: {max: 0, when: [image_pull]}, steps: [{command: exit 0}]}
@@ -307,46 +307,46 @@ jobs:
 `)
 	wantStatus(t, b, fsm.Passed)
 	if j := job(t, b, "may"); j.Status != fsm.Failed || !j.Allowed {
-		t.Errorf("may: %s", outline(b))
+		t.Errorf("may: %s", summarize(b))
 	}
 	if j := job(t, b, "gone"); j.Status != fsm.Errored || j.Cause != fsm.CauseImagePull || !j.Allowed || len(j.Attempts) != 1 {
-		t.Errorf("gone: %s", outline(b))
+		t.Errorf("gone: %s", summarize(b))
 	}
 	if j := job(t, b, "next"); j.Status != fsm.Passed || !j.Attempts[0].Steps[0].Allowed {
-		t.Errorf("next: %s", outline(b))
+		t.Errorf("next: %s", summarize(b))
 	}
 	scan := job(t, b, "scan")
 	if s := scan.Attempts[0].Steps[0]; scan.Status != fsm.Passed || len(scan.Attempts) != 1 || s.Status != fsm.Errored || s.Cause != fsm.CauseImagePull || !s.Allowed {
-		t.Errorf("scan: %s, %+v", outline(b), s)
+		t.Errorf("scan: %s, %+v", summarize(b), s)
 	}
-	says(t, c, scan.ID, "went on")
+	wantLogLines(t, c, scan.ID, "went on")
 }
 
-func manual(t *testing.T, l *testcluster.Lab, _ engine) {
+func manualJobs(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, inBusybox+`
+	created := trigger(t, c, r, commit(t, r, inBusybox+`
 jobs:
   test: {steps: [{command: echo test}]}
   deploy: {needs: [test], when: manual, steps: [{command: echo deployed}]}
   other: {when: manual, steps: [{command: echo never}]}
 `))
-	b := until(t, c, made.ID, "both wait", func(b api.Build) bool {
-		d, ok := find(b, "deploy")
-		o, _ := find(b, "other")
+	b := awaitBuild(t, c, created.ID, "both wait", func(b api.Build) bool {
+		d, ok := findJob(b, "deploy")
+		o, _ := findJob(b, "other")
 		return ok && d.Status == fsm.Held && o.Status == fsm.Held
 	})
-	why, err := c.Why(deadline(t, patience), job(t, b, "deploy").ID)
+	why, err := c.Why(deadline(t, waitTimeout), job(t, b, "deploy").ID)
 	must(t, err)
 	if len(why.Reasons) != 1 || !strings.Contains(why.Reasons[0].Message, "narwhal approve") {
 		t.Errorf("why is %+v", why)
 	}
-	_, err = c.Approve(deadline(t, patience), job(t, b, "deploy").ID)
+	_, err = c.Approve(deadline(t, waitTimeout), job(t, b, "deploy").ID)
 	must(t, err)
-	_, err = c.Reject(deadline(t, patience), job(t, b, "other").ID)
+	_, err = c.Reject(deadline(t, waitTimeout), job(t, b, "other").ID)
 	must(t, err)
-	b = ended(t, c, made.ID)
+	b = awaitEnd(t, c, created.ID)
 	if d, o := job(t, b, "deploy"), job(t, b, "other"); d.Status != fsm.Passed || d.ApprovedBy == "" || o.Status != fsm.Canceled || o.Cause != fsm.CauseRejected {
-		t.Errorf("want one approved, one rejected: %s", outline(b))
+		t.Errorf("want one approved, one rejected: %s", summarize(b))
 	}
 }
 
@@ -361,8 +361,8 @@ func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 	type span struct{ from, to int64 }
 	var spans []span
-	for _, made := range all {
-		b := ended(t, c, made.ID)
+	for _, created := range all {
+		b := awaitEnd(t, c, created.ID)
 		wantStatus(t, b, fsm.Passed)
 		a := job(t, b, "build").Attempts[0]
 		spans = append(spans, span{a.Steps[0].StartedAt.UnixNano(), a.Steps[0].EndedAt.UnixNano()})
@@ -384,51 +384,51 @@ func cancelInProgress(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}/${NARWHAL_BRANCH}\", cancel_in_progress: true}\nsteps: [{command: 'test -e fast || sleep 600'}]\n")
 	old := trigger(t, c, r, sha)
-	running(t, c, old.ID, "build")
+	awaitRunning(t, c, old.ID, "build")
 	fast, err := r.Commit("fast", map[string]string{"fast": ""})
 	must(t, err)
-	made := trigger(t, c, r, fast)
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	b := ended(t, c, old.ID)
-	if j := job(t, b, "build"); j.Status != fsm.Canceled || j.Cause != fsm.CauseReplaced || !strings.Contains(j.Reason, fmt.Sprint(made.ID)) {
-		t.Errorf("want it replaced by build %d: %s", made.ID, outline(b))
+	created := trigger(t, c, r, fast)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	b := awaitEnd(t, c, old.ID)
+	if j := job(t, b, "build"); j.Status != fsm.Canceled || j.Cause != fsm.CauseReplaced || !strings.Contains(j.Reason, fmt.Sprint(created.ID)) {
+		t.Errorf("want it replaced by build %d: %s", created.ID, summarize(b))
 	}
 }
 
 func secrets(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	const token = "swordfish-is-the-word\nand a second line"
-	must(t, c.SetSecret(deadline(t, patience), r.Name, "TOKEN", token))
-	made := trigger(t, c, r, commit(t, r, inBusybox+`
+	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", token))
+	created := trigger(t, c, r, commit(t, r, inBusybox+`
 steps:
   - {name: with, secrets: [TOKEN], command: 'echo "[$TOKEN]"; echo "$TOKEN" | base64; printf sword; sleep 0.3; echo fish-is-the-word; test "${#TOKEN}" = 39'}
   - {name: without, command: 'echo "none: [$TOKEN]"; cat /proc/1/environ /narwhal/job/secrets /narwhal/job/spec.json 2>/dev/null | grep -c sword"fish" || true'}
   - {name: holds, command: 'while test ! -e go; do sleep 0.1; done'}
 `))
-	j := running(t, c, made.ID, "build")
+	j := awaitRunning(t, c, created.ID, "build")
 	awaitLog(t, c, j.ID, "none: []\n")
-	seen := e.container(t, j.ID)
-	put(t, seen, "go")
-	b := ended(t, c, made.ID)
+	info := e.container(t, j.ID)
+	touchInWorkspace(t, info, "go")
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== is the line break of echo
-	if text := wholeLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
+	wantLogLines(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== is the line break of echo
+	if text := rawLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
 		t.Errorf("the log shows the secret:\n%s", text)
 	}
-	if strings.Contains(fmt.Sprintf("%+v %+v", seen.Config, seen.HostConfig), "swordfish") {
+	if strings.Contains(fmt.Sprintf("%+v %+v", info.Config, info.HostConfig), "swordfish") {
 		t.Error("the engine knows the secret")
 	}
 	for _, n := range l.Nodes {
-		holds(t, n.Dir, "swordfish")
+		wantNotOnDisk(t, n.Dir, "swordfish")
 	}
-	missing := build(t, c, inBusybox+"secrets: [NOBODY_HAS_SET]\nsteps: [{command: echo never}]\n")
+	missing := buildFile(t, c, inBusybox+"secrets: [NOBODY_HAS_SET]\nsteps: [{command: echo never}]\n")
 	if missing.Cause != fsm.CauseConfig || !strings.Contains(missing.Reason, "narwhal secret set NOBODY_HAS_SET") {
-		t.Errorf("a secret that is missing: %s", outline(missing))
+		t.Errorf("a secret that is missing: %s", summarize(missing))
 	}
 }
 
 // holds fails the test where a file below dir has the text.
-func holds(t *testing.T, dir, text string) {
+func wantNotOnDisk(t *testing.T, dir, text string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
@@ -443,18 +443,18 @@ func holds(t *testing.T, dir, text string) {
 }
 
 // pullRequest has a commit built as a pull request's.
-func pullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
+func buildPullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
-	return ended(t, anyNode(t, l), sent(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
+	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
 		r.Name, r.URL(), sha, number, number, fork)))
 }
 
 // sent sends a commit as a forge of any kind does, and returns the repository's newest
 // build.
-func sent(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body string) fsm.BuildID {
+func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body string) fsm.BuildID {
 	t.Helper()
 	n := leader(t, l)
-	req, err := http.NewRequestWithContext(deadline(t, patience), http.MethodPost, n.API+"/commit", strings.NewReader(body))
+	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), http.MethodPost, n.API+"/commit", strings.NewReader(body))
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+n.Token)
 	req.Header.Set("Content-Type", "application/json")
@@ -467,7 +467,7 @@ func sent(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body stri
 	if resp.StatusCode != http.StatusAccepted {
 		t.Fatalf("%s: %s %s", body, resp.Status, text.String())
 	}
-	page, err := nodeClient(t, n).Builds(deadline(t, patience), client.Filter{Repo: r.Name, Limit: 1}) // another may not have heard of it yet
+	page, err := nodeClient(t, n).Builds(deadline(t, waitTimeout), client.Filter{Repo: r.Name, Limit: 1}) // another may not have heard of it yet
 	must(t, err)
 	if len(page.Builds) == 0 {
 		t.Fatalf("%s: %s, and there is no build", body, resp.Status)
@@ -477,23 +477,23 @@ func sent(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body stri
 
 func forkSecrets(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
-	must(t, c.SetSecret(deadline(t, patience), r.Name, "TOKEN", "swordfish"))
+	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "TOKEN", "swordfish"))
 	sha := commit(t, r, inBusybox+"steps: [{secrets: [TOKEN], command: 'echo \"length ${#TOKEN}\"'}]\n")
 	for number, fork := range []bool{true, false} {
 		want := "length 9"
 		if fork {
 			want = "length 0"
 		}
-		b := pullRequest(t, l, r, sha, number+1, fork)
+		b := buildPullRequest(t, l, r, sha, number+1, fork)
 		wantStatus(t, b, fsm.Passed)
-		says(t, c, job(t, b, "build").ID, want)
+		wantLogLines(t, c, job(t, b, "build").ID, want)
 	}
 }
 
-func badInput(t *testing.T, l *testcluster.Lab, _ engine) {
+func missingInput(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
-	b := build(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
+	b := buildFile(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
 	if b.Status != fsm.Errored || b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "who") {
-		t.Errorf("an input that is missing: %s", outline(b))
+		t.Errorf("an input that is missing: %s", summarize(b))
 	}
 }

@@ -24,13 +24,13 @@ import (
 )
 
 // within is how long after a crash nothing may be left whose attempt does not live.
-const within = time.Minute
+const cleanupTimeout = time.Minute
 
 // TestNoLeftovers kills narwhal while jobs with services run, and the container of
 // one of them. When narwhal is back nothing is left of the dead attempts in the
 // engine nor on the disk, and nothing has happened to the one that lives, nor to what
 // is another cluster's or somebody else's.
-func TestNoLeftovers(t *testing.T) {
+func TestCleanupAfterCrash(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
 	n, c, r := l.Nodes[0], anyNode(t, l), repository(t)
@@ -38,68 +38,68 @@ func TestNoLeftovers(t *testing.T) {
 services: [{name: web, image: ` + busyboxImage + `, command: [httpd, -f, -p, "8080"], ready: {port: 8080, timeout: 5m}}]
 steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 `
-	dying := trigger(t, c, r, commit(t, r, inBusybox+file))
-	living := trigger(t, c, r, commit(t, r, inBusybox+"env: {B: b}"+file))
-	dies, lives := running(t, c, dying.ID, "build"), running(t, c, living.ID, "build")
-	for _, j := range []fsm.JobID{dies.ID, lives.ID} {
+	deadBuild := trigger(t, c, r, commit(t, r, inBusybox+file))
+	liveBuild := trigger(t, c, r, commit(t, r, inBusybox+"env: {B: b}"+file))
+	deadJob, liveJob := awaitRunning(t, c, deadBuild.ID, "build"), awaitRunning(t, c, liveBuild.ID, "build")
+	for _, j := range []fsm.JobID{deadJob.ID, liveJob.ID} {
 		awaitLog(t, c, j, "begun\n")
 	}
-	before := idsOf(e.containers(t, lives.ID))
+	before := idsOf(e.containers(t, liveJob.ID))
 	must(t, n.Kill())
-	dead := e.labelled("narwhal.job="+dies.ID.String(), "narwhal.role=job")
-	found, err := e.api.ContainerList(deadline(t, patience), container.ListOptions{Filters: dead})
+	dead := e.labelFilter("narwhal.job="+deadJob.ID.String(), "narwhal.role=job")
+	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{Filters: dead})
 	must(t, err)
 	if len(found) != 1 {
-		t.Fatalf("job %s has %d containers of its own", dies.ID, len(found))
+		t.Fatalf("job %s has %d containers of its own", deadJob.ID, len(found))
 	}
-	must(t, e.api.ContainerKill(deadline(t, patience), found[0].ID, "KILL"))
+	must(t, e.api.ContainerKill(deadline(t, waitTimeout), found[0].ID, "KILL"))
 	labels := map[string]string{
 		"narwhal.cluster": e.cluster, "narwhal.node": string(n.ID), "narwhal.build": "99", "narwhal.job": "99.1",
 		"narwhal.attempt": "1", "narwhal.token": "00000001-00000000000000000001",
 	}
-	orphan := e.plant(t, labels)
+	orphan := e.createResources(t, labels)
 	other := maps.Clone(labels)
 	other["narwhal.cluster"] = "another"
-	kept := []planted{e.plant(t, other), e.plant(t, nil)}
-	garbage := litter(t, n)
+	kept := []resourceSet{e.createResources(t, other), e.createResources(t, nil)}
+	garbage := createCrashDebris(t, n)
 
-	must(t, n.Start(deadline(t, patience)))
-	limit := deadline(t, within)
-	gone := func(what string, look func(context.Context) error) {
+	must(t, n.Start(deadline(t, waitTimeout)))
+	limit := deadline(t, cleanupTimeout)
+	awaitClean := func(what string, check func(context.Context) error) {
 		t.Helper()
 		must(t, testcluster.Await(limit, what, func(ctx context.Context) (bool, error) {
-			err := look(ctx)
+			err := check(ctx)
 			return err == nil, err
 		}))
 	}
-	gone("what is nobody's to go", func(ctx context.Context) error { return orphan.left(ctx, e) })
-	gone("what a killed process left on the disk to go", func(context.Context) error { return there(garbage) })
-	gone("the dead attempt to go", func(ctx context.Context) error {
-		return e.attemptLeft(ctx, n, fsm.AttemptRef{Job: dies.ID, N: 1})
+	awaitClean("what is nobody's to go", func(ctx context.Context) error { return orphan.checkRemoved(ctx, e) })
+	awaitClean("what a killed process left on the disk to go", func(context.Context) error { return checkPathsRemoved(garbage) })
+	awaitClean("the dead attempt to go", func(ctx context.Context) error {
+		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: deadJob.ID, N: 1})
 	})
 	for _, p := range kept {
-		if err := p.whole(deadline(t, patience), e); err != nil {
+		if err := p.checkIntact(deadline(t, waitTimeout), e); err != nil {
 			t.Errorf("what is not ours has been touched: %v", err)
 		}
 	}
 	settle(t, l)
 	c = anyNode(t, l)
-	_, _ = c.CancelBuild(deadline(t, patience), dying.ID) // for a second attempt, if there is one: else it has ended
-	if after := idsOf(e.containers(t, lives.ID)); !slices.Equal(after, before) {
+	_, _ = c.CancelBuild(deadline(t, waitTimeout), deadBuild.ID) // for a second attempt, if there is one: else it has ended
+	if after := idsOf(e.containers(t, liveJob.ID)); !slices.Equal(after, before) {
 		t.Fatalf("the containers %v of the job that lives have become %v", before, after)
 	}
-	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", lives.ID.String()+"-1", "src", "go"), nil, 0o644))
-	wantStatus(t, ended(t, c, living.ID), fsm.Passed)
-	ended(t, c, dying.ID)
+	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", liveJob.ID.String()+"-1", "src", "go"), nil, 0o644))
+	wantStatus(t, awaitEnd(t, c, liveBuild.ID), fsm.Passed)
+	awaitEnd(t, c, deadBuild.ID)
 	// It may have been canceled while its services were made: that goes as well.
-	limit = deadline(t, within)
-	gone("a second attempt to go", func(ctx context.Context) error {
-		return e.holds(ctx, fsm.AttemptRef{Job: dies.ID, N: 2})
+	limit = deadline(t, cleanupTimeout)
+	awaitClean("a second attempt to go", func(ctx context.Context) error {
+		return e.checkNoResources(ctx, fsm.AttemptRef{Job: deadJob.ID, N: 2})
 	})
 	// The workspace goes once the result is on its way.
-	limit = deadline(t, within)
-	gone("what the one that lived has left to go", func(ctx context.Context) error {
-		return e.attemptLeft(ctx, n, fsm.AttemptRef{Job: lives.ID, N: 1})
+	limit = deadline(t, cleanupTimeout)
+	awaitClean("what the one that lived has left to go", func(ctx context.Context) error {
+		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: liveJob.ID, N: 1})
 	})
 }
 
@@ -112,19 +112,19 @@ func idsOf(all []container.InspectResponse) (ids []string) {
 }
 
 // planted is one thing of each kind in the engine.
-type planted struct{ container, network, volume string }
+type resourceSet struct{ container, network, volume string }
 
 // plant makes them with labels. They go with the test.
-func (e engine) plant(t *testing.T, labels map[string]string) planted {
+func (e engine) createResources(t *testing.T, labels map[string]string) resourceSet {
 	t.Helper()
-	ctx := deadline(t, patience)
-	made, err := e.api.ContainerCreate(ctx, &container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels}, nil, nil, nil, "")
+	ctx := deadline(t, waitTimeout)
+	created, err := e.api.ContainerCreate(ctx, &container.Config{Image: busyboxImage, Cmd: []string{"true"}, Labels: labels}, nil, nil, nil, "")
 	must(t, err)
 	name := fmt.Sprintf("e2e-%d", time.Now().UnixNano())
 	t.Cleanup(func() {
 		ctx := context.Background()
 		for _, err := range []error{
-			e.api.ContainerRemove(ctx, made.ID, container.RemoveOptions{Force: true}), e.api.NetworkRemove(ctx, name), e.api.VolumeRemove(ctx, name, true),
+			e.api.ContainerRemove(ctx, created.ID, container.RemoveOptions{Force: true}), e.api.NetworkRemove(ctx, name), e.api.VolumeRemove(ctx, name, true),
 		} {
 			if err != nil && !errdefs.IsNotFound(err) {
 				t.Error(err)
@@ -135,20 +135,20 @@ func (e engine) plant(t *testing.T, labels map[string]string) planted {
 	must(t, err)
 	_, err = e.api.VolumeCreate(ctx, volume.CreateOptions{Name: name, Labels: labels})
 	must(t, err)
-	return planted{made.ID, name, name}
+	return resourceSet{created.ID, name, name}
 }
 
 // look asks the engine for each, in the order of the fields.
-func (p planted) look(ctx context.Context, e engine) (errs [3]error) {
-	_, errs[0] = e.api.ContainerInspect(ctx, p.container)
-	_, errs[1] = e.api.NetworkInspect(ctx, p.network, network.InspectOptions{})
-	_, errs[2] = e.api.VolumeInspect(ctx, p.volume)
-	return errs
+func (p resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
+	_, results[0] = e.api.ContainerInspect(ctx, p.container)
+	_, results[1] = e.api.NetworkInspect(ctx, p.network, network.InspectOptions{})
+	_, results[2] = e.api.VolumeInspect(ctx, p.volume)
+	return results
 }
 
 // left is an error while any of them is there.
-func (p planted) left(ctx context.Context, e engine) error {
-	for i, err := range p.look(ctx, e) {
+func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
+	for i, err := range p.inspect(ctx, e) {
 		if !errdefs.IsNotFound(err) {
 			return fmt.Errorf("the %s is there", []string{"container", "network", "volume"}[i])
 		}
@@ -157,13 +157,13 @@ func (p planted) left(ctx context.Context, e engine) error {
 }
 
 // whole is an error where one of them is not there.
-func (p planted) whole(ctx context.Context, e engine) error {
-	errs := p.look(ctx, e)
-	return errors.Join(errs[:]...)
+func (p resourceSet) checkIntact(ctx context.Context, e engine) error {
+	results := p.inspect(ctx, e)
+	return errors.Join(results[:]...)
 }
 
 // litter puts what a crash may leave into a node's folders, and names it.
-func litter(t *testing.T, n *testcluster.Node) (paths []string) {
+func createCrashDebris(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	packs, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "objects", "pack"))
 	must(t, err)
@@ -176,7 +176,7 @@ func litter(t *testing.T, n *testcluster.Node) (paths []string) {
 		filepath.Join(attempt, "sock", "x"), filepath.Join(attempt, "spec.json"),
 		filepath.Join(packs[0], "tmp_pack_left"), filepath.Join(n.Dir, "mirrors", ".new-left", "HEAD"),
 		filepath.Join(n.Dir, "blobs", "new-left"), filepath.Join(n.Dir, "bundles", "new-left"),
-		filepath.Join(inMemory(t), "narwhal-"+string(n.ID), "99.1_1_00000001-00000000000000000001"),
+		filepath.Join(tmpfsDir(t), "narwhal-"+string(n.ID), "99.1_1_00000001-00000000000000000001"),
 	} {
 		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		must(t, os.WriteFile(path, []byte("left"), 0o600))
@@ -186,7 +186,7 @@ func litter(t *testing.T, n *testcluster.Node) (paths []string) {
 }
 
 // inMemory is where nodes of earlier versions put secrets on their way into containers.
-func inMemory(t *testing.T) string {
+func tmpfsDir(t *testing.T) string {
 	t.Helper()
 	for _, dir := range []string{"/run", "/dev/shm"} {
 		var found syscall.Statfs_t
@@ -199,7 +199,7 @@ func inMemory(t *testing.T) string {
 }
 
 // there is an error while one of the paths is.
-func there(paths []string) error {
+func checkPathsRemoved(paths []string) error {
 	for _, p := range paths {
 		if _, err := os.Lstat(p); !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%s is there", p)
@@ -210,8 +210,8 @@ func there(paths []string) error {
 
 // attemptLeft is an error while something of an attempt is left in the engine, or
 // more of it on the disk than its log and journal.
-func (e engine) attemptLeft(ctx context.Context, n *testcluster.Node, ref fsm.AttemptRef) error {
-	if err := e.holds(ctx, ref); err != nil {
+func (e engine) checkAttemptCleaned(ctx context.Context, n *testcluster.Node, ref fsm.AttemptRef) error {
+	if err := e.checkNoResources(ctx, ref); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(filepath.Join(n.Dir, "attempts", fmt.Sprintf("%s-%d", ref.Job, ref.N)))
@@ -229,8 +229,8 @@ func (e engine) attemptLeft(ctx context.Context, n *testcluster.Node, ref fsm.At
 }
 
 // holds is an error while the engine has anything of an attempt.
-func (e engine) holds(ctx context.Context, ref fsm.AttemptRef) error {
-	args := e.labelled("narwhal.job="+ref.Job.String(), fmt.Sprintf("narwhal.attempt=%d", ref.N))
+func (e engine) checkNoResources(ctx context.Context, ref fsm.AttemptRef) error {
+	args := e.labelFilter("narwhal.job="+ref.Job.String(), fmt.Sprintf("narwhal.attempt=%d", ref.N))
 	containers, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})
 	if err != nil {
 		return err

@@ -18,15 +18,15 @@ import (
 )
 
 // receiver is a webhook's other end, which believes only what is signed.
-type receiver struct {
+type webhookReceiver struct {
 	t  *testing.T
 	mu sync.Mutex
 	// secret is known once narwhal has made it.
-	secret string
-	heard  []notice.Message
+	secret   string
+	messages []notice.Message
 }
 
-func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (r *webhookReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	body, err := io.ReadAll(req.Body)
@@ -39,26 +39,26 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		r.t.Error(err)
 	}
-	r.heard = append(r.heard, m)
+	r.messages = append(r.messages, m)
 }
 
 // listen has the receiver be told how builds of a repository end.
-func (r *receiver) listen(t *testing.T, n *testcluster.Node, url, repo string) {
+func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo string) {
 	t.Helper()
-	if out, err := narwhal(t, n, "", "webhook", "set", "ear", url, "--repo", repo, "--on", "passed,failed"); err != nil {
+	if out, err := runNarwhal(t, n, "", "webhook", "set", "ear", url, "--repo", repo, "--on", "passed,failed"); err != nil {
 		t.Fatal(err)
 	} else {
 		r.mu.Lock()
 		r.secret = strings.TrimSpace(out)
 		r.mu.Unlock()
 	}
-	if out, err := narwhal(t, n, "", "webhook", "test", "ear"); err != nil || !strings.Contains(out, "taken") {
+	if out, err := runNarwhal(t, n, "", "webhook", "test", "ear"); err != nil || !strings.Contains(out, "taken") {
 		t.Errorf("a test is answered %s, %v", out, err)
 	}
 }
 
 // wantEnds waits until all has been told, and compares it with how builds ended.
-func (r *receiver) wantEnds(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
+func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
 	await(t, "the webhook to be told", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, l).Webhooks(ctx)
@@ -70,12 +70,12 @@ func (r *receiver) wantEnds(t *testing.T, l *testcluster.Lab, want map[fsm.Build
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	got := make(map[fsm.BuildID]fsm.Status)
-	for _, m := range r.heard {
+	for _, m := range r.messages {
 		if m.Build != nil {
 			got[m.Build.ID] = m.Build.Status
 		}
 	}
-	if !slices.ContainsFunc(r.heard, func(m notice.Message) bool { return m.Type == "test" }) || fmt.Sprint(got) != fmt.Sprint(want) {
+	if !slices.ContainsFunc(r.messages, func(m notice.Message) bool { return m.Type == "test" }) || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("heard of %v, want %v", got, want)
 	}
 }

@@ -19,10 +19,10 @@ import (
 
 // logs follows a job at another node than the one that runs it, while the step
 // waits for a sign, and reads its log at every node afterwards.
-func logs(t *testing.T, l *testcluster.Lab) {
+func followLogs(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
-	sign := filepath.Join(t.TempDir(), "sign")
-	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
+	gate := filepath.Join(t.TempDir(), "sign")
+	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
 steps:
   - name: speak
     command: |
@@ -33,13 +33,13 @@ steps:
       printf 'without end of line'
   - name: last
     command: echo the last step
-`, "SIGN", sign)))
-	runs := running(t, c, made.ID, "build")
-	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID != runs.Node })]
+`, "SIGN", gate)))
+	j := awaitRunning(t, c, created.ID, "build")
+	other := l.Nodes[slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID != j.Node })]
 	var text []string
 	var partial string
 	var end *api.LogStatus
-	err := nodeClient(t, other).FollowLog(deadline(t, patience), runs.ID, 0, func(e client.LogEvent) error {
+	err := nodeClient(t, other).FollowLog(deadline(t, waitTimeout), j.ID, 0, func(e client.LogEvent) error {
 		switch {
 		case e.Problem != nil:
 			return e.Problem
@@ -50,7 +50,7 @@ steps:
 		case e.Line != nil:
 			text, partial = append(text, partial+e.Line.Text), ""
 			if e.Line.Text == "before the sign" {
-				return os.WriteFile(sign, nil, 0o600)
+				return os.WriteFile(gate, nil, 0o600)
 			}
 		}
 		return nil
@@ -69,29 +69,29 @@ steps:
 	if at != len(want) {
 		t.Errorf("the stream lacks %q, or has it out of order:\n%s", want[at], strings.Join(text, "\n"))
 	}
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	for _, n := range l.Nodes {
-		if got := strings.Split(strings.TrimSuffix(wholeLog(t, caughtUp(t, n, made.ID), runs.ID), "\n"), "\n"); !slices.Equal(got, text) {
+		if got := strings.Split(strings.TrimSuffix(rawLog(t, caughtUpClient(t, n, created.ID), j.ID), "\n"), "\n"); !slices.Equal(got, text) {
 			t.Errorf("%s shows\n%s, followed was\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
 		}
 	}
 	var none bytes.Buffer
 	var p *api.Problem
-	if err := c.ReadLog(deadline(t, patience), fsm.JobID{Build: made.ID, Seq: 99}, 0, &none); !errors.As(err, &p) || p.Status != 404 {
+	if err := c.ReadLog(deadline(t, waitTimeout), fsm.JobID{Build: created.ID, Seq: 99}, 0, &none); !errors.As(err, &p) || p.Status != 404 {
 		t.Errorf("the log of a job that is not there: %v", err)
 	}
 }
 
 // why asks for jobs that fit nowhere, at every node: not now, and never.
-func why(t *testing.T, l *testcluster.Lab) {
+func whyWaiting(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, small+`
+	created := trigger(t, c, r, commit(t, r, smallJob+`
 jobs:
   labels: {labels: {planet: mars}, steps: [{command: "true"}]}
   size: {resources: {cpu: 1000, memory: 16Mi}, steps: [{command: "true"}]}
   needs: {needs: [size], steps: [{command: "true"}]}
 `))
-	b := until(t, c, made.ID, "its jobs are there", func(b api.Build) bool { return len(b.Jobs) == 4 })
+	b := awaitBuild(t, c, created.ID, "its jobs are there", func(b api.Build) bool { return len(b.Jobs) == 4 })
 	for _, tt := range []struct {
 		job, message string
 		code         fsm.ReasonCode
@@ -105,22 +105,22 @@ jobs:
 				if err != nil {
 					return false, err
 				}
-				said := fmt.Errorf("want a reason a node and that no node ever can: %+v", x)
+				mismatch := fmt.Errorf("want a reason a node and that no node ever can: %+v", x)
 				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
-					return false, said
+					return false, mismatch
 				}
 				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool { // a node that was not heard for a while has another
 					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
-				}), said
+				}), mismatch
 			})
 		}
 	}
-	x, err := c.Why(deadline(t, patience), job(t, b, "needs").ID)
+	x, err := c.Why(deadline(t, waitTimeout), job(t, b, "needs").ID)
 	must(t, err)
 	if x.Status != fsm.Blocked || len(x.Reasons) != 1 || x.Reasons[0].Code != fsm.ReasonBlocked || !strings.Contains(x.Reasons[0].Message, "size") {
 		t.Errorf("a blocked job: %+v", x)
 	}
-	_, err = c.CancelBuild(deadline(t, patience), made.ID)
+	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	wantStatus(t, ended(t, c, made.ID), fsm.Canceled)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Canceled)
 }

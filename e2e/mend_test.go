@@ -17,14 +17,14 @@ import (
 // Then a copy rots on a disk, and is made good from the other one.
 func TestLostCopiesAreMadeAgain(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 5, Args: append([]string{"--repair-after", "1s", "--scrub-every", "500ms"}, quick...)})
+	l := cluster(t, testcluster.Options{Nodes: 5, Args: append([]string{"--repair-after", "1s", "--scrub-every", "500ms"}, fastFlags...)})
 	c, r := anyNode(t, l), repository(t)
-	made := trigger(t, c, r, commit(t, r, small+`
+	created := trigger(t, c, r, commit(t, r, smallJob+`
 artifacts: {paths: [left]}
 steps: [{command: "echo spoken; echo left behind > left"}]
 `))
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	id := fsm.JobID{Build: made.ID, Seq: 1}
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	id := fsm.JobID{Build: created.ID, Seq: 1}
 
 	// files are the node's copies: the job's sealed log and its archive.
 	files := func(n *testcluster.Node) (logs, archives []string) {
@@ -51,9 +51,9 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 	// holder is a node that has some, but does not lead: leaders' deaths have tests of their own.
 	holder := func() *testcluster.Node {
 		t.Helper()
-		leads := leader(t, l)
+		leaderNode := leader(t, l)
 		for _, n := range l.Nodes {
-			if _, archives := files(n); n.Running() && n != leads && len(archives) > 0 {
+			if _, archives := files(n); n.Running() && n != leaderNode && len(archives) > 0 {
 				return n
 			}
 		}
@@ -68,7 +68,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 			if text := logText(t, nodeClient(t, n), id); !strings.Contains(text, "spoken") {
 				t.Errorf("%s shows the log %q", n.Name, text)
 			}
-			list, err := nodeClient(t, n).Artifacts(deadline(t, patience), id, 0)
+			list, err := nodeClient(t, n).Artifacts(deadline(t, waitTimeout), id, 0)
 			must(t, err)
 			if len(list.Files) != 1 || list.Files[0].Path != "left" {
 				t.Errorf("%s lists the artifacts %+v", n.Name, list.Files)

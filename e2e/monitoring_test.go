@@ -26,10 +26,10 @@ import (
 )
 
 // monitoring is where the alert rules and the dashboard are that people are given.
-const monitoring = "../docs/monitoring"
+const monitoringDir = "../docs/monitoring"
 
 // sooner lowers the thresholds that are not reached while a test runs.
-var sooner = map[string][2]string{
+var loweredThresholds = map[string][2]string{
 	"NarwhalElections":          {"> 4", "> 0"},
 	"NarwhalQueueStuck":         {"> 900", "> 3"},
 	"NarwhalJobsLostTheirNodes": {"> 5", "> 0"},
@@ -38,7 +38,7 @@ var sooner = map[string][2]string{
 
 // TestAlertsInTheirOwnTime holds the rules as they are, whose times no test could wait for, to
 // made-up series.
-func TestAlertsInTheirOwnTime(t *testing.T) {
+func TestAlertRules(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
@@ -48,55 +48,55 @@ func TestAlertsInTheirOwnTime(t *testing.T) {
 // dashboard of the docs. Each alert is made to fire.
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
-	alerts, rules := quickRules(t)
-	dark := testcluster.Loopback() + ":5672" // where the broker should be, nobody answers
-	spans := newSpans(t)
+	alerts, rules := fastRules(t)
+	deadBroker := testcluster.Loopback() + ":5672" // where the broker should be, nobody answers
+	spans := newSpanCollector(t)
 	l := cluster(t, testcluster.Options{Args: []string{
-		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + dark + "/", "--otlp", spans.url,
+		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + deadBroker + "/", "--otlp", spans.url,
 	}})
-	full, err := l.Add(deadline(t, patience), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
+	full, err := l.Add(deadline(t, waitTimeout), "--disk-high", "900Ti", "--disk-low", "1000Ti", "--no-voter")
 	must(t, err)
 	settle(t, l)
-	p := watch(t, l, rules)
+	p := startPrometheus(t, l, rules)
 	var fired []string
-	fires := func(alert string, about ...*testcluster.Node) {
+	wantAlert := func(alert string, about ...*testcluster.Node) {
 		t.Helper()
 		fired = append(fired, alert)
-		p.fires(t, alert, about...)
+		p.awaitAlert(t, alert, about...)
 	}
 
 	c, r := anyNode(t, l), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, "steps: [{command: 'echo parent=$TRACEPARENT'}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "steps: [{command: 'echo parent=$TRACEPARENT'}]\n")).ID)
 	t.Run("trace", func(t *testing.T) {
 		_, parent, _ := strings.Cut(logText(t, c, fsm.JobID{Build: b.ID, Seq: 1}), "parent=")
 		parent, _, _ = strings.Cut(parent, "\n")
-		spans.has(t, parent)
+		spans.await(t, parent)
 	})
-	t.Run("loops", func(t *testing.T) { loops(t, leader(t, l)) })
+	t.Run("loops", func(t *testing.T) { checkLoops(t, leader(t, l)) })
 
 	trigger(t, c, r, commit(t, r, "labels: {zone: nowhere}\nsteps: [{command: 'true'}]\n"))
-	fires("NarwhalQueueStuck")
-	fires("NarwhalEventsWait")
-	fires("NarwhalDiskFull", full)
-	t.Run("dashboard", func(t *testing.T) { dashboard(t, p) })
+	wantAlert("NarwhalQueueStuck")
+	wantAlert("NarwhalEventsWait")
+	wantAlert("NarwhalDiskFull", full)
+	t.Run("dashboard", func(t *testing.T) { checkDashboard(t, p) })
 
 	long := trigger(t, c, r, commit(t, r, "steps: [{command: sleep 600}]\n"))
-	victim := nodeOf(t, l, running(t, c, long.ID, "build").Node)
+	victim := nodeByID(t, l, awaitRunning(t, c, long.ID, "build").Node)
 	must(t, victim.Crash())
-	fires("NarwhalNodeDown", victim)
-	fires("NarwhalVoterMissing")
-	fires("NarwhalJobsLostTheirNodes")
+	wantAlert("NarwhalNodeDown", victim)
+	wantAlert("NarwhalVoterMissing")
+	wantAlert("NarwhalJobsLostTheirNodes")
 	if victim == leader(t, l) {
 		t.Fatal("a node that is down leads")
 	}
 	must(t, leader(t, l).Crash()) // one voter of three is left
-	fires("NarwhalNoLeader")
+	wantAlert("NarwhalNoLeader")
 	for _, n := range l.Nodes {
 		if !n.Running() && n != victim {
-			must(t, n.Start(deadline(t, patience)))
+			must(t, n.Start(deadline(t, waitTimeout)))
 		}
 	}
-	fires("NarwhalElections")
+	wantAlert("NarwhalElections")
 	slices.Sort(fired)
 	if slices.Sort(alerts); !slices.Equal(fired, alerts) {
 		t.Errorf("these fired:\n%v, these there are:\n%v", fired, alerts)
@@ -105,9 +105,9 @@ func TestMonitoring(t *testing.T) {
 
 // quickRules writes the rules down for a test's patience: nothing has to last, and what
 // is looked at is the last minute.
-func quickRules(t *testing.T) (alerts []string, path string) {
+func fastRules(t *testing.T) (alerts []string, path string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(monitoring, "alerts.yml"))
+	text, err := os.ReadFile(filepath.Join(monitoringDir, "alerts.yml"))
 	must(t, err)
 	type rule struct {
 		Alert string `yaml:"alert"`
@@ -126,7 +126,7 @@ func quickRules(t *testing.T) (alerts []string, path string) {
 			r := &g.Rules[i]
 			alerts = append(alerts, r.Alert)
 			r.Expr = span.ReplaceAllString(r.Expr, "[1m]")
-			if lower, ok := sooner[r.Alert]; ok {
+			if lower, ok := loweredThresholds[r.Alert]; ok {
 				if !strings.Contains(r.Expr, lower[0]) {
 					t.Errorf("%s has no %q to lower: %s", r.Alert, lower[0], r.Expr)
 				}
@@ -142,8 +142,8 @@ func quickRules(t *testing.T) (alerts []string, path string) {
 }
 
 // dashboard finds something to draw for every line of the dashboard.
-func dashboard(t *testing.T, p prometheus) {
-	text, err := os.ReadFile(filepath.Join(monitoring, "grafana.json"))
+func checkDashboard(t *testing.T, p prometheus) {
+	text, err := os.ReadFile(filepath.Join(monitoringDir, "grafana.json"))
 	must(t, err)
 	var d struct {
 		Panels []struct {
@@ -162,7 +162,7 @@ func dashboard(t *testing.T, p prometheus) {
 				continue
 			}
 			await(t, "something to draw for "+panel.Title, func(ctx context.Context) (bool, error) {
-				got, err := p.ask(ctx, filled.Replace(target.Expr))
+				got, err := p.query(ctx, filled.Replace(target.Expr))
 				return len(got) > 0, errors.Join(fmt.Errorf("%s gives nothing", target.Expr), err)
 			})
 		}
@@ -171,7 +171,7 @@ func dashboard(t *testing.T, p prometheus) {
 
 // loops asks the leader what its loops do, until the dispatcher is seen at its work: it may be
 // in what it calls.
-func loops(t *testing.T, n *testcluster.Node) {
+func checkLoops(t *testing.T, n *testcluster.Node) {
 	await(t, "the leader's dispatcher to be among its loops", func(context.Context) (bool, error) {
 		var status struct {
 			Loops []struct {
@@ -179,7 +179,7 @@ func loops(t *testing.T, n *testcluster.Node) {
 				At          []struct{ In string }
 			}
 		}
-		must(t, json.Unmarshal([]byte(fetch(t, n.API+"/debug/status", n.Token)), &status))
+		must(t, json.Unmarshal([]byte(httpGet(t, n.API+"/debug/status", n.Token)), &status))
 		for _, l := range status.Loops {
 			if l.Stage == "leader" && l.Loop == "dispatcher" && len(l.At) > 0 && strings.HasPrefix(l.At[0].In, "sched.") {
 				return true, nil
@@ -191,13 +191,13 @@ func loops(t *testing.T, n *testcluster.Node) {
 
 // spans is a collector that remembers the spans that it is sent: their names, and their
 // IDs as a step is told them.
-type spans struct {
+type spanCollector struct {
 	url  string
 	seen chan string
 }
 
-func newSpans(t *testing.T) spans {
-	s := spans{seen: make(chan string, 10_000)}
+func newSpanCollector(t *testing.T) spanCollector {
+	s := spanCollector{seen: make(chan string, 10_000)}
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body := io.Reader(r.Body)
 		var err error
@@ -208,15 +208,15 @@ func newSpans(t *testing.T) spans {
 			}
 		}
 		data, err := io.ReadAll(body)
-		var sent collector.ExportTraceServiceRequest
+		var export collector.ExportTraceServiceRequest
 		if err == nil {
-			err = proto.Unmarshal(data, &sent)
+			err = proto.Unmarshal(data, &export)
 		}
 		if err != nil {
 			t.Error(err)
 		}
-		for _, of := range sent.ResourceSpans {
-			for _, scope := range of.ScopeSpans {
+		for _, resource := range export.ResourceSpans {
+			for _, scope := range resource.ScopeSpans {
 				for _, span := range scope.Spans {
 					s.seen <- span.Name
 					s.seen <- fmt.Sprintf("00-%x-%x-01", span.TraceId, span.SpanId)
@@ -230,8 +230,8 @@ func newSpans(t *testing.T) spans {
 }
 
 // has waits for spans, by their names or IDs.
-func (s spans) has(t *testing.T, wanted ...string) {
-	ctx := deadline(t, patience)
+func (s spanCollector) await(t *testing.T, wanted ...string) {
+	ctx := deadline(t, waitTimeout)
 	for len(wanted) > 0 {
 		select {
 		case seen := <-s.seen:

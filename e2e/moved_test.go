@@ -13,15 +13,15 @@ import (
 
 // TestNetworkAfterTheNode: after a power cut the machines are up before the router. A node that
 // has begun without an address tells the others where it is as soon as it has one.
-func TestNetworkAfterTheNode(t *testing.T) {
+func TestNetworkComesUpLate(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	said, err := os.Create(filepath.Join(dir, "said"))
+	output, err := os.Create(filepath.Join(dir, "said"))
 	must(t, err)
-	defer said.Close()
+	defer output.Close()
 	node := exec.CommandContext(t.Context(), "unshare", "--net", "sh", "-c", `ip link set lo up; exec "$0" "$@"`,
 		binary, "node", "--executor", "process", "--data-dir", filepath.Join(dir, "data"))
-	node.Stdout, node.Stderr = said, said
+	node.Stdout, node.Stderr = output, output
 	must(t, node.Start())
 	defer func() {
 		must(t, node.Process.Signal(syscall.SIGTERM))
@@ -29,18 +29,18 @@ func TestNetworkAfterTheNode(t *testing.T) {
 			t.Errorf("the node ends with %v", err)
 		}
 		if t.Failed() {
-			text, err := os.ReadFile(said.Name())
+			text, err := os.ReadFile(output.Name())
 			t.Logf("it says (%v):\n%s", err, text)
 		}
 	}()
-	joinedAt := func(host string) {
+	awaitJoinLine := func(host string) {
 		t.Helper()
 		await(t, "a line to join at "+host, func(context.Context) (bool, error) {
-			text, err := os.ReadFile(said.Name())
+			text, err := os.ReadFile(output.Name())
 			return bytes.Contains(text, []byte("narwhal node --join "+host+" ")), err
 		})
 	}
-	joinedAt("127.0.0.1")
+	awaitJoinLine("127.0.0.1")
 	shell(t, fmt.Sprintf("exec nsenter --target %d --net sh -ec 'ip link add net0 type veth peer name far; ip addr add 10.213.0.7/24 dev net0; ip link set net0 up; ip link set far up; ip route add default dev net0'", node.Process.Pid))
-	joinedAt("10.213.0.7")
+	awaitJoinLine("10.213.0.7")
 }

@@ -16,17 +16,17 @@ import (
 
 // TestPageOutlivesItsNode kills the node that serves a page while it is watched: a log goes
 // on with no line missing and none twice. The page of builds goes on from one that is frozen.
-func TestPageOutlivesItsNode(t *testing.T) {
+func TestPageFailover(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{})
-	serves, leads := follower(t, l), leader(t, l)
+	server, leaderNode := follower(t, l), leader(t, l)
 	b := newTab(t)
-	b.signIn(serves.API, serves)
-	c, err := leads.Client()
+	b.signIn(server.API, server)
+	c, err := leaderNode.Client()
 	must(t, err)
 	r, dir := repository(t), t.TempDir()
-	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
-labels: {node: `+leads.Name+`}
+	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
+labels: {node: `+leaderNode.Name+`}
 steps:
   - name: count
     command: |
@@ -34,52 +34,52 @@ steps:
       while [ ! -e DIR/killed ]; do seq -f 'meanwhile-%g' 20; sleep 0.05; done
       seq -f 'after-%g' 500
 `, "DIR", dir)))
-	runs := running(t, c, made.ID, "build")
-	b.do(chromedp.Navigate(serves.API+"/jobs/"+runs.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
-	b.until("lines that come", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
-	must(t, serves.Kill())
-	b.until("the page to say so", `document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
+	j := awaitRunning(t, c, created.ID, "build")
+	b.do(chromedp.Navigate(server.API+"/jobs/"+j.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
+	b.await("lines that come", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
+	must(t, server.Kill())
+	b.await("the page to say so", `document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
 	must(t, os.WriteFile(filepath.Join(dir, "killed"), nil, 0o600))
-	b.until("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	want := strings.Split(strings.TrimSuffix(wholeLog(t, c, runs.ID), "\n"), "\n")
+	b.await("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	want := strings.Split(strings.TrimSuffix(rawLog(t, c, j.ID), "\n"), "\n")
 	got := eval[[]string](b, `[...document.querySelectorAll("#lines .chunk p")].map((p) => [...p.childNodes].slice(1).map((n) => n.textContent).join(""))`)
 	if !slices.Equal(got, want) {
 		t.Errorf("the page has %d lines, the log %d", len(got), len(want))
 	}
 
-	must(t, serves.Start(deadline(t, patience)))
-	b.do(chromedp.Navigate(serves.API+"/"), chromedp.WaitVisible("ol.builds"))
-	ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: echo live}]\n")).ID)
-	b.until("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
-	ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: echo again}]\n")).ID)
-	b.until("the page to know other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
-	must(t, serves.Signal(syscall.SIGSTOP)) // it closes nothing, as one without power
-	next := trigger(t, c, r, commit(t, r, small+"steps: [{command: sleep 600}]\n"))
-	b.until("a build that is new", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
+	must(t, server.Start(deadline(t, waitTimeout)))
+	b.do(chromedp.Navigate(server.API+"/"), chromedp.WaitVisible("ol.builds"))
+	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo live}]\n")).ID)
+	b.await("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
+	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo again}]\n")).ID)
+	b.await("the page to know other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
+	must(t, server.Signal(syscall.SIGSTOP)) // it closes nothing, as one without power
+	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
+	b.await("a build that is new", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
 	if eval[int](b, `[...document.querySelectorAll("form[method=post]")].filter((f) => f.checkVisibility()).length`) != 0 {
 		t.Error("the page has buttons that lead to the node that is away")
 	}
-	_, err = c.CancelBuild(deadline(t, patience), next.ID)
+	_, err = c.CancelBuild(deadline(t, waitTimeout), next.ID)
 	must(t, err)
-	b.until("its end", `document.querySelector("ol.builds li:first-child .canceled") !== null`)
-	must(t, serves.Signal(syscall.SIGCONT))
+	b.await("its end", `document.querySelector("ol.builds li:first-child .canceled") !== null`)
+	must(t, server.Signal(syscall.SIGCONT))
 	b.wantNoProblems()
 }
 
 // TestLogPageGoesOnWithTheJob kills the leader and then the node that runs a job, while its
 // log is watched at the third: the page shows what comes, and the next attempt, and nobody
 // has to load it anew.
-func TestLogPageGoesOnWithTheJob(t *testing.T) {
+func TestLogPageFollowsRetries(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
-	leads, serves := leader(t, l), follower(t, l)
-	c, r, dir := nodeClient(t, serves), repository(t), t.TempDir()
-	for _, n := range []*testcluster.Node{leads, serves} {
-		_, err := c.Drain(deadline(t, patience), string(n.ID))
+	l := cluster(t, testcluster.Options{Args: fastFlags})
+	leaderNode, server := leader(t, l), follower(t, l)
+	c, r, dir := nodeClient(t, server), repository(t), t.TempDir()
+	for _, n := range []*testcluster.Node{leaderNode, server} {
+		_, err := c.Drain(deadline(t, waitTimeout), string(n.ID))
 		must(t, err)
 	}
-	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
+	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
 steps:
   - command: |
       echo "this is attempt $NARWHAL_ATTEMPT"
@@ -87,25 +87,25 @@ steps:
       echo another "leads" # the quotes keep the echoed command from matching
       while [ ! -e DIR/go ]; do sleep 0.05; done
 `, "DIR", dir)))
-	job := running(t, c, made.ID, "build")
-	for _, n := range []*testcluster.Node{leads, serves} {
-		_, err := c.Resume(deadline(t, patience), string(n.ID))
+	job := awaitRunning(t, c, created.ID, "build")
+	for _, n := range []*testcluster.Node{leaderNode, server} {
+		_, err := c.Resume(deadline(t, waitTimeout), string(n.ID))
 		must(t, err)
 	}
 	b := newTab(t)
-	b.signIn(serves.API, serves)
-	b.do(chromedp.Navigate(serves.API+"/jobs/"+job.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
-	b.until("the first attempt", `document.querySelector("#lines").textContent.includes("this is attempt 1")`)
+	b.signIn(server.API, server)
+	b.do(chromedp.Navigate(server.API+"/jobs/"+job.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
+	b.await("the first attempt", `document.querySelector("#lines").textContent.includes("this is attempt 1")`)
 
-	must(t, leads.Kill())
-	another(t, l, leads)
+	must(t, leaderNode.Kill())
+	awaitNewLeader(t, l, leaderNode)
 	must(t, os.WriteFile(filepath.Join(dir, "led"), nil, 0o600))
-	b.until("what comes under another leader", `document.querySelector("#lines").textContent.includes("another leads")`)
-	must(t, leads.Start(deadline(t, patience)))
+	b.await("what comes under another leader", `document.querySelector("#lines").textContent.includes("another leads")`)
+	must(t, leaderNode.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 
-	must(t, nodeOf(t, l, job.Node).Kill())
-	b.until("the second attempt", `document.querySelector("#lines").textContent.includes("this is attempt 2")`)
+	must(t, nodeByID(t, l, job.Node).Kill())
+	b.await("the second attempt", `document.querySelector("#lines").textContent.includes("this is attempt 2")`)
 	must(t, os.WriteFile(filepath.Join(dir, "go"), nil, 0o600))
-	b.until("its end", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
+	b.await("its end", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
 }

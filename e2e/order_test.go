@@ -15,27 +15,27 @@ import (
 func TestPushOrder(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
-	l := webhooked(t, f)
-	r, n, deployed := f.repository(t, "acme/api"), anotherThan(l, nil), newLedger(t)
+	l := webhookCluster(t, f)
+	r, n, deployed := f.repository(t, "acme/api"), otherNode(l, nil), newLedger(t)
 	c := nodeClient(t, n)
 	version := func(message string) string {
 		t.Helper()
-		file := deployed.file(small + "steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n")
+		file := deployed.file(smallJob + "steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n")
 		sha, err := r.Commit(message, map[string]string{"narwhal.yaml": file})
 		must(t, err)
 		return sha
 	}
 	push := func(id, before, sha string) api.Build {
 		t.Helper()
-		body := bytes.Replace(f.push(t, r, sha), []byte(`"after"`), []byte(`"before":"`+before+`","after"`), 1)
-		a, err := send(deadline(t, patience), n, "/hooks/github", body, delivery(id, secret, body))
+		body := bytes.Replace(f.pushBody(t, r, sha), []byte(`"after"`), []byte(`"before":"`+before+`","after"`), 1)
+		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders(id, webhookSecret, body))
 		must(t, err)
-		return ended(t, c, a.Build)
+		return awaitEnd(t, c, a.Build)
 	}
 	wantCause := func(b api.Build, cause fsm.Cause) {
 		t.Helper()
 		if b.Status != fsm.Canceled || b.Cause != cause {
-			t.Errorf("want the build canceled with the cause %s: %s", cause, outline(b))
+			t.Errorf("want the build canceled with the cause %s: %s", cause, summarize(b))
 		}
 	}
 

@@ -18,54 +18,54 @@ import (
 )
 
 // ownEngine starts an engine of the test's own, and a node that runs jobs on it.
-func ownEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Lab) {
+func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Lab) {
 	t.Helper()
-	own, err := testcluster.StartEngine(deadline(t, patience), []string{busyboxImage}, options...)
+	daemon, err := testcluster.StartEngine(deadline(t, waitTimeout), []string{busyboxImage}, options...)
 	must(t, err)
 	t.Cleanup(func() {
-		if err := own.Close(); err != nil {
+		if err := daemon.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	api, err := own.Client()
+	api, err := daemon.Client()
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
-	return own, api, cluster(t, testcluster.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", own.Socket(), "--warm", "0"}})
+	return daemon, api, cluster(t, testcluster.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", daemon.Socket(), "--warm", "0"}})
 }
 
 // TestEngineRestarts: under live-restore jobs don't notice that their engine is killed and
 // started again, and nothing of their logs is missing.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
-	own, _, l := ownEngine(t, "--live-restore")
+	daemon, _, l := startPrivateEngine(t, "--live-restore")
 	c, r := anyNode(t, l), repository(t)
 	var file strings.Builder
 	file.WriteString(inBusybox + "jobs:\n")
 	for i := range 3 {
 		fmt.Fprintf(&file, "  j%d:\n    steps:\n      - command: 'i=0; while [ $i -lt 40 ] || [ ! -e go ]; do echo line $i; i=$((i+1)); sleep 0.1; done; echo \"$i lines\"'\n", i)
 	}
-	made := trigger(t, c, r, commit(t, r, file.String()))
-	var work []string // the jobs' folders
+	created := trigger(t, c, r, commit(t, r, file.String()))
+	var workspaces []string // the jobs' folders
 	for i := range 3 {
-		j := running(t, c, made.ID, fmt.Sprintf("j%d", i))
+		j := awaitRunning(t, c, created.ID, fmt.Sprintf("j%d", i))
 		awaitLog(t, c, j.ID, "line 3\n")
-		work = append(work, workspace(l.Nodes[0], j))
+		workspaces = append(workspaces, workspace(l.Nodes[0], j))
 	}
-	own.Kill()
-	must(t, os.WriteFile(filepath.Join(work[0], "go"), nil, 0o644)) // one ends while there is no engine
-	awaitLog(t, c, fsm.JobID{Build: made.ID, Seq: 1}, " lines\n")
-	must(t, own.Start(deadline(t, patience)))
-	for _, dir := range work[1:] {
+	daemon.Kill()
+	must(t, os.WriteFile(filepath.Join(workspaces[0], "go"), nil, 0o644)) // one ends while there is no engine
+	awaitLog(t, c, fsm.JobID{Build: created.ID, Seq: 1}, " lines\n")
+	must(t, daemon.Start(deadline(t, waitTimeout)))
+	for _, dir := range workspaces[1:] {
 		must(t, os.WriteFile(filepath.Join(dir, "go"), nil, 0o644))
 	}
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	for _, j := range b.Jobs {
 		if j.Kind != fsm.KindRun {
 			continue
 		}
 		text := "\n" + logText(t, c, j.ID)
-		if n := strings.Count(text, "\nline "); len(j.Attempts) != 1 || !counts(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
+		if n := strings.Count(text, "\nline "); len(j.Attempts) != 1 || !hasNumberedLines(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
 			t.Errorf("log of %s after %d attempts:\n%s", j.Name, len(j.Attempts), text)
 		}
 	}
@@ -75,7 +75,7 @@ func TestEngineRestarts(t *testing.T) {
 // checkout and leave artifacts as anywhere, and services and images of steps work.
 func TestUserNamespaces(t *testing.T) {
 	t.Parallel()
-	_, _, l := ownEngine(t, testcluster.RemapUsers)
+	_, _, l := startPrivateEngine(t, testcluster.RemapUsers)
 	c, r := anyNode(t, l), repository(t)
 	sha, err := r.Commit("files", map[string]string{"given/file": "checked out\n", "narwhal.yml": inBusybox + `
 jobs:
@@ -92,14 +92,14 @@ jobs:
     steps: [{command: 'cat dist/app'}]
 `})
 	must(t, err)
-	made := trigger(t, c, r, sha)
-	b := ended(t, c, made.ID)
+	created := trigger(t, c, r, sha)
+	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, job(t, b, "make").ID, "0", "checked out", "root is 231072", "owner 0, mode 644")
-	says(t, c, job(t, b, "use").ID, "program")
+	wantLogLines(t, c, job(t, b, "make").ID, "0", "checked out", "root is 231072", "owner 0, mode 644")
+	wantLogLines(t, c, job(t, b, "use").ID, "program")
 
 	// The test's engine runs with --iptables=false.
-	status, err := c.Status(deadline(t, patience))
+	status, err := c.Status(deadline(t, waitTimeout))
 	must(t, err)
 	if e := status.Members[0].Engine; e == nil || !strings.Contains(strings.Join(e.Warnings, "\n"), "iptables=false") {
 		t.Errorf("engine warnings: %+v", e)
@@ -113,19 +113,19 @@ func TestFrozenJobs(t *testing.T) {
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1})
 	c, r := anyNode(t, l), repository(t)
 	const hangs = "{timeout: 30s, steps: [{command: 'echo up; sleep 600'}]}\n"
-	made := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))
+	created := trigger(t, c, r, commit(t, r, inBusybox+"jobs:\n  paused: "+hangs+"  stopped: "+hangs))
 	for name, freeze := range map[string]func(id string, pid int) error{
-		"paused":  func(id string, _ int) error { return e.api.ContainerPause(deadline(t, patience), id) },
+		"paused":  func(id string, _ int) error { return e.api.ContainerPause(deadline(t, waitTimeout), id) },
 		"stopped": func(_ string, pid int) error { return syscall.Kill(pid, syscall.SIGSTOP) },
 	} {
-		found := e.container(t, running(t, c, made.ID, name).ID)
+		found := e.container(t, awaitRunning(t, c, created.ID, name).ID)
 		must(t, freeze(found.ID, found.State.Pid))
 	}
 	var b api.Build // a minute after the jobs' own time
-	must(t, c.FollowBuild(deadline(t, time.Minute+patience), made.ID, func(now api.Build) error { b = now; return nil }))
+	must(t, c.FollowBuild(deadline(t, time.Minute+waitTimeout), created.ID, func(now api.Build) error { b = now; return nil }))
 	for _, name := range []string{"paused", "stopped"} {
 		if j := job(t, b, name); j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
-			t.Errorf("%s: want it to be out of time: %s", name, outline(b))
+			t.Errorf("%s: want it to be out of time: %s", name, summarize(b))
 		}
 	}
 	for _, j := range b.Jobs {

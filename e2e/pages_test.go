@@ -20,27 +20,27 @@ import (
 )
 
 // TestPages looks at a cluster with a browser, over a road to one of its nodes.
-func TestPages(t *testing.T) {
+func TestWebUI(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{})
 	n := follower(t, l)
 	c := nodeClient(t, n) // what another node says has happened, this one may not know yet
-	r, at := newRoad(t, n)
+	proxy, base := newProxy(t, n)
 	b := newTab(t)
 
-	b.do(chromedp.Navigate(at+"/nodes"), chromedp.WaitVisible("#token"))
+	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#token"))
 	b.do(chromedp.SendKeys("#token", "nwa_wrong\r"), chromedp.WaitVisible(".note.bad"))
-	b.signIn(at, n)
-	b.until("the page of no builds to say what to type", `document.querySelector(".empty code")?.textContent === "narwhal push"`)
+	b.signIn(base, n)
+	b.await("the page of no builds to say what to type", `document.querySelector(".empty code")?.textContent === "narwhal push"`)
 
-	b.do(chromedp.Navigate(at + "/nodes"))
-	b.until("how busy each machine is", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
-	t.Run("cluster", b.with(func(t *testing.T) { clusterWithoutNode(t, b, n) }))
-	b.do(chromedp.Navigate(at + "/"))
-	t.Run("builds", b.with(func(t *testing.T) { liveBuilds(t, c, b, at) }))
-	t.Run("log", b.with(func(t *testing.T) { liveLog(t, c, b, r, at) }))
-	t.Run("long log", b.with(func(t *testing.T) { longLog(t, c, b, at) }))
-	t.Run("endless log", b.with(func(t *testing.T) { endlessLog(t, c, b, at) }))
+	b.do(chromedp.Navigate(base + "/nodes"))
+	b.await("how busy each machine is", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
+	t.Run("cluster", b.subtest(func(t *testing.T) { staleClusterPage(t, b, n) }))
+	b.do(chromedp.Navigate(base + "/"))
+	t.Run("builds", b.subtest(func(t *testing.T) { liveBuilds(t, c, b, base) }))
+	t.Run("log", b.subtest(func(t *testing.T) { liveLog(t, c, b, proxy, base) }))
+	t.Run("long log", b.subtest(func(t *testing.T) { longLog(t, c, b, base) }))
+	t.Run("endless log", b.subtest(func(t *testing.T) { endlessLog(t, c, b, base) }))
 	b.click(".top form button")
 	b.do(chromedp.WaitVisible("#token"))
 	b.wantNoProblems()
@@ -48,20 +48,20 @@ func TestPages(t *testing.T) {
 
 // clusterWithoutNode kills the node that serves the page of the cluster: the page says that
 // it is old, until the node is back.
-func clusterWithoutNode(t *testing.T, b *tab, n *testcluster.Node) {
+func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 	must(t, n.Kill())
-	b.until("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
-	must(t, n.Start(deadline(t, patience)))
-	b.until("the page to be as things stand", `document.querySelector("#stale") === null`)
+	b.await("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
+	must(t, n.Start(deadline(t, waitTimeout)))
+	b.await("the page to be as things stand", `document.querySelector("#stale") === null`)
 }
 
 // liveBuilds has builds come about under the page of builds, goes to one by keys, and
 // presses its buttons.
-func liveBuilds(t *testing.T, c *client.Client, b *tab, at string) {
+func liveBuilds(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
 	const loaded = `window.loaded`
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
-	sha := commit(t, r, small+`
+	sha := commit(t, r, smallJob+`
 jobs:
   first: {steps: [{command: sleep 600}]}
   nowhere: {labels: {planet: mars}, steps: [{command: "true"}]}
@@ -69,17 +69,17 @@ jobs:
   deploy: {when: {manual: true}, steps: [{command: "true"}]}
 `)
 	const message = `<i>not markup</i> <img src=x onerror=alert(1)>`
-	made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Message: message}, client.NewKey())
+	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Message: message}, client.NewKey())
 	must(t, err)
-	b.until("the build on the page of builds", `document.querySelector("ol.builds .to[href='/builds/1']") !== null`)
-	b.until("its status", `document.querySelector("ol.builds .running svg") !== null`)
-	running(t, c, made.ID, "first")
+	b.await("the build on the page of builds", `document.querySelector("ol.builds .to[href='/builds/1']") !== null`)
+	b.await("its status", `document.querySelector("ol.builds .running svg") !== null`)
+	awaitRunning(t, c, created.ID, "first")
 	b.press("j")
 	b.do(chromedp.KeyEvent("\r"), chromedp.WaitVisible("#jobs"))
 
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
-	b.until("the job that runs", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
-	b.until("what another waits for", `[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
+	b.await("the job that runs", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
+	b.await("what another waits for", `[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
 	if got := b.text(".graph .node.blocked .label"); !slices.Equal(got, []string{"second"}) {
 		t.Errorf("blocked is %q", got)
 	}
@@ -90,33 +90,33 @@ jobs:
 		t.Errorf("the message is %q", got)
 	}
 	b.click(".job .bar button.main")
-	b.until("the approval", `!`+loaded+` && document.querySelector("#jobs").textContent.includes("approved by admin")`)
+	b.await("the approval", `!`+loaded+` && document.querySelector("#jobs").textContent.includes("approved by admin")`)
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
-	_, err = c.CancelBuild(deadline(t, patience), made.ID)
+	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b.until("the end without a reload", loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
+	b.await("the end without a reload", loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
 	b.click("#actions button")
-	b.until("the retry", `location.pathname === "/builds/2" && document.querySelector("#actions form[action$=cancel]") !== null`)
+	b.await("the retry", `location.pathname === "/builds/2" && document.querySelector("#actions form[action$=cancel]") !== null`)
 	b.click("#actions button")
-	b.until("its end", `document.querySelector("#facts .canceled") !== null`)
-	wantStatus(t, ended(t, c, made.ID+1), fsm.Canceled)
+	b.await("its end", `document.querySelector("#facts .canceled") !== null`)
+	wantStatus(t, awaitEnd(t, c, created.ID+1), fsm.Canceled)
 
-	b.do(chromedp.Navigate(at+"/"), chromedp.WaitVisible("ol.builds"))
+	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("ol.builds"))
 	b.press("?")
-	b.until("the list of keys", `document.querySelector("#keys").open`)
+	b.await("the list of keys", `document.querySelector("#keys").open`)
 	b.click("#keys button")
-	b.until("it to be closed", `!document.querySelector("#keys").open`)
+	b.await("it to be closed", `!document.querySelector("#keys").open`)
 	b.press("/")
-	b.until("the search to be focused", `document.activeElement.id === "q"`)
+	b.await("the search to be focused", `document.activeElement.id === "q"`)
 	b.do(chromedp.SendKeys("#q", "no such thing\r"))
-	b.until("the page of what is not there", `document.querySelector(".empty a[href='/']") !== null`)
+	b.await("the page of what is not there", `document.querySelector(".empty a[href='/']") !== null`)
 }
 
 // liveLog watches a job print, while the connection is cut under the page again and again.
-func liveLog(t *testing.T, c *client.Client, b *tab, road *road, at string) {
+func liveLog(t *testing.T, c *client.Client, b *tab, proxy *tcpProxy, base string) {
 	r := repository(t)
 	dir := t.TempDir()
-	made := trigger(t, c, r, commit(t, r, strings.ReplaceAll(small+`
+	created := trigger(t, c, r, commit(t, r, strings.ReplaceAll(smallJob+`
 steps:
   - name: speak
     command: |
@@ -131,21 +131,21 @@ steps:
   - name: last <script>alert(1)</script>
     command: echo the last step; exit 3
 `, "DIR", dir)))
-	runs := running(t, c, made.ID, "build")
-	b.do(chromedp.Navigate(at+"/jobs/"+runs.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
-	b.until("the first line", `document.querySelector("#lines").textContent.includes("before the signs")`)
-	for _, sign := range []string{"1", "2", "3"} {
-		b.until("a live connection", `document.querySelector("#link").textContent === "live"`)
-		if road.cut(false) == 0 {
+	j := awaitRunning(t, c, created.ID, "build")
+	b.do(chromedp.Navigate(base+"/jobs/"+j.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
+	b.await("the first line", `document.querySelector("#lines").textContent.includes("before the signs")`)
+	for _, name := range []string{"1", "2", "3"} {
+		b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
+		if proxy.cut(false) == 0 {
 			t.Error("there was no connection to cut")
 		}
-		must(t, os.WriteFile(filepath.Join(dir, sign), nil, 0o600))
-		b.until("lines after the connection was cut", `document.querySelector("#lines").textContent.includes("after `+sign+` ... ")`)
+		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		b.await("lines after the connection was cut", `document.querySelector("#lines").textContent.includes("after `+name+` ... ")`)
 	}
-	wantStatus(t, ended(t, c, made.ID), fsm.Failed)
-	b.until("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .failed") !== null`)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Failed)
+	b.await("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .failed") !== null`)
 
-	want := strings.Split(strings.TrimSuffix(wholeLog(t, c, runs.ID), "\n"), "\n")
+	want := strings.Split(strings.TrimSuffix(rawLog(t, c, j.ID), "\n"), "\n")
 	for i, line := range want {
 		want[i] = strings.NewReplacer("\x1b[31m", "", "\x1b[0m", "").Replace(line)
 	}
@@ -162,7 +162,7 @@ steps:
 	if got := b.text("#lines .term-fg31"); len(got) != 3 || got[2] != "red <b>3</b>" {
 		t.Errorf("what is red: %q", got)
 	}
-	b.until("the shapes of the steps", `document.querySelector("#step-0 .sum .passed svg") && document.querySelector("#step-1 .sum .failed svg") !== null`)
+	b.await("the shapes of the steps", `document.querySelector("#step-0 .sum .passed svg") && document.querySelector("#step-1 .sum .failed svg") !== null`)
 	b.do(chromedp.Reload(), chromedp.WaitVisible("#lines"))
 	if again := shown(); !slices.Equal(again, want) {
 		t.Errorf("the page that was loaded anew has %d lines, the log %d", len(again), len(want))
@@ -176,32 +176,32 @@ steps:
 		t.Error("a step that passed is not folded beside one that failed")
 	}
 	b.press("/")
-	b.until("the field to be focused", `document.activeElement.id === "find"`)
+	b.await("the field to be focused", `document.activeElement.id === "find"`)
 	b.do(chromedp.SendKeys("#find", "2-699"))
-	b.until("the search", `document.querySelector("#found").textContent === "1 lines"`)
+	b.await("the search", `document.querySelector("#found").textContent === "1 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
-	b.until("the line that was looked for", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)
+	b.await("the line that was looked for", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)
 	b.click("#failure")
-	b.until("the first failure", `document.querySelector("p:target")?.lastChild.textContent === "the last step"`)
-	white := func() string {
+	b.await("the first failure", `document.querySelector("p:target")?.lastChild.textContent === "the last step"`)
+	whiteSpace := func() string {
 		return eval[string](b, `getComputedStyle(document.querySelector("p:target")).whiteSpace`)
 	}
-	before := white()
-	if b.click("#wrap"); before == white() {
+	before := whiteSpace()
+	if b.click("#wrap"); before == whiteSpace() {
 		t.Errorf("lines are %q, wrapped or not", before)
 	}
 }
 
 // longLog looks at 100,000 lines of which the page has some: others come when they are
 // scrolled to, linked to and found.
-func longLog(t *testing.T, c *client.Client, b *tab, at string) {
+func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
-	made := trigger(t, c, r, commit(t, r, small+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
-	b1 := ended(t, c, made.ID)
+	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
+	b1 := awaitEnd(t, c, created.ID)
 	wantStatus(t, b1, fsm.Failed)
 	id := job(t, b1, "build").ID
-	all := strings.Split(wholeLog(t, c, id), "\n")
-	path := at + "/jobs/" + id.String() + "/log"
+	all := strings.Split(rawLog(t, c, id), "\n")
+	path := base + "/jobs/" + id.String() + "/log"
 	b.do(chromedp.Navigate(path), chromedp.WaitVisible("#lines"))
 	const size = `performance.getEntriesByType("navigation")[0].transferSize`
 	if got := eval[int](b, size); got == 0 || got > 100_000 {
@@ -212,9 +212,9 @@ func longLog(t *testing.T, c *client.Client, b *tab, at string) {
 	}
 	// inView is the long step's first line that a reader sees whole, below what sticks to the top.
 	const inView = `(() => { for (const p of document.querySelectorAll("#step-0[open] .chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
-	settled := func(what string) {
+	awaitLoaded := func(what string) {
 		t.Helper()
-		b.until(what, `(() => {
+		b.await(what, `(() => {
   const close = [...document.querySelectorAll(".later")].some((d) => { const r = d.getBoundingClientRect(); return r.height > 0 && r.bottom > -1000 && r.top < innerHeight + 1000 });
   return !close && `+inView+` !== null;
 })()`)
@@ -222,68 +222,68 @@ func longLog(t *testing.T, c *client.Client, b *tab, at string) {
 
 	// The step that passed is folded. Its middle is scrolled to.
 	b.click("#step-0 summary")
-	settled("the top of a step that is opened")
+	awaitLoaded("the top of a step that is opened")
 	for _, share := range []string{"0.5", "0.2", "0.9"} {
 		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+share+`) })()`, nil))
-		b.until("lines where one has scrolled to", inView+` !== null`)
+		b.await("lines where one has scrolled to", inView+` !== null`)
 		before := eval[[]any](b, inView)
 		n := int(before[0].(float64))
 		if before[2] != all[n-1] {
 			t.Errorf("line %d is %q, in the log %q", n, before[2], all[n-1])
 		}
-		settled("the lines around them")
+		awaitLoaded("the lines around them")
 		if now := eval[float64](b, fmt.Sprintf(`Math.round(document.getElementById("L%d").getBoundingClientRect().top)`, n)); now != before[1] {
 			t.Errorf("line %d was at %v, and has moved to %v as others came", n, before[1], now)
 		}
 	}
 
-	const seen = `(p) => { const r = p.getBoundingClientRect(); return r.top >= 0 && r.bottom <= innerHeight }`
+	const isVisible = `(p) => { const r = p.getBoundingClientRect(); return r.top >= 0 && r.bottom <= innerHeight }`
 	b.do(chromedp.SendKeys("#find", "NUMBER 54321 of\r"))
-	b.until("the line that was looked for", `[...document.querySelectorAll(".hit.now")].some((p) => p.textContent.endsWith("this is line number 54321 of the log") && (`+seen+`)(p))`)
+	b.await("the line that was looked for", `[...document.querySelectorAll(".hit.now")].some((p) => p.textContent.endsWith("this is line number 54321 of the log") && (`+isVisible+`)(p))`)
 	b.do(chromedp.SendKeys("#find", kb.Escape), chromedp.SendKeys("#find", "number 7777"))
-	b.until("how often there is one", `document.querySelector("#found").textContent === "11 lines"`)
+	b.await("how often there is one", `document.querySelector("#found").textContent === "11 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
-	b.until("the first", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
+	b.await("the first", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
 	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(input.ModifierShift)))
-	b.until("the last, which is before it", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
+	b.await("the last, which is before it", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
 	if got := b.text(".now"); len(got) != 1 {
 		t.Errorf("one stands at %q", got)
 	}
 
-	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + seen + `)(p) })()`
+	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + isVisible + `)(p) })()`
 	b.click("#failure")
-	b.until("the first failure", target+` && document.querySelector("p:target").lastChild.textContent === "the end"`)
+	b.await("the first failure", target+` && document.querySelector("p:target").lastChild.textContent === "the end"`)
 	b.do(chromedp.Evaluate(`location.hash = "#L33333"`, nil))
-	b.until("a line that is linked to", target)
+	b.await("a line that is linked to", target)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path+"#L66666"))
-	b.until("a line that a link from elsewhere leads to", target)
-	settled("the lines around it")
-	b.until("it to have stayed", target)
+	b.await("a line that a link from elsewhere leads to", target)
+	awaitLoaded("the lines around it")
+	b.await("it to have stayed", target)
 
-	b.scripts(false)
+	b.enableScripts(false)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path))
 	b.awaitText("the end")
 	b.do(chromedp.Evaluate(`document.querySelector("#step-0").open = true`, nil))
 	b.awaitText("are left out here: the whole log is there as text")
-	b.scripts(true)
+	b.enableScripts(true)
 }
 
 // endlessLog watches a job print more than a page holds: its end is there, and what made room
 // for it comes again.
-func endlessLog(t *testing.T, c *client.Client, b *tab, at string) {
-	r, sign := repository(t), filepath.Join(t.TempDir(), "sign")
-	made := trigger(t, c, r, commit(t, r, small+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+sign+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
-	id := running(t, c, made.ID, "build").ID
+func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
+	r, gate := repository(t), filepath.Join(t.TempDir(), "sign")
+	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+gate+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))
+	id := awaitRunning(t, c, created.ID, "build").ID
 	await(t, "the first lines", func(context.Context) (bool, error) { return strings.Contains(logText(t, c, id), "early 100700\n"), nil })
-	b.do(chromedp.Navigate(at+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
-	b.until("a live connection", `document.querySelector("#link").textContent === "live"`)
+	b.do(chromedp.Navigate(base+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
+	b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
 	b.do(chromedp.SendKeys("#find", " 77777"))
-	b.until("the line that is there", `document.querySelector("#found").textContent === "1 lines"`)
-	must(t, os.WriteFile(sign, nil, 0o600))
-	b.until("the end", `document.querySelector("#lines").dataset.ended !== undefined`)
-	b.until("the line that has come", `document.querySelector("#found").textContent === "2 lines"`)
-	all := strings.Split(strings.TrimSuffix(wholeLog(t, c, id), "\n"), "\n")
-	b.until("the last line in view", fmt.Sprintf(`document.querySelector("#L%d")?.getBoundingClientRect().bottom <= innerHeight`, len(all)))
+	b.await("the line that is there", `document.querySelector("#found").textContent === "1 lines"`)
+	must(t, os.WriteFile(gate, nil, 0o600))
+	b.await("the end", `document.querySelector("#lines").dataset.ended !== undefined`)
+	b.await("the line that has come", `document.querySelector("#found").textContent === "2 lines"`)
+	all := strings.Split(strings.TrimSuffix(rawLog(t, c, id), "\n"), "\n")
+	b.await("the last line in view", fmt.Sprintf(`document.querySelector("#L%d")?.getBoundingClientRect().bottom <= innerHeight`, len(all)))
 	if n := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); n > 25_000 {
 		t.Errorf("the page holds %d lines", n)
 	}
@@ -300,7 +300,7 @@ func endlessLog(t *testing.T, c *client.Client, b *tab, at string) {
 		t.Errorf("the page has neither line %d of %d nor room for it", missing, len(all))
 	}
 	b.do(chromedp.Evaluate(`location.hash = "#L150000"`, nil))
-	b.until("a line that had made room", `document.querySelector("p:target")?.id === "L150000"`)
+	b.await("a line that had made room", `document.querySelector("p:target")?.id === "L150000"`)
 	if got := eval[string](b, `document.querySelector("p:target").lastChild.textContent`); got != all[149_999] {
 		t.Errorf("it is %q, in the log %q", got, all[149_999])
 	}

@@ -19,9 +19,9 @@ import (
 func TestPartitions(t *testing.T) {
 	t.Parallel()
 	runNetworkFaults(t, []networkFault{
-		{"the leader alone", leaderAlone},
-		{"a node that finishes alone", finishesAlone},
-		{"a job that may not run twice", exclusiveAlone},
+		{"the leader alone", isolatedLeader},
+		{"a node that finishes alone", finishWhileIsolated},
+		{"a job that may not run twice", isolatedExclusiveJob},
 	})
 }
 
@@ -31,11 +31,11 @@ func TestUnreliableNetwork(t *testing.T) {
 	runNetworkFaults(t, []networkFault{
 		{"a follower that hears nothing", deafFollower},
 		{"a leader that hears one of two", halfDeafLeader},
-		{"a road that comes and goes", flapping},
-		{"a tenth of all packets lost", func(t *testing.T, l *testcluster.Lab) { lossy(t, l, 0.1) }},
-		{"three tenths of all packets lost", func(t *testing.T, l *testcluster.Lab) { lossy(t, l, 0.3) }},
-		{"packets that take 0 to 40 ms", func(t *testing.T, l *testcluster.Lab) { slowRoads(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
-		{"200 ms there and back", func(t *testing.T, l *testcluster.Lab) { slowRoads(t, l, 100*time.Millisecond, 0) }},
+		{"a road that comes and goes", flappingLink},
+		{"a tenth of all packets lost", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.1) }},
+		{"three tenths of all packets lost", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.3) }},
+		{"packets that take 0 to 40 ms", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
+		{"200 ms there and back", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 100*time.Millisecond, 0) }},
 	})
 }
 
@@ -47,20 +47,20 @@ type networkFault struct {
 // runNetworkFaults runs the faults in order on three nodes that each have a network namespace.
 // It stops at the first failure, which may leave the network cut.
 func runNetworkFaults(t *testing.T, faults []networkFault) {
-	w, err := testcluster.NewNetwork(deadline(t, patience), 3)
+	w, err := testcluster.NewNetwork(deadline(t, waitTimeout), 3)
 	must(t, err)
 	t.Cleanup(func() {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	l := cluster(t, testcluster.Options{Args: quick, Network: w})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Network: w})
 	for _, fault := range faults {
 		if !t.Run(fault.name, func(t *testing.T) {
 			fault.run(t, l)
 			heal(t, l)
 			settle(t, l)
-			wantBuilds(t, l, buildsNow(t, l))
+			wantBuilds(t, l, buildsAtLeader(t, l))
 		}) {
 			return
 		}
@@ -69,11 +69,11 @@ func runNetworkFaults(t *testing.T, faults []networkFault) {
 
 func heal(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
-	must(t, l.Heal(deadline(t, patience)))
+	must(t, l.Heal(deadline(t, waitTimeout)))
 }
 
 // another waits until the nodes but old have a leader among them.
-func another(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
+func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
 	t.Helper()
 	await(t, "another leader", func(ctx context.Context) (bool, error) {
 		for _, n := range l.Nodes {
@@ -93,84 +93,84 @@ func another(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *tes
 }
 
 // passes has a build made and run by way of a node, and gives the term that it ran in.
-func passes(t *testing.T, n *testcluster.Node) (term uint64) {
+func runPassingBuild(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
 	c, r := nodeClient(t, n), repository(t)
-	b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: \"true\"}]\n")).ID)
+	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
-	line, err := c.Timeline(deadline(t, patience), b.ID)
+	timeline, err := c.Timeline(deadline(t, waitTimeout), b.ID)
 	must(t, err)
-	return line.Moments[len(line.Moments)-1].Term
+	return timeline.Moments[len(timeline.Moments)-1].Term
 }
 
 // leaderAlone: the majority goes on; the minority refuses writes and says why, and still
 // answers reads. Its job runs on, and again elsewhere, until it hears of that.
-func leaderAlone(t *testing.T, l *testcluster.Lab) {
+func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 	old := leader(t, l)
-	h := hold(t, l, old)
-	must(t, l.Isolate(deadline(t, patience), old))
-	next := another(t, l, old)
-	passes(t, next)
+	h := startGatedBuild(t, l, old)
+	must(t, l.Isolate(deadline(t, waitTimeout), old))
+	next := awaitNewLeader(t, l, old)
+	runPassingBuild(t, next)
 
-	alone, r := nodeClient(t, old), repository(t)
-	sha := commit(t, r, small+"steps: [{command: \"true\"}]\n")
+	isolated, r := nodeClient(t, old), repository(t)
+	sha := commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")
 	await(t, "the old leader to know that it is none", func(ctx context.Context) (bool, error) {
-		s, err := alone.Status(ctx)
+		s, err := isolated.Status(ctx)
 		return err == nil && s.Leader == nil, fmt.Errorf("%+v, %w", s.Leader, err)
 	})
-	b, err := create(deadline(t, patience), alone, r, sha, client.NewKey())
+	b, err := createBuild(deadline(t, waitTimeout), isolated, r, sha, client.NewKey())
 	var p *api.Problem
 	if !errors.As(err, &p) || p.Status != http.StatusServiceUnavailable || p.Code != api.CodeNoLeader {
 		t.Errorf("a write in the minority: build %d, %v; want 503 no_leader", b.ID, err)
 	}
-	if b, err := alone.Build(deadline(t, patience), h.build); err != nil || b.ID != h.build {
+	if b, err := isolated.Build(deadline(t, waitTimeout), h.build); err != nil || b.ID != h.build {
 		t.Errorf("a read in the minority: %v", err)
 	}
-	h.begun(t, 2)
-	pid := h.begun(t, 1)
-	if gone(t, pid) {
+	h.awaitAttempt(t, 2)
+	pid := h.awaitAttempt(t, 1)
+	if processExited(t, pid) {
 		t.Error("the job on the node that is cut off has noticed")
 	}
 	heal(t, l)
-	await(t, "the superseded attempt to be stopped", func(context.Context) (bool, error) { return gone(t, pid), nil })
+	await(t, "the superseded attempt to be stopped", func(context.Context) (bool, error) { return processExited(t, pid), nil })
 	h.release(t)
-	again := held{client: nodeClient(t, next), build: h.build, ran: h.ran}
+	again := gatedBuild{client: nodeClient(t, next), build: h.build, ran: h.ran}
 	again.wantSecondAttempt(t, old)
 }
 
 // finishesAlone: a job's end on a node that is cut off for a moment is handed in later.
-func finishesAlone(t *testing.T, l *testcluster.Lab) {
+func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
-	h := hold(t, l, n)
-	must(t, l.Isolate(deadline(t, patience), n))
+	h := startGatedBuild(t, l, n)
+	must(t, l.Isolate(deadline(t, waitTimeout), n))
 	h.release(t)
 	await(t, "the job to end", func(context.Context) (bool, error) { return h.ran.count(t, "1 ends") == 1, nil })
 	heal(t, l)
-	b := ended(t, nodeClient(t, leader(t, l)), h.build)
+	b := awaitEnd(t, nodeClient(t, leader(t, l)), h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 1 {
-		t.Errorf("it took %d attempts: %s", len(a), outline(b))
+		t.Errorf("it took %d attempts: %s", len(a), summarize(b))
 	}
 }
 
 // exclusiveAlone: a job that may not run twice fails with its node, and does not.
-func exclusiveAlone(t *testing.T, l *testcluster.Lab) {
+func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
 	c, r, ran := nodeClient(t, leader(t, l)), repository(t), newLedger(t)
-	sha := commit(t, r, small+"on_node_loss: fail\n"+ran.file("steps: [{command: 'echo begins >> LEDGER; sleep 300'}]\n"))
+	sha := commit(t, r, smallJob+"on_node_loss: fail\n"+ran.file("steps: [{command: 'echo begins >> LEDGER; sleep 300'}]\n"))
 	var b api.Build
-	only(t, l, n, func() {
+	withOnlyNode(t, l, n, func() {
 		b = trigger(t, c, r, sha)
 		await(t, "the job to begin", func(context.Context) (bool, error) { return ran.count(t, "begins") == 1, nil })
 	})
-	must(t, l.Isolate(deadline(t, patience), n))
-	b = ended(t, c, b.ID) // not leader(): it may ask the isolated node, which knows none
+	must(t, l.Isolate(deadline(t, waitTimeout), n))
+	b = awaitEnd(t, c, b.ID) // not leader(): it may ask the isolated node, which knows none
 	wantStatus(t, b, fsm.Errored)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
-		t.Errorf("it ended as %s", outline(b))
+		t.Errorf("it ended as %s", summarize(b))
 	}
 	heal(t, l)
-	passes(t, n)
+	runPassingBuild(t, n)
 	if got := ran.lines(t); !slices.Equal(got, []string{"begins"}) {
 		t.Errorf("its step wrote %q", got)
 	}
@@ -179,41 +179,41 @@ func exclusiveAlone(t *testing.T, l *testcluster.Lab) {
 // deafFollower hears nothing of the others, who hear it: it elects nobody, and the
 // leader stays.
 func deafFollower(t *testing.T, l *testcluster.Lab) {
-	staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
+	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		deaf := follower(t, l)
 		for _, n := range l.Nodes {
 			if n != deaf {
-				must(t, l.Drop(deadline(t, patience), n, deaf))
+				must(t, l.Drop(deadline(t, waitTimeout), n, deaf))
 			}
 		}
-		return lasts(t, led)
+		return keepBuilding(t, leaderNode)
 	})
 }
 
 // halfDeafLeader hears one of its two followers, who both hear it: it goes on to lead.
 func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
-	staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
+	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
-		must(t, l.Drop(deadline(t, patience), follower(t, l), led))
-		return lasts(t, led)
+		must(t, l.Drop(deadline(t, waitTimeout), follower(t, l), leaderNode))
+		return keepBuilding(t, leaderNode)
 	})
 }
 
 // staysLeader checks that a fault causes no election. The fault returns the term of a build that
 // passed under it. An election proves nothing if a node was measured to be paused for long enough
 // to cost the leader its lease; only then is the fault repeated.
-func staysLeader(t *testing.T, l *testcluster.Lab, fault func(led *testcluster.Node) (term uint64)) {
+func wantNoElection(t *testing.T, l *testcluster.Lab, fault func(leaderNode *testcluster.Node) (term uint64)) {
 	t.Helper()
 	const (
-		lease = patientHeartbeat / 2 // counted from the last Raft heartbeat
-		beat  = patientHeartbeat / 5 // the longest interval between Raft heartbeats
+		lease = testHeartbeat / 2 // counted from the last Raft heartbeat
+		beat  = testHeartbeat / 5 // the longest interval between Raft heartbeats
 	)
 	for range 3 {
 		longestPause := measurePauses(t, l.Nodes...)
-		led := leader(t, l)
-		before := passes(t, led)
-		after := fault(led)
+		leaderNode := leader(t, l)
+		before := runPassingBuild(t, leaderNode)
+		after := fault(leaderNode)
 		pause := longestPause()
 		if after == before {
 			return
@@ -228,49 +228,49 @@ func staysLeader(t *testing.T, l *testcluster.Lab, fault func(led *testcluster.N
 }
 
 // lasts has builds pass for as long as many elections would take, and gives the last one's term.
-func lasts(t *testing.T, n *testcluster.Node) (term uint64) {
+func keepBuilding(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
-	for until := time.Now().Add(8 * patientHeartbeat); time.Now().Before(until) && !t.Failed(); {
-		term = passes(t, n)
+	for end := time.Now().Add(8 * testHeartbeat); time.Now().Before(end) && !t.Failed(); {
+		term = runPassingBuild(t, n)
 	}
 	return term
 }
 
 // flapping: a follower whose road comes and goes costs no builds, and few elections.
-func flapping(t *testing.T, l *testcluster.Lab) {
-	led, n := leader(t, l), follower(t, l)
-	before := passes(t, led)
+func flappingLink(t *testing.T, l *testcluster.Lab) {
+	leaderNode, n := leader(t, l), follower(t, l)
+	before := runPassingBuild(t, leaderNode)
 	for range 5 {
-		must(t, l.Isolate(deadline(t, patience), n))
-		time.Sleep(patientHeartbeat * 4 / 3) // an election's time and more
+		must(t, l.Isolate(deadline(t, waitTimeout), n))
+		time.Sleep(testHeartbeat * 4 / 3) // an election's time and more
 		heal(t, l)
-		passes(t, led)
+		runPassingBuild(t, leaderNode)
 	}
-	if after := passes(t, led); after > before+2 {
+	if after := runPassingBuild(t, leaderNode); after > before+2 {
 		t.Errorf("the term went from %d to %d in five cuts", before, after)
 	}
 }
 
 // lossy: builds come in while packets are lost, and each ends once. Nodes may count as
 // lost by it and their jobs run again, twice at most, but no attempt is run twice.
-func lossy(t *testing.T, l *testcluster.Lab, share float64) {
+func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 	r, ran := repository(t), newLedger(t)
-	sha := commit(t, r, small+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
+	sha := commit(t, r, smallJob+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
 	c := anyNode(t, l)
-	must(t, l.Lose(deadline(t, patience), share))
+	must(t, l.Lose(deadline(t, waitTimeout), share))
 	ids := make([]fsm.BuildID, 20)
-	must(t, createAll(deadline(t, patience), c, r, sha, ids))
+	must(t, createAll(deadline(t, waitTimeout), c, r, sha, ids))
 	if unique := slices.Compact(slices.Sorted(slices.Values(ids))); len(unique) != len(ids) {
 		t.Errorf("two requests made one build: %v", ids)
 	}
 	for _, id := range ids {
-		b := ended(t, c, id)
+		b := awaitEnd(t, c, id)
 		if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 { // quarantined
 			wantStatus(t, b, fsm.Passed)
 		}
 		for _, a := range job(t, b, "build").Attempts {
 			if n := ran.count(t, fmt.Sprintf("%d %d", id, a.N)); n > 1 || n == 0 && a.Status == fsm.Passed {
-				t.Errorf("attempt %d of build %d ran %d times: %s", a.N, id, n, outline(b))
+				t.Errorf("attempt %d of build %d ran %d times: %s", a.N, id, n, summarize(b))
 			}
 		}
 	}
@@ -278,16 +278,16 @@ func lossy(t *testing.T, l *testcluster.Lab, share float64) {
 
 // slowRoads: builds pass while packets between nodes take their time, and nobody is elected
 // for it.
-func slowRoads(t *testing.T, l *testcluster.Lab, by, jitter time.Duration) {
-	staysLeader(t, l, func(*testcluster.Node) (term uint64) {
+func networkDelay(t *testing.T, l *testcluster.Lab, delay, jitter time.Duration) {
+	wantNoElection(t, l, func(*testcluster.Node) (term uint64) {
 		defer heal(t, l)
 		other := follower(t, l)
-		must(t, l.Delay(deadline(t, patience), by, jitter))
+		must(t, l.Delay(deadline(t, waitTimeout), delay, jitter))
 		began := time.Now()
 		for range 3 {
-			term = passes(t, other)
+			term = runPassingBuild(t, other)
 		}
-		if took := time.Since(began); took < 3*2*(by-jitter) {
+		if took := time.Since(began); took < 3*2*(delay-jitter) {
 			t.Errorf("three builds took %s: the roads are not slow", took)
 		}
 		return term

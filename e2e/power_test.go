@@ -23,9 +23,9 @@ import (
 // synced is lost, in part, and what was accepted is built all the same.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	c, r := anyNode(t, l), repository(t)
-	sha := commit(t, r, small+"steps: [{command: sleep 0.3}]\n")
+	sha := commit(t, r, smallJob+"steps: [{command: sleep 0.3}]\n")
 	random := seeded(t)
 	var all []fsm.BuildID
 	for round := range 4 {
@@ -34,8 +34,8 @@ func TestPowerLoss(t *testing.T) {
 		for i := range ids {
 			sender.Go(func() error {
 				key := client.NewKey()
-				return testcluster.Await(deadline(t, patience), "a build to be accepted", func(ctx context.Context) (bool, error) {
-					b, err := create(ctx, c, r, sha, key)
+				return testcluster.Await(deadline(t, waitTimeout), "a build to be accepted", func(ctx context.Context) (bool, error) {
+					b, err := createBuild(ctx, c, r, sha, key)
 					ids[i] = b.ID
 					return err == nil, err
 				})
@@ -57,11 +57,11 @@ func TestPowerLoss(t *testing.T) {
 			must(t, n.Launch())
 		}
 		for _, n := range l.Nodes {
-			must(t, n.Up(deadline(t, patience)))
+			must(t, n.Up(deadline(t, waitTimeout)))
 		}
 		must(t, sender.Wait())
 		for _, id := range ids {
-			wantStatus(t, ended(t, c, id), fsm.Passed)
+			wantStatus(t, awaitEnd(t, c, id), fsm.Passed)
 		}
 		all = append(all, slices.Sorted(slices.Values(ids))...)
 		settle(t, l)
@@ -73,20 +73,20 @@ func TestPowerLoss(t *testing.T) {
 // TestPowerLossOfAJobsNode takes a node its power while it runs a job, and gives it back
 // before the others have missed it for long: what could be read of the log can be read when
 // its node has sealed it.
-func TestPowerLossOfAJobsNode(t *testing.T) {
+func TestPowerLossDuringJob(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	n := follower(t, l)
-	h := hold(t, l, n)
+	h := startGatedBuild(t, l, n)
 	id := fsm.JobID{Build: h.build, Seq: 1}
-	first := func() string {
+	firstLog := func() string {
 		var text strings.Builder
-		must(t, h.client.ReadLog(deadline(t, patience), id, 1, &text))
+		must(t, h.client.ReadLog(deadline(t, waitTimeout), id, 1, &text))
 		return text.String()
 	}
 	var before string
 	copied := func(context.Context) (bool, error) {
-		before = first()
+		before = firstLog()
 		for _, other := range l.Nodes {
 			files, err := filepath.Glob(filepath.Join(other.Dir, "copies", id.String()+"-1-*"))
 			must(t, err)
@@ -103,9 +103,9 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 	lost, err := n.Disk.CutPower(seeded(t))
 	must(t, err)
 	t.Logf("%s has lost %d writes", n.Name, lost)
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	h.release(t)
-	wantStatus(t, ended(t, h.client, h.build), fsm.Passed)
+	wantStatus(t, awaitEnd(t, h.client, h.build), fsm.Passed)
 	await(t, "the first attempt's log to be sealed", func(context.Context) (bool, error) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("there still is %v", left))
@@ -113,7 +113,7 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // it goes a minute later
 		must(t, err)
 	}
-	if after := first(); !strings.HasPrefix(after, before) {
+	if after := firstLog(); !strings.HasPrefix(after, before) {
 		t.Errorf("with its node back the log is\n%sand was\n%s", after, before)
 	}
 }
@@ -122,20 +122,20 @@ func TestPowerLossOfAJobsNode(t *testing.T) {
 // fsync: builds take longer, and that is all.
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	for _, tt := range []struct {
 		name string
 		node func(*testing.T, *testcluster.Lab) *testcluster.Node
 	}{{"the leader's", leader}, {"a follower's", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
-			staysLeader(t, l, func(led *testcluster.Node) (term uint64) {
+			wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 				n := tt.node(t, l)
 				n.Disk.Slow(400 * time.Millisecond)
 				for range 3 {
-					passes(t, led)
+					runPassingBuild(t, leaderNode)
 				}
 				n.Disk.Slow(0)
-				return passes(t, led)
+				return runPassingBuild(t, leaderNode)
 			})
 			settle(t, l)
 			wantAgreement(t, l)
@@ -148,42 +148,42 @@ func TestSlowDisk(t *testing.T) {
 // job has ended, or begin what it is given: others run that.
 func TestHangingDisk(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick, Disks: true})
+	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
 	old := leader(t, l)
-	before := passes(t, old)
-	c, r := nodeClient(t, anotherThan(l, old)), repository(t)
-	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
-	h := hold(t, l, old)
-	answer := old.Disk.Hang()
-	defer answer()
+	before := runPassingBuild(t, old)
+	c, r := nodeClient(t, otherNode(l, old)), repository(t)
+	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
+	h := startGatedBuild(t, l, old)
+	resume := old.Disk.Hang()
+	defer resume()
 	h.release(t)
-	var made api.Build
+	var created api.Build
 	key := client.NewKey()
 	await(t, "a build to be taken", func(ctx context.Context) (bool, error) { // the old leader keeps who asks it waiting
-		b, err := create(ctx, c, r, sha, key)
-		made = b
+		b, err := createBuild(ctx, c, r, sha, key)
+		created = b
 		return err == nil, err
 	})
-	wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-	b := ended(t, c, h.build)
+	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+	b := awaitEnd(t, c, h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[1].Node == old.ID {
-		t.Errorf("want an attempt that is lost with the disk, and one on another node: %s", outline(b))
+		t.Errorf("want an attempt that is lost with the disk, and one on another node: %s", summarize(b))
 	}
 	await(t, "the others to know why", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
-	if out, err := narwhal(t, anotherThan(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no job runs there until it answers") {
+	if out, err := runNarwhal(t, otherNode(l, old), "", "status"); err != nil || !strings.Contains(out, "on "+old.Name+": no job runs there until it answers") {
 		t.Errorf("narwhal status: %v\n%s", err, out)
 	}
-	answer()
+	resume()
 	await(t, "the old leader to be back", func(context.Context) (bool, error) {
 		return strings.Contains(old.Log(), "the disk answers again"), nil
 	})
 	settle(t, l)
-	only(t, l, old, func() {
-		if after := passes(t, old); after == before {
+	withOnlyNode(t, l, old, func() {
+		if after := runPassingBuild(t, old); after == before {
 			t.Errorf("nobody was elected: the term is %d", after)
 		}
 	})

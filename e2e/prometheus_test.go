@@ -29,7 +29,7 @@ type sample struct {
 }
 
 // watch starts a Prometheus that asks every node each second, and goes by rules.
-func watch(t *testing.T, l *testcluster.Lab, rules string) prometheus {
+func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus {
 	t.Helper()
 	dir := t.TempDir()
 	var targets []string
@@ -63,14 +63,14 @@ func watch(t *testing.T, l *testcluster.Lab, rules string) prometheus {
 	})
 	p := prometheus{"http://" + addr}
 	await(t, "Prometheus to see every node", func(ctx context.Context) (bool, error) {
-		got, err := p.ask(ctx, "up == 1")
+		got, err := p.query(ctx, "up == 1")
 		return len(got) == len(l.Nodes), err
 	})
 	return p
 }
 
 // ask evaluates an expression now.
-func (p prometheus) ask(ctx context.Context, expr string) ([]sample, error) {
+func (p prometheus) query(ctx context.Context, expr string) ([]sample, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+"/api/v1/query?query="+url.QueryEscape(expr), nil)
 	if err != nil {
 		return nil, err
@@ -80,28 +80,28 @@ func (p prometheus) ask(ctx context.Context, expr string) ([]sample, error) {
 		return nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	var answer struct {
+	var result struct {
 		Error string
 		Data  struct{ Result []sample }
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&result); err != nil {
 		return nil, err
 	}
-	if answer.Error != "" {
-		return nil, errors.New(answer.Error)
+	if result.Error != "" {
+		return nil, errors.New(result.Error)
 	}
-	return answer.Data.Result, nil
+	return result.Data.Result, nil
 }
 
 // fires waits until an alert does, of a node where one is given.
-func (p prometheus) fires(t *testing.T, alert string, about ...*testcluster.Node) {
+func (p prometheus) awaitAlert(t *testing.T, alert string, about ...*testcluster.Node) {
 	t.Helper()
 	expr := fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q", alert, "firing")
 	for _, n := range about {
 		expr += fmt.Sprintf(",instance=%q", strings.TrimPrefix(n.API, "http://"))
 	}
 	await(t, alert+" to fire", func(ctx context.Context) (bool, error) {
-		got, err := p.ask(ctx, expr+"}")
+		got, err := p.query(ctx, expr+"}")
 		return len(got) > 0, errors.Join(fmt.Errorf("%s} gives nothing", expr), err)
 	})
 }

@@ -34,13 +34,13 @@ import (
 )
 
 const (
-	hookSecret = "the forge's secret"
-	forgeRepo  = "acme/api"
+	brokerHookSecret = "the forge's secret"
+	forgeRepo        = "acme/api"
 )
 
 // brokered is a cluster whose commits come from RabbitMQ, a forge in front of it,
 // and an ear on what it tells.
-type brokered struct {
+type brokerCluster struct {
 	*testcluster.Lab
 	url    string // RabbitMQ's
 	broker *rabbittest.Broker
@@ -48,8 +48,8 @@ type brokered struct {
 	file   string // its narwhal.yml
 	clone  string // URL
 	ran    ledger
-	flags  []string // what a node and an agent are started with to take webhooks
-	heard  []heard  // what RabbitMQ has told so far, in its order
+	flags  []string      // what a node and an agent are started with to take webhooks
+	events []brokerEvent // what RabbitMQ has told so far, in its order
 
 	branches map[string]string // by SHA, for the commits that are not pushed to main
 }
@@ -58,12 +58,12 @@ type brokered struct {
 // leaves both whole.
 func TestRabbitMQ(t *testing.T) {
 	t.Parallel()
-	b := &brokered{ran: newLedger(t)}
+	b := &brokerCluster{ran: newLedger(t)}
 	b.url, b.broker = rabbittest.Start(t)
-	b.listen(t)
-	b.serve(t)
+	b.bindEventQueue(t)
+	b.startForge(t)
 	dir := t.TempDir()
-	for name, text := range map[string]string{"amqp": b.url + "\n", "secret": hookSecret + "\n"} {
+	for name, text := range map[string]string{"amqp": b.url + "\n", "secret": brokerHookSecret + "\n"} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	host, _, _ := strings.Cut(strings.TrimPrefix(b.clone, "http://"), "/")
@@ -74,18 +74,18 @@ func TestRabbitMQ(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"a webhook at any node", b.anyNode},
-		{"events of a build", b.eventsOfABuild},
-		{"events of tests", b.eventsOfTests},
+		{"a webhook at any node", b.webhookAtAnyNode},
+		{"events of a build", b.buildEvents},
+		{"events of tests", b.testReportEvents},
 		{"a deleted branch", b.deletedBranch},
-		{"a request with a token", b.request},
-		{"garbage", b.garbage},
-		{"the agent alone", b.agentAlone},
+		{"a request with a token", b.commitRequest},
+		{"garbage", b.invalidMessages},
+		{"the agent alone", b.standaloneAgent},
 		{"the broker restarts", b.brokerRestarts},
-		{"the leader dies with messages", b.leaderDies},
-		{"the leader dies taking messages", b.leaderDiesTaking},
+		{"the leader dies with messages", b.leaderDiesWithUnacked},
+		{"the leader dies taking messages", b.leaderDiesWhileConsuming},
 		{"node metrics", b.nodeMetrics},
-		{"order of all events", b.orderOfAllEvents},
+		{"order of all events", b.eventOrder},
 	} {
 		if !t.Run(part.name, part.test) {
 			t.Fatal("the cluster is not whole any more: the other parts are left out")
@@ -94,18 +94,18 @@ func TestRabbitMQ(t *testing.T) {
 }
 
 // serve serves the repository as a forge does, by git's own program.
-func (b *brokered) serve(t *testing.T) {
+func (b *brokerCluster) startForge(t *testing.T) {
 	t.Helper()
 	root := t.TempDir()
 	var err error
 	b.repo, err = testcluster.NewRepository(filepath.Join(root, forgeRepo+".git"), forgeRepo)
 	must(t, err)
-	b.file = small + b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n")
+	b.file = smallJob + b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n")
 	commit(t, b.repo, b.file)
-	where, err := exec.Command("git", "--exec-path").Output()
+	execPath, err := exec.Command("git", "--exec-path").Output()
 	must(t, err)
 	server := httptest.NewServer(&cgi.Handler{
-		Path: filepath.Join(strings.TrimSpace(string(where)), "git-http-backend"),
+		Path: filepath.Join(strings.TrimSpace(string(execPath)), "git-http-backend"),
 		Env:  []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1", "GIT_CONFIG_NOSYSTEM=1"},
 	})
 	t.Cleanup(server.Close)
@@ -113,7 +113,7 @@ func (b *brokered) serve(t *testing.T) {
 }
 
 // commits makes n commits on main.
-func (b *brokered) commits(t *testing.T, n int) []string {
+func (b *brokerCluster) commits(t *testing.T, n int) []string {
 	t.Helper()
 	list, err := b.repo.Commits(n)
 	must(t, err)
@@ -121,7 +121,7 @@ func (b *brokered) commits(t *testing.T, n int) []string {
 }
 
 // hook sends GitHub's webhook of a push to a node or an agent.
-func (b *brokered) hook(ctx context.Context, addr, sha, secret string) (status int, body string, err error) {
+func (b *brokerCluster) sendPush(ctx context.Context, addr, sha, secret string) (status int, body string, err error) {
 	text, err := json.Marshal(map[string]any{
 		"ref": "refs/heads/" + cmp.Or(b.branches[sha], "main"), "after": sha,
 		"repository":  map[string]any{"full_name": forgeRepo, "clone_url": b.clone},
@@ -145,24 +145,24 @@ func (b *brokered) hook(ctx context.Context, addr, sha, secret string) (status i
 		return 0, "", err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, string(answer), err
+	response, err := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(response), err
 }
 
 // accepted sends a webhook that has to be taken at once.
-func (b *brokered) accepted(t *testing.T, addr, sha string) {
+func (b *brokerCluster) mustPush(t *testing.T, addr, sha string) {
 	t.Helper()
-	status, body, err := b.hook(deadline(t, patience), addr, sha, hookSecret)
+	status, body, err := b.sendPush(deadline(t, waitTimeout), addr, sha, brokerHookSecret)
 	if err != nil || status != http.StatusAccepted {
 		t.Fatalf("webhook of %s at %s: %d %s %v", sha, addr, status, body, err)
 	}
 }
 
 // redeliver sends webhooks as a forge does, again and again until each is taken.
-func (b *brokered) redeliver(ctx context.Context, addrs []string, shas []string) error {
+func (b *brokerCluster) redeliver(ctx context.Context, addrs []string, shas []string) error {
 	for i, sha := range shas {
 		err := testcluster.Await(ctx, "the webhook of "+sha+" to be taken", func(ctx context.Context) (bool, error) {
-			status, body, err := b.hook(ctx, addrs[i%len(addrs)], sha, hookSecret)
+			status, body, err := b.sendPush(ctx, addrs[i%len(addrs)], sha, brokerHookSecret)
 			if err == nil && status != http.StatusAccepted {
 				err = fmt.Errorf("%d %s", status, body)
 			}
@@ -177,7 +177,7 @@ func (b *brokered) redeliver(ctx context.Context, addrs []string, shas []string)
 
 // built waits until each commit has a build, and each of them has passed, and then
 // that none has two.
-func (b *brokered) built(t *testing.T, shas []string) []api.Build {
+func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 	t.Helper()
 	c, bySHA := anyNode(t, b.Lab), map[string][]api.Build{}
 	await(t, "a build of every commit", func(ctx context.Context) (bool, error) {
@@ -197,16 +197,16 @@ func (b *brokered) built(t *testing.T, shas []string) []api.Build {
 		if n := len(bySHA[sha]); n != 1 {
 			t.Errorf("commit %s has %d builds", sha, n)
 		}
-		x := ended(t, c, bySHA[sha][0].ID)
+		x := awaitEnd(t, c, bySHA[sha][0].ID)
 		if x.Status != fsm.Passed {
-			t.Error(outline(x))
+			t.Error(summarize(x))
 		}
 		out = append(out, x)
 	}
 	return out
 }
 
-func addrs(nodes ...*testcluster.Node) []string {
+func apiURLs(nodes ...*testcluster.Node) []string {
 	var out []string
 	for _, n := range nodes {
 		out = append(out, n.API)
@@ -214,17 +214,17 @@ func addrs(nodes ...*testcluster.Node) []string {
 	return out
 }
 
-func (b *brokered) anyNode(t *testing.T) {
+func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	shas := b.commits(t, 4)
 	for i, n := range b.Nodes {
-		b.accepted(t, n.API, shas[i])
+		b.mustPush(t, n.API, shas[i])
 	}
 	// A redelivery builds nothing more. Messages are taken in their order, so it has
 	// been taken when the one behind it has.
-	b.accepted(t, b.Nodes[2].API, shas[0])
-	b.accepted(t, b.Nodes[0].API, shas[3])
-	b.built(t, shas[3:])
-	for _, x := range b.built(t, shas) {
+	b.mustPush(t, b.Nodes[2].API, shas[0])
+	b.mustPush(t, b.Nodes[0].API, shas[3])
+	b.awaitBuilt(t, shas[3:])
+	for _, x := range b.awaitBuilt(t, shas) {
 		if x.Event != fsm.EventPush || x.Branch != "main" || x.Message != "a change" || x.Repo != forgeRepo {
 			t.Errorf("build %d is of %s, %s, %q, %s", x.ID, x.Event, x.Branch, x.Message, x.Repo)
 		}
@@ -233,48 +233,48 @@ func (b *brokered) anyNode(t *testing.T) {
 		}
 	}
 	for _, n := range b.Nodes {
-		if status, body, err := b.hook(deadline(t, patience), n.API, shas[0], "a forger's secret"); status != http.StatusForbidden {
+		if status, body, err := b.sendPush(deadline(t, waitTimeout), n.API, shas[0], "a forger's secret"); status != http.StatusForbidden {
 			t.Errorf("a forged webhook at %s: %d %s %v", n.Name, status, body, err)
 		}
 	}
 }
 
 // deletedBranch has the news of a push and of the branch's end come by the queue.
-func (b *brokered) deletedBranch(t *testing.T) {
-	ctx := deadline(t, patience)
-	sha := commit(t, b.repo, small+"schedule: [{cron: 0 3 1 1 *, branch: nightly}]\n"+b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
+func (b *brokerCluster) deletedBranch(t *testing.T) {
+	ctx := deadline(t, waitTimeout)
+	sha := commit(t, b.repo, smallJob+"schedule: [{cron: 0 3 1 1 *, branch: nightly}]\n"+b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
 	_, err := b.repo.Git("branch", "nightly")
 	must(t, err)
-	tell := func(body []byte) {
+	post := func(body []byte) {
 		t.Helper()
-		a, err := send(ctx, follower(t, b.Lab), "/hooks/github", body, delivery("nightly", hookSecret, body))
+		a, err := sendWebhook(ctx, follower(t, b.Lab), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
 			t.Fatalf("a webhook is answered %+v, %v", a, err)
 		}
 	}
-	tell(pushOf(t, forgeRepo, b.clone, "nightly", sha))
-	b.built(t, []string{sha})
-	if got := scheduled(t, leader(t, b.Lab), forgeRepo); got != "nightly" {
+	post(pushPayload(t, forgeRepo, b.clone, "nightly", sha))
+	b.awaitBuilt(t, []string{sha})
+	if got := scheduledBranches(t, leader(t, b.Lab), forgeRepo); got != "nightly" {
 		t.Fatalf("schedules of %q", got)
 	}
-	tell(deletionOf(t, forgeRepo, b.clone, "nightly", sha))
+	post(deletionPayload(t, forgeRepo, b.clone, "nightly", sha))
 	await(t, "the end of the branch's schedules", func(context.Context) (bool, error) {
-		got := scheduled(t, leader(t, b.Lab), forgeRepo)
+		got := scheduledBranches(t, leader(t, b.Lab), forgeRepo)
 		return got == "", fmt.Errorf("there are those of %q", got)
 	})
-	wantDropped(t, b.Lab, forgeRepo, "nightly")
+	awaitSchedulesDropped(t, b.Lab, forgeRepo, "nightly")
 }
 
 // garbage is what anybody can put into the queue who may write to the broker.
-func (b *brokered) garbage(t *testing.T) {
+func (b *brokerCluster) invalidMessages(t *testing.T) {
 	ch := b.channel(t)
 	bad := []string{"garbage", `{"v":99,"commit":{}}`, `{"v":1,"commit":{"repo":"acme/api","clone_url":"ext::sh -c id","sha":"` + strings.Repeat("a", 40) + `","ref":"refs/heads/main","event":"push"}}`}
 	for _, body := range bad {
-		must(t, ch.PublishWithContext(deadline(t, patience), "narwhal.ingest", "commit", true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)}))
+		must(t, ch.PublishWithContext(deadline(t, waitTimeout), "narwhal.ingest", "commit", true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)}))
 	}
 	shas := b.commits(t, 1)
-	b.accepted(t, b.Nodes[0].API, shas[0])
-	b.built(t, shas)
+	b.mustPush(t, b.Nodes[0].API, shas[0])
+	b.awaitBuilt(t, shas)
 	var dead []string
 	await(t, "the dead letters", func(context.Context) (bool, error) {
 		for {
@@ -294,7 +294,7 @@ func (b *brokered) garbage(t *testing.T) {
 }
 
 // agentAlone runs `narwhal agent` on a host that knows no node.
-func (b *brokered) agentAlone(t *testing.T) {
+func (b *brokerCluster) standaloneAgent(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), binary, append([]string{"agent", "--listen", "127.0.0.1:0", "--allow-protocol", "http"}, b.flags...)...)
 	var log bytes.Buffer
 	cmd.Stderr = &log
@@ -319,11 +319,11 @@ func (b *brokered) agentAlone(t *testing.T) {
 		return resp.StatusCode == http.StatusOK, errors.Join(fmt.Errorf("it answers %s", resp.Status), resp.Body.Close())
 	})
 	shas := b.commits(t, 1)
-	if status, body, err := b.hook(deadline(t, patience), addr, shas[0], "a forger's secret"); status != http.StatusForbidden {
+	if status, body, err := b.sendPush(deadline(t, waitTimeout), addr, shas[0], "a forger's secret"); status != http.StatusForbidden {
 		t.Errorf("a forged webhook: %d %s %v", status, body, err)
 	}
-	b.accepted(t, addr, shas[0])
-	b.built(t, shas)
+	b.mustPush(t, addr, shas[0])
+	b.awaitBuilt(t, shas)
 	must(t, cmd.Process.Signal(syscall.SIGTERM))
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("the agent ends with %v: %s", err, log.String())
@@ -331,18 +331,18 @@ func (b *brokered) agentAlone(t *testing.T) {
 }
 
 // request sends POST /commit to a follower.
-func (b *brokered) request(t *testing.T) {
-	ctx, n, shas := deadline(t, patience), follower(t, b.Lab), b.commits(t, 1)
+func (b *brokerCluster) commitRequest(t *testing.T) {
+	ctx, n, shas := deadline(t, waitTimeout), follower(t, b.Lab), b.commits(t, 1)
 	for cloneURL, want := range map[string]int{
 		b.clone: http.StatusAccepted, strings.Replace(b.clone, forgeRepo, "other/private", 1): http.StatusUnprocessableEntity,
 	} {
 		body := fmt.Appendf(nil, `{"repo":%q,"clone_url":%q,"commit":%q,"ref":"main"}`, forgeRepo, cloneURL, shas[0])
-		a, err := send(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
+		a, err := sendWebhook(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
 		if err != nil || a.code != want {
 			t.Fatalf("%s: response %+v, %v; want %d", cloneURL, a, err, want)
 		}
 	}
-	timeline, err := anyNode(t, b.Lab).Timeline(ctx, b.built(t, shas)[0].ID)
+	timeline, err := anyNode(t, b.Lab).Timeline(ctx, b.awaitBuilt(t, shas)[0].ID)
 	must(t, err)
 	if by := timeline.Moments[0].By; by != fsm.ByAdmin {
 		t.Errorf("the timeline names %q, want the token", by)
@@ -351,7 +351,7 @@ func (b *brokered) request(t *testing.T) {
 
 // brokerRestarts kills the broker while commits wait in its queue. Every node still accepts
 // webhooks, and they are built before the broker is back. Each commit is built once.
-func (b *brokered) brokerRestarts(t *testing.T) {
+func (b *brokerCluster) brokerRestarts(t *testing.T) {
 	shas := b.commits(t, 24)
 	half := len(shas) / 2
 	// Each commit has its own ref, so that none supersedes another. The last one is main's head.
@@ -361,30 +361,30 @@ func (b *brokered) brokerRestarts(t *testing.T) {
 		_, err := b.repo.Git("branch", b.branches[sha], sha)
 		must(t, err)
 	}
-	must(t, b.redeliver(deadline(t, patience), addrs(b.Nodes...), shas[:half]))
+	must(t, b.redeliver(deadline(t, waitTimeout), apiURLs(b.Nodes...), shas[:half]))
 	b.broker.Kill(t)
 	for i, sha := range shas[half:] {
-		b.accepted(t, b.Nodes[i%len(b.Nodes)].API, sha)
+		b.mustPush(t, b.Nodes[i%len(b.Nodes)].API, sha)
 	}
-	body := deletionOf(t, forgeRepo, b.clone, "gone", shas[0])
-	a, err := send(deadline(t, patience), follower(t, b.Lab), "/hooks/github", body, delivery("gone", hookSecret, body))
+	body := deletionPayload(t, forgeRepo, b.clone, "gone", shas[0])
+	a, err := sendWebhook(deadline(t, waitTimeout), follower(t, b.Lab), "/hooks/github", body, signedHeaders("gone", brokerHookSecret, body))
 	if err != nil || a.code != http.StatusAccepted {
 		t.Errorf("a deletion without the broker: %+v, %v", a, err)
 	}
-	b.built(t, shas[half:])
+	b.awaitBuilt(t, shas[half:])
 	b.broker.Restart(t)
 	b.awaitPublishers(t)
-	b.once(t, shas)
+	b.wantBuiltOnce(t, shas)
 }
 
 // awaitPublishers waits until the leader consumes again and every node publishes to the broker.
 // The response to such a webhook has no build number.
-func (b *brokered) awaitPublishers(t *testing.T) {
+func (b *brokerCluster) awaitPublishers(t *testing.T) {
 	t.Helper()
-	body := pushOf(t, forgeRepo, b.clone, "main", b.commits(t, 1)[0])
+	body := pushPayload(t, forgeRepo, b.clone, "main", b.commits(t, 1)[0])
 	for _, n := range b.Nodes {
 		await(t, n.Name+" to publish again", func(ctx context.Context) (bool, error) {
-			a, err := send(ctx, n, "/hooks/github", body, delivery("reconnected", hookSecret, body))
+			a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("reconnected", brokerHookSecret, body))
 			return err == nil && a.code == http.StatusAccepted && a.Build == 0, err
 		})
 	}
@@ -396,9 +396,9 @@ func (b *brokered) awaitPublishers(t *testing.T) {
 }
 
 // once checks that each commit has been built once, and each step has run once.
-func (b *brokered) once(t *testing.T, shas []string) {
+func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	t.Helper()
-	for _, x := range b.built(t, shas) {
+	for _, x := range b.awaitBuilt(t, shas) {
 		attempts := len(job(t, x, "build").Attempts)
 		if n := b.ran.count(t, x.SHA); n < 1 || n > attempts {
 			t.Errorf("the step of %s has run %d times in %d attempts", x.SHA, n, attempts)
@@ -408,28 +408,28 @@ func (b *brokered) once(t *testing.T, shas []string) {
 
 // leaderDies stops the leader, so that messages that were sent to it stay
 // unacknowledged, and then kills it.
-func (b *brokered) leaderDies(t *testing.T) {
+func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 	ch := b.channel(t)
 	// After its heartbeat timeout the broker drops the stopped leader and redelivers the messages.
 	// The test is repeated only if the leader was stopped for that long.
 	const brokerTimeout = 10 * time.Second
 	for range 3 {
-		leads, other := leader(t, b.Lab), follower(t, b.Lab)
+		leaderNode, other := leader(t, b.Lab), follower(t, b.Lab)
 		shas := b.commits(t, 12)
 		stopped := time.Now()
-		must(t, leads.Signal(syscall.SIGSTOP))
-		must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas))
+		must(t, leaderNode.Signal(syscall.SIGSTOP))
+		must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas))
 		await(t, "the broker to have sent all to the leader", func(context.Context) (bool, error) {
 			q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
 			return err == nil && q.Messages == 0, fmt.Errorf("%d are left, %w", q.Messages, err)
 		})
-		list, err := nodeClient(t, other).Builds(deadline(t, patience), client.Filter{Limit: 200})
+		list, err := nodeClient(t, other).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 		must(t, err)
 		unread := !slices.ContainsFunc(list.Builds, func(x api.Build) bool { return slices.Contains(shas, x.SHA) })
 		pause := time.Since(stopped)
-		must(t, leads.Kill())
-		b.once(t, shas)
-		must(t, leads.Start(deadline(t, patience)))
+		must(t, leaderNode.Kill())
+		b.wantBuiltOnce(t, shas)
+		must(t, leaderNode.Start(deadline(t, waitTimeout)))
 		settle(t, b.Lab)
 		if unread {
 			return
@@ -442,17 +442,17 @@ func (b *brokered) leaderDies(t *testing.T) {
 }
 
 // leaderDiesTaking kills the leader while it takes commits from the queue.
-func (b *brokered) leaderDiesTaking(t *testing.T) {
-	leads := leader(t, b.Lab)
+func (b *brokerCluster) leaderDiesWhileConsuming(t *testing.T) {
+	leaderNode := leader(t, b.Lab)
 	shas := b.commits(t, 24)
-	must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas[:20]))
-	must(t, leads.Kill())
-	must(t, b.redeliver(deadline(t, patience), b.otherThan(leads), shas[20:]))
-	b.once(t, shas)
-	must(t, leads.Start(deadline(t, patience)))
+	must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas[:20]))
+	must(t, leaderNode.Kill())
+	must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas[20:]))
+	b.wantBuiltOnce(t, shas)
+	must(t, leaderNode.Start(deadline(t, waitTimeout)))
 	settle(t, b.Lab)
 }
 
-func (b *brokered) otherThan(n *testcluster.Node) []string {
-	return addrs(slices.DeleteFunc(slices.Clone(b.Nodes), func(x *testcluster.Node) bool { return x == n })...)
+func (b *brokerCluster) urlsExcept(n *testcluster.Node) []string {
+	return apiURLs(slices.DeleteFunc(slices.Clone(b.Nodes), func(x *testcluster.Node) bool { return x == n })...)
 }

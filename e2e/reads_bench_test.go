@@ -21,23 +21,23 @@ func BenchmarkReadBarrier(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: steady})
+	l, err := testcluster.Start(b.Context(), testcluster.Options{Binary: binary, Dir: filepath.Join(b.TempDir(), "nodes"), Args: stableFlags})
 	check(b, err)
 	b.Cleanup(func() { check(b, l.Close()) })
-	leads, err := l.Leader(b.Context())
+	leaderNode, err := l.Leader(b.Context())
 	check(b, err)
-	follows := l.Nodes[0]
-	if follows == leads {
-		follows = l.Nodes[1]
+	followerNode := l.Nodes[0]
+	if followerNode == leaderNode {
+		followerNode = l.Nodes[1]
 	}
-	writer, err := leads.Client()
+	writer, err := leaderNode.Client()
 	check(b, err)
 
 	compare := func(b *testing.B, before func()) {
 		var took [2]time.Duration
 		for b.Loop() {
 			before()
-			for i, n := range []*testcluster.Node{leads, follows} {
+			for i, n := range []*testcluster.Node{leaderNode, followerNode} {
 				start := time.Now()
 				check(b, listSecrets(b, n))
 				took[i] += time.Since(start)

@@ -22,15 +22,15 @@ import (
 
 // lateFollowers is an ApplyDelay that is far longer than a request takes. Twice this plus
 // Raft's own lag is below the second after which a follower forwards its reads.
-const lateFollowers = 300 * time.Millisecond
+const followerDelay = 300 * time.Millisecond
 
 // TestReadAfterWrite checks the rule for reads on a cluster whose followers apply the log
 // late: a client sees its own writes, and a stream's reader never reads an older state
 // than the event. The readers send no index unless the subtest uses the Go client.
 func TestReadAfterWrite(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
-	nonVoter, err := l.Add(deadline(t, patience), "--no-voter")
+	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
+	nonVoter, err := l.Add(deadline(t, waitTimeout), "--no-voter")
 	must(t, err)
 	settle(t, l)
 	c := &lateCluster{leader: leader(t, l), nonVoter: nonVoter, repo: repository(t)}
@@ -40,7 +40,7 @@ func TestReadAfterWrite(t *testing.T) {
 		}
 	}
 	// The job matches no node, so that the build stays open and then changes no more.
-	c.sha = commit(t, c.repo, small+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
+	c.sha = commit(t, c.repo, smallJob+"labels: {node: none}\nsteps: [{command: 'true'}]\n")
 
 	t.Run("followers are late", c.followersAreLate)
 	t.Run("builds over plain HTTP", c.builds)
@@ -64,7 +64,7 @@ type lateCluster struct {
 // open sends a request as curl would: with a token and no index, following redirects.
 func (c *lateCluster) open(t *testing.T, n *testcluster.Node, token, method, path, body string) *http.Response {
 	t.Helper()
-	req, err := http.NewRequestWithContext(deadline(t, patience), method, n.API+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, n.API+path, strings.NewReader(body))
 	must(t, err)
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
@@ -127,15 +127,15 @@ func (c *lateCluster) cancel(t *testing.T, id fsm.BuildID) {
 // followersAreLate checks a lower bound, which a slow machine cannot break. Without the
 // delay, a follower applies an entry as soon as the next one is replicated.
 func (c *lateCluster) followersAreLate(t *testing.T) {
-	ctx := deadline(t, patience)
+	ctx := deadline(t, waitTimeout)
 	for _, n := range c.followers {
 		start := time.Now()
 		first := request(t, http.MethodPut, c.leader.API+"/api/v1/secrets/FIRST", `{"value": "long enough"}`,
 			"Authorization", "Bearer "+n.Token, "Content-Type", "application/json")
 		must(t, nodeClient(t, c.leader).RemoveSecret(ctx, "", "FIRST"))
 		c.call(t, n, n.Token, http.MethodGet, "/api/v1/secrets?stale&index="+first.Header.Get(api.HeaderIndex), "", http.StatusOK)
-		if took := time.Since(start); took < lateFollowers {
-			t.Errorf("%s applied a write after %s, want at least %s", n.Name, took, lateFollowers)
+		if took := time.Since(start); took < followerDelay {
+			t.Errorf("%s applied a write after %s, want at least %s", n.Name, took, followerDelay)
 		}
 	}
 }
@@ -163,10 +163,10 @@ func (c *lateCluster) secretsAndDrain(t *testing.T) {
 
 func (c *lateCluster) newToken(t *testing.T, name string) string {
 	t.Helper()
-	var made api.MadeToken
+	var created api.MadeToken
 	body := c.write(t, http.MethodPost, "/tokens", fmt.Sprintf(`{"name": %q, "role": "reader"}`, name), http.StatusCreated)
-	must(t, json.Unmarshal([]byte(body), &made))
-	return made.Secret
+	must(t, json.Unmarshal([]byte(body), &created))
+	return created.Secret
 }
 
 func (c *lateCluster) tokens(t *testing.T) {
@@ -207,13 +207,13 @@ func (c *lateCluster) afterEvents(t *testing.T) {
 }
 
 func (c *lateCluster) goClient(t *testing.T) {
-	ctx, writer := deadline(t, patience), nodeClient(t, c.followers[0])
+	ctx, writer := deadline(t, waitTimeout), nodeClient(t, c.followers[0])
 	for _, reader := range []*client.Client{writer, nodeClient(t, c.followers[1])} { // with and without the write's index
-		made := trigger(t, writer, c.repo, c.sha)
+		created := trigger(t, writer, c.repo, c.sha)
 		list, err := reader.Builds(ctx, client.Filter{Limit: 1})
 		must(t, err)
-		if len(list.Builds) != 1 || list.Builds[0].ID != made.ID {
-			t.Errorf("the newest builds are %+v, want build %d", list.Builds, made.ID)
+		if len(list.Builds) != 1 || list.Builds[0].ID != created.ID {
+			t.Errorf("the newest builds are %+v, want build %d", list.Builds, created.ID)
 		}
 	}
 }

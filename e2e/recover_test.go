@@ -38,14 +38,14 @@ func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role strin
 // TestMajorityIsLost loses two of three voters for good, and goes on with the third: what was
 // built is known, the node without a log follows, and a lost voter that comes back after all is
 // refused until its disk is empty.
-func TestMajorityIsLost(t *testing.T) {
+func TestRecoverFromQuorumLoss(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: quick})
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
 	r, c := repository(t), anyNode(t, l)
-	sha := commit(t, r, small+"steps: [{command: \"true\"}]\n")
-	before := ended(t, c, trigger(t, c, r, sha).ID)
+	sha := commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")
+	before := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, before, fsm.Passed)
-	nodes, err := c.Nodes(deadline(t, patience))
+	nodes, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	var voters []*testcluster.Node
 	var follower *testcluster.Node
@@ -62,25 +62,25 @@ func TestMajorityIsLost(t *testing.T) {
 	for _, n := range l.Nodes {
 		must(t, n.Kill())
 	}
-	left, lost := voters[0], voters[1]
-	if _, stderr, code := cli(t, nil, "recover", "--data-dir", left.Dir); code != 2 || !strings.Contains(stderr, "--yes") {
+	survivor, lost := voters[0], voters[1]
+	if _, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir); code != 2 || !strings.Contains(stderr, "--yes") {
 		t.Errorf("without consent: exit status %d, %s", code, stderr)
 	}
 	if _, stderr, code := cli(t, nil, "recover", "--data-dir", follower.Dir, "--yes"); code != 1 || !strings.Contains(stderr, "holds no log") {
 		t.Errorf("on a node without a log: exit status %d, %s", code, stderr)
 	}
-	stdout, stderr, code := cli(t, nil, "recover", "--data-dir", left.Dir, "--yes")
-	if code != 0 || !strings.Contains(stdout, string(left.ID)+" is the only voter") {
+	stdout, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir, "--yes")
+	if code != 0 || !strings.Contains(stdout, string(survivor.ID)+" is the only voter") {
 		t.Fatalf("recover: exit status %d, %s%s", code, stdout, stderr)
 	}
-	must(t, left.Start(deadline(t, patience)))
-	must(t, follower.Start(deadline(t, patience)))
+	must(t, survivor.Start(deadline(t, waitTimeout)))
+	must(t, follower.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	c = nodeClient(t, follower)
-	b, err := c.Build(deadline(t, patience), before.ID)
+	b, err := c.Build(deadline(t, waitTimeout), before.ID)
 	must(t, err)
 	wantStatus(t, b, fsm.Passed)
-	only(t, l, follower, func() { nodesOf(t, c, 1) })
+	withOnlyNode(t, l, follower, func() { runBuilds(t, c, 1) })
 	must(t, lost.Launch())
 	wantExit(t, lost, 78, "recovered without this node")
 }
@@ -89,16 +89,16 @@ func TestMajorityIsLost(t *testing.T) {
 // dead one in again when it comes back with its old disk.
 func TestVoterIsReplaced(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: quick})
-	nodes, err := anyNode(t, l).Nodes(deadline(t, patience))
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
+	nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout))
 	must(t, err)
-	leads := leader(t, l)
+	leaderNode := leader(t, l)
 	var dead, next *testcluster.Node
 	for _, n := range l.Nodes {
 		switch {
 		case roleOf(nodes, n.ID) != "voter":
 			next = n
-		case n != leads:
+		case n != leaderNode:
 			dead = n
 		}
 	}
@@ -107,9 +107,9 @@ func TestVoterIsReplaced(t *testing.T) {
 	}
 	must(t, dead.Kill())
 	awaitRole(t, l, next, "voter")
-	must(t, dead.Start(deadline(t, patience)))
+	must(t, dead.Start(deadline(t, waitTimeout)))
 	settle(t, l)
-	only(t, l, dead, func() { nodesOf(t, anyNode(t, l), 1) })
+	withOnlyNode(t, l, dead, func() { runBuilds(t, anyNode(t, l), 1) })
 	must(t, leader(t, l).Kill()) // without the new voter there would be no majority now
-	nodesOf(t, anyNode(t, l), 1)
+	runBuilds(t, anyNode(t, l), 1)
 }

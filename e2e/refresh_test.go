@@ -15,17 +15,17 @@ import (
 )
 
 // TestRefresh has what a page fetches come at the worst moment, or by half.
-func TestRefresh(t *testing.T) {
+func TestPageRefresh(t *testing.T) {
 	t.Parallel()
 	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
 	c, b := nodeClient(t, n), newTab(t)
 	b.signIn(n.API, n)
-	t.Run("while one types", b.with(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
-	t.Run("while one clicks", b.with(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
-	t.Run("the last is cut off", b.with(func(t *testing.T) { lastRefreshIsCut(t, b, c, n.API) }))
-	t.Run("the node is behind", b.with(func(t *testing.T) { nodeIsBehind(t, b, c, n.API) }))
-	t.Run("lines are cut off", b.with(func(t *testing.T) { linesAreCut(t, b, c, n.API) }))
-	t.Run("search is ahead", b.with(func(t *testing.T) { searchIsAhead(t, b, c, n.API) }))
+	t.Run("while one types", b.subtest(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
+	t.Run("while one clicks", b.subtest(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
+	t.Run("the last is cut off", b.subtest(func(t *testing.T) { lastRefreshFails(t, b, c, n.API) }))
+	t.Run("the node is behind", b.subtest(func(t *testing.T) { nodeLags(t, b, c, n.API) }))
+	t.Run("lines are cut off", b.subtest(func(t *testing.T) { lineFetchFails(t, b, c, n.API) }))
+	t.Run("search is ahead", b.subtest(func(t *testing.T) { searchIsAhead(t, b, c, n.API) }))
 	b.wantNoProblems()
 }
 
@@ -34,7 +34,7 @@ const refreshNow = `void live.refresh().then(() => { window.refreshed = true; })
 
 // cutAnswers breaks off the body of all that a page fetches while window.cutting, and counts
 // that in window.cut. Streams of events are left alone.
-const cutAnswers = `{
+const truncateResponses = `{
   const whole = fetch;
   Object.assign(window, { cutting: true, cut: 0 });
   window.fetch = async (...args) => {
@@ -45,71 +45,71 @@ const cutAnswers = `{
 }`
 
 // oneStep starts a build of one command.
-func oneStep(t *testing.T, c *client.Client, command string) api.Build {
+func triggerCommand(t *testing.T, c *client.Client, command string) api.Build {
 	t.Helper()
 	r := repository(t)
-	return trigger(t, c, r, commit(t, r, fmt.Sprintf("%ssteps: [{command: %q}]\n", small, command)))
+	return trigger(t, c, r, commit(t, r, fmt.Sprintf("%ssteps: [{command: %q}]\n", smallJob, command)))
 }
 
 // openEnded opens the page of a build that has ended. It has no stream, so that refreshNow alone
 // refreshes it.
-func openEnded(t *testing.T, b *tab, c *client.Client, at string) api.Build {
+func openFinishedBuild(t *testing.T, b *tab, c *client.Client, base string) api.Build {
 	t.Helper()
-	made := ended(t, c, oneStep(t, c, "true").ID)
-	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", at, made.ID)))
+	created := awaitEnd(t, c, triggerCommand(t, c, "true").ID)
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/builds/%d", base, created.ID)))
 	b.do(chromedp.Evaluate(`void import(new URL("live.js", document.querySelector("script[src]").src)).then((module) => { window.live = module; })`, nil))
-	b.until("the script", `window.live !== undefined`)
-	return made
+	b.await("the script", `window.live !== undefined`)
+	return created
 }
 
-func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, at string) {
-	openEnded(t, b, c, at)
+func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, base string) {
+	openFinishedBuild(t, b, c, base)
 	b.click("#actions summary")
 	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
-	b.until("the refresh", `window.refreshed`)
+	b.await("the refresh", `window.refreshed`)
 	if got := eval[string](b, `document.querySelector("#actions textarea").value`); got != "target=staging" {
 		t.Errorf("of what was typed the field has %q", got)
 	}
 }
 
-func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, at string) {
-	made := openEnded(t, b, c, at)
+func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, base string) {
+	created := openFinishedBuild(t, b, c, base)
 	xy := eval[[2]float64](b, `{ const r = document.querySelector("#actions button").getBoundingClientRect(); [r.x + r.width / 2, r.y + r.height / 2] }`)
-	mouse := func(does input.MouseType) chromedp.Action {
-		return input.DispatchMouseEvent(does, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)
+	mouse := func(kind input.MouseType) chromedp.Action {
+		return input.DispatchMouseEvent(kind, xy[0], xy[1]).WithButton(input.Left).WithClickCount(1)
 	}
 	const otherButton = `{
   const text = Response.prototype.text;
   Response.prototype.text = async function () { return (window.came = (await text.call(this)).replace("Retry all", "Retry them all")); };
 }`
 	b.do(mouse(input.MousePressed), chromedp.Evaluate(otherButton, nil), chromedp.Evaluate(refreshNow, nil))
-	b.until("a page with another button", `window.came?.includes("Retry them all")`)
+	b.await("a page with another button", `window.came?.includes("Retry them all")`)
 	b.do(mouse(input.MouseReleased))
-	b.until("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, made.ID+1))
+	b.await("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, created.ID+1))
 }
 
 // lastRefreshIsCut: after the end no event has a page ask again.
-func lastRefreshIsCut(t *testing.T, b *tab, c *client.Client, at string) {
+func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
-		made := oneStep(t, c, "sleep 600")
-		running(t, c, made.ID, "build")
-		b.do(chromedp.Navigate(at+fmt.Sprintf(page, made.ID)), chromedp.Evaluate(cutAnswers, nil))
-		_, err := c.CancelBuild(deadline(t, patience), made.ID)
+		created := triggerCommand(t, c, "sleep 600")
+		awaitRunning(t, c, created.ID, "build")
+		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(truncateResponses, nil))
+		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
-		ended(t, c, made.ID)
-		b.until("it to ask more often than the end has events", `window.cut > 5`)
+		awaitEnd(t, c, created.ID)
+		b.await("it to ask more often than the end has events", `window.cut > 5`)
 		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
-		b.until("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
 	}
 }
 
 // nodeIsBehind has a stream tell of an end that the page's node has not heard of: it answers as
 // before for some more times than there are events, unless it is told what to wait for.
-func nodeIsBehind(t *testing.T, b *tab, c *client.Client, at string) {
+func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
-		made := oneStep(t, c, "sleep 600")
-		running(t, c, made.ID, "build")
-		b.do(chromedp.Navigate(at+fmt.Sprintf(page, made.ID)), chromedp.Evaluate(`{
+		created := triggerCommand(t, c, "sleep 600")
+		awaitRunning(t, c, created.ID, "build")
+		b.do(chromedp.Navigate(base+fmt.Sprintf(page, created.ID)), chromedp.Evaluate(`{
   const now = fetch;
   let asked = 0;
   void now(document.querySelector("#lines")?.dataset.heads ?? location.href).then((answer) => answer.text()).then((before) => {
@@ -117,44 +117,44 @@ func nodeIsBehind(t *testing.T, b *tab, c *client.Client, at string) {
     window.behind = true;
   });
 }`, nil))
-		b.until("the node to fall behind", `window.behind`)
-		_, err := c.CancelBuild(deadline(t, patience), made.ID)
+		b.await("the node to fall behind", `window.behind`)
+		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
-		b.until("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
 	}
 }
 
-func linesAreCut(t *testing.T, b *tab, c *client.Client, at string) {
-	made := ended(t, c, oneStep(t, c, "seq 9000").ID)
-	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", at, made.ID)), chromedp.Evaluate(cutAnswers, nil))
+func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
+	created := awaitEnd(t, c, triggerCommand(t, c, "seq 9000").ID)
+	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), chromedp.Evaluate(truncateResponses, nil))
 	b.do(chromedp.SendKeys("#find", "7"))
-	b.until("the search to say so", `document.querySelector("#found").textContent === "no answer: try again"`)
+	b.await("the search to say so", `document.querySelector("#found").textContent === "no answer: try again"`)
 	b.do(chromedp.Evaluate(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`, nil))
-	b.until("lines to be asked for", `window.cut > 0`)
+	b.await("lines to be asked for", `window.cut > 0`)
 	b.do(chromedp.Evaluate(`window.cutting = false`, nil))
-	b.until("them to come", `room.firstElementChild?.id === "L" + room.dataset.from`)
+	b.await("them to come", `room.firstElementChild?.id === "L" + room.dataset.from`)
 }
 
 // searchIsAhead has a node find a line that the page has not drawn yet: it counts once.
-func searchIsAhead(t *testing.T, b *tab, c *client.Client, at string) {
+func searchIsAhead(t *testing.T, b *tab, c *client.Client, base string) {
 	dir := t.TempDir()
-	made := oneStep(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")
-	id := running(t, c, made.ID, "build").ID
-	b.do(chromedp.Navigate(at + "/jobs/" + id.String() + "/log"))
+	created := triggerCommand(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")
+	id := awaitRunning(t, c, created.ID, "build").ID
+	b.do(chromedp.Navigate(base + "/jobs/" + id.String() + "/log"))
 	b.do(chromedp.Evaluate(`{
   const frame = requestAnimationFrame, parse = JSON.parse;
   window.requestAnimationFrame = (f) => (f.name === "flush" ? (window.draw = f) : frame(f));
   JSON.parse = (text) => { window.came ||= text.includes("needle"); return parse(text); };
   frame(() => { window.drawn = true; });
 }`, nil))
-	b.until("the frame that was asked for before", `window.drawn`)
+	b.await("the frame that was asked for before", `window.drawn`)
 	must(t, os.WriteFile(filepath.Join(dir, "line"), []byte("needle\n"), 0o600))
-	b.until("the line to wait for a frame", `window.came && window.draw !== undefined`)
+	b.await("the line to wait for a frame", `window.came && window.draw !== undefined`)
 	b.do(chromedp.Focus("#find"), input.InsertText("needle"))
-	b.until("the search", `document.querySelector("#found").textContent === "1 lines"`)
+	b.await("the search", `document.querySelector("#found").textContent === "1 lines"`)
 	if got := eval[string](b, `draw(); document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
 		t.Errorf("found are %s", got)
 	}
-	_, err := c.CancelBuild(deadline(t, patience), made.ID)
+	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // privateFile is of a job in an image that nobody gets without a password.
-func privateFile(r *registrytest.Server) string {
+func privateImageJob(r *registrytest.Server) string {
 	return `image: ` + r.Host + `/acme/private:1
 resources: {cpu: 250m, memory: 32Mi}
 retry: {max: 0, when: [image_pull]}
@@ -35,22 +35,22 @@ func TestRegistry(t *testing.T) {
 			t.Fatalf("narwhal %v: %s", args, stderr)
 		}
 	}
-	refused := func() {
+	wantPullDenied := func() {
 		t.Helper()
-		b := build(t, c, privateFile(r))
+		b := buildFile(t, c, privateImageJob(r))
 		if j := job(t, b, "build"); j.Status != fsm.Errored || j.Cause != fsm.CauseImagePull || !strings.Contains(j.Reason, "narwhal registry set "+r.Host) {
-			t.Errorf("without the password: %s", outline(b))
+			t.Errorf("without the password: %s", summarize(b))
 		}
 	}
-	refused()
+	wantPullDenied()
 	password := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(password, []byte("hunter2\n"), 0o600))
 	narwhal("registry", "set", r.Host, "--username", "ci", "--file", password)
-	b := build(t, c, privateFile(r))
+	b := buildFile(t, c, privateImageJob(r))
 	wantStatus(t, b, fsm.Passed)
-	says(t, c, job(t, b, "build").ID, "ran")
+	wantLogLines(t, c, job(t, b, "build").ID, "ran")
 	narwhal("registry", "rm", r.Host)
-	refused() // though the image is here by now
+	wantPullDenied() // though the image is here by now
 	if strings.Contains(n.Log(), "hunter2") {
 		t.Error("the node's log has the password")
 	}
@@ -58,18 +58,18 @@ func TestRegistry(t *testing.T) {
 
 // TestRunSignedIn: a laptop pulls with what `docker login` has kept, in its file or with a
 // helper.
-func TestRunSignedIn(t *testing.T) {
+func TestRunUsesDockerLogin(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
 	r.Open()
-	h := checkoutHere(t, privateFile(r))
-	run := func(config string, want int, says string) {
+	h := newLocalCheckout(t, privateImageJob(r))
+	run := func(config string, want int, message string) {
 		t.Helper()
 		must(t, os.MkdirAll(filepath.Join(h.home, ".docker"), 0o700))
 		must(t, os.WriteFile(filepath.Join(h.home, ".docker", "config.json"), []byte(config), 0o600))
 		next := h.run(t)
-		rest, code := next.end(t)
-		if text := rest + next.err.String(); code != want || !strings.Contains(text, says) || strings.Contains(text, "hunter2") {
+		rest, code := next.wait(t)
+		if text := rest + next.stderr.String(); code != want || !strings.Contains(text, message) || strings.Contains(text, "hunter2") {
 			t.Errorf("%s: exit status %d after\n%s", config, code, text)
 		}
 	}

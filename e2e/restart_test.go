@@ -21,25 +21,25 @@ import (
 // TestProcessIsNotTheJob kills narwhal while twenty jobs run and starts it again
 // after a while: at once, a little later as another binary, and after the jobs have
 // ended. Each job ends as it would have, and its log has each line once, in order.
-func TestProcessIsNotTheJob(t *testing.T) {
+func TestJobsSurviveRestart(t *testing.T) {
 	t.Parallel()
-	own := filepath.Join(t.TempDir(), "narwhal")
-	copyFile(t, own, binary)
-	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: own, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
+	nodeBinary := filepath.Join(t.TempDir(), "narwhal")
+	copyFile(t, nodeBinary, binary)
+	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: nodeBinary, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
 	n := l.Nodes[0]
-	for _, away := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
-		t.Run("away for "+away.String(), func(t *testing.T) {
-			made := twenty(t, l)
+	for _, downtime := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
+		t.Run("away for "+downtime.String(), func(t *testing.T) {
+			created := startCountingJobs(t, l)
 			must(t, n.Kill())
-			letGo(t, l, made)
-			copyFile(t, own, binary) // an upgrade: another file under the same name
-			pass(t, away)
-			must(t, n.Start(deadline(t, patience)))
+			releaseCountingJobs(t, l, created)
+			copyFile(t, nodeBinary, binary) // an upgrade: another file under the same name
+			sleep(t, downtime)
+			must(t, n.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 			c := anyNode(t, l)
-			b := ended(t, c, made.ID)
-			for i := range twentyJobs {
-				wantAsIfAlone(t, c, e, b, i, 1)
+			b := awaitEnd(t, c, created.ID)
+			for i := range countingJobs {
+				wantUndisturbed(t, c, e, b, i, 1)
 			}
 		})
 	}
@@ -48,49 +48,49 @@ func TestProcessIsNotTheJob(t *testing.T) {
 // TestOneOfThreeRestarts is the same with one of three nodes, whose machine is there all the
 // time. When narwhal is back within --restart-within, nothing has happened. Later than that its
 // jobs have run elsewhere, and what it still runs of them goes.
-func TestOneOfThreeRestarts(t *testing.T) {
+func TestRestartWithin(t *testing.T) {
 	t.Parallel()
 	for when, within := range map[string]string{"in time": "10m", "too late": "0s"} {
 		t.Run(when, func(t *testing.T) {
 			l, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes take the jobs, the third could
 				"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", "30s", "--restart-within", within,
 			}})
-			oneOfThree(t, l, e, when == "too late")
+			restartOneOfThree(t, l, e, when == "too late")
 		})
 	}
 }
 
-func oneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
-	made := twenty(t, l)
-	n := busyFollower(t, l, made)
+func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
+	created := startCountingJobs(t, l)
+	n := busyFollower(t, l, created)
 	must(t, n.Kill())
-	letGo(t, l, made)
+	releaseCountingJobs(t, l, created)
 	if late {
-		until(t, anyNode(t, l), made.ID, "its jobs on the dead node are lost", func(b api.Build) bool {
+		awaitBuild(t, anyNode(t, l), created.ID, "its jobs on the dead node are lost", func(b api.Build) bool {
 			return !slices.ContainsFunc(b.Jobs, func(j api.Job) bool {
 				return j.Kind == fsm.KindRun && j.Attempts[0].Node == n.ID && j.Attempts[0].Cause != fsm.CauseNodeLost
 			})
 		})
 	} else {
-		pass(t, 40*time.Second)
+		sleep(t, 40*time.Second)
 	}
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	c := anyNode(t, l)
-	b := ended(t, c, made.ID)
+	b := awaitEnd(t, c, created.ID)
 	moved := 0
-	for i := range twentyJobs {
+	for i := range countingJobs {
 		attempts := 1
 		if a := job(t, b, fmt.Sprintf("j%d", i)).Attempts; late && a[0].Node == n.ID {
 			if a[0].Cause != fsm.CauseNodeLost {
-				t.Errorf("want the first attempt of j%d to be lost: %s", i, outline(b))
+				t.Errorf("want the first attempt of j%d to be lost: %s", i, summarize(b))
 			}
 			attempts, moved = 2, moved+1
 		}
-		wantAsIfAlone(t, c, e, b, i, attempts)
+		wantUndisturbed(t, c, e, b, i, attempts)
 	}
 	if late && moved == 0 {
-		t.Errorf("no job has moved: %s", outline(b))
+		t.Errorf("no job has moved: %s", summarize(b))
 	}
 	await(t, "nothing to be left", func(context.Context) (bool, error) {
 		left := 0
@@ -104,27 +104,27 @@ func oneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 // busyFollower is a node that runs some of a build's jobs, and does not lead.
 func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.Node {
 	t.Helper()
-	leads := leader(t, l)
+	leaderNode := leader(t, l)
 	for _, j := range b.Jobs {
-		if n := nodeOf(t, l, j.Node); j.Kind == fsm.KindRun && n != leads {
+		if n := nodeByID(t, l, j.Node); j.Kind == fsm.KindRun && n != leaderNode {
 			return n
 		}
 	}
-	t.Fatalf("all jobs run at the leader: %s", outline(b))
+	t.Fatalf("all jobs run at the leader: %s", summarize(b))
 	return nil
 }
 
 // twentyJobs is how many jobs twenty starts, j0 to j19, of which every fifth fails. Each
 // prints forty numbered lines, and more until it is let go, and then how many.
-const twentyJobs = 20
+const countingJobs = 20
 
 // twenty starts the jobs, and returns when all run. They go on until letGo.
-func twenty(t *testing.T, l *testcluster.Lab) api.Build {
+func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
 	var file strings.Builder
 	file.WriteString("image: " + busyboxImage + "\nresources: {cpu: 100m, memory: 32Mi}\njobs:\n")
-	for i := range twentyJobs {
+	for i := range countingJobs {
 		end := 0
 		if i%5 == 4 {
 			end = 7
@@ -135,37 +135,37 @@ func twenty(t *testing.T, l *testcluster.Lab) api.Build {
 	must(t, err)
 	var b api.Build
 	n := 0
-	err = c.FollowBuild(deadline(t, 3*patience), trigger(t, c, r, sha).ID, func(now api.Build) error { // an engine starts them one by one
+	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error { // an engine starts them one by one
 		b, n = now, 0
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && j.Status == fsm.Running {
 				n++
 			}
 		}
-		if n == twentyJobs {
-			return errSeen
+		if n == countingJobs {
+			return errStopFollowing
 		}
 		return nil
 	})
-	if !errors.Is(err, errSeen) {
-		t.Fatalf("%d of %d jobs run: %v", n, twentyJobs, err)
+	if !errors.Is(err, errStopFollowing) {
+		t.Fatalf("%d of %d jobs run: %v", n, countingJobs, err)
 	}
 	return b
 }
 
 // letGo lets the jobs of twenty come to their end.
-func letGo(t *testing.T, l *testcluster.Lab, b api.Build) {
+func releaseCountingJobs(t *testing.T, l *testcluster.Lab, b api.Build) {
 	t.Helper()
 	for _, j := range b.Jobs {
 		if j.Kind == fsm.KindRun {
-			must(t, os.Remove(filepath.Join(workspace(nodeOf(t, l, j.Node), j), "hold1")))
+			must(t, os.Remove(filepath.Join(workspace(nodeByID(t, l, j.Node), j), "hold1")))
 		}
 	}
 }
 
 // wantAsIfAlone has the i-th of the jobs end as if nothing had happened, after so many
 // attempts.
-func wantAsIfAlone(t *testing.T, c *client.Client, e engine, b api.Build, i, attempts int) {
+func wantUndisturbed(t *testing.T, c *client.Client, e engine, b api.Build, i, attempts int) {
 	t.Helper()
 	j := job(t, b, fmt.Sprintf("j%d", i))
 	want, code := fsm.Passed, 0
@@ -173,20 +173,20 @@ func wantAsIfAlone(t *testing.T, c *client.Client, e engine, b api.Build, i, att
 		want, code = fsm.Failed, 7
 	}
 	if j.Status != want || len(j.Attempts) != attempts || j.Attempts[attempts-1].ExitCode != code {
-		t.Errorf("want %s with exit code %d at attempt %d: %s", want, code, attempts, outline(b))
+		t.Errorf("want %s with exit code %d at attempt %d: %s", want, code, attempts, summarize(b))
 		return
 	}
-	if made := e.created(t, j.ID); made != attempts {
-		t.Errorf("the engine has made %d containers for job %s", made, j.ID)
+	if created := e.createdCount(t, j.ID); created != attempts {
+		t.Errorf("the engine has made %d containers for job %s", created, j.ID)
 	}
 	text := logText(t, c, j.ID)
-	if n := strings.Count("\n"+text, "\nline "); n < 40 || !counts(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
+	if n := strings.Count("\n"+text, "\nline "); n < 40 || !hasNumberedLines(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
 		t.Errorf("log of %s has a gap, or repeats:\n%s", j.Name, text)
 	}
 }
 
 // counts reports whether a text has the lines 0 to n-1, once each, in order.
-func counts(text string, n int) bool {
+func hasNumberedLines(text string, n int) bool {
 	next := 0
 	for line := range strings.Lines(text) {
 		number, ok := strings.CutPrefix(strings.TrimSpace(line), "line ")
@@ -202,7 +202,7 @@ func counts(text string, n int) bool {
 }
 
 // pass lets time go by: how long narwhal is away is what is tested.
-func pass(t *testing.T, d time.Duration) {
+func sleep(t *testing.T, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -228,22 +228,22 @@ func copyFile(t *testing.T, to, from string) {
 
 // TestRestartedNodeIsNotBehind asks a node that has just started for what the
 // cluster has long shown.
-func TestRestartedNodeIsNotBehind(t *testing.T) {
+func TestRestartedNodeIsNotStale(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{ApplyDelay: lateFollowers})
+	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
 	r := repository(t)
-	sha := commit(t, r, small+"steps: [{command: 'true'}]\n")
+	sha := commit(t, r, smallJob+"steps: [{command: 'true'}]\n")
 	n := follower(t, l)
 	for range 3 {
 		must(t, n.Kill())
 		c := anyNode(t, l)
-		made := trigger(t, c, r, sha)
-		wantStatus(t, ended(t, c, made.ID), fsm.Passed)
-		must(t, n.Start(deadline(t, patience)))
+		created := trigger(t, c, r, sha)
+		wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
+		must(t, n.Start(deadline(t, waitTimeout)))
 		// A client that has seen nothing yet: no index is asked for.
-		b, err := nodeClient(t, n).Build(deadline(t, patience), made.ID)
+		b, err := nodeClient(t, n).Build(deadline(t, waitTimeout), created.ID)
 		if err != nil || b.Status != fsm.Passed {
-			t.Fatalf("the node that was restarted shows build %d as %s, %v", made.ID, b.Status, err)
+			t.Fatalf("the node that was restarted shows build %d as %s, %v", created.ID, b.Status, err)
 		}
 		settle(t, l)
 	}

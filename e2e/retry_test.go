@@ -11,24 +11,24 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-func retry(t *testing.T, l *testcluster.Lab) {
+func retryBuild(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	first := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 `))).ID)
 	wantStatus(t, first, fsm.Failed)
 	key := client.NewKey()
-	again, err := c.RetryBuild(deadline(t, patience), first.ID, key)
+	again, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, key)
 	must(t, err)
-	b := ended(t, c, again.ID)
+	b := awaitEnd(t, c, again.ID)
 	wantStatus(t, b, fsm.Passed)
 	if b.ID == first.ID || b.RetryOf != first.ID || b.SHA != first.SHA {
 		t.Errorf("build %d is a retry of %d, want a new one of %d", b.ID, b.RetryOf, first.ID)
 	}
-	once, err := c.RetryBuild(deadline(t, patience), first.ID, key)
+	repeated, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, key)
 	must(t, err)
-	if once.ID != b.ID || len(ran.lines(t)) != 2 {
-		t.Errorf("the same key made build %d beside %d; the step has run %d times", once.ID, b.ID, len(ran.lines(t)))
+	if repeated.ID != b.ID || len(ran.lines(t)) != 2 {
+		t.Errorf("the same key made build %d beside %d; the step has run %d times", repeated.ID, b.ID, len(ran.lines(t)))
 	}
 }
 
@@ -36,7 +36,7 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 // for it: what passed is there with its log and what it left.
 func retryFailed(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	first := ended(t, c, trigger(t, c, r, commit(t, r, ran.file(small+`
+	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`
 jobs:
   compile:
     steps: [{command: 'echo compile >> LEDGER; echo compiled; echo program > app'}]
@@ -57,23 +57,23 @@ jobs:
 	if code != 0 || err != nil || !strings.Contains(errs, "runs what failed of build") {
 		t.Fatalf("retry --failed exits %d with %q: %s", code, out, errs)
 	}
-	b := ended(t, c, id)
+	b := awaitEnd(t, c, id)
 	wantStatus(t, b, fsm.Passed)
 	lines := ran.lines(t)
 	if slices.Sort(lines[:3]); !slices.Equal(lines, []string{"compile", "lint", "test", "test", "publish"}) {
 		t.Errorf("steps have written %q", lines)
 	}
-	says(t, c, job(t, b, "publish").ID, "program")
-	taken, was := job(t, b, "compile"), job(t, first, "compile").ID
-	if taken.TakenFrom == nil || *taken.TakenFrom != was || job(t, b, "test").TakenFrom != nil {
-		t.Errorf("compile is taken from %v, want %s; test from %v, want none", taken.TakenFrom, was, job(t, b, "test").TakenFrom)
+	wantLogLines(t, c, job(t, b, "publish").ID, "program")
+	reused, original := job(t, b, "compile"), job(t, first, "compile").ID
+	if reused.TakenFrom == nil || *reused.TakenFrom != original || job(t, b, "test").TakenFrom != nil {
+		t.Errorf("compile is taken from %v, want %s; test from %v, want none", reused.TakenFrom, original, job(t, b, "test").TakenFrom)
 	}
-	says(t, c, taken.ID, "compiled")
-	if list, err := c.Artifacts(deadline(t, patience), taken.ID, 0); err != nil || len(list.Files) != 1 {
+	wantLogLines(t, c, reused.ID, "compiled")
+	if list, err := c.Artifacts(deadline(t, waitTimeout), reused.ID, 0); err != nil || len(list.Files) != 1 {
 		t.Errorf("what compile left is %+v, %v", list.Files, err)
 	}
-	if now := ended(t, c, first.ID); now.Status != fsm.Failed || job(t, now, "publish").Status != fsm.Canceled {
-		t.Errorf("the first build has changed: %s", outline(now))
+	if now := awaitEnd(t, c, first.ID); now.Status != fsm.Failed || job(t, now, "publish").Status != fsm.Canceled {
+		t.Errorf("the first build has changed: %s", summarize(now))
 	}
 	_, errs, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	if code == 0 || !strings.Contains(errs, "nothing of build") {

@@ -23,14 +23,14 @@ import (
 // left, and the copy is made good. Nothing else looks at it: the next scrub is a day off.
 func TestRottenCopyIsFoundOnRead(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	c, r := anyNode(t, l), repository(t)
-	made := ended(t, c, trigger(t, c, r, commit(t, r, small+`
+	created := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+`
 artifacts: {paths: [left]}
 steps: [{command: "echo spoken; echo left behind > left"}]
 `)).ID)
-	wantStatus(t, made, fsm.Passed)
-	j := job(t, made, "build")
+	wantStatus(t, created, fsm.Passed)
+	j := job(t, created, "build")
 	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return n.ID == j.Attempts[0].Node })
 	for _, tt := range []struct {
 		name, file string // below the node's folder
@@ -42,7 +42,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 			}
 		}},
 		{"artifacts", archiveOf(t, l.Nodes[at]), func(t *testing.T, c *client.Client) {
-			f, err := c.Artifact(deadline(t, patience), j.ID, 0, "left")
+			f, err := c.Artifact(deadline(t, waitTimeout), j.ID, 0, "left")
 			must(t, err)
 			data, err := io.ReadAll(f)
 			must(t, errors.Join(err, f.Close()))
@@ -62,7 +62,7 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 							return false, err
 						}
 					}
-					tt.read(t, caughtUp(t, reader, made.ID)) // more than once: a log that has just ended is read from where it was written
+					tt.read(t, caughtUpClient(t, reader, created.ID)) // more than once: a log that has just ended is read from where it was written
 					now, err := os.ReadFile(path)
 					return string(now) == whole, fmt.Errorf("%s has %d bytes: %w", path, len(now), err)
 				})
@@ -89,7 +89,7 @@ func holderAndOther(t *testing.T, l *testcluster.Lab, file string) (holder, othe
 			if b.Digest != digest || len(b.Holders) != 2 {
 				continue
 			}
-			holder = nodeOf(t, l, b.Holders[0])
+			holder = nodeByID(t, l, b.Holders[0])
 			at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool { return !slices.Contains(b.Holders, n.ID) })
 			other = l.Nodes[at]
 			return true, nil

@@ -20,7 +20,7 @@ import (
 )
 
 // here is a checkout that `narwhal run` builds by the real engine.
-type here struct {
+type localCheckout struct {
 	dir  string // its last part is in the names of what is made for it
 	home string
 	path string // PATH, where it is not this process's
@@ -30,18 +30,18 @@ type here struct {
 
 // checkoutHere makes one with this file. At the test's end nothing of it may be left
 // in the engine.
-func checkoutHere(t *testing.T, file string) here {
+func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Helper()
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
 	must(t, err)
 	t.Cleanup(func() { _ = api.Close() })
 	dir, err := os.MkdirTemp(t.TempDir(), "checkout-")
 	must(t, err)
-	h := here{dir: dir, home: t.TempDir(), api: api}
+	h := localCheckout{dir: dir, home: t.TempDir(), api: api}
 	must(t, exec.Command("git", "init", "-q", "-b", "main", dir).Run())
 	must(t, os.WriteFile(filepath.Join(dir, "narwhal.yml"), []byte(file), 0o644))
 	t.Cleanup(func() {
-		for _, what := range h.left(t) {
+		for _, what := range h.resources(t) {
 			t.Errorf("%s is left", what)
 		}
 	})
@@ -49,25 +49,25 @@ func checkoutHere(t *testing.T, file string) here {
 }
 
 // node begins the ID of the node that a run in the checkout is.
-func (h here) node() string { return "run-" + filepath.Base(h.dir) + "-" }
+func (h localCheckout) nodeIDPrefix() string { return "run-" + filepath.Base(h.dir) + "-" }
 
 // left is what the engine has of the checkout's runs.
-func (h here) left(t *testing.T) (all []string) {
+func (h localCheckout) resources(t *testing.T) (all []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience) // the test has ended
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test has ended
 	defer cancel()
-	mine := filters.NewArgs(filters.Arg("label", "narwhal.cluster=laptop"))
-	containers, err := h.api.ContainerList(ctx, container.ListOptions{All: true, Filters: mine})
+	localRuns := filters.NewArgs(filters.Arg("label", "narwhal.cluster=laptop"))
+	containers, err := h.api.ContainerList(ctx, container.ListOptions{All: true, Filters: localRuns})
 	must(t, err)
 	for _, c := range containers {
-		if strings.HasPrefix(c.Labels["narwhal.node"], h.node()) {
+		if strings.HasPrefix(c.Labels["narwhal.node"], h.nodeIDPrefix()) {
 			all = append(all, "container "+strings.Join(c.Names, " "))
 		}
 	}
-	networks, err := h.api.NetworkList(ctx, network.ListOptions{Filters: mine})
+	networks, err := h.api.NetworkList(ctx, network.ListOptions{Filters: localRuns})
 	must(t, err)
 	for _, n := range networks {
-		if strings.HasPrefix(n.Labels["narwhal.node"], h.node()) {
+		if strings.HasPrefix(n.Labels["narwhal.node"], h.nodeIDPrefix()) {
 			all = append(all, "network "+n.Name)
 		}
 	}
@@ -75,21 +75,21 @@ func (h here) left(t *testing.T) (all []string) {
 }
 
 // runHere is `narwhal run` while it runs.
-type runHere struct {
-	cmd *exec.Cmd
-	out *bufio.Reader
-	err strings.Builder
+type localRun struct {
+	cmd    *exec.Cmd
+	out    *bufio.Reader
+	stderr strings.Builder
 }
 
-func (h here) run(t *testing.T, args ...string) *runHere {
+func (h localCheckout) run(t *testing.T, args ...string) *localRun {
 	t.Helper()
-	r := &runHere{cmd: exec.CommandContext(deadline(t, patience), binary, append([]string{"run", "-C", h.dir}, args...)...)}
+	r := &localRun{cmd: exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"run", "-C", h.dir}, args...)...)}
 	r.cmd.Env = append(os.Environ(), "HOME="+h.home, "XDG_CACHE_HOME=")
 	if h.path != "" {
 		r.cmd.Env = append(r.cmd.Env, "PATH="+h.path)
 	}
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: h.user}
-	r.cmd.Stderr = &r.err
+	r.cmd.Stderr = &r.stderr
 	out, err := r.cmd.StdoutPipe()
 	must(t, err)
 	r.out = bufio.NewReader(out)
@@ -98,23 +98,23 @@ func (h here) run(t *testing.T, args ...string) *runHere {
 }
 
 // until reads what is printed up to a line that ends so.
-func (r *runHere) until(t *testing.T, end string) {
+func (r *localRun) awaitLine(t *testing.T, suffix string) {
 	t.Helper()
-	var seen strings.Builder
+	var done strings.Builder
 	for {
 		line, err := r.out.ReadString('\n')
-		seen.WriteString(line)
-		if strings.HasSuffix(strings.TrimSuffix(line, "\n"), end) {
+		done.WriteString(line)
+		if strings.HasSuffix(strings.TrimSuffix(line, "\n"), suffix) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("it never said %q: %v\n%s%s", end, err, seen.String(), r.err.String())
+			t.Fatalf("it never said %q: %v\n%s%s", suffix, err, done.String(), r.stderr.String())
 		}
 	}
 }
 
 // end waits for its exit status, and gives what it still printed.
-func (r *runHere) end(t *testing.T) (rest string, code int) {
+func (r *localRun) wait(t *testing.T) (rest string, code int) {
 	t.Helper()
 	data, err := io.ReadAll(r.out)
 	must(t, err)
@@ -135,18 +135,18 @@ const untilStopped = inBusybox + `steps:
 
 func TestRunInterrupted(t *testing.T) {
 	t.Parallel()
-	h := checkoutHere(t, untilStopped)
+	h := newLocalCheckout(t, untilStopped)
 	r := h.run(t)
-	r.until(t, "| begun")
+	r.awaitLine(t, "| begun")
 	must(t, r.cmd.Process.Signal(syscall.SIGINT))
-	rest, code := r.end(t)
+	rest, code := r.wait(t)
 	if code != 130 || !strings.Contains(rest, "| told to stop\n") || strings.Contains(rest, "| after\n") {
 		t.Errorf("exit status %d after\n%s", code, rest)
 	}
-	if errs := r.err.String(); !strings.Contains(errs, "narwhal: stopping") || !strings.Contains(errs, "narwhal: the build canceled") {
+	if errs := r.stderr.String(); !strings.Contains(errs, "narwhal: stopping") || !strings.Contains(errs, "narwhal: the build canceled") {
 		t.Errorf("it said\n%s", errs)
 	}
-	if left := h.left(t); len(left) > 0 {
+	if left := h.resources(t); len(left) > 0 {
 		t.Errorf("left are %q", left)
 	}
 }
@@ -154,47 +154,47 @@ func TestRunInterrupted(t *testing.T) {
 // TestRunKilled: what a run could not remove, the next one in the folder does.
 func TestRunKilled(t *testing.T) {
 	t.Parallel()
-	h := checkoutHere(t, untilStopped)
-	h.killAndGoOn(t)
+	h := newLocalCheckout(t, untilStopped)
+	h.killAndRerun(t)
 }
 
 // TestSecondRunKilled is of one beside another, which has the checkout's folder.
 func TestSecondRunKilled(t *testing.T) {
 	t.Parallel()
-	h := checkoutHere(t, untilStopped)
+	h := newLocalCheckout(t, untilStopped)
 	first := h.run(t)
-	first.until(t, "| begun")
-	had := len(h.left(t))
-	h.killAndGoOn(t)
-	if left := h.left(t); len(left) != had {
-		t.Errorf("left are %q, and the first run had %d", left, had)
+	first.awaitLine(t, "| begun")
+	before := len(h.resources(t))
+	h.killAndRerun(t)
+	if left := h.resources(t); len(left) != before {
+		t.Errorf("left are %q, and the first run had %d", left, before)
 	}
 	must(t, first.cmd.Process.Signal(os.Interrupt))
-	_, _ = first.end(t)
+	_, _ = first.wait(t)
 }
 
 // killAndGoOn kills a run, and has another one in its place.
-func (h here) killAndGoOn(t *testing.T) {
+func (h localCheckout) killAndRerun(t *testing.T) {
 	t.Helper()
 	r := h.run(t)
-	r.until(t, "| begun")
+	r.awaitLine(t, "| begun")
 	must(t, r.cmd.Process.Kill())
-	_, _ = r.end(t)
-	if len(h.left(t)) == 0 {
+	_, _ = r.wait(t)
+	if len(h.resources(t)) == 0 {
 		t.Fatal("nothing is left: this test tests nothing")
 	}
 	must(t, os.WriteFile(filepath.Join(h.dir, "narwhal.yml"), []byte(inBusybox+"steps: [{command: echo again}]\n"), 0o644))
 	next := h.run(t)
-	rest, code := next.end(t)
+	rest, code := next.wait(t)
 	if code != 0 || !strings.Contains(rest, "| again\n") {
-		t.Errorf("exit status %d after\n%s%s", code, rest, next.err.String())
+		t.Errorf("exit status %d after\n%s%s", code, rest, next.stderr.String())
 	}
 }
 
 // TestRunAsAUser: what the container's root has made, the next run's user can remove.
-func TestRunAsAUser(t *testing.T) {
+func TestRunAsNonRoot(t *testing.T) {
 	t.Parallel()
-	h := checkoutHere(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")
+	h := newLocalCheckout(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")
 	socket, err := os.Stat("/var/run/docker.sock")
 	must(t, err)
 	h.user = &syscall.Credential{Uid: 1234, Gid: socket.Sys().(*syscall.Stat_t).Gid}
@@ -210,9 +210,9 @@ func TestRunAsAUser(t *testing.T) {
 	}
 	for range 2 {
 		r := h.run(t)
-		rest, code := r.end(t)
+		rest, code := r.wait(t)
 		if code != 0 || !strings.Contains(rest, "| made\n") {
-			t.Fatalf("exit status %d after\n%s%s", code, rest, r.err.String())
+			t.Fatalf("exit status %d after\n%s%s", code, rest, r.stderr.String())
 		}
 	}
 	left, err := filepath.Glob(filepath.Join(h.home, ".cache/narwhal/run/*/attempts/*/*/made"))

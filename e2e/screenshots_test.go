@@ -30,36 +30,36 @@ func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("NARWHAL_SCREENSHOTS")
 	l := cluster(t, testcluster.Options{})
 	b := newTab(t)
-	_, at := newRoad(t, l.Nodes[0])
-	b.do(chromedp.Navigate(at+"/"), chromedp.WaitVisible("#token"))
-	b.shots(dir, "sign-in")
-	b.signIn(at, l.Nodes[0])
-	shown, failed := scene(t, l)
+	_, base := newProxy(t, l.Nodes[0])
+	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("#token"))
+	b.screenshots(dir, "sign-in")
+	b.signIn(base, l.Nodes[0])
+	shown, failed := createDemoBuilds(t, l)
 	for name, path := range map[string]string{
 		"builds": "/", "build": fmt.Sprintf("/builds/%d", shown), "failed": fmt.Sprintf("/builds/%d", failed.Build), "log": fmt.Sprintf("/jobs/%s/log", failed), "artifacts": "/jobs/1.1/artifacts",
 		"repositories": "/repos", "repository": "/repos/acme/lighthouse", "cluster": "/nodes", "events": "/events", "api": "/api", "problem": "/builds/999",
 	} {
-		b.do(chromedp.Navigate(at+path), chromedp.WaitVisible("#main"))
-		b.until("the page's words", `document.querySelector("main").textContent.trim() !== ""`)
-		b.shots(dir, name)
+		b.do(chromedp.Navigate(base+path), chromedp.WaitVisible("#main"))
+		b.await("the page's words", `document.querySelector("main").textContent.trim() !== ""`)
+		b.screenshots(dir, name)
 		b.do(chromedp.EmulateViewport(320, 640)) // a page of 1280 pixels at 400 %
-		b.wantOpen(name + " at 320 pixels")
+		b.wantAccessible(name + " at 320 pixels")
 	}
 	b.wantNoProblems()
 }
 
 // shots takes a picture of what the tab shows in each scheme and width.
-func (b *tab) shots(dir, name string) {
+func (b *tab) screenshots(dir, name string) {
 	b.t.Helper()
 	for _, phone := range []bool{false, true} {
 		for _, dark := range []bool{false, true} {
-			b.shot(dir, name, dark, phone)
+			b.screenshot(dir, name, dark, phone)
 		}
 	}
 }
 
 // shot takes one of them.
-func (b *tab) shot(dir, name string, dark, phone bool) {
+func (b *tab) screenshot(dir, name string, dark, phone bool) {
 	b.t.Helper()
 	scheme, width, height := "light", int64(1280), int64(800)
 	if dark {
@@ -73,15 +73,15 @@ func (b *tab) shot(dir, name string, dark, phone bool) {
 	b.do(chromedp.EmulateViewport(width, height),
 		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"}}),
 		chromedp.CaptureScreenshot(&shot))
-	b.wantOpen(name)
+	b.wantAccessible(name)
 	if dir != "" {
-		must(b.t, os.WriteFile(filepath.Join(dir, name+".png"), fewColours(b.t, shot), 0o644))
+		must(b.t, os.WriteFile(filepath.Join(dir, name+".png"), reducePalette(b.t, shot), 0o644))
 	}
 }
 
 // fewColours has a picture be half as large, by the 256 colours that it has most of: all but
 // some shades at the edges of letters.
-func fewColours(t *testing.T, shot []byte) []byte {
+func reducePalette(t *testing.T, shot []byte) []byte {
 	t.Helper()
 	from, err := png.Decode(bytes.NewReader(shot))
 	must(t, err)
@@ -102,19 +102,19 @@ func fewColours(t *testing.T, shot []byte) []byte {
 
 // scene has builds on a cluster as a team has them: one whose jobs stand in all ways, and
 // one that failed, of which it returns the job.
-func scene(t *testing.T, l *testcluster.Lab) (shown fsm.BuildID, failed fsm.JobID) {
+func createDemoBuilds(t *testing.T, l *testcluster.Lab) (shown fsm.BuildID, failed fsm.JobID) {
 	t.Helper()
 	c := anyNode(t, l)
 	r, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "repository"), "acme/lighthouse")
 	must(t, err)
 	build := func(branch, author, message, file string) fsm.BuildID {
-		made, err := c.CreateBuild(deadline(t, patience), api.NewBuild{
+		created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
 			Repo: r.Name, CloneURL: r.URL(), SHA: commit(t, r, file), Ref: "refs/heads/" + branch, Message: message, Author: author,
 		}, client.NewKey())
 		must(t, err)
-		return made.ID
+		return created.ID
 	}
-	const quick = small + `
+	const shortJob = smallJob + `
 jobs:
   test:
     artifacts: {paths: [report.xml], reports: {junit: [report.xml]}}
@@ -130,16 +130,16 @@ jobs:
 	for i, message := range []string{
 		"lens: grind it finer", "stairs: count them", "lamp: burn less oil", "door: paint it green", "lamp: a spare wick", "boat: mend the oars", "log: note the wind",
 	} {
-		before = append(before, build("main", []string{"otter", "puffin", "heron"}[i%3], message, quick))
+		before = append(before, build("main", []string{"otter", "puffin", "heron"}[i%3], message, shortJob))
 	}
 	wantEnd := func(id fsm.BuildID, want fsm.Status) api.Build {
-		out := ended(t, c, id)
+		out := awaitEnd(t, c, id)
 		wantStatus(t, out, want)
 		return out
 	}
-	wantEnd(build("main", "otter", "lamp: turn the lens twice a minute", quick), fsm.Passed)
-	wantEnd(build("fog", "puffin", "horn: sound it when the lamp can't be seen", quick), fsm.Passed)
-	bad := wantEnd(build("keeper", "heron", "keeper: sleep by day", small+`
+	wantEnd(build("main", "otter", "lamp: turn the lens twice a minute", shortJob), fsm.Passed)
+	wantEnd(build("fog", "puffin", "horn: sound it when the lamp can't be seen", shortJob), fsm.Passed)
+	bad := wantEnd(build("keeper", "heron", "keeper: sleep by day", smallJob+`
 jobs:
   test:
     steps:
@@ -156,7 +156,7 @@ jobs:
 	for _, id := range before {
 		wantEnd(id, fsm.Passed)
 	}
-	id := build("main", "otter", "tower: paint it red and white", small+`
+	id := build("main", "otter", "tower: paint it red and white", smallJob+`
 schedule: [{cron: "0 3 * * 1-5", timezone: Europe/Berlin}]
 jobs:
   fetch: {steps: [{name: fetch, command: echo fetched}]}
@@ -167,18 +167,18 @@ jobs:
   package: {needs: [lint, unit], steps: [{name: pack, command: "true"}]}
   deploy: {needs: [lint], when: {manual: true}, steps: [{name: deploy, command: "true"}]}
 `)
-	until(t, c, id, "its jobs stand in all ways", func(b api.Build) bool {
+	awaitBuild(t, c, id, "its jobs stand in all ways", func(b api.Build) bool {
 		for name, status := range map[string]fsm.Status{"unit": fsm.Running, "docs": fsm.Failed, "deploy": fsm.Held, "lint": fsm.Passed, "arm64": fsm.Queued} {
-			if j, ok := find(b, name); !ok || j.Status != status {
+			if j, ok := findJob(b, name); !ok || j.Status != status {
 				return false
 			}
 		}
 		return true
 	})
-	must(t, c.SetSecret(deadline(t, patience), r.Name, "HARBOUR_KEY", "a secret"))
-	_, err = c.CancelBuild(deadline(t, patience), build("fog", "puffin", "horn: louder", small+"steps: [{command: sleep 600}]\n"))
+	must(t, c.SetSecret(deadline(t, waitTimeout), r.Name, "HARBOUR_KEY", "a secret"))
+	_, err = c.CancelBuild(deadline(t, waitTimeout), build("fog", "puffin", "horn: louder", smallJob+"steps: [{command: sleep 600}]\n"))
 	must(t, err)
-	_, err = c.Drain(deadline(t, patience), "n3")
+	_, err = c.Drain(deadline(t, waitTimeout), "n3")
 	must(t, err)
 	return id, job(t, bad, "test").ID
 }

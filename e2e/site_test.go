@@ -19,16 +19,16 @@ import (
 )
 
 // site is another one, with a page that anybody may have made.
-type site struct {
+type foreignSite struct {
 	url string
 
 	mu       sync.Mutex
 	referers []string // of those who have asked for its page
 }
 
-func newSite(t *testing.T) *site {
+func newForeignSite(t *testing.T) *foreignSite {
 	t.Helper()
-	s := &site{}
+	s := &foreignSite{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" {
 			http.NotFound(w, r) // a browser asks for an icon too
@@ -45,14 +45,14 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func (s *site) told() []string {
+func (s *foreignSite) seenReferers() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]string{}, s.referers...)
 }
 
 // scripts has pages run scripts, or not. The test's own are run all the same.
-func (b *tab) scripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
+func (b *tab) enableScripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
 
 // awaitText waits for the page to show something, on whatever page the tab goes to. It does
 // without the scripts of the page.
@@ -67,7 +67,7 @@ func (b *tab) awaitText(text string) {
 
 // attack asks a node for changes in the name of who has signed in at it, in all the ways that
 // a page of another site has, and tries to read. It gives what it could read.
-const attack = `(async (node, build, id) => {
+const crossSiteRequests = `(async (node, build, id) => {
   const read = [];
   const ask = async (path, options) => {
     try {
@@ -88,16 +88,16 @@ const attack = `(async (node, build, id) => {
 // anotherSite has a page of another origin change something while the browser is signed in.
 // On the same host it is sent the session with each request: a browser's cookies know no
 // ports.
-func anotherSite(t *testing.T, b *tab, n *testcluster.Node, w wall) {
-	s := newSite(t)
-	for _, at := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
-		b.do(chromedp.Navigate(at))
+func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
+	s := newForeignSite(t)
+	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
+		b.do(chromedp.Navigate(origin))
 		var read []string
-		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", attack, n.API, w.runs, n.ID), &read, func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
+		b.do(chromedp.Evaluate(fmt.Sprintf("%s(%q, %d, %q)", crossSiteRequests, n.API, w.runningBuild, n.ID), &read, func(p *runtime.EvaluateParams) *runtime.EvaluateParams {
 			return p.WithAwaitPromise(true)
 		}))
 		if len(read) > 0 {
-			t.Errorf("a page at %s has read %q", at, read)
+			t.Errorf("a page at %s has read %q", origin, read)
 		}
 		b.do(chromedp.Evaluate(fmt.Sprintf(`(() => {
   const form = document.createElement("form");
@@ -105,17 +105,17 @@ func anotherSite(t *testing.T, b *tab, n *testcluster.Node, w wall) {
   form.action = "%s/builds/%d/cancel";
   document.body.append(form);
   form.submit();
-})()`, n.API, w.runs), nil))
-		if at == s.url {
+})()`, n.API, w.runningBuild), nil))
+		if origin == s.url {
 			b.awaitText("a session is good for narwhal's own pages only") // it was sent, and not taken
 		} else {
 			b.awaitText("API token")
 		}
 	}
-	build, err := w.c.BuildNow(deadline(t, patience), w.runs)
+	build, err := w.c.BuildNow(deadline(t, waitTimeout), w.runningBuild)
 	must(t, err)
 	wantStatus(t, build, fsm.Running)
-	nodes, err := w.c.Nodes(deadline(t, patience))
+	nodes, err := w.c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	for _, node := range nodes {
 		if node.Drained {
@@ -124,7 +124,7 @@ func anotherSite(t *testing.T, b *tab, n *testcluster.Node, w wall) {
 	}
 	// A link from there, such as a forge's to a commit's build, finds who has signed in.
 	b.do(chromedp.Navigate(strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)))
-	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, w.runs), nil))
+	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, w.runningBuild), nil))
 	b.awaitText("Timeline")
 	b.click("#actions button")
 	b.awaitText("canceled by admin") // narwhal's own page may

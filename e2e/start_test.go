@@ -16,7 +16,7 @@ import (
 
 // TestDamagedLog starts a node whose log can't be read: its process ends, says why,
 // and with a status that systemd does not answer with another start.
-func TestDamagedLog(t *testing.T) {
+func TestUnreadableRaftLog(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 1})
 	n := l.Nodes[0]
@@ -38,7 +38,7 @@ func TestDamagedLog(t *testing.T) {
 
 // TestLeaveGivenUp has the only voter leave, and gives up before another has its
 // vote: the node is a member as before.
-func TestLeaveGivenUp(t *testing.T) {
+func TestLeaveCanceled(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 2})
 	n := leader(t, l)
@@ -48,12 +48,12 @@ func TestLeaveGivenUp(t *testing.T) {
 		t.Fatalf("leave ended with %v before it was given up", err)
 	}
 	c := anyNode(t, l)
-	only(t, l, n, func() {
+	withOnlyNode(t, l, n, func() {
 		r := repository(t)
-		b := ended(t, c, trigger(t, c, r, commit(t, r, small+"steps: [{command: \"true\"}]\n")).ID)
+		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 		wantStatus(t, b, fsm.Passed)
 		if a := job(t, b, "build").Attempts; len(a) != 1 || a[0].Node != n.ID {
-			t.Errorf("it was not built on the node that stayed: %s", outline(b))
+			t.Errorf("it was not built on the node that stayed: %s", summarize(b))
 		}
 	})
 }

@@ -12,47 +12,47 @@ import (
 // TestLeaderDiesAfterANode kills a node that runs a job and, while its lease runs out, the
 // leader that counts: the next one goes on counting, and the job runs elsewhere once
 // that is over, which would take half as long again with a lease that began anew.
-func TestLeaderDiesAfterANode(t *testing.T) {
+func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	const lease = 45 * time.Second
 	l := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them vote
-	nodes, err := anyNode(t, l).Nodes(deadline(t, patience))
+	nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool {
-		return slices.ContainsFunc(nodes, func(seen api.Node) bool { return seen.ID == n.ID && seen.Role != "voter" })
+		return slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == n.ID && m.Role != "voter" })
 	})
 	if at < 0 {
 		t.Fatalf("all of them vote: %+v", nodes)
 	}
-	victim, led := l.Nodes[at], leader(t, l)
-	h := hold(t, l, victim)
+	victim, leaderNode := l.Nodes[at], leader(t, l)
+	h := startGatedBuild(t, l, victim)
 
 	must(t, victim.Crash())
 	died := time.Now()
 	time.Sleep(lease / 2)
-	must(t, led.Crash())
+	must(t, leaderNode.Crash())
 	leaderless := time.Now()
 	next := leader(t, l)
-	h.begun(t, 2)
+	h.awaitAttempt(t, 2)
 	h.release(t)
 	h.wantSecondAttempt(t, victim)
 
-	line, err := anyNode(t, l).Timeline(deadline(t, patience), h.build)
+	timeline, err := anyNode(t, l).Timeline(deadline(t, waitTimeout), h.build)
 	must(t, err)
-	moment := func(what string, attempt int) api.Moment {
+	event := func(what string, attempt int) api.Moment {
 		t.Helper()
-		i := slices.IndexFunc(line.Moments, func(m api.Moment) bool { return m.Name == "build" && m.What == what && m.Attempt == attempt })
+		i := slices.IndexFunc(timeline.Moments, func(m api.Moment) bool { return m.Name == "build" && m.What == what && m.Attempt == attempt })
 		if i < 0 {
-			t.Fatalf("the timeline does not show attempt %d %s: %+v", attempt, what, line.Moments)
+			t.Fatalf("the timeline does not show attempt %d %s: %+v", attempt, what, timeline.Moments)
 		}
-		return line.Moments[i]
+		return timeline.Moments[i]
 	}
-	first, lost, again := moment("assigned", 1), moment("lost", 1), moment("assigned", 2)
+	first, lost, again := event("assigned", 1), event("lost", 1), event("assigned", 2)
 	if lost.Node != victim.ID || lost.Term <= first.Term || again.Term < lost.Term || again.Node == victim.ID {
 		t.Errorf("want the next leader to place it elsewhere: %+v, %+v, %+v", first, lost, again)
 	}
 	// An election takes a second; what this machine took beyond it is not the lease's.
-	slow := max(0, leads(t, next, died).Sub(leaderless)-time.Second)
+	slow := max(0, awaitLeaderSince(t, next, died).Sub(leaderless)-time.Second)
 	if took := again.At.Sub(died); took > lease*5/4+slow {
 		t.Errorf("it was placed again %s after the death of its node (%s), %s of them for a slow election", took, lost.Reason, slow)
 	}

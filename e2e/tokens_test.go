@@ -21,51 +21,51 @@ import (
 // node, also on one that has no copy of the state.
 func TestTokens(t *testing.T) {
 	l := sharedCluster(t)
-	bare := l.Nodes[3]
+	stateless := l.Nodes[3]
 	r := repository(t)
-	sha := commit(t, r, small+"steps: [{name: say, command: echo hello}]\n")
-	mint := func(args ...string) string {
+	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
+	createToken := func(args ...string) string {
 		out, errs, code := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}, append([]string{"token", "create"}, args...)...)
 		if code != 0 || strings.Contains(errs, strings.TrimSpace(out)) {
 			t.Fatalf("narwhal token create %q: exit status %d: %s", args, code, errs)
 		}
 		return strings.TrimSpace(out)
 	}
-	as := func(n *testcluster.Node, token string) *client.Client {
+	clientWith := func(n *testcluster.Node, token string) *client.Client {
 		c, err := client.New(client.Config{Addrs: []string{n.API}, Token: token})
 		must(t, err)
 		return c
 	}
-	refused := func(err error, says string) {
+	wantForbidden := func(err error, detail string) {
 		t.Helper()
 		var p *api.Problem
-		if !errors.As(err, &p) || p.Status != http.StatusForbidden || p.Code != api.CodeForbidden || !strings.Contains(p.Detail, says) {
-			t.Errorf("%v, want that it is refused, with %q", err, says)
+		if !errors.As(err, &p) || p.Status != http.StatusForbidden || p.Code != api.CodeForbidden || !strings.Contains(p.Detail, detail) {
+			t.Errorf("%v, want that it is refused, with %q", err, detail)
 		}
 	}
-	ctx := deadline(t, patience)
+	ctx := deadline(t, waitTimeout)
 
-	ci, watcher := mint("ci", "--role", "developer", "--repo", r.Name), mint("watcher")
-	_, err := create(ctx, as(l.Nodes[1], ci), r, sha, client.NewKey())
-	refused(err, "clone_url") // nobody who may build all has said that this is where it is
-	ended(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
-	b := trigger(t, as(l.Nodes[1], ci), r, sha)
-	wantStatus(t, ended(t, as(bare, watcher), b.ID), fsm.Passed)
+	ci, watcher := createToken("ci", "--role", "developer", "--repo", r.Name), createToken("watcher")
+	_, err := createBuild(ctx, clientWith(l.Nodes[1], ci), r, sha, client.NewKey())
+	wantForbidden(err, "clone_url") // nobody who may build all has said that this is where it is
+	awaitEnd(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
+	b := trigger(t, clientWith(l.Nodes[1], ci), r, sha)
+	wantStatus(t, awaitEnd(t, clientWith(stateless, watcher), b.ID), fsm.Passed)
 	await(t, "a node that may be behind to tell who started the build", func(ctx context.Context) (bool, error) {
-		line, err := as(l.Nodes[2], watcher).Timeline(ctx, b.ID)
-		return err == nil && line.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", line.Moments), err)
+		timeline, err := clientWith(l.Nodes[2], watcher).Timeline(ctx, b.ID)
+		return err == nil && timeline.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", timeline.Moments), err)
 	})
-	_, err = as(bare, watcher).CancelBuild(ctx, b.ID)
-	refused(err, "role developer")
-	_, err = as(l.Nodes[1], ci).CreateBuild(ctx, api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
-	refused(err, r.Name)
-	_, err = as(l.Nodes[1], ci).Nodes(ctx)
-	refused(err, "whole cluster")
+	_, err = clientWith(stateless, watcher).CancelBuild(ctx, b.ID)
+	wantForbidden(err, "role developer")
+	_, err = clientWith(l.Nodes[1], ci).CreateBuild(ctx, api.NewBuild{Repo: "other/one", CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
+	wantForbidden(err, r.Name)
+	_, err = clientWith(l.Nodes[1], ci).Nodes(ctx)
+	wantForbidden(err, "whole cluster")
 
 	session := signIn(t, l.Nodes[1], watcher)
 	for _, n := range l.Nodes {
 		await(t, "the session to be good at "+n.Name, func(context.Context) (bool, error) {
-			status := look(t, n, session)
+			status := buildsPageStatus(t, n, session)
 			return status == http.StatusOK, fmt.Errorf("it is answered %d", status)
 		})
 	}
@@ -79,14 +79,16 @@ func TestTokens(t *testing.T) {
 		defer resp.Body.Close()
 		streams = append(streams, resp.Body)
 	}
-	must(t, as(l.Nodes[2], l.Nodes[2].Token).RevokeToken(ctx, "watcher"))
+	must(t, clientWith(l.Nodes[2], l.Nodes[2].Token).RevokeToken(ctx, "watcher"))
 	for i, s := range streams {
 		if _, err := io.Copy(io.Discard, s); err != nil {
 			t.Errorf("%s lets a token that was revoked follow builds: %v", l.Nodes[i].Name, err)
 		}
 	}
 	for _, n := range l.Nodes {
-		await(t, "the session to end at "+n.Name, func(context.Context) (bool, error) { return look(t, n, session) == http.StatusUnauthorized, nil })
+		await(t, "the session to end at "+n.Name, func(context.Context) (bool, error) {
+			return buildsPageStatus(t, n, session) == http.StatusUnauthorized, nil
+		})
 	}
 	out, _, _ := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}, "audit")
 	if !strings.Contains(out, "token_revoked") || strings.Contains(out, watcher) {
@@ -106,7 +108,7 @@ func signIn(t *testing.T, n *testcluster.Node, token string) string {
 }
 
 // look opens the page of builds.
-func look(t *testing.T, n *testcluster.Node, cookie string) (status int) {
+func buildsPageStatus(t *testing.T, n *testcluster.Node, cookie string) (status int) {
 	t.Helper()
 	return request(t, http.MethodGet, n.API+"/", "", "Cookie", cookie, "Accept", "text/html").StatusCode
 }
@@ -114,7 +116,7 @@ func look(t *testing.T, n *testcluster.Node, cookie string) (status int) {
 // request is answered without following redirects; its body has been read.
 func request(t *testing.T, method, target, body string, headers ...string) *http.Response {
 	t.Helper()
-	req, err := http.NewRequestWithContext(deadline(t, patience), method, target, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, target, strings.NewReader(body))
 	must(t, err)
 	for i := 0; i < len(headers); i += 2 {
 		req.Header.Set(headers[i], headers[i+1])

@@ -16,26 +16,26 @@ import (
 // TestTornLog damages the log of a node as a disk that fails would, and starts the node:
 // it says that the log is damaged and what to do, with the status that systemd does not
 // answer with a restart, and leaves the file alone.
-func TestTornLog(t *testing.T) {
+func TestCorruptRaftLog(t *testing.T) {
 	t.Parallel()
-	l := cluster(t, testcluster.Options{Args: quick})
+	l := cluster(t, testcluster.Options{Args: fastFlags})
 	n := follower(t, l)
 	must(t, n.Kill())
 	path := filepath.Join(n.Dir, "raft", "raft.db")
-	whole, err := os.ReadFile(path)
+	original, err := os.ReadFile(path)
 	must(t, err)
 	page := 4096
 	zeroed := func(from, to int) []byte {
-		data := append([]byte{}, whole...)
+		data := append([]byte{}, original...)
 		clear(data[from:to])
 		return data
 	}
 	for name, data := range map[string][]byte{
 		"empty pages":             zeroed(2*page, 6*page),
 		"nothing":                 nil,
-		"cut off in a page":       whole[:page+100],
-		"cut off after two pages": whole[:2*page],
-		"cut off in the middle":   whole[:len(whole)/2/page*page],
+		"cut off in a page":       original[:page+100],
+		"cut off after two pages": original[:2*page],
+		"cut off in the middle":   original[:len(original)/2/page*page],
 		"text":                    []byte(strings.Repeat("not a log\n", 2000)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -49,24 +49,24 @@ func TestTornLog(t *testing.T) {
 	}
 	t.Run("a bit in an entry", func(t *testing.T) {
 		id := []byte(n.ID) // it stands in the entry that says what the node offers
-		turned := bytes.ReplaceAll(whole, id, append([]byte{id[0] ^ 1}, id[1:]...))
-		if bytes.Equal(turned, whole) {
+		flipped := bytes.ReplaceAll(original, id, append([]byte{id[0] ^ 1}, id[1:]...))
+		if bytes.Equal(flipped, original) {
 			t.Fatal("the log does not name its node")
 		}
-		must(t, os.WriteFile(path, turned, 0o600))
+		must(t, os.WriteFile(path, flipped, 0o600))
 		for range 2 { // the first start has not made it good
 			must(t, n.Launch())
 			wantExit(t, n, 78, "is not what it was; move the data directory away and join anew")
 		}
 	})
-	must(t, os.WriteFile(path, whole, 0o600))
-	must(t, n.Start(deadline(t, patience)))
+	must(t, os.WriteFile(path, original, 0o600))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 }
 
 // TestEntryOfNoVersion puts an entry into the log that nobody can read: the node ends with what
 // to do, and the status that systemd does not answer with a restart.
-func TestEntryOfNoVersion(t *testing.T) {
+func TestUndecodableRaftEntry(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 1})
 	n := l.Nodes[0]

@@ -24,14 +24,14 @@ import (
 // binaryOf returns the path of the binary of an earlier commit.
 func binaryOf(t *testing.T, c release.Commit) string {
 	t.Helper()
-	path, err := c.Binary(deadline(t, 5*patience))
+	path, err := c.Binary(deadline(t, 5*waitTimeout))
 	must(t, err)
 	return path
 }
 
 // ticks is a file of one job on a node that prints a line again and again until it is
 // told to stop, and then how many there were.
-func ticks(n *testcluster.Node) string {
+func tickerJobOn(n *testcluster.Node) string {
 	return inBusybox + "labels: {node: " + n.Name + `}
 steps:
   - command: 'i=0; while test ! -e go; do echo line $i; i=$((i+1)); sleep 0.2; done; echo total $i'
@@ -49,25 +49,25 @@ func TestRollingUpgrade(t *testing.T) {
 	old, version := binaryOf(t, release.First), release.First.Version()
 	l, e := dockerCluster(t, testcluster.Options{Binary: old, Args: []string{"--cpu", "2", "--memory", "1Gi"}})
 	c, r := anyNode(t, l), repository(t)
-	knows := supportedStateVersion(t, l.Nodes[0])
-	quickly := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
+	oldStateVersion := supportedStateVersion(t, l.Nodes[0])
+	shortSHA := commit(t, r, inBusybox+"steps: [{command: echo quickly}]\n")
 	var long []api.Build
 	for _, n := range l.Nodes {
-		b := trigger(t, c, r, commit(t, r, ticks(n)))
-		running(t, c, b.ID, "build")
+		b := trigger(t, c, r, commit(t, r, tickerJobOn(n)))
+		awaitRunning(t, c, b.ID, "build")
 		long = append(long, b)
 	}
 	// The leader is the second: one of the new version may lead one of the old.
-	leads := leader(t, l)
-	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leads })
-	order = slices.Insert(order, 1, leads)
+	leaderNode := leader(t, l)
+	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
+	order = slices.Insert(order, 1, leaderNode)
 	var between []api.Build
 	for i, n := range order {
 		must(t, n.Stop())
 		n.Binary = binary
 		// One comes while it is away.
-		between = append(between, trigger(t, anyNode(t, l), r, quickly))
-		must(t, n.Start(deadline(t, patience)))
+		between = append(between, trigger(t, anyNode(t, l), r, shortSHA))
+		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
 		awaitVersions(t, l, version, len(order)-1-i)
 		// The old leader may answer in the place of a node that has just come up.
@@ -78,15 +78,15 @@ func TestRollingUpgrade(t *testing.T) {
 		})
 		if last := order[len(order)-1]; i == len(order)-2 && leader(t, l) == last {
 			must(t, last.Stop()) // one of the new version is to lead it
-			must(t, last.Start(deadline(t, patience)))
+			must(t, last.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 		}
-		at := nodeClient(t, n)
-		b := trigger(t, at, r, quickly)
-		wantStatus(t, ended(t, at, b.ID), fsm.Passed)
+		upgraded := nodeClient(t, n)
+		b := trigger(t, upgraded, r, shortSHA)
+		wantStatus(t, awaitEnd(t, upgraded, b.ID), fsm.Passed)
 		if i < len(order)-1 {
-			if v := stateVersion(t, n); v > knows {
-				t.Fatalf("the state has version %d, of which the old nodes know %d", v, knows)
+			if v := stateVersion(t, n); v > oldStateVersion {
+				t.Fatalf("the state has version %d, of which the old nodes know %d", v, oldStateVersion)
 			}
 		}
 		between = append(between, b)
@@ -94,22 +94,22 @@ func TestRollingUpgrade(t *testing.T) {
 	awaitStateVersion(t, l, fsm.StateVersion)
 	c = anyNode(t, l)
 	for _, b := range long {
-		j := running(t, c, b.ID, "build")
-		put(t, e.container(t, j.ID), "go")
+		j := awaitRunning(t, c, b.ID, "build")
+		touchInWorkspace(t, e.container(t, j.ID), "go")
 	}
 	for _, b := range slices.Concat(long, between) {
-		b = ended(t, c, b.ID)
+		b = awaitEnd(t, c, b.ID)
 		wantStatus(t, b, fsm.Passed)
 		for _, j := range b.Jobs { // the plan too
 			if len(j.Attempts) != 1 {
-				t.Errorf("job %s was run %d times: %s", j.ID, len(j.Attempts), outline(b))
+				t.Errorf("job %s was run %d times: %s", j.ID, len(j.Attempts), summarize(b))
 			}
 		}
 	}
 	for _, b := range long {
 		id := fsm.JobID{Build: b.ID, Seq: 1}
-		if made := e.created(t, id); made != 1 {
-			t.Errorf("the engine has made %d containers for job %s", made, id)
+		if created := e.createdCount(t, id); created != 1 {
+			t.Errorf("the engine has made %d containers for job %s", created, id)
 		}
 		for _, n := range l.Nodes {
 			text := logText(t, nodeClient(t, n), id)
@@ -118,12 +118,12 @@ func TestRollingUpgrade(t *testing.T) {
 				t.Errorf("%s shows the log of %s without its end:\n%s", n.Name, id, text)
 				continue
 			}
-			if lines, err := strconv.Atoi(total[1]); err != nil || !counts(text, lines) || !strings.Contains(text, "second") {
+			if lines, err := strconv.Atoi(total[1]); err != nil || !hasNumberedLines(text, lines) || !strings.Contains(text, "second") {
 				t.Errorf("%s shows the log of %s with a gap, or a line twice:\n%s", n.Name, id, text)
 			}
 		}
 	}
-	sameState(t, l)
+	wantSameState(t, l)
 }
 
 // TestUpgradeHoldsBackNewCommands upgrades a cluster whose nodes have a lower state version. While
@@ -140,12 +140,12 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	awaitStateVersion(t, l, oldVersion)
 	wantHeldBack := func(when string, reader *testcluster.Node) {
 		t.Helper()
-		led := leader(t, l)
-		if led == old {
+		leaderNode := leader(t, l)
+		if leaderNode == old {
 			t.Fatalf("%s: the old node is the leader", when)
 		}
-		passes(t, led) // a leader tries to raise the version as soon as it is elected
-		if v := stateVersion(t, led); v != oldVersion {
+		runPassingBuild(t, leaderNode) // a leader tries to raise the version as soon as it is elected
+		if v := stateVersion(t, leaderNode); v != oldVersion {
 			t.Fatalf("%s: the state has version %d, want %d", when, v, oldVersion)
 		}
 		if !retryReplacesPush(t, reader) {
@@ -156,8 +156,8 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	upgrade(t, l, l.Nodes[0])
 	upgrade(t, l, l.Nodes[1])
 	must(t, old.Stop())
-	wantHeldBack("with the old node stopped", another(t, l, old))
-	must(t, old.Start(deadline(t, patience)))
+	wantHeldBack("with the old node stopped", awaitNewLeader(t, l, old))
+	must(t, old.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	wantHeldBack("with the old node running", old)
 	if !old.Running() || len(old.Ends()) > 0 {
@@ -169,7 +169,7 @@ func TestUpgradeHoldsBackNewCommands(t *testing.T) {
 	if retryReplacesPush(t, old) {
 		t.Error("the rules of the old state version still apply after the last upgrade")
 	}
-	sameState(t, l)
+	wantSameState(t, l)
 }
 
 // upgrade restarts a node with the binary under test.
@@ -177,7 +177,7 @@ func upgrade(t *testing.T, l *testcluster.Lab, n *testcluster.Node) {
 	t.Helper()
 	must(t, n.Stop())
 	n.Binary = binary
-	must(t, n.Start(deadline(t, patience)))
+	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 }
 
@@ -185,33 +185,33 @@ func upgrade(t *testing.T, l *testcluster.Lab, n *testcluster.Node) {
 // push in its concurrency group. It does below state version 5, and waits for the push since then.
 func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
 	t.Helper()
-	const head = small + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
+	const head = smallJob + "concurrency: {group: upgrade, cancel_in_progress: true}\n"
 	c, r := nodeClient(t, n), repository(t)
 	first := trigger(t, c, r, commit(t, r, head+"steps: [{command: 'true'}]\n"))
-	wantStatus(t, ended(t, c, first.ID), fsm.Passed)
+	wantStatus(t, awaitEnd(t, c, first.ID), fsm.Passed)
 	push := trigger(t, c, r, commit(t, r, head+"steps: [{command: sleep 600}]\n"))
-	running(t, c, push.ID, "build")
-	retry, err := c.RetryBuild(deadline(t, patience), first.ID, client.NewKey())
+	awaitRunning(t, c, push.ID, "build")
+	retry, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, client.NewKey())
 	must(t, err)
-	until(t, c, retry.ID, "it is planned", func(b api.Build) bool {
-		_, planned := find(b, "build")
+	awaitBuild(t, c, retry.ID, "it is planned", func(b api.Build) bool {
+		_, planned := findJob(b, "build")
 		return planned
 	})
-	push, err = c.Build(deadline(t, patience), push.ID)
+	push, err = c.Build(deadline(t, waitTimeout), push.ID)
 	must(t, err)
 	replaced := job(t, push, "build").CanceledBy != ""
 	if !replaced {
-		_, err = c.CancelBuild(deadline(t, patience), push.ID)
+		_, err = c.CancelBuild(deadline(t, waitTimeout), push.ID)
 		must(t, err)
 	}
-	wantStatus(t, ended(t, c, retry.ID), fsm.Passed)
+	wantStatus(t, awaitEnd(t, c, retry.ID), fsm.Passed)
 	return replaced
 }
 
 // supportedStateVersion returns the highest state version that a running node says it can apply.
 func supportedStateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
-	nodes, err := nodeClient(t, n).Nodes(deadline(t, patience))
+	nodes, err := nodeClient(t, n).Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
 	if at < 0 {
@@ -248,7 +248,7 @@ func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
 // stateVersion is that of a node's state.
 func stateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
-	_, data, err := stateOf(deadline(t, patience), n)
+	_, data, err := stateOf(deadline(t, waitTimeout), n)
 	must(t, err)
 	s, err := fsm.Restore(bytes.NewReader(data))
 	must(t, err)
@@ -257,7 +257,7 @@ func stateVersion(t *testing.T, n *testcluster.Node) uint {
 
 // sameState waits until all nodes that run have the same entries, and compares what has
 // become of these.
-func sameState(t *testing.T, l *testcluster.Lab) {
+func wantSameState(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	await(t, "all nodes to have the same entries", func(ctx context.Context) (bool, error) {
 		hashes := make(map[string][]string) // by index
@@ -271,10 +271,10 @@ func sameState(t *testing.T, l *testcluster.Lab) {
 		if len(hashes) > 1 {
 			return false, fmt.Errorf("they are at %v", hashes)
 		}
-		for index, of := range hashes {
-			for _, hash := range of {
-				if hash != of[0] {
-					t.Fatalf("the states at index %s differ: %v", index, of)
+		for index, nodeHashes := range hashes {
+			for _, hash := range nodeHashes {
+				if hash != nodeHashes[0] {
+					t.Fatalf("the states at index %s differ: %v", index, nodeHashes)
 				}
 			}
 		}

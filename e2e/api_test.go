@@ -15,13 +15,13 @@ import (
 	"github.com/codepr/narwhal/api/client"
 )
 
-// TestExamplesOfTheAPI runs the examples of docs/api.md, one after the other, in a shell.
+// TestAPIExamples runs the examples in docs/api.md in order, in one shell.
 func TestAPIExamples(t *testing.T) {
 	l := sharedCluster(t)
 	r := repository(t)
 	sha := commit(t, r, smallJob+"steps: [{name: say, command: echo hello}]\n")
 	_, err := anyNode(t, l).CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: "acme/api", CloneURL: r.URL(), SHA: sha}, client.NewKey())
-	must(t, err) // from then on it is known where the repository is
+	must(t, err) // registers the repository's clone URL
 	script, blocks := "set -euo pipefail\n", 0
 	for _, m := range fence.FindAllStringSubmatch(document(t, "docs/api.md"), -1) {
 		if m[1] == "sh" {
@@ -40,11 +40,10 @@ func TestAPIExamples(t *testing.T) {
 	}
 }
 
-// generator makes a client in Go of an OpenAPI document.
+// generator generates a Go client from an OpenAPI document.
 const generator = "github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0"
 
-// TestGeneratedClient has a client generated from the document that a node serves, and
-// builds a commit with it.
+// TestGeneratedClient generates a client from the OpenAPI document that a node serves, and builds a commit with it.
 func TestGeneratedClient(t *testing.T) {
 	l := sharedCluster(t)
 	n, r, dir := l.Nodes[0], repository(t), t.TempDir()
@@ -67,10 +66,10 @@ func TestGeneratedClient(t *testing.T) {
 	}
 }
 
-// compiling is how long a compiler may take with nothing in its cache, on a busy machine.
+// compileTimeout allows for an empty build cache on a busy machine.
 const compileTimeout = 10 * time.Minute
 
-// fetch reads what a node answers with a token.
+// httpGet sends a GET request with a token and returns the response body.
 func httpGet(t *testing.T, url, token string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), http.MethodGet, url, http.NoBody)

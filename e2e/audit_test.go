@@ -11,19 +11,19 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// audit finds what keeps people from using a page.
+// accessibilityScript is a JavaScript expression that lists a page's accessibility violations.
 //
 //go:embed testdata/audit.js
 var accessibilityScript string
 
-// faults are those of the page that the tab shows, as it is drawn now.
+// accessibilityViolations audits the current page as it is rendered now.
 func (b *tab) accessibilityViolations() []string {
 	b.t.Helper()
-	b.do(emulation.SetFocusEmulationEnabled(true)) // or nothing has the focus, in a window that nobody sees
+	b.do(emulation.SetFocusEmulationEnabled(true)) // a headless window has no focus otherwise
 	return eval[[]string](b, accessibilityScript)
 }
 
-// wantOpen fails the test for each fault of a page.
+// wantAccessible reports each accessibility violation of the current page as an error.
 func (b *tab) wantAccessible(name string) {
 	b.t.Helper()
 	for _, f := range b.accessibilityViolations() {
@@ -31,8 +31,8 @@ func (b *tab) wantAccessible(name string) {
 	}
 }
 
-// TestAudit has the audit find what was planted in a page, and nothing in what is as it
-// should be there.
+// TestAccessibilityAudit tests the audit itself: it must find every violation in testdata/faults.html, and none in
+// the valid elements of that page.
 func TestAccessibilityAudit(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.FileServer(http.Dir("testdata")))

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// folder is a bucket that is a folder, which all nodes reach.
+// dirBucket is a bucket in a directory that all nodes can access.
 type dirBucket string
 
 func newDirBucket(t *testing.T) dirBucket {
@@ -31,7 +31,7 @@ func newDirBucket(t *testing.T) dirBucket {
 
 func (f dirBucket) flags() []string { return []string{"--blob-bucket", "file://" + string(f)} }
 
-// has lists the blobs of a kind.
+// blobs returns the paths of all blobs of one kind.
 func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
 	err = filepath.WalkDir(filepath.Join(string(f), "narwhal", "blobs", string(kind)), func(path string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -45,7 +45,7 @@ func (f dirBucket) blobs(kind fsm.BlobKind) (paths []string, err error) {
 	return paths, err
 }
 
-// awaitBlobs waits until the bucket has as many of each.
+// awaitBlobs waits until the bucket has exactly the given numbers of logs and archives.
 func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	t.Helper()
 	await(t, "blobs in the bucket", func(context.Context) (bool, error) {
@@ -55,8 +55,8 @@ func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	})
 }
 
-// away has the bucket be an empty folder, as where a file system is not mounted, until
-// the function that it gives is called.
+// unmount replaces the bucket with an empty directory, as if its file system were not mounted, until remount is
+// called.
 func (f dirBucket) unmount(t *testing.T) (remount func()) {
 	t.Helper()
 	must(t, os.Rename(string(f), string(f)+".away"))
@@ -68,7 +68,7 @@ func (f dirBucket) unmount(t *testing.T) (remount func()) {
 	}
 }
 
-// keepsOn is a file whose one job runs on a node and leaves a file.
+// artifactJobOn returns a pipeline with one job, which runs on n and saves an artifact.
 func artifactJobOn(n *testcluster.Node) string {
 	return smallJob + "labels: {node: " + n.Name + `}
 artifacts: {paths: [left]}
@@ -76,12 +76,12 @@ steps: [{command: "echo spoken; echo left behind > left"}]
 `
 }
 
-// reads has a node show the job's log and artifacts.
+// wantLogAndArtifacts checks that n serves the log and the artifacts of a job from artifactJobOn.
 func wantLogAndArtifacts(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 	t.Helper()
 	c := nodeClient(t, n)
 	var list api.ArtifactList
-	await(t, n.Name+" to know the job's end", func(ctx context.Context) (bool, error) { // it may be a moment behind
+	await(t, n.Name+" to know the job's end", func(ctx context.Context) (bool, error) { // n may lag briefly
 		var err error
 		list, err = c.Artifacts(ctx, id, 0)
 		return err == nil, err
@@ -94,7 +94,7 @@ func wantLogAndArtifacts(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 	}
 }
 
-// keptHere lists the sealed logs and archives that a node has itself.
+// localBlobs returns the paths of the sealed logs and archives on a node's own disk.
 func localBlobs(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	for _, pattern := range []string{filepath.Join("logs", "*.log.zst"), filepath.Join("blobs", strings.Repeat("[0-9a-f]", 64))} {
@@ -105,8 +105,7 @@ func localBlobs(t *testing.T, n *testcluster.Node) (paths []string) {
 	return paths
 }
 
-// awaitSealed waits until the state of every node that runs knows that the bucket has a
-// job's log.
+// awaitSealed waits until the state of every running node records that the bucket has the job's log.
 func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 	t.Helper()
 	for _, n := range l.Nodes {
@@ -128,15 +127,15 @@ func awaitSealed(t *testing.T, l *testcluster.Lab, id fsm.JobID) {
 	}
 }
 
-// coded reports whether a node answered with a problem of that code.
+// hasCode reports whether err is an API problem with the given code.
 func hasCode(err error, code string) bool {
 	var p *api.Problem
 	return errors.As(err, &p) && p.Code == code
 }
 
-// TestBucketOutlivesNodes has a build's log and artifacts in the bucket and not on a
-// second node, and read after the node that made them is gone with its disk. What has
-// rotted there is not given for what it was, and what has expired is removed.
+// TestBucketOutlivesNodes checks that logs and artifacts are stored in the bucket instead of on a second node, and
+// remain readable after the job's node and its disk are lost. A corrupt blob in the bucket is not served, and an
+// expired one is deleted.
 func TestBucketOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	f := newDirBucket(t)
@@ -146,10 +145,10 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, artifactJobOn(runner))).ID)
 	wantStatus(t, b, fsm.Passed)
 	id := job(t, b, "build").ID
-	f.awaitBlobs(t, 2, 1) // the plan has a log too
+	f.awaitBlobs(t, 2, 1) // the plan job also has a log
 	awaitSealed(t, l, id)
 	busy := map[fsm.NodeID]bool{}
-	for _, j := range b.Jobs { // the plan too
+	for _, j := range b.Jobs { // including the plan job
 		for _, a := range j.Attempts {
 			busy[a.Node] = true
 		}
@@ -190,7 +189,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 		t.Errorf("what has rotted in the bucket: %v", err)
 	}
 
-	// It is not needed once it has expired.
+	// An expired archive is deleted from the bucket.
 	c = anyNode(t, l)
 	short := strings.Replace(artifactJobOn(reader), "[left]", "[left], expire_in: 1s", 1)
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(short, "left behind", "not for long", 1))).ID)
@@ -198,7 +197,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	f.awaitBlobs(t, 4, 2)
 	archivePaths, err := f.blobs(fsm.BlobArchive)
 	must(t, err)
-	for _, path := range archivePaths { // what is young may be another job's
+	for _, path := range archivePaths { // recent blobs are kept: another job may be about to use them
 		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour)))
 	}
 	await(t, "the expired archive to go", func(ctx context.Context) (bool, error) {
@@ -209,8 +208,8 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	f.awaitBlobs(t, 4, 1)
 }
 
-// TestBucketOutage has jobs go on while the bucket can't be used, and their logs and
-// artifacts go there when it can. Meanwhile people are told.
+// TestBucketOutage checks that jobs keep running while the bucket is unavailable, that the status reports the
+// outage, and that logs and artifacts are uploaded afterwards.
 func TestBucketOutage(t *testing.T) {
 	t.Parallel()
 	f := newDirBucket(t)
@@ -245,7 +244,7 @@ func TestBucketOutage(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "down since") || !strings.Contains(out, "wait on their nodes") {
 		t.Errorf("status exits %d with\n%s", code, out)
 	}
-	// What only the bucket has can't be read, and why is said.
+	// A blob that exists only in the bucket cannot be read, and the error says why.
 	third := l.Nodes[0]
 	for _, n := range l.Nodes {
 		if n != runner && n != leaderNode {
@@ -259,7 +258,7 @@ func TestBucketOutage(t *testing.T) {
 	if _, err := nodeClient(t, third).Artifacts(deadline(t, waitTimeout), before, 0); !hasCode(err, api.CodeBucketDown) {
 		t.Errorf("artifacts that only the bucket has: %v", err)
 	}
-	must(t, runner.Start(deadline(t, waitTimeout))) // while it is down
+	must(t, runner.Start(deadline(t, waitTimeout))) // the bucket is still down
 
 	remount()
 	f.awaitBlobs(t, 4, 2)
@@ -290,8 +289,8 @@ func TestBucketOutage(t *testing.T) {
 	wantLogAndArtifacts(t, third, during)
 }
 
-// TestBucketComesLater has what was on nodes move to a bucket that the cluster is given
-// later. Meanwhile the nodes don't all have it, which people are told.
+// TestBucketAddedLater adds a bucket to a running cluster, one node at a time. Existing blobs must move to it. While
+// only some nodes have the bucket, the status must report the mismatch.
 func TestBucketAddedLater(t *testing.T) {
 	t.Parallel()
 	f := newDirBucket(t)
@@ -318,7 +317,7 @@ func TestBucketAddedLater(t *testing.T) {
 	for _, n := range l.Nodes {
 		wantLogAndArtifacts(t, n, id)
 	}
-	// It is this cluster's alone.
+	// Another cluster must not use the same bucket.
 	other := cluster(t, testcluster.Options{Nodes: 1})
 	spare := other.Spare(f.flags()...)
 	must(t, spare.Launch())
@@ -327,8 +326,8 @@ func TestBucketAddedLater(t *testing.T) {
 	}
 }
 
-// TestBucketOfS3 has the same of a bucket that speaks S3. Its credentials are in the
-// nodes' environment, and neither in what they say nor in what jobs see.
+// TestS3Bucket repeats the main checks with an S3 bucket. The credentials are in the nodes' environment, and must
+// not appear in node logs or in a job's environment.
 func TestS3Bucket(t *testing.T) {
 	t.Parallel()
 	store := s3test.New(t, "builds")
@@ -347,7 +346,7 @@ func TestS3Bucket(t *testing.T) {
 		}
 	}
 
-	// It can't be reached for a while.
+	// The bucket becomes unavailable for a while.
 	c, reader := anyNode(t, l), leader(t, l)
 	store.Set(func(s *s3test.State) { s.Refuse = true })
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(reader), "left behind", "left in an outage", 1))).ID)

@@ -19,7 +19,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestBuild builds files of all kinds on one cluster.
+// TestBuild builds many kinds of pipeline on one cluster.
 func TestBuild(t *testing.T) {
 	l := sharedCluster(t)
 	for name, test := range map[string]func(*testing.T, *testcluster.Lab){
@@ -81,8 +81,8 @@ jobs:
 	}
 }
 
-// largeFiles builds a matrix of 256 jobs, all of which are skipped to be quick, beside
-// scripts of 250 KB; and is told what can't be built.
+// largeFiles builds a matrix of 240 jobs, all skipped to save time, together with 250 KB of scripts. It then checks
+// the error for a pipeline that is too large for the Raft log.
 func largeFiles(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	var script strings.Builder
@@ -243,8 +243,8 @@ func noFile(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// yamlBomb has files refused whose anchors multiply, to a million times what they
-// hold, and files that are too large as they stand.
+// yamlBomb checks that files are rejected if their aliases expand to a million times their size, or if they are too
+// large even without expansion. No node may crash.
 func yamlBomb(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	before := pids(l)
@@ -254,7 +254,7 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 		fmt.Fprintf(&bomb, "x-%d: &x%d [%s*x%d]\n", i+1, i+1, strings.Repeat(fmt.Sprintf("*x%d, ", i), 9), i)
 	}
 	bomb.WriteString("steps: [{command: \"true\"}]\n")
-	fill := func(size int) string { // comments up to a size
+	fill := func(size int) string { // pads the file to size with comments
 		return bomb.String() + strings.Repeat("# "+strings.Repeat("x", 61)+"\n", (size-bomb.Len())/64)
 	}
 	for _, tt := range []struct{ name, file, reason string }{
@@ -299,8 +299,7 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 	}
 }
 
-// cancelRunning cancels two jobs: one ends itself at TERM, the other doesn't and
-// has to be killed.
+// cancelRunning cancels two running jobs. One exits on SIGTERM; the other ignores it and must be killed.
 func cancelRunning(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	created := trigger(t, c, r, commit(t, r, ran.file(smallJob+`
@@ -361,13 +360,13 @@ func cancelQueued(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// oneKey sends one build many times at a time, to all nodes.
+// idempotencyKey sends the same request concurrently to all nodes, and expects one build.
 func idempotencyKey(t *testing.T, l *testcluster.Lab) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, ran.file(smallJob+"steps: [{command: echo run >> LEDGER}]\n"))
 	key, ids := client.NewKey(), make([]fsm.BuildID, 12)
 	senders, ctx := errgroup.WithContext(deadline(t, waitTimeout))
-	clients := make([]*client.Client, len(ids)) // each reads what it has made
+	clients := make([]*client.Client, len(ids)) // each client sees its own write
 	for i := range ids {
 		c := nodeClient(t, l.Nodes[i%len(l.Nodes)])
 		clients[i] = c

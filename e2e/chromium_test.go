@@ -29,11 +29,11 @@ type tab struct {
 	ctx context.Context
 
 	mu       sync.Mutex
-	problems []string // what scripts have thrown, and what the page's policy has stopped
+	problems []string // script exceptions and Content-Security-Policy violations
 }
 
-// newTab starts Chromium. For it the name narwhal.test is this machine's: a browser trusts
-// loopback as it trusts TLS, and a cluster is reached by other names.
+// newTab starts Chromium, with narwhal.test resolving to this host. Browsers treat loopback as a secure context,
+// like TLS; the extra name lets a test reach a node as users do, without that trust.
 func newTab(t *testing.T) *tab {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -43,10 +43,10 @@ func newTab(t *testing.T) *tab {
 	profile := t.TempDir()
 	output := &tailBuffer{}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.CombinedOutput(output), chromedp.Flag("disable-gpu-process-crash-limit", true), // else it gives up on a busy machine
+		chromedp.CombinedOutput(output), chromedp.Flag("disable-gpu-process-crash-limit", true), // or it exits on a busy machine
 		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.NoSandbox, chromedp.DisableGPU,
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("host-resolver-rules", "MAP narwhal.test 127.0.0.1"),
-		chromedp.Flag("allow-pre-commit-input", true), // else keys and clicks are dropped until a page's first frame
+		chromedp.Flag("allow-pre-commit-input", true), // or input is dropped before the first frame
 		chromedp.WSURLReadTimeout(waitTimeout),
 	)
 	allocator, stop := chromedp.NewExecAllocator(t.Context(), options...)
@@ -61,7 +61,7 @@ func newTab(t *testing.T) *tab {
 		}
 		closeTab()
 		stop()
-		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's own context has ended
+		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 		defer cancel()
 		if err := testcluster.Await(cleanupCtx, "the browser's children to let go of its files", func(context.Context) (bool, error) {
 			err := os.RemoveAll(profile)
@@ -75,7 +75,7 @@ func newTab(t *testing.T) *tab {
 		case *runtime.EventExceptionThrown:
 			b.addProblem("a script threw: " + e.ExceptionDetails.Error())
 		case *log.EventEntryAdded:
-			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript { // of what was stopped; connections are cut here
+			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript { // not network errors: tests cut connections
 				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
 			}
 		}
@@ -84,7 +84,8 @@ func newTab(t *testing.T) *tab {
 	return b
 }
 
-// tail keeps the end of what is written, without the complaints about a desktop that is not there.
+// tailBuffer keeps the end of the browser's output. String omits the D-Bus errors that a host without a desktop
+// causes.
 type tailBuffer struct {
 	mu   sync.Mutex
 	text []byte
@@ -111,7 +112,7 @@ func (b *tab) addProblem(text string) {
 	b.problems = append(b.problems, text)
 }
 
-// wantNoProblems fails the test where the browser has complained of anything.
+// wantNoProblems reports each script exception and policy violation as an error.
 func (b *tab) wantNoProblems() {
 	b.t.Helper()
 	b.mu.Lock()
@@ -121,7 +122,7 @@ func (b *tab) wantNoProblems() {
 	}
 }
 
-// with has a part of a test use the tab.
+// subtest wraps run so that the tab reports its failures to the subtest.
 func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
 		parent := b.t
@@ -136,7 +137,7 @@ func (b *tab) subtest(run func(*testing.T)) func(*testing.T) {
 	}
 }
 
-// tell shows where a test that has failed stands.
+// logPage logs the URL and the text of the current page, to help diagnose a failure.
 func (b *tab) logPage() {
 	var at, text string
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
@@ -149,7 +150,7 @@ func (b *tab) logPage() {
 
 func (b *tab) do(actions ...chromedp.Action) {
 	b.t.Helper()
-	// The first use starts the browser, which lives as long as that context.
+	// The first Run starts the browser, which lives as long as the context passed to it.
 	if chromedp.FromContext(b.ctx).Browser == nil {
 		if err := chromedp.Run(b.ctx); err != nil {
 			b.t.Fatalf("start the browser: %v", err)
@@ -162,8 +163,7 @@ func (b *tab) do(actions ...chromedp.Action) {
 	}
 }
 
-// click clicks on an element, also where a live page has put another in its place since it
-// was looked for.
+// click clicks an element. It retries if a live update replaces the element after it was found.
 func (b *tab) click(selector string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
@@ -180,8 +180,7 @@ func (b *tab) click(selector string) {
 	}
 }
 
-// until waits for a JavaScript expression to be true, on whatever page the tab goes to, once that
-// is loaded.
+// await waits until the page has loaded and a JavaScript expression is true. It keeps waiting across navigations.
 func (b *tab) await(what, expression string) {
 	b.t.Helper()
 	expression = `document.readyState === "complete" && (` + expression + `)`
@@ -189,7 +188,7 @@ func (b *tab) await(what, expression string) {
 	defer cancel()
 	for {
 		err := chromedp.Run(ctx, chromedp.Poll(expression, nil, chromedp.WithPollingTimeout(waitTimeout)))
-		var protocolErr *cdproto.Error // the page that was asked has made place for another
+		var protocolErr *cdproto.Error // the tab navigated to another page
 		switch {
 		case err == nil:
 			return
@@ -199,20 +198,20 @@ func (b *tab) await(what, expression string) {
 	}
 }
 
-// eval is what a JavaScript expression comes to.
+// eval returns the value of a JavaScript expression.
 func eval[T any](b *tab, expression string) (v T) {
 	b.t.Helper()
 	b.do(chromedp.Evaluate(expression, &v))
 	return v
 }
 
-// signIn opens a node's pages at an address, with its token.
+// signIn opens the web UI at the given URL and signs in with the node's token.
 func (b *tab) signIn(at string, n *testcluster.Node) {
 	b.t.Helper()
 	b.do(chromedp.Navigate(at), chromedp.SendKeys("#token", n.Token+"\r"), chromedp.WaitVisible(`.top nav`))
 }
 
-// road is a way to a node that can be cut.
+// tcpProxy forwards connections to a node. A test can cut them.
 type tcpProxy struct {
 	ln     net.Listener
 	target string
@@ -223,7 +222,7 @@ type tcpProxy struct {
 	closed bool
 }
 
-// newRoad gives a way to a node, and its URL for a browser.
+// newProxy starts a proxy to n, and returns it and its URL for the browser.
 func newProxy(t *testing.T, n *testcluster.Node) (*tcpProxy, string) {
 	t.Helper()
 	ln, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -235,7 +234,7 @@ func newProxy(t *testing.T, n *testcluster.Node) (*tcpProxy, string) {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
-				return // it is closed
+				return // the listener is closed
 			}
 			r.wg.Go(func() { r.forward(c) })
 		}
@@ -254,7 +253,7 @@ func (r *tcpProxy) forward(c net.Conn) {
 	defer c.Close()
 	upstream, err := (&net.Dialer{}).Dial("tcp", r.target)
 	if err != nil {
-		return // the node is down, as the browser will see
+		return // the node is down; the browser sees a closed connection
 	}
 	defer upstream.Close()
 	r.mu.Lock()
@@ -272,7 +271,7 @@ func (r *tcpProxy) forward(c net.Conn) {
 	}
 	var back sync.WaitGroup
 	back.Go(func() {
-		_, _ = io.Copy(c, upstream) // it ends with the connection
+		_, _ = io.Copy(c, upstream) // returns when the connection closes
 		_ = c.Close()
 	})
 	_, _ = io.Copy(upstream, c)
@@ -280,8 +279,8 @@ func (r *tcpProxy) forward(c net.Conn) {
 	back.Wait()
 }
 
-// cut breaks the connections that are open, and with over those to come. It returns how
-// many there were.
+// cut closes the open connections and returns their number. If permanent is true, it also rejects future
+// connections.
 func (r *tcpProxy) cut(permanent bool) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -292,14 +291,13 @@ func (r *tcpProxy) cut(permanent bool) int {
 	return len(r.conns)
 }
 
-// press presses a key as a person does: what a page does about it may keep it from being
-// typed.
+// press sends a key press as a user would, so the page's handler can prevent the character from being typed.
 func (b *tab) press(key string) {
 	b.t.Helper()
 	b.do(input.DispatchKeyEvent(input.KeyDown).WithKey(key).WithText(key), input.DispatchKeyEvent(input.KeyUp).WithKey(key))
 }
 
-// text is what elements show, trimmed.
+// text returns the trimmed text of each element that matches selector.
 func (b *tab) text(selector string) (out []string) {
 	b.t.Helper()
 	for _, s := range eval[[]string](b, fmt.Sprintf(`[...document.querySelectorAll(%q)].map((e) => e.textContent)`, selector)) {

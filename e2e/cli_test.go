@@ -23,17 +23,18 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestCLI runs the scripts of testdata/cli, side by side, against one cluster. n1 to
-// n3 are whole all the time, though n3 is drained for a while; n4 is there to
-// leave. Beside testscript's own commands the scripts have:
+// TestCLI runs the scripts in testdata/cli in parallel against one cluster. Nodes n1 to n3 stay up, although n3 is
+// drained for a while. Node n4 exists so that one script can make it leave. Scripts can use these commands in
+// addition to those of testscript:
 //
-//	exits STATUS COMMAND…   runs it, and wants just that exit status
-//	json [PATH=VALUE…]      standard output is JSON, one value or more; the last one has these
-//	keep NAME               $NAME is what standard output was, without the space around it
-//	fill FILE…              puts the script's folder for $WORK in files
-//	await FILE TEXT         waits until a file, which may not be there yet, has the text
-//	held REPO JOB [STEP]    waits until a job of that name, or its step, waits for a person: $HELD is the job's ID,
-//	                        $HELDBUILD its build
+//	exits STATUS COMMAND…  run COMMAND and expect this exit status
+//	json [PATH=VALUE…]     expect one or more JSON values on stdout; the last must have these fields
+//	keep NAME              set $NAME to the trimmed stdout
+//	fill FILE…             replace $WORK in the files with the script's directory
+//	await FILE TEXT        wait until FILE exists and contains TEXT
+//	runs JOB               wait until the job with this ID is running
+//	held REPO JOB [STEP]   wait until the named job, or its step, is awaiting approval;
+//	                       set $HELD to the job's ID and $HELDBUILD to its build's
 func TestCLI(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
@@ -110,7 +111,7 @@ func isJSON(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// at finds what a path such as jobs.0.status names.
+// jsonPath returns the value at a path such as jobs.0.status, or nil.
 func jsonPath(v any, path string) any {
 	for key := range strings.SplitSeq(path, ".") {
 		switch in := v.(type) {
@@ -160,7 +161,8 @@ func awaitFile(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// runningJob awaits that the cluster knows of it: a step may have written by then.
+// runningJob returns the runs command, which waits until the cluster records a job as running. Its step may produce
+// output before that.
 func runningJob(c *client.Client) func(ts *testscript.TestScript, neg bool, args []string) {
 	return func(ts *testscript.TestScript, neg bool, args []string) {
 		if neg || len(args) != 1 {

@@ -14,9 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestClocks has three nodes whose clocks are an hour apart, and sets them while jobs run
-// and the leader is killed: nothing is lost, timed out or run twice for it, and what
-// people read stays in order.
+// TestClockSkew runs three nodes whose clocks are an hour apart. It changes the clocks while jobs run, and kills the
+// leader. No job may be lost, time out or run twice as a result, and timelines must stay in order.
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	clockBinary := filepath.Join(t.TempDir(), "narwhal")
@@ -31,15 +30,15 @@ func TestClockSkew(t *testing.T) {
 	wantAgreement(t, l)
 }
 
-// setClock sets a node's clock, and sees that it took it.
+// setClock sets a node's clock offset and checks that it took effect.
 func setClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
 	must(t, n.SetClock(ahead))
 	wantClock(t, n, ahead)
 }
 
-// wantClock asks a node for its time. One that has just been started passes such questions
-// on to the leader, which has a clock of its own.
+// wantClock checks a node's clock offset. It waits for a response from the node itself, because a node that has just
+// started forwards status requests to the leader, whose clock differs.
 func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
 	c := nodeClient(t, n)
@@ -52,8 +51,7 @@ func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	})
 }
 
-// setWhileJobsRun sets all clocks back and forth, and kills the leader, while each of the
-// others has a job.
+// clocksJumpDuringJobs moves all clocks back and forth and kills the leader, while each other node runs a job.
 func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
 	leaderNode := leader(t, l)
 	var jobs []gatedBuild
@@ -68,7 +66,7 @@ func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
 		}
 		runPassingBuild(t, leaderNode)
 	}
-	setClock(t, leaderNode, time.Hour) // the state's time is that from now on
+	setClock(t, leaderNode, time.Hour) // the state's time stays an hour ahead from now on
 	runPassingBuild(t, leaderNode)
 	must(t, leaderNode.Kill())
 	for _, n := range l.Nodes {
@@ -90,8 +88,8 @@ func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
 	settle(t, l)
 }
 
-// scheduleBehind has a schedule come due twice by the clock of a leader that is an hour behind
-// the one before, by setting it: there is one build for each time.
+// scheduleAfterClockJump moves the clocks past a scheduled time twice, under a leader whose clock is an hour behind
+// the previous leader's. The scheduled time must create exactly one build.
 func scheduleAfterClockJump(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	due := time.Now().UTC().Add(30 * time.Minute)
@@ -112,7 +110,7 @@ steps: [{command: 'true'}]
 		for _, n := range l.Nodes {
 			setClock(t, n, ahead)
 		}
-		runPassingBuild(t, leader(t, l)) // whoever leads looks at the clock
+		runPassingBuild(t, leader(t, l)) // makes the leader read its clock
 		await(t, "the build of the schedule", func(ctx context.Context) (bool, error) {
 			found, err := builds(ctx)
 			return len(found) > 0, err
@@ -128,8 +126,8 @@ steps: [{command: 'true'}]
 	}
 }
 
-// wantOrder reads the timelines of all builds: time does not go back in them, nor from one
-// build to the next.
+// wantMonotonicTimelines checks that time never decreases within a build's timeline, or from the start of one build
+// to the start of the next.
 func wantMonotonicTimelines(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	c := anyNode(t, l)

@@ -16,17 +16,17 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// largeStore is a server of Git LFS: the part of its API by which files are fetched.
-type lfsServer map[string]string // by SHA-256
+// lfsServer implements the download part of the Git LFS API.
+type lfsServer map[string]string // file contents by SHA-256
 
-// pointer keeps a file and gives what a repository has in its place.
+// pointer stores a file and returns the LFS pointer that replaces it in a repository.
 func (s lfsServer) pointer(text string) string {
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
 	s[id] = text
 	return fmt.Sprintf("version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %d\n", id, len(text))
 }
 
-// before answers for the large files of all repositories, and leaves the rest to git.
+// middleware serves LFS requests for all repositories, and passes other requests to git.
 func (s lfsServer) middleware(git http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		text, found := s[path.Base(r.URL.Path)]
@@ -62,8 +62,7 @@ func (s lfsServer) batch(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(batch)
 }
 
-// TestClone checks out what a repository has beside its files, from a server that wants
-// a token for all of it.
+// TestClone checks out submodules and LFS files from a server that requires a token for every request.
 func TestClone(t *testing.T) {
 	t.Parallel()
 	store := make(lfsServer)
@@ -99,7 +98,7 @@ func TestClone(t *testing.T) {
 		".gitmodules": "[submodule \"library\"]\n\tpath = library\n\turl = ../library.git\n",
 	})
 	must(t, err)
-	must(t, os.Mkdir(filepath.Join(r.Dir, "library"), 0o755)) // else the next commit is without it
+	must(t, os.Mkdir(filepath.Join(r.Dir, "library"), 0o755)) // or the next commit drops the submodule
 	_, err = r.Git("update-index", "--add", "--cacheinfo", "160000,"+head+",library")
 	must(t, err)
 	_, err = r.Git("commit", "--quiet", "--message", "the library")
@@ -123,8 +122,8 @@ func TestClone(t *testing.T) {
 	}
 }
 
-// TestRunTakesWhatLiesHere: a laptop has no server to ask for submodules and large files,
-// but they lie in the checkout.
+// TestRunUsesLocalSubmodulesAndLFS checks that `narwhal run` copies submodules and LFS files from the working tree,
+// since it has no server to fetch them from.
 func TestRunUsesLocalSubmodulesAndLFS(t *testing.T) {
 	t.Parallel()
 	library, err := testcluster.NewRepository(filepath.Join(t.TempDir(), "library"), "acme/library")

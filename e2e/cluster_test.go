@@ -11,11 +11,11 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// patientHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine
-// would cause elections that look like those a test causes.
+// testHeartbeat is the election timeout of test clusters. With a shorter one, a busy machine would cause elections
+// that look like those a test causes.
 const testHeartbeat = 2 * time.Second
 
-// steady are the default flags of test clusters. A node that is only waiting for a CPU is neither
+// stableFlags are the default flags of test clusters. With them, a node that is only waiting for a CPU is neither
 // deposed nor declared lost.
 var stableFlags = []string{"--heartbeat", testHeartbeat.String(), "--lost-after", "30s"}
 

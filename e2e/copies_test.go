@@ -17,10 +17,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestLogStreamDoesNotBreak follows a job whose log grows, by a client that was given
-// one node's address. First that node dies, then the one that the job runs on: the
-// stream goes on with what had been copied by then, and with the second
-// attempt, no line missing or twice.
+// TestLogStreamSurvivesFailures follows a growing log with a client that was given only one node's address. That
+// node crashes, and then the job's node crashes. The stream must continue with the replicated part of the log and
+// then with the second attempt, with no line missing or repeated.
 func TestLogStreamSurvivesFailures(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 5, Args: fastFlags})
@@ -36,7 +35,7 @@ steps:
 	c := anyNode(t, l)
 	known, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
-	var runner *testcluster.Node // not a voter: two of three that die are the majority
+	var runner *testcluster.Node // a non-voter, so that two crashes leave a quorum
 	for _, n := range l.Nodes {
 		if slices.ContainsFunc(known, func(v api.Node) bool { return v.ID == n.ID && v.Role != "voter" }) {
 			runner = n
@@ -46,7 +45,7 @@ steps:
 	count := func(attempt int) int {
 		data, err := os.ReadFile(countFile + "." + strconv.Itoa(attempt))
 		n, errN := strconv.Atoi(strings.TrimSpace(string(data)))
-		if err != nil || errN != nil { // it is being written
+		if err != nil || errN != nil { // the file is being written
 			return 0
 		}
 		return n
@@ -88,7 +87,7 @@ steps:
 	awaitLines(2, 10)
 	must(t, os.WriteFile(gate, nil, 0o600))
 
-	next := map[int]int{1: 2, 2: 1} // the first line is read
+	next := map[int]int{1: 2, 2: 1} // line 1 was read above
 	for line := range lines {
 		want := fmt.Sprintf("line %d of attempt %d", next[line.Attempt], line.Attempt)
 		if line.Text != want {
@@ -107,7 +106,7 @@ steps:
 		t.Errorf("of attempt 2 %d lines were followed, %d were printed", next[2]-1, count(2))
 	}
 
-	// Whoever looks later finds as much.
+	// A later reader gets at least the same lines.
 	for _, n := range l.Nodes {
 		if !n.Running() {
 			continue
@@ -120,7 +119,7 @@ steps:
 	}
 }
 
-// awaitCopy waits until a node has a copy of the log of a job's first attempt with a text.
+// awaitLogReplica waits until a running node has a replica of the log of the job's first attempt that contains text.
 func awaitLogReplica(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("a copy of the log with %q", text), func(context.Context) (bool, error) {

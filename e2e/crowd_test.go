@@ -18,9 +18,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestCrowd has 200 browsers follow one busy log, over all nodes, while 1,000 clients ask
-// once a second how its build stands: every follower gets every line, and every client the
-// end. How fast that is `make bench BENCH=followers` and BENCH=api say.
+// TestManyClients has 200 browsers follow one busy log across all nodes, while 1,000 clients poll its build once a
+// second. Every browser must get every line, and every client must see the build pass. For timings, run `make bench`
+// with BENCH=followers or BENCH=api.
 func TestManyClients(t *testing.T) {
 	t.Parallel()
 	const browsers, clients, lines = 200, 1000, 4000
@@ -47,7 +47,7 @@ func TestManyClients(t *testing.T) {
 	}
 	for i := range clients {
 		all.Go(func() error {
-			select { // they have not all come in the same moment
+			select { // spread the clients over one second
 			case <-time.After(time.Second * time.Duration(i) / clients):
 			case <-ctx.Done():
 				return ctx.Err()
@@ -68,7 +68,7 @@ func TestManyClients(t *testing.T) {
 	must(t, all.Wait())
 }
 
-// poll asks a node once a second, on a connection of its own, until a build has passed.
+// pollBuild polls a node once a second, on its own connection, until the build has passed.
 func pollBuild(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 	c := &http.Client{Transport: &http.Transport{}}
 	defer c.CloseIdleConnections()

@@ -17,9 +17,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestDiskFull has a node's disk, a small one of its own, filled by somebody else: a
-// mirror that was not used for long goes; since that is not enough the node takes no
-// jobs and says why, until there is room.
+// TestDiskFull fills a node's small private file system with an unrelated file. The node must evict a mirror that
+// has long been unused. Because that is not enough, it must then stop accepting jobs and report why, until space is
+// freed.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -45,7 +45,7 @@ func TestDiskFull(t *testing.T) {
 	old := time.Now().Add(-3 * time.Hour)
 	must(t, os.Chtimes(labels[0], old, old))
 	filler := filepath.Join(dir, "others")
-	must(t, os.WriteFile(filler, make([]byte, 190<<20), 0o600)) // with what the node keeps for itself 87% of 256 MiB
+	must(t, os.WriteFile(filler, make([]byte, 190<<20), 0o600)) // 87% of 256 MiB, with the node's reserve
 
 	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the mirror to go", func(context.Context) (bool, error) {
@@ -74,7 +74,7 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// wantFull waits until whoever leads keeps a job waiting for a disk that is full.
+// awaitDiskFullReason waits until the leader reports that the job is waiting because a disk is full.
 func awaitDiskFullReason(t *testing.T, c *client.Client, job fsm.JobID) {
 	t.Helper()
 	await(t, "the leader to say why nothing runs", func(ctx context.Context) (bool, error) {

@@ -1,13 +1,11 @@
-// Package e2e tests narwhal from outside, as the built binary: clusters of real
-// processes on loopback (package internal/testing/testcluster), a real git repository, and what
-// people and forges send. Its tests kill, stop and restart nodes, and look at what
-// a step has really done: a file that it appends to, outside of the cluster.
+// Package e2e tests the narwhal binary from the outside. The tests run clusters of real processes on loopback (see
+// internal/testing/testcluster), with real git repositories and the requests that users and forges send. They kill,
+// stop and restart nodes. To see what really ran, steps append to a ledger file outside the cluster.
 //
-// What it tests is the wiring and what only processes have, such as signals,
-// sockets and files; the many interleavings are internal/testing/sim's and cluster's.
+// These tests cover the wiring and whatever needs real processes, such as signals, sockets and files. Interleavings
+// are covered by internal/testing/sim and by package cluster.
 //
-// Invariant: a test waits on the API or on a process with a deadline, and never
-// for a length of time alone.
+// Invariant: a test waits for a condition on the API or on a process, with a deadline. It never only sleeps.
 //
-// Start reading at TestMain, then lab_test.go.
+// Start reading at TestMain, then cluster_test.go and fixtures_test.go.
 package e2e

@@ -20,14 +20,14 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// inBusybox asks for as little as a container gets.
+// inBusybox selects the busybox image and the smallest resources that a container can have.
 const inBusybox = "image: " + busyboxImage + "\nresources: {cpu: 250m, memory: 32Mi}\n"
 
-// TestDocker builds in containers of the real engine. What a container is made of
-// is executor's to test; here it is that a file's words arrive there.
+// TestDocker runs builds in containers on the real Docker engine. Package executor tests how containers are set up;
+// this test checks that the settings in a pipeline file reach them.
 func TestDocker(t *testing.T) {
 	t.Parallel()
-	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // a node that is killed counts as its machine
+	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // treat a killed node as a lost host
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
 			"what a step sees":    containerEnvironment,
@@ -80,7 +80,7 @@ steps:
 	text := logText(t, c, id)
 	for _, want := range []string{
 		fmt.Sprintf("hello there, high, true, %s, %s, main, %s, 1\n/narwhal/src\nnarwhal.yml\n", r.Name, sha, id),
-		"\n50331648\n50000 100000\n", // 48Mi, and 500m of a period
+		"\n50331648\n50000 100000\n", // 48Mi of memory, and half of each CPU period
 		// CHOWN, DAC_OVERRIDE, FOWNER, KILL, SETGID, SETUID, NET_BIND_SERVICE: bits 0, 1, 3, 5, 6, 7, 10
 		"CapEff:\t00000000000004eb\n", "CapBnd:\t00000000000004eb\n", "NoNewPrivs:\t1\n", "Seccomp:\t2\n",
 		"no socket\nno mount\n",
@@ -195,8 +195,7 @@ func containerTimeout(t *testing.T, l *testcluster.Lab, e engine) {
 	}
 }
 
-// cancelContainers cancels a job that ends itself at TERM, and one that has to be
-// killed.
+// cancelContainers cancels two jobs. One exits on SIGTERM; the other ignores it and must be killed.
 func cancelContainers(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, inBusybox+`
@@ -236,8 +235,8 @@ jobs:
 	}
 }
 
-// volumeGoes builds in an image that has a volume: the engine makes one without a
-// name for each container.
+// volumeIsRemoved builds in an image that declares a volume, for which the engine creates an anonymous volume in
+// each container.
 func volumeIsRemoved(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, "image: "+e.deriveImage(t, busyboxImage, nil, "VOLUME /data")+`
@@ -256,7 +255,7 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 	}
 }
 
-// missingImage takes two retries, after 5 and 20 s.
+// missingImage is slow: the pull is retried twice, after 5 s and 20 s.
 func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const name = "127.0.0.1:1/no/such:image"
@@ -270,8 +269,8 @@ func missingImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 }
 
-// defaultImage is that of a file which names none. This machine has no ubuntu and
-// no registry, so it is enough that it is asked for.
+// defaultImage builds a file that names no image. The test host has neither the ubuntu image nor a registry, so the
+// test checks only which image the job requests.
 func defaultImage(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, "labels: {nowhere: \"yes\"}\nsteps: [{command: echo never}]\n"))
@@ -292,7 +291,7 @@ func invalidImageName(t *testing.T, l *testcluster.Lab, _ engine) {
 	}
 }
 
-// waits has two steps that each wait for a file.
+// twoGatedSteps is a pipeline with two steps that each wait for a file.
 const twoGatedSteps = inBusybox + `
 steps:
   - command: |
@@ -305,8 +304,8 @@ steps:
       echo second done
 `
 
-// adopted ends the node that a job runs on and starts it again. The job's first
-// step ends, and its second begins, while no narwhal is there.
+// adoptAfterRestart stops the job's node and starts it again. The job's first step ends, and its second starts,
+// while narwhal is not running.
 func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*testcluster.Node) error) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
@@ -342,8 +341,8 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*te
 	}
 }
 
-// runElsewhere kills the node that a job runs on. Its container runs on, while the
-// job is run again on another node; when the node is back the container goes.
+// rescheduleAfterKill kills the job's node. The container keeps running while the job is retried on another node,
+// and is removed when its node returns.
 func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, twoGatedSteps))
@@ -381,8 +380,8 @@ func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 	await(t, "the superseded container to go", func(context.Context) (bool, error) {
 		return len(e.containers(t, j.ID)) == 0, fmt.Errorf("it is there")
 	})
-	// By the client that saw the end: a node that has just started may be behind, and
-	// waits for the index that the client has seen.
+	// Use the client that saw the build end. A node that has just started may lag, and waits for the index that this
+	// client has seen.
 	now, err := c.Build(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if now.Status != fsm.Passed || now.EndedAt != b.EndedAt || len(job(t, now, "build").Attempts) != 2 {
@@ -393,7 +392,7 @@ func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 	}
 }
 
-// awaitLog waits until a job has printed a text.
+// awaitLog waits until a job's output contains text.
 func awaitLog(t *testing.T, c *client.Client, id fsm.JobID, text string) {
 	t.Helper()
 	await(t, fmt.Sprintf("job %s to print %q", id, text), func(ctx context.Context) (bool, error) {
@@ -403,7 +402,7 @@ func awaitLog(t *testing.T, c *client.Client, id fsm.JobID, text string) {
 	})
 }
 
-// said are the lines of a log of the job waits.
+// progressLines returns the lines that the steps of twoGatedSteps printed, joined by commas.
 func progressLines(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {

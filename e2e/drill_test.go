@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// drilled is what `narwhal drill --json` prints.
+// drillReport is the output of `narwhal drill --json`.
 type drillReport struct {
 	Nodes, Voters int
 	Leader        struct{ Detected, Dispatch drillTiming }
@@ -46,7 +46,7 @@ func runDrill(t *testing.T, env []string, args ...string) (d drillReport) {
 	return d
 }
 
-// TestLocalDrill starts a cluster for a drill, on a network of its own.
+// TestLocalDrill runs a drill that starts its own cluster on a private network.
 func TestLocalDrill(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -59,7 +59,7 @@ func TestLocalDrill(t *testing.T) {
 	}
 }
 
-// TestDrill drills a cluster that runs, once all its nodes let it.
+// TestDrill runs a drill on an existing cluster. It must be refused until every node allows drills.
 func TestDrill(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})

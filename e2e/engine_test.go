@@ -29,28 +29,28 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// The images that scripts/images.sh makes.
+// These images are built by scripts/images.sh.
 const (
 	busyboxImage = "narwhal/busybox:test"
 	debianImage  = "narwhal/debian:local"
 )
 
-// engine is what the real Docker engine has of one cluster.
+// engine inspects one cluster's resources in the real Docker engine.
 type engine struct {
 	api       *docker.Client
-	cluster   string // its ID
+	cluster   string // cluster ID
 	creations *createCounter
 }
 
-// made counts the containers that the engine makes, by cluster and job, while a test
-// runs: the engine itself remembers some hundred events, of all tests together.
+// createCounter counts the containers that the engine creates during a test, by cluster and job. The engine's own
+// history is too short: it keeps a few hundred events for all tests together.
 type createCounter struct {
 	mu     sync.Mutex
 	counts map[[2]string]int
 	err    error
 }
 
-// countMade counts from now on.
+// countCreations starts counting container creations, until the test ends.
 func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	t.Helper()
 	m := &createCounter{counts: make(map[[2]string]int)}
@@ -80,8 +80,8 @@ func countCreations(t *testing.T, api *docker.Client) *createCounter {
 	return m
 }
 
-// dockerCluster starts nodes that run jobs in containers. At the test's end they
-// are stopped in order, and then nothing of theirs may be left in the engine.
+// dockerCluster starts nodes that run jobs in containers. When the test ends it stops them gracefully, and fails the
+// test if they left anything in the engine.
 func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, engine) {
 	t.Helper()
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
@@ -118,8 +118,8 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, en
 	return l, e
 }
 
-// clearedUp stops all nodes. A node waits some seconds for its engine, and says so when it
-// leaves something to its next start: that one has to clear it up.
+// stopNodes stops all nodes. A stopping node waits only a few seconds for the engine, and logs a message if it
+// defers cleanup to its next start. In that case stopNodes restarts the nodes and waits for that cleanup.
 func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
 	nodes := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return !n.Running() })
 	for range 3 {
@@ -148,7 +148,7 @@ func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
 	return forEachNode(nodes, (*testcluster.Node).Stop)
 }
 
-// gone waits until the engine has none of these containers any more.
+// awaitRemoved waits until none of the containers exists.
 func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary) error {
 	return testcluster.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
 		for _, c := range containers {
@@ -160,7 +160,7 @@ func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary
 	})
 }
 
-// each does something with all nodes at a time.
+// forEachNode calls do for all nodes concurrently.
 func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) error {
 	var all errgroup.Group
 	for _, n := range nodes {
@@ -169,8 +169,8 @@ func forEachNode(nodes []*testcluster.Node, do func(*testcluster.Node) error) er
 	return all.Wait()
 }
 
-// empty tells what the cluster has left, and removes it: it is not to make other
-// tests fail too.
+// removeLeftovers returns an error for each container and network that the cluster left behind. It also removes
+// them, so that they do not make other tests fail.
 func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
 	var problems []error
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
@@ -186,14 +186,14 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
 		if err != nil && slices.ContainsFunc(l.Nodes, func(node *testcluster.Node) bool {
 			return strings.Contains(node.Log(), n.ID+" has active endpoints, but no container is on it")
 		}) {
-			continue // its node has tried, and nobody can: moby/moby#42119
+			continue // the network cannot be removed: moby/moby#42119
 		}
 		problems = append(problems, fmt.Errorf("network %s is left", n.Name), err)
 	}
 	return errors.Join(problems...)
 }
 
-// labelled are the filters for what is the cluster's, and has more labels.
+// labelFilter matches the cluster's resources that also have the given labels.
 func (e engine) labelFilter(more ...string) filters.Args {
 	args := filters.NewArgs(filters.Arg("label", "narwhal.cluster="+e.cluster))
 	for _, l := range more {
@@ -202,7 +202,7 @@ func (e engine) labelFilter(more ...string) filters.Args {
 	return args
 }
 
-// containers are those of a job that are there now, whatever their state.
+// containers returns a job's existing containers, in any state.
 func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectResponse {
 	t.Helper()
 	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{All: true, Filters: e.labelFilter("narwhal.job=" + id.String())})
@@ -210,7 +210,7 @@ func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectRespon
 	var all []container.InspectResponse
 	for _, c := range found {
 		info, err := e.api.ContainerInspect(deadline(t, waitTimeout), c.ID)
-		if errdefs.IsNotFound(err) { // the list may be behind when one is removed
+		if errdefs.IsNotFound(err) { // removed since it was listed
 			continue
 		}
 		must(t, err)
@@ -219,7 +219,7 @@ func (e engine) containers(t *testing.T, id fsm.JobID) []container.InspectRespon
 	return all
 }
 
-// container is a job's only one.
+// container returns a job's only container.
 func (e engine) container(t *testing.T, id fsm.JobID) container.InspectResponse {
 	t.Helper()
 	all := e.containers(t, id)
@@ -229,7 +229,7 @@ func (e engine) container(t *testing.T, id fsm.JobID) container.InspectResponse 
 	return all[0]
 }
 
-// created is how many containers the engine has ever made for a job.
+// createdCount returns how many containers the engine has created for a job during the test.
 func (e engine) createdCount(t *testing.T, id fsm.JobID) int {
 	t.Helper()
 	e.creations.mu.Lock()
@@ -240,10 +240,10 @@ func (e engine) createdCount(t *testing.T, id fsm.JobID) int {
 	return e.creations.counts[[2]string{e.cluster, id.String()}]
 }
 
-// stamp is a time as the engine's events take it.
+// eventTime formats a time for the engine's events API.
 func eventTime(at time.Time) string { return fmt.Sprintf("%d.%09d", at.Unix(), at.Nanosecond()) }
 
-// mounted is where something of a container lies on this machine.
+// mountSource returns the host path that is mounted at destination in the container.
 func mountSource(t *testing.T, c container.InspectResponse, destination string) string {
 	t.Helper()
 	for _, m := range c.Mounts {
@@ -255,14 +255,14 @@ func mountSource(t *testing.T, c container.InspectResponse, destination string) 
 	return ""
 }
 
-// put makes an empty file in a container's workspace, for a step that waits for it.
+// touchInWorkspace creates an empty file in a container's workspace, to release a step that waits for it.
 func touchInWorkspace(t *testing.T, c container.InspectResponse, name string) {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(mountSource(t, c, "/narwhal/src"), name), nil, 0o644))
 }
 
-// derive makes an image from another, with more programs, by path, and a change of its
-// settings, both optional. It goes with the test.
+// deriveImage creates an image from another and returns its name. programs maps paths to executables to add, and
+// change is a Dockerfile instruction; both are optional. The image is removed when the test ends.
 func (e engine) deriveImage(t *testing.T, from string, programs map[string]string, change string) string {
 	t.Helper()
 	ctx := deadline(t, waitTimeout)

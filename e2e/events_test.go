@@ -20,18 +20,18 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// ear is the queue of somebody who listens to narwhal.events: durable, so that it
-// misses nothing while the broker is away.
+// eventQueue is the test's queue on the narwhal.events exchange. It is durable, so that it loses nothing when the
+// broker restarts.
 const eventQueue = "e2e-ear"
 
-// heard is an event, or a node's metrics, as a consumer reads it.
+// brokerEvent is a status transition or a node's metrics, as a consumer decodes it.
 type brokerEvent struct {
 	key, id string // routing key and MessageId
 
 	Version int    `json:"v"`
 	Cluster string `json:"cluster"`
 
-	// Of a transition.
+	// Fields of a transition.
 	Seq     uint64      `json:"seq"`
 	At      time.Time   `json:"at"`
 	Kind    string      `json:"kind"`
@@ -45,7 +45,7 @@ type brokerEvent struct {
 
 	Report *fsm.TestReport `json:"test_report"`
 
-	// Of metrics; Name is the node's.
+	// Fields of a metrics event. Name is then the node's name.
 	Node    fsm.NodeID `json:"node"`
 	CPU     *float64   `json:"cpu"`
 	Memory  *int64     `json:"memory"`
@@ -54,7 +54,7 @@ type brokerEvent struct {
 
 func (h brokerEvent) isMetrics() bool { return h.CPU != nil }
 
-// channel is the test's own connection, which ends with the test.
+// channel opens a channel on a new connection, which is closed when the test ends.
 func (b *brokerCluster) channel(t *testing.T) *amqp.Channel {
 	t.Helper()
 	conn, err := amqp.Dial(b.url)
@@ -65,7 +65,7 @@ func (b *brokerCluster) channel(t *testing.T) *amqp.Channel {
 	return ch
 }
 
-// listen binds the ear to all that is told, before any node is there.
+// bindEventQueue binds eventQueue to all routing keys. Call it before any node starts.
 func (b *brokerCluster) bindEventQueue(t *testing.T) {
 	t.Helper()
 	ch := b.channel(t)
@@ -77,7 +77,7 @@ func (b *brokerCluster) bindEventQueue(t *testing.T) {
 	}
 }
 
-// hear takes what has been told, until it is enough.
+// consumeUntil appends events from the queue to b.events until done returns true.
 func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	ch := b.channel(t)
@@ -99,7 +99,7 @@ func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool
 	})
 }
 
-// ends reports whether the end of each of these builds has been heard.
+// allEnded returns a function that reports whether a terminal event was received for each of the builds.
 func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(builds, func(x api.Build) bool {
@@ -108,7 +108,7 @@ func (b *brokerCluster) allEnded(builds []api.Build) func() bool {
 	}
 }
 
-// story is what was heard of one build or job, repeats left out.
+// transitions returns the statuses and routing keys received for one build or job, without duplicates.
 func (b *brokerCluster) transitions(build fsm.BuildID, job string) (statuses []fsm.Status, keys []string) {
 	var last uint64
 	for _, h := range b.events {
@@ -159,7 +159,8 @@ func (b *brokerCluster) buildEvents(t *testing.T) {
 	}
 }
 
-// eventsOfTests has a build fail for a test that passes in its retry.
+// testReportEvents checks the test reports in the events of a build with a failing test, and of its retry, in which
+// that test passes.
 func (b *brokerCluster) testReportEvents(t *testing.T) {
 	fixed := filepath.Join(t.TempDir(), "money")
 	sha := commit(t, b.repo, smallJob+`
@@ -213,9 +214,8 @@ func (b *brokerCluster) nodeMetrics(t *testing.T) {
 	}
 }
 
-// orderOfAllEvents looks at what was told over the broker's restart and two
-// leaders' deaths: nothing is left out, what comes first comes first, and only
-// what was told already is told again.
+// eventOrder checks all events that were published across the broker's restart and two leader crashes. There must be
+// no gap and no reordering; only duplicates are allowed.
 func (b *brokerCluster) eventOrder(t *testing.T) {
 	shas := b.commits(t, 1)
 	b.mustPush(t, b.Nodes[0].API, shas[0])

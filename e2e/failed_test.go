@@ -15,9 +15,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestShellInAFailedJob looks into jobs that have failed, in a container beside a service and
-// in one that was made ahead, from another node and over a restart; and has a job that needs
-// the room take it, with somebody inside.
+// TestShellInFailedJob opens shells in two failed jobs, one with a service and one in a pre-warmed container. It
+// connects through another node, before and after a restart. A new job that needs the memory must then evict the
+// failed job, even while a shell is open in it.
 func TestShellInFailedJob(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--keep-failed", "10m", "--memory", "300Mi", "--cpu", "2"}})
@@ -68,7 +68,7 @@ func TestShellInFailedJob(t *testing.T) {
 		t.Errorf("the timeline tells of %d visits, want 2", n)
 	}
 
-	// Somebody stays, and a job comes that needs the room.
+	// Keep a shell open, and start a job that needs the memory.
 	for _, id := range []fsm.JobID{warm, cold} {
 		session := exec.CommandContext(deadline(t, waitTimeout), binary, "shell", "--addr", other.API, "--data-dir", other.Dir, id.String(), "--", "sh", "-c", "echo inside; sleep 1000")
 		out, err := session.StdoutPipe()

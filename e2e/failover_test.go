@@ -16,8 +16,8 @@ func TestFailoverWithDefaultTimeouts(t *testing.T) {
 	t.Run("node", func(t *testing.T) { hostCrashes(t, l) })
 }
 
-// leaderDiesBesideAJob runs a job on every node and crashes the leader. A new leader must dispatch
-// builds, and only the old leader's job may run again.
+// leaderCrashesDuringJobs runs a job on every node and crashes the leader. A new leader must dispatch builds, and
+// only the old leader's job may run again.
 func leaderCrashesDuringJobs(t *testing.T, l *testcluster.Lab) {
 	jobs := make(map[*testcluster.Node]gatedBuild)
 	for _, n := range l.Nodes {

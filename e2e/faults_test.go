@@ -19,12 +19,11 @@ import (
 	"github.com/codepr/narwhal/supervise"
 )
 
-// quick are the flags of clusters whose nodes are lost: the same everywhere, so
-// that a node counts as lost soon, though not where it only waits for its turn, and four jobs of half a CPU fit on each.
+// fastFlags are for clusters in which a test kills nodes. A dead node is declared lost soon, but a node that is only
+// waiting for a CPU is not. Each node has room for four jobs of half a CPU.
 var fastFlags = []string{"--suspect-after", "2s", "--lost-after", "15s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}
 
-// TestNodesDieUnderLoad crashes the leader, and then all nodes, with builds queued
-// and running and more coming in.
+// TestCrashUnderLoad crashes the leader, and then all nodes, while builds are queued and running and more arrive.
 func TestCrashUnderLoad(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -41,7 +40,7 @@ func TestCrashUnderLoad(t *testing.T) {
 
 func crashUnderLoad(t *testing.T, l *testcluster.Lab, crash func(*testing.T) []*testcluster.Node) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
-	gate := filepath.Join(t.TempDir(), "died") // until then the jobs run
+	gate := filepath.Join(t.TempDir(), "died") // the jobs run until this file exists
 	sha := commit(t, r, strings.ReplaceAll(ran.file(`
 resources: {cpu: 500m, memory: 16Mi}
 steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER"}]
@@ -64,7 +63,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 			must(t, n.Up(deadline(t, waitTimeout)))
 		}
 	}
-	// While the others elect: what is asked for now is taken all the same.
+	// Builds that are requested during the election must be accepted too.
 	must(t, createAll(deadline(t, waitTimeout), c, r, sha, rest))
 	for _, id := range ids {
 		b := awaitEnd(t, c, id)
@@ -81,8 +80,7 @@ steps: [{command: "while [ ! -e DIED ]; do sleep 0.05; done; echo $NARWHAL_BUILD
 	wantBuilds(t, l, want)
 }
 
-// wantBuilds waits until every node knows the same builds: one that follows the log
-// is a moment behind.
+// wantBuilds waits until every node lists exactly these builds. A follower may lag briefly.
 func wantBuilds(t *testing.T, l *testcluster.Lab, want []fsm.BuildID) {
 	t.Helper()
 	for _, n := range l.Nodes {
@@ -94,8 +92,8 @@ func wantBuilds(t *testing.T, l *testcluster.Lab, want []fsm.BuildID) {
 	}
 }
 
-// createAll starts a build for each of ids, four at a time. Each is sent until it
-// is answered.
+// createAll creates one build for each element of ids, four at a time, and stores its ID there. The client retries
+// each request until it gets a response.
 func createAll(ctx context.Context, c *client.Client, r *testcluster.Repository, sha string, ids []fsm.BuildID) error {
 	senders, ctx := errgroup.WithContext(ctx)
 	senders.SetLimit(4)
@@ -109,7 +107,7 @@ func createAll(ctx context.Context, c *client.Client, r *testcluster.Repository,
 	return senders.Wait()
 }
 
-// busyLeader waits until the leader has jobs and others are queued.
+// awaitBusyLeader waits until the leader runs jobs and more are queued, and returns it.
 func awaitBusyLeader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
 	leaderNode, c := leader(t, l), anyNode(t, l)
@@ -128,7 +126,7 @@ func awaitBusyLeader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	return leaderNode
 }
 
-// allBuilds are the IDs of all builds, the oldest first.
+// allBuilds returns the IDs of all builds, oldest first.
 func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 	t.Helper()
 	page, err := c.Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
@@ -141,14 +139,14 @@ func allBuilds(t *testing.T, c *client.Client) []fsm.BuildID {
 	return ids
 }
 
-// buildsNow is allBuilds at the leader: another node may not have heard of the last yet.
+// buildsAtLeader is allBuilds read from the leader, because another node may lag.
 func buildsAtLeader(t *testing.T, l *testcluster.Lab) []fsm.BuildID {
 	t.Helper()
 	return allBuilds(t, nodeClient(t, leader(t, l)))
 }
 
-// checkAttempts holds a build that passed to: one result a job, nothing tried
-// again but what was on a node that died, and no step run twice on a node.
+// checkAttempts checks the attempts of a build that passed. Each job has one result, only attempts on dead nodes
+// were retried, and no attempt ran its step twice.
 func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledger) {
 	t.Helper()
 	died := func(id fsm.NodeID) bool {
@@ -159,7 +157,7 @@ func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledg
 			last := i == len(j.Attempts)-1
 			switch {
 			case last && a.Status == fsm.Passed:
-			case !last && died(a.Node) && (a.Cause == fsm.CauseNodeLost || a.Status == fsm.Canceled): // canceled: it never began
+			case !last && died(a.Node) && (a.Cause == fsm.CauseNodeLost || a.Status == fsm.Canceled): // canceled: it never started
 			default:
 				t.Errorf("attempt %d of %s: %s", a.N, j.ID, summarize(b))
 			}
@@ -171,8 +169,7 @@ func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledg
 	}
 }
 
-// TestNodeDies takes a node away that runs a job: in the ways that machines and
-// processes end.
+// TestNodeFailure stops a node that runs a job, in each of the ways in which a host or a process can end.
 func TestNodeFailure(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -182,7 +179,8 @@ func TestNodeFailure(t *testing.T) {
 	t.Run("two, one after the other", func(t *testing.T) { twoNodesCrash(t, l) })
 }
 
-// twoDie has a job lose two nodes: it is quarantined, and not tried on a third.
+// twoNodesCrash crashes the node of two successive attempts. The job must be quarantined instead of retried a third
+// time.
 func twoNodesCrash(t *testing.T, l *testcluster.Lab) {
 	h := startGatedBuild(t, l, follower(t, l))
 	for attempt := 1; attempt <= 2; attempt++ {
@@ -215,15 +213,15 @@ func twoNodesCrash(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// held is a build whose step waits for a sign.
+// gatedBuild is a build whose step waits until the test creates the gate file.
 type gatedBuild struct {
-	client *client.Client // of all nodes
+	client *client.Client // uses all nodes
 	build  fsm.BuildID
 	ran    ledger // "ATTEMPT begins PID", then "ATTEMPT ends"
 	gate   string
 }
 
-// hold starts such a build on a node, and returns when its step runs.
+// startGatedBuild starts a gatedBuild on n, and returns once its step is running.
 func startGatedBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) gatedBuild {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
@@ -242,7 +240,7 @@ steps:
 	return h
 }
 
-// begun waits until the step of an attempt runs, and returns its process's ID.
+// awaitAttempt waits until the step of the given attempt is running, and returns its PID.
 func (h gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
 	t.Helper()
 	begins := strconv.Itoa(attempt) + " begins "
@@ -259,13 +257,13 @@ func (h gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
 	return pid
 }
 
-// release lets the step end.
+// release lets the step finish.
 func (h gatedBuild) release(t *testing.T) {
 	t.Helper()
 	must(t, os.WriteFile(h.gate, nil, 0o600))
 }
 
-// wantSecondAttempt has the build pass with its second attempt, the first one lost.
+// wantSecondAttempt checks that the first attempt was lost on the given node and that the second passed.
 func (h gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api.Build {
 	t.Helper()
 	b := awaitEnd(t, h.client, h.build)
@@ -280,7 +278,7 @@ func (h gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api
 	return b
 }
 
-// gone reports whether a process has ended, whoever is to reap it.
+// processExited reports whether a process has exited, even if it has not been reaped yet.
 func processExited(t *testing.T, pid int) bool {
 	t.Helper()
 	all, err := supervise.Processes()
@@ -317,11 +315,11 @@ func hostCrashes(t *testing.T, l *testcluster.Lab) {
 	if full := firstLog(); !strings.HasPrefix(full, copied) {
 		t.Errorf("with its node back the log of the first attempt is\n%sand was\n%s", full, copied)
 	}
-	h.wantSecondAttempt(t, victim) // its return changes nothing
+	h.wantSecondAttempt(t, victim) // the node's return changes nothing
 }
 
-// processRestarts ends the narwhal process alone, and starts it again at once.
-// What it ran must not run on beside the second attempt.
+// processRestarts stops only the narwhal process and restarts it at once. The first attempt's processes must be gone
+// before the second attempt runs.
 func processRestarts(t *testing.T, l *testcluster.Lab, stop func(*testcluster.Node) error) {
 	n := follower(t, l)
 	h := startGatedBuild(t, l, n)

@@ -15,7 +15,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// deploys writes to files for as long as it runs, ignores TERM, and leaves its session.
+// deployJob is a job that must not run on two nodes at once. It keeps writing to two files, ignores SIGTERM, and has
+// a child in a separate session.
 const deployJob = `
 on_node_loss: fail
 steps:
@@ -25,8 +26,8 @@ steps:
       while :; do echo . >> here; sleep 0.05; done
 `
 
-// TestNeverOnTwoNodes kills narwhal, or freezes it, on the node that runs a job which
-// must not run twice at a time: by when the job is given up, nothing of it runs.
+// TestExclusiveJobIsFenced kills or freezes narwhal on the node of a job that must not run on two nodes at once. All
+// of the job's processes must have stopped before the leader declares it lost.
 func TestExclusiveJobIsFenced(t *testing.T) {
 	t.Parallel()
 	for executor, file := range map[string]string{"process": smallJob + deployJob, "docker": inBusybox + deployJob} {
@@ -38,7 +39,7 @@ func TestExclusiveJobIsFenced(t *testing.T) {
 					return l
 				}
 			}
-			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}}) // a node that was killed leaves what it made ahead, until it is back for a while
+			l := start(t, testcluster.Options{Args: []string{"--warm", "0"}}) // a killed node removes its pre-warmed containers only some time after its restart
 			t.Run("narwhal is killed", func(t *testing.T) {
 				checkFencing(t, l, file, (*testcluster.Node).Kill, func(n *testcluster.Node) error { return n.Start(deadline(t, waitTimeout)) })
 			})
@@ -85,8 +86,8 @@ func checkFencing(t *testing.T, l *testcluster.Lab, file string, stop, resume fu
 	})
 }
 
-// TestDeploymentOutlivesNarwhal kills narwhal on the node of such a job and starts it again
-// within the lease: the job doesn't notice, and has the lease of the new one.
+// TestExclusiveJobSurvivesRestart kills narwhal on the node of such a job and restarts it within the lease. The job
+// must keep running under the new process's lease.
 func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	const lease = 40 * time.Second
@@ -96,7 +97,7 @@ func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	j := awaitRunning(t, c, created.ID, "build")
 	awaitWriting(t, l, j)
 	must(t, n.Kill())
-	leaseEnd := time.Now().Add(lease) // whatever the killed one had
+	leaseEnd := time.Now().Add(lease) // the old lease has expired by then
 	must(t, n.Start(deadline(t, waitTimeout)))
 	await(t, "the job to go on", func(context.Context) (bool, error) { return lastWrite(t, n, j).After(leaseEnd), nil })
 	c = anyNode(t, l)
@@ -107,7 +108,7 @@ func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	}
 }
 
-// awaitWriting waits until a deployment does what it does.
+// awaitWriting waits until a deployJob has started to write.
 func awaitWriting(t *testing.T, l *testcluster.Lab, j api.Job) {
 	t.Helper()
 	await(t, "the job to write", func(context.Context) (bool, error) {
@@ -115,12 +116,12 @@ func awaitWriting(t *testing.T, l *testcluster.Lab, j api.Job) {
 	})
 }
 
-// workspace is where a job's first attempt runs, on its node.
+// workspace returns the workspace directory of a job's first attempt on n.
 func workspace(n *testcluster.Node, j api.Job) string {
 	return filepath.Join(n.Dir, "attempts", j.ID.String()+"-1", "src")
 }
 
-// written is when the deployment was last seen to run; zero where it was not.
+// lastWrite returns when a deployJob last wrote to its files, or zero if it has not created both.
 func lastWrite(t *testing.T, n *testcluster.Node, j api.Job) (last time.Time) {
 	t.Helper()
 	for _, name := range []string{"here", "away"} {

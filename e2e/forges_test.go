@@ -20,15 +20,15 @@ import (
 
 const statusToken = "a token that may set a status"
 
-// forges are GitHub, GitLab and Gitea on one host, each with a group of its name, and a
-// cluster that they tell of pushes.
+// forgeCluster is a cluster together with fakes of GitHub, GitLab and Gitea that send it webhooks. The fakes share
+// one host, and each has a group named after its kind.
 type forgeCluster struct {
 	*forge
 	*testcluster.Lab
 	apis     map[string]*forgetest.Forge
-	receiver *webhookReceiver // at /ear
+	receiver *webhookReceiver // served at /ear
 
-	spans spanCollector // of the cluster's traces
+	spans spanCollector // receives the cluster's traces
 }
 
 func newForgeCluster(t *testing.T) *forgeCluster {
@@ -58,7 +58,7 @@ func newForgeCluster(t *testing.T) *forgeCluster {
 	return f
 }
 
-// narwhal runs a command at a node, with something on its standard input.
+// runNarwhal runs a narwhal command against n with the given standard input.
 func runNarwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string) (stdout string, err error) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, args...)
@@ -72,7 +72,7 @@ func runNarwhal(t *testing.T, n *testcluster.Node, stdin string, args ...string)
 	return string(out), err
 }
 
-// pushed has a kind of forge tell a node of a push.
+// sendPush sends n a push webhook in the format of the given kind of forge, and returns the build's ID.
 func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, r *testcluster.Repository, sha string) fsm.BuildID {
 	t.Helper()
 	body := f.pushBody(t, r, sha)
@@ -96,7 +96,8 @@ func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, 
 	return a.Build
 }
 
-// settled waits until a forge has been told all, and returns what it shows of a commit.
+// awaitStatuses waits until no status is pending for a forge, and returns the statuses that it received for a
+// commit.
 func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest.Status {
 	t.Helper()
 	await(t, kind+" to be told", func(ctx context.Context) (bool, error) {
@@ -111,8 +112,8 @@ func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest
 	return f.apis[kind].Taken(sha)
 }
 
-// TestForges pushes to each kind of forge, and looks at the status that it shows: also
-// where it was away, and the leader died meanwhile.
+// TestForgeStatuses pushes to each kind of forge and checks the commit statuses that it receives, also after a forge
+// outage during which the leader died.
 func TestForgeStatuses(t *testing.T) {
 	t.Parallel()
 	f := newForgeCluster(t)
@@ -147,8 +148,8 @@ func TestForgeStatuses(t *testing.T) {
 	f.checkRevokedToken(t, repos["github"])
 }
 
-// comeBack has the forges be away while a build of each passes and the leader dies, and
-// looks at what they show afterwards. The leader stays dead.
+// checkOutage makes the forges unavailable while one build for each passes and the leader is killed, and then checks
+// the statuses that they receive. It returns the old leader, which it does not restart.
 func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.Repository, ends map[fsm.BuildID]fsm.Status) (dead *testcluster.Node) {
 	t.Helper()
 	unavailable := func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) }
@@ -180,7 +181,8 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 	return dead
 }
 
-// refuses has a forge withdraw the token: that is seen, and another one makes it good.
+// checkRevokedToken revokes the token at the forge. The rejection must be visible, and setting a new token must
+// deliver the status.
 func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository) {
 	f.apis["github"].Allow("another token")
 	sha := commit(t, r, smallJob+"steps: [{command: echo}]\n")

@@ -11,9 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestFrozenNodeKeepsNobodyWaiting freezes the only node that could take the second copy of
-// a job's files, just before they go there. The connections that jobs before it have left are
-// still open; the job ends all the same.
+// TestFrozenPeerDoesNotBlockJobs freezes the only node that could store the second replica of a job's artifacts,
+// just before they are sent. The connections from earlier jobs are still open. The job must finish anyway.
 func TestFrozenPeerDoesNotBlockJobs(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})

@@ -15,7 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// fillDisk takes all the room that is left on the file system of a folder.
+// fillDisk uses up all free space on the file system of dir, until free is called.
 func fillDisk(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	path := filepath.Join(dir, "others")
@@ -35,9 +35,9 @@ func fillDisk(t *testing.T, dir string) (free func()) {
 	return func() { must(t, os.Remove(path)) }
 }
 
-// TestNoRoomForTheLog takes a voter the last byte of its disk, as a follower and as the
-// leader: the others go on, it says what is wrong, starts again like that, and goes on too
-// once there is room.
+// TestVoterOutOfSpace fills a voter's disk to the last byte, first as a follower and then as the leader. The other
+// nodes must keep working. The voter must report the full disk, be able to restart, and accept jobs again once space
+// is freed.
 func TestVoterOutOfSpace(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -57,7 +57,7 @@ func TestVoterOutOfSpace(t *testing.T) {
 	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	t.Run("a follower", func(t *testing.T) {
-		for leader(t, l) == n { // a busy machine may have made it so
+		for leader(t, l) == n { // a busy machine may have caused an election
 			must(t, n.Stop())
 			must(t, n.Start(deadline(t, waitTimeout)))
 			settle(t, l)
@@ -86,7 +86,7 @@ func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk stri
 		at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
 		return err == nil && at >= 0 && nodes[at].DiskFull, err
 	})
-	// Gossip tells people of it; that the scheduler knows is seen by a job for this node alone.
+	// The node list gets this from gossip. A job pinned to the node shows that the scheduler also knows.
 	r := repository(t)
 	pinned := trigger(t, c, r, commit(t, r, smallJob+"labels: {node: "+n.Name+"}\nsteps: [{command: 'true'}]\n"))
 	b := awaitBuild(t, c, pinned.ID, "the job is there", func(b api.Build) bool { return len(b.Jobs) == 2 })
@@ -94,23 +94,23 @@ func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk stri
 	for range 10 {
 		passesElsewhere(t, c, n)
 	}
-	wantAgreement(t, l) // the room that the log has kept for itself is enough
+	wantAgreement(t, l) // the space reserved for the Raft log is enough
 	if !n.Running() {
 		t.Fatalf("it ended: %v", n.Exit())
 	}
 	for range 2 {
 		must(t, n.Crash())
-		free = fillDisk(t, disk) // also what its last start has left
+		free = fillDisk(t, disk) // also the space that the last start freed
 		must(t, n.Start(deadline(t, waitTimeout)))
 		wantAgreement(t, l)
 	}
 	free()
-	wantStatus(t, awaitEnd(t, c, pinned.ID), fsm.Passed) // once it takes jobs again
+	wantStatus(t, awaitEnd(t, c, pinned.ID), fsm.Passed) // the node accepts jobs again
 	settle(t, l)
 	wantAgreement(t, l)
 }
 
-// passesElsewhere has a build pass without the node.
+// passesElsewhere checks that a new build passes without using n.
 func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 	t.Helper()
 	r := repository(t)

@@ -21,15 +21,14 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestJobsAreKeptOffThePorts: a job reaches its machine by its network's gateway, and
-// there hears nothing of narwhal: not after narwhal was killed while the job ran, not
-// while it starts again, and not from a network that the killed one has made. That is so
-// without the firewall too.
+// TestJobsCannotReachOwnNode checks that a job, which can reach its host through the network's gateway, gets no
+// response from narwhal's ports there. This must hold after narwhal is killed during the job, while it restarts, and
+// on a network that the killed process created. The test runs without the job firewall.
 func TestJobsCannotReachOwnNode(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--warm", "0", "--job-firewall=false"}})
 	n := l.Nodes[0]
-	host := bridgeAddress(t, e) // lab nodes have loopback alone, where no job comes anyway
+	host := bridgeAddress(t, e) // test nodes listen only on loopback, which jobs cannot reach anyway
 	must(t, n.Kill())
 	must(t, n.Move(host))
 	must(t, n.Start(deadline(t, waitTimeout)))
@@ -102,9 +101,9 @@ jobs:
 	}
 }
 
-// TestJobsAreKeptOffOtherNodes: to a job the ports of all nodes are closed, also while its own
-// is killed and starts again, and nothing else is at their address. A node that is told not
-// to see to that doesn't, and says so.
+// TestJobsCannotReachOtherNodes checks that the job firewall blocks the ports of all nodes, even while the job's own
+// node is killed and restarts, and leaves other ports on their address open. A node with --job-firewall=false must
+// not block them, and the status must show that.
 func TestJobsCannotReachOtherNodes(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 2, Args: []string{"--warm", "0"}})
@@ -186,8 +185,8 @@ jobs:
 	}
 }
 
-// TestNoFirewall: where a machine has no nft, a node that was told to have the firewall
-// doesn't start. Any other does, and says what is missing.
+// TestMissingNft runs nodes on a host without nft. A node with an explicit --job-firewall must fail to start.
+// Without the flag it must start and report what is missing.
 func TestMissingNft(t *testing.T) {
 	t.Parallel()
 	git, err := exec.LookPath("git")
@@ -211,13 +210,12 @@ func TestMissingNft(t *testing.T) {
 	}
 }
 
-// dropTable removes the nftables table of a node, and reports whether there was one.
+// dropTable deletes a node's nftables table, and reports whether it existed.
 func dropTable(ctx context.Context, n *testcluster.Node) bool {
 	return exec.CommandContext(ctx, "nft", "delete", "table", "inet", "narwhal_"+string(n.ID)).Run() == nil
 }
 
-// TestContainersAsTheOperatorSays: where they have their addresses from, how many
-// processes they have, and that no image is pulled.
+// TestContainerFlags checks that --job-networks, --job-processes and --pull apply to containers.
 func TestContainerFlags(t *testing.T) {
 	t.Parallel()
 	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--pull", "never", "--job-networks", "10.177.0.0/20", "--job-processes", "99"}})
@@ -238,7 +236,7 @@ jobs:
 	}
 }
 
-// bridge is the machine's address on the engine's own network.
+// bridgeAddress returns the host's address on the engine's default bridge network.
 func bridgeAddress(t *testing.T, e engine) string {
 	t.Helper()
 	found, err := e.api.NetworkInspect(deadline(t, waitTimeout), "bridge", network.InspectOptions{})
@@ -251,7 +249,7 @@ func bridgeAddress(t *testing.T, e engine) string {
 	return subnet.Masked().Addr().Next().String()
 }
 
-// greets is what somebody at addr answers to a word.
+// exchange sends payload to addr and returns the start of the response.
 func exchange(t *testing.T, addr string, payload []byte) []byte {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", addr, waitTimeout)
@@ -268,7 +266,7 @@ func exchange(t *testing.T, addr string, payload []byte) []byte {
 	return data[:got]
 }
 
-// clientHello is the first word of whoever speaks TLS.
+// clientHello returns the first message of a TLS handshake.
 func clientHello(t *testing.T) []byte {
 	t.Helper()
 	ours, theirs := net.Pipe()

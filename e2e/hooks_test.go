@@ -28,11 +28,11 @@ import (
 
 const webhookSecret = "a secret of the forge and narwhal"
 
-// forge is a git server by HTTP, which sends webhooks as GitHub does.
+// forge is a git HTTP server. Its helpers create webhooks in GitHub's format.
 type forge struct {
-	url  string // of the server
+	url  string // the server's URL
 	host string
-	root string // the repositories
+	root string // the directory of the repositories
 }
 
 func newForge(t *testing.T) *forge {
@@ -40,7 +40,7 @@ func newForge(t *testing.T) *forge {
 	return newForgeWithMiddleware(t, func(next http.Handler) http.Handler { return next })
 }
 
-// newForgeBehind is newForge with something before it.
+// newForgeWithMiddleware is newForge with middleware in front of the git handler.
 func newForgeWithMiddleware(t *testing.T, middleware func(next http.Handler) http.Handler) *forge {
 	t.Helper()
 	path, err := exec.Command("git", "--exec-path").Output()
@@ -55,7 +55,7 @@ func newForgeWithMiddleware(t *testing.T, middleware func(next http.Handler) htt
 	return f
 }
 
-// repository makes one that the forge serves.
+// repository creates a repository on the forge.
 func (f *forge) repository(t *testing.T, name string) *testcluster.Repository {
 	t.Helper()
 	r, err := testcluster.NewRepository(filepath.Join(f.root, name+".git"), name)
@@ -63,12 +63,12 @@ func (f *forge) repository(t *testing.T, name string) *testcluster.Repository {
 	return r
 }
 
-// push is the body of the webhook that tells of a push to main.
+// pushBody returns the webhook body for a push to main.
 func (f *forge) pushBody(t *testing.T, r *testcluster.Repository, sha string) []byte {
 	return pushPayload(t, r.Name, f.url+"/"+r.Name+".git", "main", sha)
 }
 
-// pushOf is the body of the webhook that tells of a push to a branch.
+// pushPayload returns the webhook body for a push to a branch.
 func pushPayload(t *testing.T, repo, clone, branch, sha string) []byte {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{
@@ -80,8 +80,7 @@ func pushPayload(t *testing.T, repo, clone, branch, sha string) []byte {
 	return body
 }
 
-// deletionOf is the body of the webhook that tells that a branch, whose head was
-// sha, was deleted.
+// deletionPayload returns the webhook body for the deletion of a branch whose head was sha.
 func deletionPayload(t *testing.T, repo, clone, branch, sha string) []byte {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{
@@ -92,7 +91,7 @@ func deletionPayload(t *testing.T, repo, clone, branch, sha string) []byte {
 	return body
 }
 
-// scheduled are the branches of which narwhal schedules lists something.
+// scheduledBranches returns the branches that `narwhal schedules` lists, separated by spaces.
 func scheduledBranches(t *testing.T, n *testcluster.Node, repo string) string {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, "schedules", "--json", "--repo", repo)
@@ -108,7 +107,7 @@ func scheduledBranches(t *testing.T, n *testcluster.Node, repo string) string {
 	return strings.Join(branches, " ")
 }
 
-// answer is what a node says to a webhook.
+// webhookResponse is a node's response to a webhook.
 type webhookResponse struct {
 	code   int
 	Build  fsm.BuildID
@@ -116,7 +115,7 @@ type webhookResponse struct {
 	Detail string
 }
 
-// send posts a webhook to a node. Empty values leave their header out.
+// sendWebhook posts a webhook with the given headers to a node.
 func sendWebhook(ctx context.Context, n *testcluster.Node, path string, body []byte, header map[string]string) (webhookResponse, error) {
 	var a webhookResponse
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.API+path, bytes.NewReader(body))
@@ -136,7 +135,7 @@ func sendWebhook(ctx context.Context, n *testcluster.Node, path string, body []b
 	return a, json.NewDecoder(resp.Body).Decode(&a)
 }
 
-// delivery are the headers of a GitHub webhook, signed with key.
+// signedHeaders returns the headers of a GitHub push webhook, signed with key.
 func signedHeaders(id, key string, body []byte) map[string]string {
 	mac := hmac.New(sha256.New, []byte(key))
 	mac.Write(body)
@@ -157,8 +156,8 @@ func TestWebhooks(t *testing.T) {
 	t.Run("no token", func(t *testing.T) { noToken(t, l) })
 }
 
-// gitHub sends a push to a follower, forged and then signed; and sends it again in
-// all ways that happen.
+// gitHubPush sends a push to a follower, first with invalid signatures and then with a valid one. It then redelivers
+// the push in each way that forges do.
 func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	ctx := deadline(t, waitTimeout)
 	n, ran := follower(t, l), newLedger(t)
@@ -190,7 +189,7 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	if first.code != http.StatusAccepted || first.Build == 0 || first.Known {
 		t.Fatalf("a signed webhook is answered %+v", first)
 	}
-	// Replayed while it may run, by the same delivery and others, at all nodes.
+	// Redeliver to all nodes while the build may be running, with the same and with new delivery IDs.
 	var replays errgroup.Group
 	for i := range 9 {
 		replays.Go(func() error {
@@ -207,7 +206,7 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	if b.Repo != r.Name || b.SHA != sha || b.Event != fsm.EventPush || b.Author != "Otter" {
 		t.Errorf("the build is of %s at %s by %s, event %s", b.Repo, b.SHA, b.Author, b.Event)
 	}
-	late, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("d99", webhookSecret, body)) // redelivered after its end
+	late, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("d99", webhookSecret, body)) // after the build has ended
 	must(t, err)
 	if builds := buildsAtLeader(t, l); late.Build != first.Build || len(builds) != 1 {
 		t.Errorf("a redelivery is answered %+v; the builds are %v", late, builds)
@@ -217,8 +216,8 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	}
 }
 
-// deletedBranch deletes a branch that has a schedule, and replays that once it has
-// been pushed anew.
+// deletedBranch deletes a branch that has a schedule. It then pushes the branch again and redelivers the deletion,
+// which must have no effect.
 func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 	ctx := deadline(t, waitTimeout)
 	n, r := follower(t, l), f.repository(t, "acme/nightly")
@@ -270,7 +269,7 @@ func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 	}
 }
 
-// wantDropped looks for the webhook in the audit log.
+// awaitSchedulesDropped waits until the audit log records that a webhook dropped the branch's schedules.
 func awaitSchedulesDropped(t *testing.T, l *testcluster.Lab, repo, branch string) {
 	t.Helper()
 	await(t, "the webhook in the audit log", func(ctx context.Context) (bool, error) {
@@ -284,8 +283,8 @@ func awaitSchedulesDropped(t *testing.T, l *testcluster.Lab, repo, branch string
 	})
 }
 
-// commitHook tells of a commit as the original's agent was told, with a token and
-// with a signature.
+// commitHook posts a commit to /commit, the route of the original narwhal agent, once with a token and once with a
+// signature.
 func commitHook(t *testing.T, l *testcluster.Lab) {
 	ctx := deadline(t, waitTimeout)
 	n, r, ran := follower(t, l), repository(t), newLedger(t)
@@ -315,7 +314,7 @@ func commitHook(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// noToken asks every node for everything without a token, on loopback.
+// noToken checks that every node rejects requests without a valid token, even on loopback.
 func noToken(t *testing.T, l *testcluster.Lab) {
 	status := func(n *testcluster.Node, method, path, token string) int {
 		t.Helper()

@@ -23,7 +23,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// webhooked is a cluster that takes a forge's webhooks.
+// webhookCluster starts a cluster that accepts webhooks from f.
 func webhookCluster(t *testing.T, f *forge) *testcluster.Lab {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
@@ -31,7 +31,7 @@ func webhookCluster(t *testing.T, f *forge) *testcluster.Lab {
 	return cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
 }
 
-// hooks runs narwhal hooks at a node; its standard output is JSON.
+// runHooks runs `narwhal hooks` against n and decodes its JSON output into out.
 func runHooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stderr string, err error) {
 	t.Helper()
 	cmd := exec.CommandContext(deadline(t, waitTimeout), binary, append([]string{"hooks"}, args...)...)
@@ -57,7 +57,7 @@ func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Deliv
 	return l.Deliveries
 }
 
-// TestDeliveries sends webhooks to one node, and looks at them and replays them at others.
+// TestDeliveries sends webhooks to one node, and lists, shows and replays them through other nodes.
 func TestDeliveries(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
@@ -134,7 +134,7 @@ func TestDeliveries(t *testing.T) {
 		t.Errorf("the step has written %q", got)
 	}
 
-	// Without the node that took them, the others say whose are missing.
+	// While the receiving node is down, the others report that its deliveries are missing.
 	must(t, recipient.Kill())
 	var rest api.DeliveryList
 	if stderr, err := runHooks(t, other, &rest, "list"); err != nil || len(rest.Deliveries) != 0 || len(rest.Missing) != 1 || !strings.Contains(stderr, recipient.Name) {
@@ -155,8 +155,8 @@ func otherNode(l *testcluster.Lab, except *testcluster.Node) *testcluster.Node {
 	return nil
 }
 
-// TestKilledBetweenKeepAndHandIn sends webhooks to a node that reaches no leader, and
-// kills it while it looks for one.
+// TestWebhookSurvivesKill sends a webhook to a node that cannot reach a leader, and kills the node after it has
+// stored the webhook. The commit must be built once after the restart.
 func TestWebhookSurvivesKill(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
@@ -167,7 +167,7 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	body := f.pushBody(t, r, sha)
 	resume := freezeOthers(t, l, n)
 	var sender errgroup.Group
-	sender.Go(func() error { // of whom nobody ever hears whether it arrived
+	sender.Go(func() error { // the sender never learns whether the webhook arrived
 		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 		if err == nil && a.code == http.StatusAccepted {
 			return fmt.Errorf("without a leader it is answered %+v", a)
@@ -195,8 +195,7 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	}
 }
 
-// halt stops all processes but one node's, as a machine that hangs would, until the
-// function that it returns is called.
+// freezeOthers sends SIGSTOP to all nodes but one, as if their hosts hung, until resume is called.
 func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (resume func()) {
 	t.Helper()
 	signal := func(s syscall.Signal) {
@@ -211,22 +210,21 @@ func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (r
 	return func() { signal(syscall.SIGCONT) }
 }
 
-// handedIn waits until the only webhook that a node has taken is handed in, and its build
-// has ended.
+// awaitWebhookBuild waits until the only webhook that n received is enqueued and its build has ended.
 func awaitWebhookBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
 	t.Helper()
 	var settled api.Delivery
 	await(t, "the webhook to be handed in", func(context.Context) (bool, error) {
 		all := deliveriesAt(t, n)
 		settled = all[0]
-		// Known, where the leader that was halted read after all what the dead node sent.
+		// The status is Known if the frozen leader later read the request that the killed node had sent.
 		return len(all) == 1 && (settled.Status == inbox.Accepted || settled.Status == inbox.Known), fmt.Errorf("there are %+v", all)
 	})
 	return awaitEnd(t, anyNode(t, l), settled.Build)
 }
 
-// TestNoLeaderForAWhile has a webhook come while nobody leads: the forge is told to send
-// it again, and does not have to.
+// TestWebhookWithoutLeader sends a webhook while there is no leader. The response asks the forge to retry, but the
+// commit must be built even if it does not.
 func TestWebhookWithoutLeader(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
@@ -251,8 +249,8 @@ func TestWebhookWithoutLeader(t *testing.T) {
 	}
 }
 
-// TestLateWebhook has a node be frozen with a webhook that it could not hand in, while its branch
-// is pushed to again: the older commit is not built as the newest.
+// TestLateWebhook freezes a node that holds a pending webhook, and pushes to the same branch again. The older commit
+// must not be built after the newer one.
 func TestLateWebhook(t *testing.T) {
 	t.Parallel()
 	f := newForge(t)
@@ -270,7 +268,7 @@ func TestLateWebhook(t *testing.T) {
 	if a := push(otherNode(l, n), first, "d1"); a.code != http.StatusAccepted {
 		t.Fatalf("it is answered %+v", a)
 	}
-	for _, other := range l.Nodes { // not halted: the leader would read later what it was sent
+	for _, other := range l.Nodes { // kill them: a frozen leader would read the request later
 		if other != n {
 			must(t, other.Kill())
 		}
@@ -279,7 +277,7 @@ func TestLateWebhook(t *testing.T) {
 		t.Errorf("without a leader it is answered %+v", a)
 	}
 	must(t, n.Signal(syscall.SIGSTOP))
-	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can ask the remote
+	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can poll the remote
 	for _, other := range l.Nodes {
 		if other != n {
 			must(t, other.Start(deadline(t, waitTimeout)))
@@ -292,7 +290,7 @@ func TestLateWebhook(t *testing.T) {
 		return a.code == http.StatusAccepted, fmt.Errorf("it is answered %+v", a)
 	})
 	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
-	sleep(t, 10*time.Second) // what has waited for less is on its usual way
+	sleep(t, 10*time.Second) // a webhook that has waited less is not treated as late
 	must(t, n.Signal(syscall.SIGCONT))
 	var delayed api.Delivery
 	await(t, "the old webhook to be handed in", func(context.Context) (bool, error) {

@@ -16,8 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestJoin has nodes come to a cluster that they may join, and to one that they
-// may not.
+// TestJoin checks that a node cannot join with a wrong token, or join a cluster other than its own.
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	ours := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
@@ -28,10 +27,10 @@ func TestJoin(t *testing.T) {
 	t.Run("two clusters", func(t *testing.T) { twoClusters(t, ours, theirs) })
 }
 
-// unharmed has a cluster of one node build, and know no other node.
+// wantHealthyAlone checks that a one-node cluster can run builds and lists no other node.
 func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
-	settle(t, l) // it may have been restarted a moment ago
+	settle(t, l) // it may have just restarted
 	n := l.Nodes[0]
 	c := nodeClient(t, n)
 	nodes, err := c.Nodes(deadline(t, waitTimeout))
@@ -42,8 +41,8 @@ func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
 	runBuilds(t, c, 2)
 }
 
-// refused starts a node that has to end by itself, leaving nothing that a later
-// start would take for a membership.
+// wantJoinRejected starts a node that must exit with the given status and message. It must leave no file that a
+// later start would treat as a membership.
 func wantJoinRejected(t *testing.T, l *testcluster.Lab, status int, why string, args ...string) {
 	t.Helper()
 	n := l.Spare(args...)
@@ -61,7 +60,7 @@ func wrongToken(t *testing.T, l *testcluster.Lab) {
 	good := strings.TrimSpace(string(data))
 	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster(), "--token", "NWL1-nonsense")
 	wantJoinRejected(t, l, 1, "token", "--join", n.Cluster())
-	// The cluster's own, but for one letter of the secret.
+	// The cluster's own token, with one letter of the secret changed.
 	last := good[len(good)-2]
 	other := byte('a')
 	if last == other {
@@ -77,12 +76,12 @@ func foreignToken(t *testing.T, ours, theirs *testcluster.Lab) {
 	wantHealthyAlone(t, theirs)
 }
 
-// turnedAway starts a node with --join set to a host of another cluster and expects a rejection. The
-// node ignores a host that does not complete the handshake in time. It is started again only if
-// the host was measured to be paused.
+// wantForeignHostRejected starts a node with --join set to a host of another cluster, and expects a rejection. The
+// node ignores a host that does not complete the handshake in time. It is started again only if the host was
+// measured to be paused.
 func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 	t.Helper()
-	const hostBudget = time.Second // of the two seconds that both sides have for the handshake
+	const hostBudget = time.Second // of the two seconds that the handshake may take
 	for ctx := deadline(t, waitTimeout); ; must(t, n.Stop()) {
 		from, ignored := len(n.Log()), false
 		longestPause := measurePauses(t, host)
@@ -102,8 +101,8 @@ func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 	wantExit(t, n, 78, "another cluster")
 }
 
-// othersDirectory restarts a node with its data directory, told to join another
-// cluster, with that one's token.
+// foreignDataDir restarts a node with its existing data directory, but with the address and the token of another
+// cluster.
 func foreignDataDir(t *testing.T, ours, theirs *testcluster.Lab) {
 	n := theirs.Nodes[0]
 	must(t, n.Stop())
@@ -115,8 +114,8 @@ func foreignDataDir(t *testing.T, ours, theirs *testcluster.Lab) {
 	wantHealthyAlone(t, theirs)
 }
 
-// twoClusters restarts the nodes of both, each told to join the other: one after
-// the other, then at the same time. Who finds the other up is refused.
+// twoClusters restarts the nodes of two clusters with --join set to each other: first one at a time, then both at
+// once. A node that finds the other running is rejected.
 func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	pair := []*testcluster.Node{ours.Nodes[0], theirs.Nodes[0]}
 	for i, n := range pair {
@@ -147,8 +146,8 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	wantHealthyAlone(t, theirs)
 }
 
-// TestAddressesChange gives nodes other addresses: one, then all at a time. A
-// fourth node joins, and gets jobs.
+// TestAddressChange changes the address of one node, and then of all nodes at once. A fourth node must still be able
+// to join and run jobs.
 func TestAddressChange(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -192,8 +191,8 @@ func TestAddressChange(t *testing.T) {
 	})
 }
 
-// wantMoved has the cluster know nodes by their new addresses, and each of them run
-// a job.
+// wantMoved checks that every node lists the new addresses of the moved nodes, and that each moved node can run a
+// job.
 func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
 	t.Helper()
 	settle(t, l)

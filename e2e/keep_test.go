@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// artifactsAndReports has a job leave files, which the next job and the API find,
-// from nodes that did not run it.
+// artifactsAndReports checks that a job's artifacts reach the next job, and that every node serves them through the
+// API.
 func artifactsAndReports(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+`
@@ -63,7 +63,7 @@ jobs:
 	}
 }
 
-// cacheOverNodes saves a cache on one node and finds it on another.
+// cacheAcrossNodes saves a cache on one node and restores it on another.
 func cacheAcrossNodes(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	pipelineOn := func(n *testcluster.Node) string {
@@ -81,12 +81,13 @@ steps: [{command: 'cat /cache/deps/file || echo nothing; mkdir -p /cache/deps; e
 		return job(t, b, "build").ID
 	}
 	wantLogLines(t, c, run(l.Nodes[0], "one"), "nothing")
-	wantLogLines(t, c, run(l.Nodes[1], "one"), "of one") // its own key, from another node
-	wantLogLines(t, c, run(l.Nodes[2], "two"), "of one") // another key, by the restore key
-	wantLogLines(t, c, run(l.Nodes[0], "two"), "of two") // which was then saved under its own
+	wantLogLines(t, c, run(l.Nodes[1], "one"), "of one") // exact key, saved on another node
+	wantLogLines(t, c, run(l.Nodes[2], "two"), "of one") // new key, matched by the restore key
+	wantLogLines(t, c, run(l.Nodes[0], "two"), "of two") // the previous job saved the new key
 }
 
-// cacheScopes has a pull request read its base's cache, a branch main's, and both poison nobody's.
+// cacheScopes checks that a pull request can read its base branch's cache and a branch can read main's, but neither
+// can overwrite another scope's cache.
 func cacheScopes(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	const file = inBusybox + `
@@ -100,24 +101,24 @@ steps: [{command: 'cat /cache/k/file || echo nothing; mkdir -p /cache/k; echo "b
 	sha, err = r.Commit("two", map[string]string{"lock": "2"})
 	must(t, err)
 	b = buildPullRequest(t, l, r, sha, 3, false)
-	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // its base's
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // the base branch's cache
 	sha, err = r.Commit("three", map[string]string{"lock": "3"})
 	must(t, err)
 	b = buildPullRequest(t, l, r, sha, 3, false)
-	wantLogLines(t, c, job(t, b, "build").ID, "by pull_request") // its own of before
+	wantLogLines(t, c, job(t, b, "build").ID, "by pull_request") // its own earlier cache
 	b = buildPullRequest(t, l, r, sha, 4, false)
-	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // not another's
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // not another pull request's cache
 	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
-	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // nor the base, though the key is the same
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // the base ignores it too, despite the same key
 	sha, err = r.Commit("four", map[string]string{"lock": "4"})
 	must(t, err)
 	b = awaitEnd(t, c, postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/heads/dev","event":"push"}`, r.Name, r.URL(), sha)))
-	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // another branch reads main's
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // another branch reads main's cache
 	b = awaitEnd(t, c, trigger(t, c, r, sha).ID)
-	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // and main none of what that has saved
+	wantLogLines(t, c, job(t, b, "build").ID, "by manual") // main does not read that branch's cache
 }
 
-// schedule waits for the clock: within the next two minutes a build of each minute.
+// cronSchedule sets a schedule for every minute and waits for its first build.
 func cronSchedule(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+`
@@ -141,6 +142,6 @@ steps: [{command: 'echo "$NARWHAL_EVENT by ${inputs.who}"'}]
 	b = awaitEnd(t, c, found.ID)
 	wantStatus(t, b, fsm.Passed)
 	wantLogLines(t, c, job(t, b, "build").ID, "schedule by clock")
-	// A file without the schedule ends it.
+	// Building a file without the schedule removes it.
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, inBusybox+"steps: [{command: 'true'}]\n")).ID)
 }

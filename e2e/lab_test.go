@@ -18,11 +18,11 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// patience is how long a test waits for anything at all. It is far above what
-// anything takes, since the machine may be busy with other tests.
+// waitTimeout bounds every wait in these tests. It is far longer than anything should take, because other tests may
+// keep the machine busy.
 const waitTimeout = 3 * time.Minute
 
-// deadline is a context that ends after d, or with the test.
+// deadline returns a context that ends after d or when the test ends.
 func deadline(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -30,7 +30,7 @@ func deadline(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// await looks until what is so.
+// await polls check until it returns true. what describes the condition in the failure message.
 func await(t *testing.T, what string, check func(context.Context) (bool, error)) {
 	t.Helper()
 	if err := testcluster.Await(deadline(t, waitTimeout), what, check); err != nil {
@@ -38,7 +38,7 @@ func await(t *testing.T, what string, check func(context.Context) (bool, error))
 	}
 }
 
-// anyNode is a client of all nodes that run now.
+// webhookAtAnyNode returns a client that can use any running node.
 func anyNode(t *testing.T, l *testcluster.Lab) *client.Client {
 	t.Helper()
 	c, err := l.Client()
@@ -48,7 +48,7 @@ func anyNode(t *testing.T, l *testcluster.Lab) *client.Client {
 	return c
 }
 
-// nodeClient is a client of one node.
+// nodeClient returns a client for one node.
 func nodeClient(t *testing.T, n *testcluster.Node) *client.Client {
 	t.Helper()
 	c, err := n.Client()
@@ -58,7 +58,7 @@ func nodeClient(t *testing.T, n *testcluster.Node) *client.Client {
 	return c
 }
 
-// caughtUp is a client of one node whose reads have all that has happened to a build so far.
+// caughtUpClient returns a client for n whose reads include every change to the build so far.
 func caughtUpClient(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.Client {
 	t.Helper()
 	c := nodeClient(t, n)
@@ -67,7 +67,7 @@ func caughtUpClient(t *testing.T, n *testcluster.Node, id fsm.BuildID) *client.C
 	return c
 }
 
-// leader waits for the cluster to have one that runs.
+// leader waits for a running leader and returns it.
 func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
 	var found *testcluster.Node
@@ -79,7 +79,7 @@ func leader(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	return found
 }
 
-// follower is a node that runs and does not lead.
+// follower returns a running node that is not the leader.
 func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	t.Helper()
 	leaderNode := leader(t, l)
@@ -92,7 +92,7 @@ func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 	return nil
 }
 
-// settle waits until the cluster has all voters and nodes that it should have.
+// settle waits until the cluster has all of its expected voters and nodes.
 func settle(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	if err := l.Settle(deadline(t, waitTimeout)); err != nil {
@@ -100,7 +100,7 @@ func settle(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// must ends the test with an error.
+// must stops the test if err is not nil.
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -110,7 +110,7 @@ func must(t *testing.T, err error) {
 
 var nonSlugChars = regexp.MustCompile("[^a-z0-9]+")
 
-// repository makes a git repository; its name is that of the test.
+// repository creates a git repository that is named after the test.
 func repository(t *testing.T) *testcluster.Repository {
 	t.Helper()
 	name := "e2e/" + nonSlugChars.ReplaceAllString(strings.ToLower(t.Name()), "-")
@@ -121,7 +121,7 @@ func repository(t *testing.T) *testcluster.Repository {
 	return r
 }
 
-// small asks for so little that many jobs fit on a node.
+// smallJob requests so few resources that many jobs fit on one node.
 const smallJob = "resources: {cpu: 50m, memory: 16Mi}\n"
 
 // commit commits a narwhal.yml and returns the SHA.
@@ -134,7 +134,7 @@ func commit(t *testing.T, r *testcluster.Repository, file string) string {
 	return sha
 }
 
-// trigger has c build a commit.
+// trigger creates a build of a commit on main.
 func trigger(t *testing.T, c *client.Client, r *testcluster.Repository, sha string) api.Build {
 	t.Helper()
 	b, err := createBuild(deadline(t, waitTimeout), c, r, sha, client.NewKey())
@@ -148,7 +148,7 @@ func createBuild(ctx context.Context, c *client.Client, r *testcluster.Repositor
 	return c.CreateBuild(ctx, api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main"}, key)
 }
 
-// ended waits for a build to end.
+// awaitEnd waits for a build to end and returns it.
 func awaitEnd(t *testing.T, c *client.Client, id fsm.BuildID) api.Build {
 	t.Helper()
 	var last api.Build
@@ -158,10 +158,10 @@ func awaitEnd(t *testing.T, c *client.Client, id fsm.BuildID) api.Build {
 	return last
 }
 
-// errSeen ends the following of a build.
+// errStopFollowing makes FollowBuild return early.
 var errStopFollowing = errors.New("seen")
 
-// until follows a build until it stands as wanted; that it ends before is a failure.
+// awaitBuild follows a build until done returns true. It fails the test if the build ends first.
 func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, done func(api.Build) bool) api.Build {
 	t.Helper()
 	var last api.Build
@@ -178,7 +178,7 @@ func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, don
 	return last
 }
 
-// running waits until a build's job of that name runs, and returns it.
+// awaitRunning waits until the named job of a build is running, and returns it.
 func awaitRunning(t *testing.T, c *client.Client, id fsm.BuildID, name string) api.Job {
 	t.Helper()
 	b := awaitBuild(t, c, id, "job "+name+" runs", func(b api.Build) bool {
@@ -189,7 +189,7 @@ func awaitRunning(t *testing.T, c *client.Client, id fsm.BuildID, name string) a
 	return j
 }
 
-// find is a build's job of that name.
+// findJob returns the job with the given name.
 func findJob(b api.Build, name string) (api.Job, bool) {
 	for _, j := range b.Jobs {
 		if j.Name == name {
@@ -199,7 +199,7 @@ func findJob(b api.Build, name string) (api.Job, bool) {
 	return api.Job{}, false
 }
 
-// job is find for a job that must be there.
+// job is like findJob, but fails the test if there is no such job.
 func job(t *testing.T, b api.Build, name string) api.Job {
 	t.Helper()
 	j, ok := findJob(b, name)
@@ -209,7 +209,7 @@ func job(t *testing.T, b api.Build, name string) api.Job {
 	return j
 }
 
-// wantStatus fails the test unless a build has ended so.
+// wantStatus stops the test unless the build has the given status.
 func wantStatus(t *testing.T, b api.Build, want fsm.Status) {
 	t.Helper()
 	if b.Status != want {
@@ -217,7 +217,7 @@ func wantStatus(t *testing.T, b api.Build, want fsm.Status) {
 	}
 }
 
-// outline is a build in a few lines, for a failure.
+// summarize describes a build, its jobs and their attempts for a failure message.
 func summarize(b api.Build) string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "build %d %s (%s) %s", b.ID, b.Status, b.Cause, b.Reason)
@@ -243,7 +243,7 @@ func withoutCommands(log string) string {
 	return commandText.ReplaceAllString(log, "$2")
 }
 
-// wholeLog returns a job's log as it is now.
+// rawLog returns a job's current log, including the text of its commands.
 func rawLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 	t.Helper()
 	var text bytes.Buffer
@@ -253,11 +253,11 @@ func rawLog(t *testing.T, c *client.Client, id fsm.JobID) string {
 	return text.String()
 }
 
-// ledger is a file outside of the cluster that steps append lines to: what has
-// really been run. In a shell it is `>> LEDGER`.
+// ledger is a file outside the cluster to which steps append lines, as a record of what really ran. A step writes to
+// it with `>> LEDGER`.
 type ledger string
 
-// file is a narwhal.yml with the ledger's path for the word LEDGER.
+// file replaces the word LEDGER in a pipeline with the ledger's path.
 func (l ledger) file(text string) string { return strings.ReplaceAll(text, "LEDGER", string(l)) }
 
 func newLedger(t *testing.T) ledger {
@@ -265,7 +265,7 @@ func newLedger(t *testing.T) ledger {
 	return ledger(filepath.Join(t.TempDir(), "ledger"))
 }
 
-// lines are what steps have written so far.
+// lines returns the lines written so far.
 func (l ledger) lines(t *testing.T) []string {
 	t.Helper()
 	data, err := os.ReadFile(string(l))
@@ -275,7 +275,7 @@ func (l ledger) lines(t *testing.T) []string {
 	return strings.Split(strings.TrimRight(string(data), "\n"), "\n")
 }
 
-// count is how often a line is there.
+// count returns how often a line occurs.
 func (l ledger) count(t *testing.T, line string) int {
 	t.Helper()
 	n := 0
@@ -287,7 +287,7 @@ func (l ledger) count(t *testing.T, line string) int {
 	return n
 }
 
-// only runs do while no node but n gets new jobs.
+// withOnlyNode calls do while all running nodes except n are drained.
 func withOnlyNode(t *testing.T, l *testcluster.Lab, n *testcluster.Node, do func()) {
 	t.Helper()
 	c := anyNode(t, l)

@@ -15,8 +15,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestLanguage drives each field of narwhal.yml from the file to the container and
-// back, on a cluster.
+// TestPipelineFields checks each field of narwhal.yml on a cluster, from the file to the container and back.
 func TestPipelineFields(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
@@ -49,14 +48,14 @@ func TestPipelineFields(t *testing.T) {
 	}
 }
 
-// build builds a file and returns the build at its end.
+// buildFile builds a pipeline in a new repository, and returns the finished build.
 func buildFile(t *testing.T, c *client.Client, file string) api.Build {
 	t.Helper()
 	r := repository(t)
 	return awaitEnd(t, c, trigger(t, c, r, commit(t, r, file)).ID)
 }
 
-// says fails the test unless a job's log has these lines, in this order.
+// wantLogLines stops the test unless a job's log has these lines in this order.
 func wantLogLines(t *testing.T, c *client.Client, id fsm.JobID, want ...string) {
 	t.Helper()
 	text := logText(t, c, id)
@@ -155,7 +154,7 @@ steps:
   - {name: right, needs: [first], command: 'cat a; echo right > b'}
   - {name: last, command: echo last}
 `)
-	wantStatus(t, b, fsm.Passed) // one after the other they would wait for ever
+	wantStatus(t, b, fsm.Passed) // the steps would deadlock if they ran in sequence
 	j := job(t, b, "build")
 	wantLogLines(t, c, j.ID, "left", "last")
 	wantLogLines(t, c, j.ID, "right", "last")
@@ -350,8 +349,8 @@ jobs:
 	}
 }
 
-// concurrency starts five builds whose job is one of a group of two: each notes when
-// it comes and goes, in a file that all of them have.
+// concurrency starts five builds in a group with a limit of two, and uses the start and end times of their steps to
+// check the limit.
 func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, inBusybox+"concurrency: {group: \"${NARWHAL_REPO}\", limit: 2}\nsteps: [{command: sleep 1}]\n")
@@ -411,7 +410,7 @@ steps:
 	touchInWorkspace(t, info, "go")
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
-	wantLogLines(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== is the line break of echo
+	wantLogLines(t, c, j.ID, "[***]", "***Cg==", "***", "none: []", "0") // Cg== encodes the newline from echo
 	if text := rawLog(t, c, j.ID); strings.Contains(text, "swordfish") || strings.Contains(text, "second line") || strings.Contains(text, "c3dvcmRmaXNo") {
 		t.Errorf("the log shows the secret:\n%s", text)
 	}
@@ -427,7 +426,7 @@ steps:
 	}
 }
 
-// holds fails the test where a file below dir has the text.
+// wantNotOnDisk reports an error for each file under dir that contains text.
 func wantNotOnDisk(t *testing.T, dir, text string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
@@ -442,15 +441,14 @@ func wantNotOnDisk(t *testing.T, dir, text string) {
 	must(t, err)
 }
 
-// pullRequest has a commit built as a pull request's.
+// buildPullRequest builds a commit as a pull request, and returns the finished build.
 func buildPullRequest(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, sha string, number int, fork bool) api.Build {
 	t.Helper()
 	return awaitEnd(t, anyNode(t, l), postCommit(t, l, r, fmt.Sprintf(`{"repo":%q,"clone_url":%q,"commit":%q,"ref":"refs/pull/%d/head","event":"pull_request","pull_request":%d,"base":"main","fork":%v}`,
 		r.Name, r.URL(), sha, number, number, fork)))
 }
 
-// sent sends a commit as a forge of any kind does, and returns the repository's newest
-// build.
+// postCommit posts body to /commit, as a generic forge does, and returns the ID of the repository's newest build.
 func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, body string) fsm.BuildID {
 	t.Helper()
 	n := leader(t, l)
@@ -467,7 +465,7 @@ func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, bod
 	if resp.StatusCode != http.StatusAccepted {
 		t.Fatalf("%s: %s %s", body, resp.Status, text.String())
 	}
-	page, err := nodeClient(t, n).Builds(deadline(t, waitTimeout), client.Filter{Repo: r.Name, Limit: 1}) // another may not have heard of it yet
+	page, err := nodeClient(t, n).Builds(deadline(t, waitTimeout), client.Filter{Repo: r.Name, Limit: 1}) // another node may lag
 	must(t, err)
 	if len(page.Builds) == 0 {
 		t.Fatalf("%s: %s, and there is no build", body, resp.Status)

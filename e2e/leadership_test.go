@@ -13,7 +13,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestLeadershipMoves takes leadership from a node that lives on.
+// TestLeaderChange stops, freezes and kills the leader's process while its host stays up.
 func TestLeaderChange(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: []string{"--suspect-after", "2s", "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
@@ -22,8 +22,8 @@ func TestLeaderChange(t *testing.T) {
 	t.Run("SIGKILL", func(t *testing.T) { fastFailover(t, l) })
 }
 
-// handsOver ends the leader as an operator would: another leads before its
-// process has ended, and a job elsewhere does not notice.
+// leadershipTransfer stops the leader gracefully. It must transfer leadership before it exits, and a job on another
+// node must be unaffected.
 func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := startGatedBuild(t, l, other)
@@ -34,7 +34,7 @@ func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
 		t.Errorf("the leader's process ended with %v", err)
 	}
 	next := leader(t, l)
-	// An election would take its timeout from then on, unless somebody sees that the leader is gone.
+	// Without a transfer, the new leader would need either the election timeout or a fast failover.
 	if at := awaitLeaderSince(t, next, stopTime); at.After(exitTime.Add(testHeartbeat/2)) || fastFailovers(l) > before {
 		t.Errorf("%s leads %s after the end of %s: it was elected, not handed over", next.Name, at.Sub(exitTime), old.Name)
 	}
@@ -48,15 +48,15 @@ func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
 	settle(t, l)
 }
 
-// succeeded kills the leader: another voter sees that its process is gone and stands for
-// election without waiting for Raft's timeout, and a job elsewhere does not notice.
+// fastFailover kills the leader. Another voter must detect that the process is gone and start an election without
+// waiting for Raft's timeout. A job on another node must be unaffected.
 func fastFailover(t *testing.T, l *testcluster.Lab) {
 	old, other := leader(t, l), follower(t, l)
 	h := startGatedBuild(t, l, other)
 	before := fastFailovers(l)
 	must(t, old.Kill())
 	next := leader(t, l)
-	if fastFailovers(l) == before { // the second in line stands too where the first is slow
+	if fastFailovers(l) == before { // may grow by two: the second candidate steps in if the first is slow
 		t.Errorf("nobody saw it, and %s leads: %s", next.Name, next.Log())
 	}
 	h.release(t)
@@ -69,7 +69,7 @@ func fastFailover(t *testing.T, l *testcluster.Lab) {
 	settle(t, l)
 }
 
-// stood counts how often a node has stood for election since it saw that the leader is gone.
+// fastFailovers counts the elections that nodes started because they found the leader's process gone.
 func fastFailovers(l *testcluster.Lab) (times int) {
 	for _, n := range l.Nodes {
 		times += strings.Count(n.Log(), "the leader's process is gone, standing for election")
@@ -77,7 +77,8 @@ func fastFailovers(l *testcluster.Lab) (times int) {
 	return times
 }
 
-// leads is when a node began to lead after a moment, by its log.
+// awaitLeaderSince waits until n logs that it became leader after the given time, and returns the time of that log
+// line.
 func awaitLeaderSince(t *testing.T, n *testcluster.Node, after time.Time) (at time.Time) {
 	t.Helper()
 	await(t, n.Name+" to say that it leads", func(context.Context) (bool, error) {
@@ -100,9 +101,8 @@ func awaitLeaderSince(t *testing.T, n *testcluster.Node, after time.Time) (at ti
 	return at
 }
 
-// deposed stops the leader's process for so long that another leads and its job
-// runs elsewhere, and lets it go on: it believes to lead for a moment, and has a
-// result that nobody wants.
+// frozenLeader freezes the leader until another node is elected and its job runs elsewhere, and then resumes it. For
+// a moment it still believes that it is the leader, and it has a stale result that must be ignored.
 func frozenLeader(t *testing.T, l *testcluster.Lab) {
 	old := leader(t, l)
 	h := startGatedBuild(t, l, old)
@@ -115,13 +115,13 @@ func frozenLeader(t *testing.T, l *testcluster.Lab) {
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, sha).ID), fsm.Passed)
 	before := allBuilds(t, c)
 
-	// The first step ends too, before its node goes on: both have a result then.
+	// The first attempt's step also finishes before its node resumes, so both attempts have a result.
 	h.release(t)
 	await(t, "both steps to end", func(context.Context) (bool, error) {
 		return h.ran.count(t, "1 ends") == 1 && h.ran.count(t, "2 ends") == 1, fmt.Errorf("they have written %q", h.ran.lines(t))
 	})
 	must(t, old.Signal(syscall.SIGCONT))
-	// It is asked at once, while it may not know yet.
+	// Send it a request at once, while it may still believe that it is the leader.
 	oldClient := nodeClient(t, old)
 	created := trigger(t, oldClient, r, sha)
 	wantStatus(t, awaitEnd(t, oldClient, created.ID), fsm.Passed)

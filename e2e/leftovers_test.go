@@ -23,13 +23,12 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// within is how long after a crash nothing may be left whose attempt does not live.
+// cleanupTimeout is how long after a crash the resources of dead attempts may remain.
 const cleanupTimeout = time.Minute
 
-// TestNoLeftovers kills narwhal while jobs with services run, and the container of
-// one of them. When narwhal is back nothing is left of the dead attempts in the
-// engine nor on the disk, and nothing has happened to the one that lives, nor to what
-// is another cluster's or somebody else's.
+// TestCleanupAfterCrash kills narwhal while two jobs with services run, and then kills the container of one job.
+// After the restart, nothing of the dead attempt may remain in the engine or on disk. The live attempt, and
+// resources that belong to another cluster or to no cluster, must be untouched.
 func TestCleanupAfterCrash(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Args: []string{"--stop-grace", "1s"}})
@@ -84,19 +83,19 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	}
 	settle(t, l)
 	c = anyNode(t, l)
-	_, _ = c.CancelBuild(deadline(t, waitTimeout), deadBuild.ID) // for a second attempt, if there is one: else it has ended
+	_, _ = c.CancelBuild(deadline(t, waitTimeout), deadBuild.ID) // cancels the second attempt, unless the build has ended
 	if after := idsOf(e.containers(t, liveJob.ID)); !slices.Equal(after, before) {
 		t.Fatalf("the containers %v of the job that lives have become %v", before, after)
 	}
 	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", liveJob.ID.String()+"-1", "src", "go"), nil, 0o644))
 	wantStatus(t, awaitEnd(t, c, liveBuild.ID), fsm.Passed)
 	awaitEnd(t, c, deadBuild.ID)
-	// It may have been canceled while its services were made: that goes as well.
+	// The second attempt may have been canceled while its services were starting. They must be removed too.
 	limit = deadline(t, cleanupTimeout)
 	awaitClean("a second attempt to go", func(ctx context.Context) error {
 		return e.checkNoResources(ctx, fsm.AttemptRef{Job: deadJob.ID, N: 2})
 	})
-	// The workspace goes once the result is on its way.
+	// The workspace is removed once the result is being reported.
 	limit = deadline(t, cleanupTimeout)
 	awaitClean("what the one that lived has left to go", func(ctx context.Context) error {
 		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: liveJob.ID, N: 1})
@@ -111,10 +110,10 @@ func idsOf(all []container.InspectResponse) (ids []string) {
 	return ids
 }
 
-// planted is one thing of each kind in the engine.
+// resourceSet is one container, one network and one volume in the engine.
 type resourceSet struct{ container, network, volume string }
 
-// plant makes them with labels. They go with the test.
+// createResources creates a resourceSet with the given labels. It is removed when the test ends.
 func (e engine) createResources(t *testing.T, labels map[string]string) resourceSet {
 	t.Helper()
 	ctx := deadline(t, waitTimeout)
@@ -138,7 +137,7 @@ func (e engine) createResources(t *testing.T, labels map[string]string) resource
 	return resourceSet{created.ID, name, name}
 }
 
-// look asks the engine for each, in the order of the fields.
+// inspect returns the error from inspecting each resource, in field order.
 func (p resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
 	_, results[0] = e.api.ContainerInspect(ctx, p.container)
 	_, results[1] = e.api.NetworkInspect(ctx, p.network, network.InspectOptions{})
@@ -146,7 +145,7 @@ func (p resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
 	return results
 }
 
-// left is an error while any of them is there.
+// checkRemoved returns an error if any of the resources still exists.
 func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
 	for i, err := range p.inspect(ctx, e) {
 		if !errdefs.IsNotFound(err) {
@@ -156,13 +155,13 @@ func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
 	return nil
 }
 
-// whole is an error where one of them is not there.
+// checkIntact returns an error if any of the resources is missing.
 func (p resourceSet) checkIntact(ctx context.Context, e engine) error {
 	results := p.inspect(ctx, e)
 	return errors.Join(results[:]...)
 }
 
-// litter puts what a crash may leave into a node's folders, and names it.
+// createCrashDebris creates the files that a crash can leave in a node's directories, and returns their paths.
 func createCrashDebris(t *testing.T, n *testcluster.Node) (paths []string) {
 	t.Helper()
 	packs, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "objects", "pack"))
@@ -185,7 +184,7 @@ func createCrashDebris(t *testing.T, n *testcluster.Node) (paths []string) {
 	return append(paths, filepath.Join(attempt, "src"), filepath.Join(attempt, "sock"))
 }
 
-// inMemory is where nodes of earlier versions put secrets on their way into containers.
+// tmpfsDir returns the directory in which earlier versions staged secrets for containers.
 func tmpfsDir(t *testing.T) string {
 	t.Helper()
 	for _, dir := range []string{"/run", "/dev/shm"} {
@@ -198,7 +197,7 @@ func tmpfsDir(t *testing.T) string {
 	return ""
 }
 
-// there is an error while one of the paths is.
+// checkPathsRemoved returns an error if any of the paths still exists.
 func checkPathsRemoved(paths []string) error {
 	for _, p := range paths {
 		if _, err := os.Lstat(p); !errors.Is(err, fs.ErrNotExist) {
@@ -208,8 +207,8 @@ func checkPathsRemoved(paths []string) error {
 	return nil
 }
 
-// attemptLeft is an error while something of an attempt is left in the engine, or
-// more of it on the disk than its log and journal.
+// checkAttemptCleaned returns an error if the engine has any resource of the attempt, or if the disk has more than
+// its log and journal.
 func (e engine) checkAttemptCleaned(ctx context.Context, n *testcluster.Node, ref fsm.AttemptRef) error {
 	if err := e.checkNoResources(ctx, ref); err != nil {
 		return err
@@ -228,7 +227,7 @@ func (e engine) checkAttemptCleaned(ctx context.Context, n *testcluster.Node, re
 	return nil
 }
 
-// holds is an error while the engine has anything of an attempt.
+// checkNoResources returns an error if the engine has any resource of the attempt.
 func (e engine) checkNoResources(ctx context.Context, ref fsm.AttemptRef) error {
 	args := e.labelFilter("narwhal.job="+ref.Job.String(), fmt.Sprintf("narwhal.attempt=%d", ref.N))
 	containers, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: args})

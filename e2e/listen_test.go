@@ -17,11 +17,11 @@ import (
 	"github.com/codepr/narwhal/notice"
 )
 
-// receiver is a webhook's other end, which believes only what is signed.
+// webhookReceiver receives outgoing webhooks, and rejects those without a valid signature.
 type webhookReceiver struct {
 	t  *testing.T
 	mu sync.Mutex
-	// secret is known once narwhal has made it.
+	// secret is set once narwhal has generated it.
 	secret   string
 	messages []notice.Message
 }
@@ -42,7 +42,7 @@ func (r *webhookReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.messages = append(r.messages, m)
 }
 
-// listen has the receiver be told how builds of a repository end.
+// subscribe registers the receiver for the results of a repository's builds, and sends it a test message.
 func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo string) {
 	t.Helper()
 	if out, err := runNarwhal(t, n, "", "webhook", "set", "ear", url, "--repo", repo, "--on", "passed,failed"); err != nil {
@@ -57,7 +57,7 @@ func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo
 	}
 }
 
-// wantEnds waits until all has been told, and compares it with how builds ended.
+// wantResults waits until no message is pending, and compares the build results that were received with want.
 func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
 	await(t, "the webhook to be told", func(ctx context.Context) (bool, error) {

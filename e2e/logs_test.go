@@ -17,8 +17,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// logs follows a job at another node than the one that runs it, while the step
-// waits for a sign, and reads its log at every node afterwards.
+// followLogs follows a running job's log through a node that does not run the job. It then reads the finished log
+// from every node.
 func followLogs(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	gate := filepath.Join(t.TempDir(), "sign")
@@ -82,7 +82,8 @@ steps:
 	}
 }
 
-// why asks for jobs that fit nowhere, at every node: not now, and never.
+// whyWaiting asks every node why jobs are waiting: two that no node can ever run, and one that is blocked by a
+// dependency.
 func whyWaiting(t *testing.T, l *testcluster.Lab) {
 	c, r := anyNode(t, l), repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+`
@@ -109,7 +110,7 @@ jobs:
 				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
 					return false, mismatch
 				}
-				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool { // a node that was not heard for a while has another
+				return !slices.ContainsFunc(x.Reasons[:len(l.Nodes)], func(r fsm.Reason) bool { // a briefly silent node has a different reason
 					return r.Code != tt.code || !r.Never || !strings.Contains(r.Message, tt.message)
 				}), mismatch
 			})

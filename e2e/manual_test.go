@@ -20,8 +20,8 @@ steps:
   - {name: beside, needs: [test], command: echo "went on"}
 `
 
-// TestManualStep has processes wait for a person, and decides by other nodes than the
-// one that leads.
+// TestManualStep approves, rejects and cancels a manual step of a job that runs as plain processes. The decisions go
+// through a follower.
 func TestManualStep(t *testing.T) {
 	l := sharedCluster(t)
 	c, r := anyNode(t, l), repository(t)
@@ -65,10 +65,11 @@ func TestManualStep(t *testing.T) {
 	wantStatus(t, awaitEnd(t, c, j.Build), fsm.Canceled)
 }
 
-// TestManualStepOutlivesNarwhal restarts the node while its container waits.
+// TestManualStepSurvivesRestart restarts the node while a step in its container is awaiting approval.
 func TestManualStepSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	// What an engine makes late for a narwhal that was killed is swept half a minute later: leftovers_test.go has that.
+	// No pre-warmed containers: one that the engine creates after narwhal is killed is removed only half a minute
+	// later. cleanup_test.go covers that.
 	l, _ := dockerCluster(t, testcluster.Options{Args: []string{"--warm", "0"}})
 	c, r := anyNode(t, l), repository(t)
 	j := awaitStepApproval(t, c, trigger(t, c, r, commit(t, r, manualFile)).ID)
@@ -90,7 +91,7 @@ func TestManualStepSurvivesRestart(t *testing.T) {
 	wantLogLines(t, c, j.ID, "deployed", "followed")
 }
 
-// asks returns a build's job once it shows that its step deploy waits.
+// awaitStepApproval waits until the step deploy is awaiting approval, and returns its job.
 func awaitStepApproval(t *testing.T, c *client.Client, id fsm.BuildID) api.Job {
 	t.Helper()
 	b := awaitBuild(t, c, id, "its step waits", func(b api.Build) bool {
@@ -100,8 +101,8 @@ func awaitStepApproval(t *testing.T, c *client.Client, id fsm.BuildID) api.Job {
 	return job(t, b, "build")
 }
 
-// TestRunManualStep: on a laptop there is nobody else to ask. A step that nobody has
-// approved is left out, with what depends on it, also for whoever names the job.
+// TestRunManualStep checks that `narwhal run` skips a manual step, and the steps that need it, unless --approve
+// names the step. Naming the job does not approve its steps.
 func TestRunManualStep(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, manualFile)
@@ -131,7 +132,7 @@ func TestRunManualStep(t *testing.T) {
 	}
 }
 
-// TestRunManualJob: whoever names a job approves that one, and no other that it needs.
+// TestRunManualJob checks that naming a manual job approves that job, but not the manual jobs that it needs.
 func TestRunManualJob(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, inBusybox+`

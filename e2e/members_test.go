@@ -16,8 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestNodesGoOnPurpose drains a node and takes it back, and has nodes leave until
-// one is left.
+// TestDrainAndLeave drains and resumes a node, and then makes nodes leave until one remains.
 func TestDrainAndLeave(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -26,7 +25,7 @@ func TestDrainAndLeave(t *testing.T) {
 	t.Run("leave", func(t *testing.T) { leave(t, l) })
 }
 
-// nodesOf builds a commit n times, and returns the nodes that ran its jobs.
+// runBuilds runs n builds that must pass, and returns the nodes that ran their jobs.
 func runBuilds(t *testing.T, c *client.Client, n int) []fsm.NodeID {
 	t.Helper()
 	r := repository(t)
@@ -73,8 +72,8 @@ func drain(t *testing.T, l *testcluster.Lab) {
 	})
 }
 
-// drainWithin gives a node a deadline and kills the leader before it: under the next one
-// the job that the node runs is stopped there, runs on another, and its build passes.
+// drainWithDeadline drains a node with a deadline, and kills the leader before it expires. The next leader must stop
+// the node's job and run it on another node, where it passes.
 func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
 	n, leaderNode := follower(t, l), leader(t, l)
 	r, c := repository(t), nodeClient(t, n)
@@ -106,7 +105,7 @@ func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
 	settle(t, l)
 }
 
-// leave takes a follower out, then the leader.
+// leave removes a follower and then the leader from the cluster.
 func leave(t *testing.T, l *testcluster.Lab) {
 	for _, pick := range []func(*testing.T, *testcluster.Lab) *testcluster.Node{follower, leader} {
 		n := pick(t, l)
@@ -141,12 +140,12 @@ func leave(t *testing.T, l *testcluster.Lab) {
 	runBuilds(t, nodeClient(t, last), 1)
 }
 
-// wantExit has a node's process end with a status, and its log say why.
+// wantExit checks that a node exits with the given status and that its log contains message.
 func wantExit(t *testing.T, n *testcluster.Node, status int, message string) {
 	t.Helper()
 	err := n.Await(deadline(t, waitTimeout))
 	if n.Running() {
-		must(t, n.Abort()) // its log tells what it waits for
+		must(t, n.Abort()) // makes it log what it is waiting for
 	}
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != status {
@@ -157,7 +156,7 @@ func wantExit(t *testing.T, n *testcluster.Node, status int, message string) {
 	}
 }
 
-// TestWitness has two nodes and a witness go on when one of the two dies.
+// TestWitness checks that two nodes and a witness keep working when one of the two nodes crashes.
 func TestWitness(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 2, Args: fastFlags})
@@ -175,7 +174,7 @@ func TestWitness(t *testing.T) {
 			leader(t, l)
 		}
 	}
-	// It serves the API like any other node, the logs of the others included.
+	// The witness serves the API like any other node, including logs from other nodes.
 	c := caughtUpClient(t, witness, 1)
 	page, err := c.Builds(deadline(t, waitTimeout), client.Filter{Limit: 1})
 	must(t, err)

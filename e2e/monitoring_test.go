@@ -25,10 +25,10 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// monitoring is where the alert rules and the dashboard are that people are given.
+// monitoringDir holds the published alert rules and dashboard.
 const monitoringDir = "../docs/monitoring"
 
-// sooner lowers the thresholds that are not reached while a test runs.
+// loweredThresholds replaces the thresholds that a test cannot reach in its running time.
 var loweredThresholds = map[string][2]string{
 	"NarwhalElections":          {"> 4", "> 0"},
 	"NarwhalQueueStuck":         {"> 900", "> 3"},
@@ -36,20 +36,20 @@ var loweredThresholds = map[string][2]string{
 	"NarwhalEventsWait":         {"> 1000", "> 0"},
 }
 
-// TestAlertsInTheirOwnTime holds the rules as they are, whose times no test could wait for, to
-// made-up series.
+// TestAlertRules checks the unmodified rules against synthetic series, because no test can wait for their real
+// durations.
 func TestAlertRules(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 }
 
-// TestMonitoring has a real Prometheus watch a cluster by the alert rules and the
-// dashboard of the docs. Each alert is made to fire.
+// TestMonitoring runs a real Prometheus against a cluster, with the published alert rules and dashboard, and makes
+// every alert fire.
 func TestMonitoring(t *testing.T) {
 	t.Parallel()
 	alerts, rules := fastRules(t)
-	deadBroker := testcluster.Loopback() + ":5672" // where the broker should be, nobody answers
+	deadBroker := testcluster.Loopback() + ":5672" // nothing listens there
 	spans := newSpanCollector(t)
 	l := cluster(t, testcluster.Options{Args: []string{
 		"--suspect-after", "2s", "--lost-after", "8s", "--amqp", "amqp://u:p@" + deadBroker + "/", "--otlp", spans.url,
@@ -103,8 +103,8 @@ func TestMonitoring(t *testing.T) {
 	}
 }
 
-// quickRules writes the rules down for a test's patience: nothing has to last, and what
-// is looked at is the last minute.
+// fastRules writes a copy of the alert rules for use in a test: alerts fire without delay, and every range is one
+// minute. It returns the alert names and the file's path.
 func fastRules(t *testing.T) (alerts []string, path string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(monitoringDir, "alerts.yml"))
@@ -141,7 +141,7 @@ func fastRules(t *testing.T) (alerts []string, path string) {
 	return alerts, path
 }
 
-// dashboard finds something to draw for every line of the dashboard.
+// checkDashboard checks that every query in the dashboard returns data.
 func checkDashboard(t *testing.T, p prometheus) {
 	text, err := os.ReadFile(filepath.Join(monitoringDir, "grafana.json"))
 	must(t, err)
@@ -158,7 +158,7 @@ func checkDashboard(t *testing.T, p prometheus) {
 	filled := strings.NewReplacer("$job", "narwhal", "$__rate_interval", "1m")
 	for _, panel := range d.Panels {
 		for _, target := range panel.Targets {
-			if strings.Contains(target.Expr, "docker") { // the cluster runs plain processes
+			if strings.Contains(target.Expr, "docker") { // this cluster runs jobs as plain processes
 				continue
 			}
 			await(t, "something to draw for "+panel.Title, func(ctx context.Context) (bool, error) {
@@ -169,8 +169,8 @@ func checkDashboard(t *testing.T, p prometheus) {
 	}
 }
 
-// loops asks the leader what its loops do, until the dispatcher is seen at its work: it may be
-// in what it calls.
+// checkLoops polls the leader's /debug/status until the dispatcher loop is shown in package sched. One sample may
+// catch it in a function of another package.
 func checkLoops(t *testing.T, n *testcluster.Node) {
 	await(t, "the leader's dispatcher to be among its loops", func(context.Context) (bool, error) {
 		var status struct {
@@ -189,8 +189,7 @@ func checkLoops(t *testing.T, n *testcluster.Node) {
 	})
 }
 
-// spans is a collector that remembers the spans that it is sent: their names, and their
-// IDs as a step is told them.
+// spanCollector is an OTLP collector. It records each span's name, and its ID in the format of $TRACEPARENT.
 type spanCollector struct {
 	url  string
 	seen chan string
@@ -229,7 +228,7 @@ func newSpanCollector(t *testing.T) spanCollector {
 	return s
 }
 
-// has waits for spans, by their names or IDs.
+// await waits until spans with the given names or IDs have arrived.
 func (s spanCollector) await(t *testing.T, wanted ...string) {
 	ctx := deadline(t, waitTimeout)
 	for len(wanted) > 0 {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// TestNetworkAfterTheNode: after a power cut the machines are up before the router. A node that
-// has begun without an address tells the others where it is as soon as it has one.
+// TestNetworkComesUpLate covers hosts that boot before the router after a power failure. A node that started without
+// an address must advertise one as soon as it has it.
 func TestNetworkComesUpLate(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

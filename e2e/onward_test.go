@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestPageOutlivesItsNode kills the node that serves a page while it is watched: a log goes
-// on with no line missing and none twice. The page of builds goes on from one that is frozen.
+// TestPageFailover kills the node that serves an open log page. The log must continue from another node, with no
+// line missing or repeated. The builds page must fail over in the same way when its node is frozen.
 func TestPageFailover(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{})
@@ -54,7 +54,7 @@ steps:
 	b.await("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo again}]\n")).ID)
 	b.await("the page to know other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
-	must(t, server.Signal(syscall.SIGSTOP)) // it closes nothing, as one without power
+	must(t, server.Signal(syscall.SIGSTOP)) // connections stay open, as after a power failure
 	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
 	b.await("a build that is new", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
 	if eval[int](b, `[...document.querySelectorAll("form[method=post]")].filter((f) => f.checkVisibility()).length`) != 0 {
@@ -67,9 +67,8 @@ steps:
 	b.wantNoProblems()
 }
 
-// TestLogPageGoesOnWithTheJob kills the leader and then the node that runs a job, while its
-// log is watched at the third: the page shows what comes, and the next attempt, and nobody
-// has to load it anew.
+// TestLogPageFollowsRetries watches a log on one node, and kills first the leader and then the job's node. The page
+// must show new lines and the next attempt without a reload.
 func TestLogPageFollowsRetries(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})

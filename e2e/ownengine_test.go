@@ -17,7 +17,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// ownEngine starts an engine of the test's own, and a node that runs jobs on it.
+// startPrivateEngine starts a Docker engine for this test only, and a node that runs jobs on it.
 func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *docker.Client, *testcluster.Lab) {
 	t.Helper()
 	daemon, err := testcluster.StartEngine(deadline(t, waitTimeout), []string{busyboxImage}, options...)
@@ -33,8 +33,8 @@ func startPrivateEngine(t *testing.T, options ...string) (*testcluster.Engine, *
 	return daemon, api, cluster(t, testcluster.Options{Nodes: 1, Executor: "docker", Args: []string{"--docker-socket", daemon.Socket(), "--warm", "0"}})
 }
 
-// TestEngineRestarts: under live-restore jobs don't notice that their engine is killed and
-// started again, and nothing of their logs is missing.
+// TestEngineRestarts kills and restarts an engine that has live-restore enabled. Jobs must keep running, and their
+// logs must be complete.
 func TestEngineRestarts(t *testing.T) {
 	t.Parallel()
 	daemon, _, l := startPrivateEngine(t, "--live-restore")
@@ -45,14 +45,14 @@ func TestEngineRestarts(t *testing.T) {
 		fmt.Fprintf(&file, "  j%d:\n    steps:\n      - command: 'i=0; while [ $i -lt 40 ] || [ ! -e go ]; do echo line $i; i=$((i+1)); sleep 0.1; done; echo \"$i lines\"'\n", i)
 	}
 	created := trigger(t, c, r, commit(t, r, file.String()))
-	var workspaces []string // the jobs' folders
+	var workspaces []string // one for each job
 	for i := range 3 {
 		j := awaitRunning(t, c, created.ID, fmt.Sprintf("j%d", i))
 		awaitLog(t, c, j.ID, "line 3\n")
 		workspaces = append(workspaces, workspace(l.Nodes[0], j))
 	}
 	daemon.Kill()
-	must(t, os.WriteFile(filepath.Join(workspaces[0], "go"), nil, 0o644)) // one ends while there is no engine
+	must(t, os.WriteFile(filepath.Join(workspaces[0], "go"), nil, 0o644)) // one job ends while the engine is down
 	awaitLog(t, c, fsm.JobID{Build: created.ID, Seq: 1}, " lines\n")
 	must(t, daemon.Start(deadline(t, waitTimeout)))
 	for _, dir := range workspaces[1:] {
@@ -71,8 +71,8 @@ func TestEngineRestarts(t *testing.T) {
 	}
 }
 
-// TestUserNamespaces: where root in a container is nobody on the machine, jobs find their
-// checkout and leave artifacts as anywhere, and services and images of steps work.
+// TestUserNamespaces uses an engine that maps root in a container to an unprivileged host user. Checkout, caches and
+// artifacts must work as usual.
 func TestUserNamespaces(t *testing.T) {
 	t.Parallel()
 	_, _, l := startPrivateEngine(t, testcluster.RemapUsers)
@@ -106,8 +106,8 @@ jobs:
 	}
 }
 
-// TestFrozenJobs: a job that is frozen can't end itself when its time is up. The leader
-// does, and nothing of it is left.
+// TestFrozenJobs freezes jobs, so that they cannot enforce their own timeout. The leader must end them, and no
+// container may remain.
 func TestFrozenJobs(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1})
@@ -121,7 +121,7 @@ func TestFrozenJobs(t *testing.T) {
 		found := e.container(t, awaitRunning(t, c, created.ID, name).ID)
 		must(t, freeze(found.ID, found.State.Pid))
 	}
-	var b api.Build // a minute after the jobs' own time
+	var b api.Build // the leader acts a minute after the timeout
 	must(t, c.FollowBuild(deadline(t, time.Minute+waitTimeout), created.ID, func(now api.Build) error { b = now; return nil }))
 	for _, name := range []string{"paused", "stopped"} {
 		if j := job(t, b, name); j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {

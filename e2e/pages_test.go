@@ -19,12 +19,12 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestPages looks at a cluster with a browser, over a road to one of its nodes.
+// TestWebUI uses the web UI in a browser, through a proxy to one node.
 func TestWebUI(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{})
 	n := follower(t, l)
-	c := nodeClient(t, n) // what another node says has happened, this one may not know yet
+	c := nodeClient(t, n) // use the page's node, which may lag behind the others
 	proxy, base := newProxy(t, n)
 	b := newTab(t)
 
@@ -46,8 +46,8 @@ func TestWebUI(t *testing.T) {
 	b.wantNoProblems()
 }
 
-// clusterWithoutNode kills the node that serves the page of the cluster: the page says that
-// it is old, until the node is back.
+// staleClusterPage kills the node that serves the cluster page. The page must show that it is stale until the node
+// is back.
 func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 	must(t, n.Kill())
 	b.await("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
@@ -55,8 +55,8 @@ func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 	b.await("the page to be as things stand", `document.querySelector("#stale") === null`)
 }
 
-// liveBuilds has builds come about under the page of builds, goes to one by keys, and
-// presses its buttons.
+// liveBuilds creates a build while the builds page is open, navigates to it with the keyboard, and clicks its
+// buttons.
 func liveBuilds(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
 	const loaded = `window.loaded`
@@ -112,7 +112,7 @@ jobs:
 	b.await("the page of what is not there", `document.querySelector(".empty a[href='/']") !== null`)
 }
 
-// liveLog watches a job print, while the connection is cut under the page again and again.
+// liveLog watches a job's output while the page's connection is cut repeatedly.
 func liveLog(t *testing.T, c *client.Client, b *tab, proxy *tcpProxy, base string) {
 	r := repository(t)
 	dir := t.TempDir()
@@ -171,7 +171,7 @@ steps:
 		t.Error("a step's name has become markup")
 	}
 
-	// The step that passed is folded; what is looked for in it opens it.
+	// The step that passed is collapsed. A search match in it expands it.
 	if eval[bool](b, `document.querySelector("#step-0").open`) {
 		t.Error("a step that passed is not folded beside one that failed")
 	}
@@ -192,8 +192,8 @@ steps:
 	}
 }
 
-// longLog looks at 100,000 lines of which the page has some: others come when they are
-// scrolled to, linked to and found.
+// longLog opens a log of 100,000 lines, of which the page loads only some. Others must load when the user scrolls to
+// them, follows a link to them or finds them.
 func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{name: count, command: seq -f 'this is line number %.0f of the log' 99900}, {name: last, command: echo the end; exit 1}]\n"))
@@ -210,7 +210,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	if got := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); got > 5000 {
 		t.Errorf("the page has %d lines at once", got)
 	}
-	// inView is the long step's first line that a reader sees whole, below what sticks to the top.
+	// inView is the first line of the long step that is fully visible below the sticky header.
 	const inView = `(() => { for (const p of document.querySelectorAll("#step-0[open] .chunk > p")) { const r = p.getBoundingClientRect(); if (r.top > 120 && r.bottom < innerHeight) return [Number(p.id.slice(1)), Math.round(r.top), p.lastChild.textContent] } return null })()`
 	awaitLoaded := func(what string) {
 		t.Helper()
@@ -220,7 +220,7 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 })()`)
 	}
 
-	// The step that passed is folded. Its middle is scrolled to.
+	// The step that passed is collapsed. Expand it and scroll to several positions in it.
 	b.click("#step-0 summary")
 	awaitLoaded("the top of a step that is opened")
 	for _, share := range []string{"0.5", "0.2", "0.9"} {
@@ -268,8 +268,8 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 	b.enableScripts(true)
 }
 
-// endlessLog watches a job print more than a page holds: its end is there, and what made room
-// for it comes again.
+// endlessLog watches a job print more lines than the page keeps. The page must show the end of the log, and reload
+// the lines that it dropped when they are needed.
 func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
 	r, gate := repository(t), filepath.Join(t.TempDir(), "sign")
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"seq -f 'early %.0f' 100700; while [ ! -e "+gate+" ]; do sleep 0.02; done; seq -f 'late %.0f' 120000\"}]\n"))

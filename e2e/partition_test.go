@@ -72,7 +72,7 @@ func heal(t *testing.T, l *testcluster.Lab) {
 	must(t, l.Heal(deadline(t, waitTimeout)))
 }
 
-// another waits until the nodes but old have a leader among them.
+// awaitNewLeader waits until a node other than old is the leader, and returns it.
 func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
 	t.Helper()
 	await(t, "another leader", func(ctx context.Context) (bool, error) {
@@ -92,7 +92,7 @@ func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (ne
 	return next
 }
 
-// passes has a build made and run by way of a node, and gives the term that it ran in.
+// runPassingBuild creates a build through n, checks that it passes, and returns the Raft term in which it ended.
 func runPassingBuild(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
 	c, r := nodeClient(t, n), repository(t)
@@ -103,8 +103,9 @@ func runPassingBuild(t *testing.T, n *testcluster.Node) (term uint64) {
 	return timeline.Moments[len(timeline.Moments)-1].Term
 }
 
-// leaderAlone: the majority goes on; the minority refuses writes and says why, and still
-// answers reads. Its job runs on, and again elsewhere, until it hears of that.
+// isolatedLeader cuts off the leader. The majority must keep working. The old leader must reject writes with
+// no_leader and still serve reads. Its job is retried elsewhere, and the first attempt keeps running until the
+// partition heals.
 func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 	old := leader(t, l)
 	h := startGatedBuild(t, l, old)
@@ -138,7 +139,8 @@ func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 	again.wantSecondAttempt(t, old)
 }
 
-// finishesAlone: a job's end on a node that is cut off for a moment is handed in later.
+// finishWhileIsolated lets a job finish on a briefly isolated node. The result must be reported after the partition
+// heals.
 func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
 	h := startGatedBuild(t, l, n)
@@ -153,7 +155,8 @@ func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// exclusiveAlone: a job that may not run twice fails with its node, and does not.
+// isolatedExclusiveJob isolates the node of a job with on_node_loss: fail. The job must end with node_lost and must
+// not run again.
 func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 	n := follower(t, l)
 	c, r, ran := nodeClient(t, leader(t, l)), repository(t), newLedger(t)
@@ -164,7 +167,7 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 		await(t, "the job to begin", func(context.Context) (bool, error) { return ran.count(t, "begins") == 1, nil })
 	})
 	must(t, l.Isolate(deadline(t, waitTimeout), n))
-	b = awaitEnd(t, c, b.ID) // not leader(): it may ask the isolated node, which knows none
+	b = awaitEnd(t, c, b.ID) // not leader(): it may ask the isolated node, which has no leader
 	wantStatus(t, b, fsm.Errored)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
 		t.Errorf("it ended as %s", summarize(b))
@@ -176,8 +179,7 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// deafFollower hears nothing of the others, who hear it: it elects nobody, and the
-// leader stays.
+// deafFollower drops all packets to a follower, but none from it. It must not cause an election.
 func deafFollower(t *testing.T, l *testcluster.Lab) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
@@ -191,7 +193,7 @@ func deafFollower(t *testing.T, l *testcluster.Lab) {
 	})
 }
 
-// halfDeafLeader hears one of its two followers, who both hear it: it goes on to lead.
+// halfDeafLeader drops the packets from one of the two followers to the leader, which must stay leader.
 func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
 	wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 		defer heal(t, l)
@@ -200,9 +202,9 @@ func halfDeafLeader(t *testing.T, l *testcluster.Lab) {
 	})
 }
 
-// staysLeader checks that a fault causes no election. The fault returns the term of a build that
-// passed under it. An election proves nothing if a node was measured to be paused for long enough
-// to cost the leader its lease; only then is the fault repeated.
+// wantNoElection checks that a fault causes no election. The fault returns the term of a build that passed under it.
+// An election proves nothing if a node was measured to be paused for long enough to cost the leader its lease; only
+// then is the fault repeated.
 func wantNoElection(t *testing.T, l *testcluster.Lab, fault func(leaderNode *testcluster.Node) (term uint64)) {
 	t.Helper()
 	const (
@@ -227,7 +229,7 @@ func wantNoElection(t *testing.T, l *testcluster.Lab, fault func(leaderNode *tes
 	t.Error("each of three runs had an election and a pause longer than the leader's lease")
 }
 
-// lasts has builds pass for as long as many elections would take, and gives the last one's term.
+// keepBuilding runs passing builds for several election timeouts, and returns the term of the last.
 func keepBuilding(t *testing.T, n *testcluster.Node) (term uint64) {
 	t.Helper()
 	for end := time.Now().Add(8 * testHeartbeat); time.Now().Before(end) && !t.Failed(); {
@@ -236,13 +238,14 @@ func keepBuilding(t *testing.T, n *testcluster.Node) (term uint64) {
 	return term
 }
 
-// flapping: a follower whose road comes and goes costs no builds, and few elections.
+// flappingLink repeatedly isolates and reconnects a follower. No build may fail, and there may be at most two
+// elections.
 func flappingLink(t *testing.T, l *testcluster.Lab) {
 	leaderNode, n := leader(t, l), follower(t, l)
 	before := runPassingBuild(t, leaderNode)
 	for range 5 {
 		must(t, l.Isolate(deadline(t, waitTimeout), n))
-		time.Sleep(testHeartbeat * 4 / 3) // an election's time and more
+		time.Sleep(testHeartbeat * 4 / 3) // longer than an election timeout
 		heal(t, l)
 		runPassingBuild(t, leaderNode)
 	}
@@ -251,8 +254,8 @@ func flappingLink(t *testing.T, l *testcluster.Lab) {
 	}
 }
 
-// lossy: builds come in while packets are lost, and each ends once. Nodes may count as
-// lost by it and their jobs run again, twice at most, but no attempt is run twice.
+// packetLoss creates builds while packets are dropped at random, and checks that each ends once. Nodes may be
+// declared lost, so a job may have a second attempt, but no attempt may run twice.
 func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 	r, ran := repository(t), newLedger(t)
 	sha := commit(t, r, smallJob+ran.file("steps: [{command: 'echo $NARWHAL_BUILD $NARWHAL_ATTEMPT >> LEDGER'}]\n"))
@@ -265,7 +268,7 @@ func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 	}
 	for _, id := range ids {
 		b := awaitEnd(t, c, id)
-		if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 { // quarantined
+		if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 { // unless quarantined
 			wantStatus(t, b, fsm.Passed)
 		}
 		for _, a := range job(t, b, "build").Attempts {
@@ -276,8 +279,7 @@ func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 	}
 }
 
-// slowRoads: builds pass while packets between nodes take their time, and nobody is elected
-// for it.
+// networkDelay delays the packets between nodes. Builds must pass, and there must be no election.
 func networkDelay(t *testing.T, l *testcluster.Lab, delay, jitter time.Duration) {
 	wantNoElection(t, l, func(*testcluster.Node) (term uint64) {
 		defer heal(t, l)

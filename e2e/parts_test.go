@@ -16,7 +16,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestPartsOfPages uses in a browser what pages have beside builds and logs.
+// TestWebComponents tests the parts of the web UI other than builds and logs, in a browser.
 func TestWebComponents(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{})
@@ -29,10 +29,11 @@ func TestWebComponents(t *testing.T) {
 	t.Run("api", b.subtest(func(t *testing.T) { tryAPI(t, nodeClient(t, n), b, n.API) }))
 	t.Run("copy", b.subtest(func(t *testing.T) { copyButtons(t, b, n) }))
 	b.wantNoProblems()
-	t.Run("signed out", b.subtest(func(t *testing.T) { tokenRevoked(t, b, n) })) // other nodes turn the page away, too
+	t.Run("signed out", b.subtest(func(t *testing.T) { tokenRevoked(t, b, n) })) // after wantNoProblems: other nodes also reject the page's requests
 }
 
-// revokedWhileItLooks: whose token is revoked is asked to sign in, and not told that the node is away.
+// tokenRevoked revokes the token of an open page. The page must show the sign-in form, and must not report that the
+// node is unreachable.
 func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 	c := nodeClient(t, n)
 	created, err := c.CreateToken(deadline(t, waitTimeout), api.NewToken{Name: "guest", Role: fsm.RoleReader}, client.NewKey())
@@ -44,7 +45,7 @@ func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 	b.await("the way to sign in", `document.querySelector("#token") !== null`)
 }
 
-// firstOfAll is with whoever sets the cluster up: what comes is there without a reload.
+// firstUse opens the pages of a new cluster. The first webhook and the first build must appear without a reload.
 func firstUse(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(n.API+"/repos"), chromedp.WaitVisible("#deliveries"))
 	_, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, n), "/hooks/github", []byte("{}"), nil)
@@ -61,7 +62,7 @@ func firstUse(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
 	b.await("the first build, and the fields to look for others", `document.querySelector("ol.builds") && `+shown)
 }
 
-// filteredList has builds come about under lists that have only some of them.
+// filteredList creates and cancels builds while a filtered list is open.
 func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	c, r := anyNode(t, l), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: sleep 600}]\n")
@@ -102,7 +103,7 @@ func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	}
 }
 
-// capacityBars has a job reserve a part of a node, and let it go.
+// capacityBars checks a node's memory bar while a job reserves and releases memory.
 func capacityBars(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	c, r, node := anyNode(t, l), repository(t), l.Nodes[0]
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#nodes"))
@@ -118,7 +119,7 @@ func capacityBars(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	b.await("it to be free again", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
 }
 
-// tryAPI reads and writes by the page of the API.
+// tryAPI sends a read and a write from the API page.
 func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
 	r := repository(t)
 	created := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
@@ -139,8 +140,7 @@ func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Canceled)
 }
 
-// copyButtons copies with a clipboard that scripts may write to, and where browsers have none
-// for them, as at an address without TLS.
+// copyButtons tests a copy button both with the Clipboard API and without it, as on an address without TLS.
 func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 	b.do(browser.GrantPermissions([]browser.PermissionType{browser.PermissionTypeClipboardReadWrite, browser.PermissionTypeClipboardSanitizedWrite}))
 	read := func() (text string) {
@@ -157,7 +157,7 @@ func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 			t.Errorf("at %s scripts have a clipboard: %v", base, script)
 		}
 		want := eval[string](b, `document.getElementById("hook-GitLab").value`)
-		// It says so for a moment only, which whoever looks now and then may miss.
+		// The confirmation is shown only briefly, so polling could miss it.
 		b.do(chromedp.Evaluate(`{
 			const button = document.querySelector("button[data-copy=hook-GitLab]");
 			new MutationObserver(() => { window.said ??= button.textContent; }).observe(button, {characterData: true, subtree: true});

@@ -19,8 +19,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestPowerLoss takes all nodes their power while builds come in: what they had not
-// synced is lost, in part, and what was accepted is built all the same.
+// TestPowerLoss cuts the power to all nodes while builds arrive. Some unsynced writes are lost, but every accepted
+// build must still run.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
@@ -70,9 +70,8 @@ func TestPowerLoss(t *testing.T) {
 	wantAgreement(t, l)
 }
 
-// TestPowerLossOfAJobsNode takes a node its power while it runs a job, and gives it back
-// before the others have missed it for long: what could be read of the log can be read when
-// its node has sealed it.
+// TestPowerLossDuringJob cuts the power to a node that runs a job, and restarts it at once. Every log line that was
+// readable before must still be readable after the node has sealed the log.
 func TestPowerLossDuringJob(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
@@ -110,7 +109,7 @@ func TestPowerLossDuringJob(t *testing.T) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
 		return len(left) == 0, errors.Join(err, fmt.Errorf("there still is %v", left))
 	})
-	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // it goes a minute later
+	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // the node would delete it a minute later
 		must(t, err)
 	}
 	if after := firstLog(); !strings.HasPrefix(after, before) {
@@ -118,8 +117,8 @@ func TestPowerLossDuringJob(t *testing.T) {
 	}
 }
 
-// TestSlowDisk gives the leader, and then a follower, a disk that takes its time for each
-// fsync: builds take longer, and that is all.
+// TestSlowDisk slows down every fsync, on the leader and then on a follower. Builds take longer, but nothing else
+// may change.
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
@@ -143,9 +142,9 @@ func TestSlowDisk(t *testing.T) {
 	}
 }
 
-// TestHangingDisk has the leader's disk answer nothing, as one that is dying does: the leader
-// can't know of its own that it is none, and another leads all the same. Nor can it tell how its
-// job has ended, or begin what it is given: others run that.
+// TestHangingDisk makes the leader's disk stop responding, as a failing disk does. The leader cannot step down by
+// itself, but another node must be elected anyway. The old leader can neither report its job's result nor start new
+// jobs, so other nodes must run them.
 func TestHangingDisk(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags, Disks: true})
@@ -159,7 +158,7 @@ func TestHangingDisk(t *testing.T) {
 	h.release(t)
 	var created api.Build
 	key := client.NewKey()
-	await(t, "a build to be taken", func(ctx context.Context) (bool, error) { // the old leader keeps who asks it waiting
+	await(t, "a build to be taken", func(ctx context.Context) (bool, error) { // requests to the old leader hang
 		b, err := createBuild(ctx, c, r, sha, key)
 		created = b
 		return err == nil, err

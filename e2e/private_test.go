@@ -12,8 +12,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestPrivateRepository builds from a server that wants a token, which changes meanwhile,
-// and finds there what was pushed while the node was down.
+// TestPrivateRepository builds from a server that requires a token, and rotates that token. A push that was made
+// while the node was down must also be found and built.
 func TestPrivateRepository(t *testing.T) {
 	t.Parallel()
 	var token atomic.Pointer[string]

@@ -19,16 +19,16 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// prometheus is Debian's, which watches a cluster.
+// prometheus is a Prometheus server, from the Debian package, that scrapes a cluster.
 type prometheus struct{ url string }
 
-// sample is one series of an instant query's answer.
+// sample is one series in the result of an instant query.
 type sample struct {
 	Metric map[string]string `json:"metric"`
 	Value  [2]any            `json:"value"`
 }
 
-// watch starts a Prometheus that asks every node each second, and goes by rules.
+// startPrometheus starts a Prometheus that scrapes every node once a second and evaluates the given rules file.
 func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus {
 	t.Helper()
 	dir := t.TempDir()
@@ -69,7 +69,7 @@ func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus 
 	return p
 }
 
-// ask evaluates an expression now.
+// query runs an instant query.
 func (p prometheus) query(ctx context.Context, expr string) ([]sample, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+"/api/v1/query?query="+url.QueryEscape(expr), nil)
 	if err != nil {
@@ -93,7 +93,7 @@ func (p prometheus) query(ctx context.Context, expr string) ([]sample, error) {
 	return result.Data.Result, nil
 }
 
-// fires waits until an alert does, of a node where one is given.
+// awaitAlert waits until an alert is firing. If a node is given, the alert must be for that node.
 func (p prometheus) awaitAlert(t *testing.T, alert string, about ...*testcluster.Node) {
 	t.Helper()
 	expr := fmt.Sprintf("ALERTS{alertname=%q,alertstate=%q", alert, "firing")

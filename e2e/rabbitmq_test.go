@@ -38,24 +38,23 @@ const (
 	forgeRepo        = "acme/api"
 )
 
-// brokered is a cluster whose commits come from RabbitMQ, a forge in front of it,
-// and an ear on what it tells.
+// brokerCluster is a cluster that receives commits through RabbitMQ, together with a forge and a consumer of its
+// events.
 type brokerCluster struct {
 	*testcluster.Lab
-	url    string // RabbitMQ's
+	url    string // the broker's URL
 	broker *rabbittest.Broker
 	repo   *testcluster.Repository
-	file   string // its narwhal.yml
-	clone  string // URL
+	file   string // the repository's narwhal.yml
+	clone  string // clone URL
 	ran    ledger
-	flags  []string      // what a node and an agent are started with to take webhooks
-	events []brokerEvent // what RabbitMQ has told so far, in its order
+	flags  []string      // the flags with which a node or an agent accepts webhooks
+	events []brokerEvent // received so far, in order
 
 	branches map[string]string // by SHA, for the commits that are not pushed to main
 }
 
-// TestRabbitMQ is one cluster and one broker, which the parts take turns with: each
-// leaves both whole.
+// TestRabbitMQ runs its subtests in order on one cluster and one broker. Each must leave both healthy.
 func TestRabbitMQ(t *testing.T) {
 	t.Parallel()
 	b := &brokerCluster{ran: newLedger(t)}
@@ -93,7 +92,7 @@ func TestRabbitMQ(t *testing.T) {
 	}
 }
 
-// serve serves the repository as a forge does, by git's own program.
+// startForge creates the repository and serves it with git-http-backend.
 func (b *brokerCluster) startForge(t *testing.T) {
 	t.Helper()
 	root := t.TempDir()
@@ -112,7 +111,7 @@ func (b *brokerCluster) startForge(t *testing.T) {
 	b.clone = server.URL + "/" + forgeRepo + ".git"
 }
 
-// commits makes n commits on main.
+// commits creates n commits on main.
 func (b *brokerCluster) commits(t *testing.T, n int) []string {
 	t.Helper()
 	list, err := b.repo.Commits(n)
@@ -120,7 +119,7 @@ func (b *brokerCluster) commits(t *testing.T, n int) []string {
 	return list
 }
 
-// hook sends GitHub's webhook of a push to a node or an agent.
+// sendPush sends a GitHub push webhook to a node or an agent.
 func (b *brokerCluster) sendPush(ctx context.Context, addr, sha, secret string) (status int, body string, err error) {
 	text, err := json.Marshal(map[string]any{
 		"ref": "refs/heads/" + cmp.Or(b.branches[sha], "main"), "after": sha,
@@ -149,7 +148,7 @@ func (b *brokerCluster) sendPush(ctx context.Context, addr, sha, secret string) 
 	return resp.StatusCode, string(response), err
 }
 
-// accepted sends a webhook that has to be taken at once.
+// mustPush sends a push webhook that must be accepted on the first try.
 func (b *brokerCluster) mustPush(t *testing.T, addr, sha string) {
 	t.Helper()
 	status, body, err := b.sendPush(deadline(t, waitTimeout), addr, sha, brokerHookSecret)
@@ -158,7 +157,7 @@ func (b *brokerCluster) mustPush(t *testing.T, addr, sha string) {
 	}
 }
 
-// redeliver sends webhooks as a forge does, again and again until each is taken.
+// redeliver sends a webhook for each commit, and retries it until it is accepted, as a forge does.
 func (b *brokerCluster) redeliver(ctx context.Context, addrs []string, shas []string) error {
 	for i, sha := range shas {
 		err := testcluster.Await(ctx, "the webhook of "+sha+" to be taken", func(ctx context.Context) (bool, error) {
@@ -175,8 +174,7 @@ func (b *brokerCluster) redeliver(ctx context.Context, addrs []string, shas []st
 	return nil
 }
 
-// built waits until each commit has a build, and each of them has passed, and then
-// that none has two.
+// awaitBuilt waits until each commit has a build. It checks that the build passes and that no commit has two.
 func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 	t.Helper()
 	c, bySHA := anyNode(t, b.Lab), map[string][]api.Build{}
@@ -219,8 +217,8 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	for i, n := range b.Nodes {
 		b.mustPush(t, n.API, shas[i])
 	}
-	// A redelivery builds nothing more. Messages are taken in their order, so it has
-	// been taken when the one behind it has.
+	// A redelivery must not create another build. Messages are consumed in order, so the redelivery has been
+	// processed once the message after it has.
 	b.mustPush(t, b.Nodes[2].API, shas[0])
 	b.mustPush(t, b.Nodes[0].API, shas[3])
 	b.awaitBuilt(t, shas[3:])
@@ -239,7 +237,7 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	}
 }
 
-// deletedBranch has the news of a push and of the branch's end come by the queue.
+// deletedBranch sends a push and then the deletion of its branch through the queue.
 func (b *brokerCluster) deletedBranch(t *testing.T) {
 	ctx := deadline(t, waitTimeout)
 	sha := commit(t, b.repo, smallJob+"schedule: [{cron: 0 3 1 1 *, branch: nightly}]\n"+b.ran.file("steps: [{command: echo $NARWHAL_COMMIT >> LEDGER}]\n"))
@@ -265,7 +263,8 @@ func (b *brokerCluster) deletedBranch(t *testing.T) {
 	awaitSchedulesDropped(t, b.Lab, forgeRepo, "nightly")
 }
 
-// garbage is what anybody can put into the queue who may write to the broker.
+// invalidMessages publishes invalid messages, as any client with write access to the broker can. They must end up in
+// the dead-letter queue.
 func (b *brokerCluster) invalidMessages(t *testing.T) {
 	ch := b.channel(t)
 	bad := []string{"garbage", `{"v":99,"commit":{}}`, `{"v":1,"commit":{"repo":"acme/api","clone_url":"ext::sh -c id","sha":"` + strings.Repeat("a", 40) + `","ref":"refs/heads/main","event":"push"}}`}
@@ -293,7 +292,7 @@ func (b *brokerCluster) invalidMessages(t *testing.T) {
 	}
 }
 
-// agentAlone runs `narwhal agent` on a host that knows no node.
+// standaloneAgent runs `narwhal agent` without the address of any node.
 func (b *brokerCluster) standaloneAgent(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), binary, append([]string{"agent", "--listen", "127.0.0.1:0", "--allow-protocol", "http"}, b.flags...)...)
 	var log bytes.Buffer
@@ -330,7 +329,7 @@ func (b *brokerCluster) standaloneAgent(t *testing.T) {
 	}
 }
 
-// request sends POST /commit to a follower.
+// commitRequest sends POST /commit to a follower.
 func (b *brokerCluster) commitRequest(t *testing.T) {
 	ctx, n, shas := deadline(t, waitTimeout), follower(t, b.Lab), b.commits(t, 1)
 	for cloneURL, want := range map[string]int{
@@ -395,7 +394,7 @@ func (b *brokerCluster) awaitPublishers(t *testing.T) {
 	})
 }
 
-// once checks that each commit has been built once, and each step has run once.
+// wantBuiltOnce checks that each commit has one build, and that its step ran at most once in each attempt.
 func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	t.Helper()
 	for _, x := range b.awaitBuilt(t, shas) {
@@ -406,8 +405,7 @@ func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	}
 }
 
-// leaderDies stops the leader, so that messages that were sent to it stay
-// unacknowledged, and then kills it.
+// leaderDiesWithUnacked freezes the leader, so that the messages sent to it stay unacknowledged, and then kills it.
 func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 	ch := b.channel(t)
 	// After its heartbeat timeout the broker drops the stopped leader and redelivers the messages.
@@ -441,7 +439,7 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 	t.Error("what only the stopped leader can have is built each time")
 }
 
-// leaderDiesTaking kills the leader while it takes commits from the queue.
+// leaderDiesWhileConsuming kills the leader while it consumes commits from the queue.
 func (b *brokerCluster) leaderDiesWhileConsuming(t *testing.T) {
 	leaderNode := leader(t, b.Lab)
 	shas := b.commits(t, 24)

@@ -20,8 +20,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// lateFollowers is an ApplyDelay that is far longer than a request takes. Twice this plus
-// Raft's own lag is below the second after which a follower forwards its reads.
+// followerDelay is an ApplyDelay that is far longer than a request takes. Twice this plus Raft's own lag is below
+// the second after which a follower forwards its reads.
 const followerDelay = 300 * time.Millisecond
 
 // TestReadAfterWrite checks the rule for reads on a cluster whose followers apply the log

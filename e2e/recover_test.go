@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// roleOf is what a node is to the log, as the cluster sees it: voter, nonvoter or none.
+// roleOf returns a node's Raft role as listed in nodes: voter, nonvoter or none.
 func roleOf(nodes []api.Node, id fsm.NodeID) string {
 	at := slices.IndexFunc(nodes, func(n api.Node) bool { return n.ID == id })
 	if at < 0 {
@@ -21,7 +21,7 @@ func roleOf(nodes []api.Node, id fsm.NodeID) string {
 	return nodes[at].Role
 }
 
-// awaitRole waits until the others see a node so.
+// awaitRole waits until the cluster lists n with the given role.
 func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role string) {
 	t.Helper()
 	c := anyNode(t, l)
@@ -35,9 +35,9 @@ func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role strin
 	})
 }
 
-// TestMajorityIsLost loses two of three voters for good, and goes on with the third: what was
-// built is known, the node without a log follows, and a lost voter that comes back after all is
-// refused until its disk is empty.
+// TestRecoverFromQuorumLoss permanently loses two of three voters and recovers the cluster from the third. Earlier
+// builds must remain, and the node without a Raft log must reconnect. A lost voter that returns with its old data
+// directory must be rejected.
 func TestRecoverFromQuorumLoss(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
@@ -85,8 +85,8 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 	wantExit(t, lost, 78, "recovered without this node")
 }
 
-// TestVoterIsReplaced has another node vote when a voter is dead for good, and takes the
-// dead one in again when it comes back with its old disk.
+// TestVoterIsReplaced checks that another node is promoted when a voter stays down, and that the old voter can
+// rejoin with its old data directory.
 func TestVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 4, Args: fastFlags})
@@ -110,6 +110,6 @@ func TestVoterIsReplaced(t *testing.T) {
 	must(t, dead.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	withOnlyNode(t, l, dead, func() { runBuilds(t, anyNode(t, l), 1) })
-	must(t, leader(t, l).Kill()) // without the new voter there would be no majority now
+	must(t, leader(t, l).Kill()) // the quorum now depends on the new voter
 	runBuilds(t, anyNode(t, l), 1)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestRefresh has what a page fetches come at the worst moment, or by half.
+// TestPageRefresh makes a page's background requests complete at the worst moment, or fail halfway.
 func TestPageRefresh(t *testing.T) {
 	t.Parallel()
 	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
@@ -29,11 +29,11 @@ func TestPageRefresh(t *testing.T) {
 	b.wantNoProblems()
 }
 
-// refreshNow has a build's page load itself again, and sets window.refreshed then.
+// refreshNow makes a build page refresh itself, and then sets window.refreshed.
 const refreshNow = `void live.refresh().then(() => { window.refreshed = true; })`
 
-// cutAnswers breaks off the body of all that a page fetches while window.cutting, and counts
-// that in window.cut. Streams of events are left alone.
+// truncateResponses makes the body of every fetch fail while window.cutting is set, and counts the failures in
+// window.cut. Event streams are not affected.
 const truncateResponses = `{
   const whole = fetch;
   Object.assign(window, { cutting: true, cut: 0 });
@@ -44,15 +44,15 @@ const truncateResponses = `{
   };
 }`
 
-// oneStep starts a build of one command.
+// triggerCommand starts a build that runs one command.
 func triggerCommand(t *testing.T, c *client.Client, command string) api.Build {
 	t.Helper()
 	r := repository(t)
 	return trigger(t, c, r, commit(t, r, fmt.Sprintf("%ssteps: [{command: %q}]\n", smallJob, command)))
 }
 
-// openEnded opens the page of a build that has ended. It has no stream, so that refreshNow alone
-// refreshes it.
+// openFinishedBuild opens the page of a finished build. That page has no event stream, so only refreshNow refreshes
+// it.
 func openFinishedBuild(t *testing.T, b *tab, c *client.Client, base string) api.Build {
 	t.Helper()
 	created := awaitEnd(t, c, triggerCommand(t, c, "true").ID)
@@ -88,7 +88,8 @@ func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, base string) {
 	b.await("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, created.ID+1))
 }
 
-// lastRefreshIsCut: after the end no event has a page ask again.
+// lastRefreshFails makes the refresh after a build's last event fail. No later event triggers another one, so the
+// page must retry by itself.
 func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
 		created := triggerCommand(t, c, "sleep 600")
@@ -103,8 +104,8 @@ func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 	}
 }
 
-// nodeIsBehind has a stream tell of an end that the page's node has not heard of: it answers as
-// before for some more times than there are events, unless it is told what to wait for.
+// nodeLags simulates a node that has not yet applied the cancellation that the stream reports. Unless a request
+// names an index to wait for, it gets the old response, more often than there are events.
 func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
 	for _, page := range []string{"/builds/%d", "/jobs/%d.1/log"} {
 		created := triggerCommand(t, c, "sleep 600")
@@ -135,7 +136,7 @@ func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
 	b.await("them to come", `room.firstElementChild?.id === "L" + room.dataset.from`)
 }
 
-// searchIsAhead has a node find a line that the page has not drawn yet: it counts once.
+// searchIsAhead makes the server find a line that the page has not rendered yet. The match must be counted once.
 func searchIsAhead(t *testing.T, b *tab, c *client.Client, base string) {
 	dir := t.TempDir()
 	created := triggerCommand(t, c, "cd "+dir+"; until [ -s line ]; do sleep 0.02; done; cat line; sleep 600")

@@ -12,7 +12,7 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// privateFile is of a job in an image that nobody gets without a password.
+// privateImageJob returns a pipeline whose image can be pulled only with a password.
 func privateImageJob(r *registrytest.Server) string {
 	return `image: ` + r.Host + `/acme/private:1
 resources: {cpu: 250m, memory: 32Mi}
@@ -21,8 +21,8 @@ steps: [{command: echo ran}]
 `
 }
 
-// TestRegistry goes from `narwhal registry set` to a pull that wants the password, and
-// back.
+// TestRegistry checks that a private image can be used after `narwhal registry set`, and neither before it nor after
+// `narwhal registry rm`.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")
@@ -50,14 +50,14 @@ func TestRegistry(t *testing.T) {
 	wantStatus(t, b, fsm.Passed)
 	wantLogLines(t, c, job(t, b, "build").ID, "ran")
 	narwhal("registry", "rm", r.Host)
-	wantPullDenied() // though the image is here by now
+	wantPullDenied() // although the image is now on the host
 	if strings.Contains(n.Log(), "hunter2") {
 		t.Error("the node's log has the password")
 	}
 }
 
-// TestRunSignedIn: a laptop pulls with what `docker login` has kept, in its file or with a
-// helper.
+// TestRunUsesDockerLogin checks that `narwhal run` pulls with the credentials from `docker login`, whether they are
+// in the config file or in a credential helper.
 func TestRunUsesDockerLogin(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New(t, "hunter2")

@@ -18,9 +18,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestProcessIsNotTheJob kills narwhal while twenty jobs run and starts it again
-// after a while: at once, a little later as another binary, and after the jobs have
-// ended. Each job ends as it would have, and its log has each line once, in order.
+// TestJobsSurviveRestart kills narwhal while twenty jobs run, replaces its binary, and restarts it: at once, a
+// little later, and after the jobs have ended. Each job must have its normal result, and its log must have each line
+// once and in order.
 func TestJobsSurviveRestart(t *testing.T) {
 	t.Parallel()
 	nodeBinary := filepath.Join(t.TempDir(), "narwhal")
@@ -32,7 +32,7 @@ func TestJobsSurviveRestart(t *testing.T) {
 			created := startCountingJobs(t, l)
 			must(t, n.Kill())
 			releaseCountingJobs(t, l, created)
-			copyFile(t, nodeBinary, binary) // an upgrade: another file under the same name
+			copyFile(t, nodeBinary, binary) // like an upgrade: a new file at the same path
 			sleep(t, downtime)
 			must(t, n.Start(deadline(t, waitTimeout)))
 			settle(t, l)
@@ -45,14 +45,14 @@ func TestJobsSurviveRestart(t *testing.T) {
 	}
 }
 
-// TestOneOfThreeRestarts is the same with one of three nodes, whose machine is there all the
-// time. When narwhal is back within --restart-within, nothing has happened. Later than that its
-// jobs have run elsewhere, and what it still runs of them goes.
+// TestRestartWithin is like TestJobsSurviveRestart with one of three nodes, whose host stays up. If narwhal returns
+// within --restart-within, its jobs are unaffected. If it returns later, its jobs have been retried elsewhere, and
+// it must remove their containers.
 func TestRestartWithin(t *testing.T) {
 	t.Parallel()
 	for when, within := range map[string]string{"in time": "10m", "too late": "0s"} {
 		t.Run(when, func(t *testing.T) {
-			l, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes take the jobs, the third could
+			l, e := dockerCluster(t, testcluster.Options{Args: []string{ // two nodes can hold all the jobs
 				"--cpu", "1100m", "--memory", "8Gi", "--warm", "0", "--lost-after", "30s", "--restart-within", within,
 			}})
 			restartOneOfThree(t, l, e, when == "too late")
@@ -101,7 +101,7 @@ func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 	})
 }
 
-// busyFollower is a node that runs some of a build's jobs, and does not lead.
+// busyFollower returns a follower that runs some of the build's jobs.
 func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.Node {
 	t.Helper()
 	leaderNode := leader(t, l)
@@ -114,11 +114,11 @@ func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.No
 	return nil
 }
 
-// twentyJobs is how many jobs twenty starts, j0 to j19, of which every fifth fails. Each
-// prints forty numbered lines, and more until it is let go, and then how many.
+// countingJobs is the number of jobs that startCountingJobs starts, j0 to j19. Every fifth fails. Each prints at
+// least forty numbered lines, continues until it is released, and then prints the total.
 const countingJobs = 20
 
-// twenty starts the jobs, and returns when all run. They go on until letGo.
+// startCountingJobs starts the jobs and returns once all are running. They run until releaseCountingJobs is called.
 func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 	t.Helper()
 	c, r := anyNode(t, l), repository(t)
@@ -135,7 +135,7 @@ func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 	must(t, err)
 	var b api.Build
 	n := 0
-	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error { // an engine starts them one by one
+	err = c.FollowBuild(deadline(t, 3*waitTimeout), trigger(t, c, r, sha).ID, func(now api.Build) error { // the engine starts them one at a time
 		b, n = now, 0
 		for _, j := range b.Jobs {
 			if j.Kind == fsm.KindRun && j.Status == fsm.Running {
@@ -153,7 +153,7 @@ func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 	return b
 }
 
-// letGo lets the jobs of twenty come to their end.
+// releaseCountingJobs lets the jobs from startCountingJobs finish.
 func releaseCountingJobs(t *testing.T, l *testcluster.Lab, b api.Build) {
 	t.Helper()
 	for _, j := range b.Jobs {
@@ -163,7 +163,7 @@ func releaseCountingJobs(t *testing.T, l *testcluster.Lab, b api.Build) {
 	}
 }
 
-// wantAsIfAlone has the i-th of the jobs end as if nothing had happened, after so many
+// wantUndisturbed checks that counting job i has its normal result and a complete log, after the given number of
 // attempts.
 func wantUndisturbed(t *testing.T, c *client.Client, e engine, b api.Build, i, attempts int) {
 	t.Helper()
@@ -185,7 +185,7 @@ func wantUndisturbed(t *testing.T, c *client.Client, e engine, b api.Build, i, a
 	}
 }
 
-// counts reports whether a text has the lines 0 to n-1, once each, in order.
+// hasNumberedLines reports whether text has "line 0" to "line n-1", once each and in order.
 func hasNumberedLines(text string, n int) bool {
 	next := 0
 	for line := range strings.Lines(text) {
@@ -201,7 +201,7 @@ func hasNumberedLines(text string, n int) bool {
 	return next == n
 }
 
-// pass lets time go by: how long narwhal is away is what is tested.
+// sleep waits for d. Use it only when the duration itself is under test, such as a node's downtime.
 func sleep(t *testing.T, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
@@ -212,7 +212,7 @@ func sleep(t *testing.T, d time.Duration) {
 	}
 }
 
-// copyFile puts a copy in the place of what is there, which may be running.
+// copyFile replaces a file, which may be a running binary, with a copy of another.
 func copyFile(t *testing.T, to, from string) {
 	t.Helper()
 	in, err := os.Open(from)
@@ -226,8 +226,8 @@ func copyFile(t *testing.T, to, from string) {
 	must(t, os.Rename(to+".new", to))
 }
 
-// TestRestartedNodeIsNotBehind asks a node that has just started for what the
-// cluster has long shown.
+// TestRestartedNodeIsNotStale reads a build from a node that has just restarted. The build finished while that node
+// was down.
 func TestRestartedNodeIsNotStale(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{ApplyDelay: followerDelay})
@@ -240,7 +240,7 @@ func TestRestartedNodeIsNotStale(t *testing.T) {
 		created := trigger(t, c, r, sha)
 		wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 		must(t, n.Start(deadline(t, waitTimeout)))
-		// A client that has seen nothing yet: no index is asked for.
+		// A new client sends no index to wait for.
 		b, err := nodeClient(t, n).Build(deadline(t, waitTimeout), created.ID)
 		if err != nil || b.Status != fsm.Passed {
 			t.Fatalf("the node that was restarted shows build %d as %s, %v", created.ID, b.Status, err)

@@ -32,8 +32,8 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 	}
 }
 
-// retryFailed has one job of four fail once, and runs it again with the one that waited
-// for it: what passed is there with its log and what it left.
+// retryFailed makes one of four jobs fail once, and re-runs only that job and the one that needs it. The jobs that
+// passed are reused, with their logs and artifacts.
 func retryFailed(t *testing.T, l *testcluster.Lab) {
 	c, r, ran := anyNode(t, l), repository(t), newLedger(t)
 	first := awaitEnd(t, c, trigger(t, c, r, commit(t, r, ran.file(smallJob+`

@@ -19,17 +19,17 @@ import (
 	docker "github.com/docker/docker/client"
 )
 
-// here is a checkout that `narwhal run` builds by the real engine.
+// localCheckout is a working tree that `narwhal run` builds on the real Docker engine.
 type localCheckout struct {
-	dir  string // its last part is in the names of what is made for it
+	dir  string // its base name is part of the node ID of each run
 	home string
-	path string // PATH, where it is not this process's
+	path string // overrides PATH if not empty
 	user *syscall.Credential
 	api  *docker.Client
 }
 
-// checkoutHere makes one with this file. At the test's end nothing of it may be left
-// in the engine.
+// newLocalCheckout creates a working tree with the given pipeline. It fails the test if any of its containers or
+// networks remains at the end.
 func newLocalCheckout(t *testing.T, file string) localCheckout {
 	t.Helper()
 	api, err := docker.NewClientWithOpts(docker.WithAPIVersionNegotiation())
@@ -48,13 +48,13 @@ func newLocalCheckout(t *testing.T, file string) localCheckout {
 	return h
 }
 
-// node begins the ID of the node that a run in the checkout is.
+// nodeIDPrefix returns the prefix of the node ID of every run in this checkout.
 func (h localCheckout) nodeIDPrefix() string { return "run-" + filepath.Base(h.dir) + "-" }
 
-// left is what the engine has of the checkout's runs.
+// resources lists the containers and networks of the checkout's runs.
 func (h localCheckout) resources(t *testing.T) (all []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test has ended
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test may have ended
 	defer cancel()
 	localRuns := filters.NewArgs(filters.Arg("label", "narwhal.cluster=laptop"))
 	containers, err := h.api.ContainerList(ctx, container.ListOptions{All: true, Filters: localRuns})
@@ -74,7 +74,7 @@ func (h localCheckout) resources(t *testing.T) (all []string) {
 	return all
 }
 
-// runHere is `narwhal run` while it runs.
+// localRun is a running `narwhal run` process.
 type localRun struct {
 	cmd    *exec.Cmd
 	out    *bufio.Reader
@@ -97,7 +97,7 @@ func (h localCheckout) run(t *testing.T, args ...string) *localRun {
 	return r
 }
 
-// until reads what is printed up to a line that ends so.
+// awaitLine reads standard output up to a line that ends with suffix.
 func (r *localRun) awaitLine(t *testing.T, suffix string) {
 	t.Helper()
 	var done strings.Builder
@@ -113,7 +113,7 @@ func (r *localRun) awaitLine(t *testing.T, suffix string) {
 	}
 }
 
-// end waits for its exit status, and gives what it still printed.
+// wait waits for the process to exit, and returns the rest of its output and its exit status.
 func (r *localRun) wait(t *testing.T) (rest string, code int) {
 	t.Helper()
 	data, err := io.ReadAll(r.out)
@@ -151,14 +151,14 @@ func TestRunInterrupted(t *testing.T) {
 	}
 }
 
-// TestRunKilled: what a run could not remove, the next one in the folder does.
+// TestRunKilled checks that the next run in a checkout removes what a killed run left behind.
 func TestRunKilled(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, untilStopped)
 	h.killAndRerun(t)
 }
 
-// TestSecondRunKilled is of one beside another, which has the checkout's folder.
+// TestSecondRunKilled is like TestRunKilled, while an earlier run is still using the checkout's state directory.
 func TestSecondRunKilled(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, untilStopped)
@@ -173,7 +173,7 @@ func TestSecondRunKilled(t *testing.T) {
 	_, _ = first.wait(t)
 }
 
-// killAndGoOn kills a run, and has another one in its place.
+// killAndRerun kills one run, and then checks that another passes.
 func (h localCheckout) killAndRerun(t *testing.T) {
 	t.Helper()
 	r := h.run(t)
@@ -191,7 +191,8 @@ func (h localCheckout) killAndRerun(t *testing.T) {
 	}
 }
 
-// TestRunAsAUser: what the container's root has made, the next run's user can remove.
+// TestRunAsNonRoot checks that a run by an unprivileged user can remove the files that root created in the
+// container.
 func TestRunAsNonRoot(t *testing.T) {
 	t.Parallel()
 	h := newLocalCheckout(t, inBusybox+`steps: [{command: "mkdir -p made/by && touch made/by/root && chmod 555 made/by && echo made"}]`+"\n")

@@ -23,8 +23,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestScreenshots takes pictures of the pages, wide and as a phone has them, light and dark,
-// and audits each. `make screenshots` keeps the pictures.
+// TestScreenshots captures each page at desktop and phone width, in light and dark mode, and audits its
+// accessibility. `make screenshots` saves the images.
 func TestScreenshots(t *testing.T) {
 	t.Parallel()
 	dir := os.Getenv("NARWHAL_SCREENSHOTS")
@@ -42,13 +42,13 @@ func TestScreenshots(t *testing.T) {
 		b.do(chromedp.Navigate(base+path), chromedp.WaitVisible("#main"))
 		b.await("the page's words", `document.querySelector("main").textContent.trim() !== ""`)
 		b.screenshots(dir, name)
-		b.do(chromedp.EmulateViewport(320, 640)) // a page of 1280 pixels at 400 %
+		b.do(chromedp.EmulateViewport(320, 640)) // 1280 pixels at 400% zoom
 		b.wantAccessible(name + " at 320 pixels")
 	}
 	b.wantNoProblems()
 }
 
-// shots takes a picture of what the tab shows in each scheme and width.
+// screenshots captures the current page in each color scheme and width.
 func (b *tab) screenshots(dir, name string) {
 	b.t.Helper()
 	for _, phone := range []bool{false, true} {
@@ -58,7 +58,8 @@ func (b *tab) screenshots(dir, name string) {
 	}
 }
 
-// shot takes one of them.
+// screenshot captures and audits the current page in one color scheme and width. It saves the image if dir is not
+// empty.
 func (b *tab) screenshot(dir, name string, dark, phone bool) {
 	b.t.Helper()
 	scheme, width, height := "light", int64(1280), int64(800)
@@ -79,8 +80,8 @@ func (b *tab) screenshot(dir, name string, dark, phone bool) {
 	}
 }
 
-// fewColours has a picture be half as large, by the 256 colours that it has most of: all but
-// some shades at the edges of letters.
+// reducePalette halves the size of a PNG by keeping only its 256 most frequent colors. Only some anti-aliasing
+// shades are lost.
 func reducePalette(t *testing.T, shot []byte) []byte {
 	t.Helper()
 	from, err := png.Decode(bytes.NewReader(shot))
@@ -100,8 +101,8 @@ func reducePalette(t *testing.T, shot []byte) []byte {
 	return out.Bytes()
 }
 
-// scene has builds on a cluster as a team has them: one whose jobs stand in all ways, and
-// one that failed, of which it returns the job.
+// createDemoBuilds fills a cluster with realistic builds. It returns a build that has jobs in many different
+// statuses, and the failed job of another build.
 func createDemoBuilds(t *testing.T, l *testcluster.Lab) (shown fsm.BuildID, failed fsm.JobID) {
 	t.Helper()
 	c := anyNode(t, l)

@@ -18,12 +18,12 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// site is another one, with a page that anybody may have made.
+// foreignSite is a web site on another origin, which anyone could control.
 type foreignSite struct {
 	url string
 
 	mu       sync.Mutex
-	referers []string // of those who have asked for its page
+	referers []string // of the requests for its page
 }
 
 func newForeignSite(t *testing.T) *foreignSite {
@@ -31,7 +31,7 @@ func newForeignSite(t *testing.T) *foreignSite {
 	s := &foreignSite{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/" {
-			http.NotFound(w, r) // a browser asks for an icon too
+			http.NotFound(w, r) // the browser also requests an icon
 			return
 		}
 		s.mu.Lock()
@@ -51,11 +51,11 @@ func (s *foreignSite) seenReferers() []string {
 	return append([]string{}, s.referers...)
 }
 
-// scripts has pages run scripts, or not. The test's own are run all the same.
+// enableScripts turns the page's scripts on or off. The test's own scripts run either way.
 func (b *tab) enableScripts(on bool) { b.do(emulation.SetScriptExecutionDisabled(!on)) }
 
-// awaitText waits for the page to show something, on whatever page the tab goes to. It does
-// without the scripts of the page.
+// awaitText waits until the page shows text. It keeps waiting across navigations, and works with the page's scripts
+// turned off.
 func (b *tab) awaitText(text string) {
 	b.t.Helper()
 	await(b.t, fmt.Sprintf("a page that shows %q", text), func(ctx context.Context) (bool, error) {
@@ -65,8 +65,8 @@ func (b *tab) awaitText(text string) {
 	})
 }
 
-// attack asks a node for changes in the name of who has signed in at it, in all the ways that
-// a page of another site has, and tries to read. It gives what it could read.
+// crossSiteRequests is a script that sends a node writes and reads with the signed-in user's cookies, in every way
+// that a page on another site can. It returns the responses that it was able to read.
 const crossSiteRequests = `(async (node, build, id) => {
   const read = [];
   const ask = async (path, options) => {
@@ -85,9 +85,8 @@ const crossSiteRequests = `(async (node, build, id) => {
   return read;
 })`
 
-// anotherSite has a page of another origin change something while the browser is signed in.
-// On the same host it is sent the session with each request: a browser's cookies know no
-// ports.
+// crossSite checks that a page on another origin cannot read or change anything while the browser is signed in. If
+// that page is on the same host, each of its requests carries the session cookie, because cookies ignore ports.
 func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	s := newForeignSite(t)
 	for _, origin := range []string{s.url, strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)} {
@@ -107,7 +106,7 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
   form.submit();
 })()`, n.API, w.runningBuild), nil))
 		if origin == s.url {
-			b.awaitText("a session is good for narwhal's own pages only") // it was sent, and not taken
+			b.awaitText("a session is good for narwhal's own pages only") // the cookie was sent but rejected
 		} else {
 			b.awaitText("API token")
 		}
@@ -122,10 +121,10 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 			t.Errorf("%s was drained", node.Name)
 		}
 	}
-	// A link from there, such as a forge's to a commit's build, finds who has signed in.
+	// A link from another site, such as a forge's link to a build, keeps the user signed in.
 	b.do(chromedp.Navigate(strings.Replace(s.url, "127.0.0.1", "narwhal.test", 1)))
 	b.do(chromedp.Evaluate(fmt.Sprintf(`location.href = "%s/builds/%d"`, n.API, w.runningBuild), nil))
 	b.awaitText("Timeline")
 	b.click("#actions button")
-	b.awaitText("canceled by admin") // narwhal's own page may
+	b.awaitText("canceled by admin") // allowed from narwhal's own page
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestSnapshotBringsTheClusterBack loses all three nodes with their disks, and goes on
-// from a file on a fourth: what was built is known, secrets open, and others join with
-// the token of before.
+// TestSnapshotRestore loses all three nodes and their disks, and restores a snapshot file on a fourth. Earlier
+// builds must remain, secrets must decrypt, and the join token must be unchanged.
 func TestSnapshotRestore(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -57,7 +56,7 @@ func TestSnapshotRestore(t *testing.T) {
 	wantStatus(t, awaitEnd(t, c, trigger(t, c, r, commit(t, r, file+"# again\n")).ID), fsm.Passed)
 	auditLog, err := c.Audit(deadline(t, waitTimeout), 0, 200)
 	must(t, err)
-	for i := range auditLog.Deeds[1:] { // the newest first
+	for i := range auditLog.Deeds[1:] { // newest first
 		if newer, older := auditLog.Deeds[i], auditLog.Deeds[i+1]; newer.Term < older.Term || newer.Index <= older.Index {
 			t.Errorf("the log has gone back: %+v after %+v", newer, older)
 		}
@@ -72,7 +71,7 @@ func TestSnapshotRestore(t *testing.T) {
 	corruptRaftSnapshot(t, restored)
 }
 
-// savedCluster saves the cluster of a node that runs.
+// saveSnapshot saves a snapshot through a running node, and returns the paths of the snapshot and of its passphrase.
 func saveSnapshot(t *testing.T, n *testcluster.Node) (file, passphraseFile string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -85,8 +84,8 @@ func saveSnapshot(t *testing.T, n *testcluster.Node) (file, passphraseFile strin
 	return file, passphraseFile
 }
 
-// TestRestoredNodeMixesNoLogs restores a node where it is: what it has forgotten ran under the
-// numbers of what comes next, and its log still lies there.
+// TestRestoreDiscardsOldLogs restores a snapshot into a node's existing data directory. A build from after the
+// snapshot left a log there, and the next build reuses its number. The two logs must not be mixed.
 func TestRestoreDiscardsOldLogs(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
@@ -108,8 +107,8 @@ func TestRestoreDiscardsOldLogs(t *testing.T) {
 	}
 }
 
-// damagedSnapshots damages the snapshot that a node's log begins from: it is refused, and
-// not taken for none.
+// corruptRaftSnapshot corrupts the Raft snapshot from which a node's log starts. The node must refuse to start, and
+// must not treat the snapshot as missing.
 func corruptRaftSnapshot(t *testing.T, n *testcluster.Node) {
 	must(t, n.Kill())
 	for _, name := range []string{"state.bin", "meta.json"} {
@@ -130,7 +129,7 @@ func corruptRaftSnapshot(t *testing.T, n *testcluster.Node) {
 	must(t, n.Start(deadline(t, waitTimeout)))
 }
 
-// refusals change nothing, and say why.
+// rejectedRestores checks that each invalid restore explains the problem and writes nothing.
 func rejectedRestores(t *testing.T, saved, passphraseFile string) {
 	dir := t.TempDir()
 	wrong := filepath.Join(t.TempDir(), "wrong")

@@ -21,11 +21,11 @@ import (
 	"github.com/codepr/narwhal/link"
 )
 
-// stagesLease is --lost-after in TestStages.
+// stagesLease is --lost-after in TestFaultAtEveryStage.
 const stagesLease = 30 * time.Second
 
-// TestStages kills and stops the leader, a follower and the node that runs jobs, each while
-// there is a build at every stage of its life. All end as if nothing had been, once.
+// TestFaultAtEveryStage kills or freezes the leader, a follower or the node that runs the jobs, while there is a
+// build at every stage of its life cycle. Every build must pass exactly once.
 func TestFaultAtEveryStage(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
@@ -36,13 +36,13 @@ func TestFaultAtEveryStage(t *testing.T) {
 	wantAgreement(t, l)
 }
 
-// strike brings a build to each stage, on one node, and strikes the leader (0), a follower
-// (1) or that node (2).
+// injectFault brings one build to each stage on one node, the runner. It then sends s to the leader (target 0), a
+// follower (1) or the runner (2).
 func injectFault(t *testing.T, l *testcluster.Lab, s syscall.Signal, target int) {
 	leaderNode := leader(t, l)
 	others := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	runner, victim := others[1], []*testcluster.Node{leaderNode, others[0], others[1]}[target]
-	healthy := others[0] // a node that is well
+	healthy := others[0] // serves the test's requests
 	if victim == healthy {
 		healthy = leaderNode
 	}
@@ -78,7 +78,7 @@ func injectFault(t *testing.T, l *testcluster.Lab, s syscall.Signal, target int)
 		must(t, victim.Signal(syscall.SIGCONT))
 	}
 	settle(t, l)
-	// arrange stops the runner for a moment. Its lease counts from the last heartbeat before that.
+	// arrange freezes the runner for a moment. Its lease counts from the last heartbeat before that.
 	lost := []*testcluster.Node{victim}
 	if pause := longestPause(); victim != runner && link.DefaultBeat+pause > stagesLease {
 		t.Logf("%s was paused for %s, so its lease may have expired", runner.Name, pause)
@@ -91,12 +91,12 @@ func injectFault(t *testing.T, l *testcluster.Lab, s syscall.Signal, target int)
 	wantBuilds(t, l, before)
 }
 
-// parade is a row of builds, each of which waits at a stage.
+// stagedBuilds is a set of builds that each wait at a different stage.
 type stagedBuilds struct {
 	client  *client.Client
 	repo    *testcluster.Repository
-	ran     ledger // "BUILD ATTEMPT" for each step that has begun, "STAGE over" for those that have ended
-	gateDir string // the folder of what steps wait for
+	ran     ledger // "BUILD ATTEMPT" when a step starts, "STAGE over" when it ends
+	gateDir string // holds the files that the steps wait for
 	builds  []stage
 }
 
@@ -105,8 +105,8 @@ type stage struct {
 	build fsm.BuildID
 }
 
-// arrange returns with a node at rest, which has all the builds: it has not confirmed one
-// job, and not told what became of others.
+// arrange brings one build to each stage on runner, and returns with that node frozen. It has not yet confirmed one
+// assigned job, nor reported the results of two others.
 func (p *stagedBuilds) arrange(t *testing.T, runner *testcluster.Node, others ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range others {
@@ -143,8 +143,8 @@ func (p *stagedBuilds) arrange(t *testing.T, runner *testcluster.Node, others ..
 	p.start(t, "accepted", "", "")
 }
 
-// fetch begins a build whose file a node asks for at a server that answers at the stage's
-// sign.
+// startFetching starts a build whose git server does not respond until the stage is released. It returns once a node
+// has requested the repository.
 func (p *stagedBuilds) startFetching(t *testing.T, name string) {
 	t.Helper()
 	requested := make(chan struct{})
@@ -179,8 +179,7 @@ func (p *stagedBuilds) drain(t *testing.T, n *testcluster.Node) {
 	must(t, err)
 }
 
-// begin asks for a build whose step prints some lines, waits for the stage's sign, and
-// prints some more.
+// start creates a build whose step prints some lines, waits until the stage is released, and prints some more.
 func (p *stagedBuilds) start(t *testing.T, name, head, more string) fsm.BuildID {
 	t.Helper()
 	b := trigger(t, p.client, p.repo, commit(t, p.repo, p.file(name, head, more)))
@@ -205,13 +204,13 @@ func (p *stagedBuilds) release(t *testing.T, name string) {
 	must(t, os.WriteFile(filepath.Join(p.gateDir, name), nil, 0o600))
 }
 
-// begun waits until a build's step runs.
+// awaitStep waits until a build's step is running.
 func (p *stagedBuilds) awaitStep(t *testing.T, id fsm.BuildID) {
 	t.Helper()
 	await(t, "a step to begin", func(context.Context) (bool, error) { return p.ran.count(t, fmt.Sprintf("%d 1", id)) == 1, nil })
 }
 
-// at waits until a build's job stands as wanted.
+// awaitJob waits until done returns true for the build's job.
 func (p *stagedBuilds) awaitJob(t *testing.T, id fsm.BuildID, done func(api.Job) bool) {
 	t.Helper()
 	awaitBuild(t, p.client, id, "its stage", func(b api.Build) bool {
@@ -220,7 +219,7 @@ func (p *stagedBuilds) awaitJob(t *testing.T, id fsm.BuildID, done func(api.Job)
 	})
 }
 
-// finish follows a build to its end, and approves what it asks for.
+// finish follows a build to its end, and approves its manual step.
 func (p *stagedBuilds) finish(t *testing.T, s stage) {
 	t.Helper()
 	var last api.Build
@@ -232,7 +231,7 @@ func (p *stagedBuilds) finish(t *testing.T, s stage) {
 		}
 		_, err := p.client.DecideStep(deadline(t, waitTimeout), j.ID, len(j.Attempts), "deploy", true)
 		var problem *api.Problem
-		if errors.As(err, &problem) && problem.Status < 500 { // it was lost meanwhile, or is approved
+		if errors.As(err, &problem) && problem.Status < 500 { // the attempt was lost, or is already approved
 			return nil
 		}
 		return err
@@ -242,7 +241,7 @@ func (p *stagedBuilds) finish(t *testing.T, s stage) {
 	}
 }
 
-// judge holds a build to having ended once, with its whole log.
+// check verifies that a build passed exactly once and has a complete log.
 func (p *stagedBuilds) check(t *testing.T, s stage, lost []*testcluster.Node) {
 	t.Helper()
 	b, err := p.client.Build(deadline(t, waitTimeout), s.build)

@@ -14,8 +14,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestDamagedLog starts a node whose log can't be read: its process ends, says why,
-// and with a status that systemd does not answer with another start.
+// TestUnreadableRaftLog starts a node whose Raft log cannot be read. It must log the reason and exit with a status
+// after which systemd does not restart it.
 func TestUnreadableRaftLog(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 1})
@@ -36,8 +36,8 @@ func TestUnreadableRaftLog(t *testing.T) {
 	}
 }
 
-// TestLeaveGivenUp has the only voter leave, and gives up before another has its
-// vote: the node is a member as before.
+// TestLeaveCanceled asks the only voter to leave, and cancels the request before another node has become a voter.
+// The node must remain a working member.
 func TestLeaveCanceled(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 2})

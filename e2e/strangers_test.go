@@ -19,13 +19,13 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestStrangers has people who may not sign in reach for the browser of somebody who has: by
-// all that they may write into a commit, and from pages of their own.
+// TestUntrustedContent checks that people who cannot sign in cannot act through a signed-in user's browser, either
+// with the content of a commit or from their own pages.
 func TestUntrustedContent(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
-	// Where other sites are too: a browser sends them the same cookies then.
+	// Use the same host as the foreign site, so that the browser sends both the same cookies.
 	l := cluster(t, testcluster.Options{Host: "127.0.0.1", Args: []string{"--webhook-secret-file", file}})
 	n := follower(t, l)
 	b := newTab(t)
@@ -37,23 +37,23 @@ func TestUntrustedContent(t *testing.T) {
 	t.Run("another site", b.subtest(func(t *testing.T) { crossSite(t, b, n, w) }))
 }
 
-// wall is what a stranger has written on.
+// taintedBuilds are builds that have HTML in every field that a commit's author controls.
 type taintedBuilds struct {
 	c                          *client.Client
 	repo                       string
-	runningBuild, invalidBuild fsm.BuildID // a build with a job that runs on, and one whose file is wrong
-	runningJob                 fsm.JobID   // the one that runs on
-	finishedJob                fsm.JobID   // one that has ended, with tests and artifacts
-	gate                       string      // a file: the job that runs on prints once it is there
+	runningBuild, invalidBuild fsm.BuildID // one has a running job; the other has an invalid file
+	runningJob                 fsm.JobID   // keeps running
+	finishedJob                fsm.JobID   // has test results and artifacts
+	gate                       string      // runningJob prints once this file exists
 }
 
-// daub is markup that would run a script in a page that took it for its own.
+// payload returns HTML that runs a script if a page does not escape it.
 func payload(field string) string { return `"'><img src=x onerror=pwned=1 alt=` + field + `>` }
 
-// daubedBranch has no spaces, for git.
+// payloadBranch is a payload without spaces, which git does not allow in branch names.
 const payloadBranch = `"'><svg/id="branch"/onload=pwned=1>`
 
-// paint builds commits that have markup wherever their authors may write.
+// createTaintedBuilds builds commits that have a payload in every field that their author controls.
 func createTaintedBuilds(t *testing.T, n *testcluster.Node) taintedBuilds {
 	t.Helper()
 	w := taintedBuilds{c: nodeClient(t, n), repo: "walls/painted", gate: filepath.Join(t.TempDir(), "sign")}
@@ -112,8 +112,8 @@ jobs:
 	return w
 }
 
-// foreign is what there is of a page that narwhal did not write: elements, handlers and
-// addresses that run scripts.
+// findInjected is a script that lists what narwhal did not write in a page: elements, event handlers and URLs that
+// run scripts.
 const findInjected = `(() => {
   const found = window.pwned === undefined ? [] : ["a script has run"];
   for (const el of document.querySelectorAll("*")) {
@@ -126,11 +126,11 @@ const findInjected = `(() => {
   return found.map((text) => text.slice(0, 300));
 })()`
 
-// shown is all that a page shows, in its fields too.
+// pageText is a script that returns all the text on a page, including the values of form fields.
 const pageText = `document.querySelector("main").textContent + [...document.querySelectorAll("main input, main textarea")].map((f) => "\n" + f.value).join("")`
 
-// markup looks at the pages that show what strangers write. The policy that would keep
-// scripts from running is off: what is looked for is that there are none.
+// htmlIsEscaped checks every page that shows untrusted text. It turns off the Content-Security-Policy, so that it
+// tests the escaping itself.
 func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	b.do(page.SetBypassCSP(true))
 	defer func() { b.do(page.SetBypassCSP(false)) }()
@@ -171,7 +171,7 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	check("/repos/"+w.repo, payloadBranch, "event")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
-	b.await("why a job waits", `document.querySelector("#queue").textContent.includes("planet=")`) // the leader has a second to say so, and is asked again
+	b.await("why a job waits", `document.querySelector("#queue").textContent.includes("planet=")`) // the leader may take a second; the page asks again
 	check("", "label")
 
 	check(log, "live-step")
@@ -186,7 +186,8 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	check("", payloadBranch)
 }
 
-// codeIsSpent signs in with the link that a node prints, and goes on to another site.
+// signInCodeIsPrivate signs in with the link that a node prints, and then visits another site. The code must appear
+// neither in the browser's history nor in a Referer header.
 func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 	_, link, ok := strings.Cut(n.Log(), "open (once):")
 	link = strings.TrimSpace(strings.SplitN(link, "\n", 2)[0])
@@ -208,14 +209,15 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 		b.await("the other site", `document.title === "another site"`)
 	}
 	leave()
-	b.do(chromedp.Navigate(link), chromedp.WaitVisible("#token")) // it is good once, and its address is that of this page
+	b.do(chromedp.Navigate(link), chromedp.WaitVisible("#token")) // the code works only once, so it now stays in the URL
 	leave()
 	if got := site.seenReferers(); len(got) != 2 || strings.Join(got, "") != "" {
 		t.Errorf("the other site was told that its visitors come from %q", got)
 	}
 }
 
-// withoutScripts goes through the pages by their links, and presses a button.
+// withoutScripts follows links through the pages with JavaScript turned off. No page may show a button that needs
+// it.
 func withoutScripts(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	b.enableScripts(false)
 	defer b.enableScripts(true)

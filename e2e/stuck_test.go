@@ -15,8 +15,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// stuck is a way to the machine's engine. While still is held the engine seems to hang: it
-// takes connections and calls, and answers none.
+// engineProxy forwards connections to the host's Docker engine. While hang is locked, the engine appears to hang:
+// connections and requests are accepted, but get no response.
 type engineProxy struct {
 	socket string
 	hang   sync.RWMutex
@@ -32,7 +32,7 @@ func newEngineProxy(t *testing.T) *engineProxy {
 		for {
 			downstream, err := ln.Accept()
 			if err != nil {
-				return // it is closed
+				return // the listener is closed
 			}
 			wg.Go(func() { s.forward(downstream) })
 		}
@@ -71,13 +71,13 @@ func (s *engineProxy) pipe(to, from net.Conn) {
 		}
 		s.hang.RUnlock()
 		if err != nil {
-			return // the other end hears of it
+			return // the caller closes the other side
 		}
 	}
 }
 
-// TestStopWhileTheEngineHangs: a node that is told to end does so within seconds, though its
-// engine answers nobody. The next one goes on with the job, and removes what was left.
+// TestStopWhileEngineHangs checks that a node stops within seconds even if its engine does not respond. After a
+// restart it must adopt the running job and remove the leftover container.
 func TestStopWhileEngineHangs(t *testing.T) {
 	t.Parallel()
 	proxy := newEngineProxy(t)
@@ -89,7 +89,7 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	listWarm := func(ctx context.Context) ([]container.Summary, error) {
 		return e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter("narwhal.role=warm")})
 	}
-	var warmID string // a container for the next job
+	var warmID string // a pre-warmed container
 	await(t, "a container to be made ahead", func(ctx context.Context) (bool, error) {
 		found, err := listWarm(ctx)
 		if len(found) > 0 {
@@ -104,7 +104,7 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	took := time.Since(began)
 	proxy.hang.Unlock()
 	must(t, err)
-	if took > 25*time.Second { // it gives the engine 5 s; a busy machine takes its time for the rest
+	if took > 25*time.Second { // 5 s for the engine, and slack for a busy machine
 		t.Errorf("the node took %s to end", took)
 	}
 	if !strings.Contains(n.Log()[logStart:], "to the next start") {

@@ -9,13 +9,13 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestLeaderDiesAfterANode kills a node that runs a job and, while its lease runs out, the
-// leader that counts: the next one goes on counting, and the job runs elsewhere once
-// that is over, which would take half as long again with a lease that began anew.
+// TestLeaseSurvivesLeaderChange crashes a node that runs a job and, halfway through its lease, the leader. The next
+// leader must continue the same lease, and reschedule the job when it expires. Restarting the lease would take 50%
+// longer.
 func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	const lease = 45 * time.Second
-	l := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them vote
+	l := cluster(t, testcluster.Options{Nodes: 4, Args: []string{"--lost-after", lease.String()}}) // three of them are voters
 	nodes, err := anyNode(t, l).Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	at := slices.IndexFunc(l.Nodes, func(n *testcluster.Node) bool {
@@ -51,7 +51,7 @@ func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	if lost.Node != victim.ID || lost.Term <= first.Term || again.Term < lost.Term || again.Node == victim.ID {
 		t.Errorf("want the next leader to place it elsewhere: %+v, %+v, %+v", first, lost, again)
 	}
-	// An election takes a second; what this machine took beyond it is not the lease's.
+	// An election should take a second. Extra time on a slow machine does not count against the lease.
 	slow := max(0, awaitLeaderSince(t, next, died).Sub(leaderless)-time.Second)
 	if took := again.At.Sub(died); took > lease*5/4+slow {
 		t.Errorf("it was placed again %s after the death of its node (%s), %s of them for a slow election", took, lost.Reason, slow)

@@ -16,9 +16,9 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestTokens has one node make tokens that another one takes: each does what its role says
-// and no more, who did it is told, and a token that is revoked ends its sessions on every
-// node, also on one that has no copy of the state.
+// TestTokens creates tokens on one node and uses them on others. Each token must allow only what its role allows,
+// and its name must be recorded with its actions. Revoking a token must end its sessions on every node, including
+// one that has no copy of the state.
 func TestTokens(t *testing.T) {
 	l := sharedCluster(t)
 	stateless := l.Nodes[3]
@@ -47,7 +47,7 @@ func TestTokens(t *testing.T) {
 
 	ci, watcher := createToken("ci", "--role", "developer", "--repo", r.Name), createToken("watcher")
 	_, err := createBuild(ctx, clientWith(l.Nodes[1], ci), r, sha, client.NewKey())
-	wantForbidden(err, "clone_url") // nobody who may build all has said that this is where it is
+	wantForbidden(err, "clone_url") // only an unrestricted token may register a clone URL
 	awaitEnd(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
 	b := trigger(t, clientWith(l.Nodes[1], ci), r, sha)
 	wantStatus(t, awaitEnd(t, clientWith(stateless, watcher), b.ID), fsm.Passed)
@@ -96,7 +96,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// signIn gives the cookie of a session that is opened with a token, as a browser would.
+// signIn signs in with a token as a browser would, and returns the session cookie.
 func signIn(t *testing.T, n *testcluster.Node, token string) string {
 	t.Helper()
 	resp := request(t, http.MethodPost, n.API+"/login", url.Values{"token": {token}}.Encode(), "Content-Type", "application/x-www-form-urlencoded", "Sec-Fetch-Site", "same-origin")
@@ -107,13 +107,13 @@ func signIn(t *testing.T, n *testcluster.Node, token string) string {
 	return cookie
 }
 
-// look opens the page of builds.
+// buildsPageStatus requests the builds page with a session cookie, and returns the HTTP status.
 func buildsPageStatus(t *testing.T, n *testcluster.Node, cookie string) (status int) {
 	t.Helper()
 	return request(t, http.MethodGet, n.API+"/", "", "Cookie", cookie, "Accept", "text/html").StatusCode
 }
 
-// request is answered without following redirects; its body has been read.
+// request sends a request without following redirects. It discards the response body.
 func request(t *testing.T, method, target, body string, headers ...string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequestWithContext(deadline(t, waitTimeout), method, target, strings.NewReader(body))

@@ -13,9 +13,8 @@ import (
 	"github.com/codepr/narwhal/internal/testing/testcluster"
 )
 
-// TestTornLog damages the log of a node as a disk that fails would, and starts the node:
-// it says that the log is damaged and what to do, with the status that systemd does not
-// answer with a restart, and leaves the file alone.
+// TestCorruptRaftLog corrupts a node's Raft log as a failing disk would, and starts the node. It must report the
+// damage and what to do, leave the file unchanged, and exit with a status after which systemd does not restart it.
 func TestCorruptRaftLog(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
@@ -48,13 +47,13 @@ func TestCorruptRaftLog(t *testing.T) {
 		})
 	}
 	t.Run("a bit in an entry", func(t *testing.T) {
-		id := []byte(n.ID) // it stands in the entry that says what the node offers
+		id := []byte(n.ID) // appears in the entry that registers the node
 		flipped := bytes.ReplaceAll(original, id, append([]byte{id[0] ^ 1}, id[1:]...))
 		if bytes.Equal(flipped, original) {
 			t.Fatal("the log does not name its node")
 		}
 		must(t, os.WriteFile(path, flipped, 0o600))
-		for range 2 { // the first start has not made it good
+		for range 2 { // the first start must not hide the damage
 			must(t, n.Launch())
 			wantExit(t, n, 78, "is not what it was; move the data directory away and join anew")
 		}
@@ -64,8 +63,8 @@ func TestCorruptRaftLog(t *testing.T) {
 	settle(t, l)
 }
 
-// TestEntryOfNoVersion puts an entry into the log that nobody can read: the node ends with what
-// to do, and the status that systemd does not answer with a restart.
+// TestUndecodableRaftEntry appends an entry that no version can decode to the Raft log. The node must say what to
+// do, and exit with a status after which systemd does not restart it.
 func TestUndecodableRaftEntry(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Nodes: 1})

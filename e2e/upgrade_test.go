@@ -29,8 +29,8 @@ func binaryOf(t *testing.T, c release.Commit) string {
 	return path
 }
 
-// ticks is a file of one job on a node that prints a line again and again until it is
-// told to stop, and then how many there were.
+// tickerJobOn returns a pipeline with one job on n. The job prints numbered lines until the file "go" exists, and
+// then prints the total.
 func tickerJobOn(n *testcluster.Node) string {
 	return inBusybox + "labels: {node: " + n.Name + `}
 steps:
@@ -57,7 +57,7 @@ func TestRollingUpgrade(t *testing.T) {
 		awaitRunning(t, c, b.ID, "build")
 		long = append(long, b)
 	}
-	// The leader is the second: one of the new version may lead one of the old.
+	// Upgrade the leader second, so that an upgraded node may lead an old one.
 	leaderNode := leader(t, l)
 	order := slices.DeleteFunc(slices.Clone(l.Nodes), func(n *testcluster.Node) bool { return n == leaderNode })
 	order = slices.Insert(order, 1, leaderNode)
@@ -65,19 +65,19 @@ func TestRollingUpgrade(t *testing.T) {
 	for i, n := range order {
 		must(t, n.Stop())
 		n.Binary = binary
-		// One comes while it is away.
+		// Create a build while the node is down.
 		between = append(between, trigger(t, anyNode(t, l), r, shortSHA))
 		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
 		awaitVersions(t, l, version, len(order)-1-i)
-		// The old leader may answer in the place of a node that has just come up.
+		// A node that has just started may forward the request to an old leader.
 		await(t, "status to say that versions are mixed, or are no more", func(context.Context) (bool, error) {
 			out, stderr, code := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
 			mixed := strings.Contains(out, "finish the upgrade")
 			return code == 0 && mixed == (i < len(order)-1), fmt.Errorf("after %d of %d nodes it exits %d: %s\n%s", i+1, len(order), code, stderr, out)
 		})
 		if last := order[len(order)-1]; i == len(order)-2 && leader(t, l) == last {
-			must(t, last.Stop()) // one of the new version is to lead it
+			must(t, last.Stop()) // so that an upgraded node becomes the leader
 			must(t, last.Start(deadline(t, waitTimeout)))
 			settle(t, l)
 		}
@@ -100,7 +100,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, b := range slices.Concat(long, between) {
 		b = awaitEnd(t, c, b.ID)
 		wantStatus(t, b, fsm.Passed)
-		for _, j := range b.Jobs { // the plan too
+		for _, j := range b.Jobs { // including the plan job
 			if len(j.Attempts) != 1 {
 				t.Errorf("job %s was run %d times: %s", j.ID, len(j.Attempts), summarize(b))
 			}
@@ -208,7 +208,7 @@ func retryReplacesPush(t *testing.T, n *testcluster.Node) bool {
 	return replaced
 }
 
-// supportedStateVersion returns the highest state version that a running node says it can apply.
+// supportedStateVersion returns the highest state version that a running node reports it can apply.
 func supportedStateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
 	nodes, err := nodeClient(t, n).Nodes(deadline(t, waitTimeout))
@@ -231,8 +231,7 @@ func awaitStateVersion(t *testing.T, l *testcluster.Lab, want uint) {
 	}
 }
 
-// awaitVersions waits until that many nodes run the old version as `narwhal nodes` shows
-// it, and the others this one.
+// awaitVersions waits until `narwhal nodes` shows the given version for exactly old nodes.
 func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
 	t.Helper()
 	n := l.Nodes[0]
@@ -245,7 +244,7 @@ func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
 	})
 }
 
-// stateVersion is that of a node's state.
+// stateVersion returns the version of a node's state.
 func stateVersion(t *testing.T, n *testcluster.Node) uint {
 	t.Helper()
 	_, data, err := stateOf(deadline(t, waitTimeout), n)
@@ -255,8 +254,7 @@ func stateVersion(t *testing.T, n *testcluster.Node) uint {
 	return s.Version()
 }
 
-// sameState waits until all nodes that run have the same entries, and compares what has
-// become of these.
+// wantSameState waits until all nodes have applied the same index, and checks that their states are identical.
 func wantSameState(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
 	await(t, "all nodes to have the same entries", func(ctx context.Context) (bool, error) {
@@ -282,7 +280,7 @@ func wantSameState(t *testing.T, l *testcluster.Lab) {
 	})
 }
 
-// stateOf is a node's own state, however old, and its index.
+// stateOf returns a node's own state, which may be stale, and its index.
 func stateOf(ctx context.Context, n *testcluster.Node) (index string, state []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.API+"/api/v1/snapshot?stale=true", nil)
 	if err != nil {

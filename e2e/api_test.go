@@ -30,13 +30,13 @@ func TestAPIExamples(t *testing.T) {
 		}
 	}
 	if blocks < 6 {
-		t.Fatalf("docs/api.md has %d examples: can't read it", blocks)
+		t.Fatalf("found only %d examples in docs/api.md; has its format changed?", blocks)
 	}
 	cmd := exec.CommandContext(deadline(t, waitTimeout), "bash", "-c", script)
 	cmd.Dir = t.TempDir()
 	cmd.Env = []string{"PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH"), "NARWHAL=" + l.Nodes[1].API, "TOKEN=" + l.Nodes[1].Token, "REPO_URL=" + r.URL(), "SHA=" + sha}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v after %s\n%s", err, strings.TrimSpace(script), out)
+		t.Errorf("script failed: %v\n%s\n%s", err, strings.TrimSpace(script), out)
 	}
 }
 

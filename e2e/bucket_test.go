@@ -51,7 +51,7 @@ func (f dirBucket) awaitBlobs(t *testing.T, logs, archives int) {
 	await(t, "blobs in the bucket", func(context.Context) (bool, error) {
 		l, errL := f.blobs(fsm.BlobLog)
 		a, errA := f.blobs(fsm.BlobArchive)
-		return len(l) == logs && len(a) == archives, errors.Join(fmt.Errorf("there are %d logs and %d archives", len(l), len(a)), errL, errA)
+		return len(l) == logs && len(a) == archives, errors.Join(fmt.Errorf("found %d logs and %d archives", len(l), len(a)), errL, errA)
 	})
 }
 
@@ -81,13 +81,13 @@ func wantLogAndArtifacts(t *testing.T, n *testcluster.Node, id fsm.JobID) {
 	t.Helper()
 	c := nodeClient(t, n)
 	var list api.ArtifactList
-	await(t, n.Name+" to know the job's end", func(ctx context.Context) (bool, error) { // n may lag briefly
+	await(t, n.Name+" to see that the job has ended", func(ctx context.Context) (bool, error) { // n may lag briefly
 		var err error
 		list, err = c.Artifacts(ctx, id, 0)
 		return err == nil, err
 	})
 	if text := logText(t, c, id); !strings.Contains(text, "spoken") {
-		t.Errorf("%s shows the log %q", n.Name, text)
+		t.Errorf("%s returned the log %q", n.Name, text)
 	}
 	if len(list.Files) != 1 || list.Files[0].Path != "left" {
 		t.Errorf("%s lists the artifacts %+v", n.Name, list.Files)
@@ -155,7 +155,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	}
 	for _, n := range l.Nodes {
 		if kept := localBlobs(t, n); !busy[n.ID] && len(kept) > 0 {
-			t.Errorf("%s, which ran nothing, has %v", n.Name, kept)
+			t.Errorf("%s ran no job but has the blobs %v", n.Name, kept)
 		}
 	}
 	await(t, "the artifacts to be held by their node and the bucket", func(ctx context.Context) (bool, error) {
@@ -164,7 +164,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 			return false, err
 		}
 		holders := list.Artifacts.Archive.Holders
-		return len(holders) == 2 && holders[0] == runner.ID && holders[1].IsBucket(), fmt.Errorf("they are held by %v", holders)
+		return len(holders) == 2 && holders[0] == runner.ID && holders[1].IsBucket(), fmt.Errorf("holders = %v", holders)
 	})
 
 	must(t, runner.Crash())
@@ -186,7 +186,7 @@ func TestBucketOutlivesNodes(t *testing.T) {
 		must(t, os.Remove(path))
 	}
 	if _, err := nodeClient(t, reader).Artifacts(deadline(t, waitTimeout), id, 0); err == nil || !strings.Contains(err.Error(), "not the ones of that name") {
-		t.Errorf("what has rotted in the bucket: %v", err)
+		t.Errorf("reading a corrupt blob from the bucket: error = %v", err)
 	}
 
 	// An expired archive is deleted from the bucket.
@@ -200,10 +200,10 @@ func TestBucketOutlivesNodes(t *testing.T) {
 	for _, path := range archivePaths { // recent blobs are kept: another job may be about to use them
 		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-25*time.Hour)))
 	}
-	await(t, "the expired archive to go", func(ctx context.Context) (bool, error) {
+	await(t, "the expired archive to be deleted", func(ctx context.Context) (bool, error) {
 		_, err := c.Artifacts(ctx, job(t, b, "build").ID, 0)
 		have, errHas := f.blobs(fsm.BlobArchive)
-		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0], errors.Join(fmt.Errorf("there are %v, and artifacts: %w", have, err), errHas)
+		return hasCode(err, api.CodeGone) && len(have) == 1 && have[0] == archives[0], errors.Join(fmt.Errorf("the bucket has %v; list artifacts: %w", have, err), errHas)
 	})
 	f.awaitBlobs(t, 4, 1)
 }
@@ -228,21 +228,21 @@ func TestBucketOutage(t *testing.T) {
 	for _, n := range l.Nodes {
 		wantLogAndArtifacts(t, n, during)
 	}
-	await(t, "the cluster to tell of the outage", func(ctx context.Context) (bool, error) {
+	await(t, "the status to report the outage", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, runner).Status(ctx)
 		if err != nil {
 			return false, err
 		}
 		for _, m := range s.Members {
 			if m.ID == runner.ID && m.Bucket != nil && m.Bucket.Down && m.Bucket.Waiting > 0 {
-				return s.Bucket != nil && strings.Contains(s.Bucket.Error, "mounted"), fmt.Errorf("the bucket is %+v", s.Bucket)
+				return s.Bucket != nil && strings.Contains(s.Bucket.Error, "mounted"), fmt.Errorf("bucket status = %+v", s.Bucket)
 			}
 		}
-		return false, fmt.Errorf("members are %+v", s.Members)
+		return false, fmt.Errorf("members = %+v", s.Members)
 	})
 	out, _, code := cli(t, nil, "status", "--addr", runner.API, "--data-dir", runner.Dir)
 	if code != 0 || !strings.Contains(out, "down since") || !strings.Contains(out, "wait on their nodes") {
-		t.Errorf("status exits %d with\n%s", code, out)
+		t.Errorf("narwhal status: exit status %d:\n%s", code, out)
 	}
 	// A blob that exists only in the bucket cannot be read, and the error says why.
 	third := l.Nodes[0]
@@ -256,14 +256,14 @@ func TestBucketOutage(t *testing.T) {
 		must(t, os.Remove(path))
 	}
 	if _, err := nodeClient(t, third).Artifacts(deadline(t, waitTimeout), before, 0); !hasCode(err, api.CodeBucketDown) {
-		t.Errorf("artifacts that only the bucket has: %v", err)
+		t.Errorf("reading artifacts that exist only in the bucket: error = %v", err)
 	}
 	must(t, runner.Start(deadline(t, waitTimeout))) // the bucket is still down
 
 	remount()
 	f.awaitBlobs(t, 4, 2)
 	awaitSealed(t, l, during)
-	await(t, "nothing to wait", func(ctx context.Context) (bool, error) {
+	await(t, "all pending uploads to finish", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, third).Status(ctx)
 		if err != nil {
 			return false, err
@@ -275,13 +275,13 @@ func TestBucketOutage(t *testing.T) {
 		}
 		return s.Bucket.Error == "" && s.Disagreement == "", errors.New(s.Bucket.Error + s.Disagreement)
 	})
-	await(t, "the state to name the bucket", func(ctx context.Context) (bool, error) {
+	await(t, "the state to list the bucket as a holder", func(ctx context.Context) (bool, error) {
 		list, err := nodeClient(t, third).Artifacts(ctx, during, 0)
 		if err != nil {
 			return false, err
 		}
 		h := list.Artifacts.Archive.Holders
-		return h[len(h)-1].IsBucket(), fmt.Errorf("held by %v", h)
+		return h[len(h)-1].IsBucket(), fmt.Errorf("holders = %v", h)
 	})
 	must(t, runner.Crash())
 	must(t, os.RemoveAll(runner.Dir))
@@ -305,12 +305,12 @@ func TestBucketAddedLater(t *testing.T) {
 		must(t, n.Start(deadline(t, waitTimeout)))
 		settle(t, l)
 		wantLogAndArtifacts(t, n, id)
-		await(t, "the nodes to know who has the bucket", func(ctx context.Context) (bool, error) {
+		await(t, "the status to show which nodes have the bucket", func(ctx context.Context) (bool, error) {
 			s, err := nodeClient(t, n).Status(ctx)
-			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1), errors.Join(fmt.Errorf("said is %q", s.Disagreement), err)
+			return err == nil && (s.Disagreement == "") == (i == len(l.Nodes)-1), errors.Join(fmt.Errorf("disagreement = %q", s.Disagreement), err)
 		})
 		if out, _, code := cli(t, nil, "nodes", "--addr", n.API, "--data-dir", n.Dir); code != 0 || !strings.Contains(out, "BUCKET") || strings.Contains(out, "none") && i == len(l.Nodes)-1 {
-			t.Errorf("nodes are\n%s", out)
+			t.Errorf("narwhal nodes printed:\n%s", out)
 		}
 	}
 	f.awaitBlobs(t, 2, 1)
@@ -322,7 +322,7 @@ func TestBucketAddedLater(t *testing.T) {
 	spare := other.Spare(f.flags()...)
 	must(t, spare.Launch())
 	if err := spare.Await(deadline(t, waitTimeout)); err == nil || !strings.Contains(spare.Log(), "give each cluster a bucket") {
-		t.Errorf("with another cluster's bucket a node ends with %v and says %s", err, spare.Log())
+		t.Errorf("a node with another cluster's bucket exited with %v; log: %s", err, spare.Log())
 	}
 }
 
@@ -352,7 +352,7 @@ func TestS3Bucket(t *testing.T) {
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, strings.Replace(artifactJobOn(reader), "left behind", "left in an outage", 1))).ID)
 	wantStatus(t, b, fsm.Passed)
 	during := job(t, b, "build").ID
-	await(t, "status to say so", func(context.Context) (bool, error) {
+	await(t, "the status to report the outage", func(context.Context) (bool, error) {
 		out, stderr, _ := cli(t, nil, "status", "--addr", reader.API, "--data-dir", reader.Dir)
 		return strings.Contains(out, "s3://builds (") && strings.Contains(out, "down since") && strings.Contains(out, "ServiceUnavailable"), errors.New(out + stderr)
 	})
@@ -363,7 +363,7 @@ func TestS3Bucket(t *testing.T) {
 			return false, err
 		}
 		h := list.Artifacts.Archive.Holders
-		return h[len(h)-1].IsBucket(), fmt.Errorf("held by %v", h)
+		return h[len(h)-1].IsBucket(), fmt.Errorf("holders = %v", h)
 	})
 
 	output := logText(t, c, id)
@@ -372,7 +372,7 @@ func TestS3Bucket(t *testing.T) {
 	}
 	for _, hidden := range []string{s3test.Secret, "use_path_style"} {
 		if i := strings.Index(output, hidden); i >= 0 {
-			t.Errorf("%s is shown: %s", hidden, output[max(0, i-200):i+50])
+			t.Errorf("%s was leaked: %s", hidden, output[max(0, i-200):i+50])
 		}
 	}
 }

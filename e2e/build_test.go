@@ -23,22 +23,22 @@ import (
 func TestBuild(t *testing.T) {
 	l := sharedCluster(t)
 	for name, test := range map[string]func(*testing.T, *testcluster.Lab){
-		"several jobs":      severalJobs,
-		"environment":       stepEnvironment,
-		"a step fails":      stepFails,
-		"timeout":           jobTimeout,
-		"broken file":       invalidFile,
-		"large files":       largeFiles,
-		"no file":           noFile,
-		"YAML bomb":         yamlBomb,
-		"no checkout":       cloneSkip,
-		"cancel":            cancelRunning,
-		"cancel what waits": cancelQueued,
-		"retry":             retryBuild,
-		"retry failed":      retryFailed,
-		"one key":           idempotencyKey,
-		"logs":              followLogs,
-		"why":               whyWaiting,
+		"several jobs":    severalJobs,
+		"environment":     stepEnvironment,
+		"step fails":      stepFails,
+		"timeout":         jobTimeout,
+		"invalid file":    invalidFile,
+		"large files":     largeFiles,
+		"no file":         noFile,
+		"YAML bomb":       yamlBomb,
+		"no checkout":     cloneSkip,
+		"cancel":          cancelRunning,
+		"cancel queued":   cancelQueued,
+		"retry":           retryBuild,
+		"retry failed":    retryFailed,
+		"idempotency key": idempotencyKey,
+		"logs":            followLogs,
+		"why":             whyWaiting,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -70,14 +70,14 @@ jobs:
 	at := func(line string) int { return slices.Index(lines, line) }
 	for _, order := range [][2]string{{"compile", "test-1"}, {"test-1", "test-2"}, {"test-2", "test-3"}, {"test-3", "publish"}, {"lint", "publish"}} {
 		if at(order[0]) < 0 || at(order[0]) > at(order[1]) {
-			t.Errorf("%s ran after %s, or not at all: %q", order[0], order[1], lines)
+			t.Errorf("%s ran after %s, or did not run: %q", order[0], order[1], lines)
 		}
 	}
 	if len(lines) != 6 {
-		t.Errorf("steps have written %q, want each line once", lines)
+		t.Errorf("steps wrote %q, want each line once", lines)
 	}
 	if steps := job(t, b, "test").Attempts[0].Steps; len(steps) != 2 || steps[0].Name != "first" || steps[1].Status != fsm.Passed {
-		t.Errorf("job test tells of the steps %+v", steps)
+		t.Errorf("steps of job test = %+v", steps)
 	}
 }
 
@@ -108,7 +108,7 @@ jobs:
 `))).ID)
 	wantStatus(t, b, fsm.Passed)
 	if ran.count(t, "done") != 1 || len(b.Jobs) != 1+240+1 {
-		t.Errorf("the script ran %d times; %d jobs", ran.count(t, "done"), len(b.Jobs))
+		t.Errorf("the script ran %d times; the build has %d jobs", ran.count(t, "done"), len(b.Jobs))
 	}
 	rng, raw, noise := rand.NewChaCha8([32]byte{}), make([]byte, 60<<10), ""
 	for range 5 {
@@ -118,7 +118,7 @@ jobs:
 	b = awaitEnd(t, c, trigger(t, c, r, commit(t, r, "jobs: {noise: {steps: ["+noise+"]}}\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if !strings.Contains(b.Reason, "narwhal.yml:1:8: packed for the cluster's log the jobs have") {
-		t.Errorf("of what can't be packed it says %q", b.Reason)
+		t.Errorf("reason for an oversized pipeline = %q", b.Reason)
 	}
 }
 
@@ -171,10 +171,10 @@ jobs:
 		t.Errorf("want one attempt that failed with exit status 7 in step bad: %s", summarize(b))
 	}
 	if after := job(t, b, "after"); after.Status != fsm.Canceled || after.Cause != fsm.CauseNeeds || len(after.Attempts) != 0 {
-		t.Errorf("job after is %s (%s), want it canceled for its needs", after.Status, after.Cause)
+		t.Errorf("job after is %s (%s), want it canceled because its dependency failed", after.Status, after.Cause)
 	}
 	if got := ran.lines(t); !slices.Equal(got, []string{"fine", "bad"}) {
-		t.Errorf("steps have written %q", got)
+		t.Errorf("steps wrote %q", got)
 	}
 }
 
@@ -189,7 +189,7 @@ jobs:
 	for _, name := range []string{"job", "step"} {
 		j := job(t, b, name)
 		if j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
-			t.Fatalf("job %s: want one attempt that ran out of time: %s", name, summarize(b))
+			t.Fatalf("job %s: want one attempt that timed out: %s", name, summarize(b))
 		}
 		// The timer starts after the assignment, but can start before the leader records StartedAt.
 		if took := j.EndedAt.Sub(j.Attempts[0].AssignedAt); took < time.Second || took > time.Minute {
@@ -214,7 +214,7 @@ jobs:
 `)).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig {
-		t.Errorf("the cause is %s, want %s", b.Cause, fsm.CauseConfig)
+		t.Errorf("cause = %s, want %s", b.Cause, fsm.CauseConfig)
 	}
 	for _, want := range []string{
 		`narwhal.yml:2:1: unknown key "imagee": did you mean "image"?`,
@@ -224,11 +224,11 @@ jobs:
 		`narwhal.yml:11:12: steps`,
 	} {
 		if !strings.Contains(b.Reason, want) {
-			t.Errorf("the reason lacks %s", want)
+			t.Errorf("the reason does not contain %s", want)
 		}
 	}
 	if lines := strings.Count(b.Reason, "\n") + 1; lines != 5 || t.Failed() {
-		t.Errorf("want five errors, the reason is\n%s", b.Reason)
+		t.Errorf("want five errors, got:\n%s", b.Reason)
 	}
 }
 
@@ -239,7 +239,7 @@ func noFile(t *testing.T, l *testcluster.Lab) {
 	b := awaitEnd(t, c, trigger(t, c, r, sha).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "narwhal.yml") || !strings.Contains(b.Reason, sha) {
-		t.Errorf("the reason is (%s) %s, want it to name the file and the commit", b.Cause, b.Reason)
+		t.Errorf("reason = (%s) %s, want it to name the file and the commit", b.Cause, b.Reason)
 	}
 }
 
@@ -259,21 +259,21 @@ func yamlBomb(t *testing.T, l *testcluster.Lab) {
 	}
 	for _, tt := range []struct{ name, file, reason string }{
 		{"small", bomb.String(), "with its aliases written out the file has more than"},
-		{"of nearly 1 MiB", fill(1 << 20), "with its aliases written out the file has more than"},
-		{"of 2 MiB", fill(2 << 20), "1 MiB"},
+		{"nearly 1 MiB", fill(1 << 20), "with its aliases written out the file has more than"},
+		{"2 MiB", fill(2 << 20), "1 MiB"},
 		{"deep", "x-a: " + strings.Repeat("[", 1<<20-10), "narwhal.yml:1:"},
 	} {
 		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, tt.file)).ID)
 		wantStatus(t, b, fsm.Errored)
 		if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, tt.reason) {
-			t.Errorf("%s: refused (%s) for %.200s, want the reason %q", tt.name, b.Cause, b.Reason, tt.reason)
+			t.Errorf("%s: rejected (%s) with %.200s, want the reason %q", tt.name, b.Cause, b.Reason, tt.reason)
 		}
 		if len(b.Reason) > 4<<10 {
 			t.Errorf("%s: the reason has %d bytes", tt.name, len(b.Reason))
 		}
 	}
 	if after := pids(l); !slices.Equal(before, after) {
-		t.Errorf("the nodes' processes were %v and are %v", before, after)
+		t.Errorf("node PIDs changed from %v to %v", before, after)
 	}
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 	wantStatus(t, b, fsm.Passed)
@@ -295,7 +295,7 @@ steps: [{command: "echo files: $(ls -A) >> LEDGER"}]
 `))).ID)
 	wantStatus(t, b, fsm.Passed)
 	if got := ran.lines(t); !slices.Equal(got, []string{"files:"}) {
-		t.Errorf("the workspace holds %q, want nothing", got)
+		t.Errorf("the workspace contains %q, want it empty", got)
 	}
 }
 
@@ -322,7 +322,7 @@ jobs:
     steps: [{command: echo waits >> LEDGER}]
 `)))
 	await(t, "both steps to run", func(context.Context) (bool, error) {
-		return len(ran.lines(t)) == 2, fmt.Errorf("they have written %q", ran.lines(t))
+		return len(ran.lines(t)) == 2, fmt.Errorf("steps wrote %q", ran.lines(t))
 	})
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
@@ -334,16 +334,16 @@ jobs:
 		}
 	}
 	if ran.count(t, "polite-term") != 1 || ran.count(t, "deaf-term") != 1 || ran.count(t, "later") != 0 || ran.count(t, "waits") != 0 {
-		t.Errorf("steps have written %q, want one TERM for each and nothing later", ran.lines(t))
+		t.Errorf("steps wrote %q, want one TERM for each job and no later step", ran.lines(t))
 	}
 	for _, line := range ran.lines(t) {
 		name, number, ok := strings.Cut(line, " ")
 		if pid, err := strconv.Atoi(number); ok && (err != nil || !processExited(t, pid)) {
-			t.Errorf("step %s, process %s, is still there after its job has ended", name, number)
+			t.Errorf("step %s (process %s) is still running after its job ended", name, number)
 		}
 	}
 	if _, err := c.CancelBuild(deadline(t, waitTimeout), created.ID); err != nil {
-		t.Errorf("sent again, as after a lost connection: %v", err)
+		t.Errorf("repeating the cancel request, as after a lost connection: %v", err)
 	}
 }
 
@@ -356,7 +356,7 @@ func cancelQueued(t *testing.T, l *testcluster.Lab) {
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Canceled)
 	if b.CanceledBy == "" {
-		t.Error("the build does not say who canceled it")
+		t.Error("the build does not record who canceled it")
 	}
 }
 
@@ -378,15 +378,15 @@ func idempotencyKey(t *testing.T, l *testcluster.Lab) {
 	}
 	must(t, senders.Wait())
 	if distinct := slices.Compact(slices.Sorted(slices.Values(ids))); len(distinct) != 1 {
-		t.Errorf("one key made the builds %v", distinct)
+		t.Errorf("one key created the builds %v", distinct)
 	}
 	wantStatus(t, awaitEnd(t, clients[0], ids[0]), fsm.Passed)
 	if n := ran.count(t, "run"); n != 1 {
-		t.Errorf("the step has run %d times", n)
+		t.Errorf("the step ran %d times", n)
 	}
 	other := trigger(t, clients[0], r, sha)
 	if other.ID == ids[0] {
-		t.Error("another key made no build of its own")
+		t.Error("a different key did not create a new build")
 	}
 	wantStatus(t, awaitEnd(t, clients[0], other.ID), fsm.Passed)
 }

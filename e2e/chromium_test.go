@@ -54,16 +54,16 @@ func newTab(t *testing.T) *tab {
 	b := &tab{t: t, ctx: ctx}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the browser's last words:\n%s", output)
+			t.Logf("the browser's last output:\n%s", output)
 		}
 		if err := chromedp.Cancel(ctx); err != nil && ctx.Err() == nil {
-			t.Errorf("end the browser: %v", err)
+			t.Errorf("close the browser: %v", err)
 		}
 		closeTab()
 		stop()
 		cleanupCtx, cancel := context.WithTimeout(context.Background(), waitTimeout) // the test's context has ended
 		defer cancel()
-		if err := testcluster.Await(cleanupCtx, "the browser's children to let go of its files", func(context.Context) (bool, error) {
+		if err := testcluster.Await(cleanupCtx, "the browser's child processes to release its profile", func(context.Context) (bool, error) {
 			err := os.RemoveAll(profile)
 			return err == nil, err
 		}); err != nil {
@@ -73,7 +73,7 @@ func newTab(t *testing.T) *tab {
 	chromedp.ListenTarget(ctx, func(event any) {
 		switch e := event.(type) {
 		case *runtime.EventExceptionThrown:
-			b.addProblem("a script threw: " + e.ExceptionDetails.Error())
+			b.addProblem("uncaught exception: " + e.ExceptionDetails.Error())
 		case *log.EventEntryAdded:
 			if e.Entry.Source == log.SourceSecurity || e.Entry.Source == log.SourceJavascript { // not network errors: tests cut connections
 				b.addProblem(fmt.Sprintf("%s: %s", e.Entry.Source, e.Entry.Text))
@@ -118,7 +118,7 @@ func (b *tab) wantNoProblems() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range b.problems {
-		b.t.Errorf("the browser complains: %s", p)
+		b.t.Errorf("browser error: %s", p)
 	}
 }
 
@@ -143,7 +143,7 @@ func (b *tab) logPage() {
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Run(ctx, chromedp.Location(&at), chromedp.Evaluate(`document.body.innerText`, &text)); err != nil {
-		b.t.Logf("look at the page: %v", err)
+		b.t.Logf("read the page: %v", err)
 	}
 	b.t.Logf("the browser is at %s:\n%s", at, text[:min(len(text), 4000)])
 }

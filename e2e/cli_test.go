@@ -156,7 +156,7 @@ func awaitFile(ts *testscript.TestScript, neg bool, args []string) {
 		case err == nil && bytes.Contains(data, []byte(args[1])):
 			return
 		case err != nil && !errors.Is(err, os.ErrNotExist), time.Now().After(end):
-			ts.Fatalf("%s has no %q: %q, %v", args[0], args[1], data, err)
+			ts.Fatalf("%s does not contain %q: %q, %v", args[0], args[1], data, err)
 		}
 	}
 }

@@ -24,8 +24,8 @@ func TestClockSkew(t *testing.T) {
 	for i, want := range []time.Duration{0, time.Hour, -time.Hour} {
 		wantClock(t, l.Nodes[i], want)
 	}
-	t.Run("set while jobs run", func(t *testing.T) { clocksJumpDuringJobs(t, l) })
-	t.Run("a schedule under a leader that is behind", func(t *testing.T) { scheduleAfterClockJump(t, l) })
+	t.Run("clocks jump during jobs", func(t *testing.T) { clocksJumpDuringJobs(t, l) })
+	t.Run("schedule after a clock jump", func(t *testing.T) { scheduleAfterClockJump(t, l) })
 	wantMonotonicTimelines(t, l)
 	wantAgreement(t, l)
 }
@@ -42,7 +42,7 @@ func setClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 func wantClock(t *testing.T, n *testcluster.Node, ahead time.Duration) {
 	t.Helper()
 	c := nodeClient(t, n)
-	await(t, n.Name+" to answer for itself", func(ctx context.Context) (bool, error) {
+	await(t, n.Name+" to serve its own status", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		if off := s.Time.Sub(time.Now().Add(ahead)).Abs(); err == nil && s.Node == n.ID && off > 10*time.Minute {
 			t.Fatalf("the clock of %s is %s off", n.Name, off)
@@ -80,7 +80,7 @@ func clocksJumpDuringJobs(t *testing.T, l *testcluster.Lab) {
 		b := awaitEnd(t, h.client, h.build)
 		wantStatus(t, b, fsm.Passed)
 		if n := len(job(t, b, "build").Attempts); n != 1 || h.ran.count(t, "1 ends") != 1 {
-			t.Errorf("it took %d attempts: %s", n, summarize(b))
+			t.Errorf("the job took %d attempts: %s", n, summarize(b))
 		}
 	}
 	must(t, leaderNode.SetClock(0))
@@ -111,7 +111,7 @@ steps: [{command: 'true'}]
 			setClock(t, n, ahead)
 		}
 		runPassingBuild(t, leader(t, l)) // makes the leader read its clock
-		await(t, "the build of the schedule", func(ctx context.Context) (bool, error) {
+		await(t, "the scheduled build", func(ctx context.Context) (bool, error) {
 			found, err := builds(ctx)
 			return len(found) > 0, err
 		})
@@ -119,7 +119,7 @@ steps: [{command: 'true'}]
 	found, err := builds(deadline(t, waitTimeout))
 	must(t, err)
 	if len(found) != 1 {
-		t.Errorf("one time of the schedule has made %d builds", len(found))
+		t.Errorf("one scheduled time created %d builds", len(found))
 	}
 	for _, n := range l.Nodes {
 		setClock(t, n, 0)
@@ -136,14 +136,14 @@ func wantMonotonicTimelines(t *testing.T, l *testcluster.Lab) {
 		timeline, err := c.Timeline(deadline(t, waitTimeout), id)
 		must(t, err)
 		if first := timeline.Moments[0].At; first.Before(accepted) {
-			t.Errorf("build %d was accepted at %s, the one before at %s", id, first, accepted)
+			t.Errorf("build %d was accepted at %s, the previous build at %s", id, first, accepted)
 		}
 		accepted = timeline.Moments[0].At
 		var text strings.Builder
 		for i, m := range timeline.Moments {
 			fmt.Fprintf(&text, "\n%s %s", m.At, m.What)
 			if i > 0 && m.At.Before(timeline.Moments[i-1].At) {
-				t.Errorf("the timeline of build %d goes back:%s", id, text.String())
+				t.Errorf("time decreases in the timeline of build %d:%s", id, text.String())
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func TestClone(t *testing.T) {
 			"narwhal.yml": smallJob + "jobs:\n  all: {clone: {lfs: true}, steps: [{command: echo never}]}\n", ".lfsconfig": "[lfs]\n\turl = " + url + "\n",
 		})
 		if !strings.Contains(summary, why) || strings.Contains(summary, "all passed") {
-			t.Errorf("large files of %s: %s", url, summary)
+			t.Errorf("LFS URL %s: %s", url, summary)
 		}
 	}
 }
@@ -149,10 +149,10 @@ steps: [{command: 'cat large.bin; ls library; cat library/*.c'}]
 	}
 	for _, want := range []string{"| a large file\n", "| new.c\n", "| sum.c\n", "| int more;\n"} {
 		if !strings.Contains(stdout, want) {
-			t.Errorf("no %q in\n%s", want, stdout)
+			t.Errorf("output does not contain %q:\n%s", want, stdout)
 		}
 	}
 	if strings.Contains(stdout, "sum.o") {
-		t.Errorf("what git ignores came too:\n%s", stdout)
+		t.Errorf("a file that git ignores was copied:\n%s", stdout)
 	}
 }

@@ -53,7 +53,7 @@ steps:
 	awaitLines := func(attempt, lines int) {
 		t.Helper()
 		await(t, fmt.Sprintf("attempt %d to print", attempt), func(context.Context) (bool, error) {
-			return count(attempt) >= lines, fmt.Errorf("it has printed %d", count(attempt))
+			return count(attempt) >= lines, fmt.Errorf("it printed %d lines", count(attempt))
 		})
 	}
 	withOnlyNode(t, l, runner, func() {
@@ -91,7 +91,7 @@ steps:
 	for line := range lines {
 		want := fmt.Sprintf("line %d of attempt %d", next[line.Attempt], line.Attempt)
 		if line.Text != want {
-			t.Fatalf("followed %q, want %q", line.Text, want)
+			t.Fatalf("streamed line = %q, want %q", line.Text, want)
 		}
 		next[line.Attempt]++
 	}
@@ -100,10 +100,10 @@ steps:
 		t.Errorf("the stream ended with %+v", end)
 	}
 	if next[1]-1 < printed {
-		t.Errorf("of attempt 1 %d lines were followed, %d were copied before its node died", next[1]-1, printed)
+		t.Errorf("streamed %d lines of attempt 1, but %d were replicated before its node crashed", next[1]-1, printed)
 	}
 	if next[2]-1 != count(2) {
-		t.Errorf("of attempt 2 %d lines were followed, %d were printed", next[2]-1, count(2))
+		t.Errorf("streamed %d lines of attempt 2, want %d", next[2]-1, count(2))
 	}
 
 	// A later reader gets at least the same lines.
@@ -114,7 +114,7 @@ steps:
 		var text strings.Builder
 		must(t, nodeClient(t, n).ReadLog(deadline(t, waitTimeout), id, 1, &text))
 		if got := strings.Count(text.String(), "of attempt 1\n"); got < printed {
-			t.Errorf("%s shows %d lines of attempt 1, %d were printed", n.Name, got, printed)
+			t.Errorf("%s returned %d lines of attempt 1, want at least %d", n.Name, got, printed)
 		}
 	}
 }
@@ -122,7 +122,7 @@ steps:
 // awaitLogReplica waits until a running node has a replica of the log of the job's first attempt that contains text.
 func awaitLogReplica(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string) {
 	t.Helper()
-	await(t, fmt.Sprintf("a copy of the log with %q", text), func(context.Context) (bool, error) {
+	await(t, fmt.Sprintf("a log replica that contains %q", text), func(context.Context) (bool, error) {
 		for _, n := range l.Nodes {
 			copies, err := filepath.Glob(filepath.Join(n.Dir, "copies", id.String()+"-1-*"))
 			must(t, err)
@@ -132,6 +132,6 @@ func awaitLogReplica(t *testing.T, l *testcluster.Lab, id fsm.JobID, text string
 				}
 			}
 		}
-		return false, errors.New("no node that runs has one")
+		return false, errors.New("no running node has one")
 	})
 }

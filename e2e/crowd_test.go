@@ -90,7 +90,7 @@ func pollBuild(ctx context.Context, n *testcluster.Node, id fsm.BuildID) error {
 			err = json.NewDecoder(resp.Body).Decode(&b)
 			etag = resp.Header.Get("ETag")
 		} else if resp.StatusCode != http.StatusNotModified {
-			err = fmt.Errorf("a client at %s is answered %s", n.Name, resp.Status)
+			err = fmt.Errorf("poll at %s: status %s", n.Name, resp.Status)
 		}
 		_ = resp.Body.Close()
 		switch {

@@ -24,7 +24,7 @@ func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := syscall.Mount("narwhal-test", dir, "tmpfs", 0, "size=256m"); err != nil {
-		t.Fatalf("a small file system takes the right to mount one, as root has: %v", err)
+		t.Fatalf("mount a tmpfs (requires root): %v", err)
 	}
 	t.Cleanup(func() {
 		if err := syscall.Unmount(dir, 0); err != nil {
@@ -40,7 +40,7 @@ func TestDiskFull(t *testing.T) {
 	labels, err := filepath.Glob(filepath.Join(n.Dir, "mirrors", "*", "narwhal.json"))
 	must(t, err)
 	if len(labels) != 1 {
-		t.Fatalf("the node has the mirrors %v", labels)
+		t.Fatalf("mirrors = %v, want one", labels)
 	}
 	old := time.Now().Add(-3 * time.Hour)
 	must(t, os.Chtimes(labels[0], old, old))
@@ -48,21 +48,21 @@ func TestDiskFull(t *testing.T) {
 	must(t, os.WriteFile(filler, make([]byte, 190<<20), 0o600)) // 87% of 256 MiB, with the node's reserve
 
 	must(t, n.Start(deadline(t, waitTimeout)))
-	await(t, "the mirror to go", func(context.Context) (bool, error) {
+	await(t, "the mirror to be evicted", func(context.Context) (bool, error) {
 		_, err := os.Stat(labels[0])
 		return os.IsNotExist(err), err
 	})
 	const full = "the disk is full: this node takes no jobs until there is room (160.0 MiB free)"
-	await(t, "the node to say that its disk is full", func(context.Context) (bool, error) {
-		return strings.Contains(n.Log(), full), fmt.Errorf("it says nothing")
+	await(t, "the node to log that its disk is full", func(context.Context) (bool, error) {
+		return strings.Contains(n.Log(), full), fmt.Errorf("not logged yet")
 	})
 	settle(t, l)
 	c := anyNode(t, l)
 	created := trigger(t, c, r, sha)
-	b := awaitBuild(t, c, created.ID, "the plan is there", func(b api.Build) bool { return len(b.Jobs) == 1 })
+	b := awaitBuild(t, c, created.ID, "the plan job exists", func(b api.Build) bool { return len(b.Jobs) == 1 })
 	awaitDiskFullReason(t, c, b.Jobs[0].ID)
 
-	await(t, "the list of nodes to show it", func(ctx context.Context) (bool, error) {
+	await(t, "the node list to show the full disk", func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
 		return len(nodes) == 1 && nodes[0].DiskFull, err
 	})
@@ -70,14 +70,14 @@ func TestDiskFull(t *testing.T) {
 	must(t, os.Remove(filler))
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	if log := n.Log(); strings.Count(log, full) != 1 || strings.Count(log, "there is room on the disk again") != 1 {
-		t.Error("it was not said once that the disk is full, and once that it isn't")
+		t.Error("want one log message when the disk fills up and one when space is freed")
 	}
 }
 
 // awaitDiskFullReason waits until the leader reports that the job is waiting because a disk is full.
 func awaitDiskFullReason(t *testing.T, c *client.Client, job fsm.JobID) {
 	t.Helper()
-	await(t, "the leader to say why nothing runs", func(ctx context.Context) (bool, error) {
+	await(t, "the leader to report why the job is waiting", func(ctx context.Context) (bool, error) {
 		x, err := c.Why(ctx, job)
 		if err != nil {
 			return false, err

@@ -30,16 +30,16 @@ func TestDocker(t *testing.T) {
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--restart-within", "0s"}}) // treat a killed node as a lost host
 	t.Run("while all nodes run", func(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
-			"what a step sees":    containerEnvironment,
-			"dependencies":        dependencies,
-			"labels and limits":   labelsAndLimits,
-			"out of memory":       outOfMemory,
-			"timeout":             containerTimeout,
-			"cancel":              cancelContainers,
-			"a volume goes too":   volumeIsRemoved,
-			"missing image":       missingImage,
-			"default image":       defaultImage,
-			"no name of an image": invalidImageName,
+			"step environment":   containerEnvironment,
+			"dependencies":       dependencies,
+			"labels and limits":  labelsAndLimits,
+			"out of memory":      outOfMemory,
+			"timeout":            containerTimeout,
+			"cancel":             cancelContainers,
+			"volume is removed":  volumeIsRemoved,
+			"missing image":      missingImage,
+			"default image":      defaultImage,
+			"invalid image name": invalidImageName,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -49,7 +49,7 @@ func TestDocker(t *testing.T) {
 	})
 	t.Run("adopted after a kill", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Kill) })
 	t.Run("adopted after a stop", func(t *testing.T) { adoptAfterRestart(t, l, e, (*testcluster.Node).Stop) })
-	t.Run("run elsewhere", func(t *testing.T) { rescheduleAfterKill(t, l, e) })
+	t.Run("rescheduled after a kill", func(t *testing.T) { rescheduleAfterKill(t, l, e) })
 }
 
 func containerEnvironment(t *testing.T, l *testcluster.Lab, _ engine) {
@@ -86,7 +86,7 @@ steps:
 		"no socket\nno mount\n",
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %q in the log:\n%s", want, text)
+			t.Errorf("the log does not contain %q:\n%s", want, text)
 		}
 	}
 }
@@ -118,13 +118,13 @@ jobs:
 	wantStatus(t, b, fsm.Errored)
 	installed, missing, noInstaller := job(t, b, "there"), job(t, b, "missing"), job(t, b, "nobody")
 	if text := logText(t, c, installed.ID); installed.Status != fsm.Passed || !strings.Contains(text, "git version") || strings.Contains(text, "installing") {
-		t.Errorf("what the image has is %s, and installed?\n%s", installed.Status, text)
+		t.Errorf("the job whose image has its dependencies is %s, want it passed without installing:\n%s", installed.Status, text)
 	}
 	if text := logText(t, c, missing.ID); missing.Status != fsm.Passed || !strings.Contains(text, "apk add --no-cache figlet\n") || !strings.Contains(text, "I am figlet\n") {
-		t.Errorf("what the image has not is %s:\n%s", missing.Status, text)
+		t.Errorf("the job whose image lacks a dependency is %s:\n%s", missing.Status, text)
 	}
 	if noInstaller.Status != fsm.Errored || noInstaller.Cause != fsm.CauseConfig || !strings.Contains(noInstaller.Reason, "nothing to install figlet with") {
-		t.Errorf("an image without an installer: %s (%s) %s", noInstaller.Status, noInstaller.Cause, noInstaller.Reason)
+		t.Errorf("the job whose image has no package manager is %s (%s): %s", noInstaller.Status, noInstaller.Cause, noInstaller.Reason)
 	}
 }
 
@@ -153,12 +153,12 @@ func labelsAndLimits(t *testing.T, l *testcluster.Lab, e engine) {
 		t.Errorf("limits %+v", host.Resources)
 	}
 	if !strings.HasPrefix(string(host.NetworkMode), "narwhal-"+string(j.Node)+"-") || len(host.PortBindings) != 0 {
-		t.Errorf("it is on network %s, with the ports %v", host.NetworkMode, host.PortBindings)
+		t.Errorf("network = %s, port bindings = %v", host.NetworkMode, host.PortBindings)
 	}
 	touchInWorkspace(t, info, "go")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers are left after the build", len(left))
+		t.Errorf("%d containers remain after the build", len(left))
 	}
 }
 
@@ -175,14 +175,14 @@ steps:
 	wantStatus(t, b, fsm.Failed)
 	j := job(t, b, "build")
 	if b.Cause != fsm.CauseOOM || j.Cause != fsm.CauseOOM || !strings.Contains(j.Reason, "memory limit of 64") || len(j.Attempts) != 1 {
-		t.Errorf("want oom, its limit and no second attempt: %s", summarize(b))
+		t.Errorf("want cause oom, a reason that names the limit, and one attempt: %s", summarize(b))
 	}
 	a := j.Attempts[0]
 	if steps := a.Steps; len(steps) != 3 || steps[0].Status != fsm.Passed || steps[1].Cause != fsm.CauseOOM || steps[2].Status != fsm.Skipped {
 		t.Errorf("steps %+v", a.Steps)
 	}
 	if a.PeakMemory < 32<<20 || a.PeakMemory > 64<<20 {
-		t.Errorf("the peak of a job that used all of its 64 MiB is told as %d bytes", a.PeakMemory)
+		t.Errorf("peak memory = %d bytes for a job that used all of its 64 MiB", a.PeakMemory)
 	}
 }
 
@@ -230,7 +230,7 @@ jobs:
 			t.Errorf("want one TERM in the log of %s, and no later step:\n%s", names[i], text)
 		}
 		if left := e.containers(t, j.ID); len(left) != 0 {
-			t.Errorf("the container of %s is left", names[i])
+			t.Errorf("the container of %s was not removed", names[i])
 		}
 	}
 }
@@ -246,12 +246,12 @@ steps: [{command: echo kept > /data/x; while test ! -e go; do sleep 0.1; done}]
 	info := e.container(t, awaitRunning(t, c, created.ID, "build").ID)
 	at := slices.IndexFunc(info.Mounts, func(m container.MountPoint) bool { return m.Type == mount.TypeVolume })
 	if at < 0 {
-		t.Fatalf("it has no volume: %+v", info.Mounts)
+		t.Fatalf("the container has no volume: %+v", info.Mounts)
 	}
 	touchInWorkspace(t, info, "go")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	if _, err := e.api.VolumeInspect(deadline(t, waitTimeout), info.Mounts[at].Name); !errdefs.IsNotFound(err) {
-		t.Errorf("volume %s is left: %v", info.Mounts[at].Name, err)
+		t.Errorf("volume %s was not removed: %v", info.Mounts[at].Name, err)
 	}
 }
 
@@ -287,7 +287,7 @@ func invalidImageName(t *testing.T, l *testcluster.Lab, _ engine) {
 	b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, "image: \"Not/A/Name:\"\nsteps: [{command: echo never}]\n")).ID)
 	wantStatus(t, b, fsm.Errored)
 	if b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "Not/A/Name:") {
-		t.Errorf("want config, and what is wrong: %s", summarize(b))
+		t.Errorf("want cause config and a reason that names the image: %s", summarize(b))
 	}
 }
 
@@ -316,7 +316,7 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*te
 
 	touchInWorkspace(t, before, "go-1")
 	file := mountSource(t, before, "/narwhal/job/log")
-	await(t, "the second step to begin without narwhal", func(context.Context) (bool, error) {
+	await(t, "the second step to start while narwhal is down", func(context.Context) (bool, error) {
 		data, err := os.ReadFile(file)
 		return bytes.Contains(data, []byte("second begun")), err
 	})
@@ -325,7 +325,7 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*te
 	c = anyNode(t, l)
 	awaitLog(t, c, j.ID, "second begun\n")
 	if after := e.container(t, j.ID); after.ID != before.ID || after.State.StartedAt != before.State.StartedAt || !after.State.Running {
-		t.Fatalf("container %.12s has become %.12s, %+v", before.ID, after.ID, after.State)
+		t.Fatalf("container %.12s was replaced by %.12s or restarted: %+v", before.ID, after.ID, after.State)
 	}
 	touchInWorkspace(t, before, "go-2")
 	b := awaitEnd(t, c, created.ID)
@@ -334,10 +334,10 @@ func adoptAfterRestart(t *testing.T, l *testcluster.Lab, e engine, stop func(*te
 		t.Errorf("want one attempt with two steps: %s", summarize(b))
 	}
 	if created := e.createdCount(t, j.ID); created != 1 {
-		t.Errorf("the engine has made %d containers for job %s", created, j.ID)
+		t.Errorf("the engine created %d containers for job %s", created, j.ID)
 	}
 	if text := logText(t, c, j.ID); progressLines(text) != "first begun, first done, second begun, second done" {
-		t.Errorf("the log has a gap, or repeats:\n%s", text)
+		t.Errorf("the log has missing or repeated lines:\n%s", text)
 	}
 }
 
@@ -357,11 +357,11 @@ func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 	})
 	j = job(t, b, "build")
 	if lost := j.Attempts[0]; lost.Cause != fsm.CauseNodeLost || j.Attempts[1].Node == lost.Node {
-		t.Errorf("want node_lost, and another node: %s", summarize(b))
+		t.Errorf("want node_lost and a retry on another node: %s", summarize(b))
 	}
 	for _, info := range e.containers(t, j.ID) {
 		if !info.State.Running {
-			t.Errorf("container %.12s of attempt %s has ended", info.ID, info.Config.Labels["narwhal.attempt"])
+			t.Errorf("container %.12s of attempt %s has exited", info.ID, info.Config.Labels["narwhal.attempt"])
 		}
 		touchInWorkspace(t, info, "go-1")
 		if info.ID != old.ID {
@@ -374,21 +374,21 @@ func rescheduleAfterKill(t *testing.T, l *testcluster.Lab, e engine) {
 		t.Errorf("the second attempt's log:\n%s", text)
 	}
 	if left := e.container(t, j.ID); left.ID != old.ID {
-		t.Fatalf("container %.12s is left, want the dead node's", left.ID)
+		t.Fatalf("container %.12s remains, want the one on the killed node", left.ID)
 	}
 	must(t, n.Start(deadline(t, waitTimeout)))
-	await(t, "the superseded container to go", func(context.Context) (bool, error) {
-		return len(e.containers(t, j.ID)) == 0, fmt.Errorf("it is there")
+	await(t, "the superseded container to be removed", func(context.Context) (bool, error) {
+		return len(e.containers(t, j.ID)) == 0, fmt.Errorf("it still exists")
 	})
 	// Use the client that saw the build end. A node that has just started may lag, and waits for the index that this
 	// client has seen.
 	now, err := c.Build(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if now.Status != fsm.Passed || now.EndedAt != b.EndedAt || len(job(t, now, "build").Attempts) != 2 {
-		t.Errorf("the build has changed after its end: %s", summarize(now))
+		t.Errorf("the build changed after it ended: %s", summarize(now))
 	}
 	if created := e.createdCount(t, j.ID); created != 2 {
-		t.Errorf("the engine has made %d containers for two attempts", created)
+		t.Errorf("the engine created %d containers for two attempts", created)
 	}
 }
 
@@ -420,6 +420,6 @@ func nodeByID(t *testing.T, l *testcluster.Lab, id fsm.NodeID) *testcluster.Node
 			return n
 		}
 	}
-	t.Fatalf("no node is %s", id)
+	t.Fatalf("no node has the ID %s", id)
 	return nil
 }

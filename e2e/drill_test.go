@@ -30,7 +30,7 @@ type drillTiming struct {
 func (d drillReport) check(t *testing.T, builds int) {
 	t.Helper()
 	if d.Builds != builds || d.Lost != 0 || d.Doubled != 0 || d.Disturbed != 0 || d.Diverged != 0 {
-		t.Errorf("want %d builds and nothing else: %+v", builds, d)
+		t.Errorf("want %d builds and no lost, doubled or disturbed build and no diverged node: %+v", builds, d)
 	}
 }
 
@@ -50,7 +50,7 @@ func runDrill(t *testing.T, env []string, args ...string) (d drillReport) {
 func TestLocalDrill(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Fatal("a network that can be cut takes root")
+		t.Fatal("network partitions require root")
 	}
 	d := runDrill(t, nil, "--local", "3", "--partition", "--runner-kills", "0")
 	d.check(t, 2*45)
@@ -102,6 +102,6 @@ func TestDrill(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 	if crashes := strings.Count(l.Nodes[0].Log()+l.Nodes[1].Log()+l.Nodes[2].Log(), "a drill ends this process"); crashes != 2 {
-		t.Errorf("the nodes' logs tell of %d crashes", crashes)
+		t.Errorf("the node logs record %d crashes, want 2", crashes)
 	}
 }

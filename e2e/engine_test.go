@@ -108,7 +108,7 @@ func dockerCluster(t *testing.T, opts testcluster.Options) (*testcluster.Lab, en
 		err := e.stopNodes(ctx, l)
 		for _, n := range l.Nodes {
 			if dropTable(ctx, n) && !killed[n] {
-				t.Errorf("%s has left its nftables table", n.Name)
+				t.Errorf("%s did not delete its nftables table", n.Name)
 			}
 		}
 		if err = errors.Join(err, e.removeLeftovers(ctx, l)); err != nil {
@@ -150,10 +150,10 @@ func (e engine) stopNodes(ctx context.Context, l *testcluster.Lab) error {
 
 // awaitRemoved waits until none of the containers exists.
 func (e engine) awaitRemoved(ctx context.Context, containers []container.Summary) error {
-	return testcluster.Await(ctx, "what was left to a start to go", func(ctx context.Context) (bool, error) {
+	return testcluster.Await(ctx, "the restarted nodes to remove leftover containers", func(ctx context.Context) (bool, error) {
 		for _, c := range containers {
 			if _, err := e.api.ContainerInspect(ctx, c.ID); !errdefs.IsNotFound(err) {
-				return false, errors.Join(err, fmt.Errorf("container %.12s %s is there", c.ID, c.Names))
+				return false, errors.Join(err, fmt.Errorf("container %.12s %s still exists", c.ID, c.Names))
 			}
 		}
 		return true, nil
@@ -176,7 +176,7 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
 	found, err := e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter()})
 	problems = append(problems, err)
 	for _, c := range found {
-		problems = append(problems, fmt.Errorf("container %.12s of job %s is left (%s)", c.ID, c.Labels["narwhal.job"], c.Status),
+		problems = append(problems, fmt.Errorf("container %.12s of job %s was left behind (%s)", c.ID, c.Labels["narwhal.job"], c.Status),
 			e.api.ContainerRemove(ctx, c.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}))
 	}
 	networks, err := e.api.NetworkList(ctx, network.ListOptions{Filters: e.labelFilter()})
@@ -188,7 +188,7 @@ func (e engine) removeLeftovers(ctx context.Context, l *testcluster.Lab) error {
 		}) {
 			continue // the network cannot be removed: moby/moby#42119
 		}
-		problems = append(problems, fmt.Errorf("network %s is left", n.Name), err)
+		problems = append(problems, fmt.Errorf("network %s was left behind", n.Name), err)
 	}
 	return errors.Join(problems...)
 }
@@ -251,7 +251,7 @@ func mountSource(t *testing.T, c container.InspectResponse, destination string) 
 			return m.Source
 		}
 	}
-	t.Fatalf("container %.12s has no %s: %+v", c.ID, destination, c.Mounts)
+	t.Fatalf("container %.12s has no mount at %s: %+v", c.ID, destination, c.Mounts)
 	return ""
 }
 

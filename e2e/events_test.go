@@ -88,7 +88,7 @@ func (b *brokerCluster) consumeUntil(t *testing.T, what string, done func() bool
 				return false, err
 			}
 			if !ok {
-				return done(), fmt.Errorf("%d events have been heard", len(b.events))
+				return done(), fmt.Errorf("received %d events", len(b.events))
 			}
 			h := brokerEvent{key: d.RoutingKey, id: d.MessageId}
 			if err := json.Unmarshal(d.Body, &h); err != nil {
@@ -124,7 +124,7 @@ func (b *brokerCluster) buildEvents(t *testing.T) {
 	shas := b.commits(t, 1)
 	b.mustPush(t, b.Nodes[1].API, shas[0])
 	builds := b.awaitBuilt(t, shas)
-	b.consumeUntil(t, "the build's end", b.allEnded(builds))
+	b.consumeUntil(t, "the build's terminal event", b.allEnded(builds))
 	id := builds[0].ID
 	jobStatuses := []fsm.Status{fsm.Queued, fsm.Assigned, fsm.Running, fsm.Passed}
 	for jobID, want := range map[string][]fsm.Status{
@@ -134,7 +134,7 @@ func (b *brokerCluster) buildEvents(t *testing.T) {
 	} {
 		got, keys := b.transitions(id, jobID)
 		if !slices.Equal(got, want) {
-			t.Errorf("of build %d, job %q, was told %s, want %s", id, jobID, got, want)
+			t.Errorf("build %d, job %q: events = %s, want %s", id, jobID, got, want)
 		}
 		kind := "job"
 		if jobID == "" {
@@ -176,23 +176,23 @@ artifacts: {when: always, reports: {junit: [report.xml]}}
 	report := func(created api.Build) fsm.TestReport {
 		t.Helper()
 		awaitEnd(t, c, created.ID)
-		b.consumeUntil(t, "the build's end", b.allEnded([]api.Build{created}))
+		b.consumeUntil(t, "the build's terminal event", b.allEnded([]api.Build{created}))
 		at := slices.IndexFunc(b.events, func(h brokerEvent) bool { return h.Build == created.ID && h.Report != nil })
 		if at < 0 {
-			t.Fatalf("nothing was told of the tests of build %d", created.ID)
+			t.Fatalf("no event of build %d has a test report", created.ID)
 		}
 		return *b.events[at].Report
 	}
 	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: forgeRepo, CloneURL: b.clone, SHA: sha, Ref: "refs/heads/main"}, client.NewKey())
 	must(t, err)
 	if r := report(created); r.Passed != 1 || r.Failed != 1 || len(r.Failures) != 1 || r.Failures[0].Name != "pays" || !strings.Contains(r.Failures[0].Text, "at shop.go:7") || len(r.Flaky) != 0 {
-		t.Errorf("of tests of which one fails was told %+v", r)
+		t.Errorf("report with one failing test = %+v", r)
 	}
 	must(t, os.WriteFile(fixed, nil, 0o644))
 	again, err := c.RetryBuild(deadline(t, waitTimeout), created.ID, client.NewKey())
 	must(t, err)
 	if r := report(again); r.Passed != 2 || r.Failed != 0 || len(r.Flaky) != 1 || r.Flaky[0].Name != "pays" || r.Slowest[0].Name != "pays" {
-		t.Errorf("of tests that pass the second time was told %+v", r)
+		t.Errorf("report of the passing retry = %+v", r)
 	}
 }
 
@@ -205,7 +205,7 @@ func (b *brokerCluster) nodeMetrics(t *testing.T) {
 		}
 		return nil
 	}
-	b.consumeUntil(t, "metrics of every node", func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
+	b.consumeUntil(t, "metrics from every node", func() bool { return metricsOf("n1") != nil && metricsOf("n2") != nil && metricsOf("n3") != nil })
 	for _, n := range b.Nodes {
 		h := metricsOf(n.Name)
 		if h.Node != n.ID || h.Name != n.Name || *h.CPU < 0 || *h.CPU > 1 || h.Memory == nil || *h.Memory <= 0 || h.Running == nil || *h.Running < 0 || h.At.IsZero() {
@@ -219,7 +219,7 @@ func (b *brokerCluster) nodeMetrics(t *testing.T) {
 func (b *brokerCluster) eventOrder(t *testing.T) {
 	shas := b.commits(t, 1)
 	b.mustPush(t, b.Nodes[0].API, shas[0])
-	b.consumeUntil(t, "the last build's end", b.allEnded(b.awaitBuilt(t, shas)))
+	b.consumeUntil(t, "the last build's terminal event", b.allEnded(b.awaitBuilt(t, shas)))
 	var last uint64
 	repeats := 0
 	terminal := map[string]fsm.Status{}
@@ -231,12 +231,12 @@ func (b *brokerCluster) eventOrder(t *testing.T) {
 			repeats++
 			continue
 		case h.Seq != last+1:
-			t.Fatalf("event %d was told after event %d", h.Seq, last)
+			t.Fatalf("event %d followed event %d", h.Seq, last)
 		}
 		last = h.Seq
 		key := fmt.Sprintf("%s %d %s", h.Kind, h.Build, h.Job)
 		if end, ok := terminal[key]; ok {
-			t.Errorf("%s has ended as %s, and was then told to be %s", key, end, h.Status)
+			t.Errorf("%s ended as %s, but a later event reports %s", key, end, h.Status)
 		}
 		if h.Status.Terminal() {
 			terminal[key] = h.Status
@@ -246,8 +246,8 @@ func (b *brokerCluster) eventOrder(t *testing.T) {
 	must(t, err)
 	for _, x := range all.Builds {
 		if got := terminal[fmt.Sprintf("build %d ", x.ID)]; got != x.Status {
-			t.Errorf("build %d is %s, and was told to be %q", x.ID, x.Status, got)
+			t.Errorf("build %d is %s, but its terminal event reports %q", x.ID, x.Status, got)
 		}
 	}
-	t.Logf("%d events of %d builds, %d of them told again", last, len(all.Builds), repeats)
+	t.Logf("%d events for %d builds, %d duplicates", last, len(all.Builds), repeats)
 }

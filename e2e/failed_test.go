@@ -42,19 +42,19 @@ func TestShellInFailedJob(t *testing.T) {
 		t.Helper()
 		const script = `cat trace /tmp/trace; ps | grep -c "sleep 100[0]"; cat /proc/*/environ 2>/dev/null | grep -c hunter; exit 7`
 		if out, errs, code := runShell(id, "sh", "-c", script); out != "here\nthere\n0\n0\n" || code != 7 {
-			t.Fatalf("in job %s, a look gives %q and exits %d: %s", id, out, code, errs)
+			t.Fatalf("shell in job %s printed %q and exited with %d: %s", id, out, code, errs)
 		}
 	}
 	cold := runFailing("services: [{name: db, image: " + busyboxImage + ", command: [sleep, \"600\"]}]\n")
 	inspect(cold)
 	runPassing()
-	await(t, "a container to be made ahead", func(context.Context) (bool, error) {
+	await(t, "a pre-warmed container", func(context.Context) (bool, error) {
 		sockets, err := filepath.Glob(filepath.Join(runner.Dir, "warm", "*", "sock", "warm.sock"))
 		return len(sockets) > 0, err
 	})
 	warm := runFailing("")
 	if created := e.containers(t, warm); len(created) > 0 {
-		t.Errorf("job %s has a container of its own: %s", warm, created[0].Name)
+		t.Errorf("job %s did not use the pre-warmed container: %s", warm, created[0].Name)
 	}
 	inspect(warm)
 	must(t, runner.Stop())
@@ -65,7 +65,7 @@ func TestShellInFailedJob(t *testing.T) {
 	timeline, err := c.Timeline(deadline(t, waitTimeout), cold.Build)
 	must(t, err)
 	if n := len(slices.DeleteFunc(timeline.Moments, func(m api.Moment) bool { return m.What != "entered" || m.By == "" })); n != 2 {
-		t.Errorf("the timeline tells of %d visits, want 2", n)
+		t.Errorf("the timeline records %d shell sessions, want 2", n)
 	}
 
 	// Keep a shell open, and start a job that needs the memory.
@@ -75,20 +75,20 @@ func TestShellInFailedJob(t *testing.T) {
 		must(t, err)
 		must(t, session.Start())
 		if _, err := fmt.Fscanln(out, new(string)); err != nil {
-			t.Fatalf("nobody sits in job %s: %v", id, err)
+			t.Fatalf("the shell in job %s did not start: %v", id, err)
 		}
 		if id == warm {
 			if _, errs, code := runShell(cold, "true"); code == 0 || !strings.Contains(errs, "have all of the memory") {
-				t.Errorf("two are let in where there is room for one: exit %d: %s", code, errs)
+				t.Errorf("want a second shell rejected for lack of memory; exit status %d: %s", code, errs)
 			}
 		}
 		runPassing()
 		var exit *exec.ExitError
 		if err := session.Wait(); !errors.As(err, &exit) {
-			t.Errorf("who sat in the way of a job left with %v", err)
+			t.Errorf("the evicted shell exited with %v, want a non-zero status", err)
 		}
 		if _, errs, code := runShell(id, "true"); code == 0 || !strings.Contains(errs, "does not run on this node") {
-			t.Errorf("what had to go is entered, with exit %d: %s", code, errs)
+			t.Errorf("want a shell in the evicted job rejected; exit status %d: %s", code, errs)
 		}
 	}
 }

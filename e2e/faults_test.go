@@ -31,7 +31,7 @@ func TestCrashUnderLoad(t *testing.T) {
 		name  string
 		crash func(t *testing.T) []*testcluster.Node
 	}{
-		{"the leader", func(t *testing.T) []*testcluster.Node { return []*testcluster.Node{awaitBusyLeader(t, l)} }},
+		{"leader", func(t *testing.T) []*testcluster.Node { return []*testcluster.Node{awaitBusyLeader(t, l)} }},
 		{"all", func(t *testing.T) []*testcluster.Node { awaitBusyLeader(t, l); return l.Nodes }},
 	} {
 		t.Run(tt.name, func(t *testing.T) { crashUnderLoad(t, l, tt.crash) })
@@ -87,7 +87,7 @@ func wantBuilds(t *testing.T, l *testcluster.Lab, want []fsm.BuildID) {
 		c := nodeClient(t, n)
 		await(t, "the builds at "+n.Name, func(context.Context) (bool, error) {
 			got := allBuilds(t, c)
-			return slices.Equal(got, want), fmt.Errorf("it knows %v, want %v", got, want)
+			return slices.Equal(got, want), fmt.Errorf("builds = %v, want %v", got, want)
 		})
 	}
 }
@@ -163,7 +163,7 @@ func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledg
 			}
 			runs := ran.count(t, fmt.Sprintf("%d %d", b.ID, a.N))
 			if j.Kind == fsm.KindRun && (runs > 1 || last && runs != 1) {
-				t.Errorf("the step of attempt %d of %s has run %d times: %s", a.N, j.ID, runs, summarize(b))
+				t.Errorf("the step of attempt %d of %s ran %d times: %s", a.N, j.ID, runs, summarize(b))
 			}
 		}
 	}
@@ -173,10 +173,10 @@ func checkAttempts(t *testing.T, b api.Build, dead []*testcluster.Node, ran ledg
 func TestNodeFailure(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
-	t.Run("the machine, for good", func(t *testing.T) { hostCrashes(t, l) })
-	t.Run("the process, killed and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Kill) })
-	t.Run("the process, stopped and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Stop) })
-	t.Run("two, one after the other", func(t *testing.T) { twoNodesCrash(t, l) })
+	t.Run("host crashes", func(t *testing.T) { hostCrashes(t, l) })
+	t.Run("process killed and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Kill) })
+	t.Run("process stopped and restarted", func(t *testing.T) { processRestarts(t, l, (*testcluster.Node).Stop) })
+	t.Run("two nodes crash in turn", func(t *testing.T) { twoNodesCrash(t, l) })
 }
 
 // twoNodesCrash crashes the node of two successive attempts. The job must be quarantined instead of retried a third
@@ -206,10 +206,10 @@ func twoNodesCrash(t *testing.T, l *testcluster.Lab) {
 	wantStatus(t, b, fsm.Errored)
 	j := job(t, b, "build")
 	if j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 2 || !strings.Contains(j.Reason, "quarantined: it has lost 2 nodes") {
-		t.Errorf("it ended as %s: %s", summarize(b), j.Reason)
+		t.Errorf("want the job quarantined after two attempts: %s: %s", summarize(b), j.Reason)
 	}
 	if n := h.ran.count(t, "3 ends"); n != 0 {
-		t.Error("it ran on a third node")
+		t.Error("a third attempt ran")
 	}
 }
 
@@ -244,7 +244,7 @@ steps:
 func (h gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
 	t.Helper()
 	begins := strconv.Itoa(attempt) + " begins "
-	await(t, fmt.Sprintf("attempt %d to begin", attempt), func(context.Context) (bool, error) {
+	await(t, fmt.Sprintf("attempt %d to start", attempt), func(context.Context) (bool, error) {
 		for _, line := range h.ran.lines(t) {
 			if number, ok := strings.CutPrefix(line, begins); ok {
 				var err error
@@ -252,7 +252,7 @@ func (h gatedBuild) awaitAttempt(t *testing.T, attempt int) (pid int) {
 				return err == nil, err
 			}
 		}
-		return false, fmt.Errorf("its steps have written %q", h.ran.lines(t))
+		return false, fmt.Errorf("steps wrote %q", h.ran.lines(t))
 	})
 	return pid
 }
@@ -273,7 +273,7 @@ func (h gatedBuild) wantSecondAttempt(t *testing.T, first *testcluster.Node) api
 		t.Errorf("want two attempts, the first one lost on %s: %s", first.ID, summarize(b))
 	}
 	if h.ran.count(t, "1 ends") != 0 || h.ran.count(t, "2 ends") != 1 {
-		t.Errorf("the steps have written %q, want attempt 2 alone to have ended", h.ran.lines(t))
+		t.Errorf("steps wrote %q, want only attempt 2 to finish", h.ran.lines(t))
 	}
 	return b
 }
@@ -296,16 +296,16 @@ func hostCrashes(t *testing.T, l *testcluster.Lab) {
 	b := h.wantSecondAttempt(t, victim)
 	j := job(t, b, "build")
 	if j.Attempts[1].Node == victim.ID {
-		t.Errorf("the second attempt ran on the node that died: %s", summarize(b))
+		t.Errorf("the second attempt ran on the crashed node: %s", summarize(b))
 	}
 	if text := logText(t, h.client, j.ID); !strings.Contains(text, "2 ends") {
-		t.Errorf("the log of the second attempt is\n%s", text)
+		t.Errorf("log of the second attempt:\n%s", text)
 	}
 	firstLog := func() string {
 		var text strings.Builder
 		must(t, h.client.ReadLog(deadline(t, waitTimeout), j.ID, 1, &text))
 		if !strings.Contains(text.String(), "1 begins") {
-			t.Errorf("the log of the first attempt is\n%s", text.String())
+			t.Errorf("log of the first attempt:\n%s", text.String())
 		}
 		return text.String()
 	}
@@ -313,7 +313,7 @@ func hostCrashes(t *testing.T, l *testcluster.Lab) {
 	must(t, victim.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 	if full := firstLog(); !strings.HasPrefix(full, copied) {
-		t.Errorf("with its node back the log of the first attempt is\n%sand was\n%s", full, copied)
+		t.Errorf("after its node returned, the log of the first attempt is\n%swant it to start with\n%s", full, copied)
 	}
 	h.wantSecondAttempt(t, victim) // the node's return changes nothing
 }
@@ -328,7 +328,7 @@ func processRestarts(t *testing.T, l *testcluster.Lab, stop func(*testcluster.No
 	must(t, n.Start(deadline(t, waitTimeout)))
 	h.awaitAttempt(t, 2)
 	if !processExited(t, step) {
-		t.Errorf("process %d of attempt 1 runs beside attempt 2", step)
+		t.Errorf("process %d of attempt 1 is still running during attempt 2", step)
 	}
 	h.release(t)
 	h.wantSecondAttempt(t, n)

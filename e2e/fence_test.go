@@ -63,24 +63,24 @@ func checkFencing(t *testing.T, l *testcluster.Lab, file string, stop, resume fu
 	b := awaitEnd(t, c, created.ID)
 	j := job(t, b, "build")
 	if j.Attempts[0].Node != n.ID || j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
-		t.Errorf("want its only attempt to be lost: %s", summarize(b))
+		t.Errorf("want one attempt, lost with its node: %s", summarize(b))
 	}
 	again, err := c.RetryBuild(deadline(t, waitTimeout), created.ID, "")
 	must(t, err)
 	second := awaitRunning(t, c, again.ID, "build")
 	if second.Node == n.ID {
-		t.Errorf("it runs on the node that is lost: %s", summarize(again))
+		t.Errorf("the retry runs on the lost node: %s", summarize(again))
 	}
 	awaitWriting(t, l, second)
 	if last, lost := lastWrite(t, n, j), j.Attempts[0].EndedAt; !last.Before(lost) {
-		t.Errorf("it was given up at %s, and wrote at %s", lost, last)
+		t.Errorf("the job was declared lost at %s, but still wrote at %s", lost, last)
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), again.ID)
 	must(t, err)
 	must(t, resume(n))
 	settle(t, l)
 	awaitEnd(t, c, again.ID)
-	await(t, "nothing of it to be left", func(context.Context) (bool, error) {
+	await(t, "the workspace to be removed", func(context.Context) (bool, error) {
 		_, err := os.Stat(workspace(n, j))
 		return errors.Is(err, fs.ErrNotExist), err
 	})
@@ -99,12 +99,12 @@ func TestExclusiveJobSurvivesRestart(t *testing.T) {
 	must(t, n.Kill())
 	leaseEnd := time.Now().Add(lease) // the old lease has expired by then
 	must(t, n.Start(deadline(t, waitTimeout)))
-	await(t, "the job to go on", func(context.Context) (bool, error) { return lastWrite(t, n, j).After(leaseEnd), nil })
+	await(t, "the job to outlive the old lease", func(context.Context) (bool, error) { return lastWrite(t, n, j).After(leaseEnd), nil })
 	c = anyNode(t, l)
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
 	if b := awaitEnd(t, c, created.ID); b.Status != fsm.Canceled || len(job(t, b, "build").Attempts) != 1 {
-		t.Errorf("want its only attempt to be canceled: %s", summarize(b))
+		t.Errorf("want one attempt, canceled: %s", summarize(b))
 	}
 }
 

@@ -91,7 +91,7 @@ func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, 
 	}
 	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/"+kind, body, header)
 	if err != nil || a.code != http.StatusAccepted || a.Build == 0 {
-		t.Fatalf("%s's push is answered %+v, %v", kind, a, err)
+		t.Fatalf("%s push: response %+v, %v", kind, a, err)
 	}
 	return a.Build
 }
@@ -100,14 +100,14 @@ func (f *forgeCluster) sendPush(t *testing.T, n *testcluster.Node, kind string, 
 // commit.
 func (f *forgeCluster) awaitStatuses(t *testing.T, kind, sha string) []forgetest.Status {
 	t.Helper()
-	await(t, kind+" to be told", func(ctx context.Context) (bool, error) {
+	await(t, kind+" to receive all statuses", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, f.Lab).Forges(ctx)
 		for _, registered := range all {
 			if string(registered.Kind) == kind {
-				return registered.Waiting == 0 && registered.Last != nil, fmt.Errorf("it stands at %+v, %+v", registered, registered.Last)
+				return registered.Waiting == 0 && registered.Last != nil, fmt.Errorf("forge = %+v, last delivery = %+v", registered, registered.Last)
 			}
 		}
-		return false, errors.Join(err, errors.New("it is not listed"))
+		return false, errors.Join(err, errors.New("the forge is not listed"))
 	})
 	return f.apis[kind].Taken(sha)
 }
@@ -136,7 +136,7 @@ func TestForgeStatuses(t *testing.T) {
 		got := f.awaitStatuses(t, kind, sha)
 		last := got[len(got)-1]
 		if last.State != failed[kind] || last.Context != "narwhal/push" || !strings.Contains(last.Description, "unit") || !strings.HasSuffix(last.TargetURL, fmt.Sprintf("/builds/%d", id)) {
-			t.Errorf("%s shows %+v", kind, got)
+			t.Errorf("%s received %+v", kind, got)
 		}
 	}
 
@@ -175,7 +175,7 @@ func (f *forgeCluster) checkOutage(t *testing.T, repos map[string]*testcluster.R
 	for kind, sha := range shas {
 		got := f.awaitStatuses(t, kind, sha)
 		if len(got) == 0 || got[len(got)-1].State != "success" {
-			t.Errorf("%s, which was away, shows %+v", kind, got)
+			t.Errorf("after its outage, %s received %+v", kind, got)
 		}
 	}
 	return dead
@@ -188,22 +188,22 @@ func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository
 	sha := commit(t, r, smallJob+"steps: [{command: echo}]\n")
 	id := f.sendPush(t, leader(t, f.Lab), "github", r, sha)
 	wantStatus(t, awaitEnd(t, anyNode(t, f.Lab), id), fsm.Passed)
-	await(t, "the refusal in the timeline", func(ctx context.Context) (bool, error) {
+	await(t, "the rejection to appear in the timeline", func(ctx context.Context) (bool, error) {
 		timeline, err := anyNode(t, f.Lab).Timeline(ctx, id)
 		if err != nil {
 			return false, err
 		}
 		last := timeline.Moments[len(timeline.Moments)-1]
-		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("it ends with %+v", last)
+		return last.What == "untold" && strings.Contains(last.Reason, "401"), fmt.Errorf("last event = %+v", last)
 	})
 	out, err := runNarwhal(t, leader(t, f.Lab), "", "forge", "list")
 	if err != nil || !strings.Contains(out, "refused (401)") || !strings.Contains(out, "Bad credentials") || strings.Contains(out, statusToken) {
-		t.Errorf("listed as %s, %v", out, err)
+		t.Errorf("forge list printed %s, %v", out, err)
 	}
 	_, err = runNarwhal(t, leader(t, f.Lab), "another token", "forge", "set", f.host+"/github", "--kind", "github", "--url", f.url+f.apis["github"].Path())
 	must(t, err)
 	if got := f.awaitStatuses(t, "github", sha); len(got) == 0 || got[len(got)-1].State != "success" {
-		t.Errorf("with another token it shows %+v", got)
+		t.Errorf("with the new token, the forge received %+v", got)
 	}
 	if _, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "rm", f.host+"/github"); err != nil {
 		t.Error(err)
@@ -211,6 +211,6 @@ func (f *forgeCluster) checkRevokedToken(t *testing.T, r *testcluster.Repository
 	var list struct{ Forges []api.Forge }
 	out, err = runNarwhal(t, leader(t, f.Lab), "", "forge", "list", "--json")
 	if must(t, errors.Join(err, json.Unmarshal([]byte(out), &list))); len(list.Forges) != 2 {
-		t.Errorf("left are %s", out)
+		t.Errorf("forges after removing one: %s", out)
 	}
 }

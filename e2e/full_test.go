@@ -44,7 +44,7 @@ func TestVoterOutOfSpace(t *testing.T) {
 	n := l.Nodes[0]
 	disk := t.TempDir()
 	if err := syscall.Mount("narwhal-test", disk, "tmpfs", 0, "size=128m"); err != nil {
-		t.Fatalf("a small file system takes the right to mount one, as root has: %v", err)
+		t.Fatalf("mount a tmpfs (requires root): %v", err)
 	}
 	t.Cleanup(func() {
 		must(t, n.Crash())
@@ -56,7 +56,7 @@ func TestVoterOutOfSpace(t *testing.T) {
 	must(t, os.Symlink(filepath.Join(disk, "node"), n.Dir))
 	must(t, n.Start(deadline(t, waitTimeout)))
 	settle(t, l)
-	t.Run("a follower", func(t *testing.T) {
+	t.Run("follower", func(t *testing.T) {
 		for leader(t, l) == n { // a busy machine may have caused an election
 			must(t, n.Stop())
 			must(t, n.Start(deadline(t, waitTimeout)))
@@ -64,7 +64,7 @@ func TestVoterOutOfSpace(t *testing.T) {
 		}
 		outOfSpace(t, l, n, disk)
 	})
-	t.Run("the leader", func(t *testing.T) {
+	t.Run("leader", func(t *testing.T) {
 		for leaderNode := leader(t, l); leaderNode != n; leaderNode = leader(t, l) {
 			must(t, leaderNode.Stop())
 			must(t, leaderNode.Start(deadline(t, waitTimeout)))
@@ -75,13 +75,13 @@ func TestVoterOutOfSpace(t *testing.T) {
 }
 
 func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk string) {
-	await(t, "the node to keep room for its next start", func(context.Context) (bool, error) {
+	await(t, "the node to reserve space for its next start", func(context.Context) (bool, error) {
 		info, err := os.Stat(filepath.Join(n.Dir, "ballast"))
 		return err == nil && info.Size() == 8<<20, err
 	})
 	free := fillDisk(t, disk)
 	c := anyNode(t, l)
-	await(t, "the node to say that its disk is full", func(ctx context.Context) (bool, error) {
+	await(t, "the node to report its full disk", func(ctx context.Context) (bool, error) {
 		nodes, err := c.Nodes(ctx)
 		at := slices.IndexFunc(nodes, func(m api.Node) bool { return m.ID == n.ID })
 		return err == nil && at >= 0 && nodes[at].DiskFull, err
@@ -89,14 +89,14 @@ func outOfSpace(t *testing.T, l *testcluster.Lab, n *testcluster.Node, disk stri
 	// The node list gets this from gossip. A job pinned to the node shows that the scheduler also knows.
 	r := repository(t)
 	pinned := trigger(t, c, r, commit(t, r, smallJob+"labels: {node: "+n.Name+"}\nsteps: [{command: 'true'}]\n"))
-	b := awaitBuild(t, c, pinned.ID, "the job is there", func(b api.Build) bool { return len(b.Jobs) == 2 })
+	b := awaitBuild(t, c, pinned.ID, "the job exists", func(b api.Build) bool { return len(b.Jobs) == 2 })
 	awaitDiskFullReason(t, c, b.Jobs[1].ID)
 	for range 10 {
 		passesElsewhere(t, c, n)
 	}
 	wantAgreement(t, l) // the space reserved for the Raft log is enough
 	if !n.Running() {
-		t.Fatalf("it ended: %v", n.Exit())
+		t.Fatalf("the node exited: %v", n.Exit())
 	}
 	for range 2 {
 		must(t, n.Crash())
@@ -119,7 +119,7 @@ func passesElsewhere(t *testing.T, c *client.Client, n *testcluster.Node) {
 	for _, j := range b.Jobs {
 		for _, a := range j.Attempts {
 			if a.Node == n.ID {
-				t.Errorf("job %s was placed where there is no room: %s", j.ID, summarize(b))
+				t.Errorf("job %s was placed on the node with the full disk: %s", j.ID, summarize(b))
 			}
 		}
 	}
@@ -131,6 +131,6 @@ func wantAgreement(t *testing.T, l *testcluster.Lab) {
 	different, err := l.Diverged(deadline(t, waitTimeout))
 	must(t, err)
 	if different > 0 {
-		t.Errorf("%d voters have another state than the leader", different)
+		t.Errorf("%d voters have a different state from the leader", different)
 	}
 }

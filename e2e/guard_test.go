@@ -43,7 +43,7 @@ func TestJobsCannotReachOwnNode(t *testing.T) {
 	ports := map[string][]byte{strings.TrimPrefix(n.API, "http://"): request, n.Cluster(): clientHello(t)}
 	for addr, payload := range ports {
 		if len(exchange(t, addr, payload)) == 0 {
-			t.Fatalf("%s says nothing to the machine itself", addr)
+			t.Fatalf("%s does not respond to the host itself", addr)
 		}
 	}
 	var probe strings.Builder
@@ -158,7 +158,7 @@ jobs:
 	must(t, firewalled.Kill())
 	must(t, firewalled.Start(deadline(t, waitTimeout)))
 	settle(t, l)
-	await(t, "the status to name the open node alone", func(ctx context.Context) (bool, error) {
+	await(t, "the status to show only the node without a firewall as open", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		isOpen := make(map[fsm.NodeID]bool)
 		for _, m := range s.Members {
@@ -179,7 +179,7 @@ jobs:
 		text := logText(t, c, job(t, b, name).ID)
 		for _, port := range ports {
 			if got, want := strings.Contains(text, "reached "+port), name == "open"; got != want {
-				t.Errorf("job %s reaches port %s: %t, want %t:\n%.2000s", name, port, got, want, text)
+				t.Errorf("job %s reached port %s: %t, want %t:\n%.2000s", name, port, got, want, text)
 			}
 		}
 	}
@@ -200,13 +200,13 @@ func TestMissingNft(t *testing.T) {
 	}
 	l, _ := dockerCluster(t, testcluster.Options{Nodes: 1, Env: env})
 	n := l.Nodes[0]
-	await(t, "the status to say it", func(ctx context.Context) (bool, error) {
+	await(t, "the status to report the missing firewall", func(ctx context.Context) (bool, error) {
 		s, err := nodeClient(t, n).Status(ctx)
 		return err == nil && s.Members[0].Open, err
 	})
 	out, _, _ := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
 	if !strings.Contains(out, "no job firewall") || !strings.Contains(out, "on n1") || strings.Count(n.Log(), `"nft\": executable file not found`) != 1 {
-		t.Errorf("the status is\n%s\nthe log\n%s", out, n.Log())
+		t.Errorf("status:\n%s\nnode log:\n%s", out, n.Log())
 	}
 }
 

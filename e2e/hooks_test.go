@@ -151,7 +151,7 @@ func TestWebhooks(t *testing.T) {
 	must(t, os.WriteFile(file, []byte(webhookSecret+"\n"), 0o600))
 	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--webhook-secret-file", file, "--github-host", f.host}})
 	t.Run("GitHub", func(t *testing.T) { gitHubPush(t, l, f) })
-	t.Run("a deleted branch", func(t *testing.T) { deletedBranch(t, l, f) })
+	t.Run("deleted branch", func(t *testing.T) { deletedBranch(t, l, f) })
 	t.Run("commit", func(t *testing.T) { commitHook(t, l) })
 	t.Run("no token", func(t *testing.T) { noToken(t, l) })
 }
@@ -171,23 +171,23 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 		header map[string]string
 		code   int
 	}{
-		{"another secret", signedHeaders("d1", "a guess", body), http.StatusForbidden},
+		{"the wrong secret", signedHeaders("d1", "a guess", body), http.StatusForbidden},
 		{"another body's signature", signedHeaders("d1", webhookSecret, other), http.StatusForbidden},
 		{"no signature", map[string]string{"X-GitHub-Event": "push", "X-GitHub-Delivery": "d1"}, http.StatusUnauthorized},
-		{"a token instead of it", map[string]string{"X-GitHub-Event": "push", "Authorization": "Bearer " + n.Token}, http.StatusUnauthorized},
+		{"a token instead of a signature", map[string]string{"X-GitHub-Event": "push", "Authorization": "Bearer " + n.Token}, http.StatusUnauthorized},
 	} {
 		if a, err := sendWebhook(ctx, n, "/hooks/github", body, tt.header); err != nil || a.code != tt.code {
-			t.Errorf("a webhook with %s is answered %+v, %v; want %d", tt.name, a, err, tt.code)
+			t.Errorf("webhook with %s: response %+v, %v; want %d", tt.name, a, err, tt.code)
 		}
 	}
 	if builds := buildsAtLeader(t, l); len(builds) != 0 {
-		t.Fatalf("forged webhooks made the builds %v", builds)
+		t.Fatalf("forged webhooks created the builds %v", builds)
 	}
 
 	first, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
 	if first.code != http.StatusAccepted || first.Build == 0 || first.Known {
-		t.Fatalf("a signed webhook is answered %+v", first)
+		t.Fatalf("signed webhook: response %+v", first)
 	}
 	// Redeliver to all nodes while the build may be running, with the same and with new delivery IDs.
 	var replays errgroup.Group
@@ -195,7 +195,7 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 		replays.Go(func() error {
 			a, err := sendWebhook(ctx, l.Nodes[i%3], "/hooks/github", body, signedHeaders(fmt.Sprintf("d%d", i/3+1), webhookSecret, body))
 			if err == nil && (a.code != http.StatusAccepted || a.Build != first.Build || !a.Known) {
-				err = fmt.Errorf("a replay is answered %+v, the first was %+v", a, first)
+				err = fmt.Errorf("redelivery: response %+v, the first was %+v", a, first)
 			}
 			return err
 		})
@@ -204,15 +204,15 @@ func gitHubPush(t *testing.T, l *testcluster.Lab, f *forge) {
 	b := awaitEnd(t, anyNode(t, l), first.Build)
 	wantStatus(t, b, fsm.Passed)
 	if b.Repo != r.Name || b.SHA != sha || b.Event != fsm.EventPush || b.Author != "Otter" {
-		t.Errorf("the build is of %s at %s by %s, event %s", b.Repo, b.SHA, b.Author, b.Event)
+		t.Errorf("the build has repo %s, commit %s, author %s, event %s", b.Repo, b.SHA, b.Author, b.Event)
 	}
 	late, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("d99", webhookSecret, body)) // after the build has ended
 	must(t, err)
 	if builds := buildsAtLeader(t, l); late.Build != first.Build || len(builds) != 1 {
-		t.Errorf("a redelivery is answered %+v; the builds are %v", late, builds)
+		t.Errorf("late redelivery: response %+v; builds = %v", late, builds)
 	}
 	if got := ran.lines(t); len(got) != 1 || got[0] != "push main" {
-		t.Errorf("the step has written %q", got)
+		t.Errorf("the step wrote %q", got)
 	}
 }
 
@@ -231,7 +231,7 @@ func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 		body := pushPayload(t, r.Name, clone, branch, sha)
 		a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("push-"+sha, webhookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("a push to %s is answered %+v, %v", branch, a, err)
+			t.Fatalf("push to %s: response %+v, %v", branch, a, err)
 		}
 		wantStatus(t, awaitEnd(t, anyNode(t, l), a.Build), fsm.Passed)
 		return sha
@@ -239,33 +239,33 @@ func deletedBranch(t *testing.T, l *testcluster.Lab, f *forge) {
 	push("main", "main")
 	head := push("nightly", "one")
 	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
-		t.Fatalf("schedules of %q", got)
+		t.Fatalf("scheduled branches = %q", got)
 	}
 	body := deletionPayload(t, r.Name, clone, "nightly", head)
 	for _, header := range []map[string]string{signedHeaders("gone", "a guess", body), {"X-GitHub-Event": "push"}} {
 		if a, err := sendWebhook(ctx, n, "/hooks/github", body, header); err != nil || a.code/100 != 4 {
-			t.Errorf("a forged deletion is answered %+v, %v", a, err)
+			t.Errorf("forged deletion: response %+v, %v", a, err)
 		}
 	}
 	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
-		t.Fatalf("a forged deletion has left schedules of %q", got)
+		t.Fatalf("scheduled branches after a forged deletion = %q", got)
 	}
 	sendDeletion := func() {
 		t.Helper()
 		a, err := sendWebhook(ctx, n, "/hooks/github", body, signedHeaders("gone", webhookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("a deletion is answered %+v, %v", a, err)
+			t.Fatalf("deletion: response %+v, %v", a, err)
 		}
 	}
 	sendDeletion()
 	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main" {
-		t.Errorf("a deletion has left schedules of %q", got)
+		t.Errorf("scheduled branches after the deletion = %q", got)
 	}
 	awaitSchedulesDropped(t, l, r.Name, "nightly")
 	push("nightly", "two")
 	sendDeletion()
 	if got := scheduledBranches(t, leader(t, l), r.Name); got != "main nightly" {
-		t.Errorf("an old deletion has left schedules of %q", got)
+		t.Errorf("scheduled branches after an outdated deletion = %q", got)
 	}
 }
 
@@ -279,7 +279,7 @@ func awaitSchedulesDropped(t *testing.T, l *testcluster.Lab, repo, branch string
 				return true, nil
 			}
 		}
-		return false, errors.Join(err, fmt.Errorf("nobody dropped those of %s: %+v", branch, audit.Deeds))
+		return false, errors.Join(err, fmt.Errorf("no event for the schedules of %s: %+v", branch, audit.Deeds))
 	})
 }
 
@@ -293,24 +293,24 @@ func commitHook(t *testing.T, l *testcluster.Lab) {
 	must(t, err)
 	for name, header := range map[string]map[string]string{"nothing": {}, "a wrong token": {"Authorization": "Bearer nwa_wrong"}} {
 		if a, err := sendWebhook(ctx, n, "/commit", body, header); err != nil || a.code != http.StatusUnauthorized {
-			t.Errorf("a commit with %s is answered %+v, %v", name, a, err)
+			t.Errorf("commit with %s: response %+v, %v", name, a, err)
 		}
 	}
 	first, err := sendWebhook(ctx, n, "/commit", body, map[string]string{"Authorization": "Bearer " + n.Token})
 	must(t, err)
 	if first.code != http.StatusAccepted || first.Build == 0 {
-		t.Fatalf("a commit is answered %+v", first)
+		t.Fatalf("commit with a token: response %+v", first)
 	}
 	signed := signedHeaders("", webhookSecret, body)
 	delete(signed, "X-GitHub-Event")
 	again, err := sendWebhook(ctx, leader(t, l), "/commit", body, signed)
 	must(t, err)
 	if again.code != http.StatusAccepted || again.Build != first.Build || !again.Known {
-		t.Errorf("the same commit, signed, is answered %+v, the first was %+v", again, first)
+		t.Errorf("the same commit with a signature: response %+v, the first was %+v", again, first)
 	}
 	wantStatus(t, awaitEnd(t, anyNode(t, l), first.Build), fsm.Passed)
 	if n := ran.count(t, "run"); n != 1 {
-		t.Errorf("the step has run %d times", n)
+		t.Errorf("the step ran %d times", n)
 	}
 }
 
@@ -342,15 +342,15 @@ func noToken(t *testing.T, l *testcluster.Lab) {
 			method, path, _ := strings.Cut(path, " ")
 			for _, token := range []string{"", "nwa_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"} {
 				if code := status(n, method, path, token); code != http.StatusUnauthorized {
-					t.Errorf("%s: %s %s with token %q is answered %d", n.Name, method, path, token, code)
+					t.Errorf("%s: %s %s with token %q: status %d", n.Name, method, path, token, code)
 				}
 			}
 		}
 		if code := status(n, "GET", "/healthz", ""); code != http.StatusOK {
-			t.Errorf("%s: its health is answered %d", n.Name, code)
+			t.Errorf("%s: GET /healthz: status %d", n.Name, code)
 		}
 		if code := status(n, "GET", "/api/v1/nodes", n.Token); code != http.StatusOK {
-			t.Errorf("%s: with the token its nodes are answered %d", n.Name, code)
+			t.Errorf("%s: GET /api/v1/nodes with a valid token: status %d", n.Name, code)
 		}
 	}
 	settle(t, l)

@@ -49,10 +49,10 @@ func runHooks(t *testing.T, n *testcluster.Node, out any, args ...string) (stder
 func deliveriesAt(t *testing.T, n *testcluster.Node, args ...string) []api.Delivery {
 	t.Helper()
 	var l api.DeliveryList
-	await(t, "all nodes to tell their deliveries", func(context.Context) (bool, error) {
+	await(t, "all nodes to report their deliveries", func(context.Context) (bool, error) {
 		l = api.DeliveryList{}
 		stderr, err := runHooks(t, n, &l, append([]string{"list"}, args...)...)
-		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s, without %v", err, stderr, l.Missing)
+		return err == nil && len(l.Missing) == 0, fmt.Errorf("%w %s; missing nodes: %v", err, stderr, l.Missing)
 	})
 	return l.Deliveries
 }
@@ -71,7 +71,7 @@ func TestDeliveries(t *testing.T) {
 	first, err := sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	must(t, err)
 	if first.code != http.StatusAccepted || first.Build == 0 {
-		t.Fatalf("answered %+v", first)
+		t.Fatalf("response %+v", first)
 	}
 	wantStatus(t, awaitEnd(t, anyNode(t, l), first.Build), fsm.Passed)
 	_, err = sendWebhook(ctx, recipient, "/hooks/github", body, signedHeaders("d2", webhookSecret, body))
@@ -99,7 +99,7 @@ func TestDeliveries(t *testing.T) {
 			}
 		}
 		if some := deliveriesAt(t, n, "--outcome", "refused", "--repo", r.Name, "--limit", "5"); len(some) != 1 || !strings.Contains(some[0].Reason, "signature") {
-			t.Errorf("%s lists as refused %+v", n.Name, some)
+			t.Errorf("%s lists the refused deliveries %+v", n.Name, some)
 		}
 	}
 	all := deliveriesAt(t, recipient)
@@ -113,25 +113,25 @@ func TestDeliveries(t *testing.T) {
 	var again api.Delivery
 	for _, n := range l.Nodes {
 		if stderr, err := runHooks(t, n, &again, "replay", original); err != nil || again.Build != first.Build || again.Status != inbox.Known {
-			t.Errorf("replayed at %s: %+v, %v %s", n.Name, again, err, stderr)
+			t.Errorf("replay at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 		if stderr, err := runHooks(t, n, &again, "replay", forged, "--force"); err == nil || !strings.Contains(stderr, "have the forge send it again") {
-			t.Errorf("a forged one, replayed at %s: %+v, %v %s", n.Name, again, err, stderr)
+			t.Errorf("replay of a forged webhook at %s: %+v, %v %s", n.Name, again, err, stderr)
 		}
 	}
 	if builds := buildsAtLeader(t, l); len(builds) != 1 {
-		t.Fatalf("replays made the builds %v", builds)
+		t.Fatalf("replays created the builds %v", builds)
 	}
 	if stderr, err := runHooks(t, other, &again, "replay", original, "--force"); err != nil || again.Build == first.Build || again.Status != inbox.Accepted {
-		t.Fatalf("replayed by force: %+v, %v %s", again, err, stderr)
+		t.Fatalf("forced replay: %+v, %v %s", again, err, stderr)
 	}
 	created := awaitEnd(t, anyNode(t, l), again.Build)
 	wantStatus(t, created, fsm.Passed)
 	if created.RetryOf != first.Build || created.Author != "Otter" || created.SHA != sha {
-		t.Errorf("made by force: %+v", created)
+		t.Errorf("build of the forced replay: %+v", created)
 	}
 	if got := ran.lines(t); len(got) != 2 {
-		t.Errorf("the step has written %q", got)
+		t.Errorf("the step wrote %q", got)
 	}
 
 	// While the receiving node is down, the others report that its deliveries are missing.
@@ -170,16 +170,16 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	sender.Go(func() error { // the sender never learns whether the webhook arrived
 		a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 		if err == nil && a.code == http.StatusAccepted {
-			return fmt.Errorf("without a leader it is answered %+v", a)
+			return fmt.Errorf("without a leader: response %+v", a)
 		}
 		return nil
 	})
-	await(t, "the webhook on the disk", func(ctx context.Context) (bool, error) {
+	await(t, "the webhook to be stored", func(ctx context.Context) (bool, error) {
 		list, err := nodeClient(t, n).Hooks(ctx, client.HookFilter{Limit: 5})
 		if err == nil && len(list.Deliveries) == 1 && list.Deliveries[0].Status != inbox.Waiting {
 			t.Fatalf("without a leader: %+v", list.Deliveries)
 		}
-		return len(list.Deliveries) == 1, errors.Join(err, fmt.Errorf("there are %+v", list.Deliveries))
+		return len(list.Deliveries) == 1, errors.Join(err, fmt.Errorf("deliveries = %+v", list.Deliveries))
 	})
 	must(t, n.Kill())
 	must(t, sender.Wait())
@@ -188,10 +188,10 @@ func TestWebhookSurvivesKill(t *testing.T) {
 	b := awaitWebhookBuild(t, l, n)
 	wantStatus(t, b, fsm.Passed)
 	if b.SHA != sha || b.Author != "Otter" {
-		t.Errorf("built is %+v", b)
+		t.Errorf("build = %+v", b)
 	}
 	if n, builds := ran.count(t, sha), buildsAtLeader(t, l); n != 1 || len(builds) != 1 {
-		t.Errorf("the step has run %d times, the builds are %v", n, builds)
+		t.Errorf("the step ran %d times; builds = %v", n, builds)
 	}
 }
 
@@ -214,11 +214,11 @@ func freezeOthers(t *testing.T, l *testcluster.Lab, except *testcluster.Node) (r
 func awaitWebhookBuild(t *testing.T, l *testcluster.Lab, n *testcluster.Node) api.Build {
 	t.Helper()
 	var settled api.Delivery
-	await(t, "the webhook to be handed in", func(context.Context) (bool, error) {
+	await(t, "the webhook to be enqueued", func(context.Context) (bool, error) {
 		all := deliveriesAt(t, n)
 		settled = all[0]
 		// The status is Known if the frozen leader later read the request that the killed node had sent.
-		return len(all) == 1 && (settled.Status == inbox.Accepted || settled.Status == inbox.Known), fmt.Errorf("there are %+v", all)
+		return len(all) == 1 && (settled.Status == inbox.Accepted || settled.Status == inbox.Known), fmt.Errorf("deliveries = %+v", all)
 	})
 	return awaitEnd(t, anyNode(t, l), settled.Build)
 }
@@ -236,16 +236,16 @@ func TestWebhookWithoutLeader(t *testing.T) {
 	resume := freezeOthers(t, l, n)
 	a, err := sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body))
 	if err != nil || a.code != http.StatusServiceUnavailable {
-		t.Errorf("without a leader a webhook is answered %+v, %v", a, err)
+		t.Errorf("without a leader: response %+v, %v", a, err)
 	}
 	resume()
 	b := awaitWebhookBuild(t, l, n)
 	wantStatus(t, b, fsm.Passed)
 	if builds := buildsAtLeader(t, l); b.SHA != sha || len(builds) != 1 {
-		t.Errorf("built is %s, the builds are %v", b.SHA, builds)
+		t.Errorf("built commit %s; builds = %v", b.SHA, builds)
 	}
 	if a, err = sendWebhook(deadline(t, waitTimeout), n, "/hooks/github", body, signedHeaders("d1", webhookSecret, body)); err != nil || !a.Known || a.Build != b.ID {
-		t.Errorf("sent again, it is answered %+v, %v", a, err)
+		t.Errorf("redelivery: response %+v, %v", a, err)
 	}
 }
 
@@ -266,7 +266,7 @@ func TestLateWebhook(t *testing.T) {
 		return a
 	}
 	if a := push(otherNode(l, n), first, "d1"); a.code != http.StatusAccepted {
-		t.Fatalf("it is answered %+v", a)
+		t.Fatalf("response %+v", a)
 	}
 	for _, other := range l.Nodes { // kill them: a frozen leader would read the request later
 		if other != n {
@@ -274,7 +274,7 @@ func TestLateWebhook(t *testing.T) {
 		}
 	}
 	if a := push(n, commit(t, r, smallJob+"steps: [{command: 'true # old'}]\n"), "d2"); a.code != http.StatusServiceUnavailable {
-		t.Errorf("without a leader it is answered %+v", a)
+		t.Errorf("without a leader: response %+v", a)
 	}
 	must(t, n.Signal(syscall.SIGSTOP))
 	newest := commit(t, r, smallJob+"steps: [{command: 'true # new'}]\n") // before a leader can poll the remote
@@ -284,27 +284,27 @@ func TestLateWebhook(t *testing.T) {
 		}
 	}
 	var created fsm.BuildID
-	await(t, "the newest push to be taken", func(context.Context) (bool, error) {
+	await(t, "the newest push to be accepted", func(context.Context) (bool, error) {
 		a := push(otherNode(l, n), newest, "d3")
 		created = a.Build
-		return a.code == http.StatusAccepted, fmt.Errorf("it is answered %+v", a)
+		return a.code == http.StatusAccepted, fmt.Errorf("response %+v", a)
 	})
 	wantStatus(t, awaitEnd(t, nodeClient(t, otherNode(l, n)), created), fsm.Passed)
 	sleep(t, 10*time.Second) // a webhook that has waited less is not treated as late
 	must(t, n.Signal(syscall.SIGCONT))
 	var delayed api.Delivery
-	await(t, "the old webhook to be handed in", func(context.Context) (bool, error) {
+	await(t, "the old webhook to be processed", func(context.Context) (bool, error) {
 		for _, d := range deliveriesAt(t, n) {
 			if d.ForgeID == "d2" {
 				delayed = d
 			}
 		}
-		return delayed.ID != "" && delayed.Status != inbox.Waiting, fmt.Errorf("it is %+v", delayed)
+		return delayed.ID != "" && delayed.Status != inbox.Waiting, fmt.Errorf("delivery = %+v", delayed)
 	})
 	if delayed.Status != inbox.Ignored || !strings.Contains(delayed.Reason, "a later push to its branch has been built") {
-		t.Errorf("it is %+v", delayed)
+		t.Errorf("delivery = %+v, want it ignored as superseded", delayed)
 	}
 	if builds := buildsAtLeader(t, l); len(builds) != 2 {
-		t.Errorf("the builds are %v", builds)
+		t.Errorf("builds = %v, want two", builds)
 	}
 }

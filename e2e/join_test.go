@@ -21,7 +21,7 @@ func TestJoin(t *testing.T) {
 	t.Parallel()
 	ours := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
 	theirs := cluster(t, testcluster.Options{Nodes: 1, Args: fastFlags})
-	t.Run("a wrong token", func(t *testing.T) { wrongToken(t, ours) })
+	t.Run("wrong token", func(t *testing.T) { wrongToken(t, ours) })
 	t.Run("another cluster's token", func(t *testing.T) { foreignToken(t, ours, theirs) })
 	t.Run("another cluster's data directory", func(t *testing.T) { foreignDataDir(t, ours, theirs) })
 	t.Run("two clusters", func(t *testing.T) { twoClusters(t, ours, theirs) })
@@ -36,7 +36,7 @@ func wantHealthyAlone(t *testing.T, l *testcluster.Lab) {
 	nodes, err := c.Nodes(deadline(t, waitTimeout))
 	must(t, err)
 	if len(nodes) != 1 || nodes[0].ID != n.ID || !nodes[0].Leader {
-		t.Errorf("the cluster of %s knows the nodes %+v", n.ID, nodes)
+		t.Errorf("the cluster of %s lists the nodes %+v", n.ID, nodes)
 	}
 	runBuilds(t, c, 2)
 }
@@ -49,7 +49,7 @@ func wantJoinRejected(t *testing.T, l *testcluster.Lab, status int, why string, 
 	must(t, n.Launch())
 	wantExit(t, n, status, why)
 	if _, err := os.Stat(filepath.Join(n.Dir, "node.json")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a node that was refused has left the files of a member: %v", err)
+		t.Errorf("a rejected node left node.json behind: %v", err)
 	}
 }
 
@@ -86,7 +86,7 @@ func wantForeignHostRejected(t *testing.T, n, host *testcluster.Node) {
 		from, ignored := len(n.Log()), false
 		longestPause := measurePauses(t, host)
 		must(t, n.Launch())
-		must(t, testcluster.Await(ctx, n.Name+" to be turned away", func(context.Context) (bool, error) {
+		must(t, testcluster.Await(ctx, n.Name+" to be rejected", func(context.Context) (bool, error) {
 			ignored = strings.Contains(n.Log()[from:], "going on without")
 			return ctx.Err() == nil && (ignored || !n.Running()), nil
 		}))
@@ -133,9 +133,9 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 	for _, n := range pair {
 		must(t, n.Launch())
 	}
-	await(t, "one of the two to refuse the other", func(context.Context) (bool, error) {
+	await(t, "one node to reject the other", func(context.Context) (bool, error) {
 		logs := pair[0].Log() + pair[1].Log()
-		return strings.Count(logs, "another cluster") > before, fmt.Errorf("they said\n%s", logs)
+		return strings.Count(logs, "another cluster") > before, fmt.Errorf("logs:\n%s", logs)
 	})
 	for _, n := range pair {
 		n.Args = nil
@@ -151,14 +151,14 @@ func twoClusters(t *testing.T, ours, theirs *testcluster.Lab) {
 func TestAddressChange(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Args: fastFlags})
-	t.Run("of a node", func(t *testing.T) {
+	t.Run("one node", func(t *testing.T) {
 		n := follower(t, l)
 		must(t, n.Stop())
 		must(t, n.Move(testcluster.Loopback()))
 		must(t, n.Start(deadline(t, waitTimeout)))
 		wantMoved(t, l, n)
 	})
-	t.Run("of all nodes", func(t *testing.T) {
+	t.Run("all nodes", func(t *testing.T) {
 		for _, n := range l.Nodes {
 			must(t, n.Stop())
 		}
@@ -173,7 +173,7 @@ func TestAddressChange(t *testing.T) {
 		}
 		wantMoved(t, l, l.Nodes...)
 	})
-	t.Run("a fourth node", func(t *testing.T) {
+	t.Run("fourth node", func(t *testing.T) {
 		n, err := l.Add(deadline(t, waitTimeout), "--label", "planet=mars")
 		must(t, err)
 		settle(t, l)
@@ -185,7 +185,7 @@ func TestAddressChange(t *testing.T) {
 		}
 		withOnlyNode(t, l, n, func() {
 			if ran := runBuilds(t, c, 2); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
-				t.Errorf("jobs ran on %v, want %s alone", ran, n.ID)
+				t.Errorf("jobs ran on %v, want only %s", ran, n.ID)
 			}
 		})
 	})
@@ -209,7 +209,7 @@ func wantMoved(t *testing.T, l *testcluster.Lab, moved ...*testcluster.Node) {
 		}
 		withOnlyNode(t, l, n, func() {
 			if ran := runBuilds(t, anyNode(t, l), 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
-				t.Errorf("jobs ran on %v, want %s alone", ran, n.ID)
+				t.Errorf("jobs ran on %v, want only %s", ran, n.ID)
 			}
 		})
 	}

@@ -49,17 +49,17 @@ jobs:
 		must(t, err)
 		must(t, body.Close())
 		if string(text) != "deep\n" {
-			t.Errorf("%s gives %q", n.Name, text)
+			t.Errorf("%s returned %q", n.Name, text)
 		}
 	}
 	tests, err := c.Tests(deadline(t, waitTimeout), b.ID)
 	must(t, err)
 	if tests.Passed != 1 || tests.Failed != 1 || tests.Skipped != 1 || len(tests.Jobs) != 1 {
-		t.Fatalf("tests are %+v", tests)
+		t.Fatalf("tests = %+v", tests)
 	}
 	report := tests.Jobs[0].Report
 	if f := report.Failures; len(f) != 1 || f[0].Name != "pays" || !strings.Contains(f[0].Text, "at shop.go:7") || report.Slowest[0].Name != "pays" {
-		t.Errorf("report is %+v", report)
+		t.Errorf("report = %+v", report)
 	}
 }
 
@@ -129,7 +129,7 @@ steps: [{command: 'echo "$NARWHAL_EVENT by ${inputs.who}"'}]
 	wantLogLines(t, c, job(t, b, "build").ID, "manual by nobody")
 	ctx := deadline(t, waitTimeout+time.Minute)
 	var found api.Build
-	err := testcluster.Await(ctx, "a build by the clock", func(ctx context.Context) (bool, error) {
+	err := testcluster.Await(ctx, "a scheduled build", func(ctx context.Context) (bool, error) {
 		page, err := c.Builds(ctx, client.Filter{Repo: r.Name, Limit: 10})
 		for _, b := range page.Builds {
 			if b.Event == fsm.EventSchedule {

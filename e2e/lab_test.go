@@ -88,7 +88,7 @@ func follower(t *testing.T, l *testcluster.Lab) *testcluster.Node {
 			return n
 		}
 	}
-	t.Fatal("no follower runs")
+	t.Fatal("no follower is running")
 	return nil
 }
 
@@ -173,7 +173,7 @@ func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, don
 		return nil
 	})
 	if !errors.Is(err, errStopFollowing) {
-		t.Fatalf("build %d, before %s: %v; it is %s (%s)", id, what, err, last.Status, last.Reason)
+		t.Fatalf("build %d: waiting until %s: %v; status %s (%s)", id, what, err, last.Status, last.Reason)
 	}
 	return last
 }
@@ -181,7 +181,7 @@ func awaitBuild(t *testing.T, c *client.Client, id fsm.BuildID, what string, don
 // awaitRunning waits until the named job of a build is running, and returns it.
 func awaitRunning(t *testing.T, c *client.Client, id fsm.BuildID, name string) api.Job {
 	t.Helper()
-	b := awaitBuild(t, c, id, "job "+name+" runs", func(b api.Build) bool {
+	b := awaitBuild(t, c, id, "job "+name+" is running", func(b api.Build) bool {
 		j, ok := findJob(b, name)
 		return ok && j.Status == fsm.Running
 	})

@@ -20,26 +20,26 @@ func TestPipelineFields(t *testing.T) {
 	t.Parallel()
 	l, e := dockerCluster(t, testcluster.Options{Args: []string{"--stop-grace", "1s", "--cpu", "4"}})
 	for name, test := range map[string]func(*testing.T, *testcluster.Lab, engine){
-		"matrix and inputs":      matrixAndInputs,
-		"services":               services,
-		"steps side by side":     parallelSteps,
-		"a step's own image":     stepImage,
-		"when":                   conditions,
-		"changed paths":          changedPaths,
-		"retry":                  retries,
-		"timeouts":               stepTimeout,
-		"resources.disk":         diskLimit,
-		"allow_failure":          allowFailure,
-		"manual":                 manualJobs,
-		"concurrency":            concurrency,
-		"cancel in progress":     cancelInProgress,
-		"secrets":                secrets,
-		"secrets and forks":      forkSecrets,
-		"artifacts and reports":  artifactsAndReports,
-		"cache":                  cacheAcrossNodes,
-		"cache of pull requests": cacheScopes,
-		"schedule":               cronSchedule,
-		"bad input":              missingInput,
+		"matrix and inputs":     matrixAndInputs,
+		"services":              services,
+		"parallel steps":        parallelSteps,
+		"step image":            stepImage,
+		"when":                  conditions,
+		"changed paths":         changedPaths,
+		"retry":                 retries,
+		"timeouts":              stepTimeout,
+		"resources.disk":        diskLimit,
+		"allow_failure":         allowFailure,
+		"manual":                manualJobs,
+		"concurrency":           concurrency,
+		"cancel in progress":    cancelInProgress,
+		"secrets":               secrets,
+		"secrets and forks":     forkSecrets,
+		"artifacts and reports": artifactsAndReports,
+		"cache":                 cacheAcrossNodes,
+		"cache scopes":          cacheScopes,
+		"schedule":              cronSchedule,
+		"missing input":         missingInput,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -63,7 +63,7 @@ func wantLogLines(t *testing.T, c *client.Client, id fsm.JobID, want ...string) 
 	for _, line := range want {
 		_, after, ok := strings.Cut(rest, "\n"+line+"\n")
 		if !ok {
-			t.Fatalf("no line %q, at its place, in the log of %s:\n%s", line, id, text)
+			t.Fatalf("line %q is missing or out of order in the log of %s:\n%s", line, id, text)
 		}
 		rest = "\n" + after
 	}
@@ -96,7 +96,7 @@ jobs:
 	bad := awaitEnd(t, c, created.ID)
 	wantStatus(t, bad, fsm.Errored)
 	if bad.Cause != fsm.CauseConfig || !strings.Contains(bad.Reason, "count") {
-		t.Errorf("a number that is none: %s", summarize(bad))
+		t.Errorf("want a config error for an invalid number: %s", summarize(bad))
 	}
 	created, err = c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{
 		Repo: r.Name, CloneURL: r.URL(), SHA: sha, Ref: "refs/heads/main", Inputs: map[string]string{"level": "debug", "count": "3"},
@@ -111,7 +111,7 @@ jobs:
 		wantLogLines(t, c, job(t, b, name).ID, line)
 	}
 	if len(b.Jobs) != 6 || len(job(t, b, "after").Needs) != 4 {
-		t.Errorf("want a plan, four of the matrix and one that needs them: %s", summarize(b))
+		t.Errorf("want a plan job, four matrix jobs and one job that needs them: %s", summarize(b))
 	}
 }
 
@@ -137,11 +137,11 @@ steps:
 	j := job(t, b, "build")
 	wantLogLines(t, c, j.ID, "served")
 	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers are left", len(left))
+		t.Errorf("%d containers remain", len(left))
 	}
 	bad := buildFile(t, c, inBusybox+"services: [{name: web, image: "+busyboxImage+", command: [sh, -c, 'echo no luck; exit 3'], ready: {port: 8080, timeout: 5m}}]\nsteps: [{command: echo never}]\n")
 	if j := job(t, bad, "build"); bad.Status == fsm.Passed || !strings.Contains(j.Reason, "web") {
-		t.Errorf("a service that ends: %s", summarize(bad))
+		t.Errorf("want a failure that names the service that exited: %s", summarize(bad))
 	}
 }
 
@@ -173,7 +173,7 @@ steps:
 	j := job(t, b, "build")
 	wantLogLines(t, c, j.ID, "from busybox", "12", "from debian")
 	if left := e.containers(t, j.ID); len(left) != 0 {
-		t.Errorf("%d containers are left", len(left))
+		t.Errorf("%d containers remain", len(left))
 	}
 }
 
@@ -211,7 +211,7 @@ jobs:
 		got = append(got, string(s.Status))
 	}
 	if strings.Join(got, " ") != "failed skipped passed passed" {
-		t.Errorf("steps are %v", got)
+		t.Errorf("step statuses = %v", got)
 	}
 }
 
@@ -230,11 +230,11 @@ jobs:
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	if job(t, b, "web").Status != fsm.Passed || job(t, b, "docs").Status != fsm.Skipped {
-		t.Errorf("want web, and docs left out: %s", summarize(b))
+		t.Errorf("want web passed and docs skipped: %s", summarize(b))
 	}
 	all := awaitEnd(t, c, trigger(t, c, r, after).ID)
 	if job(t, all, "docs").Status != fsm.Passed {
-		t.Errorf("where it is not known what has changed all is built: %s", summarize(all))
+		t.Errorf("want all jobs to run when the changed paths are unknown: %s", summarize(all))
 	}
 }
 
@@ -329,7 +329,7 @@ jobs:
   deploy: {needs: [test], when: manual, steps: [{command: echo deployed}]}
   other: {when: manual, steps: [{command: echo never}]}
 `))
-	b := awaitBuild(t, c, created.ID, "both wait", func(b api.Build) bool {
+	b := awaitBuild(t, c, created.ID, "both jobs are held", func(b api.Build) bool {
 		d, ok := findJob(b, "deploy")
 		o, _ := findJob(b, "other")
 		return ok && d.Status == fsm.Held && o.Status == fsm.Held
@@ -337,7 +337,7 @@ jobs:
 	why, err := c.Why(deadline(t, waitTimeout), job(t, b, "deploy").ID)
 	must(t, err)
 	if len(why.Reasons) != 1 || !strings.Contains(why.Reasons[0].Message, "narwhal approve") {
-		t.Errorf("why is %+v", why)
+		t.Errorf("why = %+v", why)
 	}
 	_, err = c.Approve(deadline(t, waitTimeout), job(t, b, "deploy").ID)
 	must(t, err)
@@ -374,7 +374,7 @@ func concurrency(t *testing.T, l *testcluster.Lab, _ engine) {
 			}
 		}
 		if n > 2 {
-			t.Errorf("%d of a group of 2 ran at a time", n)
+			t.Errorf("%d jobs ran at once in a group with limit 2", n)
 		}
 	}
 }
@@ -415,14 +415,14 @@ steps:
 		t.Errorf("the log shows the secret:\n%s", text)
 	}
 	if strings.Contains(fmt.Sprintf("%+v %+v", info.Config, info.HostConfig), "swordfish") {
-		t.Error("the engine knows the secret")
+		t.Error("the container's configuration contains the secret")
 	}
 	for _, n := range l.Nodes {
 		wantNotOnDisk(t, n.Dir, "swordfish")
 	}
 	missing := buildFile(t, c, inBusybox+"secrets: [NOBODY_HAS_SET]\nsteps: [{command: echo never}]\n")
 	if missing.Cause != fsm.CauseConfig || !strings.Contains(missing.Reason, "narwhal secret set NOBODY_HAS_SET") {
-		t.Errorf("a secret that is missing: %s", summarize(missing))
+		t.Errorf("want a config error for the missing secret: %s", summarize(missing))
 	}
 }
 
@@ -434,7 +434,7 @@ func wantNotOnDisk(t *testing.T, dir, text string) {
 			return nil //nolint:nilerr // it is being removed
 		}
 		if data, err := os.ReadFile(path); err == nil && bytes.Contains(data, []byte(text)) {
-			t.Errorf("%s has %q", path, text)
+			t.Errorf("%s contains %q", path, text)
 		}
 		return nil
 	})
@@ -468,7 +468,7 @@ func postCommit(t *testing.T, l *testcluster.Lab, r *testcluster.Repository, bod
 	page, err := nodeClient(t, n).Builds(deadline(t, waitTimeout), client.Filter{Repo: r.Name, Limit: 1}) // another node may lag
 	must(t, err)
 	if len(page.Builds) == 0 {
-		t.Fatalf("%s: %s, and there is no build", body, resp.Status)
+		t.Fatalf("%s: %s, but no build was created", body, resp.Status)
 	}
 	return page.Builds[0].ID
 }
@@ -492,6 +492,6 @@ func missingInput(t *testing.T, l *testcluster.Lab, _ engine) {
 	c := anyNode(t, l)
 	b := buildFile(t, c, inBusybox+"inputs: {who: {required: true}}\nsteps: [{command: echo never}]\n")
 	if b.Status != fsm.Errored || b.Cause != fsm.CauseConfig || !strings.Contains(b.Reason, "who") {
-		t.Errorf("an input that is missing: %s", summarize(b))
+		t.Errorf("want a config error for the missing input: %s", summarize(b))
 	}
 }

@@ -31,12 +31,12 @@ func leadershipTransfer(t *testing.T, l *testcluster.Lab) {
 	must(t, old.Stop())
 	exitTime := time.Now()
 	if err := old.Exit(); err != nil {
-		t.Errorf("the leader's process ended with %v", err)
+		t.Errorf("the leader exited with %v", err)
 	}
 	next := leader(t, l)
 	// Without a transfer, the new leader would need either the election timeout or a fast failover.
 	if at := awaitLeaderSince(t, next, stopTime); at.After(exitTime.Add(testHeartbeat/2)) || fastFailovers(l) > before {
-		t.Errorf("%s leads %s after the end of %s: it was elected, not handed over", next.Name, at.Sub(exitTime), old.Name)
+		t.Errorf("%s became leader %s after %s exited: want a transfer, not an election", next.Name, at.Sub(exitTime), old.Name)
 	}
 	h.release(t)
 	b := awaitEnd(t, h.client, h.build)
@@ -57,7 +57,7 @@ func fastFailover(t *testing.T, l *testcluster.Lab) {
 	must(t, old.Kill())
 	next := leader(t, l)
 	if fastFailovers(l) == before { // may grow by two: the second candidate steps in if the first is slow
-		t.Errorf("nobody saw it, and %s leads: %s", next.Name, next.Log())
+		t.Errorf("no fast failover was logged; the new leader is %s: %s", next.Name, next.Log())
 	}
 	h.release(t)
 	b := awaitEnd(t, h.client, h.build)
@@ -81,7 +81,7 @@ func fastFailovers(l *testcluster.Lab) (times int) {
 // line.
 func awaitLeaderSince(t *testing.T, n *testcluster.Node, after time.Time) (at time.Time) {
 	t.Helper()
-	await(t, n.Name+" to say that it leads", func(context.Context) (bool, error) {
+	await(t, n.Name+" to log that it is the leader", func(context.Context) (bool, error) {
 		for line := range strings.Lines(n.Log()) {
 			if !strings.Contains(line, `msg="this node leads"`) {
 				continue
@@ -118,7 +118,7 @@ func frozenLeader(t *testing.T, l *testcluster.Lab) {
 	// The first attempt's step also finishes before its node resumes, so both attempts have a result.
 	h.release(t)
 	await(t, "both steps to end", func(context.Context) (bool, error) {
-		return h.ran.count(t, "1 ends") == 1 && h.ran.count(t, "2 ends") == 1, fmt.Errorf("they have written %q", h.ran.lines(t))
+		return h.ran.count(t, "1 ends") == 1 && h.ran.count(t, "2 ends") == 1, fmt.Errorf("steps wrote %q", h.ran.lines(t))
 	})
 	must(t, old.Signal(syscall.SIGCONT))
 	// Send it a request at once, while it may still believe that it is the leader.
@@ -126,7 +126,7 @@ func frozenLeader(t *testing.T, l *testcluster.Lab) {
 	created := trigger(t, oldClient, r, sha)
 	wantStatus(t, awaitEnd(t, oldClient, created.ID), fsm.Passed)
 	if n := ran.count(t, "run"); n != 2 {
-		t.Errorf("two builds have run their step %d times", n)
+		t.Errorf("the steps of two builds ran %d times", n)
 	}
 	b := awaitEnd(t, h.client, h.build)
 	wantStatus(t, b, fsm.Passed)

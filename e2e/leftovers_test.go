@@ -49,7 +49,7 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 	found, err := e.api.ContainerList(deadline(t, waitTimeout), container.ListOptions{Filters: dead})
 	must(t, err)
 	if len(found) != 1 {
-		t.Fatalf("job %s has %d containers of its own", deadJob.ID, len(found))
+		t.Fatalf("job %s has %d job containers, want 1", deadJob.ID, len(found))
 	}
 	must(t, e.api.ContainerKill(deadline(t, waitTimeout), found[0].ID, "KILL"))
 	labels := map[string]string{
@@ -71,33 +71,33 @@ steps: [{command: echo begun; while test ! -e go; do sleep 0.1; done}]
 			return err == nil, err
 		}))
 	}
-	awaitClean("what is nobody's to go", func(ctx context.Context) error { return orphan.checkRemoved(ctx, e) })
-	awaitClean("what a killed process left on the disk to go", func(context.Context) error { return checkPathsRemoved(garbage) })
-	awaitClean("the dead attempt to go", func(ctx context.Context) error {
+	awaitClean("the orphaned resources to be removed", func(ctx context.Context) error { return orphan.checkRemoved(ctx, e) })
+	awaitClean("the crash debris on disk to be removed", func(context.Context) error { return checkPathsRemoved(garbage) })
+	awaitClean("the dead attempt to be cleaned up", func(ctx context.Context) error {
 		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: deadJob.ID, N: 1})
 	})
 	for _, p := range kept {
 		if err := p.checkIntact(deadline(t, waitTimeout), e); err != nil {
-			t.Errorf("what is not ours has been touched: %v", err)
+			t.Errorf("a foreign resource was removed: %v", err)
 		}
 	}
 	settle(t, l)
 	c = anyNode(t, l)
 	_, _ = c.CancelBuild(deadline(t, waitTimeout), deadBuild.ID) // cancels the second attempt, unless the build has ended
 	if after := idsOf(e.containers(t, liveJob.ID)); !slices.Equal(after, before) {
-		t.Fatalf("the containers %v of the job that lives have become %v", before, after)
+		t.Fatalf("the live job's containers changed from %v to %v", before, after)
 	}
 	must(t, os.WriteFile(filepath.Join(n.Dir, "attempts", liveJob.ID.String()+"-1", "src", "go"), nil, 0o644))
 	wantStatus(t, awaitEnd(t, c, liveBuild.ID), fsm.Passed)
 	awaitEnd(t, c, deadBuild.ID)
 	// The second attempt may have been canceled while its services were starting. They must be removed too.
 	limit = deadline(t, cleanupTimeout)
-	awaitClean("a second attempt to go", func(ctx context.Context) error {
+	awaitClean("the second attempt to be cleaned up", func(ctx context.Context) error {
 		return e.checkNoResources(ctx, fsm.AttemptRef{Job: deadJob.ID, N: 2})
 	})
 	// The workspace is removed once the result is being reported.
 	limit = deadline(t, cleanupTimeout)
-	awaitClean("what the one that lived has left to go", func(ctx context.Context) error {
+	awaitClean("the live attempt to be cleaned up", func(ctx context.Context) error {
 		return e.checkAttemptCleaned(ctx, n, fsm.AttemptRef{Job: liveJob.ID, N: 1})
 	})
 }
@@ -149,7 +149,7 @@ func (p resourceSet) inspect(ctx context.Context, e engine) (results [3]error) {
 func (p resourceSet) checkRemoved(ctx context.Context, e engine) error {
 	for i, err := range p.inspect(ctx, e) {
 		if !errdefs.IsNotFound(err) {
-			return fmt.Errorf("the %s is there", []string{"container", "network", "volume"}[i])
+			return fmt.Errorf("the %s still exists", []string{"container", "network", "volume"}[i])
 		}
 	}
 	return nil
@@ -193,7 +193,7 @@ func tmpfsDir(t *testing.T) string {
 			return dir
 		}
 	}
-	t.Fatal("no folder is in memory")
+	t.Fatal("found no writable tmpfs directory")
 	return ""
 }
 
@@ -201,7 +201,7 @@ func tmpfsDir(t *testing.T) string {
 func checkPathsRemoved(paths []string) error {
 	for _, p := range paths {
 		if _, err := os.Lstat(p); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s is there", p)
+			return fmt.Errorf("%s still exists", p)
 		}
 	}
 	return nil
@@ -222,7 +222,7 @@ func (e engine) checkAttemptCleaned(ctx context.Context, n *testcluster.Node, re
 		files = append(files, entry.Name())
 	}
 	if !slices.Equal(files, []string{"journal", "log"}) {
-		return fmt.Errorf("files %v", files)
+		return fmt.Errorf("remaining files: %v", files)
 	}
 	return nil
 }

@@ -53,19 +53,19 @@ func (r *webhookReceiver) subscribe(t *testing.T, n *testcluster.Node, url, repo
 		r.mu.Unlock()
 	}
 	if out, err := runNarwhal(t, n, "", "webhook", "test", "ear"); err != nil || !strings.Contains(out, "taken") {
-		t.Errorf("a test is answered %s, %v", out, err)
+		t.Errorf("webhook test printed %s, %v", out, err)
 	}
 }
 
 // wantResults waits until no message is pending, and compares the build results that were received with want.
 func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map[fsm.BuildID]fsm.Status) {
 	t.Helper()
-	await(t, "the webhook to be told", func(ctx context.Context) (bool, error) {
+	await(t, "the webhook to receive all messages", func(ctx context.Context) (bool, error) {
 		all, err := anyNode(t, l).Webhooks(ctx)
 		if err != nil || len(all) != 1 {
-			return false, errors.Join(err, fmt.Errorf("there are %+v", all))
+			return false, errors.Join(err, fmt.Errorf("webhooks = %+v", all))
 		}
-		return all[0].Waiting == 0, fmt.Errorf("it stands at %+v, %+v", all[0], all[0].Last)
+		return all[0].Waiting == 0, fmt.Errorf("webhook = %+v, last delivery = %+v", all[0], all[0].Last)
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,6 +76,6 @@ func (r *webhookReceiver) wantResults(t *testing.T, l *testcluster.Lab, want map
 		}
 	}
 	if !slices.ContainsFunc(r.messages, func(m notice.Message) bool { return m.Type == "test" }) || fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("heard of %v, want %v", got, want)
+		t.Errorf("received the results %v, want %v", got, want)
 	}
 }

@@ -67,18 +67,18 @@ steps:
 		}
 	}
 	if at != len(want) {
-		t.Errorf("the stream lacks %q, or has it out of order:\n%s", want[at], strings.Join(text, "\n"))
+		t.Errorf("%q is missing or out of order in the stream:\n%s", want[at], strings.Join(text, "\n"))
 	}
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
 	for _, n := range l.Nodes {
 		if got := strings.Split(strings.TrimSuffix(rawLog(t, caughtUpClient(t, n, created.ID), j.ID), "\n"), "\n"); !slices.Equal(got, text) {
-			t.Errorf("%s shows\n%s, followed was\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
+			t.Errorf("%s returned\n%s, but the stream had\n%s", n.Name, strings.Join(got, "\n"), strings.Join(text, "\n"))
 		}
 	}
 	var none bytes.Buffer
 	var p *api.Problem
 	if err := c.ReadLog(deadline(t, waitTimeout), fsm.JobID{Build: created.ID, Seq: 99}, 0, &none); !errors.As(err, &p) || p.Status != 404 {
-		t.Errorf("the log of a job that is not there: %v", err)
+		t.Errorf("log of an unknown job: error = %v, want 404", err)
 	}
 }
 
@@ -92,7 +92,7 @@ jobs:
   size: {resources: {cpu: 1000, memory: 16Mi}, steps: [{command: "true"}]}
   needs: {needs: [size], steps: [{command: "true"}]}
 `))
-	b := awaitBuild(t, c, created.ID, "its jobs are there", func(b api.Build) bool { return len(b.Jobs) == 4 })
+	b := awaitBuild(t, c, created.ID, "its jobs exist", func(b api.Build) bool { return len(b.Jobs) == 4 })
 	for _, tt := range []struct {
 		job, message string
 		code         fsm.ReasonCode
@@ -101,12 +101,12 @@ jobs:
 		{"size", "1000 CPU", fsm.ReasonCPU},
 	} {
 		for _, n := range l.Nodes {
-			await(t, fmt.Sprintf("%s to say why job %s waits", n.Name, tt.job), func(ctx context.Context) (bool, error) {
+			await(t, fmt.Sprintf("%s to explain why job %s is waiting", n.Name, tt.job), func(ctx context.Context) (bool, error) {
 				x, err := nodeClient(t, n).Why(ctx, job(t, b, tt.job).ID)
 				if err != nil {
 					return false, err
 				}
-				mismatch := fmt.Errorf("want a reason a node and that no node ever can: %+v", x)
+				mismatch := fmt.Errorf("want one reason for each node, and one that no node can ever run the job: %+v", x)
 				if x.Status != fsm.Queued || len(x.Reasons) != len(l.Nodes)+1 || !x.Reasons[len(l.Nodes)].Never {
 					return false, mismatch
 				}
@@ -119,7 +119,7 @@ jobs:
 	x, err := c.Why(deadline(t, waitTimeout), job(t, b, "needs").ID)
 	must(t, err)
 	if x.Status != fsm.Blocked || len(x.Reasons) != 1 || x.Reasons[0].Code != fsm.ReasonBlocked || !strings.Contains(x.Reasons[0].Message, "size") {
-		t.Errorf("a blocked job: %+v", x)
+		t.Errorf("reasons for a blocked job: %+v", x)
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)

@@ -32,7 +32,7 @@ func TestManualStep(t *testing.T) {
 	awaitLog(t, c, j.ID, "step deploy waits for a person: narwhal approve "+j.ID.String()+" --step deploy, or reject")
 	other := nodeClient(t, follower(t, l))
 	if _, err := other.Approve(deadline(t, waitTimeout), j.ID); err == nil || !strings.Contains(err.Error(), "step deploy") {
-		t.Errorf("the job itself is approved: %v", err)
+		t.Errorf("approving the job instead of its step: error = %v", err)
 	}
 	_, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true)
 	must(t, err)
@@ -40,13 +40,13 @@ func TestManualStep(t *testing.T) {
 	wantStatus(t, b, fsm.Passed)
 	wantLogLines(t, c, j.ID, "deployed", "followed")
 	if d := job(t, b, "build").Attempts[0].Decisions; len(d) != 1 || !d[0].Approve || len(job(t, b, "build").Waiting) != 0 {
-		t.Errorf("decisions are %+v: %s", d, summarize(b))
+		t.Errorf("decisions = %+v: %s", d, summarize(b))
 	}
 	if _, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", true); err != nil {
-		t.Errorf("the same answer, sent again as after a lost connection: %v", err)
+		t.Errorf("repeating the approval, as after a lost connection: %v", err)
 	}
 	if _, err := other.DecideStep(deadline(t, waitTimeout), j.ID, 1, "deploy", false); err == nil || !strings.Contains(err.Error(), "ended") {
-		t.Errorf("a step of a job that has ended is rejected: %v", err)
+		t.Errorf("rejecting a step of a finished job: error = %v", err)
 	}
 
 	j = awaitStepApproval(t, c, trigger(t, c, r, sha).ID)
@@ -94,7 +94,7 @@ func TestManualStepSurvivesRestart(t *testing.T) {
 // awaitStepApproval waits until the step deploy is awaiting approval, and returns its job.
 func awaitStepApproval(t *testing.T, c *client.Client, id fsm.BuildID) api.Job {
 	t.Helper()
-	b := awaitBuild(t, c, id, "its step waits", func(b api.Build) bool {
+	b := awaitBuild(t, c, id, "its step is awaiting approval", func(b api.Build) bool {
 		j, ok := findJob(b, "build")
 		return ok && j.Status == fsm.Running && slices.Equal(j.Waiting, []string{"deploy"})
 	})
@@ -112,23 +112,23 @@ func TestRunManualStep(t *testing.T) {
 		!strings.Contains(out, "step deploy is left out: it waits for a person: run it with `narwhal run --approve deploy`") ||
 		!strings.Contains(out, "step after is left out: it needs deploy, which waits for a person") ||
 		!strings.Contains(r.stderr.String(), "narwhal: step deploy waits for a person, and is left out: run it with `narwhal run --approve deploy`\n") {
-		t.Errorf("exit status %d after\n%s%s", code, out, r.stderr.String())
+		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"--approve", "deploy"}, {"build", "--approve", "deploy"}} {
 		r := h.run(t, append([]string{"--executor", "process"}, args...)...)
 		out, code := r.wait(t)
 		if code != 0 || !strings.Contains(out, "| deployed\n") || !strings.Contains(out, "| followed\n") || strings.Contains(r.stderr.String(), "left out") {
-			t.Errorf("with %q: exit status %d after\n%s%s", args, code, out, r.stderr.String())
+			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}
 	}
 	r = h.run(t, "--executor", "process", "build")
 	if out, code := r.wait(t); code != 0 || strings.Contains(out, "| deployed\n") ||
 		!strings.Contains(r.stderr.String(), "narwhal: step deploy waits for a person, and is left out: run it with `narwhal run build --approve deploy`\n") {
-		t.Errorf("exit status %d after\n%s%s", code, out, r.stderr.String())
+		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	r = h.run(t, "--executor", "process", "--approve", "nosuch")
 	if out, code := r.wait(t); code != 2 || !strings.Contains(r.stderr.String(), "narwhal: --approve nosuch: nothing of that name waits for a person: what does is deploy") {
-		t.Errorf("exit status %d after\n%s%s", code, out, r.stderr.String())
+		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 }
 
@@ -143,12 +143,12 @@ jobs:
 	r := h.run(t, "--executor", "process", "ship")
 	if out, code := r.wait(t); code != 2 || strings.Contains(out, "| ") ||
 		!strings.Contains(r.stderr.String(), "job ship can't be run: it needs gate: it waits for a person: run it with `narwhal run ship --approve gate`") {
-		t.Errorf("exit status %d after\n%s%s", code, out, r.stderr.String())
+		t.Errorf("exit status %d, output:\n%s%s", code, out, r.stderr.String())
 	}
 	for _, args := range [][]string{{"ship", "--approve", "gate"}, {"--approve", "gate", "--approve", "ship"}} {
 		r = h.run(t, append([]string{"--executor", "process"}, args...)...)
 		if out, code := r.wait(t); code != 0 || !strings.Contains(out, "| opened\n") || !strings.Contains(out, "| shipped\n") {
-			t.Errorf("with %q: exit status %d after\n%s%s", args, code, out, r.stderr.String())
+			t.Errorf("with %q: exit status %d, output:\n%s%s", args, code, out, r.stderr.String())
 		}
 	}
 }

@@ -49,25 +49,25 @@ func drain(t *testing.T, l *testcluster.Lab) {
 	node, err := c.Drain(deadline(t, waitTimeout), n.Name)
 	must(t, err)
 	if !node.Drained || node.Jobs != 1 {
-		t.Errorf("the drained node: %+v, want it with one job", node)
+		t.Errorf("drained node = %+v, want it drained with one job", node)
 	}
 	if ran := runBuilds(t, c, 9); slices.Contains(ran, n.ID) {
-		t.Errorf("a drained node, %s, got jobs", n.ID)
+		t.Errorf("drained node %s got new jobs", n.ID)
 	}
 	h.release(t)
 	b := awaitEnd(t, c, h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 1 || a[0].Node != n.ID {
-		t.Errorf("what ran on the drained node did not run on: %s", summarize(b))
+		t.Errorf("the running job did not finish on the drained node: %s", summarize(b))
 	}
 	node, err = c.Resume(deadline(t, waitTimeout), n.Name)
 	must(t, err)
 	if node.Drained {
-		t.Errorf("the node that was taken back: %+v", node)
+		t.Errorf("resumed node = %+v", node)
 	}
 	withOnlyNode(t, l, n, func() {
 		if ran := runBuilds(t, c, 1); !slices.Equal(ran, []fsm.NodeID{n.ID}) {
-			t.Errorf("jobs ran on %v, want the node that was taken back, %s", ran, n.ID)
+			t.Errorf("jobs ran on %v, want the resumed node %s", ran, n.ID)
 		}
 	})
 }
@@ -87,14 +87,14 @@ func drainWithDeadline(t *testing.T, l *testcluster.Lab) {
 	node, err := c.DrainWithin(deadline(t, waitTimeout), n.Name, 3*time.Second)
 	must(t, err)
 	if !node.Drained || time.Until(node.DrainUntil) > 3*time.Second || node.Jobs != 1 {
-		t.Errorf("the drained node: %+v", node)
+		t.Errorf("drained node = %+v", node)
 	}
 	must(t, leaderNode.Kill())
 	b = awaitEnd(t, c, b.ID)
 	wantStatus(t, b, fsm.Passed)
 	a := job(t, b, "build").Attempts
 	if len(a) != 2 || a[0].Node != n.ID || a[0].Status != fsm.Canceled || !strings.Contains(a[0].Reason, "was to be empty by") || a[1].Node == n.ID {
-		t.Errorf("the attempts: %s", summarize(b))
+		t.Errorf("want one attempt canceled by the drain and one on another node: %s", summarize(b))
 	}
 	if got := ran.count(t, "ran"); got != 2 {
 		t.Errorf("the step ran %d times", got)
@@ -114,14 +114,14 @@ func leave(t *testing.T, l *testcluster.Lab) {
 		must(t, err)
 		t.Logf("%s left in %s", n.Name, time.Since(began).Round(time.Millisecond))
 		if !left.Left || left.Node != n.ID {
-			t.Errorf("the node that left answers %+v", left)
+			t.Errorf("leave response = %+v", left)
 		}
 		if err := n.Await(deadline(t, waitTimeout)); err != nil {
-			t.Errorf("the process of the node that left ended with %v", err)
+			t.Errorf("the node that left exited with %v", err)
 		}
 		settle(t, l)
 		c := anyNode(t, l)
-		await(t, "the node to be forgotten", func(ctx context.Context) (bool, error) {
+		await(t, "the node to be removed", func(ctx context.Context) (bool, error) {
 			nodes, err := c.Nodes(ctx)
 			known := slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == n.ID && (m.Alive || m.Role != "none") })
 			return err == nil && !known, errors.Join(err, fmt.Errorf("nodes %+v", nodes))
@@ -135,7 +135,7 @@ func leave(t *testing.T, l *testcluster.Lab) {
 	last := l.Nodes[slices.IndexFunc(l.Nodes, (*testcluster.Node).Running)]
 	var p *api.Problem
 	if _, err := nodeClient(t, last).Leave(deadline(t, waitTimeout)); !errors.As(err, &p) || p.Status != 409 {
-		t.Errorf("the last node was told to leave, and answered %v", err)
+		t.Errorf("leave on the last node: error = %v, want 409", err)
 	}
 	runBuilds(t, nodeClient(t, last), 1)
 }
@@ -149,10 +149,10 @@ func wantExit(t *testing.T, n *testcluster.Node, status int, message string) {
 	}
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != status {
-		t.Errorf("%s ended with %v, want exit status %d; its log:\n%s", n.Name, err, status, n.Log())
+		t.Errorf("%s exited with %v, want exit status %d; its log:\n%s", n.Name, err, status, n.Log())
 	}
 	if !strings.Contains(n.Log(), message) {
-		t.Errorf("%s does not say %q; its log:\n%s", n.Name, message, n.Log())
+		t.Errorf("%s did not log %q; its log:\n%s", n.Name, message, n.Log())
 	}
 }
 
@@ -179,7 +179,7 @@ func TestWitness(t *testing.T) {
 	page, err := c.Builds(deadline(t, waitTimeout), client.Filter{Limit: 1})
 	must(t, err)
 	if text := logText(t, c, fsm.JobID{Build: page.Builds[0].ID, Seq: 1}); !strings.Contains(text, "attempt") {
-		t.Errorf("the witness shows the log %q", text)
+		t.Errorf("the witness returned the log %q", text)
 	}
 	must(t, l.Nodes[0].Start(deadline(t, waitTimeout)))
 	settle(t, l)

@@ -87,7 +87,7 @@ func TestMonitoring(t *testing.T) {
 	wantAlert("NarwhalVoterMissing")
 	wantAlert("NarwhalJobsLostTheirNodes")
 	if victim == leader(t, l) {
-		t.Fatal("a node that is down leads")
+		t.Fatal("the crashed node is the leader")
 	}
 	must(t, leader(t, l).Crash()) // one voter of three is left
 	wantAlert("NarwhalNoLeader")
@@ -99,7 +99,7 @@ func TestMonitoring(t *testing.T) {
 	wantAlert("NarwhalElections")
 	slices.Sort(fired)
 	if slices.Sort(alerts); !slices.Equal(fired, alerts) {
-		t.Errorf("these fired:\n%v, these there are:\n%v", fired, alerts)
+		t.Errorf("fired alerts:\n%v, want:\n%v", fired, alerts)
 	}
 }
 
@@ -128,7 +128,7 @@ func fastRules(t *testing.T) (alerts []string, path string) {
 			r.Expr = span.ReplaceAllString(r.Expr, "[1m]")
 			if lower, ok := loweredThresholds[r.Alert]; ok {
 				if !strings.Contains(r.Expr, lower[0]) {
-					t.Errorf("%s has no %q to lower: %s", r.Alert, lower[0], r.Expr)
+					t.Errorf("%s has no threshold %q to lower: %s", r.Alert, lower[0], r.Expr)
 				}
 				r.Expr = strings.Replace(r.Expr, lower[0], lower[1], 1)
 			}
@@ -153,7 +153,7 @@ func checkDashboard(t *testing.T, p prometheus) {
 	}
 	must(t, json.Unmarshal(text, &d))
 	if len(d.Panels) == 0 {
-		t.Fatal("there are no panels")
+		t.Fatal("the dashboard has no panels")
 	}
 	filled := strings.NewReplacer("$job", "narwhal", "$__rate_interval", "1m")
 	for _, panel := range d.Panels {
@@ -161,9 +161,9 @@ func checkDashboard(t *testing.T, p prometheus) {
 			if strings.Contains(target.Expr, "docker") { // this cluster runs jobs as plain processes
 				continue
 			}
-			await(t, "something to draw for "+panel.Title, func(ctx context.Context) (bool, error) {
+			await(t, "data for "+panel.Title, func(ctx context.Context) (bool, error) {
 				got, err := p.query(ctx, filled.Replace(target.Expr))
-				return len(got) > 0, errors.Join(fmt.Errorf("%s gives nothing", target.Expr), err)
+				return len(got) > 0, errors.Join(fmt.Errorf("%s returned no data", target.Expr), err)
 			})
 		}
 	}
@@ -172,7 +172,7 @@ func checkDashboard(t *testing.T, p prometheus) {
 // checkLoops polls the leader's /debug/status until the dispatcher loop is shown in package sched. One sample may
 // catch it in a function of another package.
 func checkLoops(t *testing.T, n *testcluster.Node) {
-	await(t, "the leader's dispatcher to be among its loops", func(context.Context) (bool, error) {
+	await(t, "the dispatcher to appear among the leader's loops", func(context.Context) (bool, error) {
 		var status struct {
 			Loops []struct {
 				Stage, Loop string
@@ -185,7 +185,7 @@ func checkLoops(t *testing.T, n *testcluster.Node) {
 				return true, nil
 			}
 		}
-		return false, fmt.Errorf("they are %+v", status.Loops)
+		return false, fmt.Errorf("loops = %+v", status.Loops)
 	})
 }
 
@@ -236,7 +236,7 @@ func (s spanCollector) await(t *testing.T, wanted ...string) {
 		case seen := <-s.seen:
 			wanted = slices.DeleteFunc(wanted, func(name string) bool { return name == seen })
 		case <-ctx.Done():
-			t.Fatalf("no spans %q were sent", wanted)
+			t.Fatalf("the spans %q were not sent", wanted)
 		}
 	}
 }

@@ -26,16 +26,16 @@ func TestNetworkComesUpLate(t *testing.T) {
 	defer func() {
 		must(t, node.Process.Signal(syscall.SIGTERM))
 		if err := node.Wait(); err != nil {
-			t.Errorf("the node ends with %v", err)
+			t.Errorf("the node exited with %v", err)
 		}
 		if t.Failed() {
 			text, err := os.ReadFile(output.Name())
-			t.Logf("it says (%v):\n%s", err, text)
+			t.Logf("node output (%v):\n%s", err, text)
 		}
 	}()
 	awaitJoinLine := func(host string) {
 		t.Helper()
-		await(t, "a line to join at "+host, func(context.Context) (bool, error) {
+		await(t, "a join command with the address "+host, func(context.Context) (bool, error) {
 			text, err := os.ReadFile(output.Name())
 			return bytes.Contains(text, []byte("narwhal node --join "+host+" ")), err
 		})

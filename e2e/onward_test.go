@@ -36,9 +36,9 @@ steps:
 `, "DIR", dir)))
 	j := awaitRunning(t, c, created.ID, "build")
 	b.do(chromedp.Navigate(server.API+"/jobs/"+j.ID.String()+"/log"), chromedp.WaitVisible("#lines"))
-	b.await("lines that come", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
+	b.await("new lines", `document.querySelector("#lines").textContent.includes("meanwhile-20")`)
 	must(t, server.Kill())
-	b.await("the page to say so", `document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
+	b.await("the page to report the failover", `document.querySelector("#elsewhere a") !== null && document.querySelector("#link").textContent === "live"`)
 	must(t, os.WriteFile(filepath.Join(dir, "killed"), nil, 0o600))
 	b.await("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Passed)
@@ -53,16 +53,16 @@ steps:
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo live}]\n")).ID)
 	b.await("the page to be live", `document.querySelectorAll("ol.builds li").length === 2`)
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: echo again}]\n")).ID)
-	b.await("the page to know other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
+	b.await("the page to learn about other nodes", `document.querySelector("meta[name=narwhal-nodes]") !== null && document.querySelectorAll("ol.builds li").length === 3`)
 	must(t, server.Signal(syscall.SIGSTOP)) // connections stay open, as after a power failure
 	next := trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: sleep 600}]\n"))
-	b.await("a build that is new", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
+	b.await("the new build", `document.querySelector("ol.builds li:first-child .running") !== null && document.querySelectorAll("ol.builds li").length === 4`)
 	if eval[int](b, `[...document.querySelectorAll("form[method=post]")].filter((f) => f.checkVisibility()).length`) != 0 {
-		t.Error("the page has buttons that lead to the node that is away")
+		t.Error("the page shows buttons that post to the unreachable node")
 	}
 	_, err = c.CancelBuild(deadline(t, waitTimeout), next.ID)
 	must(t, err)
-	b.await("its end", `document.querySelector("ol.builds li:first-child .canceled") !== null`)
+	b.await("the build to be canceled", `document.querySelector("ol.builds li:first-child .canceled") !== null`)
 	must(t, server.Signal(syscall.SIGCONT))
 	b.wantNoProblems()
 }
@@ -99,12 +99,12 @@ steps:
 	must(t, leaderNode.Kill())
 	awaitNewLeader(t, l, leaderNode)
 	must(t, os.WriteFile(filepath.Join(dir, "led"), nil, 0o600))
-	b.await("what comes under another leader", `document.querySelector("#lines").textContent.includes("another leads")`)
+	b.await("new lines under the new leader", `document.querySelector("#lines").textContent.includes("another leads")`)
 	must(t, leaderNode.Start(deadline(t, waitTimeout)))
 	settle(t, l)
 
 	must(t, nodeByID(t, l, job.Node).Kill())
 	b.await("the second attempt", `document.querySelector("#lines").textContent.includes("this is attempt 2")`)
 	must(t, os.WriteFile(filepath.Join(dir, "go"), nil, 0o600))
-	b.await("its end", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
+	b.await("the job to pass", `document.querySelector("#lines").dataset.ended !== undefined && document.querySelector("#state .passed") !== null`)
 }

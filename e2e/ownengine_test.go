@@ -125,10 +125,10 @@ func TestFrozenJobs(t *testing.T) {
 	must(t, c.FollowBuild(deadline(t, time.Minute+waitTimeout), created.ID, func(now api.Build) error { b = now; return nil }))
 	for _, name := range []string{"paused", "stopped"} {
 		if j := job(t, b, name); j.Status != fsm.Failed || j.Cause != fsm.CauseTimeout || len(j.Attempts) != 1 {
-			t.Errorf("%s: want it to be out of time: %s", name, summarize(b))
+			t.Errorf("%s: want a timeout: %s", name, summarize(b))
 		}
 	}
 	for _, j := range b.Jobs {
-		await(t, "nothing to be left", func(ctx context.Context) (bool, error) { return len(e.containers(t, j.ID)) == 0, nil })
+		await(t, "the containers to be removed", func(ctx context.Context) (bool, error) { return len(e.containers(t, j.ID)) == 0, nil })
 	}
 }

@@ -31,10 +31,10 @@ func TestWebUI(t *testing.T) {
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#token"))
 	b.do(chromedp.SendKeys("#token", "nwa_wrong\r"), chromedp.WaitVisible(".note.bad"))
 	b.signIn(base, n)
-	b.await("the page of no builds to say what to type", `document.querySelector(".empty code")?.textContent === "narwhal push"`)
+	b.await("the empty builds page to suggest a command", `document.querySelector(".empty code")?.textContent === "narwhal push"`)
 
 	b.do(chromedp.Navigate(base + "/nodes"))
-	b.await("how busy each machine is", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
+	b.await("the usage of each host", `document.querySelectorAll(".bars > div:nth-child(2) .busy svg").length === 3`)
 	t.Run("cluster", b.subtest(func(t *testing.T) { staleClusterPage(t, b, n) }))
 	b.do(chromedp.Navigate(base + "/"))
 	t.Run("builds", b.subtest(func(t *testing.T) { liveBuilds(t, c, b, base) }))
@@ -50,9 +50,9 @@ func TestWebUI(t *testing.T) {
 // is back.
 func staleClusterPage(t *testing.T, b *tab, n *testcluster.Node) {
 	must(t, n.Kill())
-	b.await("the page to say that it is old", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
+	b.await("the page to show that it is stale", `document.querySelector("#stale")?.textContent.includes("does not answer")`)
 	must(t, n.Start(deadline(t, waitTimeout)))
-	b.await("the page to be as things stand", `document.querySelector("#stale") === null`)
+	b.await("the page to be current", `document.querySelector("#stale") === null`)
 }
 
 // liveBuilds creates a build while the builds page is open, navigates to it with the keyboard, and clicks its
@@ -71,45 +71,45 @@ jobs:
 	const message = `<i>not markup</i> <img src=x onerror=alert(1)>`
 	created, err := c.CreateBuild(deadline(t, waitTimeout), api.NewBuild{Repo: r.Name, CloneURL: r.URL(), SHA: sha, Message: message}, client.NewKey())
 	must(t, err)
-	b.await("the build on the page of builds", `document.querySelector("ol.builds .to[href='/builds/1']") !== null`)
+	b.await("the build to appear on the builds page", `document.querySelector("ol.builds .to[href='/builds/1']") !== null`)
 	b.await("its status", `document.querySelector("ol.builds .running svg") !== null`)
 	awaitRunning(t, c, created.ID, "first")
 	b.press("j")
 	b.do(chromedp.KeyEvent("\r"), chromedp.WaitVisible("#jobs"))
 
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
-	b.await("the job that runs", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
-	b.await("what another waits for", `[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
+	b.await("the running job", `document.querySelector(".graph .node.running title")?.textContent.startsWith("first")`)
+	b.await("the reason why a job is waiting", `[...document.querySelectorAll(".job .note")].some((n) => n.textContent.includes("planet=mars"))`)
 	if got := b.text(".graph .node.blocked .label"); !slices.Equal(got, []string{"second"}) {
-		t.Errorf("blocked is %q", got)
+		t.Errorf("blocked jobs = %q", got)
 	}
 	if got := eval[int](b, `document.querySelectorAll("main i").length`); got != 0 {
-		t.Error("a commit's message has become markup")
+		t.Error("a commit message was rendered as HTML")
 	}
 	if got := b.text("h1"); !slices.Equal(got, []string{message}) {
-		t.Errorf("the message is %q", got)
+		t.Errorf("commit message = %q", got)
 	}
 	b.click(".job .bar button.main")
 	b.await("the approval", `!`+loaded+` && document.querySelector("#jobs").textContent.includes("approved by admin")`)
 	b.do(chromedp.Evaluate(loaded+" = true", nil))
 	_, err = c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b.await("the end without a reload", loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
+	b.await("the cancellation without a reload", loaded+` && document.querySelector("#facts .canceled svg") !== null && document.querySelector("#actions form[action$=retry]") !== null`)
 	b.click("#actions button")
 	b.await("the retry", `location.pathname === "/builds/2" && document.querySelector("#actions form[action$=cancel]") !== null`)
 	b.click("#actions button")
-	b.await("its end", `document.querySelector("#facts .canceled") !== null`)
+	b.await("the retry to be canceled", `document.querySelector("#facts .canceled") !== null`)
 	wantStatus(t, awaitEnd(t, c, created.ID+1), fsm.Canceled)
 
 	b.do(chromedp.Navigate(base+"/"), chromedp.WaitVisible("ol.builds"))
 	b.press("?")
-	b.await("the list of keys", `document.querySelector("#keys").open`)
+	b.await("the list of shortcuts", `document.querySelector("#keys").open`)
 	b.click("#keys button")
-	b.await("it to be closed", `!document.querySelector("#keys").open`)
+	b.await("the list of shortcuts to close", `!document.querySelector("#keys").open`)
 	b.press("/")
 	b.await("the search to be focused", `document.activeElement.id === "q"`)
 	b.do(chromedp.SendKeys("#q", "no such thing\r"))
-	b.await("the page of what is not there", `document.querySelector(".empty a[href='/']") !== null`)
+	b.await("the empty search result", `document.querySelector(".empty a[href='/']") !== null`)
 }
 
 // liveLog watches a job's output while the page's connection is cut repeatedly.
@@ -154,33 +154,33 @@ steps:
 	}
 	live := shown()
 	if !slices.Equal(live, want) {
-		t.Errorf("the page that was watched has %d lines, the log %d:\n%q", len(live), len(want), live[:min(10, len(live))])
+		t.Errorf("the live page has %d lines, the log %d:\n%q", len(live), len(want), live[:min(10, len(live))])
 	}
 	if !slices.Contains(live, "before the signs ... ok") || !slices.Contains(live, "after 1 ... ok") {
-		t.Error("a pause has split a line")
+		t.Error("a pause in the output split a line")
 	}
 	if got := b.text("#lines .term-fg31"); len(got) != 3 || got[2] != "red <b>3</b>" {
-		t.Errorf("what is red: %q", got)
+		t.Errorf("red text = %q", got)
 	}
-	b.await("the shapes of the steps", `document.querySelector("#step-0 .sum .passed svg") && document.querySelector("#step-1 .sum .failed svg") !== null`)
+	b.await("the status icons of the steps", `document.querySelector("#step-0 .sum .passed svg") && document.querySelector("#step-1 .sum .failed svg") !== null`)
 	b.do(chromedp.Reload(), chromedp.WaitVisible("#lines"))
 	if again := shown(); !slices.Equal(again, want) {
-		t.Errorf("the page that was loaded anew has %d lines, the log %d", len(again), len(want))
+		t.Errorf("the reloaded page has %d lines, the log %d", len(again), len(want))
 	}
 	if got := eval[int](b, `document.querySelectorAll("#lines script, #lines b b").length`); got != 0 {
-		t.Error("a step's name has become markup")
+		t.Error("a step name was rendered as HTML")
 	}
 
 	// The step that passed is collapsed. A search match in it expands it.
 	if eval[bool](b, `document.querySelector("#step-0").open`) {
-		t.Error("a step that passed is not folded beside one that failed")
+		t.Error("the passed step is not collapsed although another step failed")
 	}
 	b.press("/")
 	b.await("the field to be focused", `document.activeElement.id === "find"`)
 	b.do(chromedp.SendKeys("#find", "2-699"))
-	b.await("the search", `document.querySelector("#found").textContent === "1 lines"`)
+	b.await("the search result", `document.querySelector("#found").textContent === "1 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
-	b.await("the line that was looked for", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)
+	b.await("the matching line", `document.querySelector(".hit.now") !== null && document.querySelector("#step-0").open`)
 	b.click("#failure")
 	b.await("the first failure", `document.querySelector("p:target")?.lastChild.textContent === "the last step"`)
 	whiteSpace := func() string {
@@ -188,7 +188,7 @@ steps:
 	}
 	before := whiteSpace()
 	if b.click("#wrap"); before == whiteSpace() {
-		t.Errorf("lines are %q, wrapped or not", before)
+		t.Errorf("white-space is %q both with and without wrapping", before)
 	}
 }
 
@@ -222,43 +222,43 @@ func longLog(t *testing.T, c *client.Client, b *tab, base string) {
 
 	// The step that passed is collapsed. Expand it and scroll to several positions in it.
 	b.click("#step-0 summary")
-	awaitLoaded("the top of a step that is opened")
+	awaitLoaded("the top of the expanded step")
 	for _, share := range []string{"0.5", "0.2", "0.9"} {
 		b.do(chromedp.Evaluate(`(() => { const r = document.querySelector("#step-0").getBoundingClientRect(); scrollBy(0, r.top + r.height * `+share+`) })()`, nil))
-		b.await("lines where one has scrolled to", inView+` !== null`)
+		b.await("the lines at the scroll position", inView+` !== null`)
 		before := eval[[]any](b, inView)
 		n := int(before[0].(float64))
 		if before[2] != all[n-1] {
-			t.Errorf("line %d is %q, in the log %q", n, before[2], all[n-1])
+			t.Errorf("line %d is %q, want %q", n, before[2], all[n-1])
 		}
-		awaitLoaded("the lines around them")
+		awaitLoaded("the surrounding lines")
 		if now := eval[float64](b, fmt.Sprintf(`Math.round(document.getElementById("L%d").getBoundingClientRect().top)`, n)); now != before[1] {
-			t.Errorf("line %d was at %v, and has moved to %v as others came", n, before[1], now)
+			t.Errorf("line %d moved from %v to %v when other lines loaded", n, before[1], now)
 		}
 	}
 
 	const isVisible = `(p) => { const r = p.getBoundingClientRect(); return r.top >= 0 && r.bottom <= innerHeight }`
 	b.do(chromedp.SendKeys("#find", "NUMBER 54321 of\r"))
-	b.await("the line that was looked for", `[...document.querySelectorAll(".hit.now")].some((p) => p.textContent.endsWith("this is line number 54321 of the log") && (`+isVisible+`)(p))`)
+	b.await("the matching line", `[...document.querySelectorAll(".hit.now")].some((p) => p.textContent.endsWith("this is line number 54321 of the log") && (`+isVisible+`)(p))`)
 	b.do(chromedp.SendKeys("#find", kb.Escape), chromedp.SendKeys("#find", "number 7777"))
-	b.await("how often there is one", `document.querySelector("#found").textContent === "11 lines"`)
+	b.await("the number of matches", `document.querySelector("#found").textContent === "11 lines"`)
 	b.do(chromedp.SendKeys("#find", "\r"))
-	b.await("the first", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
+	b.await("the first match", `document.querySelector("#found").textContent === "1 of 11" && document.querySelector(".now")?.textContent.includes("number 7777 of")`)
 	b.do(chromedp.KeyEvent("\r", chromedp.KeyModifiers(input.ModifierShift)))
-	b.await("the last, which is before it", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
+	b.await("the search to wrap around to the last match", `document.querySelector("#found").textContent === "11 of 11" && document.querySelector(".now")?.textContent.includes("number 77779 of")`)
 	if got := b.text(".now"); len(got) != 1 {
-		t.Errorf("one stands at %q", got)
+		t.Errorf("current matches = %q, want one", got)
 	}
 
 	const target = `(() => { const p = document.querySelector("p:target"); return p !== null && p.id === location.hash.slice(1) && (` + isVisible + `)(p) })()`
 	b.click("#failure")
 	b.await("the first failure", target+` && document.querySelector("p:target").lastChild.textContent === "the end"`)
 	b.do(chromedp.Evaluate(`location.hash = "#L33333"`, nil))
-	b.await("a line that is linked to", target)
+	b.await("the linked line", target)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path+"#L66666"))
-	b.await("a line that a link from elsewhere leads to", target)
-	awaitLoaded("the lines around it")
-	b.await("it to have stayed", target)
+	b.await("the linked line after a page load", target)
+	awaitLoaded("the surrounding lines")
+	b.await("the linked line to stay in view", target)
 
 	b.enableScripts(false)
 	b.do(chromedp.Navigate("about:blank"), chromedp.Navigate(path))
@@ -278,10 +278,10 @@ func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
 	b.do(chromedp.Navigate(base+"/jobs/"+id.String()+"/log"), chromedp.WaitVisible("#lines"))
 	b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
 	b.do(chromedp.SendKeys("#find", " 77777"))
-	b.await("the line that is there", `document.querySelector("#found").textContent === "1 lines"`)
+	b.await("the first match", `document.querySelector("#found").textContent === "1 lines"`)
 	must(t, os.WriteFile(gate, nil, 0o600))
-	b.await("the end", `document.querySelector("#lines").dataset.ended !== undefined`)
-	b.await("the line that has come", `document.querySelector("#found").textContent === "2 lines"`)
+	b.await("the end of the log", `document.querySelector("#lines").dataset.ended !== undefined`)
+	b.await("the second match", `document.querySelector("#found").textContent === "2 lines"`)
 	all := strings.Split(strings.TrimSuffix(rawLog(t, c, id), "\n"), "\n")
 	b.await("the last line in view", fmt.Sprintf(`document.querySelector("#L%d")?.getBoundingClientRect().bottom <= innerHeight`, len(all)))
 	if n := eval[int](b, `document.querySelectorAll("#lines .chunk p").length`); n > 25_000 {
@@ -297,11 +297,11 @@ func endlessLog(t *testing.T, c *client.Client, b *tab, base string) {
   return next;
 })()`)
 	if missing != len(all)+1 {
-		t.Errorf("the page has neither line %d of %d nor room for it", missing, len(all))
+		t.Errorf("the page has neither line %d of %d nor a placeholder for it", missing, len(all))
 	}
 	b.do(chromedp.Evaluate(`location.hash = "#L150000"`, nil))
-	b.await("a line that had made room", `document.querySelector("p:target")?.id === "L150000"`)
+	b.await("a dropped line to be reloaded", `document.querySelector("p:target")?.id === "L150000"`)
 	if got := eval[string](b, `document.querySelector("p:target").lastChild.textContent`); got != all[149_999] {
-		t.Errorf("it is %q, in the log %q", got, all[149_999])
+		t.Errorf("line = %q, want %q", got, all[149_999])
 	}
 }

@@ -19,9 +19,9 @@ import (
 func TestPartitions(t *testing.T) {
 	t.Parallel()
 	runNetworkFaults(t, []networkFault{
-		{"the leader alone", isolatedLeader},
-		{"a node that finishes alone", finishWhileIsolated},
-		{"a job that may not run twice", isolatedExclusiveJob},
+		{"isolated leader", isolatedLeader},
+		{"job finishes while isolated", finishWhileIsolated},
+		{"isolated exclusive job", isolatedExclusiveJob},
 	})
 }
 
@@ -29,13 +29,13 @@ func TestPartitions(t *testing.T) {
 func TestUnreliableNetwork(t *testing.T) {
 	t.Parallel()
 	runNetworkFaults(t, []networkFault{
-		{"a follower that hears nothing", deafFollower},
-		{"a leader that hears one of two", halfDeafLeader},
-		{"a road that comes and goes", flappingLink},
-		{"a tenth of all packets lost", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.1) }},
-		{"three tenths of all packets lost", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.3) }},
-		{"packets that take 0 to 40 ms", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
-		{"200 ms there and back", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 100*time.Millisecond, 0) }},
+		{"follower receives nothing", deafFollower},
+		{"leader receives from one follower", halfDeafLeader},
+		{"flapping link", flappingLink},
+		{"10 percent packet loss", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.1) }},
+		{"30 percent packet loss", func(t *testing.T, l *testcluster.Lab) { packetLoss(t, l, 0.3) }},
+		{"0 to 40 ms delay", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 20*time.Millisecond, 20*time.Millisecond) }},
+		{"200 ms round trip", func(t *testing.T, l *testcluster.Lab) { networkDelay(t, l, 100*time.Millisecond, 0) }},
 	})
 }
 
@@ -75,7 +75,7 @@ func heal(t *testing.T, l *testcluster.Lab) {
 // awaitNewLeader waits until a node other than old is the leader, and returns it.
 func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (next *testcluster.Node) {
 	t.Helper()
-	await(t, "another leader", func(ctx context.Context) (bool, error) {
+	await(t, "a new leader", func(ctx context.Context) (bool, error) {
 		for _, n := range l.Nodes {
 			if n == old {
 				continue
@@ -87,7 +87,7 @@ func awaitNewLeader(t *testing.T, l *testcluster.Lab, old *testcluster.Node) (ne
 			next = n
 			return true, nil
 		}
-		return false, errors.New("none leads")
+		return false, errors.New("no other node is the leader")
 	})
 	return next
 }
@@ -115,7 +115,7 @@ func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 
 	isolated, r := nodeClient(t, old), repository(t)
 	sha := commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")
-	await(t, "the old leader to know that it is none", func(ctx context.Context) (bool, error) {
+	await(t, "the old leader to step down", func(ctx context.Context) (bool, error) {
 		s, err := isolated.Status(ctx)
 		return err == nil && s.Leader == nil, fmt.Errorf("%+v, %w", s.Leader, err)
 	})
@@ -130,7 +130,7 @@ func isolatedLeader(t *testing.T, l *testcluster.Lab) {
 	h.awaitAttempt(t, 2)
 	pid := h.awaitAttempt(t, 1)
 	if processExited(t, pid) {
-		t.Error("the job on the node that is cut off has noticed")
+		t.Error("the job on the isolated node has stopped")
 	}
 	heal(t, l)
 	await(t, "the superseded attempt to be stopped", func(context.Context) (bool, error) { return processExited(t, pid), nil })
@@ -151,7 +151,7 @@ func finishWhileIsolated(t *testing.T, l *testcluster.Lab) {
 	b := awaitEnd(t, nodeClient(t, leader(t, l)), h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 1 {
-		t.Errorf("it took %d attempts: %s", len(a), summarize(b))
+		t.Errorf("the job took %d attempts: %s", len(a), summarize(b))
 	}
 }
 
@@ -164,13 +164,13 @@ func isolatedExclusiveJob(t *testing.T, l *testcluster.Lab) {
 	var b api.Build
 	withOnlyNode(t, l, n, func() {
 		b = trigger(t, c, r, sha)
-		await(t, "the job to begin", func(context.Context) (bool, error) { return ran.count(t, "begins") == 1, nil })
+		await(t, "the job to start", func(context.Context) (bool, error) { return ran.count(t, "begins") == 1, nil })
 	})
 	must(t, l.Isolate(deadline(t, waitTimeout), n))
 	b = awaitEnd(t, c, b.ID) // not leader(): it may ask the isolated node, which has no leader
 	wantStatus(t, b, fsm.Errored)
 	if j := job(t, b, "build"); j.Cause != fsm.CauseNodeLost || len(j.Attempts) != 1 {
-		t.Errorf("it ended as %s", summarize(b))
+		t.Errorf("want one attempt, lost with its node: %s", summarize(b))
 	}
 	heal(t, l)
 	runPassingBuild(t, n)
@@ -250,7 +250,7 @@ func flappingLink(t *testing.T, l *testcluster.Lab) {
 		runPassingBuild(t, leaderNode)
 	}
 	if after := runPassingBuild(t, leaderNode); after > before+2 {
-		t.Errorf("the term went from %d to %d in five cuts", before, after)
+		t.Errorf("the term went from %d to %d during five partitions", before, after)
 	}
 }
 
@@ -264,7 +264,7 @@ func packetLoss(t *testing.T, l *testcluster.Lab, share float64) {
 	ids := make([]fsm.BuildID, 20)
 	must(t, createAll(deadline(t, waitTimeout), c, r, sha, ids))
 	if unique := slices.Compact(slices.Sorted(slices.Values(ids))); len(unique) != len(ids) {
-		t.Errorf("two requests made one build: %v", ids)
+		t.Errorf("two requests returned the same build: %v", ids)
 	}
 	for _, id := range ids {
 		b := awaitEnd(t, c, id)
@@ -290,7 +290,7 @@ func networkDelay(t *testing.T, l *testcluster.Lab, delay, jitter time.Duration)
 			term = runPassingBuild(t, other)
 		}
 		if took := time.Since(began); took < 3*2*(delay-jitter) {
-			t.Errorf("three builds took %s: the roads are not slow", took)
+			t.Errorf("three builds took only %s: the delay had no effect", took)
 		}
 		return term
 	})

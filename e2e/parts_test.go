@@ -23,7 +23,7 @@ func TestWebComponents(t *testing.T) {
 	n := follower(t, l)
 	b := newTab(t)
 	b.signIn(n.API, n)
-	t.Run("first", b.subtest(func(t *testing.T) { firstUse(t, l, b, n) }))
+	t.Run("first use", b.subtest(func(t *testing.T) { firstUse(t, l, b, n) }))
 	t.Run("filtered", b.subtest(func(t *testing.T) { filteredList(t, l, b, n.API) }))
 	t.Run("bars", b.subtest(func(t *testing.T) { capacityBars(t, l, b, n.API) }))
 	t.Run("api", b.subtest(func(t *testing.T) { tryAPI(t, nodeClient(t, n), b, n.API) }))
@@ -42,7 +42,7 @@ func tokenRevoked(t *testing.T, b *tab, n *testcluster.Node) {
 	b.signIn(n.API, &testcluster.Node{Token: created.Secret})
 	b.await("the list to be live", `performance.getEntriesByType("resource").length > 0 && document.querySelector("ol.builds") !== null`)
 	must(t, c.RevokeToken(deadline(t, waitTimeout), "guest"))
-	b.await("the way to sign in", `document.querySelector("#token") !== null`)
+	b.await("the sign-in form", `document.querySelector("#token") !== null`)
 }
 
 // firstUse opens the pages of a new cluster. The first webhook and the first build must appear without a reload.
@@ -50,16 +50,16 @@ func firstUse(t *testing.T, l *testcluster.Lab, b *tab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(n.API+"/repos"), chromedp.WaitVisible("#deliveries"))
 	_, err := sendWebhook(deadline(t, waitTimeout), otherNode(l, n), "/hooks/github", []byte("{}"), nil)
 	must(t, err)
-	b.await("the webhook, and why it was refused", `document.querySelector("#deliveries li")?.textContent.includes("refused")`)
+	b.await("the rejected webhook", `document.querySelector("#deliveries li")?.textContent.includes("refused")`)
 
 	const shown = `document.querySelector("form.filter").checkVisibility()`
 	b.do(chromedp.Navigate(n.API+"/"), chromedp.WaitVisible("#builds .empty"))
 	if eval[bool](b, shown) {
-		t.Error("there is something to filter nothing by")
+		t.Error("the filter is shown although there are no builds")
 	}
 	c, r := anyNode(t, l), repository(t)
 	awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: 'true'}]\n")).ID)
-	b.await("the first build, and the fields to look for others", `document.querySelector("ol.builds") && `+shown)
+	b.await("the first build and the filter", `document.querySelector("ol.builds") && `+shown)
 }
 
 // filteredList creates and cancels builds while a filtered list is open.
@@ -82,15 +82,15 @@ func filteredList(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	b.do(chromedp.Navigate(base+"/?repo=acme/one"), chromedp.WaitVisible("ol.builds"))
 	build("acme/two")
 	second := build("acme/one")
-	b.await("the newer build of that repository, and no other", shown(second.ID, first.ID))
+	b.await("only the new build of that repository to be added", shown(second.ID, first.ID))
 
 	awaitRunning(t, c, first.ID, "build")
 	awaitRunning(t, c, second.ID, "build")
 	b.do(chromedp.Navigate(base+"/?repo=acme/one&status=running"), chromedp.WaitVisible("ol.builds"))
-	b.await("what runs", shown(second.ID, first.ID))
+	b.await("the running builds", shown(second.ID, first.ID))
 	_, err := c.CancelBuild(deadline(t, waitTimeout), second.ID)
 	must(t, err)
-	b.await("the one that runs no more to be gone", shown(first.ID))
+	b.await("the canceled build to disappear", shown(first.ID))
 	list, err := c.Builds(deadline(t, waitTimeout), client.Filter{})
 	must(t, err)
 	for _, created := range list.Builds {
@@ -109,14 +109,14 @@ func capacityBars(t *testing.T, l *testcluster.Lab, b *tab, base string) {
 	b.do(chromedp.Navigate(base+"/nodes"), chromedp.WaitVisible("#nodes"))
 	memory := fmt.Sprintf(`document.querySelector("#node-%s .bars > div:nth-child(2)")`, node.ID)
 	const width = `.querySelector("dd:not(.busy) .part").getAttribute("width")`
-	b.await("a node of which nothing is reserved", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
-	b.await("what gossip says the machine uses", memory+`.querySelector(".busy")?.textContent.includes("GiB used")`)
+	b.await("a node with no reservations", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
+	b.await("the host's memory usage from gossip", memory+`.querySelector(".busy")?.textContent.includes("GiB used")`)
 	created := trigger(t, c, r, commit(t, r, "resources: {cpu: 100m, memory: 1Gi}\nlabels: {node: "+node.Name+"}\nsteps: [{command: sleep 600}]\n"))
 	awaitRunning(t, c, created.ID, "build")
-	b.await("what the job has reserved", memory+`?.textContent.includes("1.0 of ") && Number(`+memory+width+`) > 0`)
+	b.await("the job's reservation", memory+`?.textContent.includes("1.0 of ") && Number(`+memory+width+`) > 0`)
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)
-	b.await("it to be free again", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
+	b.await("the reservation to be released", memory+`?.textContent.includes("0.0 of ") && `+memory+width+` === "0"`)
 }
 
 // tryAPI sends a read and a write from the API page.
@@ -127,14 +127,14 @@ func tryAPI(t *testing.T, c *client.Client, b *tab, base string) {
 	b.do(chromedp.Navigate(base+"/api"), chromedp.WaitVisible("#list-builds"))
 	b.click("#list-builds summary")
 	b.do(chromedp.SendKeys("#list-builds-repo", r.Name+"\r"))
-	b.await("the answer", fmt.Sprintf(`/^GET [^\n]*repo=[^\n]*\n200 /.test(document.querySelector("#list-builds .answer").textContent) && document.querySelector("#list-builds .answer").textContent.includes(%q)`, `"id":`+fmt.Sprint(created.ID)))
+	b.await("the response", fmt.Sprintf(`/^GET [^\n]*repo=[^\n]*\n200 /.test(document.querySelector("#list-builds .answer").textContent) && document.querySelector("#list-builds .answer").textContent.includes(%q)`, `"id":`+fmt.Sprint(created.ID)))
 	b.click("#cancel-build summary")
 	b.click("#cancel-build button")
 	if eval[bool](b, `document.querySelector("#cancel-build form").checkValidity()`) {
-		t.Error("a build is canceled without its number")
+		t.Error("the cancel form is valid without a build number")
 	}
 	b.do(chromedp.SendKeys("#cancel-build-id", "999999\r"))
-	b.await("what was refused", `document.querySelector("#cancel-build .answer").textContent.includes("\n404 ")`)
+	b.await("the error response", `document.querySelector("#cancel-build .answer").textContent.includes("\n404 ")`)
 	b.do(chromedp.SetValue("#cancel-build-id", fmt.Sprint(created.ID)))
 	b.click("#cancel-build button")
 	wantStatus(t, awaitEnd(t, c, created.ID), fsm.Canceled)
@@ -154,7 +154,7 @@ func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 		}
 		b.do(chromedp.Navigate(base+"/repos"), chromedp.WaitVisible("button[data-copy=hook-GitLab]"))
 		if script := eval[bool](b, `navigator.clipboard !== undefined`); script != (base == n.API) {
-			t.Errorf("at %s scripts have a clipboard: %v", base, script)
+			t.Errorf("at %s, Clipboard API available = %v", base, script)
 		}
 		want := eval[string](b, `document.getElementById("hook-GitLab").value`)
 		// The confirmation is shown only briefly, so polling could miss it.
@@ -163,10 +163,10 @@ func copyButtons(t *testing.T, b *tab, n *testcluster.Node) {
 			new MutationObserver(() => { window.said ??= button.textContent; }).observe(button, {characterData: true, subtree: true});
 		}`, nil))
 		b.click("button[data-copy=hook-GitLab]")
-		b.await("the button to say so", `(window.said ?? "").startsWith("Copied")`)
+		b.await("the button to confirm", `(window.said ?? "").startsWith("Copied")`)
 		b.do(chromedp.Navigate(n.API + "/repos"))
 		if got := read(); got != want || !strings.HasSuffix(got, "/hooks/gitlab") {
-			t.Errorf("copied at %s is %q, want %q", base, got, want)
+			t.Errorf("at %s, copied %q, want %q", base, got, want)
 		}
 	}
 }

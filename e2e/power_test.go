@@ -51,7 +51,7 @@ func TestPowerLoss(t *testing.T) {
 		for _, n := range l.Nodes {
 			lost, err := n.Disk.CutPower(random)
 			must(t, err)
-			t.Logf("round %d: %s has lost %d writes", round+1, n.Name, lost)
+			t.Logf("round %d: %s lost %d writes", round+1, n.Name, lost)
 		}
 		for _, n := range l.Nodes {
 			must(t, n.Launch())
@@ -95,25 +95,25 @@ func TestPowerLossDuringJob(t *testing.T) {
 				}
 			}
 		}
-		return false, errors.New("no node has a whole copy")
+		return false, errors.New("no node has a complete replica")
 	}
-	await(t, "the log to be copied", copied)
+	await(t, "the log to be replicated", copied)
 	must(t, n.Crash())
 	lost, err := n.Disk.CutPower(seeded(t))
 	must(t, err)
-	t.Logf("%s has lost %d writes", n.Name, lost)
+	t.Logf("%s lost %d writes", n.Name, lost)
 	must(t, n.Start(deadline(t, waitTimeout)))
 	h.release(t)
 	wantStatus(t, awaitEnd(t, h.client, h.build), fsm.Passed)
 	await(t, "the first attempt's log to be sealed", func(context.Context) (bool, error) {
 		left, err := filepath.Glob(filepath.Join(l.Nodes[0].Dir, "..", "*", "copies", id.String()+"-1-*"))
-		return len(left) == 0, errors.Join(err, fmt.Errorf("there still is %v", left))
+		return len(left) == 0, errors.Join(err, fmt.Errorf("remaining replicas: %v", left))
 	})
 	if err := os.Remove(filepath.Join(n.Dir, "attempts", id.String()+"-1", "log")); !errors.Is(err, os.ErrNotExist) { // the node would delete it a minute later
 		must(t, err)
 	}
 	if after := firstLog(); !strings.HasPrefix(after, before) {
-		t.Errorf("with its node back the log is\n%sand was\n%s", after, before)
+		t.Errorf("after the restart the log is\n%swant it to start with\n%s", after, before)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestSlowDisk(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		node func(*testing.T, *testcluster.Lab) *testcluster.Node
-	}{{"the leader's", leader}, {"a follower's", follower}} {
+	}{{"leader", leader}, {"follower", follower}} {
 		t.Run(tt.name, func(t *testing.T) {
 			wantNoElection(t, l, func(leaderNode *testcluster.Node) (term uint64) {
 				n := tt.node(t, l)
@@ -158,7 +158,7 @@ func TestHangingDisk(t *testing.T) {
 	h.release(t)
 	var created api.Build
 	key := client.NewKey()
-	await(t, "a build to be taken", func(ctx context.Context) (bool, error) { // requests to the old leader hang
+	await(t, "a build to be accepted", func(ctx context.Context) (bool, error) { // requests to the old leader hang
 		b, err := createBuild(ctx, c, r, sha, key)
 		created = b
 		return err == nil, err
@@ -167,9 +167,9 @@ func TestHangingDisk(t *testing.T) {
 	b := awaitEnd(t, c, h.build)
 	wantStatus(t, b, fsm.Passed)
 	if a := job(t, b, "build").Attempts; len(a) != 2 || a[0].Cause != fsm.CauseNodeLost || a[1].Node == old.ID {
-		t.Errorf("want an attempt that is lost with the disk, and one on another node: %s", summarize(b))
+		t.Errorf("want one attempt lost on the hung node and one on another node: %s", summarize(b))
 	}
-	await(t, "the others to know why", func(ctx context.Context) (bool, error) {
+	await(t, "the other nodes to report the hung disk", func(ctx context.Context) (bool, error) {
 		s, err := c.Status(ctx)
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == old.ID && m.Hangs }), err
 	})
@@ -177,13 +177,13 @@ func TestHangingDisk(t *testing.T) {
 		t.Errorf("narwhal status: %v\n%s", err, out)
 	}
 	resume()
-	await(t, "the old leader to be back", func(context.Context) (bool, error) {
+	await(t, "the old leader to recover", func(context.Context) (bool, error) {
 		return strings.Contains(old.Log(), "the disk answers again"), nil
 	})
 	settle(t, l)
 	withOnlyNode(t, l, old, func() {
 		if after := runPassingBuild(t, old); after == before {
-			t.Errorf("nobody was elected: the term is %d", after)
+			t.Errorf("no election happened: the term is still %d", after)
 		}
 	})
 	wantAgreement(t, l)

@@ -52,14 +52,14 @@ func TestPrivateRepository(t *testing.T) {
 	b := awaitEnd(t, anyNode(t, l), build(""))
 	wantStatus(t, b, fsm.Passed)
 	if text := logText(t, anyNode(t, l), b.Jobs[1].ID); strings.Contains(text, "hunter2") || !strings.Contains(text, "NARWHAL_COMMIT") {
-		t.Errorf("the step sees\n%s", text)
+		t.Errorf("want the step's environment without the token, got:\n%s", text)
 	}
 
 	rotate("second-hunter2")
 	refused := awaitEnd(t, anyNode(t, l), build("# refused\n"))
 	wantStatus(t, refused, fsm.Errored)
 	if strings.Contains(summarize(refused), "hunter2") || !strings.Contains(summarize(refused), "access denied") {
-		t.Errorf("with an old token: %s", summarize(refused))
+		t.Errorf("build with the old token: %s", summarize(refused))
 	}
 	write(*token.Load())
 	wantStatus(t, awaitEnd(t, anyNode(t, l), build("# with the new one\n")), fsm.Passed)
@@ -73,9 +73,9 @@ func TestPrivateRepository(t *testing.T) {
 	last := awaitEnd(t, anyNode(t, l), ids[len(ids)-1])
 	wantStatus(t, last, fsm.Passed)
 	if last.SHA != missed || len(ids) != 4 {
-		t.Errorf("the builds are %v, the last is of %s", ids, last.SHA)
+		t.Errorf("builds = %v; the last is for commit %s", ids, last.SHA)
 	}
 	if strings.Contains(n.Log(), "hunter2") {
-		t.Error("the node's log has a token")
+		t.Error("the node's log contains a token")
 	}
 }

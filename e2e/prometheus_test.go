@@ -62,7 +62,7 @@ func startPrometheus(t *testing.T, l *testcluster.Lab, rules string) prometheus 
 		}
 	})
 	p := prometheus{"http://" + addr}
-	await(t, "Prometheus to see every node", func(ctx context.Context) (bool, error) {
+	await(t, "Prometheus to scrape every node", func(ctx context.Context) (bool, error) {
 		got, err := p.query(ctx, "up == 1")
 		return len(got) == len(l.Nodes), err
 	})
@@ -102,6 +102,6 @@ func (p prometheus) awaitAlert(t *testing.T, alert string, about ...*testcluster
 	}
 	await(t, alert+" to fire", func(ctx context.Context) (bool, error) {
 		got, err := p.query(ctx, expr+"}")
-		return len(got) > 0, errors.Join(fmt.Errorf("%s} gives nothing", expr), err)
+		return len(got) > 0, errors.Join(fmt.Errorf("%s} returned no data", expr), err)
 	})
 }

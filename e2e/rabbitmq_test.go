@@ -73,21 +73,21 @@ func TestRabbitMQ(t *testing.T) {
 		name string
 		test func(*testing.T)
 	}{
-		{"a webhook at any node", b.webhookAtAnyNode},
-		{"events of a build", b.buildEvents},
-		{"events of tests", b.testReportEvents},
-		{"a deleted branch", b.deletedBranch},
-		{"a request with a token", b.commitRequest},
+		{"webhook at any node", b.webhookAtAnyNode},
+		{"build events", b.buildEvents},
+		{"test report events", b.testReportEvents},
+		{"deleted branch", b.deletedBranch},
+		{"request with a token", b.commitRequest},
 		{"garbage", b.invalidMessages},
-		{"the agent alone", b.standaloneAgent},
-		{"the broker restarts", b.brokerRestarts},
-		{"the leader dies with messages", b.leaderDiesWithUnacked},
-		{"the leader dies taking messages", b.leaderDiesWhileConsuming},
+		{"standalone agent", b.standaloneAgent},
+		{"broker restarts", b.brokerRestarts},
+		{"leader dies with unacked messages", b.leaderDiesWithUnacked},
+		{"leader dies while consuming", b.leaderDiesWhileConsuming},
 		{"node metrics", b.nodeMetrics},
-		{"order of all events", b.eventOrder},
+		{"event order", b.eventOrder},
 	} {
 		if !t.Run(part.name, part.test) {
-			t.Fatal("the cluster is not whole any more: the other parts are left out")
+			t.Fatal("the cluster may be unhealthy; skipping the remaining subtests")
 		}
 	}
 }
@@ -153,14 +153,14 @@ func (b *brokerCluster) mustPush(t *testing.T, addr, sha string) {
 	t.Helper()
 	status, body, err := b.sendPush(deadline(t, waitTimeout), addr, sha, brokerHookSecret)
 	if err != nil || status != http.StatusAccepted {
-		t.Fatalf("webhook of %s at %s: %d %s %v", sha, addr, status, body, err)
+		t.Fatalf("webhook for %s at %s: %d %s %v", sha, addr, status, body, err)
 	}
 }
 
 // redeliver sends a webhook for each commit, and retries it until it is accepted, as a forge does.
 func (b *brokerCluster) redeliver(ctx context.Context, addrs []string, shas []string) error {
 	for i, sha := range shas {
-		err := testcluster.Await(ctx, "the webhook of "+sha+" to be taken", func(ctx context.Context) (bool, error) {
+		err := testcluster.Await(ctx, "the webhook for "+sha+" to be accepted", func(ctx context.Context) (bool, error) {
 			status, body, err := b.sendPush(ctx, addrs[i%len(addrs)], sha, brokerHookSecret)
 			if err == nil && status != http.StatusAccepted {
 				err = fmt.Errorf("%d %s", status, body)
@@ -188,7 +188,7 @@ func (b *brokerCluster) awaitBuilt(t *testing.T, shas []string) []api.Build {
 			bySHA[x.SHA] = append(bySHA[x.SHA], x)
 		}
 		missing := slices.DeleteFunc(slices.Clone(shas), func(sha string) bool { return len(bySHA[sha]) > 0 })
-		return len(missing) == 0, fmt.Errorf("%d have none: %s", len(missing), missing)
+		return len(missing) == 0, fmt.Errorf("%d commits have no build: %s", len(missing), missing)
 	})
 	var out []api.Build
 	for _, sha := range shas {
@@ -224,10 +224,10 @@ func (b *brokerCluster) webhookAtAnyNode(t *testing.T) {
 	b.awaitBuilt(t, shas[3:])
 	for _, x := range b.awaitBuilt(t, shas) {
 		if x.Event != fsm.EventPush || x.Branch != "main" || x.Message != "a change" || x.Repo != forgeRepo {
-			t.Errorf("build %d is of %s, %s, %q, %s", x.ID, x.Event, x.Branch, x.Message, x.Repo)
+			t.Errorf("build %d has event %s, branch %s, message %q, repo %s", x.ID, x.Event, x.Branch, x.Message, x.Repo)
 		}
 		if b.ran.count(t, x.SHA) != 1 {
-			t.Errorf("the step of %s has run %d times", x.SHA, b.ran.count(t, x.SHA))
+			t.Errorf("the step of %s ran %d times", x.SHA, b.ran.count(t, x.SHA))
 		}
 	}
 	for _, n := range b.Nodes {
@@ -247,18 +247,18 @@ func (b *brokerCluster) deletedBranch(t *testing.T) {
 		t.Helper()
 		a, err := sendWebhook(ctx, follower(t, b.Lab), "/hooks/github", body, signedHeaders("nightly", brokerHookSecret, body))
 		if err != nil || a.code != http.StatusAccepted {
-			t.Fatalf("a webhook is answered %+v, %v", a, err)
+			t.Fatalf("webhook: response %+v, %v", a, err)
 		}
 	}
 	post(pushPayload(t, forgeRepo, b.clone, "nightly", sha))
 	b.awaitBuilt(t, []string{sha})
 	if got := scheduledBranches(t, leader(t, b.Lab), forgeRepo); got != "nightly" {
-		t.Fatalf("schedules of %q", got)
+		t.Fatalf("scheduled branches = %q", got)
 	}
 	post(deletionPayload(t, forgeRepo, b.clone, "nightly", sha))
-	await(t, "the end of the branch's schedules", func(context.Context) (bool, error) {
+	await(t, "the branch's schedules to be removed", func(context.Context) (bool, error) {
 		got := scheduledBranches(t, leader(t, b.Lab), forgeRepo)
-		return got == "", fmt.Errorf("there are those of %q", got)
+		return got == "", fmt.Errorf("scheduled branches = %q", got)
 	})
 	awaitSchedulesDropped(t, b.Lab, forgeRepo, "nightly")
 }
@@ -282,13 +282,13 @@ func (b *brokerCluster) invalidMessages(t *testing.T) {
 				return false, err
 			}
 			if !ok {
-				return len(dead) == len(bad), fmt.Errorf("there are %q", dead)
+				return len(dead) == len(bad), fmt.Errorf("dead letters = %q", dead)
 			}
 			dead = append(dead, string(d.Body))
 		}
 	})
 	if !slices.Equal(dead, bad) {
-		t.Errorf("the dead letters are %q, want %q", dead, bad)
+		t.Errorf("dead letters = %q, want %q", dead, bad)
 	}
 }
 
@@ -303,7 +303,7 @@ func (b *brokerCluster) standaloneAgent(t *testing.T) {
 	line, err := bufio.NewReader(out).ReadString('\n')
 	url, ok := strings.CutPrefix(strings.TrimSpace(line), "webhooks at ")
 	if err != nil || !ok {
-		t.Fatalf("the agent says %q, %v; %s", line, err, log.String())
+		t.Fatalf("the agent printed %q, %v; %s", line, err, log.String())
 	}
 	addr := strings.TrimSuffix(url, "/hooks/github")
 	await(t, "the agent to be healthy", func(ctx context.Context) (bool, error) {
@@ -315,7 +315,7 @@ func (b *brokerCluster) standaloneAgent(t *testing.T) {
 		if err != nil {
 			return false, err
 		}
-		return resp.StatusCode == http.StatusOK, errors.Join(fmt.Errorf("it answers %s", resp.Status), resp.Body.Close())
+		return resp.StatusCode == http.StatusOK, errors.Join(fmt.Errorf("status %s", resp.Status), resp.Body.Close())
 	})
 	shas := b.commits(t, 1)
 	if status, body, err := b.sendPush(deadline(t, waitTimeout), addr, shas[0], "a forger's secret"); status != http.StatusForbidden {
@@ -325,7 +325,7 @@ func (b *brokerCluster) standaloneAgent(t *testing.T) {
 	b.awaitBuilt(t, shas)
 	must(t, cmd.Process.Signal(syscall.SIGTERM))
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("the agent ends with %v: %s", err, log.String())
+		t.Errorf("the agent exited with %v: %s", err, log.String())
 	}
 }
 
@@ -400,7 +400,7 @@ func (b *brokerCluster) wantBuiltOnce(t *testing.T, shas []string) {
 	for _, x := range b.awaitBuilt(t, shas) {
 		attempts := len(job(t, x, "build").Attempts)
 		if n := b.ran.count(t, x.SHA); n < 1 || n > attempts {
-			t.Errorf("the step of %s has run %d times in %d attempts", x.SHA, n, attempts)
+			t.Errorf("the step of %s ran %d times in %d attempts", x.SHA, n, attempts)
 		}
 	}
 }
@@ -417,9 +417,9 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 		stopped := time.Now()
 		must(t, leaderNode.Signal(syscall.SIGSTOP))
 		must(t, b.redeliver(deadline(t, waitTimeout), b.urlsExcept(leaderNode), shas))
-		await(t, "the broker to have sent all to the leader", func(context.Context) (bool, error) {
+		await(t, "the broker to deliver all messages to the leader", func(context.Context) (bool, error) {
 			q, err := ch.QueueDeclarePassive("narwhal.commits.v1", true, false, false, false, nil)
-			return err == nil && q.Messages == 0, fmt.Errorf("%d are left, %w", q.Messages, err)
+			return err == nil && q.Messages == 0, fmt.Errorf("%d messages remain, %w", q.Messages, err)
 		})
 		list, err := nodeClient(t, other).Builds(deadline(t, waitTimeout), client.Filter{Limit: 200})
 		must(t, err)
@@ -436,7 +436,7 @@ func (b *brokerCluster) leaderDiesWithUnacked(t *testing.T) {
 			t.Fatalf("messages sent to the stopped leader were built although it was stopped for only %s", pause)
 		}
 	}
-	t.Error("what only the stopped leader can have is built each time")
+	t.Error("in each of three runs, the broker redelivered the messages before the leader was killed")
 }
 
 // leaderDiesWhileConsuming kills the leader while it consumes commits from the queue.

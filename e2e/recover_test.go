@@ -31,7 +31,7 @@ func awaitRole(t *testing.T, l *testcluster.Lab, n *testcluster.Node, role strin
 			return false, err
 		}
 		now := roleOf(nodes, n.ID)
-		return now == role, fmt.Errorf("it is %s", now)
+		return now == role, fmt.Errorf("role = %s", now)
 	})
 }
 
@@ -57,17 +57,17 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 		}
 	}
 	if len(voters) != 3 || follower == nil {
-		t.Fatalf("%d of 4 nodes vote", len(voters))
+		t.Fatalf("%d of 4 nodes are voters, want 3", len(voters))
 	}
 	for _, n := range l.Nodes {
 		must(t, n.Kill())
 	}
 	survivor, lost := voters[0], voters[1]
 	if _, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir); code != 2 || !strings.Contains(stderr, "--yes") {
-		t.Errorf("without consent: exit status %d, %s", code, stderr)
+		t.Errorf("without --yes: exit status %d, %s", code, stderr)
 	}
 	if _, stderr, code := cli(t, nil, "recover", "--data-dir", follower.Dir, "--yes"); code != 1 || !strings.Contains(stderr, "holds no log") {
-		t.Errorf("on a node without a log: exit status %d, %s", code, stderr)
+		t.Errorf("on a node without a Raft log: exit status %d, %s", code, stderr)
 	}
 	stdout, stderr, code := cli(t, nil, "recover", "--data-dir", survivor.Dir, "--yes")
 	if code != 0 || !strings.Contains(stdout, string(survivor.ID)+" is the only voter") {
@@ -103,7 +103,7 @@ func TestVoterIsReplaced(t *testing.T) {
 		}
 	}
 	if dead == nil || next == nil {
-		t.Fatalf("the nodes are %+v", nodes)
+		t.Fatalf("nodes = %+v", nodes)
 	}
 	must(t, dead.Kill())
 	awaitRole(t, l, next, "voter")

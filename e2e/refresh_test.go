@@ -20,11 +20,11 @@ func TestPageRefresh(t *testing.T) {
 	n := cluster(t, testcluster.Options{Nodes: 1}).Nodes[0]
 	c, b := nodeClient(t, n), newTab(t)
 	b.signIn(n.API, n)
-	t.Run("while one types", b.subtest(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
-	t.Run("while one clicks", b.subtest(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
-	t.Run("the last is cut off", b.subtest(func(t *testing.T) { lastRefreshFails(t, b, c, n.API) }))
-	t.Run("the node is behind", b.subtest(func(t *testing.T) { nodeLags(t, b, c, n.API) }))
-	t.Run("lines are cut off", b.subtest(func(t *testing.T) { lineFetchFails(t, b, c, n.API) }))
+	t.Run("while typing", b.subtest(func(t *testing.T) { refreshWhileTyping(t, b, c, n.API) }))
+	t.Run("while clicking", b.subtest(func(t *testing.T) { refreshWhileClicking(t, b, c, n.API) }))
+	t.Run("last refresh fails", b.subtest(func(t *testing.T) { lastRefreshFails(t, b, c, n.API) }))
+	t.Run("node lags", b.subtest(func(t *testing.T) { nodeLags(t, b, c, n.API) }))
+	t.Run("line fetch fails", b.subtest(func(t *testing.T) { lineFetchFails(t, b, c, n.API) }))
 	t.Run("search is ahead", b.subtest(func(t *testing.T) { searchIsAhead(t, b, c, n.API) }))
 	b.wantNoProblems()
 }
@@ -68,7 +68,7 @@ func refreshWhileTyping(t *testing.T, b *tab, c *client.Client, base string) {
 	b.do(chromedp.SendKeys("#actions textarea", "target=staging", chromedp.ByQuery), chromedp.Evaluate(refreshNow, nil))
 	b.await("the refresh", `window.refreshed`)
 	if got := eval[string](b, `document.querySelector("#actions textarea").value`); got != "target=staging" {
-		t.Errorf("of what was typed the field has %q", got)
+		t.Errorf("after the refresh, the field contains %q", got)
 	}
 }
 
@@ -83,7 +83,7 @@ func refreshWhileClicking(t *testing.T, b *tab, c *client.Client, base string) {
   Response.prototype.text = async function () { return (window.came = (await text.call(this)).replace("Retry all", "Retry them all")); };
 }`
 	b.do(mouse(input.MousePressed), chromedp.Evaluate(otherButton, nil), chromedp.Evaluate(refreshNow, nil))
-	b.await("a page with another button", `window.came?.includes("Retry them all")`)
+	b.await("a response with a changed button", `window.came?.includes("Retry them all")`)
 	b.do(mouse(input.MouseReleased))
 	b.await("the retry", fmt.Sprintf(`location.pathname === "/builds/%d"`, created.ID+1))
 }
@@ -98,9 +98,9 @@ func lastRefreshFails(t *testing.T, b *tab, c *client.Client, base string) {
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
 		awaitEnd(t, c, created.ID)
-		b.await("it to ask more often than the end has events", `window.cut > 5`)
+		b.await("more requests than the cancellation has events", `window.cut > 5`)
 		b.do(chromedp.Evaluate(`window.cutting = false`, nil))
-		b.await("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the canceled status", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
 	}
 }
 
@@ -118,10 +118,10 @@ func nodeLags(t *testing.T, b *tab, c *client.Client, base string) {
     window.behind = true;
   });
 }`, nil))
-		b.await("the node to fall behind", `window.behind`)
+		b.await("the simulated lag to be installed", `window.behind`)
 		_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 		must(t, err)
-		b.await("the end", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
+		b.await("the canceled status", `document.querySelector("#facts .canceled, #state .canceled") !== null`)
 	}
 }
 
@@ -129,11 +129,11 @@ func lineFetchFails(t *testing.T, b *tab, c *client.Client, base string) {
 	created := awaitEnd(t, c, triggerCommand(t, c, "seq 9000").ID)
 	b.do(chromedp.Navigate(fmt.Sprintf("%s/jobs/%d.1/log", base, created.ID)), chromedp.Evaluate(truncateResponses, nil))
 	b.do(chromedp.SendKeys("#find", "7"))
-	b.await("the search to say so", `document.querySelector("#found").textContent === "no answer: try again"`)
+	b.await("the search to report the failure", `document.querySelector("#found").textContent === "no answer: try again"`)
 	b.do(chromedp.Evaluate(`window.cut = 0; window.room = document.querySelectorAll(".later")[4]; room.scrollIntoView({ block: "center" })`, nil))
-	b.await("lines to be asked for", `window.cut > 0`)
+	b.await("the page to request lines", `window.cut > 0`)
 	b.do(chromedp.Evaluate(`window.cutting = false`, nil))
-	b.await("them to come", `room.firstElementChild?.id === "L" + room.dataset.from`)
+	b.await("the lines to load", `room.firstElementChild?.id === "L" + room.dataset.from`)
 }
 
 // searchIsAhead makes the server find a line that the page has not rendered yet. The match must be counted once.
@@ -148,13 +148,13 @@ func searchIsAhead(t *testing.T, b *tab, c *client.Client, base string) {
   JSON.parse = (text) => { window.came ||= text.includes("needle"); return parse(text); };
   frame(() => { window.drawn = true; });
 }`, nil))
-	b.await("the frame that was asked for before", `window.drawn`)
+	b.await("the pending animation frame", `window.drawn`)
 	must(t, os.WriteFile(filepath.Join(dir, "line"), []byte("needle\n"), 0o600))
-	b.await("the line to wait for a frame", `window.came && window.draw !== undefined`)
+	b.await("the line to be queued for rendering", `window.came && window.draw !== undefined`)
 	b.do(chromedp.Focus("#find"), input.InsertText("needle"))
-	b.await("the search", `document.querySelector("#found").textContent === "1 lines"`)
+	b.await("the search result", `document.querySelector("#found").textContent === "1 lines"`)
 	if got := eval[string](b, `draw(); document.querySelector("#found").textContent + ", marked " + document.querySelectorAll(".hit").length`); got != "1 lines, marked 1" {
-		t.Errorf("found are %s", got)
+		t.Errorf("search result = %s", got)
 	}
 	_, err := c.CancelBuild(deadline(t, waitTimeout), created.ID)
 	must(t, err)

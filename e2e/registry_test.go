@@ -52,7 +52,7 @@ func TestRegistry(t *testing.T) {
 	narwhal("registry", "rm", r.Host)
 	wantPullDenied() // although the image is now on the host
 	if strings.Contains(n.Log(), "hunter2") {
-		t.Error("the node's log has the password")
+		t.Error("the node's log contains the password")
 	}
 }
 
@@ -70,7 +70,7 @@ func TestRunUsesDockerLogin(t *testing.T) {
 		next := h.run(t)
 		rest, code := next.wait(t)
 		if text := rest + next.stderr.String(); code != want || !strings.Contains(text, message) || strings.Contains(text, "hunter2") {
-			t.Errorf("%s: exit status %d after\n%s", config, code, text)
+			t.Errorf("%s: exit status %d, output:\n%s", config, code, text)
 		}
 	}
 	run(`{}`, 1, "docker login "+r.Host)

@@ -28,7 +28,7 @@ func TestJobsSurviveRestart(t *testing.T) {
 	l, e := dockerCluster(t, testcluster.Options{Nodes: 1, Binary: nodeBinary, Args: []string{"--cpu", "8", "--memory", "8Gi"}})
 	n := l.Nodes[0]
 	for _, downtime := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
-		t.Run("away for "+downtime.String(), func(t *testing.T) {
+		t.Run("down for "+downtime.String(), func(t *testing.T) {
 			created := startCountingJobs(t, l)
 			must(t, n.Kill())
 			releaseCountingJobs(t, l, created)
@@ -66,7 +66,7 @@ func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 	must(t, n.Kill())
 	releaseCountingJobs(t, l, created)
 	if late {
-		awaitBuild(t, anyNode(t, l), created.ID, "its jobs on the dead node are lost", func(b api.Build) bool {
+		awaitBuild(t, anyNode(t, l), created.ID, "the jobs on the killed node are lost", func(b api.Build) bool {
 			return !slices.ContainsFunc(b.Jobs, func(j api.Job) bool {
 				return j.Kind == fsm.KindRun && j.Attempts[0].Node == n.ID && j.Attempts[0].Cause != fsm.CauseNodeLost
 			})
@@ -90,9 +90,9 @@ func restartOneOfThree(t *testing.T, l *testcluster.Lab, e engine, late bool) {
 		wantUndisturbed(t, c, e, b, i, attempts)
 	}
 	if late && moved == 0 {
-		t.Errorf("no job has moved: %s", summarize(b))
+		t.Errorf("no job was rescheduled: %s", summarize(b))
 	}
-	await(t, "nothing to be left", func(context.Context) (bool, error) {
+	await(t, "the containers to be removed", func(context.Context) (bool, error) {
 		left := 0
 		for _, j := range b.Jobs {
 			left += len(e.containers(t, j.ID))
@@ -110,7 +110,7 @@ func busyFollower(t *testing.T, l *testcluster.Lab, b api.Build) *testcluster.No
 			return n
 		}
 	}
-	t.Fatalf("all jobs run at the leader: %s", summarize(b))
+	t.Fatalf("all jobs run on the leader: %s", summarize(b))
 	return nil
 }
 
@@ -148,7 +148,7 @@ func startCountingJobs(t *testing.T, l *testcluster.Lab) api.Build {
 		return nil
 	})
 	if !errors.Is(err, errStopFollowing) {
-		t.Fatalf("%d of %d jobs run: %v", n, countingJobs, err)
+		t.Fatalf("%d of %d jobs are running: %v", n, countingJobs, err)
 	}
 	return b
 }
@@ -177,11 +177,11 @@ func wantUndisturbed(t *testing.T, c *client.Client, e engine, b api.Build, i, a
 		return
 	}
 	if created := e.createdCount(t, j.ID); created != attempts {
-		t.Errorf("the engine has made %d containers for job %s", created, j.ID)
+		t.Errorf("the engine created %d containers for job %s", created, j.ID)
 	}
 	text := logText(t, c, j.ID)
 	if n := strings.Count("\n"+text, "\nline "); n < 40 || !hasNumberedLines(text, n) || !strings.Contains(text, fmt.Sprintf("\n%d lines\n", n)) {
-		t.Errorf("log of %s has a gap, or repeats:\n%s", j.Name, text)
+		t.Errorf("the log of %s has missing or repeated lines:\n%s", j.Name, text)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestRestartedNodeIsNotStale(t *testing.T) {
 		// A new client sends no index to wait for.
 		b, err := nodeClient(t, n).Build(deadline(t, waitTimeout), created.ID)
 		if err != nil || b.Status != fsm.Passed {
-			t.Fatalf("the node that was restarted shows build %d as %s, %v", created.ID, b.Status, err)
+			t.Fatalf("the restarted node returned build %d as %s, %v", created.ID, b.Status, err)
 		}
 		settle(t, l)
 	}

@@ -23,12 +23,12 @@ steps: [{command: "echo run >> LEDGER; test $(wc -l < LEDGER) -gt 1"}]
 	b := awaitEnd(t, c, again.ID)
 	wantStatus(t, b, fsm.Passed)
 	if b.ID == first.ID || b.RetryOf != first.ID || b.SHA != first.SHA {
-		t.Errorf("build %d is a retry of %d, want a new one of %d", b.ID, b.RetryOf, first.ID)
+		t.Errorf("build %d is a retry of %d, want a new build that retries %d", b.ID, b.RetryOf, first.ID)
 	}
 	repeated, err := c.RetryBuild(deadline(t, waitTimeout), first.ID, key)
 	must(t, err)
 	if repeated.ID != b.ID || len(ran.lines(t)) != 2 {
-		t.Errorf("the same key made build %d beside %d; the step has run %d times", repeated.ID, b.ID, len(ran.lines(t)))
+		t.Errorf("the same key created build %d in addition to %d; the step ran %d times", repeated.ID, b.ID, len(ran.lines(t)))
 	}
 }
 
@@ -55,29 +55,29 @@ jobs:
 	out, errs, code := cli(t, nil, "retry", strconv.FormatUint(uint64(first.ID), 10), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	id, err := parseID(out)
 	if code != 0 || err != nil || !strings.Contains(errs, "runs what failed of build") {
-		t.Fatalf("retry --failed exits %d with %q: %s", code, out, errs)
+		t.Fatalf("retry --failed: exit status %d, stdout %q: %s", code, out, errs)
 	}
 	b := awaitEnd(t, c, id)
 	wantStatus(t, b, fsm.Passed)
 	lines := ran.lines(t)
 	if slices.Sort(lines[:3]); !slices.Equal(lines, []string{"compile", "lint", "test", "test", "publish"}) {
-		t.Errorf("steps have written %q", lines)
+		t.Errorf("steps wrote %q", lines)
 	}
 	wantLogLines(t, c, job(t, b, "publish").ID, "program")
 	reused, original := job(t, b, "compile"), job(t, first, "compile").ID
 	if reused.TakenFrom == nil || *reused.TakenFrom != original || job(t, b, "test").TakenFrom != nil {
-		t.Errorf("compile is taken from %v, want %s; test from %v, want none", reused.TakenFrom, original, job(t, b, "test").TakenFrom)
+		t.Errorf("compile was reused from %v, want %s; test from %v, want none", reused.TakenFrom, original, job(t, b, "test").TakenFrom)
 	}
 	wantLogLines(t, c, reused.ID, "compiled")
 	if list, err := c.Artifacts(deadline(t, waitTimeout), reused.ID, 0); err != nil || len(list.Files) != 1 {
-		t.Errorf("what compile left is %+v, %v", list.Files, err)
+		t.Errorf("artifacts of compile = %+v, %v", list.Files, err)
 	}
 	if now := awaitEnd(t, c, first.ID); now.Status != fsm.Failed || job(t, now, "publish").Status != fsm.Canceled {
-		t.Errorf("the first build has changed: %s", summarize(now))
+		t.Errorf("the first build changed: %s", summarize(now))
 	}
 	_, errs, code = cli(t, nil, "retry", strings.TrimSpace(out), "--failed", "--addr", n.API, "--data-dir", n.Dir)
 	if code == 0 || !strings.Contains(errs, "nothing of build") {
-		t.Errorf("retry --failed of a build that passed exits %d: %s", code, errs)
+		t.Errorf("retry --failed on a passed build: exit status %d: %s", code, errs)
 	}
 }
 

@@ -42,7 +42,7 @@ func newLocalCheckout(t *testing.T, file string) localCheckout {
 	must(t, os.WriteFile(filepath.Join(dir, "narwhal.yml"), []byte(file), 0o644))
 	t.Cleanup(func() {
 		for _, what := range h.resources(t) {
-			t.Errorf("%s is left", what)
+			t.Errorf("%s was left behind", what)
 		}
 	})
 	return h
@@ -108,7 +108,7 @@ func (r *localRun) awaitLine(t *testing.T, suffix string) {
 			return
 		}
 		if err != nil {
-			t.Fatalf("it never said %q: %v\n%s%s", suffix, err, done.String(), r.stderr.String())
+			t.Fatalf("no line ends with %q: %v\n%s%s", suffix, err, done.String(), r.stderr.String())
 		}
 	}
 }
@@ -141,13 +141,13 @@ func TestRunInterrupted(t *testing.T) {
 	must(t, r.cmd.Process.Signal(syscall.SIGINT))
 	rest, code := r.wait(t)
 	if code != 130 || !strings.Contains(rest, "| told to stop\n") || strings.Contains(rest, "| after\n") {
-		t.Errorf("exit status %d after\n%s", code, rest)
+		t.Errorf("exit status %d, output:\n%s", code, rest)
 	}
 	if errs := r.stderr.String(); !strings.Contains(errs, "narwhal: stopping") || !strings.Contains(errs, "narwhal: the build canceled") {
-		t.Errorf("it said\n%s", errs)
+		t.Errorf("stderr:\n%s", errs)
 	}
 	if left := h.resources(t); len(left) > 0 {
-		t.Errorf("left are %q", left)
+		t.Errorf("left behind: %q", left)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestSecondRunKilled(t *testing.T) {
 	before := len(h.resources(t))
 	h.killAndRerun(t)
 	if left := h.resources(t); len(left) != before {
-		t.Errorf("left are %q, and the first run had %d", left, before)
+		t.Errorf("remaining resources = %q, want only the first run's %d", left, before)
 	}
 	must(t, first.cmd.Process.Signal(os.Interrupt))
 	_, _ = first.wait(t)
@@ -181,13 +181,13 @@ func (h localCheckout) killAndRerun(t *testing.T) {
 	must(t, r.cmd.Process.Kill())
 	_, _ = r.wait(t)
 	if len(h.resources(t)) == 0 {
-		t.Fatal("nothing is left: this test tests nothing")
+		t.Fatal("the killed run left nothing behind, so there is no cleanup to test")
 	}
 	must(t, os.WriteFile(filepath.Join(h.dir, "narwhal.yml"), []byte(inBusybox+"steps: [{command: echo again}]\n"), 0o644))
 	next := h.run(t)
 	rest, code := next.wait(t)
 	if code != 0 || !strings.Contains(rest, "| again\n") {
-		t.Errorf("exit status %d after\n%s%s", code, rest, next.stderr.String())
+		t.Errorf("exit status %d, output:\n%s%s", code, rest, next.stderr.String())
 	}
 }
 
@@ -213,11 +213,11 @@ func TestRunAsNonRoot(t *testing.T) {
 		r := h.run(t)
 		rest, code := r.wait(t)
 		if code != 0 || !strings.Contains(rest, "| made\n") {
-			t.Fatalf("exit status %d after\n%s%s", code, rest, r.stderr.String())
+			t.Fatalf("exit status %d, output:\n%s%s", code, rest, r.stderr.String())
 		}
 	}
 	left, err := filepath.Glob(filepath.Join(h.home, ".cache/narwhal/run/*/attempts/*/*/made"))
 	if err != nil || len(left) > 0 {
-		t.Errorf("left are %q, %v", left, err)
+		t.Errorf("left behind: %q, %v", left, err)
 	}
 }

@@ -40,7 +40,7 @@ func TestScreenshots(t *testing.T) {
 		"repositories": "/repos", "repository": "/repos/acme/lighthouse", "cluster": "/nodes", "events": "/events", "api": "/api", "problem": "/builds/999",
 	} {
 		b.do(chromedp.Navigate(base+path), chromedp.WaitVisible("#main"))
-		b.await("the page's words", `document.querySelector("main").textContent.trim() !== ""`)
+		b.await("the page's text", `document.querySelector("main").textContent.trim() !== ""`)
 		b.screenshots(dir, name)
 		b.do(chromedp.EmulateViewport(320, 640)) // 1280 pixels at 400% zoom
 		b.wantAccessible(name + " at 320 pixels")
@@ -168,7 +168,7 @@ jobs:
   package: {needs: [lint, unit], steps: [{name: pack, command: "true"}]}
   deploy: {needs: [lint], when: {manual: true}, steps: [{name: deploy, command: "true"}]}
 `)
-	awaitBuild(t, c, id, "its jobs stand in all ways", func(b api.Build) bool {
+	awaitBuild(t, c, id, "its jobs have reached their statuses", func(b api.Build) bool {
 		for name, status := range map[string]fsm.Status{"unit": fsm.Running, "docs": fsm.Failed, "deploy": fsm.Held, "lint": fsm.Passed, "arm64": fsm.Queued} {
 			if j, ok := findJob(b, name); !ok || j.Status != status {
 				return false

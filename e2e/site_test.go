@@ -96,7 +96,7 @@ func crossSite(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 			return p.WithAwaitPromise(true)
 		}))
 		if len(read) > 0 {
-			t.Errorf("a page at %s has read %q", origin, read)
+			t.Errorf("a page at %s was able to read %q", origin, read)
 		}
 		b.do(chromedp.Evaluate(fmt.Sprintf(`(() => {
   const form = document.createElement("form");

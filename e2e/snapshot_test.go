@@ -26,7 +26,7 @@ func TestSnapshotRestore(t *testing.T) {
 
 	saved, passphraseFile := saveSnapshot(t, n)
 	if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the file: %v, %v", info, err)
+		t.Errorf("want the snapshot file to have mode 0600: %v, %v", info, err)
 	}
 	stdout, stderr, code := cli(t, nil, "snapshot", "inspect", saved, "--passphrase-file", passphraseFile, "--json")
 	var inspected struct {
@@ -58,7 +58,7 @@ func TestSnapshotRestore(t *testing.T) {
 	must(t, err)
 	for i := range auditLog.Deeds[1:] { // newest first
 		if newer, older := auditLog.Deeds[i], auditLog.Deeds[i+1]; newer.Term < older.Term || newer.Index <= older.Index {
-			t.Errorf("the log has gone back: %+v after %+v", newer, older)
+			t.Errorf("the term or index decreased in the audit log: %+v after %+v", newer, older)
 		}
 	}
 	if now, err := os.ReadFile(restored.JoinToken()); err != nil || string(now) != string(token) {
@@ -103,7 +103,7 @@ func TestRestoreDiscardsOldLogs(t *testing.T) {
 	wantStatus(t, b, fsm.Passed)
 	id := b.Jobs[len(b.Jobs)-1].ID
 	if text := logText(t, c, id); b.ID != forgotten.ID || strings.Count(text, "checked out") != 1 || !strings.Contains(text, "two") {
-		t.Errorf("build %d, after %d was forgotten, says:\n%s", b.ID, forgotten.ID, text)
+		t.Errorf("build %d (the discarded build was %d) has the log:\n%s", b.ID, forgotten.ID, text)
 	}
 }
 
@@ -115,7 +115,7 @@ func corruptRaftSnapshot(t *testing.T, n *testcluster.Node) {
 		files, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", name))
 		must(t, err)
 		if len(files) != 1 {
-			t.Fatalf("the node has the snapshots %q", files)
+			t.Fatalf("snapshot files = %q, want one", files)
 		}
 		original, err := os.ReadFile(files[0])
 		must(t, err)
@@ -139,10 +139,10 @@ func rejectedRestores(t *testing.T, saved, passphraseFile string) {
 		code int
 		says string
 	}{
-		"no consent":         {[]string{saved, "--passphrase-file", passphraseFile}, 2, "--yes"},
-		"another passphrase": {[]string{saved, "--passphrase-file", wrong, "--yes"}, 1, "the passphrase does not open it"},
-		"another file":       {[]string{passphraseFile, "--passphrase-file", passphraseFile, "--yes"}, 1, "no snapshot"},
-		"none at all":        {[]string{filepath.Join(dir, "none"), "--passphrase-file", passphraseFile, "--yes"}, 1, "no such file"},
+		"without --yes":    {[]string{saved, "--passphrase-file", passphraseFile}, 2, "--yes"},
+		"wrong passphrase": {[]string{saved, "--passphrase-file", wrong, "--yes"}, 1, "the passphrase does not open it"},
+		"not a snapshot":   {[]string{passphraseFile, "--passphrase-file", passphraseFile, "--yes"}, 1, "no snapshot"},
+		"missing file":     {[]string{filepath.Join(dir, "none"), "--passphrase-file", passphraseFile, "--yes"}, 1, "no such file"},
 	} {
 		_, stderr, code := cli(t, nil, append([]string{"snapshot", "restore", "--data-dir", dir}, c.args...)...)
 		if code != c.code || !strings.Contains(stderr, c.says) {
@@ -150,6 +150,6 @@ func rejectedRestores(t *testing.T, saved, passphraseFile string) {
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {
-		t.Errorf("they left %v, %v", left, err)
+		t.Errorf("the rejected restores left %v, %v", left, err)
 	}
 }

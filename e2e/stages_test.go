@@ -29,9 +29,9 @@ const stagesLease = 30 * time.Second
 func TestFaultAtEveryStage(t *testing.T) {
 	t.Parallel()
 	l := cluster(t, testcluster.Options{Protocol: "file,http", Args: []string{"--suspect-after", "25s", "--lost-after", stagesLease.String(), "--cpu", "2", "--memory", "2Gi", "--stop-grace", "1s"}})
-	for target, role := range []string{"the leader", "a follower", "the runner"} {
+	for target, role := range []string{"leader", "follower", "runner"} {
 		t.Run(role+" is killed", func(t *testing.T) { injectFault(t, l, syscall.SIGKILL, target) })
-		t.Run(role+" is stopped", func(t *testing.T) { injectFault(t, l, syscall.SIGSTOP, target) })
+		t.Run(role+" is frozen", func(t *testing.T) { injectFault(t, l, syscall.SIGSTOP, target) })
 	}
 	wantAgreement(t, l)
 }
@@ -152,7 +152,7 @@ func (p *stagedBuilds) startFetching(t *testing.T, name string) {
 	server := newForgeWithMiddleware(t, func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			once()
-			if testcluster.Await(t.Context(), "the sign", func(context.Context) (bool, error) {
+			if testcluster.Await(t.Context(), "the stage to be released", func(context.Context) (bool, error) {
 				_, err := os.Stat(filepath.Join(p.gateDir, name))
 				return err == nil, nil
 			}) == nil {
@@ -169,7 +169,7 @@ func (p *stagedBuilds) startFetching(t *testing.T, name string) {
 	select {
 	case <-requested:
 	case <-deadline(t, waitTimeout).Done():
-		t.Fatal("nobody has asked for " + name)
+		t.Fatal("no node requested the repository for " + name)
 	}
 }
 
@@ -207,13 +207,13 @@ func (p *stagedBuilds) release(t *testing.T, name string) {
 // awaitStep waits until a build's step is running.
 func (p *stagedBuilds) awaitStep(t *testing.T, id fsm.BuildID) {
 	t.Helper()
-	await(t, "a step to begin", func(context.Context) (bool, error) { return p.ran.count(t, fmt.Sprintf("%d 1", id)) == 1, nil })
+	await(t, "a step to start", func(context.Context) (bool, error) { return p.ran.count(t, fmt.Sprintf("%d 1", id)) == 1, nil })
 }
 
 // awaitJob waits until done returns true for the build's job.
 func (p *stagedBuilds) awaitJob(t *testing.T, id fsm.BuildID, done func(api.Job) bool) {
 	t.Helper()
-	awaitBuild(t, p.client, id, "its stage", func(b api.Build) bool {
+	awaitBuild(t, p.client, id, "it reaches its stage", func(b api.Build) bool {
 		j, ok := findJob(b, "build")
 		return ok && done(j)
 	})

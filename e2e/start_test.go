@@ -26,13 +26,13 @@ func TestUnreadableRaftLog(t *testing.T) {
 	_, err = f.Write(make([]byte, 8<<10)) // both meta pages
 	must(t, errors.Join(err, f.Close()))
 	must(t, n.Launch())
-	await(t, "the process to end", func(context.Context) (bool, error) { return !n.Running(), nil })
+	await(t, "the process to exit", func(context.Context) (bool, error) { return !n.Running(), nil })
 	var exit *exec.ExitError
 	if !errors.As(n.Exit(), &exit) || exit.ExitCode() != 78 {
-		t.Errorf("it ended with %v, want status 78", n.Exit())
+		t.Errorf("the node exited with %v, want status 78", n.Exit())
 	}
 	if !strings.Contains(n.Log(), "damaged") || !strings.Contains(n.Log(), "raft.db") {
-		t.Error("it does not say what is damaged")
+		t.Error("the node's log does not name the damaged file")
 	}
 }
 
@@ -45,7 +45,7 @@ func TestLeaveCanceled(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := nodeClient(t, n).Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("leave ended with %v before it was given up", err)
+		t.Fatalf("leave returned %v before it was canceled", err)
 	}
 	c := anyNode(t, l)
 	withOnlyNode(t, l, n, func() {
@@ -53,7 +53,7 @@ func TestLeaveCanceled(t *testing.T) {
 		b := awaitEnd(t, c, trigger(t, c, r, commit(t, r, smallJob+"steps: [{command: \"true\"}]\n")).ID)
 		wantStatus(t, b, fsm.Passed)
 		if a := job(t, b, "build").Attempts; len(a) != 1 || a[0].Node != n.ID {
-			t.Errorf("it was not built on the node that stayed: %s", summarize(b))
+			t.Errorf("the job did not run on the node that stayed: %s", summarize(b))
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestUntrustedContent(t *testing.T) {
 	t.Run("markup", b.subtest(func(t *testing.T) { htmlIsEscaped(t, b, n, w) }))
 	t.Run("without JavaScript", b.subtest(func(t *testing.T) { withoutScripts(t, b, n, w) }))
 	b.wantNoProblems()
-	t.Run("another site", b.subtest(func(t *testing.T) { crossSite(t, b, n, w) }))
+	t.Run("cross-site requests", b.subtest(func(t *testing.T) { crossSite(t, b, n, w) }))
 }
 
 // taintedBuilds are builds that have HTML in every field that a commit's author controls.
@@ -136,9 +136,9 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	defer func() { b.do(page.SetBypassCSP(false)) }()
 	b.do(chromedp.Navigate(n.API+"/login"), chromedp.WaitReady("#main"))
 	b.do(chromedp.Evaluate(fmt.Sprintf(`document.getElementById("main").innerHTML = %q`, payload("here")), nil))
-	b.await("the markup to do its work where nothing hinders it", `window.pwned === 1`)
+	b.await("the payload to run when it is not escaped", `window.pwned === 1`)
 	if len(eval[[]string](b, findInjected)) == 0 {
-		t.Fatal("what is written by others is not found")
+		t.Fatal("findInjected did not find the unescaped payload")
 	}
 
 	log := "/jobs/" + w.runningJob.String() + "/log"
@@ -153,11 +153,11 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 				field = payload(field)
 			}
 			if !strings.Contains(text, field) {
-				t.Errorf("%s does not show %s as it was written", path, field)
+				t.Errorf("%s does not show %s verbatim", path, field)
 			}
 		}
 		for _, what := range eval[[]string](b, findInjected) {
-			t.Errorf("%s has %s", path, what)
+			t.Errorf("%s contains injected HTML: %s", path, what)
 		}
 	}
 	check("/", "message", "author", payloadBranch)
@@ -171,18 +171,18 @@ func htmlIsEscaped(t *testing.T, b *tab, n *testcluster.Node, w taintedBuilds) {
 	check("/repos/"+w.repo, payloadBranch, "event")
 	check("/repos/"+url.PathEscape("<img src=x onerror=pwned=1>"), "<img src=x onerror=pwned=1>")
 	b.do(chromedp.Navigate(n.API+"/nodes"), chromedp.WaitReady("#main"))
-	b.await("why a job waits", `document.querySelector("#queue").textContent.includes("planet=")`) // the leader may take a second; the page asks again
+	b.await("the reason why a job is waiting", `document.querySelector("#queue").textContent.includes("planet=")`) // the leader may take a second; the page asks again
 	check("", "label")
 
 	check(log, "live-step")
 	b.await("a live connection", `document.querySelector("#link").textContent === "live"`)
 	must(t, os.WriteFile(w.gate, nil, 0o600))
-	b.await("the lines that come", `document.querySelector("#lines").textContent.includes("the end")`)
+	b.await("new lines", `document.querySelector("#lines").textContent.includes("the end")`)
 	check("", "log", "colour", "live-step")
 
 	must(t, w.c.RemoveSchedules(deadline(t, waitTimeout), w.repo, payloadBranch))
 	b.do(chromedp.Navigate(n.API+"/events"), chromedp.WaitReady("#main"))
-	b.await("what was done to the branch", `document.querySelector("#events").textContent.includes("dropped the schedules")`)
+	b.await("the audit event for the branch", `document.querySelector("#events").textContent.includes("dropped the schedules")`)
 	check("", payloadBranch)
 }
 
@@ -193,7 +193,7 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 	link = strings.TrimSpace(strings.SplitN(link, "\n", 2)[0])
 	_, code, has := strings.Cut(link, "code=")
 	if !ok || !has {
-		t.Fatalf("%s has printed no link to sign in with, but %q", n.Name, link)
+		t.Fatalf("%s printed no sign-in link, got %q", n.Name, link)
 	}
 	site := newForeignSite(t)
 	b.do(chromedp.Navigate(link), chromedp.WaitVisible(`.top form button`))
@@ -201,7 +201,7 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 	b.do(chromedp.NavigationEntries(new(int64), &entries))
 	for _, e := range entries {
 		if strings.Contains(e.URL, code) {
-			t.Errorf("the browser's history has the code: %s", e.URL)
+			t.Errorf("the browser's history contains the code: %s", e.URL)
 		}
 	}
 	leave := func() {
@@ -212,7 +212,7 @@ func signInCodeIsPrivate(t *testing.T, b *tab, n *testcluster.Node) {
 	b.do(chromedp.Navigate(link), chromedp.WaitVisible("#token")) // the code works only once, so it now stays in the URL
 	leave()
 	if got := site.seenReferers(); len(got) != 2 || strings.Join(got, "") != "" {
-		t.Errorf("the other site was told that its visitors come from %q", got)
+		t.Errorf("the other site received the referers %q, want two empty ones", got)
 	}
 }
 

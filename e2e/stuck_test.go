@@ -90,7 +90,7 @@ func TestStopWhileEngineHangs(t *testing.T) {
 		return e.api.ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter("narwhal.role=warm")})
 	}
 	var warmID string // a pre-warmed container
-	await(t, "a container to be made ahead", func(ctx context.Context) (bool, error) {
+	await(t, "a pre-warmed container", func(ctx context.Context) (bool, error) {
 		found, err := listWarm(ctx)
 		if len(found) > 0 {
 			warmID = found[0].ID
@@ -105,14 +105,14 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	proxy.hang.Unlock()
 	must(t, err)
 	if took > 25*time.Second { // 5 s for the engine, and slack for a busy machine
-		t.Errorf("the node took %s to end", took)
+		t.Errorf("the node took %s to stop", took)
 	}
 	if !strings.Contains(n.Log()[logStart:], "to the next start") {
-		t.Error("the node does not say that it has left something")
+		t.Error("the node did not log that it deferred the cleanup")
 	}
 
 	must(t, n.Start(deadline(t, waitTimeout)))
-	await(t, "what was left to be removed", func(ctx context.Context) (bool, error) {
+	await(t, "the leftover container to be removed", func(ctx context.Context) (bool, error) {
 		found, err := listWarm(ctx)
 		for _, c := range found {
 			if c.ID == warmID {
@@ -125,6 +125,6 @@ func TestStopWhileEngineHangs(t *testing.T) {
 	b := awaitEnd(t, c, created.ID)
 	wantStatus(t, b, fsm.Passed)
 	if j := job(t, b, "build"); len(j.Attempts) != 1 {
-		t.Errorf("the job was not gone on with: %s", summarize(b))
+		t.Errorf("the job was not adopted: %s", summarize(b))
 	}
 }

@@ -22,7 +22,7 @@ func TestLeaseSurvivesLeaderChange(t *testing.T) {
 		return slices.ContainsFunc(nodes, func(m api.Node) bool { return m.ID == n.ID && m.Role != "voter" })
 	})
 	if at < 0 {
-		t.Fatalf("all of them vote: %+v", nodes)
+		t.Fatalf("all nodes are voters: %+v", nodes)
 	}
 	victim, leaderNode := l.Nodes[at], leader(t, l)
 	h := startGatedBuild(t, l, victim)
@@ -49,11 +49,11 @@ func TestLeaseSurvivesLeaderChange(t *testing.T) {
 	}
 	first, lost, again := event("assigned", 1), event("lost", 1), event("assigned", 2)
 	if lost.Node != victim.ID || lost.Term <= first.Term || again.Term < lost.Term || again.Node == victim.ID {
-		t.Errorf("want the next leader to place it elsewhere: %+v, %+v, %+v", first, lost, again)
+		t.Errorf("want the next leader to reschedule the job on another node: %+v, %+v, %+v", first, lost, again)
 	}
 	// An election should take a second. Extra time on a slow machine does not count against the lease.
 	slow := max(0, awaitLeaderSince(t, next, died).Sub(leaderless)-time.Second)
 	if took := again.At.Sub(died); took > lease*5/4+slow {
-		t.Errorf("it was placed again %s after the death of its node (%s), %s of them for a slow election", took, lost.Reason, slow)
+		t.Errorf("the job was rescheduled %s after its node crashed (%s), including %s for a slow election", took, lost.Reason, slow)
 	}
 }

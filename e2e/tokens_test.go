@@ -40,7 +40,7 @@ func TestTokens(t *testing.T) {
 		t.Helper()
 		var p *api.Problem
 		if !errors.As(err, &p) || p.Status != http.StatusForbidden || p.Code != api.CodeForbidden || !strings.Contains(p.Detail, detail) {
-			t.Errorf("%v, want that it is refused, with %q", err, detail)
+			t.Errorf("error = %v, want 403 with %q", err, detail)
 		}
 	}
 	ctx := deadline(t, waitTimeout)
@@ -51,9 +51,9 @@ func TestTokens(t *testing.T) {
 	awaitEnd(t, anyNode(t, l), trigger(t, anyNode(t, l), r, sha).ID)
 	b := trigger(t, clientWith(l.Nodes[1], ci), r, sha)
 	wantStatus(t, awaitEnd(t, clientWith(stateless, watcher), b.ID), fsm.Passed)
-	await(t, "a node that may be behind to tell who started the build", func(ctx context.Context) (bool, error) {
+	await(t, "a lagging node to show who started the build", func(ctx context.Context) (bool, error) {
 		timeline, err := clientWith(l.Nodes[2], watcher).Timeline(ctx, b.ID)
-		return err == nil && timeline.Moments[0].By == "ci", errors.Join(fmt.Errorf("it says %+v", timeline.Moments), err)
+		return err == nil && timeline.Moments[0].By == "ci", errors.Join(fmt.Errorf("timeline = %+v", timeline.Moments), err)
 	})
 	_, err = clientWith(stateless, watcher).CancelBuild(ctx, b.ID)
 	wantForbidden(err, "role developer")
@@ -64,9 +64,9 @@ func TestTokens(t *testing.T) {
 
 	session := signIn(t, l.Nodes[1], watcher)
 	for _, n := range l.Nodes {
-		await(t, "the session to be good at "+n.Name, func(context.Context) (bool, error) {
+		await(t, "the session to be valid at "+n.Name, func(context.Context) (bool, error) {
 			status := buildsPageStatus(t, n, session)
-			return status == http.StatusOK, fmt.Errorf("it is answered %d", status)
+			return status == http.StatusOK, fmt.Errorf("status %d", status)
 		})
 	}
 	var streams []io.ReadCloser
@@ -82,7 +82,7 @@ func TestTokens(t *testing.T) {
 	must(t, clientWith(l.Nodes[2], l.Nodes[2].Token).RevokeToken(ctx, "watcher"))
 	for i, s := range streams {
 		if _, err := io.Copy(io.Discard, s); err != nil {
-			t.Errorf("%s lets a token that was revoked follow builds: %v", l.Nodes[i].Name, err)
+			t.Errorf("%s did not close the stream of a revoked token: %v", l.Nodes[i].Name, err)
 		}
 	}
 	for _, n := range l.Nodes {
@@ -92,7 +92,7 @@ func TestTokens(t *testing.T) {
 	}
 	out, _, _ := cli(t, []string{"NARWHAL_ADDR=" + l.Nodes[0].API, "NARWHAL_TOKEN=" + l.Nodes[0].Token}, "audit")
 	if !strings.Contains(out, "token_revoked") || strings.Contains(out, watcher) {
-		t.Errorf("the audit log has %s", out)
+		t.Errorf("audit log: %s", out)
 	}
 }
 

@@ -30,12 +30,12 @@ func TestCorruptRaftLog(t *testing.T) {
 		return data
 	}
 	for name, data := range map[string][]byte{
-		"empty pages":             zeroed(2*page, 6*page),
-		"nothing":                 nil,
-		"cut off in a page":       original[:page+100],
-		"cut off after two pages": original[:2*page],
-		"cut off in the middle":   original[:len(original)/2/page*page],
-		"text":                    []byte(strings.Repeat("not a log\n", 2000)),
+		"zeroed pages":              zeroed(2*page, 6*page),
+		"nothing":                   nil,
+		"truncated within a page":   original[:page+100],
+		"truncated after two pages": original[:2*page],
+		"truncated in the middle":   original[:len(original)/2/page*page],
+		"text":                      []byte(strings.Repeat("not a log\n", 2000)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			must(t, os.WriteFile(path, data, 0o600))
@@ -46,11 +46,11 @@ func TestCorruptRaftLog(t *testing.T) {
 			}
 		})
 	}
-	t.Run("a bit in an entry", func(t *testing.T) {
+	t.Run("flipped bit in an entry", func(t *testing.T) {
 		id := []byte(n.ID) // appears in the entry that registers the node
 		flipped := bytes.ReplaceAll(original, id, append([]byte{id[0] ^ 1}, id[1:]...))
 		if bytes.Equal(flipped, original) {
-			t.Fatal("the log does not name its node")
+			t.Fatal("the Raft log does not contain the node's ID")
 		}
 		must(t, os.WriteFile(path, flipped, 0o600))
 		for range 2 { // the first start must not hide the damage

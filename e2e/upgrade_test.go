@@ -71,10 +71,10 @@ func TestRollingUpgrade(t *testing.T) {
 		settle(t, l)
 		awaitVersions(t, l, version, len(order)-1-i)
 		// A node that has just started may forward the request to an old leader.
-		await(t, "status to say that versions are mixed, or are no more", func(context.Context) (bool, error) {
+		await(t, "the status to show whether versions are mixed", func(context.Context) (bool, error) {
 			out, stderr, code := cli(t, nil, "status", "--addr", n.API, "--data-dir", n.Dir)
 			mixed := strings.Contains(out, "finish the upgrade")
-			return code == 0 && mixed == (i < len(order)-1), fmt.Errorf("after %d of %d nodes it exits %d: %s\n%s", i+1, len(order), code, stderr, out)
+			return code == 0 && mixed == (i < len(order)-1), fmt.Errorf("after %d of %d nodes: exit status %d: %s\n%s", i+1, len(order), code, stderr, out)
 		})
 		if last := order[len(order)-1]; i == len(order)-2 && leader(t, l) == last {
 			must(t, last.Stop()) // so that an upgraded node becomes the leader
@@ -86,7 +86,7 @@ func TestRollingUpgrade(t *testing.T) {
 		wantStatus(t, awaitEnd(t, upgraded, b.ID), fsm.Passed)
 		if i < len(order)-1 {
 			if v := stateVersion(t, n); v > oldStateVersion {
-				t.Fatalf("the state has version %d, of which the old nodes know %d", v, oldStateVersion)
+				t.Fatalf("the state has version %d, but the old nodes support only %d", v, oldStateVersion)
 			}
 		}
 		between = append(between, b)
@@ -102,24 +102,24 @@ func TestRollingUpgrade(t *testing.T) {
 		wantStatus(t, b, fsm.Passed)
 		for _, j := range b.Jobs { // including the plan job
 			if len(j.Attempts) != 1 {
-				t.Errorf("job %s was run %d times: %s", j.ID, len(j.Attempts), summarize(b))
+				t.Errorf("job %s has %d attempts: %s", j.ID, len(j.Attempts), summarize(b))
 			}
 		}
 	}
 	for _, b := range long {
 		id := fsm.JobID{Build: b.ID, Seq: 1}
 		if created := e.createdCount(t, id); created != 1 {
-			t.Errorf("the engine has made %d containers for job %s", created, id)
+			t.Errorf("the engine created %d containers for job %s", created, id)
 		}
 		for _, n := range l.Nodes {
 			text := logText(t, nodeClient(t, n), id)
 			total := totalPattern.FindStringSubmatch(text)
 			if total == nil {
-				t.Errorf("%s shows the log of %s without its end:\n%s", n.Name, id, text)
+				t.Errorf("%s returned the log of %s without its end:\n%s", n.Name, id, text)
 				continue
 			}
 			if lines, err := strconv.Atoi(total[1]); err != nil || !hasNumberedLines(text, lines) || !strings.Contains(text, "second") {
-				t.Errorf("%s shows the log of %s with a gap, or a line twice:\n%s", n.Name, id, text)
+				t.Errorf("%s returned the log of %s with missing or repeated lines:\n%s", n.Name, id, text)
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func awaitVersions(t *testing.T, l *testcluster.Lab, version string, old int) {
 		if code != 0 {
 			return false, errors.New(stderr)
 		}
-		return strings.Count(out, version) == old, fmt.Errorf("want %d of %s:\n%s", old, version, out)
+		return strings.Count(out, version) == old, fmt.Errorf("want %d nodes with version %s:\n%s", old, version, out)
 	})
 }
 
@@ -257,7 +257,7 @@ func stateVersion(t *testing.T, n *testcluster.Node) uint {
 // wantSameState waits until all nodes have applied the same index, and checks that their states are identical.
 func wantSameState(t *testing.T, l *testcluster.Lab) {
 	t.Helper()
-	await(t, "all nodes to have the same entries", func(ctx context.Context) (bool, error) {
+	await(t, "all nodes to apply the same index", func(ctx context.Context) (bool, error) {
 		hashes := make(map[string][]string) // by index
 		for _, n := range l.Nodes {
 			index, state, err := stateOf(ctx, n)
@@ -267,7 +267,7 @@ func wantSameState(t *testing.T, l *testcluster.Lab) {
 			hashes[index] = append(hashes[index], fmt.Sprintf("%x", sha256.Sum256(state)))
 		}
 		if len(hashes) > 1 {
-			return false, fmt.Errorf("they are at %v", hashes)
+			return false, fmt.Errorf("state hashes by index: %v", hashes)
 		}
 		for index, nodeHashes := range hashes {
 			for _, hash := range nodeHashes {
@@ -293,7 +293,7 @@ func stateOf(ctx context.Context, n *testcluster.Node) (index string, state []by
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return "", nil, fmt.Errorf("%s answers %s", n.Name, resp.Status)
+		return "", nil, fmt.Errorf("get the state of %s: %s", n.Name, resp.Status)
 	}
 	state, err = io.ReadAll(resp.Body)
 	return resp.Header.Get(api.HeaderIndex), state, err

@@ -1,8 +1,8 @@
-# The alert rules as they are given to people, with their own thresholds and times, for promtool.
+# promtool tests for the published alert rules, with their real thresholds and durations.
 rule_files: [../../docs/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
-  - name: everything is wrong from the tenth minute on
+  - name: every alert fires for failures that start at minute ten
     interval: 1m
     input_series:
       - {series: 'narwhal_is_leader{job="narwhal", instance="a"}', values: '1x9 0x50'}
@@ -27,7 +27,7 @@ tests:
           - {labels: '{alertname="NarwhalJobsLostTheirNodes"}', value: 1}
           - {labels: '{alertname="NarwhalDiskFull"}', value: 1}
           - {labels: '{alertname="NarwhalEventsWait"}', value: 1}
-  - name: a node is restarted, and a leader elected for it
+  - name: no alert fires for a node restart and an election
     interval: 1m
     input_series:
       - {series: 'narwhal_is_leader{job="narwhal", instance="a"}', values: '1x9 0 1x50'}

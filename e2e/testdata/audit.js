@@ -1,20 +1,20 @@
-// What can be told of WCAG 2.2, level AA, by looking at a page as it is drawn: an expression
-// that comes to the page's faults, each as "criterion what: where".
+// Checks the rendered page against the parts of WCAG 2.2, level AA, that can be tested automatically.
+// The expression evaluates to a list of violations, each as "criterion problem: element".
 (() => {
   const faults = new Set();
-  const where = (el) => {
+  const describe = (el) => {
     const copy = el.cloneNode(false);
     return `${copy.outerHTML.slice(0, 160)} ${JSON.stringify((el.textContent ?? "").trim().slice(0, 40))}`;
   };
-  const fault = (what, el) => faults.add(el ? `${what}: ${where(el)}` : what);
+  const fault = (what, el) => faults.add(el ? `${what}: ${describe(el)}` : what);
   const all = (selector, root = document) => [...root.querySelectorAll(selector)];
   const visible = (el) => {
     const box = el.getBoundingClientRect();
     return el.checkVisibility({ visibilityProperty: true, opacityProperty: true }) && box.width > 1 && box.height > 1;
   };
-  const heard = (el) => el.checkVisibility({ visibilityProperty: true }) && !el.closest('[aria-hidden="true"]');
+  const announced = (el) => el.checkVisibility({ visibilityProperty: true }) && !el.closest('[aria-hidden="true"]');
 
-  // name is what a screen reader says of an element, near enough.
+  // name approximates an element's accessible name.
   function name(el) {
     const by = (el.getAttribute("aria-labelledby") ?? "").split(/\s+/).filter(Boolean).map((id) => document.getElementById(id)?.textContent ?? "").join(" ").trim();
     if (by || el.getAttribute("aria-label")?.trim()) return by || el.getAttribute("aria-label").trim();
@@ -28,7 +28,7 @@
     return text || (el.getAttribute("title") ?? "").trim();
   }
 
-  // Colours, as red, green, blue and how much of them: whatever words the style has for them.
+  // colour converts any CSS colour to [red, green, blue, alpha].
   const canvas = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
   const known = new Map();
   function colour(text) {
@@ -42,77 +42,77 @@
     return known.get(text);
   }
   const over = (top, below) => [0, 1, 2].map((i) => top[i] * top[3] + below[i] * (1 - top[3])).concat(1);
-  function behind(el) {
+  function background(el) {
     const layers = [];
     for (let at = el; at; at = at.parentElement) {
-      // Text in a drawing stands on the shape that its link begins with.
+      // In an SVG link, the background of the text is the link's first rect.
       const shape = at.matches("svg a") ? at.querySelector(":scope > rect") : null;
       layers.push(colour(shape ? getComputedStyle(shape).fill : getComputedStyle(at).backgroundColor));
       if (layers.at(-1)[3] === 1) break;
     }
     return layers.reduceRight((below, top) => over(top, below), colour("Canvas"));
   }
-  function light([r, g, b]) {
+  function luminance([r, g, b]) {
     const [x, y, z] = [r, g, b].map((v) => (v / 255 <= 0.04045 ? v / 255 / 12.92 : ((v / 255 + 0.055) / 1.055) ** 2.4));
     return 0.2126 * x + 0.7152 * y + 0.0722 * z;
   }
   function contrast(front, back) {
-    const [a, b] = [light(over(front, back)), light(back)];
+    const [a, b] = [luminance(over(front, back)), luminance(back)];
     return (Math.max(a, b) + 0.05) / (Math.min(a, b) + 0.05);
   }
-  function faint(el, text) {
-    let shade = 1;
-    for (let at = el; at; at = at.parentElement) shade *= Number(getComputedStyle(at).opacity);
+  function checkContrast(el, text) {
+    let opacity = 1;
+    for (let at = el; at; at = at.parentElement) opacity *= Number(getComputedStyle(at).opacity);
     const style = getComputedStyle(el);
     const size = parseFloat(style.fontSize);
-    const least = size >= 24 || (size >= 18.66 && Number(style.fontWeight) >= 700) ? 3 : 4.5;
+    const minimum = size >= 24 || (size >= 18.66 && Number(style.fontWeight) >= 700) ? 3 : 4.5;
     const front = colour(text);
-    const got = contrast([front[0], front[1], front[2], front[3] * shade], behind(el));
-    if (got < least) fault(`1.4.3 contrast of ${got.toFixed(2)}, want ${least}`, el);
+    const got = contrast([front[0], front[1], front[2], front[3] * opacity], background(el));
+    if (got < minimum) fault(`1.4.3 contrast of ${got.toFixed(2)}, want ${minimum}`, el);
   }
 
   // The document.
   if (!document.documentElement.lang) fault("3.1.1 the page has no language");
   if (!document.title.trim()) fault("2.4.2 the page has no title");
   if (document.documentElement.scrollWidth > innerWidth) fault(`1.4.10 the page is ${document.documentElement.scrollWidth} pixels wide on a screen of ${innerWidth}`);
-  if (all("main").length !== 1) fault(`1.3.1 the page has ${all("main").length} main parts`);
+  if (all("main").length !== 1) fault(`1.3.1 the page has ${all("main").length} main elements`);
   const ids = new Set();
   for (const el of all("[id]")) {
-    if (ids.has(el.id)) fault("4.1.1 two elements have one id", el);
+    if (ids.has(el.id)) fault("4.1.1 two elements have the same id", el);
     ids.add(el.id);
   }
   for (const el of all("[aria-labelledby], [aria-describedby], label[for]")) {
     const ref = `${el.getAttribute("aria-labelledby") ?? ""} ${el.getAttribute("aria-describedby") ?? ""} ${el.getAttribute("for") ?? ""}`;
-    for (const id of ref.split(/\s+/).filter(Boolean)) if (!ids.has(id)) fault(`1.3.1 there is no ${id} to refer to`, el);
+    for (const id of ref.split(/\s+/).filter(Boolean)) if (!ids.has(id)) fault(`1.3.1 reference to the missing id ${id}`, el);
   }
   let level = 0;
-  const headings = all("h1, h2, h3, h4, h5, h6").filter(heard);
-  if (headings.filter((h) => h.matches("h1")).length !== 1) fault("1.3.1 a page has one h1");
+  const headings = all("h1, h2, h3, h4, h5, h6").filter(announced);
+  if (headings.filter((h) => h.matches("h1")).length !== 1) fault("1.3.1 the page must have exactly one h1");
   for (const h of headings) {
     const now = Number(h.localName[1]);
     if (now > level + 1) fault(`1.3.1 a heading of level ${now} after one of level ${level}`, h);
-    if (!name(h)) fault("2.4.6 a heading says nothing", h);
+    if (!name(h)) fault("2.4.6 a heading is empty", h);
     level = now;
   }
-  const navs = all("nav").filter(heard);
-  if (new Set(navs.map((n) => n.getAttribute("aria-label") ?? n.getAttribute("aria-labelledby"))).size < navs.length) fault("1.3.1 two navigations have one name");
-  for (const list of all("ul, ol")) for (const el of list.children) if (!el.matches("li, script, template")) fault("1.3.1 a list has more than items", el);
-  for (const table of all("table").filter(heard)) if (!table.querySelector("th")) fault("1.3.1 a table has no headers", table);
+  const navs = all("nav").filter(announced);
+  if (new Set(navs.map((n) => n.getAttribute("aria-label") ?? n.getAttribute("aria-labelledby"))).size < navs.length) fault("1.3.1 two navigations have the same name");
+  for (const list of all("ul, ol")) for (const el of list.children) if (!el.matches("li, script, template")) fault("1.3.1 a list has a child that is not a list item", el);
+  for (const table of all("table").filter(announced)) if (!table.querySelector("th")) fault("1.3.1 a table has no headers", table);
 
   // Names.
-  for (const el of all("a[href], button, summary, input:not([type=hidden]), select, textarea, [role=button], [tabindex]").filter(heard)) {
-    const said = name(el);
-    if (!said) fault(el.matches("input, select, textarea") ? "3.3.2 a field has no label" : "4.1.2 nobody can say what this is", el);
+  for (const el of all("a[href], button, summary, input:not([type=hidden]), select, textarea, [role=button], [tabindex]").filter(announced)) {
+    const label = name(el);
+    if (!label) fault(el.matches("input, select, textarea") ? "3.3.2 a field has no label" : "4.1.2 a control has no accessible name", el);
     const written = el.matches("input, select, textarea") ? "" : el.innerText?.trim() ?? "";
-    if (el.hasAttribute("aria-label") && written && !said.toLowerCase().includes(written.toLowerCase())) fault("2.5.3 its name is not what is written on it", el);
+    if (el.hasAttribute("aria-label") && written && !label.toLowerCase().includes(written.toLowerCase())) fault("2.5.3 the accessible name does not contain the visible text", el);
   }
-  for (const el of all("img").filter(heard)) if (!el.hasAttribute("alt")) fault("1.1.1 a picture has no words", el);
-  for (const el of all("svg").filter(heard)) {
-    const spoken = el.parentElement.closest("svg") || el.querySelector("a") || (el.getAttribute("role") === "img" && name(el));
-    if (!spoken) fault("1.1.1 a drawing has no words", el);
+  for (const el of all("img").filter(announced)) if (!el.hasAttribute("alt")) fault("1.1.1 an image has no alt text", el);
+  for (const el of all("svg").filter(announced)) {
+    const labelled = el.parentElement.closest("svg") || el.querySelector("a") || (el.getAttribute("role") === "img" && name(el));
+    if (!labelled) fault("1.1.1 an SVG has no text alternative", el);
   }
 
-  // Contrast, of text, of what fields say while they are empty, and of their borders.
+  // Contrast of text, placeholders and field borders.
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   const done = new Set();
   while (texts.nextNode()) {
@@ -120,16 +120,16 @@
     if (!texts.currentNode.data.trim() || done.has(el) || !visible(el) || el.closest(":disabled, script, style, title")) continue;
     done.add(el);
     const style = getComputedStyle(el);
-    faint(el, el.namespaceURI.endsWith("svg") ? style.fill : style.color);
+    checkContrast(el, el.namespaceURI.endsWith("svg") ? style.fill : style.color);
   }
   for (const el of all("input:not([type=hidden], [type=checkbox], [type=radio]), select, textarea").filter(visible)) {
-    faint(el, el.placeholder ? getComputedStyle(el, "::placeholder").color : getComputedStyle(el).color);
-    const got = contrast(colour(getComputedStyle(el).borderBottomColor), behind(el.parentElement));
+    checkContrast(el, el.placeholder ? getComputedStyle(el, "::placeholder").color : getComputedStyle(el).color);
+    const got = contrast(colour(getComputedStyle(el).borderBottomColor), background(el.parentElement));
     if (got < 3) fault(`1.4.11 a field's border has a contrast of ${got.toFixed(2)}, want 3`, el);
   }
 
-  // Targets. One that is in a line of text is as high as the line; others may be small where
-  // there is room around them.
+  // Target size. Targets inside a line of text are exempt. Others may be small only if there is
+  // enough space around them.
   const targets = all("a[href], button, summary, input:not([type=hidden]), select, textarea").filter(visible).map((el) => {
     const sizes = [el, ...(el.labels ?? [])].map((part) => part.getBoundingClientRect());
     const box = sizes.reduce((a, b) => (b.width * b.height > a.width * a.height ? b : a));
@@ -149,28 +149,28 @@
     if (close) fault(`2.5.8 a target of ${Math.round(t.box.width)} by ${Math.round(t.box.height)} is close to another`, t.el);
   }
 
-  // Focus: it is seen, and nothing lies over it. One of each kind will do.
-  const look = (el) => [el, el.closest("li"), el.querySelector("rect")].filter(Boolean).flatMap((part) => [null, "::after"].map((pseudo) => {
+  // Focus must be visible and not covered. One element of each kind is checked.
+  const focusStyle = (el) => [el, el.closest("li"), el.querySelector("rect")].filter(Boolean).flatMap((part) => [null, "::after"].map((pseudo) => {
     const s = getComputedStyle(part, pseudo);
     return [s.outlineStyle, s.outlineWidth, s.outlineStyle === "none" ? "" : s.outlineColor, s.boxShadow, s.borderColor, s.stroke, s.strokeWidth].join();
   })).join(";");
   const kinds = new Set();
-  const [left, top, had] = [scrollX, scrollY, document.activeElement];
-  had?.blur?.();
+  const [left, top, focused] = [scrollX, scrollY, document.activeElement];
+  focused?.blur?.();
   for (const { el } of targets) {
     const kind = [el.localName, el.className.baseVal ?? el.className, el.parentElement.localName, el.parentElement.className].join();
     if (kinds.has(kind)) continue;
     kinds.add(kind);
-    const before = look(el);
+    const before = focusStyle(el);
     el.focus();
     if (document.activeElement !== el) continue;
-    if (look(el) === before) fault("2.4.7 the focus is not seen", el);
+    if (focusStyle(el) === before) fault("2.4.7 the focus is not visible", el);
     const box = el.getClientRects()[0];
     const hit = document.elementFromPoint(Math.min(Math.max(box.x + box.width / 2, 0), innerWidth - 1), box.y + box.height / 2);
-    if (!hit || !(el.contains(hit) || hit.contains(el))) fault("2.4.11 something lies over the focus", el);
+    if (!hit || !(el.contains(hit) || hit.contains(el))) fault("2.4.11 the focused element is covered", el);
     el.blur();
   }
-  had?.focus?.({ preventScroll: true });
+  focused?.focus?.({ preventScroll: true });
   scrollTo(left, top);
   return [...faults];
 })()

@@ -1,5 +1,5 @@
 // Command generated builds a commit with a client that was generated from a node's OpenAPI
-// document, and ends well when the build has passed.
+// document, and exits with status 0 if the build passes.
 //
 //	generated URL TOKEN REPOSITORY CLONEURL SHA
 package main
@@ -22,24 +22,25 @@ func main() {
 }
 
 func run(ctx context.Context, url, token, repo, clone, sha string) error {
-	show := func(_ context.Context, r *http.Request) error {
+	authorize := func(_ context.Context, r *http.Request) error {
 		r.Header.Set("Authorization", "Bearer "+token)
 		return nil
 	}
-	c, err := narwhal.NewClientWithResponses(url, narwhal.WithRequestEditorFn(show))
+	c, err := narwhal.NewClientWithResponses(url, narwhal.WithRequestEditorFn(authorize))
 	if err != nil {
 		return err
 	}
 	key := "generated-" + sha
-	made, err := c.CreateBuildWithResponse(ctx, &narwhal.CreateBuildParams{IdempotencyKey: &key}, narwhal.NewBuild{Repo: repo, CloneUrl: clone, Sha: sha})
+	created, err := c.CreateBuildWithResponse(ctx, &narwhal.CreateBuildParams{IdempotencyKey: &key},
+		narwhal.NewBuild{Repo: repo, CloneUrl: clone, Sha: sha})
 	if err != nil {
 		return err
 	}
-	if made.JSON201 == nil {
-		return fmt.Errorf("create build: %s: %s", made.Status(), made.Body)
+	if created.JSON201 == nil {
+		return fmt.Errorf("create build: %s: %s", created.Status(), created.Body)
 	}
 	for {
-		b, err := c.ShowBuildWithResponse(ctx, made.JSON201.Id, nil)
+		b, err := c.ShowBuildWithResponse(ctx, created.JSON201.Id, nil)
 		if err != nil {
 			return err
 		}
